@@ -3,9 +3,11 @@
  *
  * A peer that missed the overwrite of a value may serve that value for good once the new one has
  * expired and nobody has it any more: all that is left is the version up to which the slot has
- * forgotten keys, and that says nothing of this key. So a tombstone takes the item's place, under
- * the item's version: as of two records of one version the tombstone wins anywhere, nobody needs
- * to be told, and it makes no difference which of two peers notices first that the time is up.
+ * forgotten keys, and that says nothing of this key. So a tombstone takes the item's place.
+ *
+ * Every owner sees by itself that the time is up, and none must take another's word for it: one
+ * clock that is ahead would end items everywhere. So to peers an expired item is a tombstone just
+ * below its version (`toldVersion`), which hides what is older and leaves the item itself alone.
  *
  * In a cache most of what there is expires, so these tombstones may be many times as many as those
  * of deleted items. They are kept only while there is room: a lane makes none out of the segments
@@ -14,14 +16,16 @@
  *
  * Such a tombstone says what it is by a kind of its own; what a peer was sent of it has another.
  */
-import { ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKind } from "./item";
+import {
+  ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKind, itemVersion,
+} from "./item";
 import { FEED_PEERS } from "./feed";
 import { H_FEED_ON } from "./layout";
 import { discardGrave, draftGrave } from "./draft";
 import { isStub } from "./stub";
 import { nowMs } from "./version";
 import { poolAfter, poolForNew, rankOfNew } from "./policy";
-import { replaceEntry } from "./entry";
+import { isExpired, replaceEntry } from "./entry";
 
 /** So long a tombstone is kept, in milliseconds: longer than any peer is waited for. */
 export const TOMBSTONE_MS: u64 = 24 * 3600 * 1000;
@@ -42,6 +46,22 @@ export function isLapsed(item: u32): bool {
 export function hasLapsed(item: u32): bool {
   if ((atomic.load<u32>(H_FEED_ON) & FEED_PEERS) == 0) return false;
   return (itemFlags(item) & ITEM_TOMBSTONE) == 0 && itemExpiryMs(item) + TOMBSTONE_MS > nowMs;
+}
+
+/** Whether an item is remembered for having expired, be it buried or not yet. */
+export function isOver(item: u32): bool {
+  return isLapsed(item) || (isExpired(item) && hasLapsed(item));
+}
+
+/** Whether an item was buried before its time, by a clock that has been set back since. */
+@inline
+export function isBuriedEarly(item: u32): bool {
+  return isLapsed(item) && itemExpiryMs(item) > nowMs + TOMBSTONE_MS;
+}
+
+/** The version under which peers know an item. */
+export function toldVersion(item: u32): u64 {
+  return itemVersion(item) - u64(isOver(item));
 }
 
 /**

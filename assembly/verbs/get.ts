@@ -10,7 +10,7 @@ import { isAlive } from "../entry";
 import { isStub } from "../stub";
 import { clearVersion } from "../version";
 import { forgottenVersion } from "../forgotten";
-import { itemVersion } from "../item";
+import { toldVersion } from "../lapse";
 import { onHit } from "../policy";
 import { wantAnswer } from "../wants";
 import { DONE } from "./outcome";
@@ -47,14 +47,14 @@ function miss(hash: u64, item: u32): u32 {
 }
 
 /**
- * Tells a peer what is known of a key that is not there: the version under which it was removed or
- * has expired, if that is still remembered, and up to which version such keys are forgotten here.
+ * Tells a peer what is known of a key that is not there: the version up to which it is gone, if
+ * that is still remembered, and up to which version such keys are forgotten here.
  */
 function tellOfAbsence(hash: u64, item: u32): u32 {
   const flags = item == 0 ? ANSWER_CURSOR : ANSWER_VERSION | ANSWER_CURSOR;
   let at = answer(STATUS_NOT_FOUND, flags, 0, 0);
   if (item != 0) {
-    store<u64>(at, itemVersion(item));
+    store<u64>(at, toldVersion(item));
     at += FIELD_BYTES;
   }
   store<u64>(at, max<u64>(forgottenVersion(hash, keyAt, keyLength), clearVersion));

@@ -1,7 +1,7 @@
 /**
  * Merge: applies a record that carries its version, from the log, a peer or a backup. Idempotent
  * and free of order: the highest version of a key stays, and equal versions have a total order, so
- * that all who see the same records end with the same item.
+ * that all who see the same records end with the same item, until it expires (`lapse.ts`).
  */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../counters";
 import {
@@ -16,6 +16,7 @@ import { H_CLEAR_VERSION } from "../layout";
 import { answerStatus } from "../answer";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "../request";
 import { compareValue, valueLength as lengthOf } from "../entry";
+import { isBuriedEarly, isOver } from "../lapse";
 import { noteMerged } from "../version";
 import { isStub, setLocation, stubLength } from "../stub";
 import { DEFERRED, DONE } from "./outcome";
@@ -72,7 +73,7 @@ function writeMerged(hash: u64, version: u64, tombstone: u32): u32 {
 
 /** Whether only the value could tell the order of the record and a stub of the same version. */
 function isTieWithStub(version: u64, tombstone: u32, item: u32): bool {
-  if (tombstone != 0 || !isStub(item) || itemVersion(item) != version) return false;
+  if (tombstone != 0 || !isStub(item) || itemVersion(item) != version || isOver(item)) return false;
   const expiry = expiryFrom(version, lifetimeFor(version, expiryMs()));
   return expiry == itemExpiryMs(item) && kind() == itemKind(item)
     && valueLength == stubLength(item);
@@ -88,6 +89,8 @@ function older(): u32 {
 function isNewer(version: u64, tombstone: u32, item: u32): bool {
   const there = itemVersion(item);
   if (version != there) return version > there;
+  // A peer whose clock is behind may still have what is over here.
+  if (isOver(item)) return tombstone != 0 || expiryMs() == 0 || isBuriedEarly(item);
   const buried = itemFlags(item) & ITEM_TOMBSTONE;
   if (tombstone != buried) return tombstone != 0;
   const expiry = expiryFrom(version, lifetimeFor(version, expiryMs()));

@@ -4,6 +4,7 @@ import { dropEntry } from "../entry";
 import { RECORD_PURGE, dropRecord, prepareRemoval, publishRecord } from "../feed";
 import { field, keyAt, keyLength } from "../request";
 import { itemVersion, markGone } from "../item";
+import { toldVersion } from "../lapse";
 import { DEFERRED, DONE } from "./outcome";
 import { entryAt, entryWord, lookUp, present } from "./write";
 
@@ -16,7 +17,7 @@ export function purge(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     const item = present;
-    if (item == 0 || itemVersion(item) > field(FLAG_VERSION)) {
+    if (item == 0 || toldVersion(item) > field(FLAG_VERSION)) {
       answerStatus(STATUS_NOT_FOUND);
       return DONE;
     }

@@ -22,12 +22,13 @@ import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isOfOtherBucket, isTentative, loadEntry, overflowOf,
 } from "../table";
 import { BUCKET_BYTES, outboxAt_, tableAt, tableBuckets } from "../layout";
-import { STATE_LIVE, itemKeyAt, itemKeyLength, itemState, itemVersion, sameBytes } from "../item";
+import { STATE_LIVE, itemKeyAt, itemKeyLength, itemState, sameBytes } from "../item";
 import { answer, answerStatus, answersBytes } from "../answer";
 import { field, has, keyAt, keyLength } from "../request";
 import { isAlive, isRemembered } from "../entry";
 import { spend } from "../effort";
 import { markOf } from "../mark";
+import { toldVersion } from "../lapse";
 import { DONE } from "./outcome";
 
 const MARK_BYTES: u32 = 4;
@@ -122,7 +123,7 @@ function append(entry: u64, home: u32, from: u32): void {
   bodyBytes += 2 + length;
   keysLeft--;
   if (!has(FLAG_PEEK)) return;
-  store<u64>(to + 2 + length, itemVersion(item));
+  store<u64>(to + 2 + length, toldVersion(item));
   store<u32>(to + 2 + length + FIELD_BYTES, markOf(item));
   bodyBytes += FIELD_BYTES + MARK_BYTES;
 }

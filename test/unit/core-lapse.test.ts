@@ -32,20 +32,21 @@ function drain(rig: Rig): void {
 }
 
 describeStores('an item that expires among peers', (open) => {
-  test('leaves a tombstone under its version, which hides what is older for a day', () => {
+  test('leaves a tombstone below its version, which hides what is older for a day', () => {
     const rig = peering(open);
     const { version = 0n } = rig.set('key', 'v'.repeat(5000), { ttlMs: 10 });
     rig.nowMs += 10;
-    expect(peek(rig, 'key')).toMatchObject({ status: STATUS.NOT_FOUND, version });
+    const gone = { status: STATUS.NOT_FOUND, version: version - 1n };
+    expect(peek(rig, 'key')).toMatchObject(gone);
     const bytes = rig.store.stats().itemBytes;
     expect(sweep(rig)).toBe(1);
     expect(sweep(rig)).toBe(0);
     expect(rig.store.stats()).toMatchObject({ items: 1, tombstones: 1, expired: 1 });
     expect(rig.store.stats().itemBytes).toBeLessThan(bytes - 5000 + 100);
-    expect(peek(rig, 'key')).toEqual({ status: STATUS.NOT_FOUND, version, forgotten: 0n });
+    expect(peek(rig, 'key')).toEqual({ ...gone, forgotten: 0n });
     const older = { op: OP.MERGE, key: 'key', value: 'old', flags: FLAG.VERSION };
     expect(rig.one({ ...older, version: version - 1n }).status).toBe(STATUS.EXISTS);
-    expect(rig.one({ ...older, version }).status).toBe(STATUS.EXISTS);
+    expect(rig.one({ ...older, version, expiryMs: rig.nowMs + 5 }).status).toBe(STATUS.EXISTS);
     rig.nowMs += DAY_MS - 1;
     expect(sweep(rig)).toBe(0);
     expect(rig.get('key')).toBeUndefined();
@@ -74,6 +75,15 @@ describeStores('an item that expires among peers', (open) => {
     expect(rig.set('key', 'w', { flags: FLAG.IF_ABSENT }).version).toBeGreaterThan(version);
     expect(rig.get('key')).toBe('w');
     expect(rig.store.stats()).toMatchObject({ items: 1, tombstones: 0 });
+  });
+
+  test('is purged under the version that is told of it', () => {
+    const rig = peering(open);
+    rig.set('key', 'v', { ttlMs: 10 });
+    rig.nowMs += 10;
+    const { version = 0n } = peek(rig, 'key');
+    rig.one({ op: OP.DELETE, key: 'key', flags: FLAG.PEEK | FLAG.VERSION, version });
+    expect(rig.store.stats().items).toBe(0);
   });
 
   test('leaves none once a clear has passed over it', () => {
@@ -105,12 +115,11 @@ describeBuilds('tombstones of expired items', (open) => {
     const versions = ({ body }: { body: Uint8Array }) =>
       entriesOf({ cursor: 0n, body }).map((one) => one.version);
     const scan = () => rig.one({ op: OP.SCAN, flags: FLAG.PEEK | FLAG.CURSOR, cursor: 0n });
-    const before = versions(scan());
+    expect(versions(scan())).toEqual([version]);
     rig.nowMs += 10;
-    expect(versions(scan())).toEqual(before);
+    expect(versions(scan())).toEqual([version - 1n]);
     sweep(rig);
-    expect(versions(scan())).toEqual(before);
-    expect(before).toEqual([version]);
+    expect(versions(scan())).toEqual([version - 1n]);
     expect(rig.one({ op: OP.SCAN, flags: FLAG.CURSOR, cursor: 0n }).body.length).toBe(0);
   });
 
@@ -153,7 +162,7 @@ describeBuilds('tombstones of expired items', (open) => {
     for (const [n, version] of first.entries()) {
       const said = peek(rig, `brief 0 ${n}`);
       if (said.version === undefined) expect(said.forgotten).toBeGreaterThanOrEqual(version);
-      else expect(said.version).toBe(version);
+      else expect(said.version).toBe(version - 1n);
     }
   });
 });

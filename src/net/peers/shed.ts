@@ -3,8 +3,8 @@
  * that it has, and where that is newer than what any owner in good standing has, it takes over what
  * the leader of the key has. What one of them has stays, since they tell each other.
  *
- * Everything is a merge, so what is to go is outdone, not removed: by the leader's value under the
- * version that comes next, or by a tombstone under the same version, which wins. So the log of this
+ * Everything is a merge, so what is to go is outdone, not removed: by the leader's value under a
+ * version just above, or by a tombstone under the same version, which wins. So the log of this
  * node says the same when it is read again, and whatever the leader changes from now on is newer.
  */
 import type { Timers } from '../../base/timers.js';
@@ -110,6 +110,7 @@ function outdo(
 function outdoing(said: Said, version: bigint): Said {
   const isThere = said.version !== undefined && !said.tombstone;
   if (said.version !== undefined && said.version > version) return said;
-  if (isThere) return { ...said, version: version + 1n };
+  // What has expired here is listed one below its version.
+  if (isThere) return { ...said, version: version + 2n };
   return { ...said, version, tombstone: true };
 }

@@ -73,14 +73,14 @@ describe('nodes that compare themselves', () => {
     const version = a.held('{tag}ended') ?? 0n;
     a.rig.nowMs += 10;
     a.rig.lane.sweep(a.rig.nowMs, a.rig.lane.sweepLines());
-    b.merge('{tag}ended', version);
+    b.rig.set('{tag}ended', 'v', { ttlMs: 10 });
     b.merge('{tag}older', version - 1n);
     b.merge('{tag}newer', version + 1n);
     b.merge('other', version - 1n);
     const report = await a.compareWith(b);
     expect(report).toMatchObject({ complete: true, slots: 2, repaired: 3 });
     // The tombstone says it of its key, so that of others nothing is held to be forgotten.
-    expect([a.held('{tag}ended'), a.rig.get('{tag}ended')]).toEqual([version, undefined]);
+    expect([a.held('{tag}ended'), a.rig.get('{tag}ended')]).toEqual([version - 1n, undefined]);
     expect(a.held('{tag}older')).toBe(version - 1n);
     expect([a.held('{tag}newer'), a.held('other')]).toEqual([version + 1n, version - 1n]);
   });
@@ -112,6 +112,27 @@ describe('nodes that compare themselves', () => {
     }
     expect(await b.compareWith(a)).toMatchObject({ complete: true, slots: 0 });
     expect(await a.compareWith(b)).toMatchObject({ complete: true, slots: 0 });
+  });
+
+  test('lose nothing to a clock that was ahead, whose node gets back what it buried', async () => {
+    const [a, b] = [new Side(), new Side()];
+    for (const { rig } of [a, b]) rig.set('key', 'v', { ttlMs: 60_000 });
+    a.rig.nowMs += 288_000;
+    expect(await b.compareWith(a)).toMatchObject({ complete: true, repaired: 0 });
+    a.rig.lane.sweep(a.rig.nowMs, a.rig.lane.sweepLines());
+    a.rig.nowMs -= 288_000;
+    expect(await b.compareWith(a)).toMatchObject({ complete: true, repaired: 0 });
+    expect(await a.compareWith(b)).toMatchObject({ complete: true, repaired: 1 });
+    expect([a.rig.get('key'), b.rig.get('key')]).toEqual(['v', 'v']);
+  });
+
+  test.each([false, true])('get nothing back from a clock behind (swept: %s)', async (isSwept) => {
+    const [a, b] = [new Side(), new Side()];
+    for (const { rig } of [a, b]) rig.set('key', 'v', { ttlMs: 60_000 });
+    a.rig.nowMs += 60_000;
+    if (isSwept) a.rig.lane.sweep(a.rig.nowMs, a.rig.lane.sweepLines());
+    expect(await a.compareWith(b)).toMatchObject({ complete: true, repaired: 0 });
+    expect(a.rig.get('key')).toBeUndefined();
   });
 
   test('settle which stays of two values that have one version', async () => {

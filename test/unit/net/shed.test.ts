@@ -45,3 +45,13 @@ test('nothing is decided while one of them is silent', async () => {
   expect(await shed()).toEqual({ complete: false, shed: 0 });
   expect(a.held('new')).toBe(FIRST);
 });
+
+test('what only this node had, and has expired, gives way to what the leader has', async () => {
+  const { a, b, shed } = three();
+  b.rig.set('key', 'theirs', { ttlMs: 60_000 });
+  a.rig.nowMs += 5;
+  a.rig.set('key', 'own', { ttlMs: 10 });
+  a.rig.nowMs += 10;
+  expect(await shed()).toEqual({ complete: true, shed: 1 });
+  expect(a.rig.get('key')).toBe('theirs');
+});
