@@ -103,14 +103,17 @@ export class Client {
   readonly #settings: Settings;
   readonly #clock: Clock;
   readonly #router: Router;
-  readonly #readThrough = new ReadThrough({
-    get: (key, options) => this.get(key, options),
-    set: (key, value, options) => {
-      const timeoutMs = Math.min(this.#timeoutMs(options), STORE_MS);
-      const brief = { ...options, timeoutMs };
-      return this.#call(() => setRequest(key, value, brief, false), readDone, brief);
+  readonly #readThrough = new ReadThrough(
+    {
+      get: (key, options) => this.get(key, options),
+      set: (key, value, options) => {
+        const timeoutMs = Math.min(this.#timeoutMs(options), STORE_MS);
+        const brief = { ...options, timeoutMs };
+        return this.#call(() => setRequest(key, value, brief, false), readDone, brief);
+      },
     },
-  });
+    () => this.#clock.monotonicMs(),
+  );
   /** What the client has written, where the option `session` asks for it. */
   readonly session: Session | undefined;
 

@@ -16,7 +16,7 @@ import type { Timer } from '../base/timers.js';
 import { AnswerReader } from '../protocol/answerReader.js';
 import { DisconnectedError, OrlopError, ProtocolError } from '../protocol/errors.js';
 import type { Greeting } from '../protocol/hello.js';
-import { CLOSE_NORMAL } from '../protocol/wire.js';
+import { CLOSE_NORMAL, CLOSE_TOO_MANY } from '../protocol/wire.js';
 import { backoffMs } from './backoff.js';
 import { type EventListener, guarded } from './events.js';
 import { finalErrorOf, helloFrame, isFinal, readGreeting } from './handshake.js';
@@ -44,7 +44,7 @@ type State = 'resting' | 'connecting' | 'greeting' | 'up' | 'ended';
 const CLOSING_MS = 1000;
 /** A connection that was up for so long counts as a success, in milliseconds. */
 const LASTING_MS = 1000;
-/** The longest wait before a node is asked again that will never take us, in milliseconds. */
+/** The longest wait before a node is asked again that has refused us, in milliseconds. */
 const REFUSED_MS = 5000;
 
 /**
@@ -222,7 +222,9 @@ export class Link {
     this.#abandon();
     this.#state = 'resting';
     const { backoffMinMs, backoffMaxMs } = this.#settings;
-    const [minMs, maxMs] = isRefused ? [REFUSED_MS, REFUSED_MS] : [backoffMinMs, backoffMaxMs];
+    const isFull = error instanceof DisconnectedError && error.closeCode === CLOSE_TOO_MANY;
+    const [minMs, maxMs] =
+      isRefused || isFull ? [REFUSED_MS, REFUSED_MS] : [backoffMinMs, backoffMaxMs];
     const retryInMs = backoffMs(this.#round, minMs, maxMs, this.#runtime.random);
     this.#attempt++;
     // A program that has nothing else to do may end; one that waits for a call has its deadline.

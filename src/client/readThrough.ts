@@ -16,6 +16,9 @@ import type { CallOptions, Client } from './client.js';
 /** How `getOrSet` reads, and for how long it stores. */
 export type GetOrSetOptions = Expiry & CallOptions;
 
+/** What has been in the making for so long may never end: the next who asks makes it, too. */
+const AGAIN_MS = 30_000;
+
 /** Names a key; bytes that are text are called like that. */
 function nameOf(key: Key): string {
   if (typeof key === 'string') return key;
@@ -26,8 +29,12 @@ function nameOf(key: Key): string {
 
 /** A value on its way to all who asked for it. */
 interface Run {
-  value: Promise<unknown> | undefined;
-  /** Its key was changed since it began. */
+  readonly value: Promise<unknown>;
+  /** Adds an attempt; the first that ends settles `value`. */
+  readonly race: (attempt: Promise<unknown>) => void;
+  /** From when on another attempt is made, on the monotonic clock. */
+  againMs: number;
+  /** Its key was changed since it began, or it has ended. */
   outdated: boolean;
   /** Makes copies of it for those who joined. */
   copy?: () => unknown;
@@ -36,10 +43,12 @@ interface Run {
 /** Of one client; see the top of this file. */
 export class ReadThrough {
   readonly #cache: Pick<Client, 'get' | 'set'>;
+  readonly #monotonicMs: () => number;
   readonly #runs = new Map<string, Run>();
 
   /** `cache` does not tell of what is set here. */
-  constructor(cache: Pick<Client, 'get' | 'set'>) {
+  constructor(cache: Pick<Client, 'get' | 'set'>, monotonicMs: () => number) {
+    this.#monotonicMs = monotonicMs;
     this.#cache = cache;
   }
 
@@ -53,17 +62,28 @@ export class ReadThrough {
     setRequest(key, '', options, false);
     const name = nameOf(key);
     const begun = this.#runs.get(name);
-    if (begun !== undefined) {
-      const value = await begun.value;
-      begun.copy ??= copierOf(value);
-      return begun.copy();
+    const run = begun ?? this.#begin(name);
+    const nowMs = this.#monotonicMs();
+    if (nowMs >= run.againMs) {
+      run.againMs = nowMs + AGAIN_MS;
+      run.race(this.#read(run, key, make, options));
     }
-    const run: Run = { value: undefined, outdated: false };
-    run.value = this.#read(run, key, make, options).finally(() => {
-      if (this.#runs.get(name) === run) this.#runs.delete(name);
+    if (begun === undefined) return run.value;
+    const value = await run.value;
+    run.copy ??= copierOf(value);
+    return run.copy();
+  }
+
+  #begin(name: string): Run {
+    let race: Run['race'] = () => {};
+    const value = new Promise((resolve, reject) => {
+      race = (attempt) => void attempt.then(resolve, reject);
+    }).finally(() => {
+      if (this.#runs.get(name) === run) this.#forget(name);
     });
+    const run: Run = { value, race, againMs: 0, outdated: false };
     this.#runs.set(name, run);
-    return run.value;
+    return run;
   }
 
   async #read(run: Run, key: Key, make: () => unknown, options: GetOrSetOptions): Promise<unknown> {

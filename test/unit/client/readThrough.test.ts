@@ -140,3 +140,13 @@ describe('what is read through the cache', () => {
     expect(old.value).toBe('old');
   });
 });
+
+test('what is never made does not hold its key for good', async () => {
+  const { world, client, shelf, settle, old } = await stage();
+  const joined = fateOf(client.getOrSet(KEY, () => 'too early'));
+  for (let seconds = 0; seconds < 30; seconds++) await world.pass(1000).then(settle);
+  const late = fateOf(client.getOrSet(KEY, () => 'new'));
+  await settle();
+  expect([old.value, joined.value, late.value]).toEqual(['new', 'new', 'new']);
+  expect(shelf.items.get(KEY)).toBe('new');
+});

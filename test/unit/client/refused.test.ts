@@ -85,3 +85,10 @@ test('one of several addresses that refuses is not the end, but all of them are'
   expect(late.error).toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'none' });
   expect(world.awake).toBe(false);
 });
+
+test('a node that has as many connections as it may is left alone for a while', () => {
+  const world = new World();
+  world.connect();
+  world.socket.events.closed(1013, 'full', undefined);
+  expect(world.events.at(-1)).toMatchObject({ type: 'disconnected', retryInMs: 2500 });
+});
