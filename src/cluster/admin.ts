@@ -213,7 +213,7 @@ export class ClusterAdmin {
       const unheard = await this.#pace.change(order);
       return jsonReport(200, { ...this.#pace.document, unheard });
     }
-    if (body !== undefined && Object.keys(body as object).length > 0) {
+    if (body !== undefined && JSON.stringify(body) !== '{}') {
       const message = 'say {"rate": bytes a second, "threshold": percent}, or nothing';
       return refusal(400, 'BAD_REQUEST', message);
     }

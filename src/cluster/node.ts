@@ -9,10 +9,9 @@ import { LINK_TOPICS } from '../base/links.js';
 import { systemRandom } from '../base/random.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
-import { parseKeys } from '../config/clusterKeys.js';
 import type { ClusterConfig, Config } from '../config/config.js';
 import { hostOf } from '../config/host.js';
-import { readFile, readSecretFile } from '../config/readFile.js';
+import { readFile } from '../config/readFile.js';
 import type { Channel, ChannelFigures } from '../gossip/channel.js';
 import {
   Discovery,
@@ -40,12 +39,11 @@ import { complaintsTo } from './complaints.js';
 import type { SeatedCouncil } from './council.js';
 import { Departure } from './departure.js';
 import { Invitations } from './invitations.js';
+import { watchKeys } from './keyWatch.js';
 import { rangesFor } from './ranges.js';
 import { rememberedName, seatCouncil } from './seat.js';
 import type { Splitting } from './splitting.js';
 
-/** How often a file of keys is read again, in milliseconds. */
-const KEYS_EVERY_MS = 2_000;
 /** A second process with this node's name is a mistake that somebody has to mend. */
 const RIVALRY_SHOWS = 3;
 
@@ -113,43 +111,18 @@ function formerSource(view: ClusterView): SeedSource {
 }
 
 function fileSource(path: string): SeedSource {
-  return textSource(() => attempt(() => readFile(path, 'file of nodes')));
+  return textSource(() => {
+    try {
+      return readFile(path, 'file of nodes');
+    } catch {
+      return undefined;
+    }
+  });
 }
 
 function sourcesOf({ join, joinFile }: ClusterConfig, view: ClusterView): SeedSource[] {
   const sources = [fixedSource(join.map(plainAddress)), formerSource(view)];
   return joinFile === undefined ? sources : [...sources, fileSource(joinFile)];
-}
-
-/** What is read, or nothing while it can't be. */
-function attempt(read: () => string): string | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
-}
-
-/** Reads a file of keys again and again, so that a key is changed without a restart. */
-function watchKeys(path: string, log: Log, changed: (keys: Uint8Array[]) => void): Timer {
-  const read = (): string | undefined => attempt(() => readSecretFile(path));
-  let last = read();
-  const timer = systemTimers.every(KEYS_EVERY_MS, () => {
-    const text = read();
-    if (text === undefined || text === last) return;
-    last = text;
-    const keys = parseKeys(text);
-    if (keys === undefined) {
-      log.warn(
-        { file: path },
-        'the file of cluster keys makes no sense, the keys stay as they are',
-      );
-      return;
-    }
-    changed(keys);
-    log.info({ file: path, keys: keys.length }, 'cluster keys read again');
-  });
-  return timer.unref();
 }
 
 const LOUD: readonly MemberState[] = ['dead', 'suspect'];
@@ -196,7 +169,8 @@ function openChannel({ config, socket, boot, log, rekey }: Parts): Opened {
     gossipKeys.replace(keys);
     rekey(keys);
   };
-  const watch = keyFile === undefined ? undefined : watchKeys(keyFile, log, changed);
+  const watch =
+    keyFile === undefined ? undefined : watchKeys(keyFile, { log, timers: systemTimers, changed });
   const shared = { clock: systemClock, random: systemRandom };
   const sealed = { datagrams: socket, gossipKeys, cluster, boot, ...shared };
   return { channel: new SealedChannel(sealed), watch };

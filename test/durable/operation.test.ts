@@ -117,7 +117,9 @@ describe('an operator', () => {
     await expect.poll(paced, LIMIT).toEqual({ ...pace, unheard: [] });
     const there = await (await fetch(`${b.httpUrl}/cache/partitioning`)).json();
     expect(there).toMatchObject({ pace });
-    expect((await send(a, '/cache/cluster/rebalance', 'POST', { rate: 1 })).status).toBe(400);
+    for (const wrong of [{ rate: 1 }, []]) {
+      expect((await send(a, '/cache/cluster/rebalance', 'POST', wrong)).status).toBe(400);
+    }
     expect(await orlop(['cluster', 'pace', '64mb', '--url', c.url])).toMatchObject({
       code: 0,
       stdout: expect.stringContaining('64mb a second, threshold 25 %'),
