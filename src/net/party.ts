@@ -23,6 +23,8 @@ export abstract class Party {
   claims: Map<number, Claim> | undefined;
   /** Bytes of its answers that wait until enough owners have a change. */
   owedBytes = 0;
+  /** Bytes that are held for its requests while other nodes are asked. */
+  relayedBytes = 0;
   /** What it has to see of its own writes, if it wants to. */
   session: PartySession | undefined;
   /** True for another node, whose requests are for this one. */

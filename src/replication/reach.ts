@@ -4,7 +4,7 @@
  *
  *   0 moved i32 | 4 work i32 | 8 rows i32 | 16 run u64 | 24 turn u64
  *   32 skew i32, ms | 36 longest skew i32, ms | 40 changes refused as ahead i32 | 44 doubts
- *   52 renamed i32 | 64 rows
+ *   52 renamed i32 | 56 right time less monotonic time i32, ms | 60 late i32 | 64 rows
  *   row   0 length of id u32 | 4 generation i32 | 8 connected i32 | 12 whole i32 | 16 id, 64 bytes
  *         80 run of the peer u64 | 88 attained u64 | 96 wanted i32 | 100 doubts i32
  *         128 position u32 for each source
@@ -25,6 +25,7 @@
  * peer, up to which this node has made up for everything that the peer gave up telling it.
  * For the doubts, this node's and those that its peers tell, see `doubts.ts`.
  */
+import type { Clock } from '../base/clock.js';
 import { Mark } from '../base/mark.js';
 import { Doubts, isLackingBy } from './doubts.js';
 
@@ -39,6 +40,8 @@ const REFUSED = 10;
 const DOUBTS = 11;
 const DOUBTS_END = 13;
 const RENAMED = 13;
+const RIGHT = 14;
+const LATE = 15;
 /** Clocks may be as far apart as they like. */
 const ANY_SKEW_MS = 2 ** 31 - 1;
 const HEAD_BYTES = 64;
@@ -69,6 +72,7 @@ export class Reach {
   /** Rows by id, as far as this thread has seen them. */
   readonly #rows = new Map<string, number>();
   #renamed = 0;
+  #heededMs = 0;
 
   constructor(buffer: SharedArrayBuffer) {
     this.buffer = buffer;
@@ -108,6 +112,38 @@ export class Reach {
   setSkew(skewMs: number): void {
     const far = Math.max(-ANY_SKEW_MS, Math.min(ANY_SKEW_MS, Math.round(skewMs)));
     Atomics.store(this.#words, SKEW, far);
+  }
+
+  /** Notes the right time at a moment of the monotonic clock, which all threads share. */
+  setRightTime(rightMs: number, monotonicMs: number): void {
+    Atomics.store(this.#words, RIGHT, (rightMs - monotonicMs) | 1);
+  }
+
+  /**
+   * Any thread, with what its clock has just shown: notices a jump ahead before the main thread
+   * does. Every change made until then would have a version from the future.
+   */
+  heedClock(nowMs: number, clock: Clock): void {
+    if (nowMs === this.#heededMs) return;
+    this.#heededMs = nowMs;
+    const right = Atomics.load(this.#words, RIGHT);
+    const skewMs = (nowMs - clock.monotonicMs() - right) | 0;
+    if (right !== 0 && skewMs > this.maxSkewMs && !this.isOff) this.setSkew(skewMs);
+  }
+
+  /** Whether what this node has counts towards a read at `quorum`. */
+  get countsForQuorum(): boolean {
+    return !this.doubts.isLacking && !this.isOff;
+  }
+
+  /** Changes have come from a node that knew other owners: the present ones may lack them. */
+  noteLate(): void {
+    Atomics.store(this.#words, LATE, 1);
+  }
+
+  /** Whether some have, since this was asked last. */
+  takeLate(): boolean {
+    return Atomics.exchange(this.#words, LATE, 0) !== 0;
   }
 
   /** Whether this node's clock is so far off that it takes no changes. */

@@ -275,7 +275,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'stale-counts': {
     scenario: 'stale',
     file: 'src/net/peers/fences.js',
-    find: 'if (epoch < number) {',
+    find: 'if (epoch < known.number) {',
     replace: 'if (false) {',
     what: 'nobody tells an owner that knows an older configuration that it does',
   },

@@ -41,6 +41,8 @@ export interface ClocksParts {
   readonly forwarder: () => Forwarder | undefined;
   /** Asks a member over gossip for its doubts. */
   readonly askDoubts: DigestClient['askDoubts'];
+  /** The clock is right again; items may have expired early by it. */
+  readonly onRight: () => void;
 }
 
 /** How often peers are asked. */
@@ -55,6 +57,7 @@ export class Clocks {
   readonly #parts: ClocksParts;
   readonly #skew = new Skew();
   #askMs = 0;
+  #isOff = false;
 
   constructor(parts: ClocksParts) {
     this.#parts = parts;
@@ -71,15 +74,8 @@ export class Clocks {
    * connected, and those that only live.
    */
   tick(peers: Iterable<Member>, others: Iterable<Member>): void {
-    const { clock, reach, log } = this.#parts;
-    const monotonicMs = clock.monotonicMs();
-    const skewMs = Math.round(this.#skew.ofMs(clock.nowMs(), monotonicMs));
-    const wasOff = reach.isOff;
-    reach.setSkew(skewMs);
-    if (wasOff !== reach.isOff) {
-      const what = wasOff ? 'the clock is right again' : 'the clock is off: no changes are taken';
-      log.warn({ skewMs, maxSkewMs: reach.maxSkewMs }, what);
-    }
+    const monotonicMs = this.#parts.clock.monotonicMs();
+    this.#judge(monotonicMs);
     if (monotonicMs < this.#askMs) return;
     this.#askMs = monotonicMs + EVERY_MS;
     const members = [...peers];
@@ -88,6 +84,21 @@ export class Clocks {
     for (const { id } of others) {
       this.#parts.askDoubts(id, (doubts) => this.#note(id, doubts));
     }
+  }
+
+  #judge(monotonicMs: number): void {
+    const { clock, reach, log, onRight } = this.#parts;
+    const nowMs = clock.nowMs();
+    const skewMs = Math.round(this.#skew.ofMs(nowMs, monotonicMs));
+    reach.setRightTime(nowMs - skewMs, monotonicMs);
+    reach.setSkew(skewMs);
+    if (this.#isOff === reach.isOff) return;
+    this.#isOff = !this.#isOff;
+    const what = this.#isOff
+      ? 'the clock is off: no changes are taken'
+      : 'the clock is right again';
+    log.warn({ skewMs, maxSkewMs: reach.maxSkewMs }, what);
+    if (!this.#isOff) onRight();
   }
 
   #note(id: string, doubts: number | undefined): void {

@@ -14,12 +14,15 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CLEAR, OP_FENCE, OP_MERGE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
 import { type Fence, fenceOf } from '../../replication/fence.js';
+import type { Reach } from '../../replication/reach.js';
+import type { Configuration } from '../../ring/configuration.js';
 import type { ClusterView } from '../../ring/view.js';
 import type { Party } from '../party.js';
 
 /** What fences are seen to with. */
 export interface FencesParts {
   readonly view: ClusterView;
+  readonly reach: Pick<Reach, 'noteLate'>;
   readonly deliver: (party: Party, answers: Uint8Array) => void;
 }
 
@@ -41,7 +44,7 @@ export class Fences {
     const fence = fenceOf(frame);
     const { view } = this.#parts;
     if (fence !== undefined && view.configuration !== undefined && !view.isLed) {
-      return this.#passAlike(party, frame, fence, view.configuration.number);
+      return this.#passAlike(party, frame, fence, view.configuration);
     }
     const status = this.#judge(fence);
     if (status !== STATUS.OK || fence === undefined) {
@@ -58,9 +61,11 @@ export class Fences {
     party: Party,
     frame: Uint8Array,
     { id, epoch, end }: Fence,
-    number: number,
+    known: Configuration,
   ): Uint8Array | undefined {
-    if (epoch < number) {
+    // While partitions move it is enough that all compare themselves when that is settled.
+    if (epoch < known.epoch && known.leaving === undefined) this.#parts.reach.noteLate();
+    if (epoch < known.number) {
       const status = STATUS.VERSION_MISMATCH;
       this.#parts.deliver(party, answerMessage({ id, opcode: OP_FENCE, status }));
     }

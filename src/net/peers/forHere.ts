@@ -51,8 +51,9 @@ export function isForHere(
   ownsAll: boolean,
 ): boolean {
   const isBehind = session !== undefined && session.unmet.length > 0;
-  if (view.isLed) return !isPeer && !isBehind && isForLeader(view, reach, frame);
   const nowMs = clock.nowMs();
+  reach.heedClock(nowMs, clock);
+  if (view.isLed) return !isPeer && !isBehind && isForLeader(view, reach, frame);
   // What came while this node stood still must not be decided before that is noticed.
   reach.doubts.heed(nowMs);
   const { isOff } = reach;

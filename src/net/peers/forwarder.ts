@@ -56,6 +56,8 @@ const LOOK_MS = 20;
 const FRAME_BYTES = 256 * 1024;
 /** What may wait for a connection to one node, in bytes; one request may in any case. */
 const WAITING_MAX = 8 * 1024 * 1024;
+/** What may wait in the socket to a node that reads slowly, in bytes. */
+const UNSENT_MAX = 64 * 1024 * 1024;
 
 /** One thread's; see the top of this file. */
 export class Forwarder {
@@ -87,9 +89,9 @@ export class Forwarder {
     const { frame } = road;
     if (frame.at + request.length > FRAME_BYTES) this.#seal(road);
     const heldBytes = road.waitingBytes + frame.at;
-    const isTooLong = request.length > road.maxFrameBytes;
-    if (isTooLong || (heldBytes > 0 && heldBytes + request.length > WAITING_MAX)) {
-      this.#parts.timers.soon(() => settle(isTooLong ? tooLarge(request) : undefined));
+    const refusal = refusalOf(road, request);
+    if (refusal !== undefined || (heldBytes > 0 && heldBytes + request.length > WAITING_MAX)) {
+      this.#parts.timers.soon(() => settle(refusal));
       return;
     }
     const { at } = frame;
@@ -228,11 +230,16 @@ export class Forwarder {
   }
 }
 
-/** What the other side would answer if it did not end the connection instead. */
-function tooLarge(request: Uint8Array): AnswerReader {
+/** The answer to a request that is not sent: the other side would hang up, or is far behind. */
+function refusalOf({ maxFrameBytes, link }: Road, request: Uint8Array): AnswerReader | undefined {
+  if (request.length > maxFrameBytes) return answerTo(request, STATUS.TOO_LARGE);
+  return (link.unsentBytes ?? 0) > UNSENT_MAX ? answerTo(request, STATUS.BUSY) : undefined;
+}
+
+function answerTo(request: Uint8Array, status: number): AnswerReader {
   const opcode = request[REQUEST_OPCODE_AT] ?? 0;
   const reader = new AnswerReader();
-  reader.reset(answerMessage({ id: 0, opcode, status: STATUS.TOO_LARGE }));
+  reader.reset(answerMessage({ id: 0, opcode, status }));
   reader.next();
   return reader;
 }

@@ -28,6 +28,7 @@ import {
 import { resolve } from '../../replication/findings.js';
 import { type Owners, Tally } from '../../replication/tally.js';
 import type { Member } from '../../ring/configuration.js';
+import type { Allowance } from './allowance.js';
 import { countedQuestion, repairOf, type Said, saidBy } from './said.js';
 
 /** What a read works with. */
@@ -41,6 +42,8 @@ export interface ManyReadParts {
   readonly number: number;
   /** Who has to answer besides; owners or not. */
   readonly required?: ReadonlySet<string>;
+  /** An answer that this does not cover counts as none. */
+  readonly allowance: Pick<Allowance, 'covers'>;
   /** Whether owners that lack the newest are sent it. */
   readonly repairs: boolean;
   /** Unix milliseconds. */
@@ -64,6 +67,8 @@ export interface ManyReadParts {
 
 /** So long others are waited for who may know more than a majority. */
 const HEARING_MS = 250;
+/** Longer values are kept no longer than that for the repair of an owner that is silent. */
+const KEPT_BYTES = 16 * 1024;
 
 /** A read that several nodes are asked for. */
 export interface ManyAsked {
@@ -71,6 +76,7 @@ export interface ManyAsked {
   readonly flags: number;
   readonly level: Level;
   readonly groups: readonly (readonly Member[])[];
+  readonly allowance: Allowance;
   /** Who has to answer besides. */
   readonly required?: ReadonlySet<string>;
 }
@@ -108,7 +114,8 @@ class ManyRead {
   #heard(id: string, answer: AnswerReader | undefined): void {
     this.#silent.delete(id);
     if (answer?.status === STATUS.VERSION_MISMATCH) this.#parts.outdated();
-    const said = answer && saidBy(id, answer);
+    const hasRoom = answer && this.#parts.allowance.covers(answer.bodyEnd - answer.bodyAt);
+    const said = hasRoom ? saidBy(id, answer) : undefined;
     if (said !== undefined) this.#said.push(said);
     const verdict = said === undefined ? this.#tally.fail(id) : this.#tally.acknowledge(id);
     if (this.#over) {
@@ -135,6 +142,8 @@ class ManyRead {
     this.#hearing?.cancel();
     if (isReached) this.#answer();
     else this.#parts.done(plain(STATUS.UNAVAILABLE), false);
+    const isLong = this.#said.some(({ value }) => value.length > KEPT_BYTES);
+    if (isLong) this.#parts.timers.after(HEARING_MS, () => this.#said.splice(0));
   }
 
   get #newest(): Said | undefined {

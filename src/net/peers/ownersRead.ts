@@ -61,8 +61,8 @@ export function readFromOwners(
     ask: (owner, request, settle) => {
       const member = members.get(owner);
       const isOwn = owner === view.self;
-      // A node that has lost its memory says nothing to itself either.
-      const counts = read.level !== 'quorum' || !reach.doubts.isLacking;
+      // A node that does not count says nothing to itself either.
+      const counts = read.level !== 'quorum' || reach.countsForQuorum;
       if (isOwn && counts) inquire(request, settle);
       else if (!isOwn && member !== undefined) forwarder.ask(member, request, untilMs, settle);
       else queueMicrotask(() => settle(undefined));

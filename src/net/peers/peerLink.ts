@@ -37,6 +37,8 @@ export interface Link {
   readonly up: boolean;
   /** Whether the last attempt has failed, and none has succeeded since. */
   readonly failed: boolean;
+  /** Bytes that were sent and have not left yet, if any can wait. */
+  readonly unsentBytes?: number;
   /** Begins to connect. */
   start(): void;
   /** Gives the present connection up, to make another. */
@@ -118,6 +120,11 @@ export class PeerLink implements Link {
   /** Whether the last attempt has failed, and none has succeeded since. */
   get failed(): boolean {
     return this.#failed;
+  }
+
+  /** Bytes that were sent and have not left yet. */
+  get unsentBytes(): number {
+    return this.#socket?.bufferedAmount ?? 0;
   }
 
   /** Begins to connect. */

@@ -104,7 +104,8 @@ export class Peers {
     });
     const { client } = this.repairs;
     const askDoubts: ClocksParts['askDoubts'] = (id, settle) => client.askDoubts(id, settle);
-    this.#clocks = new Clocks({ clock, reach, log, forwarder, askDoubts });
+    const onRight = (): void => this.repairs.allSoon();
+    this.#clocks = new Clocks({ clock, reach, log, forwarder, askDoubts, onRight });
     const led = { view, reach, clocks: this.#clocks, hints: this.#hints, peers: this.#peers };
     this.leadership = new Leadership({ ...led, pump: () => this.#distributor.pump() });
     this.purger = new Purger({
@@ -213,6 +214,8 @@ export class Peers {
     const before = this.#position();
     const more = this.#distributor.pump();
     const nowMs = this.#parts.clock.monotonicMs();
+    // As if hints were lost: each peer is asked to compare itself.
+    if (this.#parts.reach.takeLate()) for (const id of this.#peers.keys()) this.#hints.lose(id);
     for (const { delivery } of this.#peers.values()) delivery.tick(nowMs);
     this.#clocks.tick(this.#living(true), this.#living(false));
     for (const peer of this.#peers.values()) peer.watch(nowMs);

@@ -103,6 +103,8 @@ export class Repairs {
   readonly #dueMs = new Map<string, number>();
   readonly #last = new Map<string, LastRepair>();
   #figures = { runs: 0, equal: 0, slots: 0, keys: 0, items: 0, itemBytes: 0, toldBytes: 0 };
+  /** Who is away, and the epoch in which it went. */
+  #away = new Map<string, number>();
   #running = false;
   #moving = false;
   #epoch = 0;
@@ -137,17 +139,27 @@ export class Repairs {
     });
     this.#backlog = new Backlog(parts);
     this.soundness = new Soundness(parts);
-    let away = new Set(view.away);
-    view.onLiveness(() => {
-      const now = new Set(view.away);
-      for (const id of away) if (!now.has(id)) this.soon(id);
-      const hasGone = [...now].some((id) => !away.has(id));
-      away = now;
-      if (!hasGone) return;
-      // The more there are, the longer it takes, so that not all are compared at once.
-      const withinMs = PAUSE_MS * this.#dueMs.size;
-      for (const id of this.#dueMs.keys()) this.#by(id, PAUSE_MS + parts.random.below(withinMs));
-    });
+    this.#followLiveness();
+    view.onLiveness(() => this.#followLiveness());
+  }
+
+  /** Who has gone may have told only some; who is back may tell only those that were owners. */
+  #followLiveness(): void {
+    const { view } = this.#parts;
+    const { epoch = 0 } = view.configuration ?? {};
+    const before = this.#away;
+    this.#away = new Map([...view.away].map((id) => [id, before.get(id) ?? epoch]));
+    const back = [...before].filter(([id]) => !this.#away.has(id));
+    for (const [id] of back) this.soon(id);
+    const hasGone = [...this.#away.keys()].some((id) => !before.has(id));
+    if (hasGone || back.some(([, known]) => known !== epoch)) this.allSoon();
+  }
+
+  /** There is cause to compare with all; the more there are the later, lest all are at once. */
+  allSoon(): void {
+    const withinMs = PAUSE_MS * this.#dueMs.size;
+    for (const id of this.#dueMs.keys())
+      this.#by(id, PAUSE_MS + this.#parts.random.below(withinMs));
   }
 
   /** Nodes are asked over these links, and answered. */

@@ -29,6 +29,7 @@ import { type Member, membersOf } from '../../ring/configuration.js';
 import type { ClusterView } from '../../ring/view.js';
 import type { Party } from '../party.js';
 import { alikeWay } from './alikeWay.js';
+import { Allowance } from './allowance.js';
 import type { Detour } from './claims.js';
 import { dealtByClock } from './clockDesk.js';
 import { tooEarly } from './early.js';
@@ -197,7 +198,7 @@ export class Switchboard {
     if (asked.level === 'one') return true;
     const isOutdated = Number(number ?? 0) < (view.configuration?.number ?? 0);
     if (isOutdated) return this.#refuse(asked, STATUS.VERSION_MISMATCH);
-    const mayTell = asked.level === 'all' || !reach.doubts.isLacking;
+    const mayTell = asked.level === 'all' || reach.countsForQuorum;
     return mayTell || this.#refuse(asked, STATUS.UNAVAILABLE);
   }
 
@@ -288,10 +289,20 @@ export class Switchboard {
     return true;
   }
 
+  /** Room for a request that waits for others; if there is none, it is answered. */
+  #allow(asked: Asked): Allowance | undefined {
+    const allowance = Allowance.open(asked.party, asked.bytes, this.#parts.maxWaitingBytes);
+    if (allowance === undefined) this.#refuse(asked, STATUS.BUSY);
+    return allowance;
+  }
+
   /** Begins anew where the answer is not `isSound`. */
   #readMany(asked: Asked, from: Asking, isSound = () => true): void {
     const { party, id, bytes, untilMs } = asked;
-    readFromOwners(this.#readParts, { ...asked, ...from }, untilMs, (answer) => {
+    const allowance = this.#allow(asked);
+    if (allowance === undefined) return;
+    readFromOwners(this.#readParts, { ...asked, ...from, allowance }, untilMs, (answer) => {
+      allowance.close();
       if (party.slot < 0) return;
       if (answer !== undefined && isSound()) {
         new DataView(answer.buffer, answer.byteOffset).setUint32(ID_AT, id, true);
@@ -307,20 +318,24 @@ export class Switchboard {
     const isRead = opcode === OP_GET;
     // At `one` only who may not decide refuses: then it is the next one who does, for all.
     const isFree = asked.level === 'one' || !dependsOnPresent(opcode, flags);
+    const allowance = this.#allow(asked);
+    if (allowance === undefined) return;
     askInTurn({
       targets,
       timers,
       hedgeMs: isRead ? HEDGE_MS : undefined,
       ask: (target, settle) => {
         if (party.slot < 0) return;
-        if (target.id !== view.self) forwarder.ask(target, bytes, untilMs, settle);
-        else if (this.#routeWithLevel(asked)) submit(party, bytes);
+        if (target.id !== view.self) return forwarder.ask(target, bytes, untilMs, settle);
+        allowance.close();
+        if (this.#routeWithLevel(asked)) submit(party, bytes);
       },
       goesOn: (answer) => {
         const isRefused = answer?.status === STATUS.UNAVAILABLE && isFree;
         return (answer ? isRefused : isRead) && clock.monotonicMs() < untilMs;
       },
       done: (answer, target) => {
+        allowance.close();
         if (party.slot < 0) return;
         if (answer === undefined) this.#giveUp(asked);
         else this.#pass(asked, target, answer);

@@ -5,6 +5,7 @@ import { Fences } from '../../../src/net/peers/fences.js';
 import { AnswerReader } from '../../../src/protocol/answerReader.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { encodeFence } from '../../../src/replication/fence.js';
+import { Reach } from '../../../src/replication/reach.js';
 import { type Configuration, NO_DIGEST, type Strategy } from '../../../src/ring/configuration.js';
 import { ClusterView } from '../../../src/ring/view.js';
 
@@ -44,7 +45,11 @@ class Peer extends Party {
 }
 
 /** What becomes of changes that `a` tells behind a fence: what is said to it, and what is left. */
-function passed(fence: number, strategy: Strategy | undefined): [number[], number | undefined] {
+function passed(
+  fence: number,
+  strategy: Strategy | undefined,
+  reach = Reach.create(1),
+): [number[], number | undefined] {
   const view = new ClusterView();
   view.identify('b');
   if (strategy !== undefined) view.learn(configurationOf(strategy));
@@ -58,13 +63,21 @@ function passed(fence: number, strategy: Strategy | undefined): [number[], numbe
     }
   };
   const frame = Buffer.concat([encodeFence(ID, 'a', fence), CHANGES]);
-  return [said, new Fences({ view, deliver }).pass(new Peer(), frame)?.length];
+  return [said, new Fences({ view, reach, deliver }).pass(new Peer(), frame)?.length];
 }
 
 describe('a fence', () => {
   test('where owners are alike says who knows more, and lets the changes through', () => {
     for (const number of [5, 6]) expect(passed(number, 'multi-master')).toEqual([[], 3]);
     expect(passed(4, 'multi-master')).toEqual([[STATUS.VERSION_MISMATCH], 3]);
+  });
+
+  test('from before owners changed is noted: the new ones were not told', () => {
+    const reach = Reach.create(1);
+    passed(3, 'multi-master', reach);
+    expect(reach.takeLate()).toBe(false);
+    passed(2, 'multi-master', reach);
+    expect([reach.takeLate(), reach.takeLate()]).toEqual([true, false]);
   });
 
   test('where owners have roles keeps out what a lower epoch tells', () => {

@@ -97,3 +97,16 @@ describe.each(['primary-replica', 'chain'] as const)('a frame under %s', (strate
 test('fields are counted by their flags', () => {
   expect([0, 1, 3, 0x40, 0x7f].map(fieldsIn)).toEqual([0, 1, 2, 1, 7]);
 });
+
+test('no change is for here from the moment in which the clock jumps ahead', () => {
+  const { view, party } = rig('multi-master', false);
+  const reach = Reach.create(1, undefined, 500);
+  const rightMs = 1_750_000_000_000;
+  reach.setRightTime(rightMs, 0);
+  const change = encodeRequest({ op: OP.SET, key: 'key', value: 'v' });
+  const isTaken = (passedMs: number, jumpedMs: number): boolean => {
+    const clock = { nowMs: () => rightMs + passedMs + jumpedMs, monotonicMs: () => passedMs };
+    return isForHere({ view, reach, clock }, party, change, true);
+  };
+  expect([isTaken(9000, 0), isTaken(9000, 400), isTaken(9000, 600)]).toEqual([true, true, false]);
+});

@@ -57,8 +57,13 @@ function connecting(maxFrameBytes = 64 * MIB) {
     timers,
     random: seededRandom(1),
     makeLink: ({ onUp }) => {
-      connect = () => onUp((frame) => sent.push(frame.length), undefined, maxFrameBytes);
-      return { up: false, failed: false, start() {}, drop() {}, stop() {} };
+      const link = { up: false, failed: false, unsentBytes: 0, start() {}, drop() {}, stop() {} };
+      const send = ({ length }: Uint8Array): void => {
+        sent.push(length);
+        link.unsentBytes += length;
+      };
+      connect = () => onUp(send, undefined, maxFrameBytes);
+      return link;
     },
   });
   const settled: (number | undefined)[] = [];
@@ -90,6 +95,14 @@ describe('what is passed on', () => {
     connect();
     expect(Math.max(...sent)).toBeLessThan(MIB);
     expect(sent.reduce((sum, length) => sum + length)).toBeGreaterThan((100 - refused) * 100_000);
+  });
+
+  test('does not pile up in the socket to a node that reads nothing', () => {
+    const { connect, ask, sent, settled } = connecting();
+    ask(1);
+    connect();
+    for (let n = 0; n < 5; n++) ask(16 * MIB);
+    expect([sent.length, settled]).toEqual([5, [STATUS.BUSY]]);
   });
 
   test('is refused if the other side would end the connection for it', () => {

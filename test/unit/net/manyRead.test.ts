@@ -33,7 +33,7 @@ function hasForgotten(cursor: bigint): AnswerReader {
 }
 
 /** A read of a key that `a`, `b` and `c` own; those away can't be reached. */
-function read(away = '') {
+function read(away = '', roomBytes = 100) {
   const timers = new HandTimers();
   const settles = new Map<string, (answer: AnswerReader | undefined) => void>();
   const versions: (bigint | undefined)[] = [];
@@ -43,6 +43,7 @@ function read(away = '') {
     owners: [['a', 'b', 'c']],
     level: 'quorum',
     number: 1,
+    allowance: { covers: (bytes) => bytes <= roomBytes },
     repairs: false,
     nowMs: () => timers.nowMs(),
     maxSkewMs: 0,
@@ -89,4 +90,10 @@ test('a majority is enough where nobody has let go of anything as new', () => {
   hear('b', hasForgotten(OLD));
   hear('a', has(NEW));
   expect(versions).toEqual([NEW]);
+});
+
+test('values for which there is no room are not kept, and the read fails', () => {
+  const { versions, hear } = read('', 0);
+  for (const id of ['a', 'b']) hear(id, has(NEW));
+  expect(versions).toEqual([undefined]);
 });

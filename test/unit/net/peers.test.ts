@@ -137,6 +137,24 @@ test('who lives and can not be connected to says over gossip whether it is behin
   peers.stop();
 });
 
+test('peers are asked to compare themselves when changes have come that they may lack', () => {
+  const { timers, view, peers, reach } = open();
+  view.learn(founding([member('a'), member('b')]));
+  const asked: string[] = [];
+  peers.repairs.serve({
+    serve: () => {},
+    request: (id, _topic, body) => {
+      if (decodeDigestRequest(body)?.kind === 'again') asked.push(id);
+    },
+  });
+  timers.pass(100);
+  expect(asked).toEqual([]);
+  reach.noteLate();
+  timers.pass(100);
+  expect(asked).toEqual(['b']);
+  peers.stop();
+});
+
 /** Here the fence in front of a frame is answered like all that is behind it. */
 const LED: Configuration = {
   ...founding([member('a'), member('b')]),

@@ -158,6 +158,18 @@ test('no replica is asked while the primary that has the write is slow', () => {
   expect(client.answers.map(({ status }) => status)).toEqual([OK, OK]);
 });
 
+test.each(['multi-master', 'primary-replica'] as const)('few reads wait for others: %s', (how) => {
+  const { timers, owner, client, read } = rig(how);
+  read();
+  owner.drop();
+  for (let n = 0; n < 5; n++) read();
+  owner.start();
+  timers.settle();
+  const { BUSY } = STATUS;
+  expect(client.answers.map(({ status }) => status)).toEqual([OK, BUSY, BUSY, OK, OK, OK]);
+  expect(client.relayedBytes).toBe(0);
+});
+
 test('a change that another node leads by now waits for nobody here', () => {
   const { owner, writeAnew } = rig('primary-replica');
   owner.start();
