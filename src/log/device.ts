@@ -92,6 +92,9 @@ class SystemFile implements DeviceFile {
 const FILE_MODE = 0o600;
 const FOLDER_MODE = 0o700;
 
+/** What file systems say that have no sync for folders, such as those shared with a host. */
+const NO_SUCH_SYNC: ReadonlySet<string> = new Set(['EINVAL', 'ENOTSUP']);
+
 /** The files of this machine. */
 export const systemDevice: Device = {
   makeFolder(folder) {
@@ -127,6 +130,8 @@ export const systemDevice: Device = {
     const descriptor = openSync(folder, constants.O_RDONLY);
     try {
       fsyncSync(descriptor);
+    } catch (error) {
+      if (!NO_SUCH_SYNC.has(codeOf(error) ?? '')) throw error;
     } finally {
       closeSync(descriptor);
     }

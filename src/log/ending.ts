@@ -15,7 +15,7 @@ export function readEnding(
   folder: string,
   file: ManifestFile,
 ): Summary | undefined {
-  const scan = new FileScan(device, logPath(folder, file.number), file.end);
+  const scan = new FileScan(device, logPath(folder, file.number), file.end, 2 * ENDING_BYTES);
   try {
     const offset = scan.fileBytes - ENDING_BYTES - scan.tagBytes;
     if (scan.header === undefined || offset < FILE_HEADER_BYTES || offset % 8 !== 0) {

@@ -66,11 +66,11 @@ export class FileScan {
   /** … up to here. */
   #to = 0;
 
-  /** Opens a file. Reads it only up to `end`, when that is given. */
-  constructor(device: Device, path: string, end?: number) {
+  /** Opens a file. Reads it only up to `end`, when that is given, and so much at once. */
+  constructor(device: Device, path: string, end?: number, chunkBytes = CHUNK_BYTES) {
     this.#file = device.openToRead(path);
     this.fileBytes = Math.min(end ?? Number.POSITIVE_INFINITY, this.#file.size());
-    const near = Math.max(FILE_HEADER_BYTES, Math.min(CHUNK_BYTES, this.fileBytes));
+    const near = Math.max(FILE_HEADER_BYTES, Math.min(chunkBytes, this.fileBytes));
     this.#raw = new Uint8Array(near);
     this.bytes = this.#raw;
     this.#load(0, Math.min(FILE_HEADER_BYTES, this.fileBytes));

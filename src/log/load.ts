@@ -3,7 +3,6 @@
  * the same log. The order does not matter, for every record is merged by its version.
  */
 import { Store, type StoreHandle } from '../arena/store.js';
-import type { Clock } from '../base/clock.js';
 import type { DamagePlace } from './damage.js';
 import type { Device } from './device.js';
 import { FileScan } from './fileScan.js';
@@ -59,8 +58,8 @@ export interface LoadTask {
   readonly cleared: bigint;
   /** What is loaded of values: all, all with their places, or of the long ones only the places. */
   readonly values: LoadValues;
-  /** Until when all notes that a key is gone are kept at least, Unix ms. */
-  readonly tombstoneMs: number;
+  /** What time it is as long as the log is loaded, Unix ms. */
+  readonly nowMs: number;
 }
 
 /** What came of it: nothing, or the damage that was found. */
@@ -71,7 +70,6 @@ export interface LoadResult {
 /** What loading needs from outside. */
 export interface LoadParts {
   readonly device: Device;
-  readonly clock: Clock;
   /** Blocks the thread. */
   readonly pause: (ms: number) => void;
 }
@@ -112,7 +110,7 @@ class Loader {
     this.#merger = new Merger({
       lane: store.openLane(task.lane),
       grants: store.constant('GRANTS_ALL'),
-      nowMs: () => parts.clock.nowMs(),
+      nowMs: task.nowMs,
       pause: parts.pause,
     });
     this.#clearedHigh = Number(task.cleared >> 32n);
@@ -141,14 +139,13 @@ class Loader {
   }
 
   #loadBlock(scan: FileScan, walk: RecordWalk): void {
-    const nowMs = this.#parts.clock.nowMs();
     const { values } = this.#task;
     let records = 0;
     while (walk.next()) {
       if (walk.kind === 'summary') continue;
       records++;
       if (values === 'purges') this.#notePurge(scan, walk);
-      else if (this.#counts(scan, walk)) this.#loadRecord(scan, walk, nowMs);
+      else if (this.#counts(scan, walk)) this.#loadRecord(scan, walk);
     }
     this.#board.add(this.#task.thread, 'records', records);
     this.#board.add(this.#task.thread, 'bytes', scan.recordsEnd - scan.recordsAt);
@@ -163,22 +160,21 @@ class Loader {
     return { file: this.#file.place, at: offset + at - recordsAt };
   }
 
-  #loadRecord({ bytes, offset }: FileScan, walk: RecordWalk, nowMs: number): void {
-    const { values, tombstoneMs } = this.#task;
+  #loadRecord({ bytes, offset }: FileScan, walk: RecordWalk): void {
+    const { values, nowMs } = this.#task;
     const { kind, expiryMs } = walk;
     if (values === 'keys') {
       if (kind === 'put') this.#survivors?.add(bytes, walk.keyAt, walk.valueAt);
     } else if (kind === 'remove') {
-      // Among peers a removal says how long it is to be remembered.
-      this.#merger.bury(bytes, walk, Math.max(tombstoneMs, expiryMs));
+      this.#merger.bury(bytes, walk);
     } else if (expiryMs !== 0 && expiryMs <= nowMs) {
       // A value that has expired still hides older ones of its key.
-      this.#merger.bury(bytes, walk, tombstoneMs);
+      this.#merger.hide(bytes, walk);
     } else this.#loadPut(bytes, walk, offset);
   }
 
   #loadPut(bytes: Uint8Array, walk: RecordWalk, offset: number): void {
-    const { values, tombstoneMs } = this.#task;
+    const { values } = this.#task;
     const { valueLength } = walk;
     const long = values !== 'all' && valueLength >= TIER_LEAST_BYTES;
     const place = long ? { file: this.#file.number, offset } : undefined;
@@ -187,7 +183,7 @@ class Loader {
     if (fits && values !== 'left') this.#merger.put(bytes, walk, place);
     else if (fits && place !== undefined) this.#merger.leave(bytes, walk, place);
     // What has no room hides older values all the same.
-    else this.#merger.hide(bytes, walk, tombstoneMs);
+    else this.#merger.hide(bytes, walk);
   }
 
   /** Whether a record is to be loaded at all. */
@@ -213,7 +209,7 @@ class Loader {
 
   /** Whether a record is a removal among peers that is still to be remembered. */
   #isGrave({ kind, expiryMs }: RecordWalk): boolean {
-    return kind === 'remove' && expiryMs > this.#parts.clock.nowMs();
+    return kind === 'remove' && expiryMs > this.#task.nowMs;
   }
 
   #report(): void {

@@ -21,6 +21,9 @@
  * of compacted files are gathered first, as many as a share of the memory has room for, and their
  * records are loaded whatever their age (`survivors.ts`).
  *
+ * Times may not tell ages apart: after a clock was ahead, versions stay in one millisecond until it
+ * has caught up. Then the keys of the newest files are the survivors.
+ *
  * With a tier, memory holds values up to a share of it, and of those before that only where they
  * lie, as far as there is room: these rounds load stubs, and tombstones for what is too short for
  * one.
@@ -42,7 +45,7 @@ import type { Clock } from '../base/clock.js';
 import type { Timers } from '../base/timers.js';
 import { firstVersionOf, timeOf } from '../base/versionTime.js';
 import { LogDamage } from './damage.js';
-import type { LoadResult, LoadTask } from './load.js';
+import type { LoadResult, LoadTask, LoadValues } from './load.js';
 import { LoadBoard } from './loadBoard.js';
 import type { OpenedFile, OpenedLog } from './opening.js';
 import { Purges } from './purges.js';
@@ -75,8 +78,6 @@ const GRAVES_SHARE = 0.2;
 /** When something was evicted, the next try takes this share of what the last took for free. */
 const RETREAT = 0.7;
 const TRIES_MAX = 12;
-/** Tombstones are kept so long at least: loading is over by then, and nobody sweeps before. */
-const TOMBSTONE_MS = 600_000;
 const PROGRESS_MS = 1000;
 
 /** How far loading has come. */
@@ -157,6 +158,7 @@ function isRoomy(store: Store): boolean {
 type Span = Pick<LoadTask, 'sinceMs' | 'beforeMs'>;
 type Range = Span & Pick<LoadTask, 'values' | 'graves'>;
 
+const NEVER: Span = { sinceMs: 0, beforeMs: 0 };
 const ALWAYS: Span = { sinceMs: 0, beforeMs: Number.POSITIVE_INFINITY };
 
 /** Keys that are loaded whatever their age, and what their records have in compacted files. */
@@ -175,6 +177,8 @@ class Attempt {
   readonly #fill: number;
   /** Where the log says that keys became somebody else's; the first attempt finds them for all. */
   readonly #purges: Purges | undefined;
+  /** Nothing expires while the log is loaded: an older value would find its place free. */
+  readonly #nowMs: number;
   #sinceMs = 0;
   /** Of each key that was changed from then on, it is known what became of it. */
   #knownMs = 0;
@@ -189,6 +193,7 @@ class Attempt {
     this.#fill = fill;
     this.#purges = purges;
     this.store = parts.makeStore();
+    this.#nowMs = parts.clock.nowMs();
   }
 
   /**
@@ -211,7 +216,8 @@ class Attempt {
       let sinceMs = everything ? 0 : recency.fitsFromMs(freeBytes, beforeMs);
       if (sinceMs >= beforeMs) {
         // One span of time has more than what certainly fits, but most of it may be outdated.
-        if (!isFirst || this.#parts.tier || freeBytes < wholeBytes * DARING) break;
+        if (freeBytes < wholeBytes * DARING) break;
+        if (!isFirst || this.#parts.tier) return this.#loadByFiles(beforeMs, reservedBytes);
         sinceMs = 0;
       }
       const values = this.#parts.tier ? 'placed' : 'all';
@@ -226,6 +232,35 @@ class Attempt {
     }
     if (this.#parts.tier && beforeMs > 0) await this.#leave(beforeMs, graves);
     return !this.#evicted();
+  }
+
+  /** Fills the store with the keys of the newest files; false when something was evicted. */
+  async #loadByFiles(beforeMs: number, reservedBytes: number): Promise<boolean> {
+    const { opened, tier } = this.#parts;
+    const older = { sinceMs: 0, beforeMs, values: 'all' } as const;
+    const all = opened.files.toSorted((a, b) => a.place - b.place);
+    const files = all.filter((file) => hasAny(file, older));
+    const freeBytes = (): number => roomIn(this.store, this.#fill) - reservedBytes;
+    const leastBytes = freeBytes() * DARING;
+    for (let round = 0; round < ROUNDS_MAX && freeBytes() > leastBytes; round++) {
+      await this.#loadNewest(files, freeBytes(), tier ? 'placed' : 'all');
+      if (this.#evicted()) return false;
+    }
+    if (tier) await this.#loadNewest(all, this.#stubsFor(0), 'left');
+    this.#sinceMs = Math.min(beforeMs, timeOf(this.#totals.highest) + 1);
+    this.#knownMs = this.#sinceMs;
+    return !this.#evicted();
+  }
+
+  /** Takes files with so many bytes off the end, and loads all that the log has of their keys. */
+  async #loadNewest(files: OpenedFile[], bytes: number, values: LoadValues): Promise<void> {
+    let [first, left] = [files.length - 1, bytes - (files.at(-1)?.summary.bytes ?? 0)];
+    for (; first > 0; first--) {
+      left -= files[first - 1]?.summary.bytes ?? 0;
+      if (left < 0) break;
+    }
+    const { survivors } = await this.#gather(files.splice(first), bytes);
+    if (survivors !== undefined) await this.#load({ ...NEVER, values }, survivors);
   }
 
   /** How many tombstones there may be that are loaded whatever their age; 0 if too many. */
@@ -248,22 +283,31 @@ class Attempt {
   async #findSurvivors(roomBytes: number): Promise<Kept> {
     const { opened, tier } = this.#parts;
     const compacted = opened.files.filter((file) => file.compacted);
-    const { bytes, changes } = totalsOf(compacted.map(({ summary }) => summary));
-    if (tier || bytes === 0) return NOBODY;
-    const share = Math.min(1, (roomBytes * SURVIVORS_SHARE) / bytes);
+    return tier ? NOBODY : this.#gather(compacted, roomBytes * SURVIVORS_SHARE);
+  }
+
+  /** The keys of some files, or such a share of them that their records there have room. */
+  async #gather(files: readonly OpenedFile[], roomBytes: number): Promise<Kept> {
+    const { bytes, changes } = totalsOf(files.map(({ summary }) => summary));
+    if (bytes === 0) return NOBODY;
+    const share = Math.min(1, roomBytes / bytes);
     const survivors = Survivors.create(changes, share);
-    await this.#load({ ...ALWAYS, values: 'keys' }, survivors);
+    await this.#load({ ...ALWAYS, values: 'keys' }, survivors, files);
     return { survivors, bytes: bytes * share };
   }
 
   /** Loads where values lie that were written before, as far back as there is room for that. */
   async #leave(beforeMs: number, graves: number): Promise<void> {
-    const { bytes, changes, recency } = this.#totals;
-    const stubs = roomIn(this.store, this.#fill) / STUB_BYTES - graves;
-    const sinceMs = recency.fitsFromMs((stubs * bytes) / Math.max(1, changes), beforeMs);
+    const sinceMs = this.#totals.recency.fitsFromMs(this.#stubsFor(graves), beforeMs);
     if (sinceMs >= beforeMs && graves === 0) return;
     await this.#load({ sinceMs, beforeMs, values: 'left', graves: graves > 0 });
     this.#knownMs = sinceMs;
+  }
+
+  /** For how many bytes of records there is room as stubs, beside so many tombstones. */
+  #stubsFor(graves: number): number {
+    const { bytes, changes } = this.#totals;
+    return ((roomIn(this.store, this.#fill) / STUB_BYTES - graves) * bytes) / Math.max(1, changes);
   }
 
   #evicted(): boolean {
@@ -273,10 +317,14 @@ class Attempt {
   }
 
   /** Loads what is of a time, and all of the survivors. */
-  async #load(range: Range, survivors?: Survivors): Promise<void> {
-    const { opened, lanes, load, clock, timers, onProgress } = this.#parts;
+  async #load(
+    range: Range,
+    survivors?: Survivors,
+    among = this.#parts.opened.files,
+  ): Promise<void> {
+    const { opened, lanes, load, timers, onProgress } = this.#parts;
     const wanted = survivors ? { ...range, ...ALWAYS } : range;
-    const files = opened.files.filter((file) => hasAny(file, wanted));
+    const files = among.filter((file) => hasAny(file, wanted));
     if (files.length === 0) return;
     const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
     const board = LoadBoard.create(lanes.length);
@@ -284,11 +332,10 @@ class Attempt {
       const share = Math.min(1, board.sum('bytes') / Math.max(1, bytes));
       onProgress({ share, records: board.sum('records') });
     });
-    const tombstoneMs = clock.nowMs() + TOMBSTONE_MS;
     const { folder } = opened;
     const { cleared } = this.#totals;
     const store = this.store.handle;
-    const shared = { folder, files, store, board: board.buffer, cleared, tombstoneMs };
+    const shared = { folder, files, store, board: board.buffer, cleared, nowMs: this.#nowMs };
     const which = { ...range, survivors: survivors?.buffer, purges: this.#purges?.buffer };
     try {
       const tasks = lanes.map((lane, thread) => load({ ...shared, ...which, lane, thread }));
@@ -297,7 +344,7 @@ class Attempt {
       ticker.cancel();
     }
     const main = this.store.openLane(0);
-    for (const lane of lanes) main.takeOver(lane, clock.nowMs());
+    for (const lane of lanes) main.takeOver(lane, this.#nowMs);
     this.#bytes += board.sum('bytes');
     this.#records += board.sum('records');
     this.#taken += board.sum('taken');
@@ -319,10 +366,9 @@ class Attempt {
 }
 
 /** Whether a file may hold records with a time in this span that are looked for. */
-function hasAny({ summary, compacted }: OpenedFile, range: Range): boolean {
+function hasAny({ summary }: OpenedFile, range: Range): boolean {
   const { sinceMs, beforeMs, values, graves } = range;
   if (values === 'purges') return summary.purges > 0;
-  if (values === 'keys') return compacted;
   if (graves && summary.removes > 0) return true;
   if (summary.puts + summary.removes === 0) return false;
   return timeOf(summary.highest) >= sinceMs && timeOf(summary.lowest) < beforeMs;

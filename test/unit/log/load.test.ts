@@ -13,7 +13,6 @@ test('a short value without room hides older ones, and is not said to be removed
   fileOf(folder, 1, [[newer], [older]]).finish();
   const rig = new Rig({ lanes: 2, tier: { leastBytes: 512, bytes: 64 * MIB, stubs: 1000 } });
   const nowMs = START_MS + 1000;
-  const clock = { nowMs: () => nowMs, monotonicMs: () => 0 };
   const task = {
     folder,
     files: [{ number: 1, place: 0, end: undefined }],
@@ -27,9 +26,9 @@ test('a short value without room hides older ones, and is not said to be removed
     beforeMs: Number.POSITIVE_INFINITY,
     cleared: 0n,
     values: 'left',
-    tombstoneMs: nowMs + 1000,
+    nowMs,
   } as const;
-  const parts = { device: systemDevice, clock, pause: () => undefined };
+  const parts = { device: systemDevice, pause: () => undefined };
   expect(loadFiles(task, parts).damage).toBeUndefined();
   rig.nowMs = nowMs;
   const flags = FLAG.PEEK | FLAG.WITH_META;

@@ -96,7 +96,7 @@ export function replay(folder: string, nowMs: number): Rig {
   const merger = new Merger({
     lane: rig.lane,
     grants: rig.grants,
-    nowMs: () => nowMs,
+    nowMs,
     pause: () => undefined,
   });
   for (const { number } of readManifest(systemDevice, folder)?.files ?? []) {
@@ -104,7 +104,7 @@ export function replay(folder: string, nowMs: number): Rig {
     scanBlocks(scan, (walk) => {
       while (walk.next()) {
         if (walk.kind === 'put') merger.put(scan.bytes, walk);
-        else if (walk.kind === 'remove') merger.bury(scan.bytes, walk, nowMs + 3_600_000);
+        else if (walk.kind === 'remove') merger.bury(scan.bytes, walk);
       }
     });
     scan.close();

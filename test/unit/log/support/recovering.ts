@@ -1,4 +1,5 @@
 /** Recovery as a node does it, on the thread of the test. */
+import type { TierOptions } from '../../../../src/arena/arena.js';
 import { Store } from '../../../../src/arena/store.js';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
@@ -14,6 +15,9 @@ export interface RecoverOptions {
   readonly folder: string;
   readonly memoryBytes: number;
   readonly nowMs: number;
+  /** How far the clock moves on with each task; not at all by default. */
+  readonly loadMs?: number;
+  readonly tier?: TierOptions | undefined;
   readonly lanes?: number;
   readonly feedBytes?: number;
   readonly maxValueBytes?: number;
@@ -45,7 +49,8 @@ export async function recoverOpened(
   opened: OpenedLog,
   options: Omit<RecoverOptions, 'folder'>,
 ): Promise<RecoveredRig> {
-  const clock = { nowMs: () => options.nowMs, monotonicMs: () => performance.now() };
+  let { nowMs } = options;
+  const clock = { nowMs: () => nowMs, monotonicMs: () => performance.now() };
   const pause = (): void => undefined;
   const { memoryBytes, lanes = 2, feedBytes = 1 << 20, maxValueBytes = 1 << 20 } = options;
   const { device = systemDevice } = options;
@@ -60,12 +65,17 @@ export async function recoverOpened(
         feedBytes,
         maxValueBytes,
         policy: options.policy,
+        tier: options.tier,
         hashKey: HASH_KEY,
       });
     },
     lanes: Array.from({ length: lanes }, (_, n) => n + 1),
-    tier: false,
-    load: async (task: LoadTask) => loadFiles(task, { device, clock, pause }),
+    tier: options.tier !== undefined,
+    load: async (task: LoadTask) => {
+      const result = loadFiles(task, { device, pause });
+      nowMs += options.loadMs ?? 0;
+      return result;
+    },
     clock,
     timers: systemTimers,
     onProgress: () => undefined,
@@ -73,7 +83,7 @@ export async function recoverOpened(
   const arena = recovered.store.arenas[0];
   if (arena === undefined) throw new Error('a store without arenas');
   const rig = new Rig({}, 0, arena);
-  rig.nowMs = options.nowMs;
+  rig.nowMs = nowMs;
   return { rig, recovered, stores };
 }
 
