@@ -82,21 +82,30 @@ export function survivorReserve(): u32 {
   return attachedLanes() + 1;
 }
 
+/** Whether the segment that is being filled under `cursor` has room for so many bytes. */
+@inline
+export function hasRoom(cursor: u32, bytes: u32): bool {
+  const at = cursorAt(cursor);
+  return load<u32>(at, CURSOR_NEXT) + bytes <= load<u32>(at, CURSOR_END);
+}
+
+/** Takes room that there is. */
+@inline
+export function bump(cursor: u32, bytes: u32): u32 {
+  const at = cursorAt(cursor);
+  const item = load<u32>(at, CURSOR_NEXT);
+  store<u32>(at, item + bytes, CURSOR_NEXT);
+  allocated += bytes;
+  return item;
+}
+
 /**
  * Room for `bytes` under `cursor`, or 0 when no segment is free beyond `reserve`. A new segment
  * gets `age`, or the next one when that is 0.
  */
 export function allocate(cursor: u32, bytes: u32, reserve: u32, age: u64): u32 {
   assert(bytes <= segmentBytes);
-  const at = cursorAt(cursor);
-  let item = load<u32>(at, CURSOR_NEXT);
-  if (item + bytes > load<u32>(at, CURSOR_END)) {
-    if (!openSegment(cursor, reserve, age)) return 0;
-    item = load<u32>(at, CURSOR_NEXT);
-  }
-  store<u32>(at, item + bytes, CURSOR_NEXT);
-  allocated += bytes;
-  return item;
+  return hasRoom(cursor, bytes) || openSegment(cursor, reserve, age) ? bump(cursor, bytes) : 0;
 }
 
 /** Seals the cursor's segment and opens a fresh one. */

@@ -13,6 +13,7 @@ import {
 import { opcode, requestId } from "./request";
 import { isPaged, valueLength } from "./entry";
 import { itemExpiryMs, itemInlineAt, itemKind, itemVersion } from "./item";
+import { copyBytes } from "./bytes";
 import { readPages } from "./pages";
 import { nowMs } from "./version";
 
@@ -26,6 +27,8 @@ let next: u32 = 0;
 /** The open message, 0 = none, and who it is for. */
 let message: u32 = 0;
 let messageFor: u32 = 0;
+/** Up to where it may grow; before `next` when there is none. */
+let messageLimit: u32 = 0;
 /** Whom the request in work came from. */
 let connection: u32 = 0;
 
@@ -33,6 +36,7 @@ let connection: u32 = 0;
 export function openOutbox(): void {
   next = outboxAt_;
   message = 0;
+  messageLimit = next - 1;
 }
 
 @inline
@@ -62,23 +66,26 @@ export function closeMessage(): u32 {
     store<u32>(message, next - message - MESSAGE_HEADER_BYTES, MESSAGE_LENGTH);
     next = (next + 7) & ~7;
     message = 0;
+    messageLimit = next - 1;
   }
   return next;
 }
 
 /** Makes sure the open message is for this connection and has room. */
+@inline
 function openMessage(bytes: u32): void {
-  if (message != 0) {
-    const length = next - message - MESSAGE_HEADER_BYTES;
-    if (messageFor == connection && length + bytes <= MESSAGE_BYTES_MAX) return;
-    closeMessage();
-  }
+  if ((u32(i32(messageLimit - next) < i32(bytes)) | (messageFor ^ connection)) != 0) beginMessage();
+}
+
+function beginMessage(): void {
+  closeMessage();
   message = next;
   messageFor = connection;
   store<u32>(message, connection);
   store<u32>(message, 0, MESSAGE_CLOSE);
   store<u32>(message, 0, MESSAGE_CLOSE + 4);
   next += MESSAGE_HEADER_BYTES;
+  messageLimit = next + MESSAGE_BYTES_MAX;
 }
 
 /** Asks the host to close the connection with `code` once it has sent what is written so far. */
@@ -93,13 +100,21 @@ export function askToClose(code: u32): void {
  * fields that `flags` announces and `bodyBytes` of body.
  */
 export function answer(status: u32, flags: u32, kind: u32, bodyBytes: u32): u32 {
+  return answerFor(requestId(), opcode(), status, flags, kind, bodyBytes);
+}
+
+/** As `answer`, for a request that was not taken apart. */
+@inline
+export function answerFor(
+  id: u32, op: u32, status: u32, flags: u32, kind: u32, bodyBytes: u32,
+): u32 {
   const bytes = ANSWER_HEADER_BYTES + popcnt<u32>(flags & FIELDS) * FIELD_BYTES + bodyBytes;
   assert(answersBytes() + bytes + 2 * MESSAGE_HEADER_BYTES <= outboxBytes_);
   openMessage(bytes);
   const at = next;
   store<u32>(at, bytes);
-  store<u32>(at, requestId(), 4);
-  store<u32>(at, status | (flags << 8) | (kind << 16) | (opcode() << 24), 8);
+  store<u32>(at, id, 4);
+  store<u32>(at, status | (flags << 8) | (kind << 16) | (op << 24), 8);
   next = at + bytes;
   return at + ANSWER_HEADER_BYTES;
 }
@@ -141,7 +156,7 @@ function writeMeta(at: u32, item: u32, flags: u32): u32 {
 /** Copies an item's value to `at`. */
 export function copyValue(at: u32, item: u32, length: u32): void {
   if (isPaged(item)) readPages(itemInlineAt(item), at);
-  else memory.copy(at, itemInlineAt(item), length);
+  else copyBytes(at, itemInlineAt(item), length);
 }
 
 /** Answers with the value of `item`, and with its version and time when `meta`. */

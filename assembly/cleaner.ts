@@ -52,6 +52,7 @@ import {
   MODE_COMPACT, MODE_POLICY, deadAbound, deadIsNext, deadWanted, nextVictim, noteEvicted,
   victimMode,
 } from "./victims";
+import { OVERFLOW_TOUCHED } from "./group";
 import { hashOfItem } from "./hash";
 import { isLapsed } from "./lapse";
 import { moveItem } from "./move";
@@ -70,7 +71,6 @@ export const BATCH_SLOT_BYTES: u32 = 24;
 const BATCH_BUCKET: u32 = 4;
 const BATCH_HASH: u32 = 8;
 const BATCH_ENTRY: u32 = 16;
-const OVERFLOW_TOUCHED: u32 = 4;
 
 /** Bytes a step walks at the least, and at the most when hardly anything is left in them. */
 const STEP_BYTES_MIN: u32 = 4096;
@@ -288,29 +288,34 @@ function touchBatch(first: u32, end: u32, pool: u32): void {
     if (haunted) seen += load<u64>(ghostLine(load<u64>(at, BATCH_HASH)));
   }
   sink = seen;
-  for (let n: u32 = 0; n <= OVERFLOW_TOUCHED && touchNext(first, end); n++);
+  if (first == end) return;
+  let open = u64.MAX_VALUE >> u64(CLEAN_BATCH - (end - first) / BATCH_SLOT_BYTES);
+  for (let n: u32 = 0; n <= OVERFLOW_TOUCHED && open != 0; n++) open = touchNext(first, open);
 }
 
-/** Looks for entries in the buckets touched last, and touches the next one where there is none. */
-function touchNext(first: u32, end: u32): bool {
-  let goesOn = false;
-  for (let at = first; at < end; at += BATCH_SLOT_BYTES) {
+/**
+ * Looks for entries in the buckets touched last, and touches the next one where there is none. Of
+ * the slots that are still `open`, a bit for each, returns those that stay so. Which do is chance,
+ * and is not branched upon.
+ */
+function touchNext(first: u32, open: u64): u64 {
+  let going: u64 = 0;
+  for (; open != 0; open &= open - 1) {
+    const at = first + u32(ctz(open)) * BATCH_SLOT_BYTES;
     const bucket = load<u32>(at, BATCH_BUCKET);
-    if (bucket == 0) continue;
     const entry = candidateIn(bucket, load<u64>(at, BATCH_HASH));
-    const next = entry == 0 ? overflowOf(bucket) : 0;
+    const next = select<u32>(overflowOf(bucket), 0, entry == 0);
     store<u32>(at, next, BATCH_BUCKET);
     store<u32>(at, entry, BATCH_ENTRY);
-    if (next != 0) goesOn = true;
+    going |= u64(next != 0) << ctz(open);
   }
-  if (!goesOn) return false;
   let seen: u64 = 0;
-  for (let at = first; at < end; at += BATCH_SLOT_BYTES) {
-    const bucket = load<u32>(at, BATCH_BUCKET);
-    if (bucket != 0) seen += load<u64>(bucket) + load<u64>(bucket + LINE_BYTES);
+  for (open = going; open != 0; open &= open - 1) {
+    const bucket = load<u32>(first + u32(ctz(open)) * BATCH_SLOT_BYTES, BATCH_BUCKET);
+    seen += load<u64>(bucket) + load<u64>(bucket + LINE_BYTES);
   }
   sink = seen;
-  return true;
+  return going;
 }
 
 function finishSegment(header: u32): void {
@@ -323,6 +328,7 @@ function finishSegment(header: u32): void {
 }
 
 /** Decides about one item of the segment in work, which was just found in the table. */
+@inline
 function cleanItem(item: u32, hash: u64, pool: u32): void {
   const at = foundAt;
   let entry = foundEntry;

@@ -1,13 +1,17 @@
 /** The item a write is about to publish: built whole in the lane's own segment, or taken back. */
 import {
-  PAGES_PER_SEGMENT, pageBytes, pageShift, segmentBytes, segments, tierLeast,
+  PAGES_PER_SEGMENT, alignUp, pageBytes, pageShift, segmentBytes, segments, tierLeast,
 } from "./layout";
 import {
-  ITEM_GONE, ITEM_LOCATED, ITEM_MERGED, ITEM_PAGED, STATE_LIVE, STATE_PENDING, expiryFrom,
-  itemBytesFor, itemFlags, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemKind,
-  itemVersion, lifetimeFor, locationBytes, writeItemHeader,
+  ITEM_ALIGN, ITEM_GONE, ITEM_HEADER_BYTES, ITEM_LOCATED, ITEM_MERGED, ITEM_PAGED,
+  ITEM_SHORT_VALUE_MAX, STATE_LIVE, STATE_PENDING, expiryFrom, itemBytesFor, itemFlags,
+  itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemKind, itemVersion, lifetimeFor,
+  locationBytes, writeItemHeader,
 } from "./item";
-import { allocate, completeItem, survivorReserve, takeBack, weighCursor } from "./allocator";
+import {
+  allocate, bump, completeItem, hasRoom, survivorReserve, takeBack, weighCursor,
+} from "./allocator";
+import { copyBytes } from "./bytes";
 import { heldBy } from "./segment";
 import { fillPages, pageListBytes, pagesFor, releasePages, takePages } from "./pages";
 
@@ -47,10 +51,15 @@ function beside(length: u32): u32 {
 /** Room for an item in `pool`, or 0. */
 @inline
 function reserve(pool: u32, bytes: u32): u32 {
-  const item = allocate(pool, bytes, survivorReserve(), 0);
-  pagesWanted = 0;
-  draftHeldAt = item == 0 ? heldBy(survivorReserve()) : 0;
   draftCursor = pool;
+  pagesWanted = 0;
+  draftHeldAt = 0;
+  return hasRoom(pool, bytes) ? bump(pool, bytes) : reserveAnew(pool, bytes);
+}
+
+function reserveAnew(pool: u32, bytes: u32): u32 {
+  const item = allocate(pool, bytes, survivorReserve(), 0);
+  if (item == 0) draftHeldAt = heldBy(survivorReserve());
   return item;
 }
 
@@ -80,12 +89,7 @@ export function draftItem(
   const state = (pending ? STATE_PENDING : STATE_LIVE) | flags | (paged ? ITEM_PAGED : 0);
   writeItemHeader(item, version, lifetime, state, keyLength, inlineLength, kind, rank);
   if (flags & ITEM_LOCATED) store<u64>(item + inlineBytes, 0);
-  if (!paged && valueAt == keyAt + keyLength) {
-    memory.copy(itemKeyAt(item), keyAt, keyLength + length);
-    completeItem(pool, expiryFrom(version, lifetime));
-    return item;
-  }
-  memory.copy(itemKeyAt(item), keyAt, keyLength);
+  copyBytes(itemKeyAt(item), keyAt, keyLength);
   if (paged) {
     if (!takePages(item, itemInlineAt(item), length)) {
       pagesWanted = pagesFor(length);
@@ -95,8 +99,29 @@ export function draftItem(
     fillPages(itemInlineAt(item), valueAt, length);
     weighCursor(pool, pagesFor(length) << pageShift);
   } else {
-    memory.copy(itemInlineAt(item), valueAt, length);
+    copyBytes(itemInlineAt(item), valueAt, length);
   }
+  completeItem(pool, expiryFrom(version, lifetime));
+  return item;
+}
+
+/** Values up to this length lie in their items, behind a short header and without a location. */
+@inline
+export function plainLengthMax(): u32 {
+  return min<u32>(min<u32>(pageBytes, ITEM_SHORT_VALUE_MAX), tierLeast - 1);
+}
+
+/** As `draftItem`, for a short key with such a value right behind it. */
+@inline
+export function draftPlain(
+  pool: u32, version: u64, expiryMs: u64, state: u32, keyAt: u32, keyLength: u32, length: u32,
+  kind: u32, rank: u32,
+): u32 {
+  const item = reserve(pool, alignUp(ITEM_HEADER_BYTES + keyLength + length, ITEM_ALIGN));
+  if (item == 0) return 0;
+  const lifetime = lifetimeFor(version, expiryMs);
+  writeItemHeader(item, version, lifetime, state, keyLength, length, kind, rank);
+  copyBytes(item + ITEM_HEADER_BYTES, keyAt, keyLength + length);
   completeItem(pool, expiryFrom(version, lifetime));
   return item;
 }

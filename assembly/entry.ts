@@ -3,8 +3,8 @@
  * whoever wins settles the accounts of the item that left.
  */
 import {
-  ITEM_LIFETIME, ITEM_PAGED, ITEM_RANK, ITEM_TOMBSTONE, LIFETIME_NONE, itemBytes, itemExpiryMs,
-  itemFlags, itemHeaderBytes, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength,
+  ITEM_PAGED, ITEM_RANK, ITEM_TOMBSTONE, ITEM_UNUSUAL, itemBytes, itemExpiryMs,
+  itemFlags, itemLength, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength,
   itemVersion, markGone, segmentOfItem,
 } from "./item";
 import {
@@ -63,14 +63,16 @@ export function bytesHeld(item: u32): u32 {
   return itemBytes(item) + (isPaged(item) ? pagesFor(pagedLength(item)) << pageShift : 0);
 }
 
+/** Bytes that a value in pages has more than its list. */
 @inline
-function weight(item: u32): u64 {
-  return u64(itemHeaderBytes(item) + itemKeyLength(item)) + valueLength(item);
+function bytesBeyond(item: u32): u64 {
+  return u64(pagedLength(item)) - itemInlineLength(item);
 }
 
 @inline
 export function isExpired(item: u32): bool {
-  return load<u32>(item, ITEM_LIFETIME) != LIFETIME_NONE && itemExpiryMs(item) <= nowMs;
+  // Never, which is 0, wraps round to the end of time.
+  return itemExpiryMs(item) - 1 < nowMs;
 }
 
 @inline
@@ -99,7 +101,7 @@ function isTombstone(item: u32): bool {
 @inline
 function countEnd(item: u32): void {
   if (isCleared(item)) count(COUNTER_CLEARED);
-  else if (!isTombstone(item) && isExpired(item)) count(COUNTER_EXPIRED);
+  else if (isExpired(item)) countBy(COUNTER_EXPIRED, u64(!isTombstone(item)));
 }
 
 /** Counts a tombstone under `all`, and one of a delete also under `deleted`. */
@@ -112,13 +114,19 @@ function countTombstone(item: u32, all: u32, deleted: u32): void {
  * Settles the accounts of an item that entered the table with `rank`, which others may change, and
  * with the `samePages` as the item before or its own.
  */
+@inline
 export function entered(item: u32, rank: u32, samePages: bool): void {
-  countBy(COUNTER_BYTES_ADDED, weight(item));
+  countBy(COUNTER_BYTES_ADDED, itemLength(item));
   count(COUNTER_ITEMS_ADDED);
+  if (hasRegions()) joinRegion(rank);
+  if (itemFlags(item) & ITEM_UNUSUAL) unusualEntered(item, samePages);
+}
+
+function unusualEntered(item: u32, samePages: bool): void {
   if (isTombstone(item)) countTombstone(item, COUNTER_TOMBSTONES_ADDED, COUNTER_DELETED_ADDED);
   if (isStub(item)) stubEntered(item);
-  if (hasRegions()) joinRegion(rank);
   if (!isPaged(item)) return;
+  countBy(COUNTER_BYTES_ADDED, bytesBeyond(item));
   if (!samePages) weighPages(itemInlineAt(item), poolOfItem(item));
   ownPages(itemInlineAt(item));
 }
@@ -133,14 +141,21 @@ function noteLeaving(item: u32): void {
 }
 
 /** Settles the accounts of an item that left the table; its pages stay when `keepPages`. */
+@inline
 function left(item: u32, keepPages: bool): void {
-  countBy(COUNTER_BYTES_REMOVED, weight(item));
+  countBy(COUNTER_BYTES_REMOVED, itemLength(item));
   count(COUNTER_ITEMS_REMOVED);
+  if (hasRegions()) quitRegion(item);
+  if (itemFlags(item) & ITEM_UNUSUAL) unusualLeft(item, keepPages);
+  addDead(segmentOfItem(item), itemBytes(item));
+}
+
+function unusualLeft(item: u32, keepPages: bool): void {
   if (isTombstone(item)) countTombstone(item, COUNTER_TOMBSTONES_REMOVED, COUNTER_DELETED_REMOVED);
   if (isStub(item)) stubLeft(item);
-  if (hasRegions()) quitRegion(item);
-  if (isPaged(item) && !keepPages) retirePages(itemInlineAt(item), poolOfItem(item));
-  addDead(segmentOfItem(item), itemBytes(item));
+  if (!isPaged(item)) return;
+  countBy(COUNTER_BYTES_REMOVED, bytesBeyond(item));
+  if (!keepPages) retirePages(itemInlineAt(item), poolOfItem(item));
 }
 
 /**
@@ -167,6 +182,7 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
  * Removes an entry, raising the floor to `version` first. The item is not marked as gone: a
  * cleaner, which removes most, is about to leave its segment, and a mark would be written back.
  */
+@inline
 export function removeEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
   forget(entryItem(entry));
   return dropEntry(at, entry, hash, version);

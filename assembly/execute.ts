@@ -8,30 +8,32 @@
  *   3. look for each key's candidate entry in its bucket, now near
  *   4. touch each candidate item, again nothing but loads; where a bucket had none, its overflow
  *      bucket, and then passes 3 and 4 again for those, bucket by bucket
- *   5. run each request, looking its key up again, first where its candidate was
+ *   5. run each request, looking its key up again, first where its candidate was; plain ones by
+ *      the short way of `verbs/plain.ts`
  * Hashing between the loads of pass 2 would fill the processor's window and lose the gain.
- *
- *   inbox    frames, padded to 8:  0 connection u32 | 4 length u32 | 8 grants u32
- *                                  12 arrival u32, ms | requests
  *
  * A thread is announced (`epoch.ts`) only inside `execute`, anew for each group. What a group
  * cannot do for want of memory it leaves for the next call, and the frame behind it waits.
  */
-import { BUSY_AFTER_MS, CLOSE_MALFORMED, OP_GET, STATUS_BAD_REQUEST, STATUS_BUSY } from "./wire";
+import {
+  BUSY_AFTER_MS, CLOSE_MALFORMED, OP_GET, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY,
+} from "./wire";
 import { COUNTER_BUSY, COUNTER_DEFERRED, COUNTER_UNKNOWN, count } from "./counters";
 import {
   answerMalformed, answerTo, askToClose, closeMessage, openOutbox, outboxFull,
 } from "./answer";
 import { DONE as VERB_DONE, ON_DISK } from "./verbs/outcome";
 import {
-  GROUP, SLOT_BUCKET, SLOT_ENTRY, SLOT_FRAME, SLOT_GHOST, SLOT_HASH, decodeInto, freeFor, slotAt,
-  touchGroup,
+  GROUP, GROUP_SLOT_BYTES, SLOT_ENTRY, SLOT_FRAME, SLOT_HASH, decodeInto, freeFor, isMalformed,
+  slotAt, slotsBefore, touchGroup,
 } from "./group";
-import { alignUp, inboxAt_, tableAt } from "./layout";
+import { FRAME_ARRIVAL, FRAME_GRANTS, FRAME_HEADER_BYTES, frameEnd } from "./frame";
+import { getPlainly, setPlainly } from "./verbs/plain";
+import { alignUp, inboxAt_ } from "./layout";
 import { beginGroup, endGroup } from "./policy";
 import { seeAt } from "./table";
 import { refuse, run, waitedMs } from "./verbs/run";
-import { isWellFramed, opcodeAt, readRequest, requestSize } from "./request";
+import { opcodeAt, readRequest, requestSize } from "./request";
 import { nowMs, readClearVersion, setClock } from "./version";
 import { draftHeldAt, forgetHeld } from "./draft";
 import { keepMoreFree } from "./segment";
@@ -47,11 +49,6 @@ export const DONE: u32 = 0;
 export const MORE: u32 = 1;
 export const WAIT: u32 = 2;
 
-export const FRAME_HEADER_BYTES: u32 = 16;
-const FRAME_LENGTH: u32 = 4;
-const FRAME_GRANTS: u32 = 8;
-const FRAME_ARRIVAL: u32 = 12;
-
 /** The frame in work, 0 = none, and the next of its requests. */
 let frameAt: u32 = 0;
 let cursor: u32 = 0;
@@ -66,11 +63,6 @@ let heldMs: u64 = 0;
 let stuckMs: u64 = 0;
 /** Where the answers end. */
 let answersEnd: u32 = 0;
-
-@inline
-function frameEnd(frame: u32): u32 {
-  return frame + FRAME_HEADER_BYTES + load<u32>(frame, FRAME_LENGTH);
-}
 
 /**
  * Runs what is in the inbox up to `inboxEnd`, at the host's clock `now` (Unix ms). Returns DONE;
@@ -148,60 +140,64 @@ function runGroups(inboxEnd: u32): u32 {
 /** Pass 1: finds up to 64 requests from the cursor on; returns how many. */
 function decodeGroup(inboxEnd: u32): u32 {
   let frame = frameAt;
-  let at = cursor;
-  let n: u32 = 0;
-  while (n < GROUP) {
-    if (frame == 0 || at == frameEnd(frame)) {
-      const next = frame == 0 ? inboxAt_ : alignUp(at, 8);
-      if (next >= inboxEnd) break;
-      frame = next;
-      at = next + FRAME_HEADER_BYTES;
-      if (at == frameEnd(frame)) continue;
-    }
-    const slot = slotAt(n++);
-    const left = frameEnd(frame) - at;
-    store<u32>(slot, at);
-    store<u32>(slot, frame, SLOT_FRAME);
-    if (!isWellFramed(at, left)) {
-      store<u32>(slot, 0, SLOT_BUCKET);
-      store<u32>(slot, tableAt, SLOT_GHOST);
-      at += left;
+  let at = frame == 0 ? inboxAt_ : cursor;
+  let end = frame == 0 ? at : frameEnd(frame);
+  let slot = slotAt(0);
+  const full = slotAt(GROUP);
+  while (slot != full) {
+    if (at == end) {
+      frame = alignUp(at, 8);
+      if (frame >= inboxEnd) break;
+      at = frame + FRAME_HEADER_BYTES;
+      end = frameEnd(frame);
       continue;
     }
-    decodeInto(slot, at);
-    at += requestSize(at);
+    store<u32>(slot, frame, SLOT_FRAME);
+    at = decodeInto(slot, at, end);
+    slot += GROUP_SLOT_BYTES;
   }
-  return n;
+  return slotsBefore(slot);
 }
 
 /** Pass 5: runs the group until a request has to wait; returns how many ran. */
 function runGroup(n: u32): u32 {
-  for (let i: u32 = 0; i < n; i++) {
-    const slot = slotAt(i);
-    const at = load<u32>(slot);
-    const frame = load<u32>(slot, SLOT_FRAME);
-    frameAt = frame;
-    cursor = at;
-    deferred = onDisk = false;
-    if (outboxFull() || wantsFull() || isSpent()) return i;
-    answerTo(load<u32>(frame));
-    if (load<u32>(slot, SLOT_BUCKET) == 0) {
-      refuseRest(at, frameEnd(frame) - at);
-      cursor = frameEnd(frame);
-      continue;
-    }
-    if (!runSlot(slot, at, frame)) {
-      deferred = true;
-      return i;
-    }
-    cursor = at + requestSize(at);
+  const end = slotAt(n);
+  let slot = slotAt(0);
+  deferred = onDisk = false;
+  while (slot != end) {
+    if (outboxFull() || wantsFull() || isSpent()) break;
+    const next = runPlainly(slot, end);
+    if (next != slot) slot = next;
+    else if (runSlot(slot)) slot += GROUP_SLOT_BYTES;
+    else break;
   }
-  return n;
+  const last = slot == end ? slot - GROUP_SLOT_BYTES : slot;
+  frameAt = load<u32>(last, SLOT_FRAME);
+  cursor = load<u32>(last);
+  if (slot == end) cursor = isMalformed(last) ? frameEnd(frameAt) : cursor + requestSize(cursor);
+  return slotsBefore(slot);
+}
+
+/** Runs the plain requests of one verb from `slot` on, if there are any; returns the next slot. */
+@inline
+function runPlainly(slot: u32, end: u32): u32 {
+  if (isMalformed(slot)) return slot;
+  const op = opcodeAt(load<u32>(slot));
+  if (op == OP_GET) return getPlainly(slot, end);
+  const next = op == OP_SET ? setPlainly(slot, end) : slot;
+  if (next != slot) stuckMs = 0;
+  return next;
 }
 
 /** Runs one request; false when it was deferred. */
-@inline
-function runSlot(slot: u32, at: u32, frame: u32): bool {
+function runSlot(slot: u32): bool {
+  const at = load<u32>(slot);
+  const frame = load<u32>(slot, SLOT_FRAME);
+  answerTo(load<u32>(frame));
+  if (isMalformed(slot)) {
+    refuseRest(at, frameEnd(frame) - at);
+    return true;
+  }
   readRequest(at);
   seeAt(load<u32>(slot, SLOT_ENTRY), freeFor(slot));
   const op = opcodeAt(at);
@@ -212,6 +208,7 @@ function runSlot(slot: u32, at: u32, frame: u32): bool {
     return true;
   }
   if (!isTooLate(arrivalMs)) {
+    deferred = true;
     onDisk = outcome == ON_DISK;
     if (!onDisk) count(COUNTER_DEFERRED);
     return false;

@@ -28,6 +28,7 @@ import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "./item";
 import { compareValue, valueLength } from "./entry";
+import { copyBytes } from "./bytes";
 import { copyValue } from "./answer";
 import { COUNTER_FEED_DEFERRED, COUNTER_FEED_RECORDS, count } from "./counters";
 import { entryItem, find, foundEntry } from "./table";
@@ -158,8 +159,12 @@ function writeRecordHeader(
 }
 
 /** Writes the record of an item that is about to enter the table; false when there is no room. */
+@inline
 export function prepareItem(item: u32): bool {
-  if (!feeding) return true;
+  return !feeding || prepareRecordOf(item);
+}
+
+function prepareRecordOf(item: u32): bool {
   const keyLength = itemKeyLength(item);
   const length = valueLength(item);
   const bytes = recordBytes(keyLength, length);
@@ -169,7 +174,7 @@ export function prepareItem(item: u32): bool {
   const encoding = itemKind(item);
   const expiry = itemExpiryMs(item);
   writeRecordHeader(at, kind, encoding, keyLength, itemVersion(item), expiry, length);
-  memory.copy(at + RECORD_HEADER_BYTES, itemKeyAt(item), keyLength);
+  copyBytes(at + RECORD_HEADER_BYTES, itemKeyAt(item), keyLength);
   copyValue(at + RECORD_HEADER_BYTES + keyLength, item, length);
   store<u32>(at, bytes);
   return true;

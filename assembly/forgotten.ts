@@ -50,9 +50,14 @@ export function slotOfKey(at: u32, length: u32): u32 {
 }
 
 /** Notes that an item is about to be gone for good. */
+@inline
 export function forget(item: u32): void {
+  if (atomic.load<u32>(H_FEED_ON) & FEED_PEERS) raiseSlotOf(item);
+}
+
+function raiseSlotOf(item: u32): void {
   const table = load<u32>(H_FORGOTTEN_AT);
-  if (table == 0 || (atomic.load<u32>(H_FEED_ON) & FEED_PEERS) == 0) return;
+  if (table == 0) return;
   const slot = slotOfKey(itemKeyAt(item), itemKeyLength(item));
   raise(table + (slot << 3), itemVersion(item));
 }

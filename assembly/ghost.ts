@@ -38,6 +38,8 @@ import { POOL_MAIN, SEGMENT_LINES, claimSegment, retireSegment, segmentBase } fr
 export const GHOST_ENTRY_BITS: u32 = 16;
 const ENTRY_SHIFT: u32 = 1;
 export const GHOST_ENTRIES_PER_BUCKET: u32 = 4;
+/** A bit for each entry of a bucket. */
+const BUCKET_MASK: u32 = (1 << GHOST_ENTRIES_PER_BUCKET) - 1;
 export const GHOST_STAMP_MASK: u32 = 15;
 export const GHOST_LIVE_PERIODS: u32 = 12;
 /** Buckets swept for each new entry: the whole table within three periods. */
@@ -119,13 +121,13 @@ export function ghostLine(hash: u64): u32 {
 /** Whether `hash` was evicted lately; forgets it. */
 export function ghostTake(hash: u64): bool {
   const at = ghostLine(hash);
-  const period = u32(atomic.load<u64>(H_GHOST_CLOCK) >> 32);
-  const wanted = fingerprint(hash);
   const bucket = atomic.load<u64>(at);
-  for (let i: u32 = 0; i < GHOST_ENTRIES_PER_BUCKET; i++) {
-    const entry = entryIn(bucket, i);
-    if (entry >> 4 != wanted || ageOf(entry, period) >= GHOST_LIVE_PERIODS) continue;
-    store<u16>(at + (i << ENTRY_SHIFT), 0);
+  const prints = i16x8.shr_u(i64x2.splat(bucket), 4);
+  const matched = i16x8.bitmask(i16x8.eq(prints, i16x8.splat(i16(fingerprint(hash)))));
+  for (let left = matched & BUCKET_MASK; left != 0; left &= left - 1) {
+    const period = u32(atomic.load<u64>(H_GHOST_CLOCK) >> 32);
+    if (ageOf(entryIn(bucket, ctz(left)), period) >= GHOST_LIVE_PERIODS) continue;
+    store<u16>(at + (ctz(left) << ENTRY_SHIFT), 0);
     return true;
   }
   return false;
@@ -135,6 +137,7 @@ export function ghostTake(hash: u64): bool {
  * Notes that `hash` was evicted. The ghost is written for many at once: between the
  * compare-and-swaps of evictions each of its stores would be waited for.
  */
+@inline
 export function ghostAdd(hash: u64): void {
   store<u64>(laneAt + (noted << 3), hash, L_EVICTED);
   if (++noted == EVICTED_MAX) ghostTell();
@@ -157,15 +160,20 @@ function remember(hash: u64): void {
   store<u16>(at + (victimIn(bucket, period) << ENTRY_SHIFT), u16(entry));
 }
 
+/** The age of an entry, more than any if it is empty, above its place. */
+@inline
+function orderIn(bucket: u64, i: u32, period: u32): u32 {
+  const entry = entryIn(bucket, i);
+  return (select<u32>(GHOST_STAMP_MASK + 1, ageOf(entry, period), entry == 0) << 2) | i;
+}
+
 /** An empty place of the bucket, else its oldest entry. */
 @inline
 function victimIn(bucket: u64, period: u32): u32 {
-  let victim: u32 = 0;
-  for (let i: u32 = 0; i < GHOST_ENTRIES_PER_BUCKET; i++) {
-    const entry = entryIn(bucket, i);
-    const age = select<u32>(GHOST_STAMP_MASK + 1, ageOf(entry, period), entry == 0);
-    victim = max<u32>(victim, (age << 2) | i);
-  }
+  const victim = max(
+    max(orderIn(bucket, 0, period), orderIn(bucket, 1, period)),
+    max(orderIn(bucket, 2, period), orderIn(bucket, 3, period)),
+  );
   return victim & (GHOST_ENTRIES_PER_BUCKET - 1);
 }
 

@@ -8,19 +8,17 @@
  *            32 bytes between the touches of an item u32
  *            36 entry of the candidate u32, 0 = none
  *            40 first empty entry of the chain u32, 0 = not wanted, 1 = none seen | 44 zero u32
- *
- * At L_BATCH those slots are listed whose chains go on.
  */
-import { LINE_BYTES, L_BATCH, L_GROUP, laneAt, policy, tableAt } from "./layout";
+import { LINE_BYTES, L_GROUP, laneAt, policy, tableAt } from "./layout";
 import { OP_GET, OP_SET } from "./wire";
 import { POLICY_S3FIFO, POLICY_TINYLFU } from "./policy";
 import {
-  ENTRY_BYTES, bucketOf, candidateAmong, entryItem, loadEntry, overflowOf, tagOf,
+  ENTRY_BYTES, bucketOf, entryItem, loadEntry, overflowOf, tagOf,
 } from "./table";
 import { ghostLine } from "./ghost";
 import { hasKey } from "./verbs/run";
 import { hashKey } from "./hash";
-import { keyAtOf, keyLengthOf, opcodeAt } from "./request";
+import { isWellFramed, keyAtOf, keyLengthOf, opcodeAt, requestSize } from "./request";
 import { matches, tagsOf } from "./line";
 import { sketchBlock } from "./sketch";
 
@@ -28,9 +26,9 @@ export const GROUP: u32 = 64;
 export const GROUP_SLOT_BYTES: u32 = 48;
 export const SLOT_FRAME: u32 = 4;
 export const SLOT_HASH: u32 = 8;
-export const SLOT_BUCKET: u32 = 16;
+const SLOT_BUCKET: u32 = 16;
 const SLOT_ITEM: u32 = 20;
-export const SLOT_GHOST: u32 = 24;
+const SLOT_GHOST: u32 = 24;
 const SLOT_OVER: u32 = 28;
 const SLOT_REACH: u32 = 32;
 export const SLOT_ENTRY: u32 = 36;
@@ -42,7 +40,7 @@ const REACH_WHOLE: u32 = 64;
 const REACH_HEADER: u32 = 18;
 
 /** Overflow buckets of a chain that are touched; where, so that both lines are with any reach. */
-const OVERFLOW_TOUCHED: u32 = 4;
+export const OVERFLOW_TOUCHED: u32 = 8;
 const OVERFLOW_TOUCH: u32 = LINE_BYTES - 2 * REACH_HEADER;
 
 /** Where the touching loops leave what they load, so that it is loaded. */
@@ -54,20 +52,51 @@ export function slotAt(n: u32): u32 {
   return laneAt + L_GROUP + n * GROUP_SLOT_BYTES;
 }
 
-/** Hashes the key of a request, and says what to touch for it. */
+/** How many requests of the group come before that of a slot. */
 @inline
-export function decodeInto(slot: u32, at: u32): void {
+export function slotsBefore(slot: u32): u32 {
+  return (slot - slotAt(0)) / GROUP_SLOT_BYTES;
+}
+
+/** Whether a slot stands for the rest of a frame, which can't be taken apart. */
+@inline
+export function isMalformed(slot: u32): bool {
+  return load<u32>(slot, SLOT_BUCKET) == 0;
+}
+
+/**
+ * Hashes the key of the request at `at`, in a frame that goes up to `end`, and says what to touch
+ * for it; returns where the next one is.
+ */
+@inline
+export function decodeInto(slot: u32, at: u32, end: u32): u32 {
+  store<u32>(slot, at);
+  if (!isWellFramed(at, end - at)) {
+    aim(slot, 0, 0, tableAt, 0, 0);
+    return end;
+  }
   const op = opcodeAt(at);
   const hash = hasKey(op) ? hashKey(keyAtOf(at), keyLengthOf(at)) : 0;
-  const bucket = hasKey(op) ? bucketOf(hash) : tableAt;
+  const bucket = bucketOf(hash);
+  let ghost = bucket;
+  if (policy == POLICY_TINYLFU) ghost = sketchBlock(hash);
+  if (op == OP_SET) {
+    // Of the ghost one word is wanted: from the beginning of its line on no reach leaves it.
+    if (policy == POLICY_S3FIFO) ghost = ghostLine(hash) & ~(LINE_BYTES - 1);
+    aim(slot, hash, bucket, ghost, REACH_HEADER, FREE_WANTED);
+  } else {
+    aim(slot, hash, bucket, ghost, op == OP_GET ? REACH_WHOLE : REACH_HEADER, 0);
+  }
+  return at + requestSize(at);
+}
+
+@inline
+function aim(slot: u32, hash: u64, bucket: u32, ghost: u32, reach: u32, free: u32): void {
   store<u64>(slot, hash, SLOT_HASH);
   store<u32>(slot, bucket, SLOT_BUCKET);
-  // Of the ghost one word is wanted: from the beginning of its line on no reach leaves it.
-  const ghost = op == OP_SET && policy == POLICY_S3FIFO ? ghostLine(hash) & ~(LINE_BYTES - 1)
-    : policy == POLICY_TINYLFU ? sketchBlock(hash) : bucket;
   store<u32>(slot, ghost, SLOT_GHOST);
-  store<u32>(slot, op == OP_GET ? REACH_WHOLE : REACH_HEADER, SLOT_REACH);
-  store<u32>(slot, u32(op == OP_SET) * FREE_WANTED, SLOT_FREE);
+  store<u32>(slot, reach, SLOT_REACH);
+  store<u32>(slot, free, SLOT_FREE);
 }
 
 /** Passes 2 to 4. */
@@ -78,11 +107,10 @@ export function touchGroup(n: u32): void {
     const bucket = load<u32>(slot, SLOT_BUCKET);
     seen += load<u64>(bucket) + load<u64>(bucket + LINE_BYTES);
   }
-  const list = laneAt + L_BATCH;
-  let going: u32 = 0;
-  for (let slot = slotAt(0); slot < end; slot += GROUP_SLOT_BYTES) {
-    store<u32>(list + (going << 2), slot);
-    going += u32(chooseItem(slot));
+  let going: u64 = 0;
+  for (let slot = end; slot != slotAt(0);) {
+    slot -= GROUP_SLOT_BYTES;
+    going = (going << 1) | u64(chooseItem(slot));
   }
   for (let slot = slotAt(0); slot < end; slot += GROUP_SLOT_BYTES) seen += touchItem(slot);
   sink = seen;
@@ -104,8 +132,8 @@ function touchItem(slot: u32): u64 {
 @inline
 function chooseItem(slot: u32): bool {
   const bucket = load<u32>(slot, SLOT_BUCKET);
-  // Requests without a key have the hash 0, too: there is nothing to look for.
-  if (bucket != 0 && load<u64>(slot, SLOT_HASH) != 0) return lookInto(slot, bucket);
+  // What has no key has the hash 0: there is nothing to look for.
+  if (load<u64>(slot, SLOT_HASH) != 0) return lookInto(slot, bucket);
   store<u32>(slot, 0, SLOT_ENTRY);
   store<u32>(slot, 0, SLOT_OVER);
   store<u32>(slot, load<u32>(slot, SLOT_GHOST), SLOT_ITEM);
@@ -122,14 +150,15 @@ function lookInto(slot: u32, bucket: u32): bool {
   const tag = tagOf(load<u64>(slot, SLOT_HASH));
   const even = tagsOf(bucket);
   const odd = tagsOf(bucket + LINE_BYTES);
-  const at = candidateAmong(bucket, matches(even, odd, tag), tag);
-  store<u32>(slot, at, SLOT_ENTRY);
-  if (at != 0) {
-    const item = entryItem(loadEntry(at));
+  const matched = matches(even, odd, tag);
+  if (matched != 0) {
+    const at = bucket + ctz(matched) * ENTRY_BYTES;
+    store<u32>(slot, at, SLOT_ENTRY);
     store<u32>(slot, 0, SLOT_OVER);
-    store<u32>(slot, item != 0 ? item : tableAt, SLOT_ITEM);
+    store<u32>(slot, entryItem(loadEntry(at)), SLOT_ITEM);
     return false;
   }
+  store<u32>(slot, 0, SLOT_ENTRY);
   const empty = matches(even, odd, 0);
   const free = load<u32>(slot, SLOT_FREE);
   const isFirst = (u32(empty != 0) & u32(free == FREE_WANTED)) != 0;
@@ -142,24 +171,20 @@ function lookInto(slot: u32, bucket: u32): bool {
 }
 
 /**
- * Passes 3 and 4 once more, for the `n` requests listed, whose keys are not in the buckets seen;
- * how many have a chain that goes on still. In an arena that has long been full some have several
+ * Passes 3 and 4 once more, for the `open` requests, a bit for each, whose keys were not found;
+ * which have a chain that goes on still. In an arena that has long been full some have several
  * overflow buckets, and a key that is new is sought in all of them.
  */
-function touchOverflow(n: u32): u32 {
-  const list = laneAt + L_BATCH;
-  const end = list + (n << 2);
-  for (let at = list; at < end; at += 4) {
-    const slot = load<u32>(at);
-    lookInto(slot, load<u32>(slot, SLOT_OVER));
+function touchOverflow(open: u64): u64 {
+  const first = slotAt(0);
+  let going: u64 = 0;
+  for (let left = open; left != 0; left &= left - 1) {
+    const slot = first + u32(ctz(left)) * GROUP_SLOT_BYTES;
+    going |= u64(lookInto(slot, load<u32>(slot, SLOT_OVER))) << ctz(left);
   }
   let seen: u64 = 0;
-  let going: u32 = 0;
-  for (let at = list; at < end; at += 4) {
-    const slot = load<u32>(at);
-    seen += touchItem(slot);
-    store<u32>(list + (going << 2), slot);
-    going += u32(load<u32>(slot, SLOT_OVER) != 0);
+  for (let left = open; left != 0; left &= left - 1) {
+    seen += touchItem(first + u32(ctz(left)) * GROUP_SLOT_BYTES);
   }
   sink += seen;
   return going;

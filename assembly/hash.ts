@@ -9,7 +9,6 @@ export function hashKey(keyAt: u32, keyLength: u32): u64 {
 }
 
 /** The hash of an item's key. */
-@inline
 export function hashOfItem(item: u32): u64 {
   return hashKey(itemKeyAt(item), itemKeyLength(item));
 }

@@ -12,8 +12,9 @@ export {
 } from "./attach";
 export {
   execute, outboxEnd, pendingConnection, pendingArrival, pendingAt, pendingEnd, skipPending, DONE,
-  MORE, WAIT, FRAME_HEADER_BYTES,
+  MORE, WAIT,
 } from "./execute";
+export { FRAME_HEADER_BYTES } from "./frame";
 export {
   GROUP, GROUP_SLOT_BYTES,
 } from "./group";

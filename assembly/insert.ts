@@ -92,9 +92,10 @@ function placeIn(home: u32, word: u64): u32 {
 }
 
 /** Decides about `current`, and about whichever earlier item stands in its way. */
+@inline
 function resolve(hash: u64): void {
   while (itemState(current) == STATE_PENDING) {
-    const seen = scanRivals(hash);
+    const seen = isAlone(hash) ? SCAN_CLEAR : scanRivals(hash);
     if (seen == SCAN_LOST) return;
     if (seen == SCAN_AGAIN) continue;
     if (isOutdated(hash, current)) {
@@ -136,6 +137,22 @@ function isOutdated(hash: u64, item: u32): bool {
   readClearVersion();
   if (version <= clearVersion) return true;
   return (itemFlags(item) & ITEM_MERGED) == 0 && floorVersion(hash) >= version;
+}
+
+/**
+ * Whether one entry of the chain has the tag, as nearly always. That is `current`'s own for as long
+ * as it is pending, so there is no rival. The atomic load is that of `scanRivals`.
+ */
+@inline
+function isAlone(hash: u64): bool {
+  let bucket = bucketOf(hash);
+  let entries: u32 = 0;
+  loadEntry(currentAt);
+  do {
+    entries += popcnt(matchesIn(bucket, tagOf(hash)));
+    bucket = overflowOf(bucket);
+  } while (bucket);
+  return entries == 1;
 }
 
 /**

@@ -30,7 +30,8 @@
  *
  * Items are aligned to two bytes; of all their fields only the state is read with atomic loads.
  */
-import { SEGMENT_HEADER_BYTES, segmentShift, segmentsAt, storeAt } from "./layout";
+import { SEGMENT_HEADER_BYTES, alignUp, segmentShift, segmentsAt, storeAt } from "./layout";
+import { sameBytes } from "./bytes";
 import { VERSION_COUNTER_BITS } from "./version";
 
 export const ITEM_HEADER_BYTES: u32 = 18;
@@ -51,6 +52,8 @@ export const ITEM_LOCATED: u32 = 1 << 5;
 const LOCATED_SHIFT: u32 = 2;
 export const ITEM_MERGED: u32 = 1 << 6;
 export const ITEM_GONE: u32 = 1 << 7;
+/** Without any of these an item is a key and its value, and nothing else. */
+export const ITEM_UNUSUAL: u32 = ITEM_TOMBSTONE | ITEM_PAGED | ITEM_LOCATED;
 
 export const ITEM_VERSION: u32 = 0;
 export const ITEM_LIFETIME: u32 = 8;
@@ -86,8 +89,14 @@ export function itemFlags(item: u32): u32 {
 
 /** The length of a short key; 0 says that the header is a long one. */
 @inline
-function shortKeyLength(item: u32): u32 {
+export function shortKeyLength(item: u32): u32 {
   return u32(load<u8>(item, ITEM_KEY_LENGTH));
+}
+
+/** The length of the value behind a short header. */
+@inline
+export function shortValueLength(item: u32): u32 {
+  return u32(load<u16>(item, ITEM_VALUE_LENGTH));
 }
 
 @inline
@@ -118,7 +127,7 @@ export function isGone(item: u32): bool {
 /** The length of the value as it lies in the segment: of a paged item, of its page list. */
 @inline
 export function itemInlineLength(item: u32): u32 {
-  const low = u32(load<u16>(item, ITEM_VALUE_LENGTH));
+  const low = shortValueLength(item);
   if (shortKeyLength(item) != 0) return low;
   return low | (u32(load<u16>(item, ITEM_LONG_VALUE_LENGTH)) << 16);
 }
@@ -150,7 +159,7 @@ export function itemInlineAt(item: u32): u32 {
 /** Whether such an item needs the long header. */
 @inline
 function isLong(keyLength: u32, inlineLength: u32): bool {
-  return keyLength > ITEM_SHORT_KEY_MAX || inlineLength > ITEM_SHORT_VALUE_MAX;
+  return ((keyLength & ~ITEM_SHORT_KEY_MAX) | (inlineLength & ~ITEM_SHORT_VALUE_MAX)) != 0;
 }
 
 /** Bytes an item of this shape takes in its segment. */
@@ -160,10 +169,17 @@ export function itemBytesFor(keyLength: u32, inlineLength: u32): u32 {
   return (header + keyLength + inlineLength + ITEM_ALIGN - 1) & ~(ITEM_ALIGN - 1);
 }
 
+/** Bytes of an item's header, key and value as it lies in the segment. */
+@inline
+export function itemLength(item: u32): u32 {
+  const keyLength = shortKeyLength(item);
+  return keyLength != 0 ? ITEM_HEADER_BYTES + keyLength + shortValueLength(item)
+    : ITEM_LONG_HEADER_BYTES + itemKeyLength(item) + itemInlineLength(item);
+}
+
 @inline
 export function itemBytes(item: u32): u32 {
-  return itemBytesFor(itemKeyLength(item), itemInlineLength(item))
-    + locationBytes(u32(load<u8>(item, ITEM_STATE)));
+  return alignUp(itemLength(item), ITEM_ALIGN) + locationBytes(itemFlags(item));
 }
 
 /** Bytes of the location that an item with these flags has: 8 or none. */
@@ -212,13 +228,16 @@ function versionMs(version: u64): i64 {
 }
 
 /** The lifetime that makes an item of `version` expire at `expiryMs` (Unix ms; 0 = never). */
+@inline
 export function lifetimeFor(version: u64, expiryMs: u64): u32 {
   if (expiryMs == 0) return LIFETIME_NONE;
   const startMs = versionMs(version);
   const aheadMs = i64(expiryMs) - startMs;
-  if (aheadMs <= LIFETIME_MS_MAX && aheadMs >= -LIFETIME_MS_MAX) {
-    return aheadMs == 0 ? 1 : u32(aheadMs) & ~LIFETIME_SECONDS;
-  }
+  if (abs(aheadMs) > LIFETIME_MS_MAX) return inSeconds(startMs, expiryMs);
+  return aheadMs == 0 ? 1 : u32(aheadMs) & ~LIFETIME_SECONDS;
+}
+
+function inSeconds(startMs: i64, expiryMs: u64): u32 {
   const aheadS = (i64(expiryMs) + 999) / 1000 - startMs / 1000;
   const clamped = min<i64>(max<i64>(aheadS, -LIFETIME_S_MAX), LIFETIME_S_MAX);
   return (u32(clamped) & ~LIFETIME_SECONDS) | LIFETIME_SECONDS;
@@ -239,24 +258,12 @@ export function itemExpiryMs(item: u32): u64 {
   return expiryFrom(itemVersion(item), load<u32>(item, ITEM_LIFETIME));
 }
 
-/** Whether `length` bytes at `a` and at `b` are the same. */
-export function sameBytes(a: u32, b: u32, length: u32): bool {
-  let i: u32 = 0;
-  for (; i + 8 <= length; i += 8) {
-    if (load<u64>(a + i) != load<u64>(b + i)) return false;
-  }
-  if (length & 4) {
-    if (load<u32>(a + i) != load<u32>(b + i)) return false;
-    i += 4;
-  }
-  if (length & 2) {
-    if (load<u16>(a + i) != load<u16>(b + i)) return false;
-    i += 2;
-  }
-  return !(length & 1) || load<u8>(a + i) == load<u8>(b + i);
-}
-
 @inline
 export function itemHasKey(item: u32, keyAt: u32, keyLength: u32): bool {
+  if (shortKeyLength(item) != keyLength) return hasLongKey(item, keyAt, keyLength);
+  return sameBytes(item + ITEM_HEADER_BYTES, keyAt, keyLength);
+}
+
+function hasLongKey(item: u32, keyAt: u32, keyLength: u32): bool {
   return itemKeyLength(item) == keyLength && sameBytes(itemKeyAt(item), keyAt, keyLength);
 }

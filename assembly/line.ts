@@ -20,11 +20,17 @@ function upperHalves(a: v128, b: v128): v128 {
   return i8x16.shuffle(a, b, 2, 3, 6, 7, 10, 11, 14, 15, 18, 19, 22, 23, 26, 27, 30, 31);
 }
 
+/** The upper halves of the 64-bit words of two vectors: one instruction. */
+@inline
+function upperWords(a: v128, b: v128): v128 {
+  return i32x4.shuffle(a, b, 1, 3, 5, 7);
+}
+
 /** The tags of the line's words. */
 @inline
 export function tagsOf(line: u32): v128 {
-  const low = upperHalves(v128.load(line), v128.load(line, 16));
-  return upperHalves(low, upperHalves(v128.load(line, 32), v128.load(line, 48)));
+  const low = upperWords(v128.load(line), v128.load(line, 16));
+  return upperHalves(low, upperWords(v128.load(line, 32), v128.load(line, 48)));
 }
 
 /** A bit for each entry of a bucket whose tag is `tag`, from the tags of its lines. */

@@ -4,13 +4,14 @@
  */
 import {
   BUCKET_BYTES, H_OVERFLOWS, H_OVERFLOW_BUMP, L_SPARE_BUCKET, laneAt, segmentBytes, segments,
-  tableAt, tableEnd,
+  tableAt, tableBuckets, tableEnd,
 } from "./layout";
+import { COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED, countItems, countLeft } from "./counters";
 import { failsOnPurpose } from "./failing";
 import { BUCKET_LINK, matchesIn, overflowOf } from "./table";
 import { POOL_MAIN, SEGMENT_LINES, claimSegment, retireSegment, segmentBase } from "./segment";
 
-/** Buckets that share overflow buckets, and empty entries one must have for it. */
+/** Buckets that share overflow buckets, and empty entries one must have for it at least. */
 const GROUP_BUCKETS: u32 = 32;
 const GROUP_BYTES: u32 = GROUP_BUCKETS * BUCKET_BYTES;
 const SHARED_FREE: u32 = 7;
@@ -80,15 +81,30 @@ export function growChain(home: u32): bool {
   return true;
 }
 
+/**
+ * Empty entries that an overflow bucket must have to be shared. Sharing pays while few entries do
+ * not fit their own bucket. Where items are small, each chain would fill several by itself, and
+ * with a part of each it is twice as long. Chains stay as they were made, so this goes by the load
+ * that the table will have when the arena is full of items like those there are.
+ */
+function freeToShare(): u32 {
+  const items = countItems();
+  if (items < u64(tableBuckets)) return SHARED_FREE;
+  const itemBytes = countLeft(COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED) / items + 1;
+  const perBucket = u64(segments) * segmentBytes / itemBytes / tableBuckets;
+  return max<u32>(SHARED_FREE, u32(perBucket / 2));
+}
+
 /** An overflow bucket of a chain near by that has room for others and leads to `behind`, or 0. */
 function neighboursOverflow(home: u32, behind: u32): u32 {
   const from = (home - tableAt) / GROUP_BYTES * GROUP_BYTES + tableAt;
   const to = min<u32>(from + GROUP_BYTES, tableEnd);
+  const free = freeToShare();
   for (let bucket = from; bucket < to; bucket += BUCKET_BYTES) {
     let over = overflowOf(bucket);
     while (over != 0 && over != behind) {
       const next = overflowOf(over);
-      if (next == behind && popcnt(matchesIn(over, 0)) >= SHARED_FREE) return over;
+      if (next == behind && popcnt(matchesIn(over, 0)) >= free) return over;
       over = next;
     }
   }

@@ -11,12 +11,6 @@ const REQUEST_KEY_LENGTH: u32 = 14;
 const REQUEST_DEADLINE: u32 = 16;
 const REQUEST_ENCODING: u32 = 18;
 const REQUEST_ZERO: u32 = 19;
-/** Level, namespace and flags in the eight bytes from the opcode on. */
-const BARE_MASK: u64 = 0x0000ffffffffff00;
-/** The same without the bit of FLAG_TTL. */
-const SIMPLE_MASK: u64 = 0x0000fffeffffff00;
-/** The encoding, in the four bytes from the deadline on. */
-const ENCODING_MASK: u32 = 0x00ff0000;
 /** The longest a TTL may be: what an item's lifetime can hold, about 34 years. */
 export const TTL_MS_MAX: u64 = 1000 * ((1 << 30) - 1);
 
@@ -38,13 +32,18 @@ export function opcodeAt(at: u32): u32 {
 }
 
 @inline
+export function flagsAt(at: u32): u32 {
+  return u32(load<u16>(at, REQUEST_FLAGS));
+}
+
+@inline
 function fieldBytes(bits: u32): u32 {
   return popcnt<u32>(bits & FIELD_FLAGS) * FIELD_BYTES;
 }
 
 @inline
 export function keyAtOf(at: u32): u32 {
-  return at + REQUEST_HEADER_BYTES + fieldBytes(u32(load<u16>(at, REQUEST_FLAGS)));
+  return at + REQUEST_HEADER_BYTES + fieldBytes(flagsAt(at));
 }
 
 @inline
@@ -53,18 +52,43 @@ export function keyLengthOf(at: u32): u32 {
 }
 
 /** Whether a request begins at `at` whose parts lie inside the `left` bytes there are. */
+@inline
 export function isWellFramed(at: u32, left: u32): bool {
   if (left < REQUEST_HEADER_BYTES) return false;
   const size = requestSize(at);
-  if (size < REQUEST_HEADER_BYTES || size > left) return false;
-  return keyAtOf(at) + keyLengthOf(at) <= at + size;
+  return (u32(size > left) | u32(keyAtOf(at) - at + keyLengthOf(at) > size)) == 0;
+}
+
+/**
+ * The opcode of a request that has no level, no namespace and no flags but these; no opcode if it
+ * has.
+ */
+@inline
+export function plainOpcodeAt(at: u32, allowed: u32): u32 {
+  return load<u32>(at, REQUEST_OPCODE) | ((flagsAt(at) & ~allowed) << 8);
+}
+
+/** The kind of a request's value, and above it the byte that has to be 0. */
+@inline
+export function kindAt(at: u32): u32 {
+  return u32(load<u16>(at, REQUEST_ENCODING));
+}
+
+@inline
+export function idAt(at: u32): u32 {
+  return load<u32>(at, REQUEST_ID);
+}
+
+@inline
+export function deadlineAt(at: u32): u32 {
+  return u32(load<u16>(at, REQUEST_DEADLINE));
 }
 
 /** Takes the request at `at` apart. */
 @inline
 export function readRequest(at: u32): void {
   requestAt = at;
-  flags = u32(load<u16>(at, REQUEST_FLAGS));
+  flags = flagsAt(at);
   keyAt = at + REQUEST_HEADER_BYTES + fieldBytes(flags);
   keyLength = keyLengthOf(at);
   valueAt = keyAt + keyLength;
@@ -73,26 +97,12 @@ export function readRequest(at: u32): void {
 
 @inline
 export function requestId(): u32 {
-  return load<u32>(requestAt, REQUEST_ID);
+  return idAt(requestAt);
 }
 
 @inline
 export function opcode(): u32 {
   return opcodeAt(requestAt);
-}
-
-/** Whether neither level, namespace, flags, deadline, encoding nor the reserved byte is set. */
-@inline
-export function isBare(): bool {
-  const word = load<u64>(requestAt, REQUEST_OPCODE) & BARE_MASK;
-  return (word | load<u32>(requestAt, REQUEST_DEADLINE)) == 0;
-}
-
-/** As `isBare`, but an encoding and a TTL may be set. */
-@inline
-export function isSimple(): bool {
-  const word = load<u64>(requestAt, REQUEST_OPCODE) & SIMPLE_MASK;
-  return (word | (load<u32>(requestAt, REQUEST_DEADLINE) & ~ENCODING_MASK)) == 0;
 }
 
 @inline
@@ -107,7 +117,7 @@ export function namespace_(): u32 {
 
 @inline
 export function deadlineMs(): u32 {
-  return u32(load<u16>(requestAt, REQUEST_DEADLINE));
+  return deadlineAt(requestAt);
 }
 
 @inline
@@ -131,18 +141,16 @@ export function field(flag: u32): u64 {
   return load<u64>(requestAt + REQUEST_HEADER_BYTES + fieldBytes(flags & (flag - 1)));
 }
 
-/** Whether the request's TTL, if it has one, is one an item can have. */
+/** Whether a TTL is one an item can have. */
 @inline
-export function isTtlValid(): bool {
-  if (!has(FLAG_TTL)) return true;
-  const ttlMs = field(FLAG_TTL);
-  return ttlMs != 0 && ttlMs <= TTL_MS_MAX;
+export function isTtl(ttlMs: u64): bool {
+  return ttlMs - 1 < TTL_MS_MAX;
 }
 
 /** Whether the request's TTL or expiry is one an item can have. */
 export function isExpiryValid(): bool {
   if (!has(FLAG_TTL | FLAG_EXPIRY)) return true;
-  if (has(FLAG_TTL)) return !has(FLAG_EXPIRY) && isTtlValid();
+  if (has(FLAG_TTL)) return !has(FLAG_EXPIRY) && isTtl(field(FLAG_TTL));
   const expiryMs = field(FLAG_EXPIRY);
   return expiryMs != 0 && expiryMs <= nowMs + TTL_MS_MAX;
 }

@@ -26,30 +26,45 @@ function tail(at: u32, n: u32): u64 {
 }
 
 /** The 64-bit hash of `length` bytes at `at` under the key `k0`, `k1`. */
+@inline
 export function sipHash13(at: u32, length: u32, k0: u64, k1: u64): u64 {
   let v0 = C0 ^ k0;
   let v1 = C1 ^ k1;
   let v2 = C2 ^ k0;
   let v3 = C3 ^ k1;
   const whole = at + (length & ~7);
-  let m: u64 = 0;
-  for (let p = at; ; p += 8) {
-    const last = p == whole;
-    m = last ? tail(p, length & 7) | (u64(length) << 56) : load<u64>(p);
-    v3 ^= m;
-    v0 += v1; v1 = rotl<u64>(v1, 13); v1 ^= v0; v0 = rotl<u64>(v0, 32);
-    v2 += v3; v3 = rotl<u64>(v3, 16); v3 ^= v2;
-    v0 += v3; v3 = rotl<u64>(v3, 21); v3 ^= v0;
-    v2 += v1; v1 = rotl<u64>(v1, 17); v1 ^= v2; v2 = rotl<u64>(v2, 32);
-    v0 ^= m;
-    if (last) break;
+  for (; at != whole; at += 8) {
+    const word = load<u64>(at);
+    v3 ^= word;
+    v0 += v1; v1 = rotl<u64>(v1, 13) ^ v0; v0 = rotl<u64>(v0, 32);
+    v2 += v3; v3 = rotl<u64>(v3, 16) ^ v2;
+    v0 += v3; v3 = rotl<u64>(v3, 21) ^ v0;
+    v2 += v1; v1 = rotl<u64>(v1, 17) ^ v2; v2 = rotl<u64>(v2, 32);
+    v0 ^= word;
   }
+  let last = u64(length) << 56;
+  if (length & 7) last |= tail(whole, length & 7);
+  v3 ^= last;
+  v0 += v1; v1 = rotl<u64>(v1, 13) ^ v0; v0 = rotl<u64>(v0, 32);
+  v2 += v3; v3 = rotl<u64>(v3, 16) ^ v2;
+  v0 += v3; v3 = rotl<u64>(v3, 21) ^ v0;
+  v2 += v1; v1 = rotl<u64>(v1, 17) ^ v2; v2 = rotl<u64>(v2, 32);
+  v0 ^= last;
   v2 ^= 0xff;
-  for (let round = 0; round < 3; round++) {
-    v0 += v1; v1 = rotl<u64>(v1, 13); v1 ^= v0; v0 = rotl<u64>(v0, 32);
-    v2 += v3; v3 = rotl<u64>(v3, 16); v3 ^= v2;
-    v0 += v3; v3 = rotl<u64>(v3, 21); v3 ^= v0;
-    v2 += v1; v1 = rotl<u64>(v1, 17); v1 ^= v2; v2 = rotl<u64>(v2, 32);
-  }
+  // Three rounds, written out: each turn of a loop has V8 look whether it is to stop.
+  v0 += v1; v1 = rotl<u64>(v1, 13) ^ v0; v0 = rotl<u64>(v0, 32);
+  v2 += v3; v3 = rotl<u64>(v3, 16) ^ v2;
+  v0 += v3; v3 = rotl<u64>(v3, 21) ^ v0;
+  v2 += v1; v1 = rotl<u64>(v1, 17) ^ v2; v2 = rotl<u64>(v2, 32);
+
+  v0 += v1; v1 = rotl<u64>(v1, 13) ^ v0; v0 = rotl<u64>(v0, 32);
+  v2 += v3; v3 = rotl<u64>(v3, 16) ^ v2;
+  v0 += v3; v3 = rotl<u64>(v3, 21) ^ v0;
+  v2 += v1; v1 = rotl<u64>(v1, 17) ^ v2; v2 = rotl<u64>(v2, 32);
+
+  v0 += v1; v1 = rotl<u64>(v1, 13) ^ v0; v0 = rotl<u64>(v0, 32);
+  v2 += v3; v3 = rotl<u64>(v3, 16) ^ v2;
+  v0 += v3; v3 = rotl<u64>(v3, 21) ^ v0;
+  v2 += v1; v1 = rotl<u64>(v1, 17) ^ v2; v2 = rotl<u64>(v2, 32);
   return v0 ^ v1 ^ v2 ^ v3;
 }

@@ -153,6 +153,7 @@ function draftStubOf(item: u32): u32 {
  * Takes an item out of memory: leaves a stub if its value is on disk, and else removes the entry.
  * False when the entry has changed.
  */
+@inline
 export function letGo(at: u32, entry: u64, hash: u64, item: u32): bool {
   const stub = tierLeast != 0 ? draftStubOf(item) : 0;
   if (stub == 0) return removeEntry(at, entry, hash, itemVersion(item));

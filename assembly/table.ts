@@ -79,6 +79,12 @@ export function isTentative(entry: u64): bool {
   return (entry & ENTRY_TENTATIVE) != 0;
 }
 
+/** The item of an entry that is known to be live without a look at it; else 0. */
+@inline
+export function liveItemOf(entry: u64): u32 {
+  return select<u32>(0, entryItem(entry), isTentative(entry));
+}
+
 @inline
 export function loadEntry(at: u32): u64 {
   return atomic.load<u64>(at);
@@ -155,12 +161,13 @@ export function seemsAbsent(): bool {
  * item of the key stands, it is the one.
  */
 @inline
-export function findSeen(hash: u64, keyAt: u32, keyLength: u32): bool {
+export function findSeen(keyAt: u32, keyLength: u32): bool {
   const at = seenAt;
   if (at == 0) return false;
   const entry = loadEntry(at);
-  if (entry >> ENTRY_TAG_SHIFT != tagOf(hash) || entry == 0 || isTentative(entry)) return false;
-  if (!itemHasKey(entryItem(entry), keyAt, keyLength)) return false;
+  const item = liveItemOf(entry);
+  if (item == 0) return false;
+  if (!itemHasKey(item, keyAt, keyLength)) return false;
   foundAt = at;
   foundEntry = entry;
   return true;
@@ -261,19 +268,9 @@ export function findItemSeen(seen: u32, hash: u64, item: u32): bool {
   return true;
 }
 
-/** The first entry of a bucket whose tag fits, or 0: where a lookup would look next. */
+/** The first entry of a bucket whose tag fits, or 0; for the tag 0 it may be an empty one. */
 @inline
 export function candidateIn(bucket: u32, hash: u64): u32 {
-  const tag = tagOf(hash);
-  return candidateAmong(bucket, matchesIn(bucket, tag), tag);
-}
-
-/** The first among those entries of a bucket whose tags matched that is not empty, or 0. */
-@inline
-export function candidateAmong(bucket: u32, matched: u32, tag: u64): u32 {
-  for (let left = matched; left != 0; left &= left - 1) {
-    const at = bucket + ctz(left) * ENTRY_BYTES;
-    if (tag != 0 || loadEntry(at) != 0) return at;
-  }
-  return 0;
+  const matched = matchesIn(bucket, tagOf(hash));
+  return select<u32>(bucket + ctz(matched) * ENTRY_BYTES, 0, matched != 0);
 }

@@ -20,7 +20,7 @@ import { DONE } from "./outcome";
  * unless a client reads through another node. Only what clients ask here is counted.
  */
 export function get(hash: u64): u32 {
-  if (!findSeen(hash, keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
+  if (!findSeen(keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
   const item = entryItem(foundEntry);
   if (!isAlive(item)) return miss(hash, item);
   const isPeek = has(FLAG_PEEK);

@@ -14,7 +14,7 @@ import {
   VERB_SCAN, VERB_SET, VERB_TOUCH, permit,
 } from "../permit";
 import {
-  deadlineMs, field, flags, has, isBare, isExpiryValid, isSimple, isTtlValid, keyAt, keyLength,
+  deadlineMs, field, flags, has, isExpiryValid, keyAt, keyLength,
   kind, level, namespace_, reservedByte, valueLength,
 } from "../request";
 import { COUNTER_GET_ERROR, COUNTER_UNKNOWN, count } from "../counters";
@@ -48,7 +48,7 @@ const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK;
 /** The highest level; how many owners have a change is for whoever carries changes to them. */
 const LEVEL_MAX: u32 = 2;
 /** The highest encoding; the type above it is reserved and 0. */
-const KIND_MAX: u32 = 2;
+export const KIND_MAX: u32 = 2;
 
 @inline
 function flagsFor(op: u32): u32 {
@@ -84,7 +84,7 @@ function verbFor(op: u32): u32 {
 /** Whether keys are what the verb is about. */
 @inline
 export function hasKey(op: u32): bool {
-  return op >= OP_GET && op <= OP_MERGE;
+  return op - OP_GET <= OP_MERGE - OP_GET;
 }
 
 /** Runs the request that `readRequest` took apart, for a principal with these grants. */
@@ -114,8 +114,6 @@ function runRecord(op: u32, hash: u64, grants: u32): u32 {
 
 /** Why the request may not run, or STATUS_OK. */
 function examine(op: u32, grants: u32, arrivalMs: u32): u32 {
-  if (op == OP_GET && isBare() && isPlainGet(grants)) return STATUS_OK;
-  if (op == OP_SET && isSimple() && isPlainSet(grants)) return STATUS_OK;
   const verb = verbFor(op);
   if (verb == VERB_NONE) return op == OP_HELLO ? STATUS_BAD_REQUEST : STATUS_UNSUPPORTED;
   if (level() > LEVEL_MAX) return STATUS_UNSUPPORTED;
@@ -131,28 +129,20 @@ function examine(op: u32, grants: u32, arrivalMs: u32): u32 {
     return STATUS_FORBIDDEN;
   }
   if (refusal != STATUS_OK && isChange(op)) return refusal;
-  if (deadlineMs() != 0 && waitedMs(arrivalMs) > i32(deadlineMs())) return STATUS_TIMEOUT;
+  if (isLate(deadlineMs(), arrivalMs)) return STATUS_TIMEOUT;
   return STATUS_OK;
+}
+
+/** Whether a request has waited for longer than its deadline, 0 = none. */
+@inline
+export function isLate(deadlineMs: u32, arrivalMs: u32): bool {
+  return waitedMs(arrivalMs) > select<i32>(deadlineMs, i32.MAX_VALUE, deadlineMs != 0);
 }
 
 /** For how long a request has waited; less than nothing when the clock has gone back since. */
 @inline
 export function waitedMs(arrivalMs: u32): i32 {
   return i32(u32(nowMs) - arrivalMs);
-}
-
-/** Whether a GET that carries nothing but its key is in order: most requests are such. */
-@inline
-function isPlainGet(grants: u32): bool {
-  return keyLength != 0 && valueLength == 0
-    && permit(grants, VERB_GET, namespace_(), keyAt, keyLength);
-}
-
-/** Whether a SET without conditions is in order: most changes are such. */
-@inline
-function isPlainSet(grants: u32): bool {
-  return keyLength != 0 && kind() <= KIND_MAX && isTtlValid() && refusal == STATUS_OK
-    && permit(grants, VERB_SET, namespace_(), keyAt, keyLength);
 }
 
 /** Whether the request changes something that the log would have to keep. */

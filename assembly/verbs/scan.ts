@@ -22,7 +22,8 @@ import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isOfOtherBucket, isTentative, loadEntry, overflowOf,
 } from "../table";
 import { BUCKET_BYTES, outboxAt_, tableAt, tableBuckets } from "../layout";
-import { STATE_LIVE, itemKeyAt, itemKeyLength, itemState, sameBytes } from "../item";
+import { STATE_LIVE, itemKeyAt, itemKeyLength, itemState } from "../item";
+import { sameBytes } from "../bytes";
 import { answer, answerStatus, answersBytes } from "../answer";
 import { field, has, keyAt, keyLength } from "../request";
 import { isAlive, isRemembered } from "../entry";

@@ -45,7 +45,7 @@ export function beginWrite(): void {
 export function lookUp(hash: u64, keyAt: u32, keyLength: u32): void {
   present = 0;
   current = 0;
-  if (!findSeen(hash, keyAt, keyLength) && !findForWrite(hash, keyAt, keyLength)) return;
+  if (!findSeen(keyAt, keyLength) && !findForWrite(hash, keyAt, keyLength)) return;
   at = foundAt;
   entry = foundEntry;
   present = entryItem(entry);
@@ -103,25 +103,33 @@ export function write(
     rank,
   );
   if (item == 0) return NO_MEMORY;
+  const outcome = publish(hash, item, pending ? 0 : at, entry);
+  if (outcome != WROTE) return outcome;
+  if (pending && itemsMax != 0) onAdded();
+  written = item;
+  onWritten(hash, current == 0);
+  return WROTE;
+}
+
+/** Publishes the draft and its record: over the `entry` at `at`, or in a free one if that is 0. */
+@inline
+export function publish(hash: u64, item: u32, at: u32, entry: u64): u32 {
   if (!prepareItem(item)) {
     discardDraft(item, true);
     return NO_MEMORY;
   }
-  if (pending) {
+  if (at == 0) {
     if (!insertItem(hash, item)) {
       releaseDraftPages(item);
       dropRecord();
       return LOST;
     }
-    if (itemsMax != 0) onAdded();
   } else if (!replaceEntry(at, entry, hash, item, false)) {
     discardDraft(item, true);
     dropRecord();
     return LOST;
   }
   publishRecord();
-  written = item;
-  onWritten(hash, current == 0);
   return WROTE;
 }
 

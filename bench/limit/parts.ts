@@ -1,26 +1,10 @@
 /**
- * Where the time of a GET and of a SET goes. Each line does a little more than the one above it, on
- * the same keys in the same order, so the difference is what that costs:
- *
- *   PING               walking the frame, taking the request apart, the answer's header, the epoch
- *   GET, absent        and the key's hash, and its line of the table
- *   GET, no value      and the item's first line, comparing the key
- *   GET                and the rest of the item, and copying the value
- *   SET, refused       as GET without a value, for a SET that may only add
- *   SET                and allocating, copying, the swap of the entry, cleaning up behind it
- *   SET, fed           and the record in the feed
+ * Where the time of a GET and of a SET goes. Each line does a little more than another one, so the
+ * difference is what that costs; `partsOf` says what it is. Few keys stay in the processor's cache,
+ * so they show the work without the waits for memory.
  */
 import { Arena } from '../../src/arena/arena.js';
-import {
-  FLAG_IF_ABSENT,
-  FLAG_NO_VALUE,
-  OP_PING,
-  REQUEST_FLAGS_AT,
-  REQUEST_HEADER_BYTES,
-  REQUEST_KEY_LENGTH_AT,
-  REQUEST_OPCODE_AT,
-  SIZE_AT,
-} from '../../src/protocol/wire.js';
+import { LEVEL_ALL, REQUEST_LEVEL_AT } from '../../src/protocol/wire.js';
 import { type Draws, draw, fill } from '../draws.js';
 import { type Encoder, encodePool, type Pool } from '../driver/pool.js';
 import { BenchLane } from '../lane.js';
@@ -35,6 +19,7 @@ const TURN_MS = 250;
 const SEED = 53;
 /** Added to the number of a key it gives one that is not there. */
 const ABSENT = 1_000_000_000;
+const FEW_KEYS = 256;
 const FEED_BYTES = 8 * MIB;
 
 /** One line of the table, and what it is compared with. */
@@ -46,35 +31,26 @@ interface Part {
   readonly fed: boolean;
 }
 
-/** GETs as `write` writes them. */
-function gets(bytes: number, write: Encoder['writeGet']): Encoder {
-  return { ...orlopEncoder, getBytes: bytes, writeGet: write };
-}
-
-const ping = gets(REQUEST_HEADER_BYTES, (bytes, at, key) => {
-  const one = Buffer.alloc(orlopEncoder.getBytes);
-  writeGet(one, 0, key);
-  one.copy(bytes, at, 0, REQUEST_HEADER_BYTES);
-  bytes.writeUInt32LE(REQUEST_HEADER_BYTES, at + SIZE_AT);
-  bytes[at + REQUEST_OPCODE_AT] = OP_PING;
-  bytes[at + REQUEST_KEY_LENGTH_AT] = 0;
-});
-
-const absent = gets(orlopEncoder.getBytes, (bytes, at, key) => writeGet(bytes, at, key + ABSENT));
-
-const withoutValue = gets(orlopEncoder.getBytes, (bytes, at, key) => {
-  writeGet(bytes, at, key);
-  bytes.writeUInt16LE(FLAG_NO_VALUE, at + REQUEST_FLAGS_AT);
-});
-
-const refused: Encoder = {
+const absent: Encoder = {
   ...orlopEncoder,
-  writeSet: (bytes, at, key) => {
-    writeSet(bytes, at, key);
-    const flags = bytes.readUInt16LE(at + REQUEST_FLAGS_AT);
-    bytes.writeUInt16LE(flags | FLAG_IF_ABSENT, at + REQUEST_FLAGS_AT);
-  },
+  writeGet: (bytes, at, key) => writeGet(bytes, at, key + ABSENT),
 };
+
+/** A level means nothing to the core, but a request with one is not plain. */
+const withLevel =
+  (write: Encoder['writeGet']): Encoder['writeGet'] =>
+  (bytes, at, key) => {
+    write(bytes, at, key);
+    bytes[at + REQUEST_LEVEL_AT] = LEVEL_ALL;
+  };
+
+const general: Encoder = {
+  ...orlopEncoder,
+  writeGet: withLevel(writeGet),
+  writeSet: withLevel(writeSet),
+};
+
+const few = ({ keys, sets }: Draws): Draws => ({ keys: keys.map((key) => key % FEW_KEYS), sets });
 
 function partsOf(reads: Draws, writes: Draws): readonly Part[] {
   const part = (
@@ -86,12 +62,14 @@ function partsOf(reads: Draws, writes: Draws): readonly Part[] {
     fed = false,
   ): Part => ({ name, above, adds, pool: encodePool(draws, PER_FRAME, encoder), fed });
   return [
-    part('PING', undefined, 'frame, request, answer, epoch', reads, ping),
-    part('GET, absent', 'PING', 'hash, table line', reads, absent),
-    part('GET, no value', 'GET, absent', 'item line', reads, withoutValue),
-    part('GET', 'GET, no value', 'rest of the item, copy', reads, orlopEncoder),
-    part('SET, refused', undefined, 'larger request, table and item line', writes, refused),
-    part('SET', 'SET, refused', 'allocation, copy, swap, cleaning', writes, orlopEncoder),
+    part('GET, absent, few keys', undefined, 'frame, hash, search, answer, epoch', few(reads), absent),
+    part('GET, absent', 'GET, absent, few keys', 'waiting for the table', reads, absent),
+    part('GET, few keys', 'GET, absent, few keys', 'comparing, copy', few(reads), orlopEncoder),
+    part('GET', 'GET, few keys', 'waiting for table and item', reads, orlopEncoder),
+    part('GET, not plain', 'GET', 'the general way', reads, general),
+    part('SET, few keys', 'GET, few keys', 'allocation, swap', few(writes), orlopEncoder),
+    part('SET', 'SET, few keys', 'waiting for table and item', writes, orlopEncoder),
+    part('SET, not plain', 'SET', 'the general way', writes, general),
     part('SET, fed', 'SET', 'feed', writes, orlopEncoder, true),
   ];
 }
@@ -144,7 +122,7 @@ function tableOf(parts: readonly Part[], nsNamed: (name: string) => number): str
   const lines = parts.map(({ name, above, adds }) => {
     const ns = nsNamed(name);
     const more = above === undefined ? ns : ns - nsNamed(above);
-    return [name, ns.toFixed(0), more.toFixed(0), adds];
+    return [name, ns.toFixed(0), more.toFixed(0), above ?? '–', adds];
   });
-  return table(['CPU, ns', 'all', 'more than above', 'for'], lines);
+  return table(['CPU, ns', 'all', 'more', 'than', 'for'], lines);
 }
