@@ -15,11 +15,10 @@
  *
  *   work in progress (lane)   0 segment header u32, 0 = none | 4 next item u32 | 8 mode u32
  *                             12 bytes it may still keep u32
- *   batch slot, 24 bytes      0 item u32 | 4 bucket u32 | 8 hash u64 | 16 entry seen u32
  */
 import {
-  LINE_BYTES, L_BATCH, L_CLEANING, L_COUNTERS, PAGES_PER_SEGMENT, itemsMax, lane, laneAt,
-  laneBlock, segmentBytes, segments,
+  L_BATCH, L_CLEANING, L_COUNTERS, PAGES_PER_SEGMENT, itemsMax, lane, laneAt, laneBlock,
+  segmentBytes, segments,
 } from "./layout";
 import {
   CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_MAIN, attachedLanes,
@@ -34,16 +33,12 @@ import {
   segmentBase, segmentDead, segmentUsed, segmentWord, swapWord, wordOf, wordPool, wordStamp,
   wordState,
 } from "./segment";
-import {
-  bucketOf, candidateIn, findItem, findItemSeen, foundAt, foundEntry, isTentative, overflowOf,
-  settledEntry,
-} from "./table";
+import { findItem, findItemSeen, foundAt, foundEntry, isTentative, settledEntry } from "./table";
 import {
   STATE_DEAD, STATE_PENDING, isGone, itemBytes, itemState, itemVersion, settle,
 } from "./item";
 import {
-  evictByRank, isHaunted, itemRank, keeps, keepsPlace, onEvicted, onTaken, ordersByRank, poolAfter,
-  rankKept,
+  evictByRank, itemRank, keeps, keepsPlace, onEvicted, onTaken, ordersByRank, poolAfter, rankKept,
 } from "./policy";
 import { closeIdlePageSegments, freePages } from "./pages";
 import { isCleared, isExpired, removeEnded, removeEntry } from "./entry";
@@ -52,25 +47,20 @@ import {
   MODE_COMPACT, MODE_POLICY, deadAbound, deadIsNext, deadWanted, nextVictim, noteEvicted,
   victimMode,
 } from "./victims";
-import { OVERFLOW_TOUCHED } from "./group";
-import { hashOfItem } from "./hash";
+import {
+  BATCH_ENTRY, BATCH_HASH, BATCH_SLOT_BYTES, CLEAN_BATCH, touchBatch, writeSlot,
+} from "./batch";
 import { isLapsed } from "./lapse";
 import { moveItem } from "./move";
 import { pin } from "./epoch";
 import { sweepInPassing } from "./sweep";
 import { countTombstones, isSpared } from "./tombstone";
 import { pagesWanted } from "./draft";
-import { ghostLine, ghostTell, shapeGhost } from "./ghost";
+import { ghostTell, shapeGhost } from "./ghost";
 
 const WORK_NEXT: u32 = 4;
 const WORK_MODE: u32 = 8;
 const WORK_KEEP: u32 = 12;
-
-export const CLEAN_BATCH: u32 = 64;
-export const BATCH_SLOT_BYTES: u32 = 24;
-const BATCH_BUCKET: u32 = 4;
-const BATCH_HASH: u32 = 8;
-const BATCH_ENTRY: u32 = 16;
 
 /** Bytes a step walks at the least, and at the most when hardly anything is left in them. */
 const STEP_BYTES_MIN: u32 = 4096;
@@ -91,9 +81,6 @@ const DEAD_FREE_SHARE: u32 = 16;
 let keptAlmostAll: bool = false;
 /** Items kept since the last that left. */
 let keptInRow: u32 = 0;
-
-/** Where the touching loop leaves what it loads, so that it is loaded. */
-let sink: u64 = 0;
 
 @inline
 function work(): u32 {
@@ -268,54 +255,6 @@ function cleanBatch(most: u32): u32 {
   store<u32>(work(), item, WORK_NEXT);
   if (item >= end) finishSegment(header);
   return max<u32>(item - from, STEP_BYTES_LEAST);
-}
-
-@inline
-function writeSlot(slot: u32, item: u32): void {
-  const hash = hashOfItem(item);
-  store<u32>(slot, item);
-  store<u32>(slot, bucketOf(hash), BATCH_BUCKET);
-  store<u64>(slot, hash, BATCH_HASH);
-}
-
-/** Touches the buckets where entries may be, and where the ghost will remember what is evicted. */
-function touchBatch(first: u32, end: u32, pool: u32): void {
-  const haunted = isHaunted(pool);
-  let seen: u64 = 0;
-  for (let at = first; at < end; at += BATCH_SLOT_BYTES) {
-    const bucket = load<u32>(at, BATCH_BUCKET);
-    seen += load<u64>(bucket) + load<u64>(bucket + LINE_BYTES);
-    if (haunted) seen += load<u64>(ghostLine(load<u64>(at, BATCH_HASH)));
-  }
-  sink = seen;
-  if (first == end) return;
-  let open = u64.MAX_VALUE >> u64(CLEAN_BATCH - (end - first) / BATCH_SLOT_BYTES);
-  for (let n: u32 = 0; n <= OVERFLOW_TOUCHED && open != 0; n++) open = touchNext(first, open);
-}
-
-/**
- * Looks for entries in the buckets touched last, and touches the next one where there is none. Of
- * the slots that are still `open`, a bit for each, returns those that stay so. Which do is chance,
- * and is not branched upon.
- */
-function touchNext(first: u32, open: u64): u64 {
-  let going: u64 = 0;
-  for (; open != 0; open &= open - 1) {
-    const at = first + u32(ctz(open)) * BATCH_SLOT_BYTES;
-    const bucket = load<u32>(at, BATCH_BUCKET);
-    const entry = candidateIn(bucket, load<u64>(at, BATCH_HASH));
-    const next = select<u32>(overflowOf(bucket), 0, entry == 0);
-    store<u32>(at, next, BATCH_BUCKET);
-    store<u32>(at, entry, BATCH_ENTRY);
-    going |= u64(next != 0) << ctz(open);
-  }
-  let seen: u64 = 0;
-  for (open = going; open != 0; open &= open - 1) {
-    const bucket = load<u32>(first + u32(ctz(open)) * BATCH_SLOT_BYTES, BATCH_BUCKET);
-    seen += load<u64>(bucket) + load<u64>(bucket + LINE_BYTES);
-  }
-  sink = seen;
-  return going;
 }
 
 function finishSegment(header: u32): void {

@@ -125,7 +125,7 @@ export {
 } from "./answer";
 export {
   CLEAN_BATCH, BATCH_SLOT_BYTES,
-} from "./cleaner";
+} from "./batch";
 export {
   LOCATION_BYTES, STUB_INLINE_BYTES, LOCATION_FILE_SHIFT, LOCATION_BLOCK_SHIFT, STUB_SHARE_PERCENT,
 } from "./stub";
