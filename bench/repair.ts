@@ -11,7 +11,7 @@ import type { LinkHandler } from '../src/base/links.js';
 import { systemRandom } from '../src/base/random.js';
 import { systemTimers } from '../src/base/timers.js';
 import { type ComparisonParts, compareWith } from '../src/net/peers/comparison.js';
-import { DigestDesk } from '../src/net/peers/digestDesk.js';
+import { DigestHandler } from '../src/net/peers/digestHandler.js';
 import type { Settle } from '../src/net/peers/inquirer.js';
 import { haulFrom } from '../src/net/peers/repair.js';
 import { AnswerReader } from '../src/protocol/answerReader.js';
@@ -52,7 +52,7 @@ class Side {
       if (this.#settles.length === BATCH) this.#turn();
     }
     this.#turn();
-    const desk = new DigestDesk({
+    const handler = new DigestHandler({
       timers: systemTimers,
       clock: systemClock,
       ask: this.ask,
@@ -65,7 +65,7 @@ class Side {
     const serve = (_: number, handler: LinkHandler): void => {
       this.handler = handler;
     };
-    desk.serve({ request: () => {}, serve });
+    handler.serve({ request: () => {}, serve });
   }
 
   readonly ask = (request: Uint8Array, settle: Settle): void => {

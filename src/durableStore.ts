@@ -1,6 +1,6 @@
 /**
  * The store of a node: empty, or with what a log brought back and will keep. While a log is loaded
- * the node is not there yet, and a lobby answers in its place.
+ * the node is not there yet, and a loading server answers in its place.
  */
 import type { TierOptions } from './arena/arena.js';
 import { Store } from './arena/store.js';
@@ -15,7 +15,7 @@ import { DataLog } from './log/dataLog.js';
 import { encryptedDevice } from './log/device.js';
 import { openJobs } from './log/jobs.js';
 import { TIER_LEAST_BYTES, TIER_VALUES_SHARE } from './log/place.js';
-import { type Lobby, openLobby } from './net/lobby.js';
+import { type LoadingServer, openLoadingServer } from './net/loadingServer.js';
 import type { Log } from './net/log.js';
 
 /** A store, and the log that it is written to. */
@@ -23,7 +23,7 @@ export interface DurableStore {
   readonly store: Store;
   readonly log: DataLog | undefined;
   /** Who answers where the node is to listen, until it closes this and listens itself. */
-  readonly lobby: Lobby | undefined;
+  readonly loadingServer: LoadingServer | undefined;
 }
 
 /** Lanes of a store for a node with so many I/O threads: with a log one more, for its jobs. */
@@ -55,7 +55,7 @@ export async function makeStore(config: Config, threads: number, log: Log): Prom
     const feeds = config.cluster.gossips ? feedBytes(config.maxValueBytes) : 0;
     const lanes = lanesFor(threads, false);
     const store = Store.create({ ...config, lanes, feedBytes: feeds });
-    return { store, log: undefined, lobby: undefined };
+    return { store, log: undefined, loadingServer: undefined };
   }
   const keys = new DataKeys(config.dataKeys ?? []);
   const dataLog = DataLog.open({
@@ -91,7 +91,7 @@ async function load(
   const allLanes = tier === undefined ? lanes : lanes + 1;
   const rings = feedBytes(config.maxValueBytes);
   const options = { ...config, lanes: allLanes, tier, feedBytes: rings };
-  const lobby = await openLobby(hostOf(config), config.port, () => log.share);
+  const loadingServer = await openLoadingServer(hostOf(config), config.port, () => log.share);
   try {
     const { cores } = thisMachine();
     const jobs = await openJobs(Math.min(lanes - 1, cores), { secrets });
@@ -99,13 +99,13 @@ async function load(
       const free = Array.from({ length: Math.min(lanes - 1, cores) }, (_, n) => n + 1);
       const { store } = await log.recover(() => Store.create(options), jobs, free);
       await log.start(store, { jobs, lane: lanes - 1, tierLane });
-      return { store, log, lobby };
+      return { store, log, loadingServer };
     } catch (error) {
       await jobs.close();
       throw error;
     }
   } catch (error) {
-    await lobby.close();
+    await loadingServer.close();
     throw error;
   }
 }

@@ -103,7 +103,7 @@ class RunningNode implements Node {
   readonly #store: Store;
   readonly #dataLog: DataLog | undefined;
   /** Who answers until the node listens. */
-  readonly #lobby: DurableStore['lobby'];
+  readonly #loadingServer: DurableStore['loadingServer'];
   readonly #board: Board;
   readonly #lane: StoreLane;
   readonly #view = new ClusterView();
@@ -124,7 +124,7 @@ class RunningNode implements Node {
     config: Config,
     binding: NativeBinding | undefined,
     log: Log,
-    { store, log: dataLog, lobby }: DurableStore,
+    { store, log: dataLog, loadingServer }: DurableStore,
   ) {
     this.#config = config;
     this.#binding = binding;
@@ -138,7 +138,7 @@ class RunningNode implements Node {
     });
     this.#store = store;
     this.#dataLog = dataLog;
-    this.#lobby = lobby;
+    this.#loadingServer = loadingServer;
     this.#board = Board.create(this.threads + 1);
     this.#lane = this.#store.openLane(0);
     this.#tokenDigest = TokenGate.digest(config.authToken);
@@ -326,18 +326,18 @@ class RunningNode implements Node {
   }
 
   async #listen(): Promise<Listener> {
-    // Any free port may have been asked for, and the lobby has got one.
-    const { port } = this.#lobby ?? this.#config;
+    // Any free port may have been asked for, and the loading server has got one.
+    const { port } = this.#loadingServer ?? this.#config;
     const host = hostOf(this.#config);
     if (this.#binding === undefined) {
       const { PortableListener } = await import('./net/portable/portableListener.js');
-      await this.#lobby?.close();
+      await this.#loadingServer?.close();
       return PortableListener.open(this.#station, host, port);
     }
     const listener = new NativeListener(this.#binding, this.#station);
     // The threads come first, or early sockets would stay on the main thread for good.
     await this.#startThreads(listener);
-    await this.#lobby?.close();
+    await this.#loadingServer?.close();
     await listener.listen(host, port);
     return listener;
   }
@@ -383,7 +383,7 @@ class RunningNode implements Node {
     process.off('SIGUSR2', this.#rehearse);
     this.#sweeper.stop();
     this.#peers?.stop();
-    await this.#lobby?.close();
+    await this.#loadingServer?.close();
     this.#listener?.stop();
     await this.#cluster?.close();
     await this.#supervisor?.close();

@@ -62,7 +62,13 @@ function partsOf(reads: Draws, writes: Draws): readonly Part[] {
     fed = false,
   ): Part => ({ name, above, adds, pool: encodePool(draws, PER_FRAME, encoder), fed });
   return [
-    part('GET, absent, few keys', undefined, 'frame, hash, search, answer, epoch', few(reads), absent),
+    part(
+      'GET, absent, few keys',
+      undefined,
+      'frame, hash, search, answer, epoch',
+      few(reads),
+      absent,
+    ),
     part('GET, absent', 'GET, absent, few keys', 'waiting for the table', reads, absent),
     part('GET, few keys', 'GET, absent, few keys', 'comparing, copy', few(reads), orlopEncoder),
     part('GET', 'GET, few keys', 'waiting for table and item', reads, orlopEncoder),

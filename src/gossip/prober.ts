@@ -31,7 +31,7 @@ const RELAYED_MS = 220;
 /** How many others are asked to ping. */
 const RELAYS = 3;
 /** Relayed pings under way at most. */
-const ERRANDS_MAX = 1_024;
+const CALLS_MAX = 1_024;
 const SEQ_LIMIT = 2 ** 32;
 
 /** What a prober works with. */
@@ -56,7 +56,7 @@ interface Probe {
   nacks: number;
 }
 
-interface Errand {
+interface HttpCall {
   readonly endpoint: string;
   readonly seq: number;
   readonly timer: Timer;
@@ -66,7 +66,7 @@ interface Errand {
 export class Prober {
   readonly #parts: ProberParts;
   readonly #probes = new Map<number, Probe>();
-  readonly #errands = new Map<number, Errand>();
+  readonly #httpCalls = new Map<number, HttpCall>();
   #seq: number;
   #round: string[] = [];
   #timer: Timer | undefined;
@@ -85,9 +85,9 @@ export class Prober {
   /** Ends; nothing is reported any more. */
   stop(): void {
     this.#timer?.cancel();
-    for (const { timer } of [...this.#probes.values(), ...this.#errands.values()]) timer.cancel();
+    for (const { timer } of [...this.#probes.values(), ...this.#httpCalls.values()]) timer.cancel();
     this.#probes.clear();
-    this.#errands.clear();
+    this.#httpCalls.clear();
   }
 
   #schedule(delayMs: number): void {
@@ -201,10 +201,10 @@ export class Prober {
   /** An answer to a ping: for a probe of this node, or for one it relayed. */
   answered({ kind, seq }: Ack): void {
     const { clock, awareness, post, onAnswered } = this.#parts;
-    const errand = this.#errands.get(seq);
-    if (errand !== undefined && kind === 'ack') {
-      this.#drop(seq, errand);
-      post.send(errand.endpoint, { kind: 'ack', seq: errand.seq });
+    const httpCall = this.#httpCalls.get(seq);
+    if (httpCall !== undefined && kind === 'ack') {
+      this.#drop(seq, httpCall);
+      post.send(httpCall.endpoint, { kind: 'ack', seq: httpCall.seq });
       return;
     }
     const probe = this.#probes.get(seq);
@@ -222,19 +222,19 @@ export class Prober {
   /** Pings on behalf of the node at `endpoint`. */
   relay(endpoint: string, { seq: theirs, state, incarnation, target, endpoint: to }: Relay): void {
     const { post, timers } = this.#parts;
-    if (this.#errands.size >= ERRANDS_MAX) return;
+    if (this.#httpCalls.size >= CALLS_MAX) return;
     const seq = this.#nextSeq();
     const timer = timers.after(RELAYED_MS, () => {
-      this.#errands.delete(seq);
+      this.#httpCalls.delete(seq);
       post.send(endpoint, { kind: 'nack', seq: theirs });
     });
-    this.#errands.set(seq, { endpoint, seq: theirs, timer });
+    this.#httpCalls.set(seq, { endpoint, seq: theirs, timer });
     post.send(to, { kind: 'ping', seq, state, incarnation, target });
   }
 
-  #drop(seq: number, { timer }: Errand): void {
+  #drop(seq: number, { timer }: HttpCall): void {
     timer.cancel();
-    this.#errands.delete(seq);
+    this.#httpCalls.delete(seq);
   }
 }
 

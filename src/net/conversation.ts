@@ -28,15 +28,15 @@ import { Party } from './party.js';
 import { type ListenerSeal, NO_FRAME } from './peers/linkSeal.js';
 import { isAboutSeal, SEAL_BYTES } from './peers/sealWire.js';
 import type { Sessions } from './peers/sessions.js';
-import { isAboutSession, takeSession } from './sessionDesk.js';
-import { isAboutTopology, type TopologyDesk } from './topologyDesk.js';
+import { isAboutSession, takeSession } from './sessionHandler.js';
+import { isAboutTopology, type TopologyHandler } from './topologyHandler.js';
 import type { Wire } from './wire.js';
 
 /** What all conversations of a thread share. */
 export interface ConversationParts {
   readonly gather: Gather;
   readonly greeter: Greeter;
-  readonly topology: TopologyDesk;
+  readonly topology: TopologyHandler;
   /** What sessions are kept by, where there may be other nodes. */
   readonly sessions?: Sessions | undefined;
   readonly limits: Limits;
@@ -56,13 +56,13 @@ const SENT = 1;
 
 /** One connection; see the top of this file. */
 export class Conversation extends Party {
-  /** When the connection came, or last completed a frame or a pong, on the vigil's clock in ms. */
+  /** When the connection came, or last completed a frame or a pong, on the reaper's clock in ms. */
   heardMs: number;
-  /** Something was completed since the vigil last looked. */
+  /** Something was completed since the reaper last looked. */
   heard = true;
-  /** The vigil's ping is not answered yet. */
+  /** The reaper's ping is not answered yet. */
   pinged = false;
-  /** Unread bytes when the vigil last looked. */
+  /** Unread bytes when the reaper last looked. */
   unreadBytes = 0;
   readonly #parts: ConversationParts;
   #wire: Wire | undefined;

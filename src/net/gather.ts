@@ -20,7 +20,7 @@
  * - Other threads hold memory that is needed (WAIT): the rest stays where it is until the next
  *   turn.
  * - Answers have to wait for the disk, or writes can't be taken: see `durability.ts`.
- * - Values have to be got from the disk: see `tierDesk.ts`.
+ * - Values have to be got from the disk: see `tierHandler.ts`.
  * - A socket closes while frames of it are in the inbox: they are executed, for they were received,
  *   and the answers are dropped. Its slot is not given to another before the inbox is empty.
  */
@@ -36,11 +36,11 @@ import type { Reach } from '../replication/reach.js';
 import type { ClusterView } from '../ring/view.js';
 import { addTo, FIGURE, type Tally } from './board.js';
 import { type Durability, durabilityOf } from './durability.js';
-import { Haste } from './haste.js';
+import { LogWaker } from './logWaker.js';
 import type { Party } from './party.js';
 import { Claims } from './peers/claims.js';
 import type { Stopwatch } from './stopwatch.js';
-import { TierDesk } from './tierDesk.js';
+import { TierHandler } from './tierHandler.js';
 
 /**
  * Fillings of the outbox that one turn of the event loop delivers before it reads sockets again.
@@ -106,8 +106,8 @@ export class Gather {
   #failed = false;
   #running = false;
   readonly #durability: Durability | undefined;
-  readonly #tier: TierDesk | undefined;
-  readonly #haste: Haste | undefined;
+  readonly #tier: TierHandler | undefined;
+  readonly #logWaker: LogWaker | undefined;
   readonly #claims: Claims | undefined;
   /** What of a client's frame is to be executed here; all of it where there is nobody else. */
   admit: ((party: Party, frame: Uint8Array) => Uint8Array | undefined) | undefined;
@@ -117,8 +117,8 @@ export class Gather {
     this.#parts = parts;
     this.#durability = parts.log && durabilityOf(parts.log, parts.maxPipelinedBytes);
     this.#lane = parts.lane;
-    this.#tier = parts.tier && this.#makeDesk(parts.tier);
-    this.#haste = parts.tier && parts.log && new Haste(parts.lane, parts.log.signals);
+    this.#tier = parts.tier && this.#makeHandler(parts.tier);
+    this.#logWaker = parts.tier && parts.log && new LogWaker(parts.lane, parts.log.signals);
     this.#claims = parts.peers && this.#makeClaims(parts.peers);
   }
 
@@ -274,9 +274,9 @@ export class Gather {
     });
   }
 
-  #makeDesk({ reader, grants }: TierLink): TierDesk {
+  #makeHandler({ reader, grants }: TierLink): TierHandler {
     const { clock, tally } = this.#parts;
-    return new TierDesk({
+    return new TierHandler({
       reader,
       clock,
       tally,
@@ -314,7 +314,7 @@ export class Gather {
     for (let round = 0; round < ROUNDS_PER_TURN; round++) {
       this.#nowMs = clock.nowMs();
       const result = this.#lane.execute(this.#nowMs);
-      this.#haste?.look();
+      this.#logWaker?.look();
       const stalled = this.#tier?.collect(this.#lane.parts) ?? false;
       const choked = this.#deliver() || stalled;
       if (result === DONE) {

@@ -1,6 +1,6 @@
 /**
  * A station is everything one thread needs to serve, except the sockets themselves: the gather loop
- * over its lane, its conversations, its HTTP door and its vigil. Listeners bring the sockets.
+ * over its lane, its conversations, its HTTP door and its reaper. Listeners bring the sockets.
  */
 import type { Store } from '../arena/store.js';
 import type { StoreLane } from '../arena/storeLane.js';
@@ -29,10 +29,10 @@ import { ListenerSeal } from './peers/linkSeal.js';
 import { PeerGate } from './peers/secret.js';
 import type { PeersShare } from './peers/share.js';
 import { Switchboard } from './peers/switchboard.js';
+import { Reaper, tickMs } from './reaper.js';
 import { Stopwatch, verbTotals } from './stopwatch.js';
 import { TokenGate } from './token.js';
-import { TopologyDesk } from './topologyDesk.js';
-import { tickMs, Vigil } from './vigil.js';
+import { TopologyHandler } from './topologyHandler.js';
 import type { Wire } from './wire.js';
 
 /** What a station is made from. */
@@ -78,7 +78,7 @@ export class Station implements ExchangeHost {
   readonly #parts: StationParts;
   readonly #gather: Gather;
   readonly #shared: ConversationParts;
-  readonly #vigil: Vigil;
+  readonly #reaper: Reaper;
   readonly #gate: TokenGate;
   readonly #watch: Timer;
   #failed = false;
@@ -96,7 +96,7 @@ export class Station implements ExchangeHost {
     this.switchboard = peers && this.#makeSwitchboard(peers);
     this.#shared = this.#makeShared();
     this.door = this.#makeDoor();
-    this.#vigil = new Vigil(clock, limits.frameTimeoutMs);
+    this.#reaper = new Reaper(clock, limits.frameTimeoutMs);
     this.#watch = timers.every(tickMs(limits.frameTimeoutMs), () => this.guard(this.#tick));
     this.#watch.unref();
     peers?.pass.keys?.onChange(() => this.#rekey());
@@ -111,7 +111,7 @@ export class Station implements ExchangeHost {
     return {
       gather: this.#gather,
       greeter: new Greeter(this.#gate, peerGate, limits, cluster, store.run),
-      topology: new TopologyDesk(cluster),
+      topology: new TopologyHandler(cluster),
       sessions: this.switchboard?.sessions,
       limits,
       tally: this.tally,
@@ -160,7 +160,7 @@ export class Station implements ExchangeHost {
     this.tally[FIGURE.knownNumber] = this.#parts.cluster.configuration?.number ?? 0;
   }
 
-  readonly #tick = (): void => this.#vigil.tick(this.#gather.parties);
+  readonly #tick = (): void => this.#reaper.tick(this.#gather.parties);
 
   #makeGather(): Gather {
     const { store, lane, clock, timers, limits, log } = this.#parts;

@@ -27,10 +27,10 @@ import type { Settings } from '../options.js';
 import type { Runtime } from '../runtime.js';
 import type { ClientSession } from '../session.js';
 import { SingleCall } from '../singleCall.js';
-import { Convoy } from './convoy.js';
-import { Journey } from './journey.js';
-import { type Parked, Parking } from './parking.js';
 import { Peer, type PeerOwner, RANK } from './peer.js';
+import { type Parked, RetryQueue } from './retryQueue.js';
+import { RoutedBatch } from './routedBatch.js';
+import { RoutedCall } from './routedCall.js';
 import { type Intent, Topology } from './topology.js';
 import { decodeTopology, FOLLOW_ID, followRequest } from './topologyFrames.js';
 
@@ -64,7 +64,7 @@ export class Router implements Guide, PeerOwner {
   readonly #tell: EventListener;
   readonly #seeds: readonly string[];
   readonly #topology: Topology;
-  readonly #parking: Parking;
+  readonly #retryQueue: RetryQueue;
   readonly #session: ClientSession | undefined;
   readonly #peers = new Map<string, Peer>();
   /** The connection to an address of the program that is no known node's. */
@@ -93,7 +93,7 @@ export class Router implements Guide, PeerOwner {
     const onEvent: EventListener = (event) => void (event.type !== 'closed' && this.#tell(event));
     this.#settings = { ...settings, onEvent };
     this.#topology = new Topology(settings.zone);
-    this.#parking = new Parking(settings);
+    this.#retryQueue = new RetryQueue(settings);
     this.#home = new Peer(this, urls, this.#settings, runtime, { session });
     this.#single = this.#home;
     this.#home.dispatcher;
@@ -146,9 +146,9 @@ export class Router implements Guide, PeerOwner {
     this.#look();
     try {
       if (call instanceof SingleCall && call.request !== undefined) {
-        new Journey(this, call, call.request).go(nowMs);
+        new RoutedCall(this, call, call.request).go(nowMs);
       } else if (call instanceof BatchCall && call.batch !== undefined) {
-        new Convoy(this, call, call.batch).go();
+        new RoutedBatch(this, call, call.batch).go();
       }
     } catch (error) {
       // A key that can't be written has no owner.
@@ -210,10 +210,10 @@ export class Router implements Guide, PeerOwner {
       parked.fail(new DisconnectedError('no node of the cluster is connected'));
       return;
     }
-    this.#parking.add(parked, this.nowMs());
+    this.#retryQueue.add(parked, this.nowMs());
     this.#look();
     // A look that was due before anything was parked does not keep the process alive.
-    if (this.#parking.length === 1) this.#lookAgain();
+    if (this.#retryQueue.length === 1) this.#lookAgain();
   }
 
   peerGreeted(peer: Peer, { node, cluster }: Greeting): void {
@@ -225,7 +225,7 @@ export class Router implements Guide, PeerOwner {
     if (known === undefined && cluster !== undefined) peer.dispatcher.hold();
     if (node !== undefined) peer.id ??= node;
     if (known !== undefined) this.#settleHome(peer);
-    if (this.#parking.length > 0) this.#timers.soon(() => this.#parking.resume(this.nowMs()));
+    if (this.#retryQueue.length > 0) this.#timers.soon(() => this.#retryQueue.resume(this.nowMs()));
   }
 
   peerTold(peer: Peer, answer: AnswerReader): void {
@@ -271,7 +271,7 @@ export class Router implements Guide, PeerOwner {
     this.#tell({ type: 'topology', number: configuration.number, nodes });
     const nowMs = this.nowMs();
     for (const call of single?.dispatcher.surrender() ?? []) this.#travel(call, nowMs);
-    this.#parking.resume(nowMs);
+    this.#retryQueue.resume(nowMs);
   }
 
   /** Has a peer for each member, and for nobody else. */
@@ -355,7 +355,7 @@ export class Router implements Guide, PeerOwner {
     this.#lookTimer?.cancel();
     const timer = this.#timers.after(LOOK_MS, () => this.#looked());
     // Calls that are under way have their own alarm; those that are parked have none.
-    this.#lookTimer = this.#parking.length > 0 ? timer : timer.unref();
+    this.#lookTimer = this.#retryQueue.length > 0 ? timer : timer.unref();
   }
 
   #looked(): void {
@@ -365,8 +365,8 @@ export class Router implements Guide, PeerOwner {
     const peers = this.#all();
     if (!late) for (const peer of peers) peer.look(nowMs, this.patienceMs);
     if (peers.every(({ rank }) => rank >= RANK.doubtful)) this.#searchAnew();
-    this.#parking.resume(nowMs, nowMs);
-    this.#looking = this.#parking.length > 0 || peers.some(({ busy }) => busy);
+    this.#retryQueue.resume(nowMs, nowMs);
+    this.#looking = this.#retryQueue.length > 0 || peers.some(({ busy }) => busy);
     if (this.#looking) this.#lookAgain();
   }
 
@@ -392,7 +392,7 @@ export class Router implements Guide, PeerOwner {
   }
 
   async #close(drainMs: number): Promise<void> {
-    this.#parking.fail(new ClosedError());
+    this.#retryQueue.fail(new ClosedError());
     await Promise.all(this.#all().map((peer) => peer.close(drainMs)));
     this.#lookTimer?.cancel();
     this.#tell({ type: 'closed' });

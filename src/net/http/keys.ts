@@ -31,9 +31,9 @@ import type { Limits } from '../limits.js';
 import { PartySession } from '../peers/session.js';
 import type { Sessions } from '../peers/sessions.js';
 import { conditionOf, type Refusal } from './conditions.js';
-import { Errand } from './errand.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { Exchange, Reply } from './exchange.js';
+import { HttpCall } from './httpCall.js';
 import { percentDecode } from './percent.js';
 import { codeReply, methodReply, statusReply } from './replies.js';
 
@@ -200,16 +200,16 @@ export class KeyDoor {
   #execute(call: Call, request: Request, translate: (answer: AnswerReader) => Reply): void {
     const { gather, grants, reply } = this.#parts;
     const { exchange, level, session } = call;
-    const errand = new Errand(grants, (answer) => {
-      gather.leave(errand);
+    const httpCall = new HttpCall(grants, (answer) => {
+      gather.leave(httpCall);
       const told = translate(answer);
       reply(exchange, session === undefined ? told : this.#inSession(session, answer, told));
     });
-    errand.session = session;
-    exchange.onGone(() => gather.leave(errand));
+    httpCall.session = session;
+    exchange.onGone(() => gather.leave(httpCall));
     encodeRequest(this.#writer, { ...request, level });
-    gather.join(errand);
-    gather.ask(errand, this.#writer.frame());
+    gather.join(httpCall);
+    gather.ask(httpCall, this.#writer.frame());
     this.#writer.clear(KEEP_BYTES);
     // Executed at once, so that the answer leaves with the turn that read the request.
     gather.run();

@@ -47,7 +47,7 @@ function upgrade(
 }
 
 /**
- * Seconds after which the module closes a socket on which nothing moves. The vigil is sooner, and
+ * Seconds after which the module closes a socket on which nothing moves. The reaper is sooner, and
  * tells clients why. But it does not know sockets that have ended: there, the module waits for what
  * is left to be read, and for so long again whenever some of it was.
  */
@@ -64,7 +64,7 @@ function behaviorOf(binding: NativeBinding, station: Station, onClose: () => voi
     maxBackpressure: mostUnreadBytes(station.limits),
     closeOnBackpressureLimit: false,
     idleTimeout: idleSeconds(station.limits),
-    // The vigil pings sooner, unless its timeout is longer than the module's may be.
+    // The reaper pings sooner, unless its timeout is longer than the module's may be.
     sendPingsAutomatically: true,
     upgrade: (response, request, context) =>
       station.guard(() => upgrade(station, response, request, context)),

@@ -31,7 +31,7 @@ import {
   differing,
   widthOf,
 } from '../../replication/digests.js';
-import { LISTED_MAX } from './digestDesk.js';
+import { LISTED_MAX } from './digestHandler.js';
 import { takeMissedClear } from './missedClear.js';
 import { entriesOf, type Listed } from './pages.js';
 import { type Fetched, fetchLacking, haulFrom, type RepairParts } from './repair.js';
@@ -41,7 +41,7 @@ import { type Shared, surveyDigests, surveyKeys } from './survey.js';
 export interface ComparisonParts extends RepairParts {
   readonly clock: Clock;
   readonly random: Random;
-  /** Asks the other node's `DigestDesk`; settled once, later. */
+  /** Asks the other node's `DigestHandler`; settled once, later. */
   readonly tell: (request: Uint8Array, settle: (answer: Uint8Array | undefined) => void) => void;
   /** The configuration that says what is shared. */
   readonly cluster: string;

@@ -6,7 +6,7 @@ import {
   numberOfBytes,
 } from '../../replication/digestMessage.js';
 
-/** What desks are asked with. */
+/** What handlers are asked with. */
 export interface DigestClientParts {
   readonly timers: Timers;
   /** Whether there is a connection to a peer. */
@@ -14,9 +14,9 @@ export interface DigestClientParts {
 }
 
 /** How long an answer is waited for. */
-const DESK_MS = 2_000;
+const ANSWER_MS = 2_000;
 
-/** Asks the `DigestDesk` of other nodes; whatever is asked is settled once, later. */
+/** Asks the `DigestHandler` of other nodes; whatever is asked is settled once, later. */
 export class DigestClient {
   readonly #parts: DigestClientParts;
   /** Over which nodes are asked, once there are any. */
@@ -30,7 +30,7 @@ export class DigestClient {
   request(id: string, request: Uint8Array, settle: (answer: Uint8Array | undefined) => void): void {
     const { links } = this;
     if (links === undefined) this.#parts.timers.soon(() => settle(undefined));
-    else links.request(id, LINK_TOPICS.replication, request, DESK_MS, settle);
+    else links.request(id, LINK_TOPICS.replication, request, ANSWER_MS, settle);
   }
 
   /** Has a peer compare itself with this node; `settle` is told whether it has heard that. */

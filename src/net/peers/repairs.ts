@@ -19,7 +19,7 @@ import { Absence, type TouchPlace } from './absence.js';
 import { Backlog } from './backlog.js';
 import { type ComparisonReport, compareWith } from './comparison.js';
 import { DigestClient } from './digestClient.js';
-import { DigestDesk } from './digestDesk.js';
+import { DigestHandler } from './digestHandler.js';
 import type { Forwarder } from './forwarder.js';
 import type { Settle } from './inquirer.js';
 import type { Ask } from './pages.js';
@@ -91,8 +91,8 @@ const QUESTION_MS = 5_000;
 /** Compares this node with its peers; see the top of this file. */
 export class Repairs {
   readonly #parts: RepairsParts;
-  readonly #desk: DigestDesk;
-  /** Asks the desks of others. */
+  readonly #handler: DigestHandler;
+  /** Asks the handlers of others. */
   readonly client: DigestClient;
   /** Sees to it that nothing is kept that was deleted while this node was away for long. */
   readonly absence: Absence;
@@ -123,7 +123,7 @@ export class Repairs {
       askKnown: (id, settle) => this.client.askKnown(id, settle),
       ask: (id, request, settle) => this.ask(id, request, settle),
     });
-    this.#desk = new DigestDesk({
+    this.#handler = new DigestHandler({
       timers,
       clock,
       ask: askOwn,
@@ -165,7 +165,7 @@ export class Repairs {
   /** Nodes are asked over these links, and answered. */
   serve(links: Links): void {
     this.client.links = links;
-    this.#desk.serve(links);
+    this.#handler.serve(links);
   }
 
   /** What comparisons have come to. */
@@ -363,6 +363,6 @@ export class Repairs {
   stop(): void {
     this.#stopped = true;
     this.absence.stop();
-    this.#desk.stop();
+    this.#handler.stop();
   }
 }

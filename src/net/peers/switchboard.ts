@@ -31,7 +31,7 @@ import type { Party } from '../party.js';
 import { alikeWay } from './alikeWay.js';
 import { Allowance } from './allowance.js';
 import type { Detour } from './claims.js';
-import { dealtByClock } from './clockDesk.js';
+import { dealtByClock } from './clockHandler.js';
 import { tooEarly } from './early.js';
 import { Fences, isFenced } from './fences.js';
 import { isForHere } from './forHere.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { scatter } from '../../../src/client/routing/convoy.js';
+import { scatter } from '../../../src/client/routing/routedBatch.js';
 import { Topology } from '../../../src/client/routing/topology.js';
 import { decodeTopology, followRequest } from '../../../src/client/routing/topologyFrames.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';

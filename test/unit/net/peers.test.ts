@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import type { Party } from '../../../src/net/party.js';
-import { dealtByClock } from '../../../src/net/peers/clockDesk.js';
+import { dealtByClock } from '../../../src/net/peers/clockHandler.js';
 import { Forwarder } from '../../../src/net/peers/forwarder.js';
 import type { Link, PeerLinkParts } from '../../../src/net/peers/peerLink.js';
 import { Peers } from '../../../src/net/peers/peers.js';

@@ -8,7 +8,7 @@ import { LinkKeys } from '../../../src/net/peers/linkKeys.js';
 import { ListenerSeal, NO_FRAME, OpenerSeal } from '../../../src/net/peers/linkSeal.js';
 import { PeerGate, passOf } from '../../../src/net/peers/secret.js';
 import { TokenGate } from '../../../src/net/token.js';
-import { TopologyDesk } from '../../../src/net/topologyDesk.js';
+import { TopologyHandler } from '../../../src/net/topologyHandler.js';
 import type { Wire } from '../../../src/net/wire.js';
 import { encodeHello } from '../../../src/protocol/hello.js';
 import { STATUS } from '../../../src/protocol/status.js';
@@ -52,7 +52,13 @@ class Meeting {
     const gate = new TokenGate(TokenGate.digest(TOKEN));
     const peerGrants = this.loop.store.constant('GRANTS_PEER');
     const clientGrants = grants & this.loop.store.constant('GRANTS_CLIENT');
-    const parts = { gather, topology: new TopologyDesk(view), limits: LIMITS, tally, peerGrants };
+    const parts = {
+      gather,
+      topology: new TopologyHandler(view),
+      limits: LIMITS,
+      tally,
+      peerGrants,
+    };
     const socket: Wire = {
       send: (bytes) => this.wire.push(Uint8Array.from(bytes)) && 1,
       getBufferedAmount: () => 0,

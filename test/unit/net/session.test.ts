@@ -9,7 +9,7 @@ import { NO_PASS } from '../../../src/net/peers/secret.js';
 import { PartySession } from '../../../src/net/peers/session.js';
 import { Sessions } from '../../../src/net/peers/sessions.js';
 import { readQuestion, witnessAnswer, witnessRequest } from '../../../src/net/peers/witness.js';
-import { isAboutSession, takeSession } from '../../../src/net/sessionDesk.js';
+import { isAboutSession, takeSession } from '../../../src/net/sessionHandler.js';
 import { answerMessage } from '../../../src/protocol/answer.js';
 import { AnswerReader } from '../../../src/protocol/answerReader.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';

@@ -5,7 +5,7 @@ import type { LinkHandler, Links } from '../../../../src/base/links.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import { type ComparisonReport, compareWith } from '../../../../src/net/peers/comparison.js';
-import { DigestDesk } from '../../../../src/net/peers/digestDesk.js';
+import { DigestHandler } from '../../../../src/net/peers/digestHandler.js';
 import type { Ask } from '../../../../src/net/peers/pages.js';
 import { AnswerReader } from '../../../../src/protocol/answerReader.js';
 import { MIB, Rig, START_MS } from '../../../model/support/rig.js';
@@ -30,7 +30,7 @@ export interface Variant {
 export class Side {
   readonly rig = new Rig({ build: 'release', memoryBytes: 24 * MIB, feedBytes: 16 * MIB });
   handler: LinkHandler | undefined;
-  readonly desk: DigestDesk;
+  readonly digestHandler: DigestHandler;
   isLacking = false;
   /** Up to which version its cluster was cleared. */
   #cleared = 0n;
@@ -39,7 +39,7 @@ export class Side {
 
   constructor(isShared: (slot: number) => boolean = () => true) {
     this.rig.store.publish(true, 'peers');
-    this.desk = new DigestDesk({
+    this.digestHandler = new DigestHandler({
       timers: systemTimers,
       clock: systemClock,
       ask: this.ask,
@@ -56,7 +56,7 @@ export class Side {
         this.handler = handler;
       },
     };
-    this.desk.serve(links);
+    this.digestHandler.serve(links);
   }
 
   readonly ask: Ask = (request, settle) => {

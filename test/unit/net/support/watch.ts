@@ -2,9 +2,9 @@ import { Conversation } from '../../../../src/net/conversation.js';
 import { Greeter } from '../../../../src/net/greeting.js';
 import type { Limits } from '../../../../src/net/limits.js';
 import { PeerGate } from '../../../../src/net/peers/secret.js';
+import { Reaper, tickMs } from '../../../../src/net/reaper.js';
 import { TokenGate } from '../../../../src/net/token.js';
-import { TopologyDesk } from '../../../../src/net/topologyDesk.js';
-import { tickMs, Vigil } from '../../../../src/net/vigil.js';
+import { TopologyHandler } from '../../../../src/net/topologyHandler.js';
 import type { Wire } from '../../../../src/net/wire.js';
 import { ClusterView } from '../../../../src/ring/view.js';
 import { frameOf, hello } from '../../../e2e/support/rawSocket.js';
@@ -57,7 +57,7 @@ export class ScriptedWire implements Wire {
   }
 }
 
-/** A conversation that a vigil looks after, with time in the test's hands. */
+/** A conversation that a reaper looks after, with time in the test's hands. */
 export class Watch {
   readonly loop = new Loop();
   readonly wire = new ScriptedWire();
@@ -67,13 +67,13 @@ export class Watch {
     const { gather, tally, timers, grants } = this.loop;
     const view = new ClusterView();
     const greeter = new Greeter(new TokenGate(undefined), new PeerGate(), LIMITS, view);
-    const topology = new TopologyDesk(view);
+    const topology = new TopologyHandler(view);
     const peerGrants = grants;
     const parts = { gather, greeter, topology, limits: LIMITS, tally, grants, peerGrants };
     this.conversation = new Conversation(parts, this.wire, timers.monotonicMs());
     gather.join(this.conversation);
-    const vigil = new Vigil(timers, TIMEOUT_MS);
-    timers.every(tickMs(TIMEOUT_MS), () => vigil.tick(gather.parties));
+    const reaper = new Reaper(timers, TIMEOUT_MS);
+    timers.every(tickMs(TIMEOUT_MS), () => reaper.tick(gather.parties));
     if (greeted) this.conversation.receive(frameOf(hello()));
   }
 

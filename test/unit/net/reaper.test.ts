@@ -3,7 +3,7 @@ import { FIGURE } from '../../../src/net/board.js';
 import { frameOf, get } from '../../e2e/support/rawSocket.js';
 import { TIMEOUT_MS, Watch } from './support/watch.js';
 
-describe('the vigil', () => {
+describe('the reaper', () => {
   test('ends who does not say hello in time, at once and without a word', () => {
     const watch = new Watch(false);
     expect(watch.pass(900)).toBe(true);

@@ -25,7 +25,7 @@ interface Asked {
 }
 
 /** A loop with a tier whose disk does what the test says. */
-class Desk {
+class Handler {
   readonly asked: Asked[] = [];
   readonly loop: Loop;
   readonly #node: NotingParty;
@@ -92,101 +92,101 @@ const inOrder = (party: NotingParty): unknown[] => seen(party).sort();
 const touch = (id: number, key: string): Request => ({ opcode: OP.TOUCH, id, key });
 
 test.each([1, 3])('a value is read, answered and put back (%i arenas)', async (arenas) => {
-  const desk = new Desk(arenas);
-  const { loop } = desk;
-  desk.leave('a', 'b');
+  const handler = new Handler(arenas);
+  const { loop } = handler;
+  handler.leave('a', 'b');
   const [party, other] = [loop.party(), loop.party()];
-  desk.ask(party, get(1, 'a'), get(2, 'absent'), set(3, 'c', 'C'), get(4, 'c'));
+  handler.ask(party, get(1, 'a'), get(2, 'absent'), set(3, 'c', 'C'), get(4, 'c'));
   // Nobody waits for what does not need the disk.
   expect(inOrder(party)).toEqual([
     [2, 1, undefined],
     [3, 0, undefined],
     [4, 0, 'C'],
   ]);
-  desk.ask(other, get(1, 'a'), get(2, 'b'));
+  handler.ask(other, get(1, 'a'), get(2, 'b'));
   expect([loop.gather.idle, loop.gather.done]).toEqual([true, false]);
   // Both want the same value, which is read once.
-  expect(desk.asked.map(({ sought }) => sought)).toMatchObject([
+  expect(handler.asked.map(({ sought }) => sought)).toMatchObject([
     { file: 4, offset: 128, version: VERSION, key: Uint8Array.from(Buffer.from('a')) },
     { file: 4, offset: 136, version: VERSION, key: Uint8Array.from(Buffer.from('b')) },
   ]);
-  await desk.serve();
+  await handler.serve();
   expect(seen(party)[3]).toEqual([1, 0, valueFor('a').toString()]);
   expect(inOrder(other)).toEqual([
     [1, 0, valueFor('a').toString()],
     [2, 0, valueFor('b').toString()],
   ]);
   expect(loop.gather.done).toBe(true);
-  desk.ask(party, get(5, 'a'));
+  handler.ask(party, get(5, 'a'));
   expect(seen(party)[4]).toEqual([5, 0, valueFor('a').toString()]);
-  expect(desk.asked).toEqual([]);
+  expect(handler.asked).toEqual([]);
   const { tier } = loop.store.stats();
   expect(tier).toMatchObject({ items: 0, asked: 3, promoted: 2 });
   expect(loop.tally[FIGURE.tierFound]).toBe(3);
 });
 
 test('a read tells what was there when it ran, whatever comes behind it', async () => {
-  const desk = new Desk();
-  desk.leave('a');
-  const party = desk.loop.party();
-  desk.ask(party, get(1, 'a'), set(2, 'a', 'new'), get(3, 'a'));
-  await desk.serve();
+  const handler = new Handler();
+  handler.leave('a');
+  const party = handler.loop.party();
+  handler.ask(party, get(1, 'a'), set(2, 'a', 'new'), get(3, 'a'));
+  await handler.serve();
   expect(seen(party)).toEqual([
     [2, 0, undefined],
     [3, 0, 'new'],
     [1, 0, valueFor('a').toString()],
   ]);
-  desk.ask(party, get(4, 'a'));
+  handler.ask(party, get(4, 'a'));
   expect(seen(party)[3]).toEqual([4, 0, 'new']);
 });
 
 test('a request that changes a value needs it in memory, and those behind it wait', async () => {
-  const desk = new Desk();
-  desk.leave('a');
-  const [party, other] = [desk.loop.party(), desk.loop.party()];
-  desk.ask(party, touch(1, 'a'), set(2, 'b', 'B'));
+  const handler = new Handler();
+  handler.leave('a');
+  const [party, other] = [handler.loop.party(), handler.loop.party()];
+  handler.ask(party, touch(1, 'a'), set(2, 'b', 'B'));
   expect(seen(party)).toEqual([]);
-  desk.ask(party, get(3, 'b'));
-  desk.ask(other, set(1, 'b', 'between'), get(2, 'b'));
+  handler.ask(party, get(3, 'b'));
+  handler.ask(other, set(1, 'b', 'between'), get(2, 'b'));
   expect(seen(other)).toEqual([
     [1, 0, undefined],
     [2, 0, 'between'],
   ]);
-  await desk.serve();
+  await handler.serve();
   expect(seen(party)).toEqual([
     [1, 0, undefined],
     [2, 0, undefined],
     [3, 0, 'B'],
   ]);
-  desk.ask(party, get(4, 'a'));
+  handler.ask(party, get(4, 'a'));
   expect(seen(party)[3]).toEqual([4, 0, valueFor('a').toString()]);
-  expect(desk.asked).toEqual([]);
+  expect(handler.asked).toEqual([]);
 });
 
 test('what can not be read is forgotten, and is not there', async () => {
-  const desk = new Desk();
-  desk.leave('a', 'b');
-  const party = desk.loop.party();
-  desk.ask(party, get(1, 'a'), touch(2, 'b'));
-  await desk.serve(() => undefined);
-  await desk.serve(() => undefined);
+  const handler = new Handler();
+  handler.leave('a', 'b');
+  const party = handler.loop.party();
+  handler.ask(party, get(1, 'a'), touch(2, 'b'));
+  await handler.serve(() => undefined);
+  await handler.serve(() => undefined);
   expect(seen(party)).toEqual([
     [2, 1, undefined],
     [1, 1, undefined],
   ]);
-  expect(desk.asked).toEqual([]);
-  expect(desk.loop.store.stats().tier).toMatchObject({ items: 0, dropped: 2 });
-  expect(desk.loop.tally[FIGURE.tierLost]).toBe(2);
+  expect(handler.asked).toEqual([]);
+  expect(handler.loop.store.stats().tier).toMatchObject({ items: 0, dropped: 2 });
+  expect(handler.loop.tally[FIGURE.tierLost]).toBe(2);
 });
 
 test.each([1, 3])('too many open files make no key missing (%i arenas)', async (arenas) => {
-  const desk = new Desk(arenas);
-  const { loop } = desk;
-  desk.leave('a', 'b', 'c', 'd');
+  const handler = new Handler(arenas);
+  const { loop } = handler;
+  handler.leave('a', 'b', 'c', 'd');
   const [reader, party] = [loop.party(), loop.party()];
-  desk.ask(reader, get(1, 'a'));
-  desk.ask(party, touch(1, 'b'), touch(2, 'c'), touch(3, 'd'), get(4, 'a'), set(5, 'e', 'E'));
-  for (let turn = 0; turn < 4; turn++) await desk.fail('EMFILE');
+  handler.ask(reader, get(1, 'a'));
+  handler.ask(party, touch(1, 'b'), touch(2, 'c'), touch(3, 'd'), get(4, 'a'), set(5, 'e', 'E'));
+  for (let turn = 0; turn < 4; turn++) await handler.fail('EMFILE');
   expect(seen(reader)).toEqual([[1, STATUS.INTERNAL, undefined]]);
   expect(inOrder(party)).toEqual([
     [1, STATUS.INTERNAL, undefined],
@@ -198,8 +198,8 @@ test.each([1, 3])('too many open files make no key missing (%i arenas)', async (
   expect(loop.gather.done).toBe(true);
   expect(loop.tally[FIGURE.tierFailed]).toBeGreaterThanOrEqual(4);
   expect(loop.tally[FIGURE.tierLost]).toBe(0);
-  desk.ask(party, touch(6, 'b'), get(7, 'b'));
-  await desk.serve();
+  handler.ask(party, touch(6, 'b'), get(7, 'b'));
+  await handler.serve();
   expect(seen(party).slice(5)).toEqual([
     [6, 0, undefined],
     [7, 0, valueFor('b').toString()],
@@ -207,14 +207,14 @@ test.each([1, 3])('too many open files make no key missing (%i arenas)', async (
 });
 
 test('a value that is merged takes the place of one that can not be read now', async () => {
-  const desk = new Desk();
-  desk.leave('a');
-  const party = desk.loop.party();
-  party.grants = desk.loop.store.constant('GRANTS_ALL');
+  const handler = new Handler();
+  handler.leave('a');
+  const party = handler.loop.party();
+  party.grants = handler.loop.store.constant('GRANTS_ALL');
   const merged = { version: VERSION, encoding: 1, value: valueFor('b') };
-  desk.ask(party, { opcode: OP.MERGE, id: 1, flags: FLAG.VERSION, key: 'a', ...merged });
-  await desk.fail('EMFILE');
-  desk.ask(party, get(2, 'a'));
+  handler.ask(party, { opcode: OP.MERGE, id: 1, flags: FLAG.VERSION, key: 'a', ...merged });
+  await handler.fail('EMFILE');
+  handler.ask(party, get(2, 'a'));
   expect(seen(party)).toEqual([
     [1, 0, undefined],
     [2, 0, valueFor('b').toString()],
@@ -222,44 +222,44 @@ test('a value that is merged takes the place of one that can not be read now', a
 });
 
 test.each(['ENOENT', 'EIO'])('a value that is lost is looked up again (%s)', async (code) => {
-  const desk = new Desk();
-  desk.leave('a');
-  const party = desk.loop.party();
-  desk.ask(party, get(1, 'a'));
-  await desk.fail(code);
+  const handler = new Handler();
+  handler.leave('a');
+  const party = handler.loop.party();
+  handler.ask(party, get(1, 'a'));
+  await handler.fail(code);
   expect(seen(party)).toEqual([[1, STATUS.NOT_FOUND, undefined]]);
-  expect(desk.loop.tally[FIGURE.tierFailed]).toBe(0);
+  expect(handler.loop.tally[FIGURE.tierFailed]).toBe(0);
 });
 
 test('what was moved meanwhile is read where it is', async () => {
-  const desk = new Desk();
-  desk.leave('a');
-  const party = desk.loop.party();
-  desk.ask(party, get(1, 'a'));
+  const handler = new Handler();
+  handler.leave('a');
+  const party = handler.loop.party();
+  handler.ask(party, get(1, 'a'));
   const frame = new PlaceFrame();
   frame.locate({ key: Buffer.from('a'), version: VERSION }, { file: 9, offset: 800 });
-  const node = desk.loop.party();
-  node.grants = desk.loop.store.constant('GRANTS_ALL');
-  desk.loop.gather.submit(node, frame.bytes());
-  desk.loop.timers.settle();
-  await desk.serve(() => undefined);
-  expect(desk.asked[0]?.sought).toMatchObject({ file: 9, offset: 800 });
-  await desk.serve();
+  const node = handler.loop.party();
+  node.grants = handler.loop.store.constant('GRANTS_ALL');
+  handler.loop.gather.submit(node, frame.bytes());
+  handler.loop.timers.settle();
+  await handler.serve(() => undefined);
+  expect(handler.asked[0]?.sought).toMatchObject({ file: 9, offset: 800 });
+  await handler.serve();
   expect(seen(party)).toEqual([[1, 0, valueFor('a').toString()]]);
 });
 
 test('who wants much is held up until it has most, and who left is forgotten', async () => {
-  const desk = new Desk();
+  const handler = new Handler();
   const keys = Array.from({ length: 700 }, (_, n) => `key ${n}`);
-  desk.leave(...keys);
-  const [greedy, leaver] = [desk.loop.party(), desk.loop.party()];
-  desk.ask(greedy, ...keys.map((key, n) => get(n, key)));
-  desk.ask(leaver, get(0, 'key 0'));
-  desk.loop.gather.leave(leaver);
+  handler.leave(...keys);
+  const [greedy, leaver] = [handler.loop.party(), handler.loop.party()];
+  handler.ask(greedy, ...keys.map((key, n) => get(n, key)));
+  handler.ask(leaver, get(0, 'key 0'));
+  handler.loop.gather.leave(leaver);
   expect(greedy.paused).toBe(true);
   for (let turn = 0; turn < 200 && greedy.answers.length < 700; turn++) {
-    expect(desk.asked.length).toBeLessThanOrEqual(16);
-    await desk.serve();
+    expect(handler.asked.length).toBeLessThanOrEqual(16);
+    await handler.serve();
   }
   expect(greedy.answers).toHaveLength(700);
   expect(leaver.answers).toEqual([]);
@@ -267,35 +267,35 @@ test('who wants much is held up until it has most, and who left is forgotten', a
   for (const { id, body } of greedy.answers) {
     expect(Buffer.from(body).equals(valueFor(`key ${id}`))).toBe(true);
   }
-  expect(desk.loop.gather.done).toBe(true);
-  expect(desk.loop.failures).toEqual([]);
+  expect(handler.loop.gather.done).toBe(true);
+  expect(handler.loop.failures).toEqual([]);
 });
 
 test('who does not read has no more values got than it may leave unread', async () => {
-  const desk = new Desk();
-  const { loop } = desk;
+  const handler = new Handler();
+  const { loop } = handler;
   const keys = Array.from({ length: 40 }, (_, n) => `key ${n}`);
-  desk.leaveLong(MIB, ...keys);
+  handler.leaveLong(MIB, ...keys);
   const party = loop.party();
   party.appetite = 0;
-  desk.ask(party, ...keys.map((key, n) => get(n, key)));
+  handler.ask(party, ...keys.map((key, n) => get(n, key)));
   const value = Buffer.alloc(MIB, 'x');
-  for (let turn = 0; turn < 50; turn++) await desk.serve(() => value);
+  for (let turn = 0; turn < 50; turn++) await handler.serve(() => value);
   expect(party.answers.length).toBeGreaterThan(4);
   expect(party.answers.length).toBeLessThan(10);
   party.appetite = Number.POSITIVE_INFINITY;
   loop.gather.resume(party);
   loop.timers.settle();
-  for (let turn = 0; turn < 50; turn++) await desk.serve(() => value);
+  for (let turn = 0; turn < 50; turn++) await handler.serve(() => value);
   expect(party.answers.map(({ id }) => id).sort((a, b) => a - b)).toEqual(keys.map((_, n) => n));
 });
 
 test('version and time to live come with the value when they were asked for', async () => {
-  const desk = new Desk();
-  desk.leave('a');
-  const party = desk.loop.party();
-  desk.ask(party, get(1, 'a'), { ...get(2, 'a'), flags: 0 });
-  await desk.serve();
+  const handler = new Handler();
+  handler.leave('a');
+  const party = handler.loop.party();
+  handler.ask(party, get(1, 'a'), { ...get(2, 'a'), flags: 0 });
+  await handler.serve();
   expect(party.answers[0]).toMatchObject({ id: 1, status: 0, version: VERSION, encoding: 1 });
   expect(party.answers[1]).toMatchObject({ id: 2, status: 0, version: undefined, encoding: 1 });
 });

@@ -2,7 +2,7 @@ import { AnswerReader } from '../../protocol/answerReader.js';
 import { Party } from '../party.js';
 
 /** One HTTP request on its way through the core: a party with one request and one answer. */
-export class Errand extends Party {
+export class HttpCall extends Party {
   readonly #done: (answer: AnswerReader) => void;
 
   /** `done` is called with the answer, a view that holds only during the call. */

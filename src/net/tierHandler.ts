@@ -2,7 +2,7 @@
  * The tier as one thread sees to it: gets values that only the disk has, answers those who asked
  * for them, and puts them back into memory.
  *
- *   execute ─▶ wants ──▶ desk ──▶ queue ──▶ read, READS_MAX at once, on threads of libuv
+ *   execute ─▶ wants ──▶ here ──▶ queue ──▶ read, READS_MAX at once, on threads of libuv
  *                                              │
  *        answer those who asked  ◀─────────────┤
  *        promote: a merge into the inbox ◀─────┘──▶ held requests run again, behind it
@@ -15,7 +15,7 @@
  * those who wanted it are refused.
  *
  * Nothing here grows without bound. A party that waits for `MAX_SOUGHT_BYTES` is not executed any
- * further until it has got half of them, and reads what it is answered; with `DESK_MAX` values
+ * further until it has got half of them, and reads what it is answered; with `WAITING_MAX` values
  * waiting in all, nobody is.
  */
 import type { Lane } from '../arena/lane.js';
@@ -46,14 +46,14 @@ const READS_MAX = 16;
 /** What a value counts besides its bytes: a party may wait for 256 short ones. */
 const VALUE_EXTRA_BYTES = MAX_SOUGHT_BYTES / 256;
 /** Values that all may wait for. */
-const DESK_MAX = 8192;
+const WAITING_MAX = 8192;
 /** Shortages that pass. A value that can't be read for another reason is lost here. */
 const PASSING: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN']);
 /** The memory of an answer is used again unless it has grown beyond this. */
 const KEEP_BYTES = 64 * 1024;
 
-/** What a desk works with. */
-export interface TierDeskParts {
+/** What a handler works with. */
+export interface TierHandlerParts {
   readonly reader: Pick<RecordReader, 'read'>;
   readonly clock: Clock;
   readonly tally: Tally;
@@ -90,12 +90,12 @@ class Porter extends Party {
   }
 
   override overflow(): void {
-    // It never has more than the desk has reads.
+    // It never has more than the handler has reads.
   }
 }
 
 /** One value that is being got, and who wants it. */
-interface Errand {
+interface HttpCall {
   readonly name: string;
   readonly want: Want;
   readonly key: Uint8Array;
@@ -103,20 +103,20 @@ interface Errand {
 }
 
 /** One thread's; see the top of this file. */
-export class TierDesk {
-  readonly #parts: TierDeskParts;
+export class TierHandler {
+  readonly #parts: TierHandlerParts;
   readonly #porter: Porter;
   readonly #frame = new PlaceFrame();
   readonly #answer = new FrameWriter();
   /** By what they want. */
-  readonly #errands = new Map<string, Errand>();
-  #queue: Errand[] = [];
+  readonly #httpCalls = new Map<string, HttpCall>();
+  #queue: HttpCall[] = [];
   #reading = 0;
   #waiting = 0;
   /** The bytes that each party waits for. */
   readonly #soughtBy = new Map<Party, number>();
 
-  constructor(parts: TierDeskParts) {
+  constructor(parts: TierHandlerParts) {
     this.#parts = parts;
     this.#porter = new Porter(parts.grants);
     parts.join(this.#porter);
@@ -129,7 +129,7 @@ export class TierDesk {
 
   /** Whether so much is waiting that nothing more is to be executed. */
   get full(): boolean {
-    return this.#waiting >= DESK_MAX;
+    return this.#waiting >= WAITING_MAX;
   }
 
   /** Whether a party waits for too much to go on. */
@@ -167,32 +167,32 @@ export class TierDesk {
     const key = readRequest(want).key();
     const { file, offset, version } = want;
     const name = `${file}:${offset}:${version}:${Buffer.from(key).toString('latin1')}`;
-    const known = this.#errands.get(name);
+    const known = this.#httpCalls.get(name);
     if (known !== undefined) {
       known.seekers.push(seeker);
       return;
     }
-    const errand = { name, want, key, seekers: [seeker] };
-    this.#errands.set(name, errand);
-    if (this.#reading < READS_MAX) void this.#run(errand);
-    else this.#queue.push(errand);
+    const httpCall = { name, want, key, seekers: [seeker] };
+    this.#httpCalls.set(name, httpCall);
+    if (this.#reading < READS_MAX) void this.#run(httpCall);
+    else this.#queue.push(httpCall);
   }
 
-  async #run(errand: Errand): Promise<void> {
+  async #run(httpCall: HttpCall): Promise<void> {
     const { reader, clock, tally } = this.#parts;
-    const { want, key } = errand;
+    const { want, key } = httpCall;
     this.#reading++;
     const startMs = clock.monotonicMs();
     const found = await reader
-      .read({ ...want, key }, (value) => this.#found(errand, value))
+      .read({ ...want, key }, (value) => this.#found(httpCall, value))
       .catch((error) => (PASSING.has(codeOf(error) ?? '') ? false : undefined));
     noteTierRead(tally, (clock.monotonicMs() - startMs) * 1000);
     this.#reading--;
-    this.#errands.delete(errand.name);
+    this.#httpCalls.delete(httpCall.name);
     // Who merges brings a value along, and need not do without because of the one that is there.
-    if (found === undefined || (!found && errand.seekers.some(isMerge))) this.#lost(errand);
-    else if (!found) this.#failed(errand);
-    this.#release(errand);
+    if (found === undefined || (!found && httpCall.seekers.some(isMerge))) this.#lost(httpCall);
+    else if (!found) this.#failed(httpCall);
+    this.#release(httpCall);
     this.#runNext();
   }
 
@@ -202,7 +202,7 @@ export class TierDesk {
   }
 
   /** Answers with a value, and puts it back. */
-  #found({ want, key, seekers }: Errand, value: Uint8Array): true {
+  #found({ want, key, seekers }: HttpCall, value: Uint8Array): true {
     const { deliver, submit, clock, tally } = this.#parts;
     for (const { party, want: asked } of seekers) {
       if (asked.held || party.slot < 0) continue;
@@ -220,7 +220,7 @@ export class TierDesk {
   }
 
   /** Drops what can't be read, and lets those who wanted it ask once more. */
-  #lost({ want, key, seekers }: Errand): void {
+  #lost({ want, key, seekers }: HttpCall): void {
     const { submit, tally } = this.#parts;
     addTo(tally, FIGURE.tierLost);
     const frame = this.#frame;
@@ -233,7 +233,7 @@ export class TierDesk {
   }
 
   /** Refuses those who wanted it; a request that is held has not run, and does not any more. */
-  #failed({ seekers }: Errand): void {
+  #failed({ seekers }: HttpCall): void {
     const { deliver, tally } = this.#parts;
     addTo(tally, FIGURE.tierFailed);
     for (const { party, want } of seekers) {
@@ -247,7 +247,7 @@ export class TierDesk {
   }
 
   /** Those who wanted it wait for one value less. */
-  #release({ seekers }: Errand): void {
+  #release({ seekers }: HttpCall): void {
     const { resume, poke } = this.#parts;
     const wasFull = this.full;
     for (const { party, want } of seekers) {

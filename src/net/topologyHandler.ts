@@ -29,14 +29,14 @@ export interface Follower {
   tell(answers: Uint8Array): void;
 }
 
-/** Whether the first request of a frame is one for a `TopologyDesk`. */
+/** Whether the first request of a frame is one for a `TopologyHandler`. */
 export function isAboutTopology(frame: Uint8Array): boolean {
   const opcode = frame[REQUEST_OPCODE_AT];
   return (opcode === OP_TOPOLOGY || opcode === OP_FOLLOW) && frame.length >= REQUEST_HEADER_BYTES;
 }
 
 /** One thread's; see the top of this file. */
-export class TopologyDesk {
+export class TopologyHandler {
   readonly #view: ClusterView;
   /** Who follows, under which id of a request. */
   readonly #followers = new Map<Follower, number>();

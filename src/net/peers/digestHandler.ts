@@ -17,8 +17,8 @@ import { isLackingBy } from '../../replication/doubts.js';
 import type { Listed } from './pages.js';
 import { type Shared, type SurveyParts, surveyDigests, surveyKeys } from './survey.js';
 
-/** What the desk works with. */
-export interface DigestDeskParts extends Pick<SurveyParts, 'timers' | 'ask'> {
+/** What the handler works with. */
+export interface DigestHandlerParts extends Pick<SurveyParts, 'timers' | 'ask'> {
   readonly clock: Clock;
   /** What this node shares with a peer under a configuration; nothing if it knows another one. */
   readonly sharedWith: (peer: string, cluster: string, number: number) => Shared | undefined;
@@ -56,15 +56,15 @@ function sharesOf(depth: Depth): number {
 }
 
 /** See the top of this file. */
-export class DigestDesk {
-  readonly #parts: DigestDeskParts;
+export class DigestHandler {
+  readonly #parts: DigestHandlerParts;
   readonly #surveys = new Map<string, Survey>();
   readonly #waiting: (() => void)[] = [];
   #busy = false;
   #nextId = 1;
   #stopped = false;
 
-  constructor(parts: DigestDeskParts) {
+  constructor(parts: DigestHandlerParts) {
     this.#parts = parts;
   }
 

@@ -8,8 +8,8 @@ import { errorOfStatus, type OrlopError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import { type Batch, type BatchCall, TURN } from '../batchCall.js';
 import type { Call, Outlet } from '../call.js';
-import type { Parked } from './parking.js';
 import { type Peer, RANK } from './peer.js';
+import type { Parked } from './retryQueue.js';
 import type { Guide } from './router.js';
 import type { Intent } from './topology.js';
 import { mayAskElsewhere, mayGoElsewhere, mayPass } from './verdict.js';
@@ -33,7 +33,7 @@ export function scatter<N>(
 class Part implements Call {
   readonly waitingBytes = 0;
   sent = false;
-  readonly #convoy: Convoy;
+  readonly #routedBatch: RoutedBatch;
   readonly #tried: readonly Peer[];
   readonly #startMs: number;
   #places: number[];
@@ -44,23 +44,23 @@ class Part implements Call {
   #over = false;
   #lingered = false;
 
-  constructor(convoy: Convoy, places: number[], tried: readonly Peer[], startMs: number) {
-    this.#convoy = convoy;
+  constructor(routedBatch: RoutedBatch, places: number[], tried: readonly Peer[], startMs: number) {
+    this.#routedBatch = routedBatch;
     this.#places = places;
     this.#tried = tried;
     this.#startMs = startMs;
   }
 
   get deadlineMs(): number {
-    return this.#convoy.deadlineMs;
+    return this.#routedBatch.deadlineMs;
   }
 
   get timeoutMs(): number {
-    return this.#convoy.call.timeoutMs;
+    return this.#routedBatch.call.timeoutMs;
   }
 
   get done(): boolean {
-    return this.#over || this.#convoy.done;
+    return this.#over || this.#routedBatch.done;
   }
 
   /** Nothing is copied: the arguments of a batch must not change until its promise settles. */
@@ -70,7 +70,7 @@ class Part implements Call {
     const end = Math.min(this.#places.length, this.#next + TURN);
     while (this.#next < end && outlet.hasRoom() && !this.done) {
       const place = this.#places[this.#next] as number;
-      if (this.#convoy.isOpen(place)) this.#put(outlet, place);
+      if (this.#routedBatch.isOpen(place)) this.#put(outlet, place);
       this.#next++;
     }
     if (this.#next === this.#places.length) this.#checkEnd();
@@ -78,17 +78,17 @@ class Part implements Call {
   }
 
   #put(outlet: Outlet, place: number): void {
-    outlet.put(this, this.#next, this.#convoy.request(place));
+    outlet.put(this, this.#next, this.#routedBatch.request(place));
     this.sent = true;
-    this.#convoy.call.sent = true;
+    this.#routedBatch.call.sent = true;
     this.#unanswered++;
   }
 
   settle(at: number, answer: AnswerReader): void {
     this.#unanswered--;
     const place = this.#places[at] as number;
-    if (this.#convoy.mustGoOn(answer)) this.#refused.push(place);
-    else this.#convoy.accept(place, answer);
+    if (this.#routedBatch.mustGoOn(answer)) this.#refused.push(place);
+    else this.#routedBatch.accept(place, answer);
     this.#checkEnd();
   }
 
@@ -99,62 +99,63 @@ class Part implements Call {
   }
 
   #goOn(places: readonly number[]): void {
-    const open = places.filter((place) => this.#convoy.isOpen(place));
-    if (open.length > 0) this.#convoy.spread(open, this.#tried);
+    const open = places.filter((place) => this.#routedBatch.isOpen(place));
+    if (open.length > 0) this.#routedBatch.spread(open, this.#tried);
   }
 
   fail(error: OrlopError): void {
     if (this.done) return;
     this.#over = true;
-    const open = this.#places.filter((place) => this.#convoy.isOpen(place));
+    const open = this.#places.filter((place) => this.#routedBatch.isOpen(place));
     if (open.length === 0) return;
-    if (this.#convoy.mayGoOn(error, this.#unanswered === 0)) this.#convoy.spread(open, this.#tried);
-    else this.#convoy.end(error);
+    if (this.#routedBatch.mayGoOn(error, this.#unanswered === 0))
+      this.#routedBatch.spread(open, this.#tried);
+    else this.#routedBatch.end(error);
   }
 
   /** Silence is no reason to send a write again, but what was not sent may go elsewhere. */
   linger(nowMs: number, stuck: boolean): void {
-    const convoy = this.#convoy;
-    if (this.#lingered || !stuck || nowMs - this.#startMs < convoy.patienceMs) return;
-    const mayMove = (place: number): boolean => convoy.isAskable(place, this.#tried);
+    const routedBatch = this.#routedBatch;
+    if (this.#lingered || !stuck || nowMs - this.#startMs < routedBatch.patienceMs) return;
+    const mayMove = (place: number): boolean => routedBatch.isAskable(place, this.#tried);
     const unsent = this.#places.slice(this.#next);
     const sent = this.#places.slice(0, this.#next);
     const moving = new Set(unsent.filter(mayMove));
-    const doubled = convoy.again ? sent.filter(mayMove) : [];
+    const doubled = routedBatch.again ? sent.filter(mayMove) : [];
     if (moving.size + doubled.length === 0) return;
     this.#lingered = true;
     this.#places = [...sent, ...unsent.filter((place) => !moving.has(place))];
-    convoy.spread([...doubled, ...moving], this.#tried);
+    routedBatch.spread([...doubled, ...moving], this.#tried);
     this.#checkEnd();
   }
 }
 
 /** Places that no node can take now. */
 class Stranded implements Parked {
-  readonly #convoy: Convoy;
+  readonly #routedBatch: RoutedBatch;
   readonly #places: readonly number[];
 
-  constructor(convoy: Convoy, places: readonly number[]) {
-    this.#convoy = convoy;
+  constructor(routedBatch: RoutedBatch, places: readonly number[]) {
+    this.#routedBatch = routedBatch;
     this.#places = places;
   }
 
   get call(): Call {
-    return this.#convoy.call;
+    return this.#routedBatch.call;
   }
 
   resume(): void {
-    const open = this.#places.filter((place) => this.#convoy.isOpen(place));
-    if (open.length > 0) this.#convoy.spread(open, []);
+    const open = this.#places.filter((place) => this.#routedBatch.isOpen(place));
+    if (open.length > 0) this.#routedBatch.spread(open, []);
   }
 
   fail(error: OrlopError): void {
-    this.#convoy.end(error);
+    this.#routedBatch.end(error);
   }
 }
 
 /** A call about many keys. */
-export class Convoy {
+export class RoutedBatch {
   readonly call: BatchCall<unknown>;
   readonly #guide: Guide;
   readonly #batch: Batch<unknown>;

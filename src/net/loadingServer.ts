@@ -1,5 +1,5 @@
 /**
- * The lobby answers while a node that will serve later loads its log: alive, but not ready. It
+ * Answers while a node that will serve later loads its log: alive, but not ready. It
  * listens where the node will, until that does so itself. Whoever wants more is asked to come back.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -12,15 +12,19 @@ import { listenOn } from './listenOn.js';
 /** Who has connected and says nothing for so long is cut off. */
 const SILENCE_MS = 1000;
 
-/** A lobby that is open. */
-export interface Lobby {
+/** A loading server that is open. */
+export interface LoadingServer {
   readonly port: number;
   /** Lets go of the port. Whoever has connected by then is still answered. */
   close(): Promise<void>;
 }
 
-/** Opens a lobby; `share` is how much is loaded, from 0 to 1. Throws `InputError`. */
-export async function openLobby(host: string, port: number, share: () => number): Promise<Lobby> {
+/** Opens a loading server; `share` is how much is loaded, from 0 to 1. Throws `InputError`. */
+export async function openLoadingServer(
+  host: string,
+  port: number,
+  share: () => number,
+): Promise<LoadingServer> {
   const server = createServer((request, response) => answer(request, response, share()));
   server.setTimeout(SILENCE_MS);
   server.on('upgrade', (_, stream: Duplex) => {

@@ -1,5 +1,5 @@
 /**
- * The vigil finds connections that hold resources without getting anywhere:
+ * The reaper finds connections that hold resources without getting anywhere:
  *
  * - those that do not say hello within the frame timeout, or leave pongs unread before it. Nobody
  *   knows them, and each may send a frame as long as the longest value: where many wait, they have
@@ -36,7 +36,7 @@ const PATIENT_STRANGERS = 16;
 /** ... and where there are more, each has this long. */
 const CROWDED_HELLO_MS = 2000;
 
-/** Milliseconds between two ticks of a vigil. */
+/** Milliseconds between two ticks of a reaper. */
 export function tickMs(frameTimeoutMs: number): number {
   const wantedMs = Math.floor(frameTimeoutMs / (LOOKS_PER_TIMEOUT * SHARES));
   return Math.min(MAX_TICK_MS, Math.max(MIN_TICK_MS, wantedMs));
@@ -47,7 +47,7 @@ function isStranger(party: Party | undefined): party is Conversation {
 }
 
 /** Watches over the connections of one thread; see the top of this file. */
-export class Vigil {
+export class Reaper {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   #share = 0;

@@ -18,8 +18,8 @@ import { FIRST_ERROR } from '../../protocol/status.js';
 import { OP_GET } from '../../protocol/wire.js';
 import type { Call, Outlet } from '../call.js';
 import type { SingleCall } from '../singleCall.js';
-import type { Parked } from './parking.js';
 import type { Peer } from './peer.js';
+import type { Parked } from './retryQueue.js';
 import type { Guide } from './router.js';
 import { mayAskElsewhere, mayGoElsewhere, mayPass } from './verdict.js';
 
@@ -27,66 +27,66 @@ import { mayAskElsewhere, mayGoElsewhere, mayPass } from './verdict.js';
 class Attempt implements Call {
   readonly waitingBytes: number;
   sent = false;
-  readonly #journey: Journey;
+  readonly #routedCall: RoutedCall;
   readonly #startMs: number;
   #over = false;
   #lingered = false;
 
-  constructor(journey: Journey, startMs: number) {
-    this.#journey = journey;
+  constructor(routedCall: RoutedCall, startMs: number) {
+    this.#routedCall = routedCall;
     this.#startMs = startMs;
-    this.waitingBytes = journey.call.waitingBytes;
+    this.waitingBytes = routedCall.call.waitingBytes;
   }
 
   get deadlineMs(): number {
-    return this.#journey.call.deadlineMs;
+    return this.#routedCall.call.deadlineMs;
   }
 
   get timeoutMs(): number {
-    return this.#journey.call.timeoutMs;
+    return this.#routedCall.call.timeoutMs;
   }
 
   get done(): boolean {
-    return this.#over || this.#journey.call.done;
+    return this.#over || this.#routedCall.call.done;
   }
 
-  /** The journey keeps its own copy. */
+  /** The routed call keeps its own copy. */
   keep(): void {}
 
   feed(outlet: Outlet): boolean {
     if (this.done) return true;
     if (!outlet.hasRoom()) return false;
-    outlet.put(this, 0, this.#journey.request);
+    outlet.put(this, 0, this.#routedCall.request);
     this.sent = true;
-    this.#journey.call.sent = true;
+    this.#routedCall.call.sent = true;
     return true;
   }
 
   settle(_place: number, answer: AnswerReader): void {
     this.#over = true;
-    this.#journey.answered(this, answer);
+    this.#routedCall.answered(this, answer);
   }
 
   fail(error: OrlopError): void {
     if (this.done) return;
     this.#over = true;
-    this.#journey.failed(this, error);
+    this.#routedCall.failed(this, error);
   }
 
   linger(nowMs: number, stuck: boolean): void {
-    const journey = this.#journey;
-    if (this.#lingered || nowMs - this.#startMs < journey.patienceMs) return;
+    const routedCall = this.#routedCall;
+    if (this.#lingered || nowMs - this.#startMs < routedCall.patienceMs) return;
     if (this.sent) {
-      if (journey.mayHedge(stuck)) this.#lingered = journey.hedge(nowMs);
-    } else if (stuck && journey.hedge(nowMs)) {
+      if (routedCall.mayHedge(stuck)) this.#lingered = routedCall.hedge(nowMs);
+    } else if (stuck && routedCall.hedge(nowMs)) {
       this.#over = true;
-      journey.left(this);
+      routedCall.left(this);
     }
   }
 }
 
 /** One request, until it has its answer. */
-export class Journey implements Parked {
+export class RoutedCall implements Parked {
   readonly call: SingleCall<unknown>;
   readonly request: Request;
   readonly #guide: Guide;

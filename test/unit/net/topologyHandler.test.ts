@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { isAboutTopology, TopologyDesk } from '../../../src/net/topologyDesk.js';
+import { isAboutTopology, TopologyHandler } from '../../../src/net/topologyHandler.js';
 import { AnswerReader } from '../../../src/protocol/answerReader.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest } from '../../../src/protocol/request.js';
@@ -53,7 +53,7 @@ class Client {
 
 function rig() {
   const view = new ClusterView();
-  return { view, desk: new TopologyDesk(view), client: new Client() };
+  return { view, handler: new TopologyHandler(view), client: new Client() };
 }
 
 function requestOf(opcode: number, known: number): Uint8Array {
@@ -62,30 +62,30 @@ function requestOf(opcode: number, known: number): Uint8Array {
   return writer.frame().slice();
 }
 
-describe('a desk', () => {
+describe('a handler', () => {
   test.each(vectorsOf('topology').map((v) => [v.name, v] as const))(
     'answers as the page says: %s',
     (_, vector) => {
-      const { view, desk, client } = rig();
+      const { view, handler, client } = rig();
       view.learn(two);
       const frame = unhex(fieldOf(vector, 'request') ?? '');
       expect(isAboutTopology(frame)).toBe(true);
-      expect(desk.take(client, frame).length).toBe(0);
+      expect(handler.take(client, frame).length).toBe(0);
       expect(client.told.map(hex)).toEqual([hex(unhex(fieldOf(vector, 'answer') ?? ''))]);
     },
   );
 
   test('has nothing to say before there is a configuration', () => {
-    const { desk, client } = rig();
-    desk.take(client, requestOf(OP_TOPOLOGY, 0));
+    const { handler, client } = rig();
+    handler.take(client, requestOf(OP_TOPOLOGY, 0));
     expect(client.read()).toEqual([[STATUS.NOT_FOUND, 0n, undefined]]);
   });
 
   test('tells followers of each configuration until they leave, and nobody else', () => {
-    const { view, desk, client } = rig();
+    const { view, handler, client } = rig();
     const other = new Client();
-    desk.take(client, requestOf(OP_FOLLOW, 0));
-    desk.take(other, requestOf(OP_TOPOLOGY, 0));
+    handler.take(client, requestOf(OP_FOLLOW, 0));
+    handler.take(other, requestOf(OP_TOPOLOGY, 0));
     client.told.length = 0;
     other.told.length = 0;
     view.learn(two);
@@ -98,17 +98,17 @@ describe('a desk', () => {
     // A node that has given up its cluster tells of the other one.
     view.learn({ ...two, cluster: '1'.repeat(16) });
     expect(client.read()).toMatchObject([[STATUS.OK, 1n, { cluster: '1'.repeat(16) }]]);
-    desk.leave(client);
+    handler.leave(client);
     view.learn(next);
     expect([client.told, other.told]).toEqual([[], []]);
   });
 
   test('refuses what is wrong in the order of the page, and takes any level', () => {
-    const { desk, client } = rig();
+    const { handler, client } = rig();
     const statusWith = (at: number, byte: number): number | undefined => {
       const request = requestOf(OP_TOPOLOGY, 0);
       request[at] = byte;
-      desk.take(client, request);
+      handler.take(client, request);
       return client.read()[0]?.[0];
     };
     expect(statusWith(REQUEST_LEVEL_AT, 2)).toBe(STATUS.NOT_FOUND);
@@ -118,17 +118,17 @@ describe('a desk', () => {
   });
 
   test('leaves the rest of a frame to the core, and what can not be taken apart', () => {
-    const { view, desk, client } = rig();
+    const { view, handler, client } = rig();
     view.learn(two);
     const get = new FrameWriter(64);
     encodeRequest(get, { id: 1, opcode: OP_GET, key: 'k' });
     const rest = get.frame().slice();
     const frame = Uint8Array.of(...requestOf(OP_TOPOLOGY, 0), ...requestOf(OP_FOLLOW, 0), ...rest);
-    expect(desk.take(client, frame)).toEqual(rest);
+    expect(handler.take(client, frame)).toEqual(rest);
     expect(client.read().length).toBe(2);
     const torn = requestOf(OP_TOPOLOGY, 0);
     torn[0] = 200;
-    expect(desk.take(client, torn)).toEqual(torn);
+    expect(handler.take(client, torn)).toEqual(torn);
     expect(client.told).toEqual([]);
     expect(isAboutTopology(rest)).toBe(false);
     expect(isAboutTopology(torn.subarray(0, 12))).toBe(false);

@@ -6,10 +6,10 @@ import type { StoreLane } from '../arena/storeLane.js';
 import type { Signals } from '../log/signals.js';
 
 /** The log is woken when a thread has made so many bytes of changes since it was last. */
-export const HASTE_BYTES = 64 * 1024;
+export const WAKE_BYTES = 64 * 1024;
 
 /** One thread's; see the top of this file. */
-export class Haste {
+export class LogWaker {
   readonly #parts: StoreLane['parts'];
   readonly #signals: Pick<Signals, 'nudge'>;
   /** Where the feed of each arena stood when the log was woken last. */
@@ -27,7 +27,7 @@ export class Haste {
     this.#parts.forEach(({ feedHead }, arena) => {
       bytes += (feedHead - (this.#heads[arena] ?? 0)) >>> 0;
     });
-    if (bytes < HASTE_BYTES) return;
+    if (bytes < WAKE_BYTES) return;
     this.#parts.forEach(({ feedHead }, arena) => {
       this.#heads[arena] = feedHead;
     });

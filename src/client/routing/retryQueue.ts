@@ -23,7 +23,7 @@ type Bounds = Pick<Settings, 'maxQueuedCalls' | 'maxQueuedBytes'>;
 const MAX_PAUSE_MS = 400;
 
 /** Calls that no node can take now, within bounds. */
-export class Parking {
+export class RetryQueue {
   readonly #bounds: Bounds;
   #places: Place[] = [];
   #bytes = 0;

@@ -9,7 +9,7 @@ import type { Party } from '../party.js';
 import { clockAnswer, firstAfter, isAhead } from './clocks.js';
 
 /** What it is decided with. */
-export interface ClockDeskParts {
+export interface ClockHandlerParts {
   readonly clock: Clock;
   readonly reach: Reach;
   readonly deliver: (party: Party, answers: Uint8Array) => void;
@@ -17,7 +17,7 @@ export interface ClockDeskParts {
 
 /** Deals with a request if clocks decide about it; whether they did. */
 export function dealtByClock(
-  { clock, reach, deliver }: ClockDeskParts,
+  { clock, reach, deliver }: ClockHandlerParts,
   party: Party,
   { id, opcode, at }: RequestReader,
   frame: Uint8Array,
