@@ -1,17 +1,21 @@
-import { parse, type SchemaOptions } from 'yaml';
+import { createRequire } from 'node:module';
+import type * as Yaml from 'yaml';
 import { InputError, messageOf } from '../base/errors.js';
 import { didYouMean } from '../base/suggestion.js';
 import { readFile } from './readFile.js';
 import { SETTING_NAMES } from './settings.js';
 import type { Layer, Written } from './values.js';
 
+/** Loaded only where there is a file, for it has seventy modules. */
+const yaml = (): typeof Yaml => createRequire(import.meta.url)('yaml');
+
 /** Keeps text as it is written: the token 007 does not become 7. Only `null` is no text. */
-const AS_WRITTEN: SchemaOptions = { schema: 'failsafe', customTags: ['null'] };
+const AS_WRITTEN: Yaml.SchemaOptions = { schema: 'failsafe', customTags: ['null'] };
 
 function parseYaml(text: string, path: string): Readonly<Record<string, unknown>> {
   let content: unknown;
   try {
-    content = parse(text, AS_WRITTEN);
+    content = yaml().parse(text, AS_WRITTEN);
   } catch (error) {
     throw new InputError(`the configuration file ${path} is not valid YAML: ${messageOf(error)}`);
   }
