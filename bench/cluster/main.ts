@@ -19,8 +19,9 @@ const DRIVERS = 3;
 const CONNECTIONS = 16;
 const DEPTH = 64;
 const SET_SHARE = 0.1;
-/** What is left of connections and depth where about half of the load is wanted. */
-const HALF = { connections: 1, depth: 16 };
+/** With one connection each, drivers try these depths until the cluster has half of its load. */
+const HALF_DEPTHS = [16, 32, 48, 64, 96, 128, 192, 256, 384, 512];
+const TRIAL_MS = 1000;
 const PROBE_MS = 5;
 const SHARE_GOAL = 0.5;
 const LAG_GOAL_US = 50_000;
@@ -85,15 +86,25 @@ async function probe(group: Group, load: Promise<GroupResult>): Promise<Row> {
   };
 }
 
-async function lag({ keys, rounds, seconds }: Flags, say: Say): Promise<Row[]> {
-  const group = await Group.start(NODES, DRIVERS, HALF.connections);
+/** SETs at level `all` beside the least load that is half of `full` operations a second. */
+async function lag({ keys, rounds, seconds }: Flags, full: number, say: Say): Promise<Row[]> {
+  const group = await Group.start(NODES, DRIVERS, 1);
+  const measure = async (depth: number, measuredMs: number): Promise<Row[]> => {
+    const load = group.run({ keys, depth, setShare: SET_SHARE, measuredMs });
+    const set = await probe(group, load);
+    return [rowOf(`${THREE}, part of the load`, [await load]), set];
+  };
+  const isHalf = ([part]: readonly Row[]): boolean => (part?.opsPerSecond ?? 0) >= full / 2;
   try {
     say('fewer connections, and SETs at level all beside them');
     await group.preload(keys);
-    const measuredMs = rounds * seconds * 1000;
-    const load = group.run({ keys, depth: HALF.depth, setShare: SET_SHARE, measuredMs });
-    const set = await probe(group, load);
-    return [rowOf(`${THREE}, part of the load`, [await load]), set];
+    let rows: Row[] = [];
+    for (const depth of HALF_DEPTHS) {
+      rows = await measure(depth, TRIAL_MS);
+      if (isHalf(rows)) rows = await measure(depth, rounds * seconds * 1000);
+      if (isHalf(rows)) break;
+    }
+    return rows;
   } finally {
     await group.stop();
   }
@@ -113,7 +124,7 @@ function tell(rows: readonly Row[], say: Say): void {
   const p99 = set?.p99Us ?? Number.POSITIVE_INFINITY;
   say(
     `at ${(load * 100).toFixed(0)} % of the load, p99 until all have a SET: ${usText(p99)} µs, ` +
-      verdict(p99 <= LAG_GOAL_US, '≤ 50 ms'),
+      verdict(load >= 0.5 && p99 <= LAG_GOAL_US, '≤ 50 ms at half'),
   );
 }
 
@@ -128,7 +139,8 @@ async function main(): Promise<void> {
   const flags = program.opts<Flags>();
   const say = sayBeside(flags.json);
   const { about } = begin(say);
-  const rows = [...(await throughput(flags, say)), ...(await lag(flags, say))];
+  const full = await throughput(flags, say);
+  const rows = [...full, ...(await lag(flags, full.at(-1)?.opsPerSecond ?? 0, say))];
   tell(rows, say);
   writeReport('cluster', rows, about);
   if (flags.json) process.stdout.write(rowsJson(rows));
