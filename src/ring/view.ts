@@ -24,7 +24,7 @@ import { inGoodStanding, isLed, ownersFor, type Role } from './roles.js';
 const MAX_UNCONFIRMED = 8;
 
 const ROLES_KNOWN = 1;
-const ROLE_BITS = { read: 2, write: 4 } as const;
+const ROLE_BITS = { read: 2, write: 4, hold: 8 } as const;
 
 /** Ends what a listener was told of. */
 export type Unlisten = () => void;
@@ -56,8 +56,8 @@ class Owners {
     return partitionOf(this.layout, this.#partitioner, bytes, at, end);
   }
 
-  /** Whether this node, which goes by the name `self`, has a role in a partition. */
-  has(role: Role, partition: number, self: string): boolean {
+  /** Whether this node, which goes by the name `self`, owns a partition, or has a role there. */
+  has(role: Role | 'hold', partition: number, self: string): boolean {
     if (self !== this.#self) {
       this.#self = self;
       this.#roles.fill(0);
@@ -65,6 +65,7 @@ class Owners {
     let bits = this.#roles[partition] ?? 0;
     if (bits === 0) {
       bits = ROLES_KNOWN | this.#bitOf('read', partition) | this.#bitOf('write', partition);
+      if (this.of(partition).some(({ id }) => id === self)) bits |= ROLE_BITS.hold;
       this.#roles[partition] = bits;
     }
     return (bits & ROLE_BITS[role]) !== 0;
@@ -173,8 +174,9 @@ export class ClusterView {
   }
 
   /** Whether this node has what there is of a key: an owner to be may still be getting it. */
-  holds(key: Uint8Array): boolean {
-    return this.groupsOf(key)[0]?.some(({ id }) => id === this.#self) ?? false;
+  holds(bytes: Uint8Array, at = 0, end = bytes.length): boolean {
+    const first = this.#first;
+    return first?.has('hold', first.partitionOf(bytes, at, end), this.#self) ?? false;
   }
 
   /** Whether this node is an owner of a key, be it one that is to be or one that was. */

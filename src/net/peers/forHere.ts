@@ -43,7 +43,7 @@ export function fieldsIn(flags: number): number {
   return count;
 }
 
-/** The same where owners are alike; `ownsAll` says that each key is this node's, among others'. */
+/** See the top of this file; `ownsAll` says that each key is this node's, among others'. */
 export function isForHere(
   { view, clock, reach }: HereParts,
   { isPeer, session }: Party,
@@ -51,22 +51,24 @@ export function isForHere(
   ownsAll: boolean,
 ): boolean {
   const isBehind = session !== undefined && session.unmet.length > 0;
+  const { isLed } = view;
+  // Reads are here whatever the time is, and to ask for that takes longer than all the rest.
+  const from = isLed || isBehind ? 0 : behindReads(view, frame, isPeer || ownsAll);
+  if (from === frame.length) return true;
   const nowMs = clock.nowMs();
   reach.heedClock(nowMs, clock);
-  if (view.isLed) return !isPeer && !isBehind && isForLeader(view, reach, frame);
+  if (isLed) return !isPeer && !isBehind && isForLeader(view, reach, frame);
   // What came while this node stood still must not be decided before that is noticed.
   reach.doubts.heed(nowMs);
   const { isOff } = reach;
-  const decides = !reach.doubts.isBehind;
   const limitMs = nowMs + reach.maxSkewMs;
   const end = frame.length - REQUEST_HEADER_BYTES;
-  for (let at = 0; at <= end; ) {
+  for (let at = from; at <= end; ) {
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;
     if (isRouted(opcode)) {
-      if (frame[at + REQUEST_LEVEL_AT] !== 0) return false;
-      if (!isPeer && !(ownsAll && isPlain(frame, at, opcode))) return false;
+      if (!isHeld(view, frame, at, isPeer || ownsAll)) return false;
       if (isBehind && opcode === OP_GET) return false;
-      if (!decides && !isPlain(frame, at, opcode)) return false;
+      if (!isPlain(frame, at, opcode) && (!isPeer || reach.doubts.isBehind)) return false;
     } else if (opcode === OP_WITNESS || opcode === OP_CLOCK) return false;
     else if (isPeer && isAhead(frame, at, limitMs)) return false;
     if (isOff && (isChange(opcode) || opcode === OP_CLEAR)) return false;
@@ -75,6 +77,22 @@ export function isForHere(
     at += size;
   }
   return true;
+}
+
+/** Where the first request is that is not a read of what this node holds. */
+function behindReads(view: ClusterView, frame: Uint8Array, holdsAll: boolean): number {
+  let at = 0;
+  while (at + REQUEST_HEADER_BYTES <= frame.length && frame[at + REQUEST_OPCODE_AT] === OP_GET) {
+    const size = u32At(frame, at + SIZE_AT);
+    if (size < REQUEST_HEADER_BYTES || !isHeld(view, frame, at, holdsAll)) break;
+    at += size;
+  }
+  return at;
+}
+
+/** Whether a request asks only one owner, and this node is one; where owners are alike. */
+function isHeld(view: ClusterView, frame: Uint8Array, at: number, holdsAll: boolean): boolean {
+  return holdsAll ? frame[at + REQUEST_LEVEL_AT] === 0 : isMine(view, frame, at);
 }
 
 function isPlain(frame: Uint8Array, at: number, opcode: number): boolean {
@@ -93,7 +111,7 @@ function isForLeader(view: ClusterView, reach: Reach, frame: Uint8Array): boolea
     if (isOff && (changes || opcode === OP_CLEAR)) return false;
     // What a chain changes is answered later.
     if (changes && isChain) return false;
-    if (isRouted(opcode) && !isMine(view, frame, at, opcode)) return false;
+    if (isRouted(opcode) && !isMine(view, frame, at)) return false;
     const size = u32At(frame, at + SIZE_AT);
     if (size < REQUEST_HEADER_BYTES) return true;
     at += size;
@@ -101,8 +119,8 @@ function isForLeader(view: ClusterView, reach: Reach, frame: Uint8Array): boolea
   return true;
 }
 
-/** Whether this node has the role that a request takes, which waits for nobody else. */
-function isMine(view: ClusterView, frame: Uint8Array, at: number, opcode: number): boolean {
+/** Whether a request waits for nobody else, and this node has its key and the role it takes. */
+function isMine(view: ClusterView, frame: Uint8Array, at: number): boolean {
   const flags = u16At(frame, at + REQUEST_FLAGS_AT);
   if (frame[at + REQUEST_LEVEL_AT] !== 0 || (flags & FLAG_PEEK) !== 0) return false;
   const keyAt = at + REQUEST_HEADER_BYTES + FIELD_BYTES * fieldsIn(flags);
@@ -110,5 +128,7 @@ function isMine(view: ClusterView, frame: Uint8Array, at: number, opcode: number
   const end = at + u32At(frame, at + SIZE_AT);
   // What makes no sense is for the core to refuse.
   if (keyEnd === keyAt || keyEnd > end || end > frame.length) return false;
-  return view.mayDo(opcode === OP_GET ? 'read' : 'write', frame, keyAt, keyEnd);
+  if (!view.isLed) return view.holds(frame, keyAt, keyEnd);
+  const role = frame[at + REQUEST_OPCODE_AT] === OP_GET ? 'read' : 'write';
+  return view.mayDo(role, frame, keyAt, keyEnd);
 }

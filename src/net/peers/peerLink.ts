@@ -141,6 +141,9 @@ export class PeerLink implements Link {
       perMessageDeflate: false,
       maxPayload: MAX_MESSAGE_BYTES,
       handshakeTimeout: CONNECT_MS,
+      // Masks keep chosen bytes from proxies (RFC 6455, 10.3), and beyond loopback the seal does
+      // that. With zeros, `ws` neither copies a frame nor goes over each of its bytes.
+      generateMask: (mask) => void mask.fill(0),
     });
     this.#socket = socket;
     this.#stream = undefined;

@@ -8,7 +8,7 @@ import { Reach } from '../../../src/replication/reach.js';
 import type { Configuration, Strategy } from '../../../src/ring/configuration.js';
 import { ClusterView } from '../../../src/ring/view.js';
 import { replayLine, seed } from '../../model/support/seed.js';
-import { concat, encodeRequest, OP } from '../../model/support/wire.js';
+import { concat, encodeRequest, OP, type Request } from '../../model/support/wire.js';
 import { founding, member } from '../ring/support/clusters.js';
 import { HandTimers } from './support/handTimers.js';
 
@@ -109,4 +109,22 @@ test('no change is for here from the moment in which the clock jumps ahead', () 
     return isForHere({ view, reach, clock }, party, change, true);
   };
   expect([isTaken(9000, 0), isTaken(9000, 400), isTaken(9000, 600)]).toEqual([true, true, false]);
+});
+
+test('among more nodes than copies, a frame goes as it is when all its keys are held here', () => {
+  const view = new ClusterView();
+  view.identify('b');
+  view.learn(founding([...'abcde'].map((id) => member(id))));
+  const parts = { view, reach: Reach.create(1), clock: new HandTimers() };
+  const asked = (...requests: Request[]): boolean =>
+    isForHere(parts, new Inquirer(0), concat(requests.map(encodeRequest)), false);
+  const own = KEYS.filter((key) => view.owns(bytesOf(key)));
+  const read = { op: OP.GET, key: own[0] ?? '' };
+  expect(own.length).toBeLessThan(KEYS.length);
+  for (const op of [OP.GET, OP.SET, OP.DELETE]) {
+    expect(KEYS.filter((key) => asked(read, { op, key }, read))).toEqual(own);
+  }
+  for (const other of [{ op: OP.INCR }, { level: 1 }, { keyLength: 200 }, { size: 0 }]) {
+    expect(asked(read, { ...read, ...other })).toBe(false);
+  }
 });
