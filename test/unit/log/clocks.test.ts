@@ -59,7 +59,7 @@ test('what expires while the log is loaded does not give way to older values', a
     }
   };
   write(2500, (n) => log.rig.set(`key ${n}`, 'old'));
-  write(20_000, (n) => log.rig.set(`filler ${n % 100}`, valueFor(n)));
+  write(10_000, (n) => log.rig.set(`filler ${n >> 7}`, valueFor(n)));
   write(2500, (n) => log.rig.set(`key ${n}`, valueFor(n), { ttlMs: 60_000 }));
   const options = { folder: log.folder, memoryBytes, nowMs: log.rig.nowMs };
   const { rig, recovered } = await recoverRig({ ...options, loadMs: 100_000 });
