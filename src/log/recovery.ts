@@ -217,7 +217,7 @@ class Attempt {
       if (sinceMs >= beforeMs) {
         // One span of time has more than what certainly fits, but most of it may be outdated.
         if (freeBytes < wholeBytes * DARING) break;
-        if (!isFirst || this.#parts.tier) return this.#loadByFiles(beforeMs, reservedBytes);
+        if (!isFirst || this.#parts.tier) return this.#loadByFiles(beforeMs, reservedBytes, graves);
         sinceMs = 0;
       }
       const values = this.#parts.tier ? 'placed' : 'all';
@@ -235,7 +235,7 @@ class Attempt {
   }
 
   /** Fills the store with the keys of the newest files; false when something was evicted. */
-  async #loadByFiles(beforeMs: number, reservedBytes: number): Promise<boolean> {
+  async #loadByFiles(beforeMs: number, reservedBytes: number, graves: number): Promise<boolean> {
     const { opened, tier } = this.#parts;
     const older = { sinceMs: 0, beforeMs, values: 'all' } as const;
     const all = opened.files.toSorted((a, b) => a.place - b.place);
@@ -246,6 +246,7 @@ class Attempt {
       await this.#loadNewest(files, freeBytes(), tier ? 'placed' : 'all');
       if (this.#evicted()) return false;
     }
+    if (tier && graves > 0) await this.#load({ ...NEVER, values: 'left', graves: true });
     if (tier) await this.#loadNewest(all, this.#stubsFor(0), 'left');
     this.#sinceMs = Math.min(beforeMs, timeOf(this.#totals.highest) + 1);
     this.#knownMs = this.#sinceMs;

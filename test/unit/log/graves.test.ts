@@ -62,3 +62,20 @@ test('nothing counts as evicted where all has room', async () => {
   const { rig } = await restarted(100, { memoryBytes: 64 * MIB });
   expect(saidOf(rig, 'never there').forgotten).toBe(0n);
 });
+
+test('a delete is remembered also with a tier, and where all was written at one time', async () => {
+  const { rig, writer, folder } = new LogRig({ fileBytes: MIB, fsync: 'never' });
+  rig.arena.publish(true, 'peers');
+  rig.delete('gone');
+  const { grave } = saidOf(rig, 'gone');
+  rig.arena.publish(false, 'peers');
+  const value = 'x'.repeat(300);
+  for (let round = 0; round < 60; round++) {
+    rig.run(Array.from({ length: 1000 }, (_, n) => ({ op: OP.SET, key: `${round} ${n}`, value })));
+    writer.round();
+  }
+  const tier = { leastBytes: 256, bytes: 64 * MIB, stubs: 20_000 };
+  const after = await recoverRig({ folder, memoryBytes: 8 * MIB, nowMs: rig.nowMs, tier });
+  expect(grave).toBeGreaterThan(0n);
+  expect(saidOf(after.rig, 'gone').grave).toBe(grave);
+});
