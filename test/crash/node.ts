@@ -15,12 +15,15 @@ export interface NodeOptions {
   /** A program that runs it, with its arguments. */
   readonly under?: readonly string[];
   readonly flags?: readonly string[];
+  /** An error with which it may say that it is not ready. */
+  readonly excuse?: string;
 }
 
 /** Starts a node over a folder. */
-export function startNode({ folder, fsync, under, flags = [] }: NodeOptions): Promise<TestServer> {
+export function startNode(options: NodeOptions): Promise<TestServer> {
+  const { folder, fsync, under, flags = [], excuse } = options;
   const where = ['--data-dir', folder, '--fsync', fsync, '--log-level', 'warn'];
-  return startServer({ flags: [...FLAGS, ...where, ...flags], under: under ?? [] });
+  return startServer({ flags: [...FLAGS, ...where, ...flags], under: under ?? [], excuse });
 }
 
 /** In memory, where that can be: for those who sync thousands of times and never lose power. */

@@ -180,7 +180,9 @@ async function meetFault(
   const kills = point.what === 'signal=KILL';
   let server: TestServer;
   try {
-    server = await startNode({ folder, fsync: 'always', under: injecting(point, told) });
+    const under = injecting(point, told);
+    // The log writes ahead as soon as it runs, so it may have failed before the node is ready.
+    server = await startNode({ folder, fsync: 'always', under, excuse: 'DISK_FAILED' });
   } catch (error) {
     if (/the node ended with/.test(messageOf(error))) return kills || didFail(told);
     throw error;

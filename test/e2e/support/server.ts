@@ -89,11 +89,11 @@ function portIn(output: string): number | undefined {
   return port === undefined ? undefined : Number(port);
 }
 
-async function answers(httpUrl: string, path: string): Promise<boolean> {
+async function answers(httpUrl: string, path: string, excuse?: string): Promise<boolean> {
   try {
     const reply = await fetch(`${httpUrl}${path}`);
-    await reply.arrayBuffer();
-    return reply.status === 200;
+    const text = await reply.text();
+    return reply.status === 200 || (excuse !== undefined && text.includes(excuse));
   } catch {
     return false;
   }
@@ -128,6 +128,8 @@ export interface ServerOptions {
   readonly openFiles?: number;
   /** It is not waited until it has found its cluster. */
   readonly alone?: boolean;
+  /** An error with which it may say that it is not ready, and is not waited for any longer. */
+  readonly excuse?: string | undefined;
   /** A program that runs the node, with its arguments: `strace …`. It passes signals on. */
   readonly under?: readonly string[];
   /** The address at which it is reached; 127.0.0.1. */
@@ -142,7 +144,7 @@ function withOpenFiles(limit: number | undefined, command: readonly string[]): s
 
 /** Starts a node and waits until it is ready. */
 export async function startServer(options: ServerOptions = {}): Promise<TestServer> {
-  const { flags = [], environment = {} } = options;
+  const { flags = [], environment = {}, excuse } = options;
   const node = options.node ?? process.env.ORLOP_TEST_NODE ?? process.execPath;
   const defaults = ['--port', '0', '--memory', '64mb', '--threads', '1', '--log-format', 'json'];
   const env = { ...plainEnvironment(), ...environment };
@@ -165,7 +167,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const host = options.host ?? '127.0.0.1';
   const httpUrl = `http://${host}:${port}`;
   const path = options.alone === true ? '/livez' : '/readyz';
-  await until(child, output, async () => (await answers(httpUrl, path)) || undefined);
+  await until(child, output, async () => (await answers(httpUrl, path, excuse)) || undefined);
   const stop = (signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> => {
     child.kill(signal);
     return exited;
