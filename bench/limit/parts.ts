@@ -70,7 +70,7 @@ function partsOf(reads: Draws, writes: Draws): readonly Part[] {
       absent,
     ),
     part('GET, absent', 'GET, absent, few keys', 'waiting for the table', reads, absent),
-    part('GET, few keys', 'GET, absent, few keys', 'comparing, copy', few(reads), orlopEncoder),
+    part('GET, few keys', undefined, 'one search less; comparing, copy', few(reads), orlopEncoder),
     part('GET', 'GET, few keys', 'waiting for table and item', reads, orlopEncoder),
     part('GET, not plain', 'GET', 'the general way', reads, general),
     part('SET, few keys', 'GET, few keys', 'allocation, swap', few(writes), orlopEncoder),
