@@ -47,17 +47,35 @@ export interface Haul {
 /** A partition is here, can be hauled, or neither. */
 type Standing = 'done' | 'open' | 'stuck';
 
-function nameOf(stretch: Stretch): string {
-  if (stretch.kind === 'slot') return String(stretch.slot);
+/** Partitions that fare alike. There are thousands of partitions, but few sets of owners. */
+interface Lot {
+  readonly sources: readonly string[];
+  /** Who is to own them in the end. */
+  readonly owners: string;
+  /** The sources that they were hauled from. */
+  readonly hauled: Set<string>;
+  readonly stretches: Stretch[];
+}
+
+function nameOf(stretch: Stretch): number | string {
+  if (stretch.kind === 'slot') return stretch.slot;
   return `${stretch.from.join('.')}-${stretch.to?.join('.') ?? ''}`;
+}
+
+/** How the partitions of a lot stand, as far as can be known. */
+function standingOf({ sources, hauled }: Lot, stateOf: (source: string) => SourceState): Standing {
+  const states = sources.filter((source) => !hauled.has(source)).map(stateOf);
+  const mayCome = states.includes('ready') || states.includes('behind');
+  // Whoever is away may be the only one who knows what a majority has acknowledged.
+  if (!mayCome && (!states.includes('away') || 2 * hauled.size > sources.length)) return 'done';
+  return states.includes('ready') ? 'open' : 'stuck';
 }
 
 /** The incoming partitions of one node; see the top of this file. */
 export class Hauls {
-  readonly #moves: ReadonlyMap<string, Move>;
-  readonly #sources: ReadonlySet<string>;
-  /** By the ids of old owners, the names of what was hauled from them. */
-  readonly #hauled = new Map<string, Set<string>>();
+  readonly #lots: readonly Lot[];
+  /** By the names of partitions. */
+  readonly #lotOf = new Map<number | string, Lot>();
   #bytes = 0;
   #items = 0;
 
@@ -67,37 +85,35 @@ export class Hauls {
    * that this node has not, and too few of these.
    */
   constructor(moves: readonly Move[], former?: Hauls) {
-    this.#moves = new Map(moves.map((move) => [nameOf(move.stretch), move]));
-    this.#sources = new Set(moves.flatMap(({ sources }) => sources));
-    if (former === undefined) return;
-    this.#bytes = former.#bytes;
-    this.#items = former.#items;
-    const holds = (name: string): boolean => {
-      const move = this.#moves.get(name);
-      return move !== undefined && move.owners === former.#moves.get(name)?.owners;
-    };
-    for (const [source, names] of former.#hauled) {
-      this.#hauled.set(source, new Set([...names].filter(holds)));
+    const lots = new Map<string, Lot>();
+    for (const { stretch, sources, owners } of moves) {
+      const before = former === undefined ? undefined : former.#lotOf.get(nameOf(stretch));
+      const hauled = before?.owners === owners ? sources.filter((id) => before.hauled.has(id)) : [];
+      const kind = `${sources} ${owners} ${hauled}`;
+      const lot = lots.get(kind) ?? { sources, owners, hauled: new Set(hauled), stretches: [] };
+      lots.set(kind, lot);
+      lot.stretches.push(stretch);
+      this.#lotOf.set(nameOf(stretch), lot);
     }
+    this.#lots = [...lots.values()];
+    if (former !== undefined) this.moved(former.#items, former.#bytes);
   }
 
   /** The haul to begin now, if there is one: from whom most is missing. */
   next(stateOf: (source: string) => SourceState): Haul | undefined {
     let best: Haul | undefined;
-    for (const source of this.#sources) {
+    for (const source of new Set(this.#lots.flatMap(({ sources }) => sources))) {
       if (stateOf(source) !== 'ready') continue;
-      const stretches = this.#missingFrom(source);
+      const stretches = this.#missingFrom(source).flatMap((lot) => lot.stretches);
       if (stretches.length > (best?.stretches.length ?? 0)) best = { source, stretches };
     }
     return best;
   }
 
-  #missingFrom(source: string): Stretch[] {
-    const hauled = this.#hauled.get(source);
-    const missing = [...this.#moves].filter(
-      ([name, { sources }]) => sources.includes(source) && hauled?.has(name) !== true,
+  #missingFrom(source: string): Lot[] {
+    return this.#lots.filter(
+      ({ sources, hauled }) => sources.includes(source) && !hauled.has(source),
     );
-    return missing.map(([, { stretch }]) => stretch);
   }
 
   /** Some of a haul came over. */
@@ -106,40 +122,16 @@ export class Hauls {
     this.#bytes += bytes;
   }
 
-  /** A haul has covered all that it was to cover. */
-  completed({ source, stretches }: Haul): void {
-    const hauled = this.#hauled.get(source) ?? new Set();
-    for (const name of stretches.map(nameOf)) hauled.add(name);
-    this.#hauled.set(source, hauled);
-  }
-
-  /** How a partition stands, as far as can be known. */
-  #standingOf(name: string, { sources }: Move, states: ReadonlyMap<string, SourceState>): Standing {
-    let [hauled, away, mayCome, mayHaul] = [0, 0, false, false];
-    for (const source of sources) {
-      if (this.#hauled.get(source)?.has(name) === true) {
-        hauled++;
-        continue;
-      }
-      const state = states.get(source);
-      if (state === 'away') away++;
-      if (state === 'ready') mayHaul = true;
-      if (state === 'ready' || state === 'behind') mayCome = true;
-    }
-    // Whoever is away may be the only one who knows what a majority has acknowledged.
-    if (!mayCome && (away === 0 || 2 * hauled > sources.length)) return 'done';
-    return mayHaul ? 'open' : 'stuck';
+  /** A haul that `next` named has covered all that it was to cover. */
+  completed({ source }: Haul): void {
+    for (const { hauled } of this.#missingFrom(source)) hauled.add(source);
   }
 
   /** How far this node is. */
   progress(stateOf: (source: string) => SourceState): Progress {
-    let [done, stuck] = [0, 0];
-    const states = new Map([...this.#sources].map((source) => [source, stateOf(source)]));
-    for (const [name, move] of this.#moves) {
-      const standing = this.#standingOf(name, move, states);
-      if (standing === 'done') done++;
-      else if (standing === 'stuck') stuck++;
-    }
-    return { total: this.#moves.size, done, stuck, bytes: this.#bytes, items: this.#items };
+    const counts = { done: 0, open: 0, stuck: 0 };
+    for (const lot of this.#lots) counts[standingOf(lot, stateOf)] += lot.stretches.length;
+    const { done, stuck } = counts;
+    return { total: this.#lotOf.size, done, stuck, bytes: this.#bytes, items: this.#items };
   }
 }

@@ -109,7 +109,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'hauled-from-one': {
     file: 'src/rebalance/hauls.js',
     find: 'if (!mayCome && (',
-    replace: 'if (hauled > 0 || (',
+    replace: 'if (hauled.size > 0 || (',
     what: 'one old owner is enough to get everything from',
     scenario: 'moving',
   },
