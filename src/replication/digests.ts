@@ -43,22 +43,20 @@ export function widthOf(depth: Depth): number {
   return depth === 'slots' ? GROUP_SLOTS : SLOT_LEAVES;
 }
 
-function summed(words: Uint32Array, width: number): Uint32Array {
-  const sums = new Uint32Array(words.length / width);
-  for (let at = 0; at < words.length; at++) {
-    const share = Math.floor(at / (DIGEST_WORDS * width));
-    const sum = DIGEST_WORDS * share + (at % DIGEST_WORDS);
-    sums[sum] = (sums[sum] as number) + (words[at] as number);
-  }
-  return sums;
+/** Adds a key with the two halves of its hash to the digest of a share. */
+function addTo(words: Uint32Array, share: number, first: number, second: number): void {
+  const at = DIGEST_WORDS * share;
+  words[at] = (words[at] as number) + 1;
+  words[at + 1] = (words[at + 1] as number) + first;
+  words[at + 2] = (words[at + 2] as number) + second;
 }
 
 /** Digests of what was added; see the top of this file. */
 export class Digests {
   readonly #seed: number;
   readonly #leaves = new Uint32Array(DIGEST_WORDS * LEAVES);
-  #slots: Uint32Array | undefined;
-  #groups: Uint32Array | undefined;
+  readonly #slots = new Uint32Array(DIGEST_WORDS * SLOTS);
+  readonly #groups = new Uint32Array(DIGEST_WORDS * GROUPS);
 
   /** `seed` is a word; only digests under the same one can be compared. */
   constructor(seed: number) {
@@ -89,20 +87,15 @@ export class Digests {
       a = Math.imul(a ^ byte, 0x01000193);
       b = Math.imul(b ^ (b >>> 15) ^ byte, 0x2c1b3c6d);
     }
-    const at = DIGEST_WORDS * (slot * SLOT_LEAVES + (mixed(a) >>> LEAF_SHIFT));
-    const words = this.#leaves;
-    words[at] = (words[at] as number) + 1;
-    words[at + 1] = (words[at + 1] as number) + mixed(mixed(a ^ low) ^ high ^ mark);
-    words[at + 2] =
-      (words[at + 2] as number) + mixed(mixed(b ^ high) + low + Math.imul(mark, 0x2545f491));
-    this.#slots = undefined;
-    this.#groups = undefined;
+    const first = mixed(mixed(a ^ low) ^ high ^ mark);
+    const second = mixed(mixed(b ^ high) + low + Math.imul(mark, 0x2545f491));
+    addTo(this.#leaves, slot * SLOT_LEAVES + (mixed(a) >>> LEAF_SHIFT), first, second);
+    addTo(this.#slots, slot, first, second);
+    addTo(this.#groups, Math.floor(slot / GROUP_SLOTS), first, second);
   }
 
   /** The digests of all groups, of the slots of a group, or of the leaves of a slot. */
   below(depth: Depth, share: number): Uint32Array {
-    this.#slots ??= summed(this.#leaves, SLOT_LEAVES);
-    this.#groups ??= summed(this.#slots, GROUP_SLOTS);
     if (depth === 'groups') return this.#groups;
     const words = depth === 'slots' ? this.#slots : this.#leaves;
     const width = DIGEST_WORDS * widthOf(depth);

@@ -21,36 +21,35 @@ const SAMPLES = 4;
 /** The clocks of the peers, as far as they have told. */
 export class Skew {
   readonly #samples = new Map<string, Sample[]>();
+  /** This node's clock is the median as long as it lies between these two of its peers. */
+  #earliestMs = Number.NEGATIVE_INFINITY;
+  #latestMs = Number.POSITIVE_INFINITY;
 
   /** A peer's clock showed `theirMs` between two moments of this node's monotonic clock. */
   note(id: string, theirMs: number, askedMs: number, answeredMs: number): void {
     const aboveMs = theirMs - (askedMs + answeredMs) / 2;
     const samples = this.#samples.get(id) ?? [];
     this.#samples.set(id, [...samples, { aboveMs, tookMs: answeredMs - askedMs }].slice(-SAMPLES));
+    this.#findMiddle();
   }
 
   /** Forgets all but these peers. */
   keep(ids: ReadonlySet<string>): void {
     for (const id of [...this.#samples.keys()]) if (!ids.has(id)) this.#samples.delete(id);
+    this.#findMiddle();
+  }
+
+  #findMiddle(): void {
+    const clocks = [...this.#samples.values()]
+      .map((samples) => samples.reduce((a, b) => (b.tookMs < a.tookMs ? b : a)).aboveMs)
+      .sort((a, b) => a - b);
+    this.#earliestMs = clocks[Math.floor(clocks.length / 2) - 1] ?? Number.NEGATIVE_INFINITY;
+    this.#latestMs = clocks[Math.ceil(clocks.length / 2)] ?? Number.POSITIVE_INFINITY;
   }
 
   /** How far this node's clock is ahead of the median, in milliseconds; behind it below 0. */
   ofMs(nowMs: number, monotonicMs: number): number {
     const ownMs = nowMs - monotonicMs;
-    const ahead = [...this.#samples.values()].map((samples) => {
-      const best = samples.reduce((a, b) => (b.tookMs < a.tookMs ? b : a));
-      return ownMs - best.aboveMs;
-    });
-    return medianOf([...ahead, 0]);
+    return ownMs - Math.min(Math.max(ownMs, this.#earliestMs), this.#latestMs);
   }
-}
-
-/** The one in the middle, or of two the one that is nearer to 0. */
-function medianOf(values: readonly number[]): number {
-  const sorted = [...values].sort((a, b) => a - b);
-  const [low = 0, high = 0] = [
-    sorted[Math.floor((sorted.length - 1) / 2)],
-    sorted[Math.floor(sorted.length / 2)],
-  ];
-  return Math.abs(low) <= Math.abs(high) ? low : high;
 }

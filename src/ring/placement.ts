@@ -219,3 +219,15 @@ export function loadsOf(placement: Placement): Uint32Array {
 export function isOrphaned({ members, owners, copies }: Placement): boolean {
   return owners.some((owner, at) => at % copies === 0 && members[owner]?.passedOver === true);
 }
+
+/** Tells whether a member is one of the owners of a partition, and makes no list of them. */
+export function ownedBy(placement: Placement, id: string): (partition: number) => boolean {
+  const { owners, copies, members } = placement;
+  const index = members.findIndex((member) => member.id === id);
+  return (partition) => {
+    for (let at = partition * copies; at < (partition + 1) * copies; at++) {
+      if (owners[at] === index) return true;
+    }
+    return false;
+  };
+}

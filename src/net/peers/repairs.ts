@@ -8,11 +8,12 @@
 import type { Clock } from '../../base/clock.js';
 import type { Links } from '../../base/links.js';
 import type { Random } from '../../base/random.js';
-import { slotsWhere } from '../../base/slot.js';
 import type { Timers } from '../../base/timers.js';
 import type { HaulOrder, ShedOrder } from '../../replication/hauling.js';
 import type { Reach } from '../../replication/reach.js';
 import type { Member } from '../../ring/configuration.js';
+import { partitionOf } from '../../ring/partition.js';
+import { ownedBy, placementOf } from '../../ring/placement.js';
 import type { ClusterView } from '../../ring/view.js';
 import type { Log } from '../log.js';
 import { Absence, type TouchPlace } from './absence.js';
@@ -315,14 +316,13 @@ export class Repairs {
     const { view } = this.#parts;
     const { configuration, self } = view;
     if (configuration?.cluster !== cluster || configuration.number !== number) return undefined;
-    // Owners to be are hauled to: who has the data already are those of the first group.
-    const both = (group: readonly Member[] = []): boolean =>
-      group.some(({ id }) => id === self) && group.some(({ id }) => id === peer);
-    if (configuration.partitioner === 'range') {
-      return (_, bytes, start, end) => both(view.groupsOf(bytes.subarray(start, end))[0]);
-    }
-    const shared = slotsWhere((slot) => both(view.groupsOfSlot(slot)[0]));
-    return (slot) => shared[slot] === 1;
+    // Owners to be are hauled to: who has the data already are those of the layout that is left.
+    const { layout, leaving = layout, partitioner } = configuration;
+    const placement = placementOf(leaving, partitioner);
+    const [isMine, isTheirs] = [ownedBy(placement, self), ownedBy(placement, peer)];
+    const isShared = (partition: number): boolean => isMine(partition) && isTheirs(partition);
+    if (partitioner === 'hash') return isShared;
+    return (_, bytes, start, end) => isShared(partitionOf(leaving, partitioner, bytes, start, end));
   }
 
   #repairParts(id: string): RepairParts {
