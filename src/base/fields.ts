@@ -121,6 +121,11 @@ export class FieldWriter {
     this.#end = 0;
   }
 
+  /** All that was put, as a view that holds until more is put. */
+  view(): Uint8Array {
+    return this.#bytes.subarray(0, this.#end);
+  }
+
   /** All that was put, in an array of its own. */
   done(): Uint8Array<ArrayBuffer> {
     return this.#bytes.slice(0, this.#end);
@@ -188,7 +193,8 @@ export class FieldReader {
   text(shape = ASCII): string {
     const length = this.u8();
     const at = this.#take(length);
-    const text = String.fromCharCode(...this.#bytes.subarray(at, at + length));
+    let text = '';
+    for (let i = at; i < at + length; i++) text += String.fromCharCode(this.#view.getUint8(i));
     if (!shape.test(text)) throw new FormatError('a text has other characters than it may');
     return text;
   }

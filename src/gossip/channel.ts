@@ -18,7 +18,7 @@ export type BodyHandler = (boot: string, endpoint: string, body: Uint8Array) => 
 
 /** Datagrams with their senders' boot ids. */
 export interface Channel {
-  /** Sends a body of at most `BODY_MAX` bytes. */
+  /** Sends a body of at most `BODY_MAX` bytes, which need hold only during the call. */
   send(endpoint: string, body: Uint8Array): void;
   /** Sets who gets bodies. */
   onBody(handler: BodyHandler): void;

@@ -9,7 +9,7 @@
  *
  * so that two nodes, or one before and after a restart, never use a nonce twice with one key.
  */
-import { createHash, hkdfSync } from 'node:crypto';
+import { createHash, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto';
 import { KEY_BYTES, KEYS_MAX } from '../config/clusterKeys.js';
 
 /** Keys of senders that are kept derived; the least recent are derived anew. */
@@ -23,13 +23,14 @@ export function keyTag(key: Uint8Array): number {
 interface Entry {
   readonly key: Uint8Array;
   readonly tag: number;
+  /** The keys of senders, by their boots. */
+  readonly derived: Map<string, KeyObject>;
 }
 
 /** The keys in use; see the top of this file. */
 export class GossipKeys {
   readonly #info: string;
   #entries: readonly Entry[] = [];
-  readonly #derived = new Map<string, Uint8Array>();
 
   /** Throws a `RangeError` without keys. */
   constructor(keys: readonly Uint8Array[], cluster: string) {
@@ -40,8 +41,7 @@ export class GossipKeys {
   /** Puts other keys in place of those there are; the first seals. */
   replace(keys: readonly Uint8Array[]): void {
     if (keys.length === 0 || keys.length > KEYS_MAX) throw new RangeError(`${keys.length} keys`);
-    this.#entries = keys.map((key) => ({ key, tag: keyTag(key) }));
-    this.#derived.clear();
+    this.#entries = keys.map((key) => ({ key, tag: keyTag(key), derived: new Map() }));
   }
 
   /** The tag of the key that seals. */
@@ -50,28 +50,23 @@ export class GossipKeys {
   }
 
   /** The key that `boot` seals with. */
-  sealingKey(boot: string): Uint8Array {
-    return this.keysFor(boot, this.sealingTag)[0] as Uint8Array;
+  sealingKey(boot: string): KeyObject {
+    return this.keysFor(boot, this.sealingTag)[0] as KeyObject;
   }
 
   /** The keys with a tag, as `boot` uses them: one, seldom more, none for a tag of no key. */
-  keysFor(boot: string, tag: number): Uint8Array[] {
-    return this.#entries.flatMap((entry, at) => {
-      return entry.tag === tag ? [this.#derive(boot, entry.key, at)] : [];
-    });
+  keysFor(boot: string, tag: number): KeyObject[] {
+    return this.#entries.filter((one) => one.tag === tag).map((one) => this.#derive(boot, one));
   }
 
-  #derive(boot: string, key: Uint8Array, at: number): Uint8Array {
-    const name = `${at}/${boot}`;
-    const known = this.#derived.get(name);
+  #derive(boot: string, { key, derived }: Entry): KeyObject {
+    const known = derived.get(boot);
     if (known !== undefined) return known;
     const salt = Buffer.from(boot, 'hex');
-    const derived = new Uint8Array(hkdfSync('sha256', key, salt, this.#info, KEY_BYTES));
-    if (this.#derived.size >= DERIVED_MAX) {
-      const [oldest] = this.#derived.keys();
-      if (oldest !== undefined) this.#derived.delete(oldest);
-    }
-    this.#derived.set(name, derived);
-    return derived;
+    const made = createSecretKey(Buffer.from(hkdfSync('sha256', key, salt, this.#info, KEY_BYTES)));
+    const [oldest] = derived.keys();
+    if (oldest !== undefined && derived.size >= DERIVED_MAX) derived.delete(oldest);
+    derived.set(boot, made);
+    return made;
   }
 }

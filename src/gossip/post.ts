@@ -32,6 +32,6 @@ export class Post {
     writer.clear();
     for (const message of messages) writeMessage(writer, message);
     this.#rumours.tell(BODY_MAX - writer.length, this.#roster.presentCount, this.#append);
-    if (writer.length > 0) this.#channel.send(endpoint, writer.done());
+    if (writer.length > 0) this.#channel.send(endpoint, writer.view());
   }
 }

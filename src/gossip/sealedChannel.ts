@@ -22,7 +22,7 @@
  * The nonce is the counter; it never repeats under a sender's key, which is new with every start
  * (`GossipKeys`). Counters have 48 bits.
  */
-import { createCipheriv, createDecipheriv } from 'node:crypto';
+import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import {
@@ -271,7 +271,7 @@ function nonceOf(counter: number): Buffer {
 }
 
 /** The body of a sealed datagram, or nothing when it was not sealed with this key. */
-function unseal(datagram: Buffer, key: Uint8Array, counter: number): Buffer | undefined {
+function unseal(datagram: Buffer, key: KeyObject, counter: number): Buffer | undefined {
   const end = datagram.length - SEAL_BYTES;
   const decipher = createDecipheriv(CIPHER, key, nonceOf(counter), { authTagLength: SEAL_BYTES });
   decipher.setAAD(datagram.subarray(0, SEALED_HEADER_BYTES));

@@ -241,7 +241,7 @@ describe('the keys of a cluster', () => {
     const boots = ['00000000000000aa', '00000000000000bb'];
     const keys = [KEY, OTHER].flatMap((key) =>
       ['c', 'd'].flatMap((cluster) =>
-        boots.map((boot) => Buffer.from(new GossipKeys([key], cluster).sealingKey(boot))),
+        boots.map((boot) => new GossipKeys([key], cluster).sealingKey(boot).export()),
       ),
     );
     expect(new Set(keys.map((key) => key.toString('hex'))).size).toBe(8);
