@@ -50,7 +50,7 @@ class Guest extends Party {
   }
 
   override deliver(answers: Uint8Array): boolean {
-    this.#told(Uint8Array.from(answers));
+    this.#told(new Uint8Array(answers));
     return false;
   }
 

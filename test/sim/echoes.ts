@@ -8,7 +8,8 @@ import type { MemberNode } from './memberNode.js';
 
 /** The topic of echoes. */
 const TOPIC = 200;
-const EVERY_MS = 150;
+/** How often one of all nodes asks. */
+const EVERY_MS = 75;
 const TIMEOUT_MS = 2_000;
 const SMALL_BYTES = 200;
 const LARGE_BYTES = 20_000;
@@ -30,7 +31,7 @@ export class Echoes {
       this.#seen.add(mark);
       reply(body);
     });
-    host.timers.every(EVERY_MS, () => this.#ask(host, gossip, peers()));
+    host.timers.every(EVERY_MS * (1 + peers().length), () => this.#ask(host, gossip, peers()));
   }
 
   #ask(host: Host, gossip: MemberNode['gossip'], peers: readonly string[]): void {

@@ -8,6 +8,7 @@ import type { LinkHandler, Links, Settle } from '../../src/base/links.js';
 import type { Timer } from '../../src/base/timers.js';
 import type { Link, PeerLinkParts } from '../../src/net/peers/peerLink.js';
 import { AnswerReader } from '../../src/protocol/answerReader.js';
+import { u32At } from '../../src/protocol/bytes.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';
 
@@ -21,6 +22,12 @@ const HEAD_BYTES = 12;
 /** A connection on which nothing has come for so long, though something should, is given up. */
 const SILENT_MS = 1_000;
 const AGAIN_MS = 200;
+
+/** Plain bytes from Node's pool: memory of its own costs a message more than all the rest. */
+function pooled(length: number): Uint8Array {
+  const { buffer, byteOffset } = Buffer.allocUnsafe(length);
+  return new Uint8Array(buffer, byteOffset, length);
+}
 
 /** Carries out what comes over the links of others. */
 export type Server = (
@@ -45,17 +52,17 @@ export class Exchange {
     const socket = host.datagrams(GOSSIP_PORT);
     this.#send = (to, bytes) => socket.send(to, bytes);
     socket.onDatagram((from, bytes) => {
-      const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-      const [kind, channel, epoch] = [0, 4, 8].map((at) => view.getUint32(at, true));
-      const body = bytes.slice(HEAD_BYTES);
-      if (kind === HELLO) this.#tell(from, WELCOME, channel ?? 0, epoch ?? 0);
+      const [kind, channel, epoch] = [u32At(bytes, 0), u32At(bytes, 4), u32At(bytes, 8)];
+      const body = pooled(bytes.length - HEAD_BYTES);
+      body.set(bytes.subarray(HEAD_BYTES));
+      if (kind === HELLO) this.#tell(from, WELCOME, channel, epoch);
       else if (kind === FRAME) {
         serve(`${from}/${channel}/${epoch}`, body, (answers) => {
-          this.#tell(from, ANSWERS, channel ?? 0, epoch ?? 0, answers);
+          this.#tell(from, ANSWERS, channel, epoch, answers);
         });
-      } else if (kind === QUESTION) this.#handle(from, channel ?? 0, epoch ?? 0, body);
-      else if (kind === REPLY) this.#settle(channel ?? 0, body);
-      else this.#links.get(channel ?? 0)?.heard(kind ?? 0, epoch ?? 0, body);
+      } else if (kind === QUESTION) this.#handle(from, channel, epoch, body);
+      else if (kind === REPLY) this.#settle(channel, body);
+      else this.#links.get(channel)?.heard(kind, epoch, body);
     });
     // Numbers differ from those before a crash.
     this.#next = 1 + host.random.below(1_000_000) * 1_000;
@@ -95,9 +102,10 @@ export class Exchange {
   }
 
   #tell(to: string, kind: number, channel: number, epoch: number, body?: Uint8Array): void {
-    const bytes = new Uint8Array(HEAD_BYTES + (body?.length ?? 0));
-    const view = new DataView(bytes.buffer);
-    for (const [n, word] of [kind, channel, epoch].entries()) view.setUint32(4 * n, word, true);
+    const bytes = Buffer.allocUnsafe(HEAD_BYTES + (body?.length ?? 0));
+    bytes.writeUInt32LE(kind, 0);
+    bytes.writeUInt32LE(channel, 4);
+    bytes.writeUInt32LE(epoch, 8);
     if (body !== undefined) bytes.set(body, HEAD_BYTES);
     this.#send(to, bytes);
   }

@@ -6,8 +6,7 @@
  *                    shows
  *   --seeds N        how many, one after the other (1)
  *   --scenario NAME  what is simulated (membership, council, moving, replication, leading,
- *                    stale); by
- *                    default membership, or where the planted bug shows
+ *                    stale); by default membership, or where the planted bug shows
  *   --planted NAME   with a known bug in it; `--planted list` lists them
  *   --once           without the second run that must have the same hash
  *   --json           one line of JSON for each seed
@@ -38,13 +37,15 @@ function plant(name: string): boolean {
   return true;
 }
 
-function print(report: Report, problems: readonly string[]): void {
+function print(scenario: string, report: Report, problems: readonly string[]): void {
   if (values.json) console.log(JSON.stringify({ ...report, problems }));
   else {
     const { seed, nodes, acked, hash } = report;
     console.log(`seed ${seed}: ${nodes} nodes, ${acked} acknowledged, trace ${hash}`);
     for (const problem of problems) console.log(`  ${problem}`);
-    if (problems.length > 0) console.log(`  again: npm run sim -- --seed ${seed}`);
+    const planted = values.planted === undefined ? '' : ` --planted ${values.planted}`;
+    const again = `npm run sim -- --scenario ${scenario} --seed ${seed}${planted}`;
+    if (problems.length > 0) console.log(`  again: ${again}`);
   }
 }
 
@@ -53,8 +54,10 @@ async function runAll(): Promise<boolean> {
   // Loaded late, so that a bug is planted before its file is read.
   const { scenarioNamed } = await import('./scenarios.js');
   const { faultsOf } = await import('./report.js');
+  const { freeWorlds } = await import('./world.js');
   const planted = PLANTED[values.planted ?? ''];
-  const run = scenarioNamed(values.scenario ?? planted?.scenario ?? 'membership');
+  const scenario = values.scenario ?? planted?.scenario ?? 'membership';
+  const run = scenarioNamed(scenario);
   const first = Number(values.seed ?? planted?.from ?? 1);
   for (let seed = first; seed < first + Number(values.seeds); seed++) {
     const report = run(seed);
@@ -62,8 +65,9 @@ async function runAll(): Promise<boolean> {
     const problems = values.planted === undefined ? faultsOf(report) : [...report.violations];
     const again = values.once || problems.length > 0 ? report : run(seed);
     if (again.hash !== report.hash) problems.push(`a second run has the trace ${again.hash}`);
-    print(report, problems);
+    print(scenario, report, problems);
     if (problems.length > 0) return false;
+    await freeWorlds();
   }
   return true;
 }

@@ -9,17 +9,17 @@ const FILE = 'cluster.memory';
 
 /** A value as bytes. */
 export function bytesOf(value: unknown): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(value));
+  return Buffer.from(JSON.stringify(value));
 }
 
 /** The value in bytes. */
 export function jsonOf<T>(bytes: Uint8Array): T {
-  return JSON.parse(new TextDecoder().decode(bytes)) as T;
+  return JSON.parse(Buffer.from(bytes).toString()) as T;
 }
 
 /** A key as bytes. */
 export function keyBytes(key: string): Uint8Array {
-  return new TextEncoder().encode(key);
+  return Buffer.from(key);
 }
 
 /** Where a council keeps what it remembers. */

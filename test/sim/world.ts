@@ -1,8 +1,17 @@
+import { setImmediate } from 'node:timers/promises';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { Agenda } from './agenda.js';
 import { Host } from './host.js';
 import { Network } from './network.js';
 import { Trace } from './trace.js';
+
+/**
+ * To be awaited between seeds. Nodes leave wake-ups behind that only the real event loop delivers,
+ * and until it has, these keep their worlds in memory.
+ */
+export function freeWorlds(): Promise<void> {
+  return setImmediate();
+}
 
 /** Hosts and the network between them, all from one seed. */
 export class World {
