@@ -56,6 +56,8 @@ const WANTED = 24;
 const PEER_DOUBTS = 25;
 /** The run of somebody who told none. */
 const NO_RUN = '0'.repeat(16);
+/** Up to this one a node is whole that has not compared itself with a run of its peer yet. */
+const NO_GENERATION = -1;
 const ID_BYTES_MAX = 64;
 /** The most peers that are kept account of. */
 const ROWS_MAX = 256;
@@ -292,11 +294,12 @@ export class Reach {
     return hexOf(Atomics.load(this.#longs, this.#longAt(row, PEER_RUN_AT)));
   }
 
-  /** A peer says in which run it is: what another run had applied may be lost. */
+  /** A peer says in which run it is: what another had applied, or had to tell, may be lost. */
   meet(row: number, run: string): void {
     const before = this.runOf(row);
     if (before === run) return;
     if (before !== NO_RUN) this.giveUp(row);
+    this.setWhole(row, NO_GENERATION);
     Atomics.store(this.#longs, this.#longAt(row, PEER_RUN_AT), BigInt(`0x${run}`));
     this.#moved.move();
   }
@@ -321,9 +324,11 @@ export class Reach {
     Atomics.store(this.#words, this.#at(row) + PEER_DOUBTS, doubts);
   }
 
-  /** Up to which of its generations this node lacks nothing of what a peer had to tell it. */
-  whole(row: number): number {
-    return Atomics.load(this.#words, this.#at(row) + WHOLE);
+  /** Whether this node lacks nothing that a peer gave up telling, up to a generation of a run. */
+  isWhole(row: number, run: string, generation: number): boolean {
+    // In this order: `meet` forgets the generation before it names the run.
+    if (this.runOf(row) !== run) return false;
+    return Atomics.load(this.#words, this.#at(row) + WHOLE) === generation;
   }
 
   /** This node has everything that a peer gave up telling it, up to a generation. */

@@ -111,7 +111,8 @@ export class DataNode implements Running {
     const lane = this.store.openLane(0);
     this.#observer = this.store.openLane(1);
     const { view } = this;
-    const reach = Reach.create(2, undefined, maxSkewMs);
+    // A run is made up for by a comparison. Where there are none, nobody crashes or tells of runs.
+    const reach = Reach.create(2, repairs ? host.run : undefined, maxSkewMs);
     reach.doubts.setLost(isLacking);
     this.#reach = reach;
     view.identify(host.id, BOOT);
@@ -128,7 +129,7 @@ export class DataNode implements Running {
       maxPipelinedBytes: 64 * MIB,
       peers: { reach, view },
     });
-    this.#exchange = new Exchange(host, (peer, frame, answer) => this.#serve(peer, frame, answer));
+    this.#exchange = new Exchange(host, reach.run, this.#serve.bind(this));
     const makeLink = this.#exchange.link.bind(this.#exchange);
     const shared = { clock, timers, random, pass: NO_PASS, makeLink };
     const forwarder = new Forwarder({ ...shared, self: () => host.id });

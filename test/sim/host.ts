@@ -70,6 +70,11 @@ export class Host {
     return this.#running !== undefined;
   }
 
+  /** Names the program from its start to its crash: 16 hex digits. */
+  get run(): string {
+    return (this.#life + 1).toString(16).padStart(16, '0');
+  }
+
   readonly clock: Clock = {
     nowMs: () => Math.floor(EPOCH_MS + this.#parts.agenda.nowMs + this.skewMs),
     monotonicMs: () => this.#uptimeMs + this.#parts.agenda.nowMs,

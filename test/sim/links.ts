@@ -47,7 +47,8 @@ export class Exchange {
   readonly #handled = new Set<string>();
   #next = 1;
 
-  constructor(host: Host, serve: Server) {
+  /** `run` is told to whoever connects. */
+  constructor(host: Host, run: string, serve: Server) {
     this.#host = host;
     const socket = host.datagrams(GOSSIP_PORT);
     this.#send = (to, bytes) => socket.send(to, bytes);
@@ -55,7 +56,7 @@ export class Exchange {
       const [kind, channel, epoch] = [u32At(bytes, 0), u32At(bytes, 4), u32At(bytes, 8)];
       const body = pooled(bytes.length - HEAD_BYTES);
       body.set(bytes.subarray(HEAD_BYTES));
-      if (kind === HELLO) this.#tell(from, WELCOME, channel, epoch);
+      if (kind === HELLO) this.#tell(from, WELCOME, channel, epoch, Buffer.from(run));
       else if (kind === FRAME) {
         serve(`${from}/${channel}/${epoch}`, body, (answers) => {
           this.#tell(from, ANSWERS, channel, epoch, answers);
@@ -170,7 +171,7 @@ class SimLink implements Link {
     if (kind === WELCOME && !this.up) {
       this.up = true;
       this.failed = false;
-      this.#parts.onUp((frame) => this.#frame(epoch, frame), undefined);
+      this.#parts.onUp((frame) => this.#frame(epoch, frame), Buffer.from(body).toString());
     } else if (kind === ANSWERS && this.up) {
       this.#owed = Math.max(0, this.#owed - 1);
       const reader = new AnswerReader();

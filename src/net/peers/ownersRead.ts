@@ -65,7 +65,7 @@ export function readFromOwners(
       const counts = read.level !== 'quorum' || reach.countsForQuorum;
       if (isOwn && counts) inquire(request, settle);
       else if (!isOwn && member !== undefined) forwarder.ask(member, request, untilMs, settle);
-      else queueMicrotask(() => settle(undefined));
+      else timers.soon(() => settle(undefined));
     },
     outdated: () => patience.begin(),
     done: (answer, isReached) => patience.end(answer, isReached),

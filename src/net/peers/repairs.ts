@@ -245,7 +245,8 @@ export class Repairs {
     const ask = this.#repairParts(id).askPeer;
     askGeneration(question, QUESTION_MS, ask, (generation) => {
       const noted = (): void => {
-        if (generation !== undefined) reach.setWhole(row, generation);
+        const isSameRun = reach.runOf(row) === mark.run;
+        if (generation !== undefined && isSameRun) reach.setWhole(row, generation);
       };
       // A comparison may be over before `#begin` returns: the peer is gone meanwhile.
       if (!this.#begin(id, noted)) this.#running = false;

@@ -132,6 +132,10 @@ const deposed: Configuration = {
   },
 };
 
+function isWhole({ reach, row }: { reach: Reach; row: number }): boolean {
+  return reach.isWhole(row, reach.runOf(row), GENERATION);
+}
+
 describe('a node that compares itself', () => {
   test('does so again when the clocks have come to what was ahead', async () => {
     const scene = new Scene();
@@ -139,12 +143,12 @@ describe('a node that compares itself', () => {
     scene.pass(2_000);
     await scene.compared(1);
     // Of this change a session must not be told that it is here.
-    expect(scene.reach.whole(scene.row)).not.toBe(GENERATION);
+    expect(isWhole(scene)).toBe(false);
     scene.pass(40_000);
     scene.pass(20_000);
     await scene.compared(2);
     expect(scene.a.held('from ahead')).toBe(scene.b.held('from ahead'));
-    expect(scene.reach.whole(scene.row)).toBe(GENERATION);
+    expect(isWhole(scene)).toBe(true);
   });
 
   test('does so again at once when it was not told everything', async () => {
@@ -153,11 +157,11 @@ describe('a node that compares itself', () => {
     scene.b.isDeaf = (request) => Buffer.from(request).includes('key');
     scene.pass(2_000);
     await vi.waitFor(() => expect(scene.repairs.lastOf('b')?.complete).toBe(false), LIMIT);
-    expect(scene.reach.whole(scene.row)).not.toBe(GENERATION);
+    expect(isWhole(scene)).toBe(false);
     scene.b.isDeaf = () => false;
     scene.pass(2_000);
     await scene.compared(1);
-    expect([scene.a.held('key'), scene.reach.whole(scene.row)]).toEqual([FIRST, GENERATION]);
+    expect([scene.a.held('key'), isWhole(scene)]).toEqual([FIRST, true]);
   });
 
   test('waits while it could not keep what it gets', async () => {
