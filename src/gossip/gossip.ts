@@ -27,6 +27,7 @@ import { Figures } from './figures.js';
 import { type HeraldListener, Heralds } from './heralds.js';
 import { Joiner } from './joiner.js';
 import {
+  areTied,
   endpointOfMember,
   isPresent,
   type Member,
@@ -319,6 +320,11 @@ export class Gossip {
         this.#changed(this.self, this.self.state);
         break;
       case 'stale':
+        if (before !== undefined && areTied(before, record)) {
+          // The one that lives outbids the other as soon as it hears of it.
+          this.#post.send(endpointOfMember(before), { kind: 'rumour', record });
+          this.#post.send(endpointOfMember(record), { kind: 'rumour', record: before });
+        }
     }
   }
 

@@ -78,3 +78,9 @@ export function endpointOfMember({ host, gossipPort }: MemberFacts): string {
 export function isPresent({ state }: MemberRecord): boolean {
   return state === 'alive' || state === 'suspect';
 }
+
+/** Whether two starts of a node are alive under one incarnation: neither statement is news then. */
+export function areTied(one: MemberRecord, other: MemberRecord): boolean {
+  const areAlive = one.state === 'alive' && other.state === 'alive';
+  return areAlive && one.incarnation === other.incarnation && one.boot !== other.boot;
+}

@@ -1,0 +1,11 @@
+/** Seeds of campaigns that showed a bug; they do only as long as their scenario stays the same. */
+import { expect, it } from 'vitest';
+import { faultsOf } from './report.js';
+import { scenarioNamed } from './scenarios.js';
+
+it.each([['of two starts with one incarnation, all come to know the later', 'membership', 10716]])(
+  '%s: %s, seed %i',
+  (_, name, seed) => {
+    expect(faultsOf(scenarioNamed(name)(seed))).toEqual([]);
+  },
+);
