@@ -1,8 +1,11 @@
 /**
  * Links between simulated nodes, in the place of WebSockets: frames and answers are datagrams of a
  * connection that has a number. What is lost is noticed by silence; the link then makes another
- * connection, as after a broken one. Frames may come twice or in another order, which is more than
- * a real link does to those who use it.
+ * connection, as after a broken one. So it does when the other side has crashed since. Frames come
+ * at most once over a connection, but may be lost or come in another order, which is more than a
+ * real link does to those who use it.
+ *
+ *   0 kind u32 | 4 channel u32 | 8 epoch u32 | 12 serial number u32 | 16 body
  */
 import type { LinkHandler, Links, Settle } from '../../src/base/links.js';
 import type { Timer } from '../../src/base/timers.js';
@@ -18,7 +21,9 @@ const FRAME = 3;
 const ANSWERS = 4;
 const QUESTION = 5;
 const REPLY = 6;
-const HEAD_BYTES = 12;
+const PING = 7;
+const RESET = 8;
+const HEAD_BYTES = 16;
 /** A connection on which nothing has come for so long, though something should, is given up. */
 const SILENT_MS = 1_000;
 const AGAIN_MS = 200;
@@ -45,7 +50,10 @@ export class Exchange {
   readonly #asked = new Map<number, Settle>();
   /** What was handled already: a request comes to its handler at most once. */
   readonly #handled = new Set<string>();
+  /** Connections of others, with the serial numbers of the frames that came. */
+  readonly #welcomed = new Map<string, Set<number>>();
   #next = 1;
+  #serial = 0;
 
   /** `run` is told to whoever connects. */
   constructor(host: Host, run: string, serve: Server) {
@@ -56,11 +64,19 @@ export class Exchange {
       const [kind, channel, epoch] = [u32At(bytes, 0), u32At(bytes, 4), u32At(bytes, 8)];
       const body = pooled(bytes.length - HEAD_BYTES);
       body.set(bytes.subarray(HEAD_BYTES));
-      if (kind === HELLO) this.#tell(from, WELCOME, channel, epoch, Buffer.from(run));
-      else if (kind === FRAME) {
-        serve(`${from}/${channel}/${epoch}`, body, (answers) => {
-          this.#tell(from, ANSWERS, channel, epoch, answers);
-        });
+      const connection = `${from}/${channel}/${epoch}`;
+      const reply = (what: number, told?: Uint8Array): void =>
+        this.#tell(from, what, channel, epoch, told);
+      if (kind === HELLO) {
+        if (!this.#welcomed.has(connection)) this.#welcomed.set(connection, new Set());
+        reply(WELCOME, Buffer.from(run));
+      } else if (kind === FRAME || kind === PING) {
+        const [came, serial] = [this.#welcomed.get(connection), u32At(bytes, 12)];
+        if (came === undefined) reply(RESET);
+        else if (kind === FRAME && !came.has(serial)) {
+          came.add(serial);
+          serve(connection, body, (answers) => reply(ANSWERS, answers));
+        }
       } else if (kind === QUESTION) this.#handle(from, channel, epoch, body);
       else if (kind === REPLY) this.#settle(channel, body);
       else this.#links.get(channel)?.heard(kind, epoch, body);
@@ -107,6 +123,7 @@ export class Exchange {
     bytes.writeUInt32LE(kind, 0);
     bytes.writeUInt32LE(channel, 4);
     bytes.writeUInt32LE(epoch, 8);
+    bytes.writeUInt32LE(this.#serial++, 12);
     if (body !== undefined) bytes.set(body, HEAD_BYTES);
     this.#send(to, bytes);
   }
@@ -157,18 +174,22 @@ class SimLink implements Link {
   }
 
   #look(): void {
+    const nowMs = this.#host.clock.monotonicMs();
     if (!this.up) {
       this.failed = true;
       this.#connect();
-    } else if (this.#owed > 0 && this.#host.clock.monotonicMs() - this.#sinceMs > SILENT_MS) {
-      this.drop();
+    } else if (nowMs - this.#sinceMs > SILENT_MS) {
+      this.#sinceMs = nowMs;
+      if (this.#owed > 0) this.drop();
+      else this.#tell(PING, this.#epoch);
     }
   }
 
   heard(kind: number, epoch: number, body: Uint8Array): void {
     if (epoch !== this.#epoch) return;
     this.#sinceMs = this.#host.clock.monotonicMs();
-    if (kind === WELCOME && !this.up) {
+    if (kind === RESET && this.up) this.drop();
+    else if (kind === WELCOME && !this.up) {
       this.up = true;
       this.failed = false;
       this.#parts.onUp((frame) => this.#frame(epoch, frame), Buffer.from(body).toString());

@@ -6,7 +6,7 @@
  *                    shows
  *   --seeds N        how many, one after the other (1)
  *   --scenario NAME  what is simulated (membership, council, moving, replication, leading,
- *                    stale); by default membership, or where the planted bug shows
+ *                    stale); by default replication, or where the planted bug shows
  *   --planted NAME   with a known bug in it; `--planted list` lists them
  *   --once           without the second run that must have the same hash
  *   --json           one line of JSON for each seed
@@ -56,7 +56,8 @@ async function runAll(): Promise<boolean> {
   const { faultsOf } = await import('./report.js');
   const { freeWorlds } = await import('./world.js');
   const planted = PLANTED[values.planted ?? ''];
-  const scenario = values.scenario ?? planted?.scenario ?? 'membership';
+  const scenario =
+    values.scenario ?? (planted ? (planted.scenario ?? 'membership') : 'replication');
   const run = scenarioNamed(scenario);
   const first = Number(values.seed ?? planted?.from ?? 1);
   for (let seed = first; seed < first + Number(values.seeds); seed++) {

@@ -4,8 +4,7 @@
  *
  * - A change that is acknowledged at `quorum` is with a majority of its owners at that moment.
  * - A read at `quorum` sees what was acknowledged at `quorum` before it began, or something newer.
- * - What is refused in a way that says that nothing was changed is never seen by anybody (but for
- *   seeds in which frames come twice, as they do over no real link).
+ * - What is refused in a way that says that nothing was changed is never seen by anybody.
  * - A read of a session at `one`, on any node, sees what the session has written at `one`.
  * - In the end all owners of a key have the same of it, and nothing older than was acknowledged,
  *   also where what was acknowledged last has expired meanwhile.
@@ -89,8 +88,6 @@ class ReplicationRun {
   #sets = 0;
   readonly #refused = new Set<string>();
   readonly #seen = new Set<string>();
-  /** Frames come twice, as over no real link: what was refused may be taken the second time. */
-  #repeats = false;
   #hinted = false;
   /** How often a node lost everything since something was acknowledged at `one`. */
   #wipes = 0;
@@ -242,7 +239,6 @@ class ReplicationRun {
   }
 
   #refuse(name: string): void {
-    if (this.#repeats) return;
     this.#refused.add(name);
     if (this.#seen.has(name)) this.#violations.push('what was refused had been seen');
   }
@@ -264,8 +260,13 @@ class ReplicationRun {
 
   #delete(node: DataNode, key: string, level: number): void {
     const request = { opcode: OP_DELETE, key, level, deadlineMs: DEADLINE_MS };
+    const outdone = node.view.holds(Buffer.from(key)) ? node.holds(key).version : 0n;
     node.ask(request, (answer) => {
-      if (answer.status === STATUS.OK) this.#count++;
+      if (answer.status !== STATUS.OK) return;
+      this.#count++;
+      // The answer has no version, but the tombstone's is above what its owner had.
+      this.#note(this.#acked, key, outdone + 1n);
+      if (level === LEVEL_QUORUM) this.#note(this.#quorum, key, outdone + 1n);
     });
   }
 
@@ -321,7 +322,6 @@ class ReplicationRun {
       onCrash: (host, wiped) => this.#onCrash(host, wiped),
     });
     storm.begin();
-    this.#repeats = storm.fired.duplication !== undefined;
     this.#work(world.nowMs + STORM_MS);
     world.run(STORM_MS);
     storm.end();

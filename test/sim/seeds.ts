@@ -16,7 +16,7 @@ const AT_A_TIME = 10;
 export function survivesAllSeeds(name: string): void {
   const run = SCENARIOS[name];
   const firsts = Array.from(
-    { length: Math.ceil(((SEEDS[name] ?? 0) / AT_A_TIME) * effort) },
+    { length: Math.ceil(((SEEDS[name] ?? 0) / AT_A_TIME) * Math.max(1, effort)) },
     (_, n) => 1 + n * AT_A_TIME,
   );
   it.each(firsts)(`of ${AT_A_TIME} seeds from %i on violate nothing`, (first) => {

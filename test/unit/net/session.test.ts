@@ -100,6 +100,8 @@ function pair(): { a: Site; b: Site; rowOfA: number; rowOfB: number } {
   const rowOfB = a.reach.open('b') as number;
   const rowOfA = b.reach.open('a') as number;
   a.reach.meet(rowOfB, RUN_B);
+  b.reach.meet(rowOfA, RUN_A);
+  b.reach.setWhole(rowOfA, a.reach.generation(rowOfB));
   return { a, b, rowOfA, rowOfB };
 }
 
