@@ -185,7 +185,7 @@ export class Distributor {
       const leap = this.#leaps.get(sender);
       sender.whenApplied(() => {
         if (this.#leaps.get(sender) === leap) reach.advance(row, source, position);
-      });
+      }, source);
     }
   }
 

@@ -5,7 +5,6 @@
  *   8 since u64, Unix ms | 16 version u64 | 24 id | key | record
  */
 import { copyBytes } from '../protocol/bytes.js';
-import type { Hint } from './hints.js';
 
 const HEAD_BYTES = 24;
 
@@ -13,6 +12,14 @@ const HEAD_BYTES = 24;
 export const KEEP = 1;
 /** A hint is dropped; it has no record. */
 export const DROP = 2;
+
+/** A change that somebody lacks. */
+export interface Hint {
+  /** The key, as text that names it: for example its bytes in Latin-1. */
+  readonly key: string;
+  readonly version: bigint;
+  readonly record: Uint8Array;
+}
 
 /** What is said, and of whose hint. */
 export interface HintEntry {
@@ -23,12 +30,17 @@ export interface HintEntry {
   readonly hint: Hint;
 }
 
+/** How long the entry is that keeps a hint. */
+export function entryBytesOf(id: string, { key, record }: Hint): number {
+  return HEAD_BYTES + id.length + key.length + record.length;
+}
+
 /** The bytes of an entry. */
 export function encodeEntry({ kind, id, sinceMs, hint }: HintEntry): Uint8Array<ArrayBuffer> {
   const name = Buffer.from(id, 'latin1');
   const key = Buffer.from(hint.key, 'latin1');
   const keyAt = HEAD_BYTES + name.length;
-  const bytes = new Uint8Array(keyAt + key.length + hint.record.length);
+  const bytes = new Uint8Array(entryBytesOf(id, hint));
   const view = new DataView(bytes.buffer);
   view.setUint32(0, bytes.length, true);
   view.setUint8(4, kind);

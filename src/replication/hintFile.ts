@@ -16,8 +16,8 @@ import { beginFile, blockOf, blocksFrom, blocksIn, FILE_HEAD_BYTES } from '../lo
 import { type FileCipher, NO_KEYS } from '../log/dataKeys.js';
 import { type Device, type DeviceFile, readWhole, writeFully } from '../log/device.js';
 import { FRESH_SUFFIX } from '../log/replacedFile.js';
-import { DROP, encodeEntry, entriesIn, type HintEntry, KEEP } from './hintEntry.js';
-import type { Hint, HintJournal, KeptHint } from './hints.js';
+import { DROP, encodeEntry, entriesIn, type Hint, type HintEntry, KEEP } from './hintEntry.js';
+import type { HintJournal, KeptHint } from './hints.js';
 
 /** The file in the data folder. */
 export const HINT_FILE = 'cluster.hints';
@@ -147,7 +147,7 @@ export class HintFile implements HintJournal {
     writeFully(file, head, 0);
   }
 
-  /** Writes what has changed; `keptBytes` is how much is kept, of which `hints` are asked for. */
+  /** Writes what has changed; `keptBytes` is how long the entries of all `hints` are. */
   flush(keptBytes: number, hints: () => Iterable<readonly [id: string, kept: KeptHint]>): void {
     if (this.#file === undefined || this.#waiting.length === 0) return;
     if (this.#end + this.#waitingBytes > 2 * keptBytes + SLACK_BYTES) this.rewrite(hints());

@@ -5,14 +5,7 @@
  * repair, and `incomplete` says for whom. A hint is no owner: it never counts towards a level.
  * A journal, where there is one, keeps them for another run (`hintFile.ts`).
  */
-
-/** A change that somebody lacks. */
-export interface Hint {
-  /** The key, as text that names it: for example its bytes in Latin-1. */
-  readonly key: string;
-  readonly version: bigint;
-  readonly record: Uint8Array;
-}
+import { entryBytesOf, type Hint } from './hintEntry.js';
 
 /** How much is kept, and for how long. */
 export interface HintLimits {
@@ -36,6 +29,17 @@ export interface HintJournal {
 class Shelf extends Map<string, KeptHint> {
   #rest = this.values();
   #oldest: KeptHint | undefined;
+  #sets = 0;
+
+  /** An iterator that rests keeps alive all that the map has held since: it is renewed in time. */
+  override set(key: string, hint: KeptHint): this {
+    if (++this.#sets > this.size) {
+      this.#sets = 0;
+      this.#rest = this.values();
+      this.#oldest = undefined;
+    }
+    return super.set(key, hint);
+  }
 
   /**
    * The oldest. To find it from the beginning each time would be slow: there, a map steps over all
@@ -60,7 +64,7 @@ export class Hints {
   readonly #kept = new Map<string, Shelf>();
   readonly #incomplete = new Set<string>();
   #bytes = 0;
-
+  #entryBytes = 0;
   readonly #journal: HintJournal | undefined;
 
   constructor(limits: HintLimits, journal?: HintJournal | undefined) {
@@ -86,6 +90,11 @@ export class Hints {
   /** Bytes of all records that are kept. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** Bytes that all of them need in a journal. */
+  get entryBytes(): number {
+    return this.#entryBytes;
   }
 
   /** How many changes are kept for a node. */
@@ -133,18 +142,20 @@ export class Hints {
     this.#kept.set(id, mine);
     const known = mine.get(hint.key);
     if (known !== undefined && known.version >= hint.version) return false;
-    this.#drop(mine, hint.key);
+    this.#drop(id, mine, hint.key);
     mine.set(hint.key, hint);
     this.#bytes += hint.record.length;
+    this.#entryBytes += entryBytesOf(id, hint);
     this.#letGo(nowMs);
     return mine.get(hint.key) === hint;
   }
 
-  #drop(mine: Shelf, key: string): void {
+  #drop(id: string, mine: Shelf, key: string): void {
     const known = mine.get(key);
     if (known === undefined) return;
     mine.delete(key);
     this.#bytes -= known.record.length;
+    this.#entryBytes -= entryBytesOf(id, known);
   }
 
   /** Lets go of the oldest of all for as long as it is too old, or too much is kept. */
@@ -156,7 +167,7 @@ export class Hints {
       const { id, mine, oldest } = first;
       if (this.#bytes <= bytes && nowMs - oldest.sinceMs < ageMs) return;
       this.#journal?.drop(id, oldest);
-      this.#drop(mine, oldest.key);
+      this.#drop(id, mine, oldest.key);
       this.#incomplete.add(id);
     }
   }
@@ -197,7 +208,7 @@ export class Hints {
       const known = mine.get(key);
       if (known?.version !== version) continue;
       this.#journal?.drop(id, known);
-      this.#drop(mine, key);
+      this.#drop(id, mine, key);
     }
     if (mine.size === 0) this.#kept.delete(id);
   }
@@ -207,7 +218,7 @@ export class Hints {
     const mine = this.#kept.get(id) ?? new Shelf();
     for (const [key, known] of [...mine]) {
       this.#journal?.drop(id, known);
-      this.#drop(mine, key);
+      this.#drop(id, mine, key);
     }
     this.#kept.delete(id);
     this.#incomplete.delete(id);

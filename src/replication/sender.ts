@@ -64,7 +64,8 @@ const NEVER = 2n ** 64n;
 
 interface Mark {
   readonly frame: number;
-  readonly done: () => void;
+  readonly source: number | undefined;
+  done: () => void;
 }
 
 /** What is known of a frame that is held. */
@@ -182,13 +183,19 @@ export class Sender {
     this.#parts.givenUp(givenUp);
   }
 
-  /** Calls back once the peer has applied everything that was put so far; not if it is given up. */
-  whenApplied(done: () => void): void {
-    if (this.idle) done();
-    else {
-      const frame = this.#openCount > 0 ? this.#outbox.end : this.#outbox.end - 1;
-      this.#marks.push({ frame, done });
+  /**
+   * Calls back once the peer has applied everything that was put so far; not if it is given up. Of
+   * those for one `source` that wait for the same, only the last is: a peer may be away for ever.
+   */
+  whenApplied(done: () => void, source?: number): void {
+    if (this.idle) {
+      done();
+      return;
     }
+    const frame = this.#openCount > 0 ? this.#outbox.end : this.#outbox.end - 1;
+    const last = this.#marks.findLast((mark) => mark.frame < frame || mark.source === source);
+    if (source !== undefined && last?.frame === frame) last.done = done;
+    else this.#marks.push({ frame, source, done });
   }
 
   /**

@@ -4,7 +4,8 @@
  * too far ahead of the clocks is tried again every second until they are there, and holds up
  * nothing else.
  */
-import type { Hint, Hints } from '../../replication/hints.js';
+import type { Hint } from '../../replication/hintEntry.js';
+import type { Hints } from '../../replication/hints.js';
 import type { Sender } from '../../replication/sender.js';
 import type { Clocks } from './clocks.js';
 

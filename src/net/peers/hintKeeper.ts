@@ -98,7 +98,7 @@ export class HintKeeper {
 
   /** Writes what has changed. */
   flush(): void {
-    this.#file?.flush(this.hints.bytes, () => this.hints.all());
+    this.#file?.flush(this.hints.entryBytes, () => this.hints.all());
   }
 
   /** Ends the writing. */

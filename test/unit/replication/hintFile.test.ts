@@ -56,7 +56,7 @@ class Run {
   }
 
   flush(): void {
-    this.file.flush(this.hints.bytes, () => this.hints.all());
+    this.file.flush(this.hints.entryBytes, () => this.hints.all());
   }
 
   /** What is kept: for whom, of which key, in which version. */
@@ -241,4 +241,14 @@ describe('an encrypted file', () => {
     const halves = blocks.map((block) => block.subarray(8).toString('hex'));
     expect(halves[0]).not.toBe(halves[1]);
   });
+});
+
+test('a file of hints that are smaller than their names is not written anew for each', () => {
+  const run = new Run(1_000_000);
+  for (let n = 0; n < 100; n++) run.keep('b', `${n}`.padEnd(60_000), 1, 1);
+  run.flush();
+  const { ino } = statSync(path());
+  run.keep('b', 'one more', 1);
+  run.flush();
+  expect(statSync(path()).ino).toBe(ino);
 });

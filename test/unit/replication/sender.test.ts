@@ -238,6 +238,16 @@ describe('a sender and a distributor', () => {
     expect([pair.peer.get('k'), pair.sender.idle]).toEqual(['v', true]);
   });
 
+  test('keep one mark of each feed for a frame, however long the peer is away', () => {
+    const pair = new Pair({ window: MIB, capacity: MIB });
+    pair.node.set('k', 'v');
+    pair.distributor.pump();
+    const told: number[] = [];
+    for (let n = 0; n < 100; n++) pair.sender.whenApplied(() => told.push(n), n % 2);
+    pair.sender.connect((frame) => pair.answer(frame));
+    expect(told).toEqual([98, 99]);
+  });
+
   test('never hold a write back: what is too much is given up, oldest first, and told', () => {
     const pair = new Pair({ window: MIB, capacity: MIB });
     let applied = 0;
