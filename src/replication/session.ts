@@ -13,7 +13,7 @@ import { FieldReader, FieldWriter, FormatError, soundly } from '../base/fields.j
 import { isMemberId } from '../ring/configuration.js';
 
 const FORMAT = 1;
-/** The most nodes that a token remembers; the ones that were written to longest ago go first. */
+/** The most marks that a token remembers. */
 export const MAX_MARKS = 32;
 
 /** The last write that a node acknowledged. */
@@ -24,6 +24,8 @@ export interface Mark {
   readonly turn: number;
 }
 
+const nameOf = ({ id, run }: Mark): string => `${id} ${run}`;
+
 /** The marks of one client. */
 export class SessionToken {
   readonly #marks = new Map<string, Mark>();
@@ -33,15 +35,25 @@ export class SessionToken {
     return [...this.#marks.values()];
   }
 
-  /** A write was acknowledged; whether that was news. */
+  /**
+   * A write was acknowledged; whether that was news. Marks of several runs of a node stay side by
+   * side: tokens come together in any order, and only nodes know which run is the present one.
+   */
   note(mark: Mark): boolean {
-    const known = this.#marks.get(mark.id);
-    const newer = known?.run !== mark.run || known.turn < mark.turn;
-    this.#marks.delete(mark.id);
-    this.#marks.set(mark.id, newer || known === undefined ? mark : known);
-    const [oldest] = this.#marks.keys();
-    if (this.#marks.size > MAX_MARKS && oldest !== undefined) this.#marks.delete(oldest);
+    const known = this.#marks.get(nameOf(mark));
+    const newer = known === undefined || known.turn < mark.turn;
+    this.#marks.delete(nameOf(mark));
+    this.#marks.set(nameOf(mark), newer ? mark : known);
+    if (this.#marks.size > MAX_MARKS) this.#dropOne();
     return newer;
+  }
+
+  /** Drops the oldest mark of a node that has another one, or else the oldest of all. */
+  #dropOne(): void {
+    const { marks } = this;
+    const twice = marks.filter((one) => marks.some((two) => two !== one && two.id === one.id));
+    const [oldest] = [...twice, ...marks];
+    if (oldest !== undefined) this.#marks.delete(nameOf(oldest));
   }
 
   /** Forgets all marks. */

@@ -260,7 +260,9 @@ class ReplicationRun {
 
   #delete(node: DataNode, key: string, level: number): void {
     const request = { opcode: OP_DELETE, key, level, deadlineMs: DEADLINE_MS };
-    const outdone = node.view.holds(Buffer.from(key)) ? node.holds(key).version : 0n;
+    // An owner that minds its clock may pass the delete on to one that has less.
+    const isHere = this.#maxSkewMs === undefined && node.view.holds(Buffer.from(key));
+    const outdone = isHere ? node.holds(key).version : 0n;
     node.ask(request, (answer) => {
       if (answer.status !== STATUS.OK) return;
       this.#count++;

@@ -230,7 +230,7 @@ export class Repairs {
   #takeWish(id: string): void {
     const { reach } = this.#parts;
     const row = reach.rowOf(id);
-    if (row !== undefined && reach.takeWanted(row)) this.soon(id);
+    if (row !== undefined && !this.#moving && reach.takeWanted(row)) this.soon(id);
   }
 
   /** Compares, and notes from which generation at the peer on nothing is lacking here. */
@@ -244,9 +244,11 @@ export class Repairs {
     const question = { id: view.self, run: reach.run, mark, number };
     const ask = this.#repairParts(id).askPeer;
     askGeneration(question, QUESTION_MS, ask, (generation) => {
+      // What is moving to this node is not compared.
+      const coversAll = view.leaving === undefined;
       const noted = (): void => {
         const isSameRun = reach.runOf(row) === mark.run;
-        if (generation !== undefined && isSameRun) reach.setWhole(row, generation);
+        if (generation !== undefined && isSameRun && coversAll) reach.setWhole(row, generation);
       };
       // A comparison may be over before `#begin` returns: the peer is gone meanwhile.
       if (!this.#begin(id, noted)) this.#running = false;

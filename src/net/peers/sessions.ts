@@ -119,7 +119,7 @@ export class Sessions {
    * not reached, which of another node is not known. `lost` when one can't be asked any more.
    */
   askedBeside({ token, unmet }: PartySession, base: string): { ids: Set<string>; lost: boolean } {
-    const marks = base === this.#parts.view.self ? unmet : token.marks;
+    const marks = base === this.#parts.view.self ? unmet : this.#marksOf(token);
     const gone = marks.filter((mark) => this.#isOver(mark));
     const ids = marks.filter((mark) => !gone.includes(mark)).map(({ id }) => id);
     return { ids: new Set(ids), lost: gone.length > 0 };
@@ -156,7 +156,21 @@ export class Sessions {
   }
 
   #unmetOf({ token }: PartySession): Mark[] {
-    return token.marks.filter((mark) => this.standing(mark) !== 'met');
+    return this.#marksOf(token).filter((mark) => this.standing(mark) !== 'met');
+  }
+
+  /** The marks that count: that of a node's present run stands for those that are over, too. */
+  #marksOf({ marks }: SessionToken): Mark[] {
+    const isFollowed = (mark: Mark): boolean =>
+      marks.some((other) => other !== mark && other.id === mark.id && this.#isPresent(other));
+    return marks.filter((mark) => !(isFollowed(mark) && this.#isOver(mark)));
+  }
+
+  #isPresent(mark: Mark): boolean {
+    const { view, reach } = this.#parts;
+    const row = reach.rowOf(mark.id);
+    const isMet = mark.id === view.self || (row !== undefined && reach.runOf(row) === mark.run);
+    return isMet && !this.#isOver(mark);
   }
 
   #keep(party: Party, session: PartySession, waiting: Uint8Array[], frame: Uint8Array): void {

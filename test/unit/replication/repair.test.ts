@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { FormatError } from '../../../src/base/fields.js';
 import { type Finding, resolve } from '../../../src/replication/findings.js';
-import { type Hint, Hints } from '../../../src/replication/hints.js';
+import type { Hint } from '../../../src/replication/hintEntry.js';
+import { Hints } from '../../../src/replication/hints.js';
 import { MAX_MARKS, SessionToken } from '../../../src/replication/session.js';
 
 const runOf = (n: number): string => n.toString(16).padStart(16, '0');
@@ -19,11 +20,13 @@ describe('a session token', () => {
     ]);
   });
 
-  test('begins anew with another run', () => {
+  test('keeps runs side by side, until other nodes need the room', () => {
     const one = new SessionToken();
     one.note({ id: 'a', run: runOf(1), turn: 50 });
     one.note({ id: 'a', run: runOf(2), turn: 1 });
-    expect(one.marks).toEqual([{ id: 'a', run: runOf(2), turn: 1 }]);
+    expect(one.marks.map(({ turn }) => turn)).toEqual([50, 1]);
+    for (let run = 0; run < 100; run++) one.note({ id: 'b', run: runOf(run), turn: 1 });
+    expect(one.marks.filter(({ id }) => id === 'a')).toEqual([{ id: 'a', run: runOf(2), turn: 1 }]);
   });
 
   test('comes back from its bytes, and nothing else does', () => {
