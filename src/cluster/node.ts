@@ -196,6 +196,8 @@ export interface ClusterOptions {
   readonly known: () => number;
   /** Whether a node has what was made here before the configuration `number` was known. */
   readonly hasDelivered: (id: string, number: number) => boolean;
+  /** Whether a node may have what this one has lost. */
+  readonly mayLackFrom: (id: string) => boolean;
   /** The keys in the file are others now. */
   readonly rekey: (keys: readonly Uint8Array[]) => void;
   /** What requests of clients are noted in. */
@@ -231,13 +233,14 @@ function moverFor(gossip: Gossip, seat: SeatedCouncil, options: ClusterOptions):
 
 /** Takes up and loses the roles that the configuration gives this node. */
 function standingFor(gossip: Gossip, seat: SeatedCouncil, options: ClusterOptions): Standing {
-  const { log, view, haul, shed, known, hasDelivered } = options;
+  const { log, view, haul, shed, known, hasDelivered, mayLackFrom } = options;
   return new Standing({
     view,
     haul,
     shed,
     known,
     hasDelivered,
+    mayLackFrom,
     timers: systemTimers,
     links: gossip.links,
     topic: LINK_TOPICS.standing,

@@ -223,7 +223,11 @@ export class Mover {
       for (const { id } of configuration.leaving.members) asked.add(id);
     }
     asked.delete(self);
-    for (const id of asked) if (view.isAlive(id)) this.#ask(id);
+    for (const id of asked) {
+      if (view.isAlive(id)) this.#ask(id);
+      // It may come back in another run, and with less.
+      else this.#reports.delete(id);
+    }
     this.#haul();
     if (isSteward()) this.#settle(configuration);
   }
@@ -264,14 +268,17 @@ export class Mover {
     if (haul === undefined) return;
     const { view, told } = this.#parts;
     const hauls = this.#hauls;
-    const place = `${haul.source} ${this.#reportOf(haul.source)?.boot}`;
+    const boot = this.#reportOf(haul.source)?.boot;
+    const place = `${haul.source} ${boot}`;
+    const isThere = (): boolean =>
+      view.isAlive(haul.source) && this.#reports.get(haul.source)?.boot === boot;
     this.#current = haul;
     told('begun', haul);
     this.#parts.haul({
       source: haul.source,
       cursor: this.#cursors.get(place) ?? 0n,
       isWanted: wantedBy(haul.stretches, (key) => view.partitionOf(key)),
-      goesOn: () => !this.#stopped && this.#hauls === hauls && view.isAlive(haul.source),
+      goesOn: () => !this.#stopped && this.#hauls === hauls && isThere(),
       onPage: ({ cursor, repaired, bytes }) => {
         this.#cursors.set(place, cursor);
         hauls.moved(repaired, bytes);
@@ -287,7 +294,10 @@ export class Mover {
     this.#current = undefined;
     if (this.#stopped || this.#hauls !== hauls) return;
     if (complete) hauls.completed(haul);
-    else this.#pausedMs = this.#parts.clock.monotonicMs() + PAUSE_MS;
+    else {
+      this.#pausedMs = this.#parts.clock.monotonicMs() + PAUSE_MS;
+      this.#reports.delete(haul.source);
+    }
     this.#parts.told(complete ? 'hauled' : 'interrupted', haul);
   }
 

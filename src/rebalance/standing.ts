@@ -36,6 +36,8 @@ export interface StandingParts {
   readonly known: () => number;
   /** Whether a node has what was made here before the configuration `number` was known. */
   readonly hasDelivered: (id: string, number: number) => boolean;
+  /** Whether this node may have lost what it had acknowledged, and another one still has. */
+  readonly mayLackFrom: (id: string) => boolean;
   /** Whether this node remembers what it agreed to, and belongs to the cluster. */
   readonly isMember: () => boolean;
   readonly isSteward: () => boolean;
@@ -111,6 +113,8 @@ export class Standing {
   readonly #statements = new Map<string, Statement>();
   /** Whether this node has all that its successors have, and no more. */
   #caughtUp = false;
+  /** Whether that was ever so. */
+  #hasReturned = false;
   #returning = false;
   /** How often that had to begin anew. */
   #returns = 0;
@@ -177,12 +181,15 @@ export class Standing {
   }
 
   #confirm({ number }: Configuration): void {
-    const { view, known, isMember, told } = this.#parts;
+    const { view, known, isMember, mayLackFrom, told } = this.#parts;
     if (!isMember() || known() < number) return;
     const others = view.standing.filter(({ id }) => id !== view.self);
     const open = others.filter(({ id }) => !this.#agreed.has(id));
     for (const { id } of open) this.#ask(id, number);
     if (open.length > 0) return;
+    // Who is back before it was missed is not passed over, so nothing else has it catch up.
+    const isUnproven = !view.isDeposed && !this.#hasReturned;
+    if (isUnproven && others.some(({ id }) => mayLackFrom(id))) return;
     view.confirm(number);
     if (!view.isDeposed) told('leads', number, 0);
   }
@@ -274,6 +281,7 @@ export class Standing {
       done: (end) => {
         if (end.complete && this.#goesOn(turn)) {
           this.#caughtUp = true;
+          this.#hasReturned = true;
           told('caught up', view.configuration?.number ?? 0, end.shed);
         }
         this.#ended();

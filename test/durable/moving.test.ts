@@ -1,6 +1,9 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
-import { afterEach, describe, expect, it } from 'vitest';
-import { freePorts, nodesOf, startMember } from '../e2e/support/cluster.js';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
+import { freePorts, nodesOf, seen, startMember } from '../e2e/support/cluster.js';
+import { orlop } from '../e2e/support/command.js';
 import type { TestServer } from '../e2e/support/server.js';
 
 const KEYS = 1_500;
@@ -11,8 +14,13 @@ afterEach(async () => {
   await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
 });
 
-async function start(name: string, port: number, join: readonly number[]): Promise<TestServer> {
-  const server = await startMember(name, port, join, FLAGS);
+async function start(
+  name: string,
+  port: number,
+  join: readonly number[],
+  flags = FLAGS,
+): Promise<TestServer> {
+  const server = await startMember(name, port, join, flags);
   running.push(server);
   return server;
 }
@@ -69,7 +77,52 @@ async function keysOf(server: TestServer): Promise<Record<string, number>> {
   return Object.fromEntries(nodes.map(({ id, keys }) => [id, keys]));
 }
 
-describe('under load', () => {
+async function metricOf({ httpUrl }: TestServer, name: string): Promise<number> {
+  const text = await (await fetch(`${httpUrl}/metrics`)).text();
+  return Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]);
+}
+
+describe('while partitions move', () => {
+  it('their only owner is killed, comes back, and hands the rest over', async () => {
+    const folder = mkdtempSync(`${tmpdir()}/orlop-moving-`);
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+    const [first = 0, second = 0] = await freePorts(2);
+    const logged = ['--replicas', '1', '--data-dir', folder, '--fsync', 'always'];
+    const a = await start('a', first, [first], logged);
+    await settled(a, 'a');
+    await fill(a);
+    const large = new Map(Array.from({ length: 100 }, (_, n) => [`l${n}`, `${n}`.padEnd(10_000)]));
+    for (const [key, value] of large) await put(a, key, value);
+    const b = await start('b', second, [first], ['--replicas', '1', '--rebalance-rate', '64kb']);
+    const moved = (): Promise<number> => metricOf(b, 'orlop_moved_items_total');
+    await expect.poll(moved, { timeout: 60_000 }).toBeGreaterThan(0);
+    await a.stop('SIGKILL');
+    const before = await moved();
+    const until = /0 % \| 0 of \d+/;
+    expect((await orlop(['cluster', 'watch', '--url', b.url], { until })).stdout).toMatch(until);
+    await start('a', first, [first], [...logged, '--port', String(a.port)]);
+    await expect.poll(() => metricOf(b, 'orlop_cluster_moving'), { timeout: 120_000 }).toBe(0);
+    await expectAll(b, large);
+    expect(await moved()).toBeGreaterThan(before);
+  });
+
+  it('one that stood by gets the data of a dead one that it replaces', async () => {
+    const [first = 0, second = 0, third = 0] = await freePorts(3);
+    const a = await start('a', first, [first]);
+    const b = await start('b', second, [first]);
+    const c = await start('c', third, [first], [...FLAGS, '--weight', '0']);
+    for (const server of [a, b, c]) await settled(server, 'a b c');
+    await fill(a);
+    const replace = () => orlop(['cluster', 'replace', 'b', 'c', '--url', a.url]);
+    expect((await replace()).code).not.toBe(0);
+    await b.stop('SIGKILL');
+    await seen(a, 'a alive, b dead, c alive');
+    expect((await replace()).code).toBe(0);
+    await settled(c, 'a c');
+    await a.stop('SIGKILL');
+    await expectAll(c, new Map());
+  });
+
   it('a node is killed while it joins, comes back, and has its share in the end', async () => {
     const ports = await freePorts(3);
     const list = ports.slice(0, 2);

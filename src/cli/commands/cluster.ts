@@ -116,7 +116,7 @@ const ROWS: readonly Row[] = [
     summary: 'put one node in the place of another',
     description: 'Gives the place and weight of a member to one that stands by with weight 0.',
     parameters: [
-      ['<node>', 'the member that goes'],
+      ['<node>', 'the member that is dead'],
       ['<by>', 'the member that stands by'],
     ],
     run: ([id = '', by = ''], flags, shell) => replaceNode(id, by, flags, shell),

@@ -88,6 +88,11 @@ export class Soundness {
     this.#look();
   }
 
+  /** Whether a peer may have what this node has lost. */
+  mayLackFrom(id: string): boolean {
+    return this.#parts.reach.doubts.hasLost && !this.#recovery.hasMet(id);
+  }
+
   /** Looks once in a while: somebody may be gone by now. */
   tick(nowMs: number): void {
     if (nowMs < this.#dueMs) return;

@@ -19,6 +19,8 @@ export interface Surroundings {
   readonly cwd?: string;
   /** Whoever reads its standard output begins only then. */
   readonly readAfterMs?: number;
+  /** It is interrupted once it has printed this. */
+  readonly until?: RegExp;
 }
 
 /** Runs `orlop` with arguments, and waits for the end. */
@@ -28,7 +30,10 @@ export function orlop(args: readonly string[], around: Surroundings = {}): Promi
   const child = spawn(process.execPath, [main, ...args], { env, cwd: around.cwd });
   const out: Buffer[] = [];
   const err: Buffer[] = [];
-  child.stdout.on('data', (chunk: Buffer) => out.push(chunk));
+  child.stdout.on('data', (chunk: Buffer) => {
+    out.push(chunk);
+    if (around.until?.test(Buffer.concat(out).toString())) child.kill('SIGINT');
+  });
   if (around.readAfterMs !== undefined) {
     child.stdout.pause();
     setTimeout(() => child.stdout.resume(), around.readAfterMs);

@@ -1,21 +1,25 @@
 import { describe, expect, test } from 'vitest';
 import type { LinkHandler, Links } from '../../../src/base/links.js';
 import { Mover } from '../../../src/rebalance/mover.js';
+import type { HaulOrder } from '../../../src/replication/hauling.js';
 import { applied, type Change } from '../../../src/ring/change.js';
 import type { Configuration, Strategy } from '../../../src/ring/configuration.js';
 import { ClusterView } from '../../../src/ring/view.js';
 import { HandTimers } from '../net/support/handTimers.js';
 import { founding, member } from '../ring/support/clusters.js';
 
-/** The movers of `a`, `b` and `c`, which is new; whoever hauls has everything at once. */
-function rig(strategy: Strategy, replicas = 2) {
+const atOnce = ({ done }: HaulOrder): void => done({ complete: true, cursor: 0n });
+
+/** The movers of `a`, `b` and `c`, which is new. */
+function rig(strategy: Strategy, replicas = 2, haul = atOnce) {
   const timers = new HandTimers();
   const handlers = new Map<string, LinkHandler>();
   const settled: number[] = [];
   const hauled: string[] = [];
   let newest: Configuration = { ...founding([member('a'), member('b')], replicas), strategy };
   const views = new Map(['a', 'b', 'c'].map((id) => [id, new ClusterView()]));
-  const movers = [...views].map(([id, view]) => {
+  const start = (id: string, boot = '0'): Mover => {
+    const view = views.get(id) as ClusterView;
     view.identify(id);
     const links: Links = {
       serve: (_, handler) => void handlers.set(id, handler),
@@ -28,10 +32,10 @@ function rig(strategy: Strategy, replicas = 2) {
       timers,
       clock: timers,
       topic: 4,
-      boot: '0'.repeat(16),
-      haul: ({ source, done }) => {
-        hauled.push(source);
-        done({ complete: true, cursor: 0n });
+      boot: boot.repeat(16),
+      haul: (order) => {
+        hauled.push(order.source);
+        haul(order);
       },
       isLacking: () => false,
       isSteward: () => id === 'a',
@@ -41,7 +45,8 @@ function rig(strategy: Strategy, replicas = 2) {
     });
     mover.start();
     return mover;
-  });
+  };
+  const movers = [...views.keys()].map((id) => start(id));
   /** Makes a step, which all but some learn. */
   const step = (change: Change, unknownTo: readonly string[] = []): void => {
     newest = applied(newest, change);
@@ -54,7 +59,7 @@ function rig(strategy: Strategy, replicas = 2) {
     }
   };
   step({ kind: 'admit', member: member('c') });
-  return { step, pass, views, settled, hauled, newcomer: movers[2] as Mover };
+  return { start, step, pass, views, settled, hauled, newcomer: movers[2] as Mover };
 }
 
 describe('a mover', () => {
@@ -69,6 +74,26 @@ describe('a mover', () => {
     expect(newcomer.report().arrived).toBe(false);
     pass(5);
     expect([newcomer.report().arrived, hauled.length]).toEqual([true, 4]);
+  });
+
+  test('goes on where it was only with the same run of a source: cursors hold for one', () => {
+    const orders: HaulOrder[] = [];
+    const { start, pass, views } = rig('multi-master', 2, (order) => void orders.push(order));
+    const interrupt = (boot: string): bigint | undefined => {
+      orders.at(-1)?.onPage({ cursor: 7n, repaired: 0, bytes: 0 });
+      orders.at(-1)?.done({ complete: false, cursor: 7n });
+      views.get('c')?.setAway(['a', 'b']);
+      pass(5);
+      for (const id of ['a', 'b']) start(id, boot);
+      views.get('c')?.setAway([]);
+      pass(5);
+      return orders.at(-1)?.cursor;
+    };
+    pass(5);
+    expect([interrupt('0'), interrupt('1'), orders.at(-1)?.goesOn()]).toEqual([7n, 0n, true]);
+    for (const id of ['a', 'b']) start(id, '2');
+    pass(1);
+    expect(orders.at(-1)?.goesOn()).toBe(false);
   });
 
   test('waits for who gives up its share and is silent', () => {

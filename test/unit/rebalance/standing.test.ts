@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Links } from '../../../src/base/links.js';
-import { Standing } from '../../../src/rebalance/standing.js';
+import type { LinkHandler, Links } from '../../../src/base/links.js';
+import { Standing, type StandingParts } from '../../../src/rebalance/standing.js';
 import type { ShedOrder } from '../../../src/replication/hauling.js';
 import { applied, type Change } from '../../../src/ring/change.js';
 import type { Configuration } from '../../../src/ring/configuration.js';
@@ -12,7 +12,11 @@ const KEYS = Array.from({ length: 100 }, (_, n) => Buffer.from(`k${n}`));
 const alone: Links = { serve: () => undefined, request: () => undefined };
 
 /** The node `a` after some steps, of which its threads know those up to a number. */
-function start(changes: readonly Change[], known: (number: number) => number) {
+function start(
+  changes: readonly Change[],
+  known: (number: number) => number,
+  more: Partial<StandingParts> = {},
+) {
   const two = founding([member('a'), member('b')], 2);
   const first: Configuration = { ...two, strategy: 'primary-replica' };
   const view = new ClusterView();
@@ -36,6 +40,8 @@ function start(changes: readonly Change[], known: (number: number) => number) {
     },
     shed: (order) => void orders.push(order),
     told: () => undefined,
+    mayLackFrom: () => false,
+    ...more,
   });
   standing.start();
   return { timers, orders, standing, view, hauled };
@@ -95,4 +101,24 @@ test('it waits for those who own with it what nobody leads, and for nobody else'
   timers.pass(1_000);
   expect(hauled).toEqual(['b']);
   standing.stop();
+});
+
+test('who may have lost the end of its log takes up no role before it has made up for it', () => {
+  let answer: LinkHandler | undefined;
+  let mayLack = true;
+  // The other one says just what this one would.
+  const links: Links = {
+    serve: (_, handler) => {
+      answer = handler;
+    },
+    request: (to, _, body, __, settle) => answer?.(to, body, settle),
+  };
+  const { timers, view } = start([], (number) => number, { links, mayLackFrom: () => mayLack });
+  const isConfirmedSoon = (): boolean => {
+    for (let look = 0; look < 5; look++) timers.pass(100);
+    return view.isConfirmed;
+  };
+  expect(isConfirmedSoon()).toBe(false);
+  mayLack = false;
+  expect(isConfirmedSoon()).toBe(true);
 });
