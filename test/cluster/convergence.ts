@@ -1,6 +1,6 @@
 /** When all is over, all owners have the same, and nothing of what was acknowledged is missing. */
 import type { Client } from '../../src/client/index.js';
-import { type Found, type Histories, type History, NOTHING, type Verdict } from './history.js';
+import { type Found, type Histories, type History, NOTHING } from './history.js';
 import { type Nodes, until } from './nodes.js';
 import type { Tally } from './tally.js';
 
@@ -12,7 +12,8 @@ const CONVERGED_LOADED_MS = 60_000;
 const CLOCK_SHIFT = 22n;
 const MAX_SKEW_MS = 500;
 /** What was acknowledged at `one` by a node that is lost for good may be lost so late. */
-const LAG_MS = 500;
+const LAG_MS = 100;
+const LAG_LOADED_MS = 500;
 
 /** What is to be compared. */
 export interface Comparison {
@@ -81,26 +82,21 @@ async function holding(nodes: Nodes, n: number, key: string): Promise<Found | un
   return nodes.holds(n, key).catch(() => undefined);
 }
 
-function bookKey({ tally, lostNodeMs }: Comparison, history: History, found: Found): void {
+function bookKey({ tally, lostNodeMs, alone }: Comparison, history: History, found: Found): void {
   const verdict = history.judge(found);
   if (verdict.kind === 'right') return;
   if (verdict.kind === 'invented') {
     tally.problems.push(`${history.key} in the end: ${history.whyNot(found.value)}`);
     return;
   }
-  if (lostNodeMs !== undefined && isInLag(verdict, history, found, lostNodeMs)) {
+  // Only what was acknowledged at `one`, just when the node was lost, may be lost with it.
+  const lagMs = Math.round(Math.abs(verdict.atMs - (lostNodeMs ?? Number.POSITIVE_INFINITY)));
+  if (history.quorumVersion <= found.version && lagMs <= (alone ? LAG_MS : LAG_LOADED_MS)) {
     tally.figures.lostInLag = (tally.figures.lostInLag ?? 0) + 1;
-    const lagMs = Math.round(Math.max(0, lostNodeMs - verdict.atMs));
     tally.figures.lagMs = Math.max(tally.figures.lagMs ?? 0, lagMs);
     return;
   }
   tally[verdict.kind]++;
-}
-
-/** Only what was acknowledged at `one`, just before the node was lost, may be lost with it. */
-function isInLag(verdict: Verdict, history: History, found: Found, lostNodeMs: number): boolean {
-  if (history.quorumVersion > found.version || !('atMs' in verdict)) return false;
-  return verdict.atMs >= lostNodeMs - LAG_MS;
 }
 
 /** Every change that was acknowledged at `quorum` is seen at `quorum`, by whomever is left. */

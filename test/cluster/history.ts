@@ -76,6 +76,11 @@ export class History {
     });
   }
 
+  /** The key and the last value that was sent, which are ASCII. */
+  get bytes(): number {
+    return this.key.length + ([...this.#sent].at(-1)?.length ?? 0);
+  }
+
   /** Whether anything was acknowledged. */
   get isKnown(): boolean {
     return this.#acknowledged.length > 0;

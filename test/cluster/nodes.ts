@@ -193,6 +193,12 @@ export class Nodes {
     return line === undefined ? undefined : Number(line.slice(name.length + 1));
   }
 
+  /** The sum of a figure over all that run. */
+  async total(name: string): Promise<number> {
+    const figures = await Promise.all(this.running.map((n) => this.metric(n, name)));
+    return figures.reduce<number>((sum, one) => sum + (one ?? 0), 0);
+  }
+
   /** Waits until all that run hold one configuration of so many members, and nothing moves. */
   async settled(members: number): Promise<void> {
     await until(`${members} nodes are settled`, async () => {

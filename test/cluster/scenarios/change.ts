@@ -39,10 +39,34 @@ async function heldBy(nodes: Nodes, asked: number): Promise<Map<string, number>>
   return new Map(all.map(({ id, keys }) => [id, keys ?? 0]));
 }
 
-/** What a node holds, as a share of all copies of all keys. */
-async function shareOf(nodes: Nodes, n: number, keys: number): Promise<number> {
-  const held = (await heldBy(nodes, n)).get(nameOf(n)) ?? 0;
-  return held / (REPLICAS * keys);
+/** Starts a fourth node, and judges what it holds then, and what has moved between any nodes. */
+async function addFourth({ nodes, tally, histories }: Scene, replicas: number): Promise<void> {
+  const fetched = async (): Promise<number> =>
+    (await nodes.total('orlop_moved_bytes_total')) +
+    (await nodes.total('orlop_repair_item_bytes_total'));
+  const before = await fetched();
+  await nodes.launch(3);
+  await nodes.settled(4);
+  const { known } = histories;
+  const share = replicas / 4;
+  const held = ((await heldBy(nodes, 3)).get(nameOf(3)) ?? 0) / (share * known.length);
+  const allBytes = known.reduce((sum, { bytes }) => sum + bytes, 0);
+  const moved = ((await fetched()) - before) / (share * allBytes);
+  tally.figures.heldShares = Number(held.toFixed(2));
+  tally.figures.movedShares = Number(moved.toFixed(2));
+  if (held > SHARES_MAX || held < SHARES_MIN) {
+    tally.problems.push(`the newcomer has ${held.toFixed(2)} of its share`);
+  }
+  if (moved > SHARES_MAX || moved === 0) tally.problems.push(`${moved.toFixed(2)} shares moved`);
+  tally.faultsFired++;
+}
+
+/** A fourth joins under load, where there are three copies as by default. */
+export async function joinOne(scene: Scene): Promise<void> {
+  await fill(scene);
+  const client = await around(scene, { fault: () => addFourth(scene, 3), failedShare: 0 });
+  await readAll(client, scene);
+  await compareAll(scene);
 }
 
 /** Waits until nobody has more than what it owns, which begins a minute after moves are settled. */
@@ -57,27 +81,17 @@ async function purged({ nodes, histories, tally }: Scene): Promise<void> {
   tally.figures.purgedMs = Math.round(
     await until(what, async () => (await sum()) <= most, PURGED_MS),
   );
-  const dropped = nodes.running.map((n) => nodes.metric(n, 'orlop_purged_total'));
-  const keys = (await Promise.all(dropped)).reduce<number>((total, one) => total + (one ?? 0), 0);
+  const keys = await nodes.total('orlop_purged_total');
   tally.figures.purgedKeys = keys;
   if (keys === 0) tally.problems.push('nobody has dropped anything that it does not own');
 }
 
 /** A fourth joins under load, and then one of the first leaves for good. */
 export async function joinAndLeave(scene: Scene): Promise<void> {
-  const { nodes, tally, random, histories } = scene;
+  const { nodes, tally, random } = scene;
   await fill(scene);
   const client = await around(scene, {
-    fault: async () => {
-      await nodes.launch(3);
-      await nodes.settled(4);
-      const shares = 4 * (await shareOf(nodes, 3, histories.known.length));
-      tally.figures.movedShares = Math.round(100 * shares) / 100;
-      if (shares > SHARES_MAX || shares < SHARES_MIN) {
-        tally.problems.push(`the newcomer has ${shares.toFixed(2)} of its share`);
-      }
-      tally.faultsFired++;
-    },
+    fault: () => addFourth(scene, REPLICAS),
     heal: async () => {
       const leaver = random.below(3);
       const answer = await nodes.ask(leaver, `/cache/cluster/nodes/${nameOf(leaver)}`, {

@@ -7,7 +7,7 @@ import { networkProblem } from '../network.js';
 import { Nodes, type NodesOptions } from '../nodes.js';
 import { Skew, skewProblem } from '../skew.js';
 import { emptyTally, problemsOf, type Tally } from '../tally.js';
-import { joinAndLeave, restartEach, TWO_COPIES } from './change.js';
+import { joinAndLeave, joinOne, restartEach, TWO_COPIES } from './change.js';
 import { killAgain, killAll, killOne, LOGGED } from './loss.js';
 import { jump, partition, standStill } from './silence.js';
 
@@ -73,6 +73,7 @@ export const SCENARIOS: readonly Scenario[] = [
     run: skewed,
     problem: () => networkProblem() ?? skewProblem(),
   },
+  { name: 'join', small: 8, large: 30, problem, run: played({ spare: true }, joinOne) },
   {
     name: 'join-leave',
     small: 12,

@@ -7,6 +7,7 @@ import type { Skew } from '../skew.js';
 
 const KEYS = 400;
 const WRITERS = 8;
+const EQUAL_MS = 30_000;
 const AHEAD_MS = 288_000;
 
 /** One of three stands still under load and moves on later. */
@@ -122,6 +123,36 @@ export async function partition(scene: Scene): Promise<void> {
   }
   if (tally.failed > 0) tally.problems.push(`${tally.failed} changes at one were refused`);
   await compareAll({ ...scene, sinceMs: healedMs });
+  await compareDigests(nodes, lone, others);
+  tally.figures.digestsEqualMs = Math.round(performance.now() - healedMs);
+  if (scene.alone && tally.figures.digestsEqualMs > EQUAL_MS) tally.late.push('digests are late');
+}
+
+/**
+ * Waits until the others have found their digests equal twice: they compare with each other when
+ * one goes, and with that one when it is back.
+ */
+async function compareDigests(nodes: Nodes, one: number, others: number[]): Promise<void> {
+  const equalAt = async (n: number): Promise<number> =>
+    (await nodes.metric(n, 'orlop_repair_equal_total')) ?? 0;
+  const areEqualAfter = async (event: () => unknown): Promise<void> => {
+    const before = await Promise.all(others.map(equalAt));
+    await event();
+    for (const [at, n] of others.entries()) {
+      await until('digests are equal', async () => (await equalAt(n)) > (before[at] ?? 0));
+    }
+  };
+  const areSeen = async (state: string): Promise<void> => {
+    for (const n of others) {
+      await until(`it is ${state}`, async () => (await nodes.stateSeenBy(n, one)) === state);
+    }
+  };
+  await areSeen('alive');
+  await areEqualAfter(async () => {
+    await nodes.at(one).freeze();
+    await areSeen('dead');
+  });
+  await areEqualAfter(() => nodes.at(one).process.kill('SIGCONT'));
 }
 
 /** The clock of one jumps far ahead under load, and is right again later. */
