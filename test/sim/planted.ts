@@ -167,8 +167,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'mark-early': {
     scenario: 'replication',
     file: 'src/replication/sender.js',
-    find: 'if (this.idle)\n            done();',
-    replace: 'if (true) done();',
+    find: 'if (this.idle) {',
+    replace: 'if (true) {',
     what: 'a peer is held to have what it was not even sent',
   },
   'lost-hint': {

@@ -215,7 +215,7 @@ export class Sessions {
     const testimony = answer && readTestimony(answer);
     const row = reach.rowOf(mark.id);
     if (testimony === undefined || row === undefined) return;
-    // What was given up telling this node, or was lost with an earlier run, has to come by repair first.
+    // What was given up telling this node, or lost with an earlier run, comes by repair first.
     if (!reach.isWhole(row, mark.run, testimony.generation)) reach.want(row);
     else this.#reached.set(mark.id, { run: mark.run, turn: testimony.attained });
   }
