@@ -153,6 +153,8 @@ export class Sender {
   /** What is long has a frame to itself: the peer may refuse it, and nothing else is to suffer. */
   #part(bytes: number): void {
     if (bytes >= FRAME_BYTES) this.#seal();
+    // A frame that stays open must not take changes under a configuration that is over.
+    else if (!this.connected && this.#openNumber !== (this.#parts.number?.() ?? 0)) this.#seal();
   }
 
   #added(): void {
@@ -226,11 +228,11 @@ export class Sender {
     this.#forgetGivenUp();
   }
 
-  /** Sends what may be sent. */
+  /** Sends what may be sent. Without a connection frames fill up: each one that waits costs. */
   flush(): void {
-    this.#seal();
     const send = this.#send;
     if (send === undefined) return;
+    this.#seal();
     for (;;) {
       const batch = this.#outbox.take(FRAME_BYTES);
       if (batch === undefined) break;
@@ -267,7 +269,8 @@ export class Sender {
   }
 
   #noteAges(nowMs: number): void {
-    const { base, end } = this.#outbox;
+    const { base } = this.#outbox;
+    const end = this.#outbox.end + (this.#openCount > 0 ? 1 : 0);
     const young = this.#ages.findIndex((age) => age.end > base);
     this.#ages.splice(0, young < 0 ? this.#ages.length : young);
     const last = this.#ages.at(-1)?.end ?? base;

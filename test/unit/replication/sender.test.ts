@@ -65,11 +65,10 @@ describe('a sender and a distributor', () => {
     });
     const epochs = (): (number | undefined)[] => sent.splice(0).map((one) => fenceOf(one)?.epoch);
     sender.putRequest(ping());
+    sender.putRequest(ping());
     number = 4;
     sender.putRequest(ping());
     sender.connect((frame) => sent.push(frame));
-    sender.putRequest(ping());
-    sender.flush();
     expect(epochs()).toEqual([3, 4]);
     sender.disconnect();
     sender.connect((frame) => sent.push(frame));
@@ -246,6 +245,19 @@ describe('a sender and a distributor', () => {
     for (let n = 0; n < 100; n++) pair.sender.whenApplied(() => told.push(n), n % 2);
     pair.sender.connect((frame) => pair.answer(frame));
     expect(told).toEqual([98, 99]);
+  });
+
+  test('wait for a peer that is away in full frames, not in one for each turn', () => {
+    const pair = new Pair({ window: MIB, capacity: MIB });
+    for (let n = 0; n < 100; n++) {
+      pair.node.set(`key ${n}`, 'v');
+      pair.distributor.pump();
+      pair.nowMs += 10;
+    }
+    expect([pair.sender.lag, pair.sender.lagMs(pair.nowMs)]).toEqual([100, 1_000]);
+    const sent: Uint8Array[] = [];
+    pair.sender.connect((frame) => sent.push(frame));
+    expect(sent).toHaveLength(1);
   });
 
   test('never hold a write back: what is too much is given up, oldest first, and told', () => {
