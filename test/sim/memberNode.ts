@@ -16,8 +16,8 @@ export const GOSSIP_PORT = 7701;
 export interface MemberOptions {
   /** Addresses to join. */
   readonly join: readonly string[];
-  /** So long after its start a node still has that list, in milliseconds; for ever by default. */
-  readonly joinForMs?: number | undefined;
+  /** Whether the node still has that list; always by default. */
+  readonly hasList?: () => boolean;
   /** What names stand for; a list that is changed later is looked up anew. */
   readonly names?: Readonly<Record<string, readonly string[]>>;
   /** The key of the cluster; without one datagrams are in the clear. */
@@ -50,9 +50,8 @@ function channelOf(host: Host, boot: string, key: Uint8Array | undefined) {
 }
 
 /** The list to join, which may be taken away. */
-function listFor({ clock }: Host, { join, joinForMs = Number.POSITIVE_INFINITY }: MemberOptions) {
-  const endMs = clock.monotonicMs() + joinForMs;
-  return { addresses: () => (clock.monotonicMs() < endMs ? join : []) };
+function listFor({ join, hasList = () => true }: MemberOptions) {
+  return { addresses: () => (hasList() ? join : []) };
 }
 
 /** Makes the membership of a host, not yet started. */
@@ -70,7 +69,7 @@ export function memberNode(host: Host, options: MemberOptions): MemberNode {
     weight: options.weight ?? 1,
     version: '0.0.0',
   };
-  const source = listFor(host, options);
+  const source = listFor(options);
   const { names = {} } = options;
   const discovery = new Discovery([source], (name, found) => found(names[name] ?? []), timers);
   const parts = { facts, channel: channel as Channel, discovery, clock, timers, random };

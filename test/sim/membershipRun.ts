@@ -89,8 +89,11 @@ class MembershipRun {
 
   #start(host: Host): void {
     host.start(() => {
-      const options = { join: this.#join, joinForMs: this.#joinForMs, key: this.#key };
-      const node = memberNode(host, options);
+      const endMs = this.#world.nowMs + (this.#joinForMs ?? Number.POSITIVE_INFINITY);
+      // Nodes that have not met since they started can't find each other without it.
+      const hasList = (): boolean =>
+        this.#world.nowMs < endMs || this.#hosts.some(({ id }) => !node.gossip.member(id));
+      const node = memberNode(host, { join: this.#join, hasList, key: this.#key });
       this.#watch.attach(node);
       const others = this.#hosts.filter((other) => other !== host).map(({ id }) => id);
       this.#echoes.attach(host, node, () => others);
