@@ -298,7 +298,7 @@ class RunningNode implements Node {
       blank: () => peers.repairs.soundness.lose(),
       rekey: (keys) => share.pass.keys?.replace(keys),
       hasDelivered: (id, number) => peers.leadership.hasDelivered(id, number),
-      mayLackFrom: (id) => peers.repairs.soundness.mayLackFrom(id),
+      soundness: peers.repairs.soundness,
     });
   }
 

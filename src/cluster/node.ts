@@ -28,6 +28,7 @@ import { SealedChannel } from '../gossip/sealedChannel.js';
 import { addressOfHost, openUdp, resolveAt, systemResolve, type UdpSocket } from '../gossip/udp.js';
 import type { Log } from '../net/log.js';
 import type { Ask } from '../net/peers/pages.js';
+import type { Soundness } from '../net/peers/soundness.js';
 import { Mover } from '../rebalance/mover.js';
 import { Standing } from '../rebalance/standing.js';
 import type { HaulOrder, ShedOrder } from '../replication/hauling.js';
@@ -196,8 +197,8 @@ export interface ClusterOptions {
   readonly known: () => number;
   /** Whether a node has what was made here before the configuration `number` was known. */
   readonly hasDelivered: (id: string, number: number) => boolean;
-  /** Whether a node may have what this one has lost. */
-  readonly mayLackFrom: (id: string) => boolean;
+  /** Knows what this node may have lost. */
+  readonly soundness: Pick<Soundness, 'mayLackFrom' | 'arrived'>;
   /** The keys in the file are others now. */
   readonly rekey: (keys: readonly Uint8Array[]) => void;
   /** What requests of clients are noted in. */
@@ -223,6 +224,7 @@ function moverFor(gossip: Gossip, seat: SeatedCouncil, options: ClusterOptions):
     boot: gossip.self.boot,
     topic: LINK_TOPICS.rebalance,
     isLacking: () => reach.doubts.isLacking,
+    onArrived: () => options.soundness.arrived(),
     isSteward: () => seat.isSteward,
     settle: (number) => seat.council.wish({ kind: 'settle', number }),
     told: (what, { source, stretches }) =>
@@ -233,14 +235,14 @@ function moverFor(gossip: Gossip, seat: SeatedCouncil, options: ClusterOptions):
 
 /** Takes up and loses the roles that the configuration gives this node. */
 function standingFor(gossip: Gossip, seat: SeatedCouncil, options: ClusterOptions): Standing {
-  const { log, view, haul, shed, known, hasDelivered, mayLackFrom } = options;
+  const { log, view, haul, shed, known, hasDelivered, soundness } = options;
   return new Standing({
     view,
     haul,
     shed,
     known,
     hasDelivered,
-    mayLackFrom,
+    mayLackFrom: (id) => soundness.mayLackFrom(id),
     timers: systemTimers,
     links: gossip.links,
     topic: LINK_TOPICS.standing,

@@ -46,6 +46,8 @@ export interface MoverParts {
   readonly isSteward: () => boolean;
   /** All that the configuration `number` moves has arrived. */
   readonly settle: (number: number) => void;
+  /** All that moves to this node is here; said again and again until it is settled. */
+  readonly onArrived?: () => void;
   /** A haul begins, or has ended. */
   readonly told: (what: 'begun' | 'hauled' | 'interrupted', haul: Haul) => void;
   /** Bytes that this node takes over in a second. */
@@ -229,6 +231,7 @@ export class Mover {
       else this.#reports.delete(id);
     }
     this.#haul();
+    if (this.report().arrived) this.#parts.onArrived?.();
     if (isSteward()) this.#settle(configuration);
   }
 

@@ -29,11 +29,6 @@ export class Recovery {
     if (sound) this.#sound.add(id);
   }
 
-  /** Whether a comparison with a node was completed. */
-  hasMet(id: string): boolean {
-    return this.#met.has(id);
-  }
-
   /**
    * Whether it has whatever majorities have acknowledged of the partitions that it owns with these
    * groups. `isGone` says of an owner that nobody expects it back.

@@ -139,7 +139,7 @@ export class Repairs {
       doubts: () => parts.reach.doubts.bits,
     });
     this.#backlog = new Backlog(parts);
-    this.soundness = new Soundness(parts);
+    this.soundness = new Soundness({ ...parts, compareAgain: () => this.allSoon() });
     this.#followLiveness();
     view.onLiveness(() => this.#followLiveness());
   }
@@ -276,7 +276,10 @@ export class Repairs {
       },
       (report) => {
         this.#running = false;
-        if (report.complete) this.#backlog.compared(id, beganMs);
+        if (report.complete) {
+          this.#backlog.compared(id, beganMs);
+          this.soundness.tookFrom(id);
+        }
         if (report.complete && report.aheadMs === Number.POSITIVE_INFINITY) {
           done();
           this.soundness.compared(id, report.sound);
@@ -356,10 +359,14 @@ export class Repairs {
 
   /** Outdoes what this node has and who leads the key has not; never throws. */
   shed(order: ShedOrder): void {
-    const { timers, clock, askOwn } = this.#parts;
+    const { timers, clock, askOwn, reach } = this.#parts;
+    const isLacking = (id: string): boolean => reach.isPeerLacking(id);
     const askPeer = (id: string): Ask => this.#repairParts(id).askPeer;
     const goesOn = (): boolean => !this.#stopped && order.goesOn();
-    shedOwn({ timers, askOwn, askPeer, nowMs: () => clock.nowMs() }, { ...order, goesOn });
+    shedOwn(
+      { timers, askOwn, askPeer, isLacking, nowMs: () => clock.nowMs() },
+      { ...order, goesOn },
+    );
   }
 
   /** Ends what is under way. */

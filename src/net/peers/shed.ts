@@ -20,6 +20,8 @@ export interface ShedParts {
   readonly nowMs: () => number;
   readonly askOwn: Ask;
   readonly askPeer: (id: string) => Ask;
+  /** Whether a peer may have lost what it had acknowledged. */
+  readonly isLacking: (id: string) => boolean;
 }
 
 /** What came of a key: nothing when its leader did not answer. */
@@ -65,6 +67,8 @@ function shedOne(
   // What this node has was read before: if they have less, it was none of theirs.
   isWithOneOf(parts, successors, one, (isThere) => {
     if (isThere !== false) settle(isThere && 'kept');
+    // With one that has lost its memory, this node may have been the majority.
+    else if (successors.some(parts.isLacking)) settle('kept');
     else
       parts.askPeer(leader)(question(one.key, true), (answer) =>
         outdo(parts, one, answer && saidBy(leader, answer), settle),

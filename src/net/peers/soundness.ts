@@ -12,6 +12,7 @@ import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Reach } from '../../replication/reach.js';
 import { Recovery } from '../../replication/recovery.js';
+import { ownershipOf } from '../../ring/change.js';
 import { type Configuration, memberOf, membersOf } from '../../ring/configuration.js';
 import { FOUNDED } from '../../ring/founding.js';
 import type { ClusterView } from '../../ring/view.js';
@@ -31,6 +32,8 @@ export interface SoundnessParts {
   readonly reach: Reach;
   readonly clock: Clock;
   readonly log: Log;
+  /** There is cause to compare with all peers. */
+  readonly compareAgain: () => void;
   /** Nowhere without a data folder. */
   readonly gap?: GapPlace | undefined;
 }
@@ -42,7 +45,13 @@ export const MEETING_MS = 15_000;
 /** One node's; see the top of this file. */
 export class Soundness {
   readonly #parts: SoundnessParts;
-  readonly #recovery = new Recovery();
+  #recovery = new Recovery();
+  /** Peers from which it has all, but for what comes from ahead and may take hours. */
+  readonly #givers = new Set<string>();
+  /** Whether it may have lost what had moved here, and has not hauled that again. */
+  #mayLackMoved: boolean;
+  /** The owners that were being left when it started. */
+  #leaving: string | undefined;
   readonly #startMs: number;
   /** What was here before has a gap, so that it is not enough to have founded the cluster. */
   readonly #hadGap: boolean;
@@ -52,6 +61,7 @@ export class Soundness {
     this.#parts = parts;
     this.#startMs = parts.clock.monotonicMs();
     this.#hadGap = parts.gap?.load() ?? false;
+    this.#mayLackMoved = this.#hadGap;
     if (this.#hadGap) parts.reach.doubts.setLost(true);
     if (parts.gap?.isLate === true) this.#save(true);
     const look = (): void => this.#look();
@@ -69,7 +79,7 @@ export class Soundness {
 
   /** Everything that was changed here is on disk, and nothing will be any more. */
   end(): void {
-    if (!this.#parts.reach.doubts.hasLost) this.#save(false);
+    if (!this.#parts.reach.doubts.hasLost && !this.#mayLackMoved) this.#save(false);
   }
 
   #save(mayLack: boolean): void {
@@ -88,9 +98,33 @@ export class Soundness {
     this.#look();
   }
 
+  /** All that a peer has and that can be taken yet is here. */
+  tookFrom(id: string): void {
+    if (this.#parts.reach.doubts.hasLost) this.#givers.add(id);
+  }
+
+  /** All that moves to this node has come in this run. */
+  arrived(): void {
+    this.#mayLackMoved = false;
+  }
+
+  /** Moves may be settled on the word of an earlier run, and no comparison has covered them. */
+  #followMoves({ leaving }: Configuration): void {
+    const owners = leaving && ownershipOf(leaving);
+    this.#leaving ??= owners;
+    if (owners !== undefined && owners === this.#leaving) return;
+    this.#mayLackMoved = false;
+    if (this.#leaving === undefined) return;
+    this.#recovery = new Recovery();
+    this.#givers.clear();
+    this.#parts.reach.doubts.setLost(true);
+    this.#save(true);
+    this.#parts.compareAgain();
+  }
+
   /** Whether a peer may have what this node has lost. */
   mayLackFrom(id: string): boolean {
-    return this.#parts.reach.doubts.hasLost && !this.#recovery.hasMet(id);
+    return this.#parts.reach.doubts.hasLost && !this.#givers.has(id);
   }
 
   /** Looks once in a while: somebody may be gone by now. */
@@ -103,8 +137,9 @@ export class Soundness {
   #look(): void {
     const { view, reach, log } = this.#parts;
     const { configuration } = view;
-    if (!reach.doubts.hasLost || configuration === undefined) return;
-    if (!this.#belongs(configuration)) return;
+    if (configuration === undefined) return;
+    if (this.#mayLackMoved) this.#followMoves(configuration);
+    if (!reach.doubts.hasLost || !this.#belongs(configuration)) return;
     const hasFounded = configuration.number === FOUNDED && !this.#hadGap;
     if (!hasFounded && !this.#hasRecovered(configuration)) return;
     reach.doubts.setLost(false);

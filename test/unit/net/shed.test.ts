@@ -6,13 +6,14 @@ import type { ShedEnd } from '../../../src/replication/hauling.js';
 import { FIRST, Side } from './support/side.js';
 
 /** Node `a`, which led, and its successors: `b`, who leads now, and `c`. */
-function three() {
+function three(lacking = '') {
   const [a, b, c] = [new Side(), new Side(), new Side()];
   const shed = (): Promise<ShedEnd> => {
     const parts = {
       timers: systemTimers,
       nowMs: () => a.rig.nowMs,
       askOwn: a.ask,
+      isLacking: (id: string) => id === lacking,
       askPeer: (id: string) => (id === 'b' ? b : c).askFromAfar,
     };
     const order = { successorsOf: () => ['b', 'c'], goesOn: () => true };
@@ -34,6 +35,13 @@ test('what nobody else has is outdone by what the leader has', async () => {
 test('what one of them has stays, though the leader does not have it yet', async () => {
   const { a, c, shed } = three();
   for (const side of [a, c]) side.merge('acknowledged', FIRST);
+  expect(await shed()).toEqual({ complete: true, shed: 0 });
+  expect(a.rig.get('acknowledged')).toBe(`acknowledged ${FIRST}`);
+});
+
+test('what one of them may have had and lost stays', async () => {
+  const { a, shed } = three('b');
+  a.merge('acknowledged', FIRST);
   expect(await shed()).toEqual({ complete: true, shed: 0 });
   expect(a.rig.get('acknowledged')).toBe(`acknowledged ${FIRST}`);
 });

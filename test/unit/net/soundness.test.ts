@@ -7,6 +7,7 @@ import { gapFile } from '../../../src/cluster/gapFile.js';
 import { systemDevice } from '../../../src/log/device.js';
 import { Soundness } from '../../../src/net/peers/soundness.js';
 import { Reach } from '../../../src/replication/reach.js';
+import { applied } from '../../../src/ring/change.js';
 import { ClusterView } from '../../../src/ring/view.js';
 import { founding, member } from '../ring/support/clusters.js';
 import { HandTimers } from './support/handTimers.js';
@@ -21,15 +22,22 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true }));
 
 /** A run of node `a`, which knows its cluster from its start. */
-function start(isLate: boolean) {
+function start(isLate: boolean, configuration = founding(MEMBERS)) {
   const view = new ClusterView();
   view.identify('a', MEMBERS[0]?.boot);
   const reach = Reach.create(1);
   const gap = gapFile(systemDevice, folder, isLate);
-  const soundness = new Soundness({ view, reach, gap, clock: new HandTimers(), log: QUIET });
-  view.learn(founding(MEMBERS));
+  const soundness = new Soundness({
+    view,
+    reach,
+    gap,
+    clock: new HandTimers(),
+    log: QUIET,
+    compareAgain() {},
+  });
+  view.learn(configuration);
   const hasGap = (): boolean => readdirSync(folder).length > 0;
-  return { reach, soundness, hasGap };
+  return { view, reach, soundness, hasGap };
 }
 
 test('under a log that is late only who was ended in order counts at once', () => {
@@ -60,4 +68,16 @@ test('under one that is not, who was killed counts at once, unless it did not be
   expect(next.reach.doubts.isLacking).toBe(true);
   for (const id of ['b', 'c']) next.soundness.compared(id, true);
   expect([next.reach.doubts.isLacking, next.hasGap()]).toEqual([false, false]);
+});
+
+test.each([true, false])('who was killed as it joined counts if it has hauled again: %s', (has) => {
+  const moving = applied(founding(MEMBERS.slice(1)), { kind: 'admit', member: member('a') });
+  start(true, moving);
+  const { view, reach, soundness } = start(true, moving);
+  expect(reach.doubts.isLacking).toBe(false);
+  if (has) soundness.arrived();
+  view.learn(applied(moving, { kind: 'settle', number: moving.number }));
+  expect(reach.doubts.isLacking).toBe(!has);
+  for (const id of ['b', 'c']) soundness.compared(id, true);
+  expect(reach.doubts.isLacking).toBe(false);
 });
