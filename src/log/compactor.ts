@@ -128,6 +128,8 @@ export class Compactor {
   #vainBytes = 0;
   /** Nothing is done before the log has this size, as a whole turn of it gained little. */
   #enoughBytes = 0;
+  /** That holds while so much is alive: on a full disk the log can't grow, but items expire. */
+  #vainAliveBytes = 0;
   /** Nothing is done before this time, as the last time came to nothing. */
   #restUntilMs = 0;
   #staleUpTo: number;
@@ -181,7 +183,13 @@ export class Compactor {
     if (this.#parts.clock.monotonicMs() < this.#restUntilMs) return false;
     if (this.#staleUpTo > 0) return true;
     const few = this.#parts.signals.figure('logBytes') < this.#enoughBytes;
-    return !few && (this.#excess() > 1 || this.#hasManyFiles());
+    if (few && this.#aliveBytes() >= this.#vainAliveBytes) return false;
+    return this.#excess() > 1 || this.#hasManyFiles();
+  }
+
+  #aliveBytes(): number {
+    const { itemBytes, tier } = this.#parts.store.stats();
+    return itemBytes + tier.bytes;
   }
 
   /** Whether the log has far more files than its bytes need; a start opens each of them. */
@@ -298,6 +306,7 @@ export class Compactor {
     this.#vainBytes = bytesAdded < GAIN * bytesDropped ? 0 : this.#vainBytes + bytesDropped;
     const isTurned = this.#vainBytes >= logBytes;
     this.#enoughBytes = isTurned ? logBytes + bytesDropped : 0;
+    this.#vainAliveBytes = GAIN * this.#aliveBytes();
     if (isTurned) this.#vainBytes = 0;
     signals.add('compactions', 1);
     signals.add('compactedBytes', bytesAdded);

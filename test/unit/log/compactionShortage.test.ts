@@ -124,3 +124,21 @@ test.each([
   expect(log.signals.figure('compactions')).toBeGreaterThan(0);
   expect(told.filter((each) => each.startsWith('{'))).toEqual([]);
 });
+
+test('a log that was copied in vain is compacted again when less of it is alive', async () => {
+  const { log, compactor } = openCompacted();
+  for (let n = 0; n < 4_000; n++) {
+    log.rig.set(`key ${n}`, 'x'.repeat(500));
+    if (n % 20 === 0) log.writer.round();
+  }
+  log.writer.round();
+  const { signals } = log;
+  const fullBytes = signals.figure('logBytes');
+  // As after a change of the key.
+  while (signals.figure('droppedBytes') < signals.figure('logBytes')) await compactor.compact();
+  log.rig.clear();
+  log.rig.lane.sweep(log.rig.nowMs, log.rig.lane.sweepLines());
+  log.writer.round();
+  await settle(log, compactor);
+  expect(signals.figure('logBytes')).toBeLessThan(fullBytes / 2);
+});
