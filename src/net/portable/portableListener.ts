@@ -175,5 +175,6 @@ function refuse(stream: Duplex, { status, headers, body }: Reply): void {
     `content-length: ${Buffer.byteLength(body)}`,
   ];
   stream.on('error', () => stream.destroy());
-  stream.end(`${head.join('\r\n')}\r\n\r\n${body}`);
+  // Nobody reads it any more, so nobody would notice its end.
+  stream.end(`${head.join('\r\n')}\r\n\r\n${body}`, () => stream.destroy());
 }
