@@ -1,4 +1,4 @@
-import { type Logger, pino } from 'pino';
+import { type DestinationStream, type Logger, pino } from 'pino';
 import type { LogFormat, LogLevel } from '../config/config.js';
 
 /** How a node logs. */
@@ -19,12 +19,7 @@ const STDOUT = 1;
 export async function createLogger(options: LogOptions): Promise<Logger> {
   const text = options.format === 'text' || (options.format === 'auto' && options.terminal);
   const settings = { level: options.level, base: null, formatters: { level: labelOf } };
-  if (!text) {
-    const destination = pino.destination({ dest: STDOUT, sync: true });
-    // A pipe without a reader, a full disk: no reason to stop serving.
-    destination.on('error', () => {});
-    return pino(settings, destination);
-  }
+  if (!text) return pino(settings, forgivingOutput());
   // Loaded late: a node that logs for programs has no use for it.
   const { build } = await import('pino-pretty');
   // See https://no-color.org.
@@ -37,6 +32,19 @@ export async function createLogger(options: LogOptions): Promise<Logger> {
     translateTime: 'HH:MM:ss.l',
   });
   return pino(settings, stream);
+}
+
+/**
+ * A pipe without a reader, or a full disk, is no reason to stop serving. A destination that has
+ * failed keeps all lines from then on, so another one takes its place.
+ */
+function forgivingOutput(): DestinationStream {
+  const open = (): DestinationStream =>
+    pino.destination({ dest: STDOUT, sync: true }).on('error', () => {
+      destination = open();
+    });
+  let destination = open();
+  return { write: (line) => destination.write(line) };
 }
 
 const labelOf = (label: string): { level: string } => ({ level: label });
