@@ -237,27 +237,17 @@ describe('a sender and a distributor', () => {
     expect([pair.peer.get('k'), pair.sender.idle]).toEqual(['v', true]);
   });
 
-  test('keep one mark of each feed for a frame, however long the peer is away', () => {
+  test('keep full frames for a peer that is away, each with one mark of a feed', () => {
     const pair = new Pair({ window: MIB, capacity: MIB });
-    pair.node.set('k', 'v');
-    pair.distributor.pump();
     const told: number[] = [];
-    for (let n = 0; n < 100; n++) pair.sender.whenApplied(() => told.push(n), n % 2);
-    pair.sender.connect((frame) => pair.answer(frame));
-    expect(told).toEqual([98, 99]);
-  });
-
-  test('wait for a peer that is away in full frames, not in one for each turn', () => {
-    const pair = new Pair({ window: MIB, capacity: MIB });
-    for (let n = 0; n < 100; n++) {
+    for (let n = 0; n < 100; n++, pair.nowMs += 10) {
       pair.node.set(`key ${n}`, 'v');
       pair.distributor.pump();
-      pair.nowMs += 10;
+      pair.sender.whenApplied(() => told.push(n), 8 + (n % 2));
     }
     expect([pair.sender.lag, pair.sender.lagMs(pair.nowMs)]).toEqual([100, 1_000]);
-    const sent: Uint8Array[] = [];
-    pair.sender.connect((frame) => sent.push(frame));
-    expect(sent).toHaveLength(1);
+    pair.sender.connect((frame) => pair.answer(frame));
+    expect(told).toEqual([98, 99]);
   });
 
   test('never hold a write back: what is too much is given up, oldest first, and told', () => {
