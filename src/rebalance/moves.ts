@@ -8,7 +8,7 @@
 import { SLOTS } from '../base/slot.js';
 import { compareKeys, type Layout, type Member, type Partitioner } from '../ring/configuration.js';
 import { rangeOf } from '../ring/partition.js';
-import { ownersOf, type Placement, placementOf } from '../ring/placement.js';
+import { ownedBy, ownersOf, type Placement, placementOf } from '../ring/placement.js';
 
 /** A slot, or the keys from `from` up to, but without, `to`. */
 export type Stretch =
@@ -36,12 +36,12 @@ function idsOf(placement: Placement, partition: number): string[] {
   return ownersOf(placement, partition).map(({ id }) => id);
 }
 
-/** Two placements, and who of the later one's members has which place in the former one. */
+/** Two placements, and what the later one's members own in the former one. */
 class Passage {
   readonly #from: Placement;
   readonly #to: Placement;
-  /** By the place of a member among those of `to`, that among those of `from`, or -1. */
-  readonly #places: Int32Array;
+  /** By the place of a member among those of `to`, whether it owns a partition of `from`. */
+  readonly #had: readonly ((partition: number) => boolean)[];
   /** Those who stay get something, too. */
   readonly #forAll: boolean;
 
@@ -49,9 +49,7 @@ class Passage {
     this.#from = from;
     this.#to = to;
     this.#forAll = mayMiss(from.copies, to.copies);
-    this.#places = Int32Array.from(to.members, ({ id }) =>
-      from.members.findIndex((member) => member.id === id),
-    );
+    this.#had = to.members.map(({ id }) => ownedBy(from, id));
   }
 
   /** Adds the moves of a stretch, which is or lies in the partitions `old` and `now`. */
@@ -61,7 +59,7 @@ class Passage {
     let all = '';
     for (let at = now * copies; at < (now + 1) * copies; at++) {
       const owner = owners[at] as number;
-      const stays = this.#had(this.#places[owner] as number, old);
+      const stays = this.#had[owner]?.(old) === true;
       if (stays && !this.#forAll) continue;
       const target = (members[owner] as Member).id;
       if (sources === undefined) {
@@ -71,14 +69,6 @@ class Passage {
       const others = stays ? sources.filter((id) => id !== target) : sources;
       moves.push({ stretch: stretch(), sources: others, target, owners: all });
     }
-  }
-
-  #had(member: number, partition: number): boolean {
-    const { owners, copies } = this.#from;
-    for (let at = partition * copies; at < (partition + 1) * copies; at++) {
-      if (owners[at] === member) return true;
-    }
-    return false;
   }
 }
 

@@ -112,6 +112,11 @@ export class Sender {
     return this.#openCount === 0 && this.#outbox.lag === 0;
   }
 
+  /** The position behind the last frame that has changes, be it the open one. */
+  get #end(): number {
+    return this.#outbox.end + (this.#openCount > 0 ? 1 : 0);
+  }
+
   /** Bytes that wait or are on the way. */
   get bytes(): number {
     return this.#outbox.bytes + this.#open.at;
@@ -194,7 +199,7 @@ export class Sender {
       done();
       return;
     }
-    const frame = this.#openCount > 0 ? this.#outbox.end : this.#outbox.end - 1;
+    const frame = this.#end - 1;
     const last = this.#marks.findLast((mark) => mark.frame < frame || mark.source === source);
     if (source !== undefined && last?.frame === frame) last.done = done;
     else this.#marks.push({ frame, source, done });
@@ -270,7 +275,7 @@ export class Sender {
 
   #noteAges(nowMs: number): void {
     const { base } = this.#outbox;
-    const end = this.#outbox.end + (this.#openCount > 0 ? 1 : 0);
+    const end = this.#end;
     const young = this.#ages.findIndex((age) => age.end > base);
     this.#ages.splice(0, young < 0 ? this.#ages.length : young);
     const last = this.#ages.at(-1)?.end ?? base;

@@ -24,7 +24,8 @@ export interface Mark {
   readonly turn: number;
 }
 
-const nameOf = ({ id, run }: Mark): string => `${id} ${run}`;
+/** Names one run of one node. */
+export const runNameOf = ({ id, run }: Pick<Mark, 'id' | 'run'>): string => `${id} ${run}`;
 
 /** The marks of one client. */
 export class SessionToken {
@@ -40,10 +41,11 @@ export class SessionToken {
    * side: tokens come together in any order, and only nodes know which run is the present one.
    */
   note(mark: Mark): boolean {
-    const known = this.#marks.get(nameOf(mark));
+    const name = runNameOf(mark);
+    const known = this.#marks.get(name);
     const newer = known === undefined || known.turn < mark.turn;
-    this.#marks.delete(nameOf(mark));
-    this.#marks.set(nameOf(mark), newer ? mark : known);
+    this.#marks.delete(name);
+    this.#marks.set(name, newer ? mark : known);
     if (this.#marks.size > MAX_MARKS) this.#dropOne();
     return newer;
   }
@@ -53,7 +55,7 @@ export class SessionToken {
     const { marks } = this;
     const twice = marks.filter((one) => marks.some((two) => two !== one && two.id === one.id));
     const [oldest] = [...twice, ...marks];
-    if (oldest !== undefined) this.#marks.delete(nameOf(oldest));
+    if (oldest !== undefined) this.#marks.delete(runNameOf(oldest));
   }
 
   /** Forgets all marks. */

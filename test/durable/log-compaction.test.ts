@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
 import { orlop } from '../e2e/support/command.js';
-import { startServer, type TestServer } from '../e2e/support/server.js';
+import { figure, startServer, type TestServer } from '../e2e/support/server.js';
 import { placeForEach } from './support/place.js';
 
 const place = placeForEach();
@@ -22,11 +22,6 @@ function folderBytes(): number {
     return statSync(join(place.log, name), { throwIfNoEntry: false })?.size ?? 0;
   });
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
-}
-
-async function figure(server: TestServer, name: string): Promise<number> {
-  const text = await (await fetch(`${server.httpUrl}/metrics`)).text();
-  return Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1]);
 }
 
 /** Sets every key `rounds` times, and deletes some. */

@@ -4,7 +4,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { freePorts, nodesOf, seen, startMember } from '../e2e/support/cluster.js';
 import { orlop } from '../e2e/support/command.js';
-import type { TestServer } from '../e2e/support/server.js';
+import { figure, type TestServer } from '../e2e/support/server.js';
 
 const KEYS = 1_500;
 const FLAGS = ['--replicas', '2'];
@@ -77,11 +77,6 @@ async function keysOf(server: TestServer): Promise<Record<string, number>> {
   return Object.fromEntries(nodes.map(({ id, keys }) => [id, keys]));
 }
 
-async function metricOf({ httpUrl }: TestServer, name: string): Promise<number> {
-  const text = await (await fetch(`${httpUrl}/metrics`)).text();
-  return Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]);
-}
-
 describe('while partitions move', () => {
   it('their only owner is killed, comes back, and hands the rest over', async () => {
     const folder = mkdtempSync(`${tmpdir()}/orlop-moving-`);
@@ -94,14 +89,14 @@ describe('while partitions move', () => {
     const large = new Map(Array.from({ length: 100 }, (_, n) => [`l${n}`, `${n}`.padEnd(10_000)]));
     for (const [key, value] of large) await put(a, key, value);
     const b = await start('b', second, [first], ['--replicas', '1', '--rebalance-rate', '64kb']);
-    const moved = (): Promise<number> => metricOf(b, 'orlop_moved_items_total');
+    const moved = (): Promise<number> => figure(b, 'orlop_moved_items_total');
     await expect.poll(moved, { timeout: 60_000 }).toBeGreaterThan(0);
     await a.stop('SIGKILL');
     const before = await moved();
     const until = /0 % \| 0 of \d+/;
     expect((await orlop(['cluster', 'watch', '--url', b.url], { until })).stdout).toMatch(until);
     await start('a', first, [first], [...logged, '--port', String(a.port)]);
-    await expect.poll(() => metricOf(b, 'orlop_cluster_moving'), { timeout: 120_000 }).toBe(0);
+    await expect.poll(() => figure(b, 'orlop_cluster_moving'), { timeout: 120_000 }).toBe(0);
     await expectAll(b, large);
     expect(await moved()).toBeGreaterThan(before);
   });

@@ -26,7 +26,7 @@ import type { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { ANSWER_HAS_VALUE, OP_SESSION, OP_WITNESS } from '../../protocol/wire.js';
 import type { Reach } from '../../replication/reach.js';
-import { type Mark, SessionToken } from '../../replication/session.js';
+import { type Mark, runNameOf, SessionToken } from '../../replication/session.js';
 import type { Member } from '../../ring/configuration.js';
 import type { ClusterView } from '../../ring/view.js';
 import { mustWait } from '../answers.js';
@@ -110,7 +110,7 @@ export class Sessions {
   #isOver({ id, run }: Mark): boolean {
     const { view, reach } = this.#parts;
     if (id === view.self) return run !== reach.run;
-    const gone = this.#over.has(`${id} ${run}`) || !view.isAlive(id);
+    const gone = this.#over.has(runNameOf({ id, run })) || !view.isAlive(id);
     return gone || view.memberOf(id) === undefined;
   }
 
@@ -220,10 +220,10 @@ export class Sessions {
     else this.#reached.set(mark.id, { run: mark.run, turn: testimony.attained });
   }
 
-  #end({ id, run }: Pick<Mark, 'id' | 'run'>): void {
+  #end(mark: Pick<Mark, 'id' | 'run'>): void {
     const [oldest] = this.#over;
     if (this.#over.size >= RUNS_MAX && oldest !== undefined) this.#over.delete(oldest);
-    this.#over.add(`${id} ${run}`);
+    this.#over.add(runNameOf(mark));
   }
 
   /** Learns which mark covers what a node has just done; nothing when that can't be learned. */

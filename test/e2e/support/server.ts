@@ -180,3 +180,9 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const url = `ws://${host}:${port}`;
   return { url, httpUrl, port, pid, process: child, output, exited, stop, freeze };
 }
+
+/** A figure of `/metrics` that has no labels; NaN when there is none. */
+export async function figure(server: TestServer, name: string): Promise<number> {
+  const text = await (await fetch(`${server.httpUrl}/metrics`)).text();
+  return Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1]);
+}
