@@ -36,6 +36,7 @@ import {
   MAX_WISHES,
   othersAmong,
   type Send,
+  wishesAfter,
   withReturned,
 } from './agreementState.js';
 import { higherBallot } from './ballot.js';
@@ -105,10 +106,9 @@ class Run {
     if (ours && configuration.number <= current.number) return false;
     if (!ours && !isVoter(this.state, configuration)) return false;
     if (!ours && !isFreeFor(this.state, configuration)) return false;
+    const wishes = wishesAfter(this.state, configuration);
     const register = { group: configuration.cluster, number: configuration.number + 1 };
     this.#remember({ current: configuration, register, acceptor: {}, hosts: [] });
-    // Whoever is still to be admitted asks again; one that does not may be another by now.
-    const wishes = this.state.wishes.filter(({ kind }) => kind !== 'admit');
     this.state = { ...this.state, attempt: undefined, above: undefined, duties: [], wishes };
     return true;
   }

@@ -103,6 +103,16 @@ export function isSane(
   return step.cluster === current.cluster && step.previous === digestOfConfiguration(current);
 }
 
+/**
+ * The wishes that outlast a step. Whoever is still to be admitted asks again; one that does not may
+ * be another by now. None holds in another cluster: that the moves of number 6 have arrived says
+ * nothing of the number 6 there.
+ */
+export function wishesAfter({ wishes, memory }: AgreementState, next: Configuration): Change[] {
+  const { cluster } = memory.current ?? next;
+  return cluster === next.cluster ? wishes.filter(({ kind }) => kind !== 'admit') : [];
+}
+
 /** The state without changes that take one of `ids` out; a node may take itself out. */
 export function withReturned(state: AgreementState, ids: readonly string[]): AgreementState {
   const isOpen = (change: Change): boolean => {

@@ -38,7 +38,10 @@ class Record {
   readonly #digests = new Map<string, string>();
   readonly #clusters = new Set<string>();
   newest: Configuration | undefined;
-  /** Whether half of the members or more lost their memories at once; then the history may end. */
+  /**
+   * Whether half of the members or more were without their memories at once, or most of the list;
+   * then the history may end, or another one begin.
+   */
   mostLost = false;
 
   /** Steps that nodes have learned of, each counted for each node. */
@@ -73,6 +76,10 @@ class CouncilRun {
   readonly #echoes = new Echoes();
   readonly #councils = new Map<Host, Council>();
   readonly #boots = new Map<Host, string>();
+  /** Who lost its memory, and has not been taken in since. */
+  readonly #blank = new Set<Host>();
+  /** The number of the step that the last who lost its memory may have voted for before. */
+  #votedFor = 0;
   readonly #join: string[];
   readonly #seed: number;
 
@@ -111,6 +118,8 @@ class CouncilRun {
         learned: (configuration) => {
           this.#record.learned(host.id, configuration, known);
           known = configuration;
+          this.#blank.delete(host);
+          if (configuration.number === this.#votedFor) this.#countMemories();
         },
         refused: () => undefined,
         failed: (error) => this.#record.violations.push(`${host.id}: ${error.message}`),
@@ -132,10 +141,17 @@ class CouncilRun {
     this.#councils.delete(host);
     if (!wiped) return;
     this.#boots.delete(host);
+    this.#blank.add(host);
+    this.#votedFor = (this.#record.newest?.number ?? 0) + 1;
+    this.#countMemories();
+  }
+
+  #countMemories(): void {
     const members = this.#record.newest?.layout.members ?? [];
     const boots = new Set(this.#boots.values());
     const intact = members.filter(({ boot }) => boots.has(boot)).length;
-    if (2 * intact <= members.length) this.#record.mostLost = true;
+    const mayFound = 2 * this.#blank.size > this.#join.length;
+    if (mayFound || 2 * intact <= members.length) this.#record.mostLost = true;
   }
 
   #wishAgain(): void {

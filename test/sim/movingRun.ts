@@ -240,18 +240,17 @@ class MovingRun {
     version: number,
     known: Set<string>,
     groups = node.view.groupsOf(keyBytes(key)),
-    number = node.view.configuration?.number ?? 0,
+    under = node.view.configuration,
   ): void {
     if (this.#nodes.get(node.host) !== node) return;
-    const under = node.view.configuration?.cluster ?? '';
+    const { cluster = '', number = 0 } = under ?? {};
     const check = (): void => {
       const isQuorum = groups.every((group) => {
         return 2 * group.filter(({ id }) => known.has(id)).length > group.length;
       });
-      const { cluster } = node.view.configuration ?? {};
-      if (!isQuorum || groups.length === 0 || cluster !== under) return;
-      if (groups.length === 1) merge(versionsIn(this.#calm, under), key, version);
-      if (merge(versionsIn(this.#acked, under), key, version)) this.#acks++;
+      if (!isQuorum || groups.length === 0 || cluster !== node.view.configuration?.cluster) return;
+      if (groups.length === 1) merge(versionsIn(this.#calm, cluster), key, version);
+      if (merge(versionsIn(this.#acked, cluster), key, version)) this.#acks++;
     };
     const lacking = new Set(
       groups
@@ -271,7 +270,7 @@ class MovingRun {
     const isNew = (data: number | undefined): boolean => (data ?? 0) <= version;
     if (lacking.size === 0 || !isNew(node.data.get(key))) return;
     node.host.timers.after(AGAIN_MS + ANSWER_MS, () =>
-      this.#copy(node, key, version, known, groups, number),
+      this.#copy(node, key, version, known, groups, under),
     );
   }
 

@@ -251,6 +251,18 @@ test('of two clusters that took in the same node the smaller one gives way', () 
   }
 });
 
+test('what was wished of one cluster is not asked of another', () => {
+  const current = founding(['b', 'new'].map((id) => member(id)));
+  const other = { ...founding(['a', 'c', 'new'].map((id) => member(id))), cluster: bootOf(7) };
+  const me = member('new');
+  const idle = agreementOf(me, { ...blankMemory(me.boot), current });
+  const change = { kind: 'weigh', id: 'new', weight: 2 } as const;
+  const { state } = agreementStep(idle, { kind: 'wish', change });
+  const message = { kind: 'learned', configuration: other } as const;
+  const effects = agreementStep(state, { kind: 'message', from: 'a', message });
+  expect(effects).toMatchObject({ learned: other, sends: [], state: { wishes: [] } });
+});
+
 describe('a node whose cluster lost most of its memories', () => {
   test('joins the cluster that the others founded anew', () => {
     const old = founding([1, 2, 3].map((n) => member(`n${n}`, { boot: bootOf(n) })));
