@@ -69,12 +69,20 @@ export class Soundness {
     parts.view.onLiveness(look);
   }
 
-  /** This node has no memory of any cluster. */
+  /** This node has no memory of any cluster, or has gone over to another one. */
   lose(): void {
-    this.#parts.reach.doubts.setLost(true);
+    this.#doubt();
     // Before it was in a cluster, nothing was decided in its place.
     this.#parts.reach.doubts.setBehind(false);
+  }
+
+  /** No comparison so far counts. */
+  #doubt(): void {
+    this.#recovery = new Recovery();
+    this.#givers.clear();
+    this.#parts.reach.doubts.setLost(true);
     this.#save(true);
+    this.#parts.compareAgain();
   }
 
   /** Everything that was changed here is on disk, and nothing will be any more. */
@@ -114,12 +122,7 @@ export class Soundness {
     this.#leaving ??= owners;
     if (owners !== undefined && owners === this.#leaving) return;
     this.#mayLackMoved = false;
-    if (this.#leaving === undefined) return;
-    this.#recovery = new Recovery();
-    this.#givers.clear();
-    this.#parts.reach.doubts.setLost(true);
-    this.#save(true);
-    this.#parts.compareAgain();
+    if (this.#leaving !== undefined) this.#doubt();
   }
 
   /** Whether a peer may have what this node has lost. */

@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { gapFile } from '../../../src/cluster/gapFile.js';
 import { systemDevice } from '../../../src/log/device.js';
 import { Soundness } from '../../../src/net/peers/soundness.js';
@@ -27,17 +27,18 @@ function start(isLate: boolean, configuration = founding(MEMBERS)) {
   view.identify('a', MEMBERS[0]?.boot);
   const reach = Reach.create(1);
   const gap = gapFile(systemDevice, folder, isLate);
+  const compareAgain = vi.fn();
   const soundness = new Soundness({
     view,
     reach,
     gap,
     clock: new HandTimers(),
     log: QUIET,
-    compareAgain() {},
+    compareAgain,
   });
   view.learn(configuration);
   const hasGap = (): boolean => readdirSync(folder).length > 0;
-  return { view, reach, soundness, hasGap };
+  return { view, reach, soundness, hasGap, compareAgain };
 }
 
 test('under a log that is late only who was ended in order counts at once', () => {
@@ -68,6 +69,17 @@ test('under one that is not, who was killed counts at once, unless it did not be
   expect(next.reach.doubts.isLacking).toBe(true);
   for (const id of ['b', 'c']) next.soundness.compared(id, true);
   expect([next.reach.doubts.isLacking, next.hasGap()]).toEqual([false, false]);
+});
+
+test('who goes over to another cluster compares itself anew, also with who comes along', () => {
+  const { view, reach, soundness, compareAgain } = start(false);
+  soundness.lose();
+  view.learn({ ...founding(MEMBERS), number: 2 });
+  for (const id of ['b', 'c']) soundness.compared(id, true);
+  compareAgain.mockClear();
+  soundness.lose();
+  view.learn({ ...founding(MEMBERS), cluster: 'ab'.repeat(8), number: 7 });
+  expect([reach.doubts.isLacking, compareAgain.mock.calls.length]).toEqual([true, 1]);
 });
 
 test.each([true, false])('who was killed as it joined counts if it has hauled again: %s', (has) => {
