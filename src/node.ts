@@ -8,7 +8,7 @@
 import type { Store } from './arena/store.js';
 import type { StoreLane } from './arena/storeLane.js';
 import { type Clock, systemClock } from './base/clock.js';
-import { messageOf } from './base/errors.js';
+import { InputError, messageOf } from './base/errors.js';
 import { systemRandom } from './base/random.js';
 import { sleep, systemTimers, type Timers } from './base/timers.js';
 import { VERSION } from './base/version.js';
@@ -288,7 +288,8 @@ class RunningNode implements Node {
       shed: (order) => peers.repairs.shed(order),
       // Who can't keep what it agrees to would hold up every move: others are to see it dead.
       failed: (error) => {
-        if (view.selfIndex < 0 || error instanceof DiskFailedError) this.#failed(error);
+        const isFinal = error instanceof DiskFailedError || error instanceof InputError;
+        if (isFinal || view.selfIndex < 0) this.#failed(error);
       },
       reach: share.reach,
       heat: share.heat,

@@ -41,12 +41,10 @@ import type { SeatedCouncil } from './council.js';
 import { Departure } from './departure.js';
 import { Invitations } from './invitations.js';
 import { watchKeys } from './keyWatch.js';
+import { watchNamesakes } from './namesake.js';
 import { rangesFor } from './ranges.js';
 import { rememberedName, seatCouncil } from './seat.js';
 import type { Splitting } from './splitting.js';
-
-/** A second process with this node's name is a mistake that somebody has to mend. */
-const RIVALRY_SHOWS = 3;
 
 /** Membership on a real socket. */
 export interface ClusterNode {
@@ -129,16 +127,8 @@ function sourcesOf({ join, joinFile }: ClusterConfig, view: ClusterView): SeedSo
 const LOUD: readonly MemberState[] = ['dead', 'suspect'];
 
 function logChanges(gossip: Gossip, log: Log): void {
-  let rivals = false;
   gossip.onChange((member, before) => {
     const { id, state, host, port, zone, accuser } = member;
-    if (gossip.rivalry >= RIVALRY_SHOWS && !rivals) {
-      rivals = true;
-      log.error(
-        { node: gossip.self.id },
-        'another process uses the name of this node: give it one',
-      );
-    }
     if (state === before || id === gossip.self.id) return;
     const facts = { node: id, host, port, zone, before };
     if (LOUD.includes(state)) log.warn({ ...facts, accuser }, `member ${state}`);
@@ -207,7 +197,7 @@ export interface ClusterOptions {
   readonly askOwn: Ask;
   /** How many keys this node has. */
   readonly items: () => number;
-  /** What this node agreed to can't be kept in its folder any more. */
+  /** What this node agreed to can't be kept in its folder any more, or its name is taken. */
   readonly failed: (error: Error) => void;
 }
 
@@ -323,6 +313,7 @@ export async function startCluster(options: ClusterOptions): Promise<ClusterNode
   const { council } = seat;
   view.identify(gossip.self.id, council.me.boot);
   const calls = new Calls(gossip.links);
+  watchNamesakes({ ...options, gossip, calls, clock: systemClock });
   const own = endpointOfMember(gossip.self);
   const invitations = new Invitations({ calls, view, council, discovery, own });
   const departure = departureOf(options, seat, calls);

@@ -202,9 +202,9 @@ export class Gossip {
     return this.#awareness.score;
   }
 
-  /** How often another process has insisted on this node's name. */
-  get rivalry(): number {
-    return this.#roster.rivalry;
+  /** The last other process that has insisted on this node's name. */
+  get rival(): MemberRecord | undefined {
+    return this.#roster.rival;
   }
 
   /** Adds a listener for members that are new or changed. */

@@ -21,6 +21,9 @@ export const MEMBERS_MAX = 1_024;
  */
 export type Outcome = 'stale' | 'accepted' | 'accusation' | 'refuted';
 
+/** An earlier start of this node is outbid once or twice; who bids so often is alive. */
+const INSISTS_AFTER = 3;
+
 /** All members, this node included. */
 export class Roster {
   readonly #clock: Clock;
@@ -31,6 +34,7 @@ export class Roster {
   #others: Member[] | undefined;
   /** Boots of other processes that use this node's name, and how often each was outbid. */
   readonly #rivals = new Map<string, number>();
+  #rival: MemberRecord | undefined;
 
   constructor(facts: MemberFacts, clock: Clock) {
     this.#clock = clock;
@@ -71,9 +75,9 @@ export class Roster {
     return this.#others;
   }
 
-  /** How often another process with this node's name has insisted on it. */
-  get rivalry(): number {
-    return Math.max(0, ...this.#rivals.values());
+  /** The last other process that has insisted on this node's name. */
+  get rival(): MemberRecord | undefined {
+    return this.#rival;
   }
 
   #put(member: Member): void {
@@ -141,7 +145,9 @@ export class Roster {
       const same = record.incarnation === own.incarnation;
       if (same && gravityOf(record.state) <= gravityOf(own.state)) return 'stale';
     } else if (isPresent(record)) {
-      this.#rivals.set(record.boot, (this.#rivals.get(record.boot) ?? 0) + 1);
+      const bids = (this.#rivals.get(record.boot) ?? 0) + 1;
+      this.#rivals.set(record.boot, bids);
+      if (bids >= INSISTS_AFTER) this.#rival = record;
     }
     this.#raise(record.incarnation + 1);
     return 'refuted';

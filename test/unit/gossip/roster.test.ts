@@ -106,7 +106,7 @@ describe('what is said of this node', () => {
     for (let round = 0; round < 3; round++) {
       roster.merge(record('alive', roster.self.incarnation + 1, 'a'));
     }
-    expect(roster.rivalry).toBe(3);
+    expect(roster.rival?.id).toBe(roster.self.id);
   });
 
   it('holds once the node has left', () => {
