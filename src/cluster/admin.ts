@@ -14,6 +14,7 @@
  */
 import type { Clock } from '../base/clock.js';
 import type { Timers } from '../base/timers.js';
+import { splitAddress } from '../gossip/discovery.js';
 import { isPresent } from '../gossip/member.js';
 import type { ClusterRequest } from '../net/http/cluster.js';
 import type { Report } from '../net/http/door.js';
@@ -46,6 +47,7 @@ function refusal(status: number, error: string, message: string): Report {
 }
 
 const NO_CLUSTER = refusal(503, 'UNAVAILABLE', 'this node has not found its cluster yet');
+const noMember = (id: string): Report => refusal(404, 'NOT_FOUND', `${id} is no member`);
 
 function reportOf(decision: Decision): Report {
   if (decision.kind === 'refused') return refusal(409, 'REFUSED', decision.why);
@@ -77,7 +79,10 @@ export class ClusterAdmin {
     const wish = (change: Change): void => node.council.wish(change);
     this.#pace = new Pace(node, parts.thresholdPercent);
     this.#decisions = new Decisions({ view: node.view, timers, wish });
-    node.calls.serve('figures', () => parts.figures());
+    node.calls.serve('figures', () => ({
+      ...parts.figures(),
+      cluster: node.view.configuration?.cluster ?? '',
+    }));
   }
 
   /** Answers a request. */
@@ -143,12 +148,16 @@ export class ClusterAdmin {
     if (!Number.isInteger(weight) || Number(weight) < 0 || Number(weight) > MAX_WEIGHT) {
       return badOrder();
     }
+    const { layout } = this.#parts.node.view.configuration ?? {};
+    if (layout === undefined) return NO_CLUSTER;
+    if (memberOf(layout, id) === undefined) return noMember(id);
     return this.#decide({ kind: 'weigh', id, weight: Number(weight) });
   }
 
   /** Tells the node at an address to join; it gives up its own cluster of one for that. */
   async #invite(address: string): Promise<Report> {
     const { node } = this.#parts;
+    if (splitAddress(address) === undefined) return badOrder();
     const answer = await node.invitations.send(address);
     if (answer === undefined) return refusal(504, 'TIMEOUT', `nobody answers at ${address}`);
     if (answer !== '') return refusal(409, 'REFUSED', answer);
@@ -160,10 +169,11 @@ export class ClusterAdmin {
     const { layout } = view.configuration ?? {};
     const lost = layout && memberOf(layout, id);
     const spare = layout && memberOf(layout, by);
-    if (lost === undefined) return refusal(404, 'NOT_FOUND', `${id} is no member`);
-    if (spare === undefined) return refusal(404, 'NOT_FOUND', `${by} is no member`);
+    if (lost === undefined) return noMember(id);
+    if (spare === undefined) return noMember(by);
     if (view.isAlive(id)) return refusal(409, 'REFUSED', aliveText(id, lost, by));
     if (spare.weight > 0) return refusal(409, 'REFUSED', `${by} has a share of its own`);
+    if (!view.isAlive(by)) return refusal(409, 'REFUSED', `${by} is away itself`);
     const member: Member = { ...spare, weight: lost.weight };
     return this.#decide({ kind: 'replace', id, member });
   }
@@ -172,7 +182,7 @@ export class ClusterAdmin {
     const { node } = this.#parts;
     const { layout } = node.view.configuration ?? {};
     if (layout === undefined) return NO_CLUSTER;
-    if (memberOf(layout, id) === undefined) return refusal(404, 'NOT_FOUND', `${id} is no member`);
+    if (memberOf(layout, id) === undefined) return noMember(id);
     if (!node.view.isAlive(id)) return this.#decide({ kind: 'remove', id });
     if (layout.members.length === 1) {
       return refusal(409, 'REFUSED', 'the last member can only be stopped');
@@ -222,14 +232,13 @@ export class ClusterAdmin {
     if (layout === undefined) return NO_CLUSTER;
     const wanted = node.gossip.members().filter(isPresent);
     const changes = wanted.flatMap(({ id, weight }): Change[] => {
-      const member = memberOf(layout, id);
-      return member === undefined || member.weight === weight
-        ? []
-        : [{ kind: 'weigh', id, weight }];
+      const now = memberOf(layout, id)?.weight ?? 0;
+      // Who was started to stand by may have replaced a dead one; who has no share may be leaving.
+      return now === weight || now === 0 || weight === 0 ? [] : [{ kind: 'weigh', id, weight }];
     });
-    let last: Report = jsonReport(200, { number: node.view.configuration?.number, changes: 0 });
-    for (const change of changes) last = await this.#decide(change);
-    return last;
+    const unchanged = jsonReport(200, { number: node.view.configuration?.number, changes: 0 });
+    const reports = await Promise.all(changes.map((change) => this.#decide(change)));
+    return reports.find(({ status }) => status !== 200) ?? reports.at(-1) ?? unchanged;
   }
 }
 

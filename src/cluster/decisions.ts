@@ -21,8 +21,8 @@ export interface DecisionParts {
   readonly wish: (change: Change) => void;
 }
 
-/** How long a change is waited for, in milliseconds. */
-const PATIENCE_MS = 5_000;
+/** How long a change is waited for, in milliseconds: less than commands wait for an answer. */
+const PATIENCE_MS = 4_000;
 
 /** Brings changes about; see the top of this file. */
 export class Decisions {

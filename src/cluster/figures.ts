@@ -10,6 +10,8 @@ export interface NodeFigures {
   readonly keys: number;
   readonly memoryBytes: number;
   readonly uptimeMs: number;
+  /** Of another node: the id of the cluster that it is in; empty while it is in none. */
+  readonly cluster?: string;
 }
 
 function isCount(value: unknown): value is number {
@@ -18,9 +20,9 @@ function isCount(value: unknown): value is number {
 
 /** The figures in an answer, or nothing when there are none in it. */
 function figuresIn(answer: unknown): NodeFigures | undefined {
-  const { keys, memoryBytes, uptimeMs } = (answer ?? {}) as Partial<NodeFigures>;
+  const { keys, memoryBytes, uptimeMs, cluster } = (answer ?? {}) as Partial<NodeFigures>;
   if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
-  return { keys, memoryBytes, uptimeMs };
+  return { keys, memoryBytes, uptimeMs, ...(typeof cluster === 'string' && { cluster }) };
 }
 
 /** The figures of those of `ids` that answer in time, by their ids. */

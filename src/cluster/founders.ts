@@ -48,6 +48,8 @@ const namesOf = (seeds: readonly Seed[]): string => seeds.map(({ address }) => a
 export function obstacleTo(founders: readonly string[], gossip: Gossip): string {
   const [first] = founders;
   if (first === undefined) return 'the list of nodes to join is empty';
+  const isAlone = founders.length === 1 && first === `@${endpointOfMember(gossip.self)}`;
+  if (isAlone && gossip.self.weight === 0) return 'it stands by, until it is added to a cluster';
   if (isOneName(founders)) {
     return (
       `${first.slice(1)} is all there is to join, and nobody can know how many nodes a name ` +
@@ -57,14 +59,18 @@ export function obstacleTo(founders: readonly string[], gossip: Gossip): string 
   const seeds = gossip.seeds().filter(({ address }) => founders.includes(`@${address}`));
   const nowhere = seeds.filter(({ endpoints }) => endpoints.length === 0);
   if (nowhere.length > 0) return `there is no address for ${namesOf(nowhere)}`;
+  const silent = seeds.filter(({ id }) => id === undefined);
+  const silence =
+    silent.length === 0
+      ? ''
+      : `; nobody with this cluster's name and key answers at ${namesOf(silent)}`;
   if (!seeds.some(({ self }) => self)) {
     const { port, gossipPort } = gossip.self;
-    const silent = seeds.filter(({ id }) => id === undefined);
     const isForClients = silent.some(({ address }) => splitAddress(address)?.port === port);
     if (isForClients && port !== gossipPort) {
       return `join names the port for clients, ${port}: nodes gossip on ${gossipPort}`;
     }
-    return 'this node is not in its list to join, so it founds nothing, and waits for a cluster';
+    return `this node is not in its list to join, so it founds nothing, and waits${silence}`;
   }
-  return `more than half of the ${founders.length} nodes in join have to be there`;
+  return `more than half of the ${founders.length} nodes in join have to be there${silence}`;
 }

@@ -52,6 +52,7 @@ export class Invitations {
   async send(address: string): Promise<string | undefined> {
     const { calls, discovery, view, own } = this.#parts;
     const plain = plainAddress(address);
+    if (plain === own) return 'that is the address of this node';
     discovery.add([plain]);
     const members = view.configuration?.layout.members ?? [];
     // By address until the node has met them, and by name in case they move.
@@ -62,6 +63,8 @@ export class Invitations {
     const hosts = [...new Set([`@${own}`, ...others])].slice(0, MAX_HOSTS);
     const answer = await calls.ask(`@${plain}`, 'join', { hosts, cluster: this.#cluster });
     const { refusal } = (answer ?? {}) as { refusal?: unknown };
+    // Or whoever is started there one day would be drawn into this cluster's gossip.
+    if (refusal !== '') discovery.remove(plain);
     return typeof refusal === 'string' ? refusal : undefined;
   }
 

@@ -180,6 +180,16 @@ function absence(id: string, sights: readonly Sight[]): string {
   return `${id} is ${sight.state} since ${Math.round(sight.forMs / 1000)} s`;
 }
 
+/** Nodes that gossip finds nothing wrong with, but that take no part in this cluster. */
+function estranged({ figures, configuration }: StatusSources): string[] {
+  return [...figures].flatMap(([id, { cluster }]) => {
+    if (cluster === undefined || cluster === configuration?.cluster) return [];
+    if (cluster !== '') return [`${id} is in another cluster of the same name`];
+    const isMember = configuration?.layout.members.some((member) => member.id === id);
+    return isMember ? [`${id} has lost its memory, and is not readmitted yet`] : [];
+  });
+}
+
 function issuesOf(sources: StatusSources, condition: Condition | undefined): string[] {
   const { moved, sights, configuration, obstacle } = sources;
   if (condition === undefined) {
@@ -191,6 +201,7 @@ function issuesOf(sources: StatusSources, condition: Condition | undefined): str
   const returning = passedOver.filter(({ id }) => !away.includes(id));
   return [
     ...away.map((id) => absence(id, sights)),
+    ...estranged(sources),
     ...returning.map(({ id }) => `${id} is passed over until it has what its successors have`),
     ...(none > 0 ? [`${none} partitions have no owner that can be reached`] : []),
     ...(some > 0 ? [`${some} partitions lack an owner that can be reached`] : []),

@@ -112,6 +112,12 @@ export class Discovery {
     this.#look();
   }
 
+  /** Takes back an address that was added. */
+  remove(address: string): void {
+    this.#added.delete(address);
+    this.#look();
+  }
+
   /** Looks now, and again and again. */
   start(): void {
     this.#look();

@@ -139,9 +139,10 @@ function membersFlaw(members: readonly Member[]): string | undefined {
     if (before !== undefined && before.id >= member.id) return 'the members are not in order';
     weight += member.weight;
   }
+  if (weight === 0) return 'no member would have a weight above 0';
   return isWhole(weight, 1, MAX_TOTAL_WEIGHT)
     ? undefined
-    : `the members do not weigh 1 to ${MAX_TOTAL_WEIGHT} together`;
+    : `the members weigh more than ${MAX_TOTAL_WEIGHT} together`;
 }
 
 /** Negative, zero or positive as key `a` comes before, is, or comes after key `b`: by bytes. */

@@ -101,7 +101,7 @@ describe('an operator', () => {
     const { configuration } = await nodesOf(b);
     expect(configuration?.members).toContainEqual({ id: 'c', weight: 3 });
     expect((await send(b, '/cache/cluster/nodes', 'POST', { id: 'x', weight: 3 })).status).toBe(
-      409,
+      404,
     );
     expect((await send(b, '/cache/cluster/nodes', 'POST', { id: 'c' })).status).toBe(400);
     expect((await send(b, '/cache/cluster/nodes/x', 'DELETE')).status).toBe(404);
@@ -168,6 +168,52 @@ describe('an operator', () => {
     expect(configuration?.members.map(({ id }) => id)).toEqual(['a', 'b']);
   });
 
+  it('replaces a dead node by one that lives, for good', async () => {
+    const [a, , c] = await three();
+    const list = (await nodesOf(a)).nodes.map(({ gossipPort }) => gossipPort);
+    for (const id of ['d', 'e']) running.push(await startMember(id, 0, list, ['--weight', '0']));
+    const members = async () => (await nodesOf(a)).configuration?.members;
+    await expect.poll(members, LIMIT).toHaveLength(5);
+    await Promise.all([c, running.at(-1)].map((server) => server?.stop('SIGKILL')));
+    await seen(a, 'a alive, b alive, c dead, d alive, e dead');
+    const replace = async (id: string): Promise<number> =>
+      (await send(a, '/cache/cluster/nodes', 'POST', { id, replaces: 'c' })).status;
+    expect([await replace('e'), await replace('d')]).toEqual([409, 200]);
+    expect(await orlop(['cluster', 'rebalance', '--url', a.url])).toMatchObject({ code: 0 });
+    expect(await members()).toContainEqual({ id: 'd', weight: 1 });
+  });
+
+  it('hears that a change waits for a majority', async () => {
+    const [a, ...others] = await three();
+    await Promise.all(others.map((server) => server.stop('SIGKILL')));
+    const { stdout } = await orlop(['cluster', 'weigh', 'a', '2', '--url', a.url]);
+    expect(stdout).toContain('it goes on being tried');
+  });
+
+  it('who gives a name twice sees the second node end, and the first go on', async () => {
+    const [a, b] = await three();
+    const list = (await nodesOf(a)).nodes.map(({ gossipPort }) => gossipPort);
+    const second = await startMember('b', 0, list);
+    running.push(second);
+    await expect.poll(second.output, LIMIT).toContain('is called b: give another --name');
+    expect((await second.exited).code).not.toBe(0);
+    const body = { method: 'PUT', body: 'x', headers: { 'orlop-level': 'all' } };
+    await expect
+      .poll(async () => (await fetch(`${a.httpUrl}/v1/keys/k`, body)).ok, LIMIT)
+      .toBe(true);
+    expect(await (await fetch(`${b.httpUrl}/v1/keys/k`)).text()).toBe('x');
+  });
+
+  it('is told of addresses where nobody can be added, and none of them is kept', async () => {
+    const [own = 0, nobody] = await freePorts(2);
+    const a = await startMember('a', own, []);
+    running.push(a);
+    const add = async (port: unknown): Promise<number> =>
+      (await send(a, '/cache/cluster/nodes', 'POST', { address: `127.0.0.1:${port}` })).status;
+    expect(await Promise.all(['x', 99_999, own, nobody].map(add))).toEqual([400, 400, 409, 504]);
+    expect((await nodesOf(a)).seeds.filter(({ self }) => !self)).toEqual([]);
+  });
+
   it('is refused without the token', async () => {
     const [port = 0] = await freePorts(1);
     const token = { ORLOP_AUTH_TOKEN: 'let-me-in' };
@@ -207,6 +253,11 @@ describe('an operator', () => {
 });
 
 describe('a local cluster', () => {
+  it('refuses flags that it would have to ignore', async () => {
+    const stderr = expect.stringContaining('chooses --name itself');
+    expect(await orlop(['dev', '--name', 'a'])).toMatchObject({ code: 2, stderr });
+  });
+
   it.each(['SIGINT', 'SIGHUP'] as const)('runs in one terminal, and ends on %s', async (signal) => {
     const base = 20_000 + 40 * Math.floor(Math.random() * 300);
     const main = packageFile('dist', 'src', 'main.js');

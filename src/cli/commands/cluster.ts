@@ -97,7 +97,7 @@ const ROWS: readonly Row[] = [
   {
     name: 'rebalance',
     summary: 'give nodes the shares that they were started with',
-    description: 'Gives each member the weight that it was started with.',
+    description: 'Gives each owner the weight that it was started with, unless that is 0.',
     parameters: [],
     run: (_, flags, shell) => rebalance(flags, shell),
   },

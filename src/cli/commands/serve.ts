@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
+import { InputError } from '../../base/errors.js';
 import { formatSizeExactly } from '../../base/sizes.js';
 import { systemTimers } from '../../base/timers.js';
 import { VERSION } from '../../base/version.js';
@@ -34,8 +35,10 @@ function textMode(config: Config, context: Context): boolean {
   return config.logFormat === 'text';
 }
 
-/** Settings that each node of a local cluster has for itself. */
-const OWN: readonly SettingName[] = ['name', 'port', 'gossip-port', 'join', 'data-dir'];
+/** Settings that a local cluster chooses for each of its nodes. */
+const CHOSEN: readonly SettingName[] = ['name', 'gossip-port', 'join'];
+/** Those, and what it derives for each from what is given. */
+const OWN: readonly SettingName[] = [...CHOSEN, 'port', 'data-dir'];
 
 /** The flags that were given for all nodes; text for people where people look. */
 function localFlags(given: SettingFlags, context: Context): string[] {
@@ -83,13 +86,14 @@ function speakFreely({ stdout }: Context): void {
 /** A local cluster of as many nodes as `--nodes` says, with the other flags for each of them. */
 export async function serveLocally(given: SettingFlags, shell: Shell): Promise<void> {
   const { config } = configFrom(given, shell);
+  const chosen = CHOSEN.find((name) => name in flagsIn(given));
+  if (chosen !== undefined) throw new InputError(`a local cluster chooses --${chosen} itself`);
   speakFreely(shell);
   const main = process.argv[1] ?? '';
-  const port = String(config.port);
   const well = await runLocalCluster(
     {
       nodes: Number(given.nodes),
-      port: Number(port),
+      port: config.port,
       flags: localFlags(given, shell),
       dataDir: config.dataDir,
       command: [process.execPath, ...process.execArgv, main],

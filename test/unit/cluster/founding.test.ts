@@ -114,7 +114,9 @@ describe('nodes with a name each', () => {
     const town = new Town(1, 1);
     town.start(0, () => ({ join: ['10.9.9.9:7701', '10.9.9.8:7701'] }));
     town.world.run(15_000);
-    expect(town.nodes[0]?.waits).toEqual([expect.stringMatching(/^this node is not in its list/)]);
+    expect(town.nodes[0]?.waits).toEqual([
+      expect.stringMatching(/^this node is not in its list.*name and key answers at 10/),
+    ]);
   });
 
   test('say when they are told the ports for clients', () => {

@@ -61,6 +61,19 @@ describe('the status of a cluster', () => {
     });
   });
 
+  test('is not healthy while a node is in another cluster, or a member in none', () => {
+    const healthOf = (id: string, cluster: string): unknown => {
+      const figures = new Map([[id, { keys: 0, memoryBytes: 0, uptimeMs: 0, cluster }]]);
+      return statusDocument(sourcesOf(three, [...all, sight('d')], { figures })).health;
+    };
+    expect([healthOf('d', 'ab'.repeat(8)), healthOf('b', ''), healthOf('d', '')]).toEqual([
+      { overall: 'degraded', issues: ['d is in another cluster of the same name'] },
+      { overall: 'degraded', issues: ['b has lost its memory, and is not readmitted yet'] },
+      { overall: 'healthy', issues: [] },
+    ]);
+    expect(healthOf('b', three.cluster)).toEqual({ overall: 'healthy', issues: [] });
+  });
+
   test('tells how many copies one node alone has', () => {
     const { replication } = statusDocument(sourcesOf(founding([member('a')]), [sight('a')]));
     expect(replication).toMatchObject({ factor: 3, copies: 1 });
