@@ -11,7 +11,7 @@
  */
 import type { FeedReader } from '../arena/feedReader.js';
 import type { Clock } from '../base/clock.js';
-import { slotOf } from '../base/slot.js';
+import { SLOTS, slotOf } from '../base/slot.js';
 import type { ClusterView } from '../ring/view.js';
 import type { Reach } from './reach.js';
 import type { Sender } from './sender.js';
@@ -38,7 +38,9 @@ const BEHIND_MAX_BYTES = 2 ** 30;
 export class Distributor {
   readonly #parts: DistributorParts;
   /** The senders for each partition; made when first asked for. */
-  #routes: (readonly Sender[] | undefined)[] = [];
+  readonly #routes = new Array<readonly Sender[] | undefined>(SLOTS);
+  /** The few that differ, by the ids of their owners: these stay in the processor's cache. */
+  readonly #distinct = new Map<string, readonly Sender[]>();
   /** The turn that is under way, and where each feed has to be read to before it is over. */
   #turn: { readonly number: number; readonly heads: readonly number[] } | undefined;
   /** The last turn that is over. */
@@ -72,7 +74,8 @@ export class Distributor {
   /** The configuration or the senders have changed. */
   forget(): void {
     if (this.#parts.view.configuration?.cluster !== this.#cluster) this.begin();
-    this.#routes = [];
+    this.#routes.fill(undefined);
+    this.#distinct.clear();
     this.#awaited.clear();
   }
 
@@ -171,8 +174,11 @@ export class Distributor {
   }
 
   #sendersFor(groups: readonly (readonly { readonly id: string }[])[]): readonly Sender[] {
-    const ids = new Set(groups.flatMap((group) => group.map(({ id }) => id)));
-    return [...ids].map((id) => this.#parts.senderOf(id)).filter((sender) => sender !== undefined);
+    const ids = [...new Set(groups.flatMap((group) => group.map(({ id }) => id)))];
+    const name = ids.join();
+    const route = this.#distinct.get(name) ?? ids.flatMap((id) => this.#parts.senderOf(id) ?? []);
+    this.#distinct.set(name, route);
+    return route;
   }
 
   /** Has each peer's account brought up to date once it has what was read so far. */

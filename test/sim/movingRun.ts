@@ -29,7 +29,7 @@ import { ClusterView } from '../../src/ring/view.js';
 import { Storm } from './faults.js';
 import type { Host } from './host.js';
 import { addressOf, memberNode } from './memberNode.js';
-import type { Report } from './report.js';
+import { ACKED_MIN, type Report } from './report.js';
 import {
   bytesOf,
   jsonOf,
@@ -337,7 +337,8 @@ class MovingRun {
   #writeAgain(untilMs: number): void {
     const { agenda, nowMs } = this.#world;
     this.#write();
-    if (nowMs < untilMs) agenda.at(nowMs + WRITE_MS, () => this.#writeAgain(untilMs));
+    if (nowMs >= untilMs && this.#acks >= ACKED_MIN) return;
+    agenda.at(nowMs + WRITE_MS, () => this.#writeAgain(untilMs));
   }
 
   #changeAgain(untilMs: number): void {

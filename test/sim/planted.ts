@@ -188,8 +188,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'one-owner-told': {
     scenario: 'replication',
     file: 'src/replication/distributor.js',
-    find: 'return [...ids].map(',
-    replace: 'return [...ids].slice(0, 2).map(',
+    find: '?? ids.flatMap(',
+    replace: '?? ids.slice(0, 2).flatMap(',
     what: 'not all owners are told of a change',
   },
   'token-ignored': {

@@ -45,10 +45,14 @@ export interface PeersParts
 
 /** How much is kept for those who are away, and for how long. */
 const HINTS = { bytes: 64 * 1024 * 1024, ageMs: 3 * 3600 * 1000 };
-/** The pause after a turn that carried something, so that the next one has more to carry ... */
-const BUSY_MS = 1;
-/** ... and the longest. */
+/**
+ * The pause after a turn that carried something: a frame costs both sides as much as dozens of
+ * changes in it. Whoever waits for a copy cuts it short.
+ */
+const BUSY_MS = 5;
+/** The pause after a turn that carried nothing. */
 const IDLE_MS = 10;
+
 /** See the top of this file. */
 export class Peers {
   readonly #parts: PeersParts;
@@ -62,7 +66,6 @@ export class Peers {
   readonly #unlisten: () => void;
   readonly #clocks: Clocks;
   #timer: Timer | undefined;
-  #pauseMs = BUSY_MS;
   #publishing = false;
   /** Comparisons with peers, and what they have come to. */
   readonly repairs: Repairs;
@@ -226,9 +229,7 @@ export class Peers {
       this.#parts.timers.soon(() => this.#turn());
       return;
     }
-    const carried = this.#position() !== before;
-    this.#pauseMs = carried ? BUSY_MS : Math.min(IDLE_MS, this.#pauseMs * 2);
-    this.#schedule(this.#pauseMs);
+    this.#schedule(this.#position() === before ? IDLE_MS : BUSY_MS);
   }
 
   #position(): number {
