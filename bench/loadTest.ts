@@ -1,6 +1,6 @@
 /** Servers under load: start, preload, measure in rounds, and stop, whatever happens. */
 import type { Histogram } from 'hdr-histogram-js';
-import type { RunResult, System } from './driver/messages.js';
+import type { Program, RunResult } from './driver/messages.js';
 import { DriverProcess } from './driverProcess.js';
 import { merged, percentilesOf, percentileUs } from './latencies.js';
 import { median, type Row, rateText, table, usText } from './report.js';
@@ -10,14 +10,14 @@ import type { Settings } from './settings.js';
 
 /** A server with a driver on it, full of keys. */
 export interface Target {
-  readonly system: System;
-  readonly server: Server;
+  readonly system: Program;
+  readonly server: Server<Program>;
   readonly driver: DriverProcess;
 }
 
 /** Everything that was measured of one scenario on one system. */
 export interface LoadResult {
-  readonly system: System;
+  readonly system: Program;
   readonly scenario: Scenario;
   /** One per round, in order. */
   readonly rounds: readonly RunResult[];
@@ -35,7 +35,7 @@ export const driverCpuOf = (round: RunResult): number => round.driverCpuSeconds 
 
 const WARM_MS = 400;
 
-async function openTarget(system: System, settings: Settings): Promise<Target> {
+async function openTarget(system: Program, settings: Settings): Promise<Target> {
   const server = await Server.start(system, { threads: settings.threads });
   try {
     const { port, pid } = server;
@@ -45,6 +45,7 @@ async function openTarget(system: System, settings: Settings): Promise<Target> {
       pid,
       connections: settings.connections,
     });
+    if (system === 'hollow') return { system, server, driver };
     settings.say(`${system}: storing ${settings.keys} keys and reading them back`);
     await driver.preload(settings.keys);
     return { system, server, driver };
@@ -61,7 +62,7 @@ async function closeTarget(target: Target): Promise<void> {
 
 /** Opens a preloaded server per system, hands them to `work`, and stops them. */
 export async function withTargets<T>(
-  systems: readonly System[],
+  systems: readonly Program[],
   settings: Settings,
   work: (targets: readonly Target[]) => Promise<T>,
 ): Promise<T> {
@@ -82,7 +83,7 @@ export async function measure(
   targets: readonly Target[],
   settings: Settings,
 ): Promise<LoadResult[]> {
-  const measured = new Map<string, { system: System; scenario: Scenario; rounds: RunResult[] }>();
+  const measured = new Map<string, { system: Program; scenario: Scenario; rounds: RunResult[] }>();
   const { keys, measuredMs } = settings;
   for (let round = 0; round < settings.rounds; round++) {
     for (const [target, scenario] of turns(targets)) {
@@ -101,7 +102,7 @@ export async function measure(
 }
 
 /** Every target with each of its scenarios, neighbours being the same scenario on all targets. */
-export function turns<T extends { readonly system: System }>(
+export function turns<T extends { readonly system: Program }>(
   targets: readonly T[],
 ): (readonly [T, Scenario])[] {
   const most = Math.max(0, ...targets.map(({ system }) => scenariosOf(system).length));

@@ -11,7 +11,7 @@ import { benchPairs } from './limit/pairs.js';
 import { benchParts } from './limit/parts.js';
 import { benchLoad } from './load.js';
 import { type Target, withTargets } from './loadTest.js';
-import { benchPeers } from './peers.js';
+import { benchFloor, benchPeers } from './peers.js';
 import { benchRepair } from './repair.js';
 import { type Row, rowsJson, writeReport } from './report.js';
 import { benchScale } from './scale/main.js';
@@ -28,6 +28,7 @@ const BENCHES = [
   'load',
   'http',
   'peers',
+  'floor',
 ] as const;
 type Bench = (typeof BENCHES)[number];
 /** What runs when nothing is named. */
@@ -49,7 +50,7 @@ function commandLine(): Command {
     .description('Measures Orlop on this machine, and beside its peers.')
     .argument(
       '[benches...]',
-      `which: ${BENCHES.join(', ')}; all but limit, arenas, repair, seal and peers`,
+      `which: ${BENCHES.join(', ')}; without any: ${DEFAULT_BENCHES.join(', ')}`,
       oneOf('benches', BENCHES),
     )
     .option('--json', 'print only the rows, as JSON; tables go to standard error', false)
@@ -94,6 +95,7 @@ async function runOne(bench: Bench, settings: Settings, target?: Target): Promis
   if (bench === 'repair') return benchRepair(settings);
   if (bench === 'seal') return benchSeal(settings);
   if (bench === 'peers') return benchPeers(settings);
+  if (bench === 'floor') return benchFloor(settings);
   if (target === undefined) throw new Error(`${bench} needs a node`);
   if (bench === 'load') return benchLoad(target, settings);
   return (await import('./http.js')).benchHttp(target, settings);

@@ -1,5 +1,5 @@
 /** The same load on Orlop and on the servers people would use instead, taking turns in one run. */
-import type { System } from './driver/messages.js';
+import type { Program } from './driver/messages.js';
 import { verdict } from './goals.js';
 import { distribution } from './latencies.js';
 import {
@@ -12,7 +12,14 @@ import {
   withTargets,
 } from './loadTest.js';
 import { median, type Row, table, writeResult } from './report.js';
-import { DEPTH_1, DEPTH_16, DEPTH_64, FRAMES_OF_64, type Scenario } from './scenarios.js';
+import {
+  DEPTH_1,
+  DEPTH_16,
+  DEPTH_64,
+  FRAMES_OF_64,
+  type Scenario,
+  scenariosOf,
+} from './scenarios.js';
 import { isInstalled } from './servers.js';
 import type { Settings } from './settings.js';
 
@@ -35,7 +42,7 @@ const GOALS: readonly Goal[] = [
   { scenario: FRAMES_OF_64, against: DEPTH_64, cpuAtMost: 0.25, throughputAtLeast: 4.2 },
 ];
 
-const PEERS: readonly System[] = ['redis', 'memcached'];
+const PEERS: readonly Program[] = ['redis', 'memcached'];
 
 /** Loads Orlop and its installed peers, prints tables and ratios, and returns the rows. */
 export async function benchPeers(settings: Settings): Promise<Row[]> {
@@ -48,7 +55,7 @@ export async function benchPeers(settings: Settings): Promise<Row[]> {
     measure(targets, settings),
   );
   say(loadTable(results));
-  for (const peer of installed) say(`\n${ratioTable(results, peer)}`);
+  for (const peer of installed) say(`\n${ratioTable(results, 'orlop', peer)}`);
   for (const { system, scenario, latencies } of results) {
     const name = `peers-${system}-${scenario.name}`.replaceAll(' ', '-');
     writeResult(`${name}.hgrm`, distribution(latencies));
@@ -56,7 +63,19 @@ export async function benchPeers(settings: Settings): Promise<Row[]> {
   return results.map(rowOf);
 }
 
-function find(results: readonly LoadResult[], system: System, scenario: Scenario): LoadResult {
+/** What uWebSockets.js costs by itself, beside Orlop and Redis: what of the goals is left to us. */
+export async function benchFloor(settings: Settings): Promise<Row[]> {
+  const results = await withTargets(['orlop', 'redis', 'hollow'], settings, (targets) =>
+    measure(targets, settings),
+  );
+  settings.say(loadTable(results));
+  for (const system of ['orlop', 'hollow'] as const) {
+    settings.say(`\n${ratioTable(results, system, 'redis')}`);
+  }
+  return results.map((result) => ({ ...rowOf(result), scenario: `floor ${result.scenario.name}` }));
+}
+
+function find(results: readonly LoadResult[], system: Program, scenario: Scenario): LoadResult {
   const found = results.find((one) => one.system === system && one.scenario === scenario);
   if (found === undefined) throw new Error(`${system} was not measured at ${scenario.name}`);
   return found;
@@ -76,15 +95,16 @@ function ratio(
   return median(pairs);
 }
 
-function ratioTable(results: readonly LoadResult[], peer: System): string {
-  const lines = GOALS.map((goal) => {
-    const ours = find(results, 'orlop', goal.scenario);
+function ratioTable(results: readonly LoadResult[], system: Program, peer: Program): string {
+  const goals = GOALS.filter(({ scenario }) => scenariosOf(system).includes(scenario));
+  const lines = goals.map((goal) => {
+    const ours = find(results, system, goal.scenario);
     const theirs = find(results, peer, goal.against);
     const cpu = ratio(ours, theirs, cpuUsOf);
     const throughput = ratio(ours, theirs, rateOf);
     const judged = peer === 'redis';
     return [
-      `orlop ${goal.scenario.name} / ${peer} ${goal.against.name}`,
+      `${system} ${goal.scenario.name} / ${peer} ${goal.against.name}`,
       cpu.toFixed(2),
       judged ? verdict(cpu <= goal.cpuAtMost, `≤ ${goal.cpuAtMost.toFixed(2)}`) : '–',
       throughput.toFixed(2),

@@ -1,5 +1,5 @@
 /** What the load and peer benches do to a server. */
-import type { System } from './driver/messages.js';
+import type { Program } from './driver/messages.js';
 
 /** One way of asking: how many requests are in flight per connection, and how many form a frame. */
 export interface Scenario {
@@ -20,7 +20,7 @@ export const DEPTH_64: Scenario = { name: 'depth 64', depth: 64, perFrame: 1 };
 export const FRAMES_OF_64: Scenario = { name: 'frames of 64', depth: 64, perFrame: 64 };
 
 /** The scenarios that a system's protocol can express; only Orlop's has frames. */
-export function scenariosOf(system: System): readonly Scenario[] {
+export function scenariosOf(system: Program): readonly Scenario[] {
   const single = [DEPTH_1, DEPTH_16, DEPTH_64];
   return system === 'orlop' ? [...single, FRAMES_OF_64] : single;
 }

@@ -6,7 +6,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { delimiter, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { packageFile } from '../src/base/packageRoot.js';
-import type { System } from './driver/messages.js';
+import type { Program, System } from './driver/messages.js';
 
 const START_LIMIT_MS = 10_000;
 const STOP_LIMIT_MS = 60_000;
@@ -50,8 +50,11 @@ function redisData({ folder, fsync, kind = 'log' }: DataOptions): string[] {
 
 type CommandLine = readonly [program: string, ...args: string[]];
 
-function commandLine(system: System, port: number, options: ServerOptions): CommandLine {
+function commandLine(system: Program, port: number, options: ServerOptions): CommandLine {
   const { memoryMb = MEMORY_MB, hashPower = HASH_POWER } = options;
+  if (system === 'hollow') {
+    return [process.execPath, packageFile('dist', 'bench', 'hollow.js'), String(port)];
+  }
   if (system === 'redis') {
     const { data } = options;
     const keep = data ? redisData(data) : ['--save', '', '--appendonly', 'no'];
@@ -71,7 +74,7 @@ function commandLine(system: System, port: number, options: ServerOptions): Comm
 }
 
 /** Whether the program of a system can be started here. */
-export function isInstalled(system: System): boolean {
+export function isInstalled(system: Program): boolean {
   if (system === 'orlop') return true;
   const [program] = commandLine(system, 0, { threads: 1 });
   return (process.env.PATH ?? '').split(delimiter).some((folder) => {
@@ -117,7 +120,7 @@ function answersPing(port: number): Promise<boolean> {
   });
 }
 
-async function isReady(system: System, port: number): Promise<boolean> {
+async function isReady(system: Program, port: number): Promise<boolean> {
   if (system === 'redis') return answersPing(port);
   if (system !== 'orlop') return accepts(port);
   try {
@@ -128,13 +131,13 @@ async function isReady(system: System, port: number): Promise<boolean> {
 }
 
 /** A server that this bench started and will stop. */
-export class Server {
-  readonly system: System;
+export class Server<P extends Program = System> {
+  readonly system: P;
   readonly port: number;
   readonly #child: ChildProcess;
   #output = '';
 
-  private constructor(system: System, port: number, child: ChildProcess) {
+  private constructor(system: P, port: number, child: ChildProcess) {
     this.system = system;
     this.port = port;
     this.#child = child;
@@ -149,7 +152,7 @@ export class Server {
   }
 
   /** Starts a server on a free port of this machine and waits until it serves. */
-  static async start(system: System, options: ServerOptions): Promise<Server> {
+  static async start<P extends Program>(system: P, options: ServerOptions): Promise<Server<P>> {
     const port = await freePort();
     const [program, ...args] = commandLine(system, port, options);
     const server = new Server(

@@ -21,6 +21,8 @@ const DEPTH = 64;
 const SET_SHARE = 0.1;
 /** With one connection each, drivers try these depths until the cluster has half of its load. */
 const HALF_DEPTHS = [16, 32, 48, 64, 96, 128, 192, 256, 384, 512];
+/** Three nodes compile three times as much code, which is no cost of an operation. */
+const WARM_MS = 5000;
 const TRIAL_MS = 1000;
 const PROBE_MS = 5;
 const SHARE_GOAL = 0.5;
@@ -35,6 +37,15 @@ interface Flags {
 
 type Say = (text: string) => void;
 
+/** One node and three, and the median over the rounds of the three's work per CPU second to its. */
+interface Throughput {
+  readonly rows: readonly Row[];
+  readonly share: number;
+}
+
+const cpuUsOf = ({ operations, cpuSeconds }: GroupResult): number =>
+  (cpuSeconds * 1e6) / operations;
+
 function rowOf(scenario: string, rounds: readonly GroupResult[]): Row {
   const latencies = merged(rounds.flatMap((round) => round.latencies));
   return {
@@ -42,24 +53,27 @@ function rowOf(scenario: string, rounds: readonly GroupResult[]): Row {
     scenario,
     opsPerSecond: median(rounds.map(({ operations, seconds }) => operations / seconds)),
     ...percentilesOf(latencies),
-    cpuUsPerOp: median(rounds.map(({ operations, cpuSeconds }) => (cpuSeconds * 1e6) / operations)),
+    cpuUsPerOp: median(rounds.map(cpuUsOf)),
     driverCpu: null,
   };
 }
 
 /** One node and three, in turns. */
-async function throughput({ keys, rounds, seconds }: Flags, say: Say): Promise<Row[]> {
+async function throughput({ keys, rounds, seconds }: Flags, say: Say): Promise<Throughput> {
   const load = { keys, depth: DEPTH, setShare: SET_SHARE, measuredMs: seconds * 1000 };
   const groups: Group[] = [];
   try {
     for (const nodes of [1, NODES]) groups.push(await Group.start(nodes, DRIVERS, CONNECTIONS));
     say(`storing ${keys} keys`);
     for (const group of groups) await group.preload(keys);
+    for (const group of groups) await group.run({ ...load, measuredMs: WARM_MS });
     const results = groups.map((): GroupResult[] => []);
     for (let round = 0; round < rounds; round++) {
       for (const [n, group] of groups.entries()) results[n]?.push(await group.run(load));
     }
-    return results.map((all, n) => rowOf(n === 0 ? 'cluster one node' : THREE, all));
+    const [one = [], three = []] = results;
+    const share = median(one.map((round, n) => cpuUsOf(round) / cpuUsOf(three[n] as GroupResult)));
+    return { rows: [rowOf('cluster one node', one), rowOf(THREE, three)], share };
   } finally {
     for (const group of groups) await group.stop();
   }
@@ -110,12 +124,11 @@ async function lag({ keys, rounds, seconds }: Flags, full: number, say: Say): Pr
   }
 }
 
-function tell(rows: readonly Row[], say: Say): void {
+function tell(rows: readonly Row[], share: number, say: Say): void {
   const lines = rows.map((row) => [row.scenario, ...figuresOf(row)]);
   say(table(['90 % GET, 10 % SET', 'throughput', 'p50', 'p99', 'p99.9', 'CPU of nodes'], lines));
   say('latencies and processor time per operation in µs');
-  const [single, cluster, part, set] = rows;
-  const share = (single?.cpuUsPerOp ?? 0) / (cluster?.cpuUsPerOp ?? 1);
+  const [, cluster, part, set] = rows;
   say(
     `operations per CPU second, three copies to one: ${share.toFixed(2)}, ` +
       verdict(share >= SHARE_GOAL, `≥ ${SHARE_GOAL}`),
@@ -133,15 +146,15 @@ async function main(): Promise<void> {
     .description('Measures three nodes with a copy of each key beside one node.')
     .option('--json', 'print only the rows, as JSON; tables go to standard error', false)
     .option('--keys <number>', 'keys in the stores', whole, 100_000)
-    .option('--rounds <number>', 'rounds, of which the median counts', whole, 3)
-    .option('--seconds <number>', 'measured part of a round', positive, 4)
+    .option('--rounds <number>', 'rounds, of which the median counts', whole, 9)
+    .option('--seconds <number>', 'measured part of a round', positive, 2)
     .parse();
   const flags = program.opts<Flags>();
   const say = sayBeside(flags.json);
   const { about } = begin(say);
-  const full = await throughput(flags, say);
+  const { rows: full, share } = await throughput(flags, say);
   const rows = [...full, ...(await lag(flags, full.at(-1)?.opsPerSecond ?? 0, say))];
-  tell(rows, say);
+  tell(rows, share, say);
   writeReport('cluster', rows, about);
   if (flags.json) process.stdout.write(rowsJson(rows));
 }

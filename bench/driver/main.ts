@@ -22,7 +22,7 @@ import { orlop } from './orlop.js';
 import { encodePool, type Pool } from './pool.js';
 import { resp } from './resp.js';
 
-const DIALECTS = { orlop, redis: resp, memcached } as const;
+const DIALECTS = { orlop, redis: resp, memcached, hollow: orlop } as const;
 /** Keys that are encoded at a time while preloading. */
 const PRELOAD_SLICE = 65_536;
 /** Requests in flight per connection while preloading. */

@@ -3,10 +3,13 @@
 /** The protocols that the driver speaks, by the name of the server. */
 export type System = 'orlop' | 'redis' | 'memcached';
 
+/** What can be put under load: these, and the server without a store (`bench/hollow.ts`). */
+export type Program = System | 'hollow';
+
 /** Connect to the server `pid` on `port` of this machine. */
 export interface OpenCommand {
   readonly kind: 'open';
-  readonly system: System;
+  readonly system: Program;
   readonly port: number;
   readonly pid: number;
   readonly connections: number;

@@ -62,20 +62,21 @@ const ALWAYS = [
   [200, 1.3],
 ] as const;
 
-const always = (disk: string, syncMs?: number): readonly Match[] =>
+const always = (depth: number, syncMs?: number): readonly Match[] =>
   ALWAYS.map(([connections, atLeast]) => ({
-    name: `${connections} connections, ${disk}`,
+    name: `${connections} connections, depth ${depth}${syncMs ? `, syncs of ${syncMs} ms` : ''}`,
     connections,
-    depth: 1,
+    depth,
     ...(syncMs === undefined ? {} : { syncMs }),
-    subjects: [SAFE, SAFE_AOF],
+    // No log can be faster than none: that shows how much of a goal the disk leaves to be reached.
+    subjects: syncMs === undefined ? [SAFE, SAFE_AOF, PLAIN] : [SAFE, SAFE_AOF],
     goals: [{ against: SAFE_AOF.name, atLeast }],
   }));
 
 /** What a part of the bench measures; `syncMs` is what a sync of a slower disk takes. */
 export function matchesOf(part: 'everysec' | 'always', syncMs: number): readonly Match[] {
   if (part === 'everysec') return [EVERYSEC];
-  return [...always('this disk'), ...always(`syncs of ${syncMs} ms`, syncMs)];
+  return [...always(EVERYSEC.depth), ...always(1), ...always(1, syncMs)];
 }
 
 interface Runner {

@@ -248,6 +248,7 @@ const VIEWS: Readonly<Record<string, View>> = {
   scale,
   http: latencyView('http'),
   load: latencyView('load'),
+  floor: latencyView('floor'),
   log: latencyView('log'),
   cluster: latencyView('cluster'),
   arenas,

@@ -77,7 +77,7 @@ export type Descriptor = number;
 
 /** An app of uWebSockets.js: the sockets and routes of one thread. */
 export interface NativeApp {
-  ws(pattern: string, behavior: NativeBehavior): NativeApp;
+  ws(pattern: string, behavior: Partial<NativeBehavior>): NativeApp;
   any(
     pattern: string,
     handler: (response: NativeResponse, request: NativeRequest) => void,
