@@ -20,6 +20,8 @@ import { Summary } from './summary.js';
 const STEP_BYTES = 64 * 1024;
 /** Bytes of memory that reading needs, unless blocks are longer. */
 export const READ_BYTES = 2 * STEP_BYTES;
+/** What gzip begins with, and a backup does not. */
+export const GZIP = 0x1f;
 /** Where in a block's header the number of its records stands. */
 const RECORDS_AT = 20;
 
@@ -132,6 +134,7 @@ export class BackupReader {
 
   #readHeader(): number {
     const head = this.#bytes.subarray(0, FILE_HEADER_BYTES);
+    if (head[0] === GZIP) throw new InputError('the backup is compressed: unpack it first');
     const header = decodeFileHeader(head);
     if (typeof header === 'string') this.#refuse(0, header);
     else if (header.purpose !== 'backup') this.#refuse(0, 'this is a file of a log, not a backup');

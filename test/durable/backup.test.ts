@@ -242,7 +242,7 @@ async function growths(memory: string): Promise<{ saving: number; restoring: num
   const server = await startServer({ flags: ['--memory', memory, '--threads', '1'] });
   const client = connectTo(server);
   const value = Buffer.alloc(4000, 'value');
-  for (let at = 0; at < 100_000; at += 1000) {
+  for (let at = 0; at < 140_000; at += 1000) {
     await client.setMany(Array.from({ length: 1000 }, (_, n) => [`key ${at + n}`, value]));
   }
   await client.close();
@@ -253,29 +253,32 @@ async function growths(memory: string): Promise<{ saving: number; restoring: num
   const saving = await growthOf(server.pid, async () => {
     const saved = await orlop(['backup', file, ...patient]);
     expect(saved).toMatchObject({ code: 0, stderr: '' });
-    expect(saved.stdout).toMatch(/^100000 items/);
+    expect(saved.stdout).toMatch(/^1\d{5} items/);
   });
   const restoring = await growthOf(server.pid, async () => {
-    const back = await orlop(['restore', file, '--merge', ...patient]);
-    expect(back.stdout).toMatch(/; 100000 are older/);
+    const back = await orlop(['restore', file, ...patient]);
+    expect(back.stdout).toMatch(/^(1\d{5}) of \1 items restored/);
+    // In one piece, and faster than it is restored.
+    const request = { method: 'POST', body: readFileSync(file) };
+    const answer = await fetch(`${server.httpUrl}/cache/restore`, request);
+    expect(await answer.json()).toMatchObject({ restored: Number.parseInt(back.stdout, 10) });
   });
   await server.stop();
   return { saving, restoring };
 }
 
-it('takes less than a twentieth more memory, and what is restored less than a tenth', async () => {
+it('takes less than a twentieth more memory, and so does restoring it', async () => {
   const memoryBytes = 512 * 2 ** 20;
-  // What came in each part is collected when there are some tens of megabytes of it. A collector
-  // that gets no processor is late: what a node needs is the least that any of three has taken.
+  // A collector that gets no processor is late: a node needs the least that any of three took.
   let [saving, restoring] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
-  const isSmall = (): boolean => saving < memoryBytes / 20 && restoring < memoryBytes / 10;
+  const isSmall = (): boolean => saving < memoryBytes / 20 && restoring < memoryBytes / 20;
   for (let run = 0; run < 3 && !isSmall(); run++) {
     const grown = await growths('512mb');
     saving = Math.min(saving, grown.saving);
     restoring = Math.min(restoring, grown.restoring);
   }
   expect(saving).toBeLessThan(memoryBytes / 20);
-  expect(restoring).toBeLessThan(memoryBytes / 10);
+  expect(restoring).toBeLessThan(memoryBytes / 20);
 }, 400_000);
 
 it('is encrypted with a key, and nobody reads it without', async () => {

@@ -7,7 +7,7 @@ import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { InputError, messageOf } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
-import { BackupReader } from '../../log/backupReader.js';
+import { BackupReader, GZIP } from '../../log/backupReader.js';
 import { BackupWriter } from '../../log/backupWriter.js';
 import type { DataKeys } from '../../log/dataKeys.js';
 import { SALT_BYTES } from '../../log/fileHeader.js';
@@ -38,8 +38,6 @@ comes through a pipe as it comes. A node with less memory than the items need ev
 A node that is alone does not remember what was deleted. With --merge, such keys come back, too; but
 if the node keeps a log, they may be gone again after its next start. Without --merge they stay.`;
 
-/** What gzip begins with, and a backup does not. */
-const GZIP = 0x1f;
 /** A part of a backup that is sent at once: the node sees to others between two of them. */
 const PART_BYTES = 512 * 1024;
 
@@ -127,7 +125,7 @@ function sentenceOf({ items, restored, older, expired, refused }: Outcome): stri
   const rest = [
     [older, 'are older than what is there'],
     [expired, 'have expired'],
-    [refused, 'are larger than the node takes'],
+    [refused, 'are larger than the node takes, or from the future'],
   ] as const;
   const others = rest.filter(([count]) => count > 0).map(([count, why]) => `${count} ${why}`);
   return [`${restored} of ${items} items restored`, ...others].join('; ');

@@ -9,21 +9,22 @@
  * stays.
  *
  * Asking is not enough: a socket that always has more is read on within one turn of the event loop,
- * which leaves no time to restore anything. So what waits is bounded, and `orlop restore` sends a
- * backup in parts.
+ * which leaves no time to restore anything. So what comes too early waits in a `Spool`.
+ * `orlop restore` sends a backup in parts, which are too small for that.
  */
 import type { Clock } from '../../base/clock.js';
-import { messageOf } from '../../base/errors.js';
+import { codeOf, messageOf } from '../../base/errors.js';
 import type { Timers } from '../../base/timers.js';
 import { timeOf } from '../../base/versionTime.js';
 import { BackupReader, READ_BYTES } from '../../log/backupReader.js';
 import type { DataKeys } from '../../log/dataKeys.js';
 import type { RecordWalk } from '../../log/record.js';
+import { Spool } from '../../log/spool.js';
 import { AnswerReader } from '../../protocol/answerReader.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
-import { STATUS, type StatusName, statusName } from '../../protocol/status.js';
+import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
 import { FLAG_EXPIRY, FLAG_VERSION, OP_MERGE, OP_SET } from '../../protocol/wire.js';
 import type { Gather } from '../gather.js';
 import { Party } from '../party.js';
@@ -46,10 +47,10 @@ const PASSING: Readonly<Record<number, string>> = {
   [STATUS.UNDECIDED]: 'too few owners are known to have some items',
 };
 
-/** Frames that are kept for the next restoration. */
-const FRAMES_KEPT = 8;
-/** Frames that may wait. */
-const READY_MAX = 512;
+/** While so many frames wait, no more of the body is looked at. */
+const READY_MAX = 8;
+/** Frames that are kept to be used again: those, and what one more piece makes. */
+const FRAMES_KEPT = 16;
 
 /** What became of the items of a backup. */
 export interface Restored {
@@ -134,6 +135,8 @@ export class Restore extends Party {
   #again = Number.POSITIVE_INFINITY;
   #reason: number = STATUS.BUSY;
   #tries = 0;
+  #spool: Spool | undefined;
+  /** Whether all of the body has come; some may still be in the spool. */
   #whole = false;
   /** What is wrong with the body, from some place on. */
   #damage: string | undefined;
@@ -172,6 +175,7 @@ export class Restore extends Party {
   #end(result: Restored | RestoreFailure): void {
     if (this.#over) return;
     this.#over = true;
+    this.#spool?.close();
     const frames = [this.#frame, ...this.#ready].map((batch) => batch?.writer);
     for (const writer of [this.#writer, ...frames]) this.#parts.room.give(writer);
     if (this.slot >= 0) this.#parts.gather.leave(this);
@@ -187,6 +191,33 @@ export class Restore extends Party {
   take(piece: Uint8Array, isLast: boolean): void {
     if (this.#over || this.#damage !== undefined) return;
     if (this.slot < 0) this.#parts.gather.join(this);
+    this.#whole = isLast;
+    const isEarly = this.#isSpooled || (this.#ready.length >= READY_MAX && piece.length > 0);
+    if (!isEarly) this.#read(piece);
+    else if (!this.#withSpool((spool) => spool.add(piece))) return;
+    this.#balance();
+    if (this.#frame === undefined) this.#submit();
+  }
+
+  get #isSpooled(): boolean {
+    return this.#spool?.isEmpty === false;
+  }
+
+  /** False when the spool has failed, and with it the restoration. */
+  #withSpool(work: (spool: Spool) => void): boolean {
+    try {
+      this.#spool ??= new Spool();
+      work(this.#spool);
+    } catch (error) {
+      const why = `the body comes faster than it is restored, and can't wait (${codeOf(error)})`;
+      this.#fail('TOO_LARGE', `${why}: use orlop restore`);
+    }
+    return !this.#over;
+  }
+
+  /** Makes frames of the next piece of the backup. */
+  #read(piece: Uint8Array): void {
+    const isLast = this.#whole && !this.#isSpooled;
     try {
       this.#backup.take(piece);
       if (isLast) this.#backup.finish();
@@ -194,14 +225,7 @@ export class Restore extends Party {
       // What came before it was checked, and is on its way.
       this.#damage = messageOf(error);
     }
-    if (this.#ready.length > READY_MAX) {
-      this.#fail('TOO_LARGE', 'the body comes faster than it can be restored: send it in parts');
-      return;
-    }
-    this.#whole = isLast;
     if (isLast || this.#damage !== undefined) this.#close();
-    this.#balance();
-    if (this.#frame === undefined) this.#submit();
   }
 
   #add(walk: RecordWalk, bytes: Uint8Array): void {
@@ -255,6 +279,9 @@ export class Restore extends Party {
 
   /** Has the next frame executed, if there is one. */
   #submit(): void {
+    while (this.#ready.length === 0 && this.#isSpooled && this.#damage === undefined) {
+      if (!this.#withSpool((spool) => this.#read(spool.take()))) return;
+    }
     this.#parts.room.give(this.#frame?.writer);
     this.#frame = this.#ready.shift();
     this.#tries = 0;
@@ -307,7 +334,7 @@ export class Restore extends Party {
       this.#again = Math.min(this.#again, id);
       this.#reason = status;
     } else if (isOutcome(status)) this.#outcomes.set(id, status);
-    else this.#fail(nameOf(status), 'the node takes no more items');
+    else this.#fail(nameOf(status), statusOf(status)?.message ?? 'no more items are taken');
   }
 
   /** All answers to a frame have come. */

@@ -81,7 +81,8 @@ export class NativeExchange implements Exchange {
   }
 
   #pause(paused: boolean): void {
-    if (this.#over || this.#paused === paused) return;
+    // Said again and again: each piece that still comes winds up the module's clock.
+    if (this.#over || !(paused || this.#paused)) return;
     this.#paused = paused;
     if (paused) this.#response.pause();
     else this.#response.resume();

@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { gzipSync } from 'node:zlib';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { firstVersionOf } from '../../../src/base/versionTime.js';
 import { BackupWriter } from '../../../src/log/backupWriter.js';
 import { NO_KEYS } from '../../../src/log/dataKeys.js';
@@ -33,10 +34,7 @@ function backupOf(timesMs: readonly number[]): Uint8Array {
   return Buffer.concat(pieces);
 }
 
-test.each([
-  { merge: true, restored: 2, refused: 2 },
-  { merge: false, restored: 4, refused: 0 },
-])('items from the future are not merged: $merge', ({ merge, restored, refused }) => {
+function rig(merge = false) {
   const loop = new Loop();
   const { gather, timers, store } = loop;
   const results: (Restored | RestoreFailure)[] = [];
@@ -53,9 +51,54 @@ test.each([
     room: new RestoreRoom(),
     done: (result) => results.push(result),
   });
+  return { restore, timers, results };
+}
+
+test.each([
+  { merge: true, restored: 2, refused: 2 },
+  { merge: false, restored: 4, refused: 0 },
+])('items from the future are not merged: $merge', ({ merge, restored, refused }) => {
+  const { restore, timers, results } = rig(merge);
   const nowMs = timers.nowMs();
   const skews = [-1, MAX_SKEW_MS, MAX_SKEW_MS + 1, 1e12];
   restore.take(backupOf(skews.map((skewMs) => nowMs + skewMs)), true);
   timers.settle();
   expect(results).toEqual([{ items: 4, restored, older: 0, expired: 0, refused }]);
+});
+
+describe('a body that comes faster than it is restored', () => {
+  const ITEMS = 60_000;
+  const PIECE_BYTES = 100_001;
+  const backup = backupOf(Array(ITEMS).fill(1));
+  afterEach(() => void vi.unstubAllEnvs());
+
+  /** Hands all of it over in one turn. */
+  function flood(body: Uint8Array): unknown[] {
+    const { restore, timers, results } = rig();
+    for (let at = 0; at < body.length; at += PIECE_BYTES) {
+      restore.take(body.subarray(at, at + PIECE_BYTES), false);
+    }
+    restore.take(new Uint8Array(0), true);
+    timers.settle();
+    return results;
+  }
+
+  test('waits for its turn', () => {
+    expect(flood(backup)).toMatchObject([{ items: ITEMS, restored: ITEMS }]);
+  });
+
+  test('is checked to its end', () => {
+    const message = expect.stringContaining(`its end is missing; ${ITEMS} items before`);
+    expect(flood(backup.subarray(0, -8))).toEqual([{ status: 'BAD_REQUEST', message }]);
+  });
+
+  test('is refused where it can not wait', () => {
+    vi.stubEnv('TMPDIR', '/dev/null');
+    const message = expect.stringContaining('ENOTDIR');
+    expect(flood(backup)).toEqual([{ status: 'TOO_LARGE', message }]);
+  });
+
+  test('is not taken for damaged if it is compressed', () => {
+    expect(flood(gzipSync(backup))).toMatchObject([{ message: expect.stringMatching(/unpack/) }]);
+  });
 });
