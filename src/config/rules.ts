@@ -96,6 +96,11 @@ function checkKeys(values: Values): void {
   );
 }
 
+function checkFsync(values: Values): void {
+  if (values.fsync !== 'always' || values['data-dir'] !== undefined) return;
+  throw new InputError('fsync always keeps nothing without a log. Set data-dir.');
+}
+
 /** A tier is compacted by whole files, so it should have some. */
 const TIER_FILES_MIN = 4;
 
@@ -122,4 +127,5 @@ export function checkRules(values: Values): void {
   checkRoom(values, 'max-pipelined');
   checkRoom(values, 'max-backpressure');
   checkKeys(values);
+  checkFsync(values);
 }

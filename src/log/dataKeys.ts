@@ -125,6 +125,16 @@ export class DataKeys {
   }
 
   /**
+   * The identity that damaged bytes stood for: a known one, or that of no key, of which half is
+   * still there. Else they are taken as they are.
+   */
+  meantBy(bytes: Uint8Array): Uint8Array {
+    const isLike = (id: Uint8Array): boolean =>
+      2 * id.filter((byte, at) => byte === bytes[at]).length >= KEY_ID_BYTES;
+    return [...this.#keys.map(({ id }) => id), NO_KEY].find(isLike) ?? bytes;
+  }
+
+  /**
    * The cipher of a file, or nothing when it is not encrypted. Throws `InputError` when the key
    * that it names is not known.
    */

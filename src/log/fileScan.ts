@@ -52,6 +52,8 @@ export class FileScan {
   problem = '';
   /** What the device said when it could not read a part of the file. */
   unreadable: string | undefined;
+  /** Whether a block was met that is whole, and that no known key opens. */
+  lacksKey = false;
   /** Where the next block would start; where the whole part of the file ends. */
   next = FILE_HEADER_BYTES;
 
@@ -87,8 +89,9 @@ export class FileScan {
   #cipherOf(device: Device, path: string, head: Uint8Array): FileCipher | 'lost' | undefined {
     if (!this.readable) return undefined;
     const { keyId, salt } = keyFieldsOf(head);
+    const { keys = NO_KEYS } = device;
     try {
-      return (device.keys ?? NO_KEYS).cipherOf(keyId, salt, path);
+      return keys.cipherOf(this.header ? keyId : keys.meantBy(keyId), salt, path);
     } catch (error) {
       // What a damaged header says about keys need not be true.
       if (this.header === undefined) return 'lost';
@@ -162,7 +165,10 @@ export class FileScan {
     this.recordsEnd = at + length;
     const block = openBlock(this.#raw, at, this.seed, offset);
     if (typeof block === 'string' || this.#cipher === undefined) return block;
-    if (this.#cipher === 'lost') return 'the block is encrypted, and nothing tells with which key';
+    if (this.#cipher === 'lost') {
+      this.lacksKey = true;
+      return 'the block is encrypted, and nothing tells with which key';
+    }
     const { number } = block;
     const plain = this.#cipher.open(this.#raw, at, this.recordsAt, this.recordsEnd, number);
     if (plain === undefined) return 'the block was not made with the key of its file';

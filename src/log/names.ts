@@ -31,3 +31,6 @@ export function numberIn(name: string): number | undefined {
 export function logPath(folder: string, number: number): string {
   return join(folder, logName(number));
 }
+
+/** Behind the name of a damaged file that was replaced. */
+export const DAMAGED_SUFFIX = '.damaged';

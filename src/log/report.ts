@@ -1,11 +1,11 @@
 /** What a log's folder holds, for people who look into it. It changes nothing. */
 
-import { InputError } from '../base/errors.js';
 import type { Device } from './device.js';
-import { readManifest, strangersIn } from './folder.js';
+import { strangersIn } from './folder.js';
+import { findManifest } from './foundManifest.js';
 import { surveyListed } from './listedFile.js';
 import type { Manifest } from './manifest.js';
-import { logName } from './names.js';
+import { DAMAGED_SUFFIX, logName } from './names.js';
 import type { Survey } from './survey.js';
 
 /** So often a log is read in which something is damaged. */
@@ -16,8 +16,10 @@ export interface FolderReport {
   readonly folder: string;
   /** The identity of the node, in hexadecimal digits. */
   readonly node: string;
+  /** What is wrong with the manifest; all files that are there were read then. */
+  readonly manifestProblem: string | undefined;
   readonly surveys: readonly Survey[];
-  /** Files that are named like the log's, but left over. */
+  /** Files that are named like the log's, but left over or set aside by a salvage. */
   readonly strangers: readonly string[];
 }
 
@@ -28,27 +30,25 @@ export interface FolderReport {
 export function reportOn(device: Device, folder: string): FolderReport {
   const whole = new Map<number, Survey>();
   for (let tries = 1; ; tries++) {
-    const manifest = readManifest(device, folder);
-    if (manifest === undefined) throw new InputError(`there is no log in ${folder}`);
+    const { manifest, problem: manifestProblem } = findManifest(device, folder);
     const surveys = manifest.files.map((file) => {
       return whole.get(file.number) ?? surveyListed(device, folder, file, manifest);
     });
     const isDamaged = surveys.some(({ condition }) => condition === 'damaged');
-    if (!isDamaged || tries === TRIES) return reportOf(device, folder, manifest, surveys);
+    if (!isDamaged || tries === TRIES) {
+      const node = Buffer.from(manifest.node).toString('hex');
+      const strangers = leftIn(device, folder, manifest);
+      return { folder, node, manifestProblem, surveys, strangers };
+    }
     for (const survey of surveys) {
       if (survey.condition === 'whole') whole.set(survey.number, survey);
     }
   }
 }
 
-function reportOf(
-  device: Device,
-  folder: string,
-  manifest: Manifest,
-  surveys: readonly Survey[],
-): FolderReport {
-  const strangers = strangersIn(device, folder, manifest).map(logName);
-  return { folder, node: Buffer.from(manifest.node).toString('hex'), surveys, strangers };
+function leftIn(device: Device, folder: string, manifest: Manifest): string[] {
+  const setAside = device.list(folder).filter((name) => name.endsWith(DAMAGED_SUFFIX));
+  return [...strangersIn(device, folder, manifest).map(logName), ...setAside];
 }
 
 /** What there is to say about the state of one file. */

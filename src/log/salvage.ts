@@ -12,22 +12,19 @@ import type { Clock } from '../base/clock.js';
 import { InputError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { BLOCK_HEADER_BYTES, FLAG_LAST } from './block.js';
-import { LogDamage } from './damage.js';
 import type { Device } from './device.js';
-import { FILE_HEADER_BYTES, type FileHeader, NODE_BYTES, SALT_BYTES } from './fileHeader.js';
+import { FILE_HEADER_BYTES, SALT_BYTES } from './fileHeader.js';
 import { FileScan } from './fileScan.js';
-import { readManifest, replaceManifest } from './folder.js';
-import { readHead, surveyListed } from './listedFile.js';
+import { replaceManifest } from './folder.js';
+import { findManifest } from './foundManifest.js';
+import { surveyListed } from './listedFile.js';
 import { LogFile } from './logFile.js';
 import type { Manifest, ManifestFile } from './manifest.js';
-import { GAP, logName, logPath, numberIn } from './names.js';
+import { DAMAGED_SUFFIX, GAP, logName, logPath } from './names.js';
 import { RecordWalk } from './record.js';
 import { replaceFile } from './replacedFile.js';
 import type { Survey } from './survey.js';
 import { bytesBehind, eachWhole, findBeyond } from './tail.js';
-
-/** Behind the name of a damaged file that was replaced. */
-const DAMAGED_SUFFIX = '.damaged';
 
 /** What was done about one file. */
 export interface Salvaged {
@@ -60,13 +57,14 @@ export interface SalvageParts {
   readonly random: Random;
 }
 
-/** Repairs the log in a folder that the caller has locked. */
+/** Repairs the log in a folder that the caller has locked. Throws `InputError` without its key. */
 export function salvageFolder(parts: SalvageParts, folder: string): SalvageReport {
   const { device } = parts;
   const found = findManifest(device, folder);
   let { manifest } = found;
   const surveys = manifest.files.map((file) => surveyListed(device, folder, file, found.manifest));
   const damaged = surveys.filter(({ condition }) => condition === 'damaged');
+  for (const { ours, number } of damaged) if (ours) demandKey(device, logPath(folder, number));
   const isWhole = found.problem === undefined && damaged.length === 0;
   if (!isWhole) replaceFile(device, folder, GAP, new Uint8Array(0));
   if (found.problem !== undefined) replaceManifest(device, folder, manifest);
@@ -81,6 +79,26 @@ export function salvageFolder(parts: SalvageParts, folder: string): SalvageRepor
     salvaged.push({ name, problem, ...kept, keptAs: setAside(device, folder, name) });
   }
   return { manifestProblem: found.problem, files: salvaged };
+}
+
+/** A damaged header asks for no key; but whole blocks must not be given up for want of one. */
+function demandKey(device: Device, path: string): void {
+  const scan = scanOf(device, path);
+  if (scan.header === undefined) findBeyond(scan, 0);
+  scan.close();
+  if (!scan.lacksKey) return;
+  throw new InputError(
+    `${path} seems to be encrypted with a key that was not given. Give the file with it as ` +
+      'data-key-file, or move this one away to go on without it',
+  );
+}
+
+/** Opens a damaged file so that its blocks can be told, if anything of its header allows that. */
+function scanOf(device: Device, path: string): FileScan {
+  const scan = new FileScan(device, path);
+  const { header, readable } = scan;
+  if (header === undefined && readable && findBeyond(scan, 0).blocks === 0) scan.trustStoredSeed();
+  return scan;
 }
 
 /** Puts the next file in the place of a damaged one: files stand in the order of their ages. */
@@ -106,65 +124,22 @@ function endOf(file: ManifestFile, survey: Survey | undefined): ManifestFile {
   return { ...file, end: survey.end, summary: survey.summary };
 }
 
-function findManifest(
-  device: Device,
-  folder: string,
-): { manifest: Manifest; problem: string | undefined } {
-  try {
-    const manifest = readManifest(device, folder);
-    if (manifest !== undefined) return { manifest, problem: undefined };
-  } catch (error) {
-    if (!(error instanceof LogDamage)) throw error;
-    return { manifest: gatherManifest(device, folder), problem: error.place.reason };
-  }
-  throw new InputError(`there is no log in ${folder}`);
-}
-
-/** A manifest of all log files in a folder. */
-function gatherManifest(device: Device, folder: string): Manifest {
-  const numbers = device.list(folder).map(numberIn);
-  const found = numbers
-    .filter((number) => number !== undefined)
-    .map((number) => ({ number, header: readHead(device, folder, number).header }))
-    .sort((a, b) => placeOf(a) - placeOf(b));
-  const next = Math.max(0, ...found.map(({ number }) => number)) + 1;
-  const nodes = found.flatMap(({ header }) => (typeof header === 'string' ? [] : [header.node]));
-  const files = found.map(({ number }) => ({ number }));
-  return { node: commonest(nodes), next, floor: 0n, files };
-}
-
-/**
- * Where a file stands among others. One that was compacted stands before the file that was begun
- * when the log was divided for it, whose number is one lower: see `compactor.ts`.
- */
-function placeOf({ number, header }: { number: number; header: FileHeader | string }): number {
-  const isCompacted = typeof header === 'object' && header.purpose === 'compacted';
-  return isCompacted ? number - 1.5 : number;
-}
-
-/** The node that most files are of: others may have got among them. */
-function commonest(nodes: readonly Uint8Array[]): Uint8Array {
-  const count = (node: Uint8Array): number =>
-    nodes.filter((each) => Buffer.compare(each, node) === 0).length;
-  const none = new Uint8Array(NODE_BYTES);
-  return nodes.reduce((best, node) => (count(node) > count(best) ? node : best), none);
-}
-
 /** Copies what is whole of a damaged file into a new one. */
 function rewrite(
   parts: SalvageParts,
   folder: string,
   survey: Survey,
-  { next: number, node }: Manifest,
+  { next: number, node, files }: Manifest,
 ): Kept {
   const { device, clock, random } = parts;
   const salt = random.bytes(SALT_BYTES);
   const purpose = survey.purpose ?? 'feed';
   const madeMs = clock.nowMs();
   const file = LogFile.create(device, folder, { purpose, number, node, salt, madeMs });
-  const scan = new FileScan(device, logPath(folder, survey.number));
+  const scan = scanOf(device, logPath(folder, survey.number));
+  const listed = files.find((one) => one.number === survey.number);
   try {
-    const lostBytes = copyWhole(scan, file);
+    const lostBytes = copyWhole(scan, file, listed?.end ?? 0);
     file.finish();
     return { into: logName(number), keptRecords: file.summary.records, lostBytes };
   } finally {
@@ -174,9 +149,7 @@ function rewrite(
 }
 
 /** Copies the records of all whole blocks; returns how many bytes are in none. */
-function copyWhole(scan: FileScan, file: LogFile): number {
-  const { header, readable } = scan;
-  if (header === undefined && readable && findBeyond(scan, 0).blocks === 0) scan.trustStoredSeed();
+function copyWhole(scan: FileScan, file: LogFile, listedEnd: number): number {
   const walk = new RecordWalk();
   let end = FILE_HEADER_BYTES + bytesBehind(scan, FILE_HEADER_BYTES);
   let kept = FILE_HEADER_BYTES;
@@ -189,5 +162,5 @@ function copyWhole(scan: FileScan, file: LogFile): number {
     while (walk.next()) file.add(scan.bytes.subarray(walk.at, walk.at + walk.size));
     file.flush();
   });
-  return end - kept;
+  return Math.max(end, listedEnd) - kept;
 }

@@ -64,6 +64,17 @@ describe('orlop log', () => {
     expect((await orlop(['log', 'verify', folder])).code).toBe(0);
   });
 
+  it('reads the files of a manifest that is damaged', async () => {
+    truncateSync(join(folder, 'MANIFEST'), 20);
+    const { code, stdout } = await orlop(['log', 'verify', folder]);
+    expect([code, stdout]).toEqual([1, expect.stringMatching(/MANIFEST is damaged.*01\.orlop/s)]);
+  });
+
+  it('is missed by who wants each change on disk', async () => {
+    const stderr = expect.stringContaining('Set data-dir');
+    expect(await orlop(['config', '--fsync', 'always'])).toMatchObject({ code: 2, stderr });
+  });
+
   it('says where there is no log', async () => {
     const { code, stderr } = await orlop(['log', 'inspect', join(folder, 'nowhere')]);
     expect(code).toBe(2);

@@ -61,12 +61,16 @@ function documentOf(survey: Survey): object {
 }
 
 function show(report: FolderReport, flags: LogFlags, shell: Shell): void {
-  const { folder, node, surveys, strangers } = report;
+  const { folder, node, manifestProblem, surveys, strangers } = report;
   if (flags.json) {
-    say(shell, jsonText({ folder, node, strangers, files: surveys.map(documentOf) }));
+    say(
+      shell,
+      jsonText({ folder, node, manifestProblem, strangers, files: surveys.map(documentOf) }),
+    );
     return;
   }
   say(shell, `log of node ${node} in ${folder}`);
+  if (manifestProblem !== undefined) say(shell, `MANIFEST is damaged: ${manifestProblem}`);
   say(shell, columns([[...HEADS, 'STATE'], ...surveys.map(rowOf)]));
   for (const name of strangers) say(shell, `${name} is left over and does not count`);
 }
@@ -79,7 +83,7 @@ function verify(folder: string, flags: LogFlags, shell: Shell): void {
   const report = reportOn(deviceOf(flags), folder);
   show(report, flags, shell);
   const damaged = report.surveys.filter(({ condition }) => condition === 'damaged');
-  if (damaged.length > 0) shell.exitCode = EXIT.negative;
+  if (damaged.length > 0 || report.manifestProblem !== undefined) shell.exitCode = EXIT.negative;
 }
 
 function salvage(folder: string, flags: LogFlags, shell: Shell): void {
@@ -102,7 +106,7 @@ function linesOf({ manifestProblem, files }: SalvageReport): string[] {
 }
 
 function lineOf({ name, problem, into, keptRecords, lostBytes, keptAs }: Salvaged): string {
-  const kept = `${keptRecords} records are now in ${into}, ${lostBytes} bytes are lost`;
+  const kept = `${keptRecords} records are now in ${into}, at least ${lostBytes} bytes are lost`;
   const parts = [problem, into === undefined ? 'nothing takes its place' : kept];
   if (keptAs !== undefined) parts.push(`the file is kept as ${keptAs}`);
   return `${name}: ${parts.join('; ')}`;

@@ -94,7 +94,7 @@ test('zeros that were written ahead are not lost with a damaged file', () => {
 });
 
 test('a file with a damaged header is read all the same', () => {
-  for (const at of [0, 12, 40, 124, 127]) {
+  for (const at of [0, 12, 40, 70, 124, 127]) {
     const folder = newFolder();
     makeLog(folder);
     flip(logPath(folder, 1), at);
@@ -102,6 +102,17 @@ test('a file with a damaged header is read all the same', () => {
     expect(salvaged?.lostBytes).toBe(0);
     expect(readKeys(folder, 4).keys).toEqual(['key 10', 'key 11', 'key 12']);
   }
+});
+
+test.each([70, 100])('an encrypted one, damaged at %i, is read with its key only', (at) => {
+  const folder = newFolder();
+  const device = encryptedDevice(new DataKeys([systemRandom.bytes(KEY_BYTES)]));
+  fileOf(folder, 1, [[putRecord(1)], [putRecord(2)]], device).close();
+  replaceManifest(systemDevice, folder, { node, next: 2, floor: 0n, files: [{ number: 1 }] });
+  flip(logPath(folder, 1), at);
+  expect(() => salvageFolder(PARTS, folder)).toThrow('data-key-file');
+  expect(salvageFolder({ ...PARTS, device }, folder).files).toMatchObject([{ keptRecords: 2 }]);
+  expect(reportOn(device, folder).strangers).toEqual(['0000000001.orlop.damaged']);
 });
 
 test('a file that is cut short within its header, or empty, is replaced by an empty one', () => {
@@ -186,7 +197,7 @@ test('a file that is shorter than the manifest says is damaged, also between blo
   expect(conditions(folder)[2]).toBe('0000000003.orlop whole');
   truncateSync(logPath(folder, 3), end - 96);
   expect(conditions(folder)[2]).toBe('0000000003.orlop damaged');
-  expect(salvageFolder(PARTS, folder).files).toMatchObject([{ keptRecords: 2 }]);
+  expect(salvageFolder(PARTS, folder).files).toMatchObject([{ keptRecords: 2, lostBytes: 96 }]);
   expect(conditions(folder).join()).not.toContain('damaged');
 });
 
@@ -214,7 +225,7 @@ test('a manifest is made anew from the files that are there', () => {
   const folder = newFolder();
   makeLog(folder);
   truncateSync(`${folder}/MANIFEST`, 30);
-  expect(() => reportOn(systemDevice, folder)).toThrow(/salvage/);
+  expect(reportOn(systemDevice, folder).manifestProblem).toMatch(/^the manifest/);
   expect(salvageFolder(PARTS, folder).manifestProblem).toBe('the manifest is not whole');
   const manifest = readManifest(systemDevice, folder);
   expect(manifest).toMatchObject({ next: 4, node });
