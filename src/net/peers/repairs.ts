@@ -262,6 +262,7 @@ export class Repairs {
     const isShared = this.#sharedWith(id, cluster, number);
     if (isShared === undefined) return false;
     const beganMs = clock.monotonicMs();
+    const { round } = this.soundness;
     compareWith(
       {
         ...this.#repairParts(id),
@@ -276,11 +277,12 @@ export class Repairs {
       },
       (report) => {
         this.#running = false;
-        if (report.complete) {
+        const counts = report.complete && round === this.soundness.round;
+        if (counts) {
           this.#backlog.compared(id, beganMs);
           this.soundness.tookFrom(id);
         }
-        if (report.complete && report.aheadMs === Number.POSITIVE_INFINITY) {
+        if (counts && report.aheadMs === Number.POSITIVE_INFINITY) {
           done();
           this.soundness.compared(id, report.sound);
         }

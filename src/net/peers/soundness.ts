@@ -56,6 +56,7 @@ export class Soundness {
   /** What was here before has a gap, so that it is not enough to have founded the cluster. */
   readonly #hadGap: boolean;
   #dueMs = 0;
+  #round = 0;
 
   constructor(parts: SoundnessParts) {
     this.#parts = parts;
@@ -76,8 +77,14 @@ export class Soundness {
     this.#parts.reach.doubts.setBehind(false);
   }
 
+  /** A comparison counts only if this is the same at its end as when it began. */
+  get round(): number {
+    return this.#round;
+  }
+
   /** No comparison so far counts. */
   #doubt(): void {
+    this.#round++;
     this.#recovery = new Recovery();
     this.#givers.clear();
     this.#parts.reach.doubts.setLost(true);

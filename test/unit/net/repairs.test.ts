@@ -164,6 +164,18 @@ describe('a node that compares itself', () => {
     expect([scene.a.held('key'), isWhole(scene)]).toEqual([FIRST, true]);
   });
 
+  test('does so again when it has gone over to another cluster meanwhile', async () => {
+    const scene = new Scene();
+    const { soundness } = scene.repairs;
+    scene.beforeDigest = vi.fn().mockImplementationOnce(() => soundness.lose());
+    scene.pass(2_000);
+    await scene.compared(1);
+    expect(soundness.mayLackFrom('b')).toBe(true);
+    scene.pass(5_000);
+    await scene.compared(2);
+    expect(soundness.mayLackFrom('b')).toBe(false);
+  });
+
   test('waits while it could not keep what it gets', async () => {
     const scene = new Scene();
     scene.b.merge('key', FIRST);
