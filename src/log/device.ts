@@ -11,14 +11,18 @@ import {
   fsyncSync,
   ftruncateSync,
   mkdirSync,
+  mkdtempSync,
   openSync,
   readdirSync,
   readSync,
   renameSync,
+  rmSync,
   statfsSync,
   unlinkSync,
   writeSync,
 } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { codeOf, messageOf } from '../base/errors.js';
 import type { DataKeys } from './dataKeys.js';
 
@@ -141,6 +145,16 @@ export const systemDevice: Device = {
 /** The files of this machine, encrypted with these keys where the log writes them. */
 export function encryptedDevice(keys: DataKeys): Device {
   return { ...systemDevice, keys };
+}
+
+/** A file under `TMPDIR` without a name: nobody else opens it, and closing removes it. */
+export function namelessFile(): DeviceFile {
+  const folder = mkdtempSync(join(tmpdir(), 'orlop-'));
+  try {
+    return systemDevice.create(join(folder, 'file'));
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 }
 
 /** Removes those of the files that are there. */

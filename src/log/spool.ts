@@ -1,29 +1,22 @@
 /**
- * What has come of a backup before there is room for it, first in, first out. It is in a file of the
- * folder for temporary files that has no name, so nobody opens it and it ends with the process.
- * The file is never synced: as a rule it lives in the kernel's cache alone.
+ * What has come of a backup before there is room for it, first in, first out. Its file is never
+ * synced: as a rule it lives in the kernel's cache alone.
  */
-import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { type DeviceFile, writeFully } from './device.js';
 
 const PIECE_BYTES = 128 * 1024;
 
-function namelessFile(): number {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-'));
-  try {
-    return openSync(join(folder, 'spool'), 'wx+', 0o600);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
-}
-
-/** See the top of this file. Making and using one throws what the file system throws. */
+/** See the top of this file. Throws what its file throws. */
 export class Spool {
-  readonly #file = namelessFile();
+  readonly #file: DeviceFile;
   readonly #piece = new Uint8Array(PIECE_BYTES);
   #from = 0;
   #to = 0;
+
+  /** `file` is empty, and the spool's from now on. */
+  constructor(file: DeviceFile) {
+    this.#file = file;
+  }
 
   /** Whether all that was added was taken. */
   get isEmpty(): boolean {
@@ -33,22 +26,20 @@ export class Spool {
   /** Adds bytes at the end. */
   add(bytes: Uint8Array): void {
     if (this.isEmpty) [this.#from, this.#to] = [0, 0];
-    for (let at = 0; at < bytes.length; ) {
-      at += writeSync(this.#file, bytes, at, bytes.length - at, this.#to + at);
-    }
+    writeFully(this.#file, bytes, this.#to);
     this.#to += bytes.length;
   }
 
   /** Takes some of the oldest bytes, as a view that holds until the next call. */
   take(): Uint8Array {
     const wanted = Math.min(PIECE_BYTES, this.#to - this.#from);
-    const length = readSync(this.#file, this.#piece, 0, wanted, this.#from);
+    const length = this.#file.read(this.#piece, 0, wanted, this.#from);
     this.#from += length;
     return this.#piece.subarray(0, length);
   }
 
-  /** Gives the room back. */
+  /** Closes the file. */
   close(): void {
-    closeSync(this.#file);
+    this.#file.close();
   }
 }

@@ -15,7 +15,8 @@ import { Backup } from './backup.js';
 import type { Exchange, Reply, ReplyStream } from './exchange.js';
 import { mergeObstacle } from './obstacles.js';
 import { jsonReply, methodReply, statusReply } from './replies.js';
-import { Restore, RestoreRoom } from './restore.js';
+import { Restore } from './restore.js';
+import { RestoreRoom } from './restoreRoom.js';
 
 /** The path under which these lie. */
 export const CACHE_PATH = '/cache/';

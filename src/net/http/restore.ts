@@ -16,12 +16,13 @@ import type { Clock } from '../../base/clock.js';
 import { codeOf, messageOf } from '../../base/errors.js';
 import type { Timers } from '../../base/timers.js';
 import { timeOf } from '../../base/versionTime.js';
-import { BackupReader, READ_BYTES } from '../../log/backupReader.js';
+import { BackupReader } from '../../log/backupReader.js';
 import type { DataKeys } from '../../log/dataKeys.js';
+import { namelessFile } from '../../log/device.js';
 import type { RecordWalk } from '../../log/record.js';
 import { Spool } from '../../log/spool.js';
 import { AnswerReader } from '../../protocol/answerReader.js';
-import { FrameWriter } from '../../protocol/frameWriter.js';
+import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
@@ -29,11 +30,8 @@ import { FLAG_EXPIRY, FLAG_VERSION, OP_MERGE, OP_SET } from '../../protocol/wire
 import type { Gather } from '../gather.js';
 import { Party } from '../party.js';
 import type { BodyFlow } from './exchange.js';
+import { FRAME_BYTES, READY_MAX, type RestoreRoom } from './restoreRoom.js';
 
-/** A frame is executed when it has this many bytes. */
-const FRAME_BYTES = 128 * 1024;
-/** Its memory is used again unless it has grown beyond this. */
-const KEEP_BYTES = 2 * FRAME_BYTES;
 /** Until what could not be set is asked for again … */
 const AGAIN_MS = 10;
 /** … at most so often, one after the other. */
@@ -46,11 +44,6 @@ const PASSING: Readonly<Record<number, string>> = {
   // It may have been set; to set it twice does no harm.
   [STATUS.UNDECIDED]: 'too few owners are known to have some items',
 };
-
-/** While so many frames wait, no more of the body is looked at. */
-const READY_MAX = 8;
-/** Frames that are kept to be used again: those, and what one more piece makes. */
-const FRAMES_KEPT = 16;
 
 /** What became of the items of a backup. */
 export interface Restored {
@@ -93,28 +86,6 @@ export interface RestoreParts {
   /** Nobody else uses it meanwhile. */
   readonly room: RestoreRoom;
   readonly done: (result: Restored | RestoreFailure) => void;
-}
-
-/**
- * Memory that one restoration after the other uses: a backup comes in many parts, and what each
- * would leave behind grows faster than it is collected.
- */
-export class RestoreRoom {
-  /** What has come and was not read yet. */
-  readonly bytes = new Uint8Array(READ_BYTES);
-  readonly #frames: FrameWriter[] = [];
-
-  /** An empty frame. */
-  take(): FrameWriter {
-    return this.#frames.pop() ?? new FrameWriter(KEEP_BYTES);
-  }
-
-  /** Takes a frame back that nobody reads any more. */
-  give(frame: FrameWriter | undefined): void {
-    if (frame === undefined || this.#frames.length >= FRAMES_KEPT) return;
-    frame.clear(KEEP_BYTES);
-    this.#frames.push(frame);
-  }
 }
 
 /** One backup on its way back; see the top of this file. */
@@ -196,7 +167,11 @@ export class Restore extends Party {
     if (!isEarly) this.#read(piece);
     else if (!this.#withSpool((spool) => spool.add(piece))) return;
     this.#balance();
-    if (this.#frame === undefined) this.#submit();
+    this.#goOn();
+  }
+
+  #goOn(): void {
+    if (!this.#over && this.#frame === undefined) this.#submit();
   }
 
   get #isSpooled(): boolean {
@@ -206,7 +181,7 @@ export class Restore extends Party {
   /** False when the spool has failed, and with it the restoration. */
   #withSpool(work: (spool: Spool) => void): boolean {
     try {
-      this.#spool ??= new Spool();
+      this.#spool ??= new Spool(namelessFile());
       work(this.#spool);
     } catch (error) {
       const why = `the body comes faster than it is restored, and can't wait (${codeOf(error)})`;
@@ -273,20 +248,20 @@ export class Restore extends Party {
 
   /** Reads on only while nothing waits. */
   #balance(): void {
-    if (this.#ready.length > 0 || this.#frame !== undefined) this.#flow?.pause();
+    if (this.#ready.length > 0 || this.#frame !== undefined || this.#isSpooled) this.#flow?.pause();
     else this.#flow?.resume();
   }
 
   /** Has the next frame executed, if there is one. */
   #submit(): void {
-    while (this.#ready.length === 0 && this.#isSpooled && this.#damage === undefined) {
-      if (!this.#withSpool((spool) => this.#read(spool.take()))) return;
-    }
+    const isDue = this.#ready.length === 0 && this.#isSpooled && this.#damage === undefined;
+    if (isDue && !this.#withSpool((spool) => this.#read(spool.take()))) return;
     this.#parts.room.give(this.#frame?.writer);
     this.#frame = this.#ready.shift();
     this.#tries = 0;
     if (this.#frame !== undefined) this.#execute(this.#frame, 0);
     else if (this.#damage !== undefined) this.#fail('BAD_REQUEST', this.#damage);
+    else if (this.#isSpooled) this.#parts.timers.soon(() => this.#goOn());
     else if (this.#whole) this.#finish();
     else this.#balance();
   }

@@ -3,12 +3,8 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { firstVersionOf } from '../../../src/base/versionTime.js';
 import { BackupWriter } from '../../../src/log/backupWriter.js';
 import { NO_KEYS } from '../../../src/log/dataKeys.js';
-import {
-  Restore,
-  type Restored,
-  type RestoreFailure,
-  RestoreRoom,
-} from '../../../src/net/http/restore.js';
+import { Restore, type Restored, type RestoreFailure } from '../../../src/net/http/restore.js';
+import { RestoreRoom } from '../../../src/net/http/restoreRoom.js';
 import { Loop } from './support/loop.js';
 
 const MAX_SKEW_MS = 500;
