@@ -263,7 +263,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     find: '?.lacking === false',
     replace: '?.lacking !== true',
     what: 'who does not know yet where its changes go is hauled from',
-    from: 41,
+    from: 160,
   },
   'lower-epoch-accepted': {
     scenario: 'leading',
