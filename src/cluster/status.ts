@@ -3,8 +3,13 @@
  * is not as it should be. A pure function of what is known.
  */
 import { shared } from '../ring/bounds.js';
-import type { Configuration, Member } from '../ring/configuration.js';
-import { givesUp, memberOf, membersOf } from '../ring/configuration.js';
+import {
+  type Configuration,
+  givesUp,
+  type Member,
+  memberOf,
+  membersOf,
+} from '../ring/configuration.js';
 import { loadsOf, type Placement } from '../ring/placement.js';
 import type { NodeFigures } from './figures.js';
 import type { SplittingDocument } from './splitting.js';
@@ -185,7 +190,7 @@ function estranged({ figures, configuration }: StatusSources): string[] {
   return [...figures].flatMap(([id, { cluster }]) => {
     if (cluster === undefined || cluster === configuration?.cluster) return [];
     if (cluster !== '') return [`${id} is in another cluster of the same name`];
-    const isMember = configuration?.layout.members.some((member) => member.id === id);
+    const isMember = configuration && memberOf(configuration.layout, id) !== undefined;
     return isMember ? [`${id} has lost its memory, and is not readmitted yet`] : [];
   });
 }

@@ -104,6 +104,7 @@ describe('what is said of this node', () => {
   it('again and again by another process shows that the name is used twice', () => {
     const roster = new Roster(facts('a', '00000000000000ff'), clock);
     for (let round = 0; round < 3; round++) {
+      expect(roster.rival).toBeUndefined();
       roster.merge(record('alive', roster.self.incarnation + 1, 'a'));
     }
     expect(roster.rival?.id).toBe(roster.self.id);
