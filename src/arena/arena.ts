@@ -102,7 +102,7 @@ export class Arena {
       module: loadCore(options.build ?? 'release'),
       geometry,
     };
-    askForHugePages(handle.memory);
+    askForHugePages(handle.memory, geometry.storeBytes);
     const core = instantiateCore(handle.module, handle.memory);
     format(core, geometry, options);
     if (geometry.feedBytes > 0) placeForgotten(core, handle);

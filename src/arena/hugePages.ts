@@ -18,10 +18,14 @@ const LEAST_BYTES = 64 * 1024 * 1024;
 
 type Madvise = (at: Uint8Array, bytes: number, advice: number) => number;
 
-/** Asks the system to back a large memory by huge pages; whether it agreed. */
-export function askForHugePages({ buffer }: WasmMemory): boolean {
-  if (process.platform !== 'linux' || buffer.byteLength < LEAST_BYTES) return false;
-  return loadMadvise()?.(new Uint8Array(buffer), buffer.byteLength, MADV_HUGEPAGE) === 0;
+/**
+ * Asks the system to back the first `bytes` of a memory by huge pages, if they are many; whether it
+ * agreed. Of a huge page all is resident once a byte is used, so they are not for buffers that
+ * mostly stay empty.
+ */
+export function askForHugePages({ buffer }: WasmMemory, bytes = buffer.byteLength): boolean {
+  if (process.platform !== 'linux' || bytes < LEAST_BYTES) return false;
+  return loadMadvise()?.(new Uint8Array(buffer), bytes, MADV_HUGEPAGE) === 0;
 }
 
 function loadMadvise(): Madvise | undefined {

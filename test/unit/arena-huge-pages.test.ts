@@ -16,12 +16,13 @@ function askedBytes(): number {
 }
 
 describe.runIf(process.platform === 'linux')('huge pages', () => {
-  it('are asked for where an arena is large', () => {
+  it('are asked for where an arena is large, but not for the buffers of its lanes', () => {
     const before = askedBytes();
     const small = Arena.create({ memoryBytes: 16 * MIB, lanes: 1, maxValueBytes: 65_536 });
     expect(askedBytes()).toBe(before);
     const large = Arena.create({ memoryBytes: 128 * MIB, lanes: 1, maxValueBytes: 65_536 });
-    expect(askedBytes() - before).toBe(large.handle.memory.buffer.byteLength);
+    expect(askedBytes() - before).toBe(128 * MIB);
+    expect(large.handle.memory.buffer.byteLength).toBeGreaterThan(130 * MIB);
     expect(small.handle.memory.buffer.byteLength).toBeLessThan(64 * MIB);
   });
 });
