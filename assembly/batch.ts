@@ -3,40 +3,43 @@
  * `cleaner.ts` what `group.ts` is for requests.
  *
  *   slot, 24 bytes   0 item u32 | 4 bucket u32 | 8 hash u64 | 16 entry seen u32
+ *                    20 where the ghost would remember it u32
  */
-import { LINE_BYTES } from "./layout";
 import { OVERFLOW_TOUCHED } from "./group";
-import { bucketOf, candidateIn, overflowOf } from "./table";
+import { bucketOf, candidateIn, overflowOf, touchBucket } from "./table";
+import { floorOf } from "./version";
 import { ghostLine } from "./ghost";
-import { hashOfItem } from "./hash";
-import { isHaunted } from "./policy";
+import { hashKey } from "./hash";
+import { itemKeyAt, itemKeyLength } from "./item";
 
 export const CLEAN_BATCH: u32 = 64;
 export const BATCH_SLOT_BYTES: u32 = 24;
 const BATCH_BUCKET: u32 = 4;
 export const BATCH_HASH: u32 = 8;
 export const BATCH_ENTRY: u32 = 16;
+const BATCH_GHOST: u32 = 20;
 
 /** Where the touching loop leaves what it loads, so that it is loaded. */
 let sink: u64 = 0;
 
-/** Puts an item into a slot. */
+/** Puts an item into a slot; it is `haunted` if the ghost remembers what is evicted there. */
 @inline
-export function writeSlot(slot: u32, item: u32): void {
-  const hash = hashOfItem(item);
+export function writeSlot(slot: u32, item: u32, haunted: bool): void {
+  const hash = hashKey(itemKeyAt(item), itemKeyLength(item));
   store<u32>(slot, item);
   store<u32>(slot, bucketOf(hash), BATCH_BUCKET);
   store<u64>(slot, hash, BATCH_HASH);
+  store<u32>(slot, haunted ? ghostLine(hash) : slot, BATCH_GHOST);
 }
 
-/** Touches the buckets where entries may be, and where the ghost will remember what is evicted. */
-export function touchBatch(first: u32, end: u32, pool: u32): void {
-  const haunted = isHaunted(pool);
+/** Touches the buckets where entries may be, the ghost, and the floors that evictions raise. */
+export function touchBatch(first: u32, end: u32): void {
   let seen: u64 = 0;
   for (let at = first; at < end; at += BATCH_SLOT_BYTES) {
-    const bucket = load<u32>(at, BATCH_BUCKET);
-    seen += load<u64>(bucket) + load<u64>(bucket + LINE_BYTES);
-    if (haunted) seen += load<u64>(ghostLine(load<u64>(at, BATCH_HASH)));
+    seen += touchBucket(load<u32>(at, BATCH_BUCKET)) + load<u64>(load<u32>(at, BATCH_GHOST));
+  }
+  for (let at = first; at < end; at += BATCH_SLOT_BYTES) {
+    seen += load<u64>(floorOf(load<u64>(at, BATCH_HASH)));
   }
   sink = seen;
   if (first == end) return;
@@ -62,8 +65,7 @@ function touchNext(first: u32, open: u64): u64 {
   }
   let seen: u64 = 0;
   for (open = going; open != 0; open &= open - 1) {
-    const bucket = load<u32>(first + u32(ctz(open)) * BATCH_SLOT_BYTES, BATCH_BUCKET);
-    seen += load<u64>(bucket) + load<u64>(bucket + LINE_BYTES);
+    seen += touchBucket(load<u32>(first + u32(ctz(open)) * BATCH_SLOT_BYTES, BATCH_BUCKET));
   }
   sink = seen;
   return going;

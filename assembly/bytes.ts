@@ -37,24 +37,30 @@ export function copyBytes(to: u32, from: u32, length: u32): void {
 /** Whether `length` bytes at `a` and at `b` are the same. */
 @inline
 export function sameBytes(a: u32, b: u32, length: u32): bool {
-  const tail = length - 16;
-  if (tail > 16) return sameWords(a, b, length);
-  const heads = v128.xor(v128.load(a), v128.load(b));
-  return !v128.any_true(v128.or(heads, v128.xor(v128.load(a + tail), v128.load(b + tail))));
+  return difference(a, b, length) == 0;
 }
 
-function sameWords(a: u32, b: u32, length: u32): bool {
-  let i: u32 = 0;
-  for (; i + 8 <= length; i += 8) {
-    if (load<u64>(a + i) != load<u64>(b + i)) return false;
+/** 0 if they are. To branch on, this is fewer instructions than a truth. */
+@inline
+export function difference(a: u32, b: u32, length: u32): u64 {
+  if (length - 8 <= 8) return unlike8(a, b, 0) | unlike8(a, b, length - 8);
+  if (length - 16 > 16) return differenceOfWords(a, b, length);
+  const tail = length - 16;
+  const heads = v128.xor(v128.load(a), v128.load(b));
+  return u64(v128.any_true(v128.or(heads, v128.xor(v128.load(a + tail), v128.load(b + tail)))));
+}
+
+@inline
+function unlike8(a: u32, b: u32, at: u32): u64 {
+  return load<u64>(a + at) ^ load<u64>(b + at);
+}
+
+function differenceOfWords(a: u32, b: u32, length: u32): u64 {
+  let unlike: u64 = 0;
+  if (length < 8) {
+    for (let i: u32 = 0; i < length; i++) unlike |= load<u8>(a + i) ^ load<u8>(b + i);
+    return unlike;
   }
-  if (length & 4) {
-    if (load<u32>(a + i) != load<u32>(b + i)) return false;
-    i += 4;
-  }
-  if (length & 2) {
-    if (load<u16>(a + i) != load<u16>(b + i)) return false;
-    i += 2;
-  }
-  return !(length & 1) || load<u8>(a + i) == load<u8>(b + i);
+  for (let i: u32 = 0; unlike == 0 && i < length - 8; i += 8) unlike = unlike8(a, b, i);
+  return unlike | unlike8(a, b, length - 8);
 }

@@ -1,9 +1,10 @@
 /**
  * A chain without room. While nothing living has to go it grows by an overflow bucket. In a full
  * arena that would never end: every chain is long at some time, buckets stay, and the table would
- * eat the store at half its load. So there a chain grows only while the table as a whole is well
- * used, and else gives up the item that would have gone next: as a chain holds items of all ages,
- * its oldest is nearly the oldest of all, and hardly any request notices.
+ * eat the store at half its load, with twice as many buckets to search for each key. So there a
+ * chain grows only while the table as a whole is well used, and else gives up the item that would
+ * have gone next: as a chain holds items of all ages, its oldest is nearly the oldest of all, and
+ * hardly any request notices.
  */
 import {
   BUCKET_LINK, ENTRIES_PER_BUCKET, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf,
@@ -11,38 +12,51 @@ import {
 } from "./table";
 import { COUNTER_EVICTED_CHAIN, count, countItems } from "./counters";
 import { itemVersion, segmentOfItem } from "./item";
-import { isPressed, segmentWord, wordPool, wordStamp } from "./segment";
+import { POOL_STUB, isPressed, segmentWord, wordPool, wordStamp } from "./segment";
 import { isAlive, isCleared, isExpired, removeEntry } from "./entry";
-import { itemRank, onEvicted, standing } from "./policy";
+import { isHaunted, itemRank, onEvicted, standing } from "./policy";
 import { hashOfItem } from "./hash";
 import { isLapsed } from "./lapse";
 import { isSpared } from "./tombstone";
 import { overflows } from "./overflow";
 import { tableBuckets } from "./layout";
 
-/** In a full arena the table grows while more than this share of its entries is in use. */
-const LOAD_PERCENT: u64 = 40;
+/**
+ * In a full arena a chain gets its first overflow bucket while so many percent of all entries are
+ * in use, and further ones while so many are.
+ */
+const LOAD_FIRST_PERCENT: u64 = 40;
+const LOAD_FURTHER_PERCENT: u64 = 67;
 const ORDER_SPARED: u64 = u64.MAX_VALUE;
 const ORDER_RANK_SHIFT: u64 = 48;
+const ORDER_QUEUE_SHIFT: u64 = 40;
 
-/** Whether a chain may get another bucket. */
-export function mayGrow(): bool {
+/** Whether the chain that begins at the bucket `home` may get another one. */
+export function mayGrow(home: u32): bool {
   if (!isPressed()) return true;
   const entries = (u64(tableBuckets) + overflows()) * ENTRIES_PER_BUCKET;
-  return countItems() * 100 >= entries * LOAD_PERCENT;
+  const percent = overflowOf(home) == 0 ? LOAD_FIRST_PERCENT : LOAD_FURTHER_PERCENT;
+  return countItems() * 100 >= entries * percent;
 }
 
-/** Where an item stands among those to give up, lowest first: ended, then by rank, then by age. */
+/** Where an item stands among those to give up, lowest first: ended, then by rank, then in turn. */
 function orderOf(item: u32): u64 {
   if (isExpired(item) || isCleared(item) || isLapsed(item)) return 0;
   if (isSpared(item)) return ORDER_SPARED;
-  return (u64(standing(item)) << ORDER_RANK_SHIFT) + ageOf(item);
+  return (u64(standing(item)) << ORDER_RANK_SHIFT) + turnOf(item);
 }
 
-/** The age of the segment an item lies in; the item itself is not touched. */
+/**
+ * When it is the turn of the segment an item lies in: by its age, and stubs before the small pool
+ * of S3-FIFO before all else. What left the main pool instead would be what has proved its worth,
+ * and its place would stay dead for long. The item itself is not touched.
+ */
 @inline
-function ageOf(item: u32): u64 {
-  return wordStamp(segmentWord(segmentOfItem(item)));
+function turnOf(item: u32): u64 {
+  const word = segmentWord(segmentOfItem(item));
+  const pool = wordPool(word);
+  const queue = select<u32>(0, 2 - u32(isHaunted(pool)), pool == POOL_STUB);
+  return (u64(queue) << ORDER_QUEUE_SHIFT) + wordStamp(word);
 }
 
 /** The entry to give up, and where it stands; none when `victimAt` is 0. */
@@ -50,7 +64,7 @@ let victim: u64 = 0;
 let victimAt: u32 = 0;
 
 /**
- * Chooses an entry of the chain: the oldest, by the ages of segments alone, or the lowest in full
+ * Chooses an entry of the chain: the next in turn, by the segments alone, or the lowest in full
  * order, which touches every item.
  */
 function chooseVictim(home: u32, fully: bool): void {
@@ -63,7 +77,7 @@ function chooseVictim(home: u32, fully: bool): void {
       let entry = loadEntry(at);
       if (entry != 0 && isTentative(entry)) entry = settledEntry(at, entry);
       if (entry == 0 || isTentative(entry)) continue;
-      const order = fully ? orderOf(entryItem(entry)) : ageOf(entryItem(entry));
+      const order = fully ? orderOf(entryItem(entry)) : turnOf(entryItem(entry));
       if (victimAt != 0 && order >= least) continue;
       victimAt = at;
       victim = entry;

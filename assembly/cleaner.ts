@@ -38,7 +38,8 @@ import {
   STATE_DEAD, STATE_PENDING, isGone, itemBytes, itemState, itemVersion, settle,
 } from "./item";
 import {
-  evictByRank, itemRank, keeps, keepsPlace, onEvicted, onTaken, ordersByRank, poolAfter, rankKept,
+  evictByRank, isHaunted, itemRank, keeps, keepsPlace, onEvicted, onTaken, ordersByRank, poolAfter,
+  rankKept,
 } from "./policy";
 import { closeIdlePageSegments, freePages } from "./pages";
 import { isCleared, isExpired, removeEnded, removeEntry } from "./entry";
@@ -232,19 +233,20 @@ function cleanBatch(most: u32): u32 {
   const header = load<u32>(work());
   const end = segmentBase(header) + segmentUsed(header);
   const from = load<u32>(work(), WORK_NEXT);
+  const pool = wordPool(segmentWord(header));
+  const haunted = isHaunted(pool);
   const first = laneAt + L_BATCH;
   let slot = first;
   let item = from;
   const stop = min<u32>(end, from + STEP_BYTES_MAX);
   while (item < stop && slot < first + most * BATCH_SLOT_BYTES) {
     if (!isGone(item)) {
-      writeSlot(slot, item);
+      writeSlot(slot, item, haunted);
       slot += BATCH_SLOT_BYTES;
     }
     item += itemBytes(item);
   }
-  const pool = wordPool(segmentWord(header));
-  touchBatch(first, slot, pool);
+  touchBatch(first, slot);
   for (let at = first; at < slot; at += BATCH_SLOT_BYTES) {
     const hash = load<u64>(at, BATCH_HASH);
     if (findItemSeen(load<u32>(at, BATCH_ENTRY), hash, load<u32>(at))) {

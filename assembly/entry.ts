@@ -3,16 +3,16 @@
  * whoever wins settles the accounts of the item that left.
  */
 import {
-  ITEM_PAGED, ITEM_RANK, ITEM_TOMBSTONE, ITEM_UNUSUAL, itemBytes, itemExpiryMs,
-  itemFlags, itemLength, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength,
-  itemVersion, markGone, segmentOfItem,
+  ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_PAGED, ITEM_RANK, ITEM_TOMBSTONE, ITEM_UNUSUAL, itemBytes,
+  itemExpiryMs, itemFlags, itemLength, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength,
+  itemVersion, markGone, segmentOfItem, shortKeyLength, shortValueLength,
 } from "./item";
 import {
   COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED, COUNTER_CLEARED, COUNTER_DELETED_ADDED,
   COUNTER_DELETED_REMOVED, COUNTER_EXPIRED, COUNTER_ITEMS_ADDED, COUNTER_ITEMS_REMOVED,
   COUNTER_TOMBSTONES_ADDED, COUNTER_TOMBSTONES_REMOVED, count, countBy,
 } from "./counters";
-import { L_LEAVING, laneAt, laneBlock, pageBytes, pageShift } from "./layout";
+import { L_LEAVING, alignUp, laneAt, laneBlock, pageBytes, pageShift } from "./layout";
 import { POOL_MAIN, addDead, segmentWord, wordPool } from "./segment";
 import { joinRegion, quitRegion } from "./regions";
 import { hasRegions } from "./policy";
@@ -116,10 +116,15 @@ function countTombstone(item: u32, all: u32, deleted: u32): void {
  */
 @inline
 export function entered(item: u32, rank: u32, samePages: bool): void {
-  countBy(COUNTER_BYTES_ADDED, itemLength(item));
+  countEntered(itemLength(item), rank);
+  if (itemFlags(item) & ITEM_UNUSUAL) unusualEntered(item, samePages);
+}
+
+@inline
+function countEntered(length: u32, rank: u32): void {
+  countBy(COUNTER_BYTES_ADDED, length);
   count(COUNTER_ITEMS_ADDED);
   if (hasRegions()) joinRegion(rank);
-  if (itemFlags(item) & ITEM_UNUSUAL) unusualEntered(item, samePages);
 }
 
 function unusualEntered(item: u32, samePages: bool): void {
@@ -143,11 +148,25 @@ function noteLeaving(item: u32): void {
 /** Settles the accounts of an item that left the table; its pages stay when `keepPages`. */
 @inline
 function left(item: u32, keepPages: bool): void {
-  countBy(COUNTER_BYTES_REMOVED, itemLength(item));
+  if (itemFlags(item) & ITEM_UNUSUAL) unusualLeft(item, keepPages);
+  countLeaving(item, itemLength(item), itemBytes(item));
+}
+
+@inline
+function countLeaving(item: u32, length: u32, bytes: u32): void {
+  countBy(COUNTER_BYTES_REMOVED, length);
   count(COUNTER_ITEMS_REMOVED);
   if (hasRegions()) quitRegion(item);
-  if (itemFlags(item) & ITEM_UNUSUAL) unusualLeft(item, keepPages);
-  addDead(segmentOfItem(item), itemBytes(item));
+  addDead(segmentOfItem(item), bytes);
+}
+
+/** Settles the accounts of a living, plain item that gave way to a plain one of `length`. */
+@inline
+export function replacedPlainly(old: u32, length: u32, rank: u32): void {
+  const oldLength = ITEM_HEADER_BYTES + shortKeyLength(old) + shortValueLength(old);
+  countEntered(length, rank);
+  countLeaving(old, oldLength, alignUp(oldLength, ITEM_ALIGN));
+  markGone(old);
 }
 
 function unusualLeft(item: u32, keepPages: bool): void {

@@ -5,9 +5,9 @@
  * its item, and nothing is done meanwhile. So a group goes through five passes:
  *   1. decode: find the requests and hash their keys
  *   2. touch each bucket: nothing but loads, so that the processor has them all under way at once
- *   3. look for each key's candidate entry in its bucket, now near
- *   4. touch each candidate item, again nothing but loads; where a bucket had none, its overflow
- *      bucket, and then passes 3 and 4 again for those, bucket by bucket
+ *   3. look for each key's candidate entry in its bucket, now near; where a bucket had none,
+ *      passes 2 and 3 again for its overflow bucket, and so on
+ *   4. touch each candidate item, again nothing but loads; for a key that has none, the ghost
  *   5. run each request, looking its key up again, first where its candidate was; plain ones by
  *      the short way of `verbs/plain.ts`
  * Hashing between the loads of pass 2 would fill the processor's window and lose the gain.
@@ -24,8 +24,8 @@ import {
 } from "./answer";
 import { DONE as VERB_DONE, ON_DISK } from "./verbs/outcome";
 import {
-  GROUP, GROUP_SLOT_BYTES, SLOT_ENTRY, SLOT_FRAME, SLOT_HASH, decodeInto, freeFor, isMalformed,
-  slotAt, slotsBefore, touchGroup,
+  GROUP, GROUP_SLOT_BYTES, SLOT_ENTRY, SLOT_FRAME, SLOT_HASH, SLOT_PLAIN, decodeInto, freeFor,
+  hashGroup, isMalformed, slotAt, slotsBefore, touchGroup,
 } from "./group";
 import { FRAME_ARRIVAL, FRAME_GRANTS, FRAME_HEADER_BYTES, frameEnd } from "./frame";
 import { getPlainly, setPlainly } from "./verbs/plain";
@@ -118,6 +118,7 @@ function runGroups(inboxEnd: u32): u32 {
       frameAt = 0;
       return DONE;
     }
+    hashGroup(n);
     touchGroup(n);
     const ran = runGroup(n);
     endGroup(ran);
@@ -152,8 +153,7 @@ function decodeGroup(inboxEnd: u32): u32 {
       end = frameEnd(frame);
       continue;
     }
-    store<u32>(slot, frame, SLOT_FRAME);
-    at = decodeInto(slot, at, end);
+    at = decodeInto(slot, frame, at, end);
     slot += GROUP_SLOT_BYTES;
   }
   return slotsBefore(slot);
@@ -181,8 +181,7 @@ function runGroup(n: u32): u32 {
 /** Runs the plain requests of one verb from `slot` on, if there are any; returns the next slot. */
 @inline
 function runPlainly(slot: u32, end: u32): u32 {
-  if (isMalformed(slot)) return slot;
-  const op = opcodeAt(load<u32>(slot));
+  const op = u32(load<u8>(slot, SLOT_PLAIN));
   if (op == OP_GET) return getPlainly(slot, end);
   const next = op == OP_SET ? setPlainly(slot, end) : slot;
   if (next != slot) stuckMs = 0;

@@ -119,6 +119,7 @@ export function ghostLine(hash: u64): u32 {
 }
 
 /** Whether `hash` was evicted lately; forgets it. */
+@inline
 export function ghostTake(hash: u64): bool {
   const at = ghostLine(hash);
   const bucket = atomic.load<u64>(at);

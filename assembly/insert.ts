@@ -47,7 +47,7 @@ const SCAN_LOST: u32 = 2;
 export function insertItem(hash: u64, item: u32): bool {
   const word = entryOf(hash, item) | ENTRY_TENTATIVE;
   const rank = itemRank(item);
-  const at = place(hash, word);
+  const at = freeAt != 0 && swapEntry(freeAt, 0, word) ? freeAt : place(hash, word);
   current = item;
   currentAt = at;
   do {
@@ -66,15 +66,13 @@ export function insertItem(hash: u64, item: u32): bool {
   return false;
 }
 
-/** Swaps `word` into an empty entry, the one just seen if it still is; returns where. */
+/** Swaps `word` into an empty entry, which it makes if there is none; returns where. */
 function place(hash: u64, word: u64): u32 {
-  const seen = freeAt;
-  if (seen != 0 && swapEntry(seen, 0, word)) return seen;
   const home = bucketOf(hash);
   while (true) {
     const at = placeIn(home, word);
     if (at != 0) return at;
-    if (!mayGrow() || !growChain(home)) evictFromChain(home);
+    if (!mayGrow(home) || !growChain(home)) evictFromChain(home);
   }
 }
 
@@ -158,7 +156,7 @@ function isAlone(hash: u64): bool {
 /**
  * Reads the chain once for other entries of `current`'s key. Of two threads that insert the same
  * key each has swapped its entry in before it reads, so at least one must see the other's: what
- * `tagsOf` loads plainly may not be older than the swap. The atomic load in between sees to that;
+ * `line.ts` loads plainly may not be older than the swap. The atomic load in between sees to that;
  * no load passes it, and it does not pass the swap.
  */
 function scanRivals(hash: u64): u32 {

@@ -26,11 +26,17 @@ function upperWords(a: v128, b: v128): v128 {
   return i32x4.shuffle(a, b, 1, 3, 5, 7);
 }
 
-/** The tags of the line's words. */
+/** The tags of the words of a bucket's even and of its odd line. */
 @inline
-export function tagsOf(line: u32): v128 {
-  const low = upperWords(v128.load(line), v128.load(line, 16));
-  return upperHalves(low, upperWords(v128.load(line, 32), v128.load(line, 48)));
+export function evenTags(bucket: u32): v128 {
+  const low = upperWords(v128.load(bucket), v128.load(bucket, 16));
+  return upperHalves(low, upperWords(v128.load(bucket, 32), v128.load(bucket, 48)));
+}
+
+@inline
+export function oddTags(bucket: u32): v128 {
+  const low = upperWords(v128.load(bucket, 64), v128.load(bucket, 80));
+  return upperHalves(low, upperWords(v128.load(bucket, 96), v128.load(bucket, 112)));
 }
 
 /** A bit for each entry of a bucket whose tag is `tag`, from the tags of its lines. */

@@ -8,13 +8,20 @@ import {
 } from "./layout";
 import { COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED, countItems, countLeft } from "./counters";
 import { failsOnPurpose } from "./failing";
-import { BUCKET_LINK, matchesIn, overflowOf } from "./table";
+import { BUCKET_LINK, overflowOf } from "./table";
 import { POOL_MAIN, SEGMENT_LINES, claimSegment, retireSegment, segmentBase } from "./segment";
 
-/** Buckets that share overflow buckets, and empty entries one must have for it at least. */
-const GROUP_BUCKETS: u32 = 32;
-const GROUP_BYTES: u32 = GROUP_BUCKETS * BUCKET_BYTES;
-const SHARED_FREE: u32 = 7;
+/** So many chains share an overflow bucket at most. */
+const SHARERS_MAX: u32 = 32;
+/**
+ * Where a chain has m items in the mean, about (m - SPILL_FROM)^2 / 25 of them have found no room
+ * in its first bucket: a parabola through Erlang's loss formula for fifteen places. Chains share an
+ * overflow bucket as far as that keeps it two thirds full.
+ */
+const SPILL_FROM: f64 = 7;
+const SPILL_SHARED: f64 = 265;
+/** About what overflow buckets, ghost and free segments take of all segments for each item. */
+const BESIDE_BYTES: u64 = 8;
 /** Overflow buckets may take one segment in this many. */
 export const LINES_SHARE: u32 = 4;
 /** Free segments that a new segment of lines leaves to items. */
@@ -59,12 +66,12 @@ function growOverflow(full: u64): bool {
 
 /**
  * Gives the chain that begins at the bucket `home` another bucket, in front of its overflow
- * buckets; false when none is to be had. It is a neighbour's, if one of those will do.
+ * buckets; false when none is to be had. Its first one may be a neighbour's.
  */
 export function growChain(home: u32): bool {
   const at = home + BUCKET_LINK;
   const first = atomic.load<u64>(at);
-  const shared = neighboursOverflow(home, u32(first));
+  const shared = first == 0 ? neighboursOverflow(home) : 0;
   if (shared != 0) {
     atomic.cmpxchg<u64>(at, first, u64(shared));
     return true;
@@ -82,31 +89,27 @@ export function growChain(home: u32): bool {
 }
 
 /**
- * Empty entries that an overflow bucket must have to be shared. Sharing pays while few entries do
- * not fit their own bucket. Where items are small, each chain would fill several by itself, and
+ * How many chains side by side have the same first overflow bucket. Sharing pays while few entries
+ * do not fit their own bucket; where items are small, each chain would fill several by itself, and
  * with a part of each it is twice as long. Chains stay as they were made, so this goes by the load
  * that the table will have when the arena is full of items like those there are.
  */
-function freeToShare(): u32 {
-  const items = countItems();
-  if (items < u64(tableBuckets)) return SHARED_FREE;
-  const itemBytes = countLeft(COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED) / items + 1;
-  const perBucket = u64(segments) * segmentBytes / itemBytes / tableBuckets;
-  return max<u32>(SHARED_FREE, u32(perBucket / 2));
+function sharers(): u32 {
+  const itemBytes = countLeft(COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED) / (countItems() + 1);
+  const fitting = f64(u64(segments) * segmentBytes / (itemBytes + BESIDE_BYTES));
+  const beyond = max<f64>(fitting / tableBuckets - SPILL_FROM, 1);
+  return max<u32>(1, min<u32>(SHARERS_MAX, u32(SPILL_SHARED / (beyond * beyond))));
 }
 
-/** An overflow bucket of a chain near by that has room for others and leads to `behind`, or 0. */
-function neighboursOverflow(home: u32, behind: u32): u32 {
-  const from = (home - tableAt) / GROUP_BYTES * GROUP_BYTES + tableAt;
-  const to = min<u32>(from + GROUP_BYTES, tableEnd);
-  const free = freeToShare();
+/** The first overflow bucket that one of those got with whom `home` is to share, or 0. */
+function neighboursOverflow(home: u32): u32 {
+  const span = sharers() * BUCKET_BYTES;
+  const from = home - (home - tableAt) % span;
+  const to = min<u32>(from + span, tableEnd);
   for (let bucket = from; bucket < to; bucket += BUCKET_BYTES) {
-    let over = overflowOf(bucket);
-    while (over != 0 && over != behind) {
-      const next = overflowOf(over);
-      if (next == behind && popcnt(matchesIn(over, 0)) >= free) return over;
-      over = next;
-    }
+    let last = bucket;
+    for (let over = overflowOf(last); over != 0; over = overflowOf(last)) last = over;
+    if (last != bucket) return last;
   }
   return 0;
 }

@@ -41,9 +41,15 @@ function fieldBytes(bits: u32): u32 {
   return popcnt<u32>(bits & FIELD_FLAGS) * FIELD_BYTES;
 }
 
+/** Bytes before the key. */
+@inline
+export function keyOffsetOf(at: u32): u32 {
+  return REQUEST_HEADER_BYTES + fieldBytes(flagsAt(at));
+}
+
 @inline
 export function keyAtOf(at: u32): u32 {
-  return at + REQUEST_HEADER_BYTES + fieldBytes(flagsAt(at));
+  return at + keyOffsetOf(at);
 }
 
 @inline

@@ -8,9 +8,9 @@ const C1: u64 = 0x646f72616e646f6d;
 const C2: u64 = 0x6c7967656e657261;
 const C3: u64 = 0x7465646279746573;
 
-/** The last 0..7 bytes as a little-endian word. */
+/** The 0..7 bytes of a short input as a little-endian word. */
 @inline
-function tail(at: u32, n: u32): u64 {
+function shortWord(at: u32, n: u32): u64 {
   let word: u64 = 0;
   let i: u32 = 0;
   if (n & 4) {
@@ -25,6 +25,12 @@ function tail(at: u32, n: u32): u64 {
   return word;
 }
 
+/** The same of what is beyond the whole words of a longer one. Lengths are chance: no branch. */
+@inline
+function restWord(at: u32, length: u32): u64 {
+  return load<u64>(at + length - 8) >> 1 >> u64(63 - ((length & 7) << 3));
+}
+
 /** The 64-bit hash of `length` bytes at `at` under the key `k0`, `k1`. */
 @inline
 export function sipHash13(at: u32, length: u32, k0: u64, k1: u64): u64 {
@@ -32,8 +38,8 @@ export function sipHash13(at: u32, length: u32, k0: u64, k1: u64): u64 {
   let v1 = C1 ^ k1;
   let v2 = C2 ^ k0;
   let v3 = C3 ^ k1;
-  const whole = at + (length & ~7);
-  for (; at != whole; at += 8) {
+  const last = (u64(length) << 56) | (length < 8 ? shortWord(at, length) : restWord(at, length));
+  for (const whole = at + (length & ~7); at != whole; at += 8) {
     const word = load<u64>(at);
     v3 ^= word;
     v0 += v1; v1 = rotl<u64>(v1, 13) ^ v0; v0 = rotl<u64>(v0, 32);
@@ -42,8 +48,6 @@ export function sipHash13(at: u32, length: u32, k0: u64, k1: u64): u64 {
     v2 += v1; v1 = rotl<u64>(v1, 17) ^ v2; v2 = rotl<u64>(v2, 32);
     v0 ^= word;
   }
-  let last = u64(length) << 56;
-  if (length & 7) last |= tail(whole, length & 7);
   v3 ^= last;
   v0 += v1; v1 = rotl<u64>(v1, 13) ^ v0; v0 = rotl<u64>(v0, 32);
   v2 += v3; v3 = rotl<u64>(v3, 16) ^ v2;

@@ -26,17 +26,16 @@
  * be walked while it grows, a scan can name a place in it (what it has still to see only moves
  * further away), and the first of two pending entries of a key is the first for everyone.
  *
- *   bucket 8 --> overflow D --> overflow B --.
- *   bucket 9 -------------------> overflow C -+-> overflow A     A was 8's first, and 9 shared it
+ *   bucket 8 --> overflow C --> overflow B --.
+ *   bucket 9 --------------------------------+-> overflow A     A was 8's first, and 9 shared it
  *
  * The few entries that do not fit a bucket at the usual load would leave one of its own almost
- * empty. So a chain takes one that a neighbour has, if that leads where it leads itself and has
- * room.
+ * empty. So chains side by side share their first overflow bucket (`overflow.ts`).
  */
 import { LINE_BYTES, tableAt, tableBuckets } from "./layout";
 import { ITEM_ALIGN, STATE_DEAD, STATE_LIVE, itemHasKey, itemState } from "./item";
 import { hashOfItem } from "./hash";
-import { matches, tagsOf } from "./line";
+import { evenTags, matches, oddTags } from "./line";
 
 export const ENTRIES_PER_BUCKET: u32 = 15;
 export const BUCKET_LINK: u32 = 120;
@@ -79,10 +78,22 @@ export function isTentative(entry: u64): bool {
   return (entry & ENTRY_TENTATIVE) != 0;
 }
 
-/** The item of an entry that is known to be live without a look at it; else 0. */
+/** Whether an entry has an item that is known to be live without a look at it. */
 @inline
-export function liveItemOf(entry: u64): u32 {
-  return select<u32>(0, entryItem(entry), isTentative(entry));
+export function isSettled(entry: u64): bool {
+  return (entry & (ENTRY_TENTATIVE | ENTRY_POINTER_MASK)) - 1 < ENTRY_POINTER_MASK;
+}
+
+/** Loads from both lines of a bucket, so that they come near; what is loaded means nothing. */
+@inline
+export function touchBucket(bucket: u32): u64 {
+  return load<u64>(bucket) + load<u64>(bucket, LINE_BYTES);
+}
+
+/** Where the entry at `at` pointed at some time: good for touching, and for nothing else. */
+@inline
+export function peekItem(at: u32): u32 {
+  return load<u32>(at) << 1;
 }
 
 @inline
@@ -127,7 +138,7 @@ export function settledEntry(at: u32, entry: u64): u64 {
 /** A bit for each entry of a bucket whose tag is `tag`; plain loads, see `line.ts`. */
 @inline
 export function matchesIn(bucket: u32, tag: u64): u32 {
-  return matches(tagsOf(bucket), tagsOf(bucket + LINE_BYTES), tag);
+  return matches(evenTags(bucket), oddTags(bucket), tag);
 }
 
 /** Where the entry of the key in work may be, 0 = nowhere in particular. */
@@ -165,9 +176,8 @@ export function findSeen(keyAt: u32, keyLength: u32): bool {
   const at = seenAt;
   if (at == 0) return false;
   const entry = loadEntry(at);
-  const item = liveItemOf(entry);
-  if (item == 0) return false;
-  if (!itemHasKey(item, keyAt, keyLength)) return false;
+  if (!isSettled(entry)) return false;
+  if (!itemHasKey(entryItem(entry), keyAt, keyLength)) return false;
   foundAt = at;
   foundEntry = entry;
   return true;
@@ -219,8 +229,8 @@ export function findForWrite(hash: u64, keyAt: u32, keyLength: u32): bool {
   let bucket = bucketOf(hash);
   freeAt = 0;
   do {
-    const even = tagsOf(bucket);
-    const odd = tagsOf(bucket + LINE_BYTES);
+    const even = evenTags(bucket);
+    const odd = oddTags(bucket);
     if (findAmong(bucket, matches(even, odd, tag), tag, keyAt, keyLength)) return true;
     if (freeAt == 0) freeAt = freeAmong(bucket, matches(even, odd, 0));
     bucket = overflowOf(bucket);

@@ -4,9 +4,10 @@
  *
  * `run.ts` does them, too, but by way of everything else that a request or an item may be: a dozen
  * calls and fifty branches, which take longer than the waits for memory. The two loops here only
- * recognize the common case, at the entry that the touching passes saw. They refuse nothing, wait
- * for nothing and try nothing twice: the first request about which there is any doubt is left to
- * `run.ts`, so whatever it would answer is what they answer.
+ * recognize the common case: by what decoding made of the header, and at the entry that the
+ * touching passes saw. They refuse nothing, wait for nothing and try nothing twice: the first
+ * request about which there is any doubt is left to `run.ts`, so whatever it would answer is what
+ * they answer.
  *
  * Each condition has a line of its own: of `a || b` V8 computes a value, and then branches on that.
  */
@@ -17,7 +18,8 @@ import {
 import { COUNTER_GET_MISS, COUNTER_GET_OK, COUNTER_SET_OK, count } from "../counters";
 import { FRAME_ARRIVAL, FRAME_GRANTS } from "../frame";
 import {
-  GROUP_SLOT_BYTES, SLOT_ENTRY, SLOT_FRAME, SLOT_HASH, freeFor, isMalformed,
+  GROUP_SLOT_BYTES, SLOT_ENTRY, SLOT_FRAME, SLOT_HASH, SLOT_KEY, SLOT_KEY_LENGTH, SLOT_PLAIN,
+  freeFor,
 } from "../group";
 import {
   ITEM_HEADER_BYTES, ITEM_SHORT_KEY_MAX, ITEM_UNUSUAL, STATE_LIVE, STATE_PENDING, itemFlags,
@@ -29,33 +31,56 @@ import {
   deadlineAt, flagsAt, idAt, isTtl, keyAtOf, keyLengthOf, kindAt, opcodeAt, plainOpcodeAt,
   readRequest, requestSize,
 } from "../request";
-import { copyBytes, sameBytes } from "../bytes";
+import { copyBytes, difference } from "../bytes";
 import { draftPlain, plainLengthMax } from "../draft";
-import { isCleared, isExpired } from "../entry";
+import { isCleared, isExpired, replacedPlainly } from "../entry";
 import { itemsMax, valueBytesMax } from "../layout";
-import { find, liveItemOf, loadEntry, seeAt, seemsAbsent } from "../table";
+import {
+  entryItem, entryOf, find, isSettled, loadEntry, seeAt, seemsAbsent, swapEntry,
+} from "../table";
 import { nowMs, readFloor, versionAfter, versionOfInsert } from "../version";
 import { onHit, onWritten, poolAfter, poolForNew, rankAfter, rankOfNew } from "../policy";
+import { publishRecord } from "../feed";
 import { refusal } from "../refusal";
 import { KIND_MAX, isLate } from "./run";
-import { WROTE, fits, publish } from "./write";
+import { WROTE, fits, prepare, publish, withdraw } from "./write";
+
+/**
+ * The opcode of a well framed request if it is plain as far as its header tells, is permitted, and
+ * is in time; else 0.
+ */
+@inline
+export function plainOpcodeOf(at: u32, frame: u32): u32 {
+  const isSet = opcodeAt(at) == OP_SET;
+  const op = plainOpcodeAt(at, select<u32>(FLAG_TTL | FLAG_WITH_META, FLAG_WITH_META, isSet));
+  const keyLength = keyLengthOf(at);
+  if (op - OP_GET > OP_SET - OP_GET) return 0;
+  if (keyLength - 1 >= ITEM_SHORT_KEY_MAX) return 0;
+  if (kindAt(at) > KIND_MAX) return 0;
+  if (isLate(deadlineAt(at), load<u32>(frame, FRAME_ARRIVAL))) return 0;
+  const grants = load<u32>(frame, FRAME_GRANTS);
+  const verb = select<u32>(VERB_SET, VERB_GET, isSet);
+  return select<u32>(op, 0, permit(grants, verb, 0, keyAtOf(at), keyLength));
+}
 
 /** Answers the group's requests from `slot` on while they are plain GETs; the next slot. */
 export function getPlainly(slot: u32, end: u32): u32 {
   do {
+    if (load<u8>(slot, SLOT_PLAIN) != OP_GET) break;
     const at = load<u32>(slot);
     const keyAt = at + REQUEST_HEADER_BYTES;
-    if (isMalformed(slot)) break;
-    if (plainOpcodeAt(at, FLAG_WITH_META) != OP_GET) break;
-    const keyLength = keyLengthOf(at);
+    const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
     if (requestSize(at) != REQUEST_HEADER_BYTES + keyLength) break;
-    if (!isInOrder(slot, at, VERB_GET, keyAt, keyLength)) break;
     answerTo(load<u32>(load<u32>(slot, SLOT_FRAME)));
     const seen = load<u32>(slot, SLOT_ENTRY);
     if (seen != 0) {
-      const item = liveItemOf(loadEntry(seen));
-      if (!isPlainItemOf(item, keyAt, keyLength)) break;
+      const entry = loadEntry(seen);
+      const item = entryItem(entry);
+      if (!isSettled(entry)) break;
+      if (unlikeness(item, keyLength) != 0) break;
+      if (difference(item + ITEM_HEADER_BYTES, keyAt, keyLength) != 0) break;
       if (isCleared(item)) break;
+      if (isExpired(item)) break;
       onHit(load<u64>(slot, SLOT_HASH), item);
       count(COUNTER_GET_OK);
       if (flagsAt(at) & FLAG_WITH_META) answerWithMeta(at, item);
@@ -78,21 +103,21 @@ export function setPlainly(slot: u32, end: u32): u32 {
   if (refusal != STATUS_OK || itemsMax != 0) return slot;
   if (fits(ITEM_SHORT_KEY_MAX, lengthMax) != STATUS_OK) return slot;
   do {
+    if (load<u8>(slot, SLOT_PLAIN) != OP_SET) break;
     const at = load<u32>(slot);
-    if (isMalformed(slot)) break;
-    if (plainOpcodeAt(at, FLAG_TTL | FLAG_WITH_META) != OP_SET) break;
-    const keyAt = keyAtOf(at);
-    const keyLength = keyLengthOf(at);
+    const keyAt = load<u32>(slot, SLOT_KEY);
+    const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
     const length = at + requestSize(at) - keyAt - keyLength;
     if (length > lengthMax) break;
-    if (!isInOrder(slot, at, VERB_SET, keyAt, keyLength)) break;
     let expiryMs: u64 = 0;
     if (flagsAt(at) & FLAG_TTL) {
       const ttlMs = load<u64>(at, REQUEST_HEADER_BYTES);
       if (!isTtl(ttlMs)) break;
       expiryMs = nowMs + ttlMs;
     }
-    const item = writePlainly(slot, keyAt, keyLength, length, kindAt(at), expiryMs);
+    const item = load<u32>(slot, SLOT_ENTRY) != 0
+      ? overwrite(slot, keyAt, keyLength, length, kindAt(at), expiryMs)
+      : insert(slot, keyAt, keyLength, length, kindAt(at), expiryMs);
     if (item == 0) break;
 
     count(COUNTER_SET_OK);
@@ -105,36 +130,52 @@ export function setPlainly(slot: u32, end: u32): u32 {
   return slot;
 }
 
-/** Writes over the entry that was seen, or into the empty one; the item, or 0 if it was not. */
+/** Writes over the entry that was seen; the item, or 0 if it did not. */
 @inline
-function writePlainly(
+function overwrite(
   slot: u32, keyAt: u32, keyLength: u32, length: u32, kind: u32, expiryMs: u64,
 ): u32 {
   const hash = load<u64>(slot, SLOT_HASH);
   const seen = load<u32>(slot, SLOT_ENTRY);
-  let entry: u64 = 0;
-  let version: u64, rank: u32, pool: u32;
-  if (seen != 0) {
-    entry = loadEntry(seen);
-    const old = liveItemOf(entry);
-    if (!isPlainItemOf(old, keyAt, keyLength)) return 0;
-    readFloor(old, hash);
-    if (isCleared(old)) return 0;
-    version = versionAfter(old);
-    rank = rankAfter(old);
-    pool = poolAfter(old, rank);
-  } else {
-    seeAt(0, freeFor(slot));
-    if (!seemsAbsent()) return 0;
-    version = versionOfInsert(hash);
-    rank = rankOfNew();
-    pool = poolForNew(hash);
-  }
-  const state = seen != 0 ? STATE_LIVE : STATE_PENDING;
-  const item = draftPlain(pool, version, expiryMs, state, keyAt, keyLength, length, kind, rank);
+  const entry = loadEntry(seen);
+  const old = entryItem(entry);
+  if (!isSettled(entry)) return 0;
+  if (unlikeness(old, keyLength) != 0) return 0;
+  if (difference(old + ITEM_HEADER_BYTES, keyAt, keyLength) != 0) return 0;
+  readFloor(old, hash);
+  if (isCleared(old)) return 0;
+  if (isExpired(old)) return 0;
+  const rank = rankAfter(old);
+  const item = draftPlain(
+    poolAfter(old, rank), versionAfter(old), expiryMs, STATE_LIVE, keyAt, keyLength, length, kind,
+    rank,
+  );
   if (item == 0) return 0;
-  if (publish(hash, item, seen, entry) != WROTE) return 0;
-  onWritten(hash, seen == 0);
+  if (!prepare(item)) return 0;
+  if (!swapEntry(seen, entry, entryOf(hash, item))) {
+    withdraw(item);
+    return 0;
+  }
+  replacedPlainly(old, ITEM_HEADER_BYTES + keyLength + length, rank);
+  publishRecord();
+  onWritten(hash, false);
+  return item;
+}
+
+/** Writes into the empty entry that was seen; the item, or 0 if it did not. */
+@inline
+function insert(slot: u32, keyAt: u32, keyLength: u32, length: u32, kind: u32, expiryMs: u64): u32 {
+  const hash = load<u64>(slot, SLOT_HASH);
+  seeAt(0, freeFor(slot));
+  if (!seemsAbsent()) return 0;
+  const version = versionOfInsert(hash);
+  const rank = rankOfNew();
+  const item = draftPlain(
+    poolForNew(hash), version, expiryMs, STATE_PENDING, keyAt, keyLength, length, kind, rank,
+  );
+  if (item == 0) return 0;
+  if (publish(hash, item, 0, 0) != WROTE) return 0;
+  onWritten(hash, true);
   return item;
 }
 
@@ -151,21 +192,8 @@ function answerWithMeta(at: u32, item: u32): void {
   else answerWrite(STATUS_OK, item, true, 0);
 }
 
-/** Whether a request has a short key and a kind that there is, is permitted, and is in time. */
+/** 0 if an item is a key of this length with its value, and nothing else. */
 @inline
-function isInOrder(slot: u32, at: u32, verb: u32, keyAt: u32, keyLength: u32): bool {
-  const frame = load<u32>(slot, SLOT_FRAME);
-  if (keyLength - 1 >= ITEM_SHORT_KEY_MAX) return false;
-  if (kindAt(at) > KIND_MAX) return false;
-  if (isLate(deadlineAt(at), load<u32>(frame, FRAME_ARRIVAL))) return false;
-  return permit(load<u32>(frame, FRAME_GRANTS), verb, 0, keyAt, keyLength);
-}
-
-/** Whether there is an item, which is this short key with a value that has not expired. */
-@inline
-function isPlainItemOf(item: u32, keyAt: u32, keyLength: u32): bool {
-  if (item == 0) return false;
-  if (((shortKeyLength(item) ^ keyLength) | (itemFlags(item) & ITEM_UNUSUAL)) != 0) return false;
-  if (isExpired(item)) return false;
-  return sameBytes(item + ITEM_HEADER_BYTES, keyAt, keyLength);
+function unlikeness(item: u32, keyLength: u32): u32 {
+  return (shortKeyLength(item) ^ keyLength) | (itemFlags(item) & ITEM_UNUSUAL);
 }

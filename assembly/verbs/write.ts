@@ -114,10 +114,7 @@ export function write(
 /** Publishes the draft and its record: over the `entry` at `at`, or in a free one if that is 0. */
 @inline
 export function publish(hash: u64, item: u32, at: u32, entry: u64): u32 {
-  if (!prepareItem(item)) {
-    discardDraft(item, true);
-    return NO_MEMORY;
-  }
+  if (!prepare(item)) return NO_MEMORY;
   if (at == 0) {
     if (!insertItem(hash, item)) {
       releaseDraftPages(item);
@@ -125,12 +122,25 @@ export function publish(hash: u64, item: u32, at: u32, entry: u64): u32 {
       return LOST;
     }
   } else if (!replaceEntry(at, entry, hash, item, false)) {
-    discardDraft(item, true);
-    dropRecord();
+    withdraw(item);
     return LOST;
   }
   publishRecord();
   return WROTE;
+}
+
+/** Writes the record of the draft; when the feed has no room, takes the draft back. */
+@inline
+export function prepare(item: u32): bool {
+  if (prepareItem(item)) return true;
+  discardDraft(item, true);
+  return false;
+}
+
+/** Takes back a draft that nobody has seen, and its record. */
+export function withdraw(item: u32): void {
+  discardDraft(item, true);
+  dropRecord();
 }
 
 /** Publishes the value there is under another expiry; the key looked up is alive. */

@@ -37,6 +37,53 @@ function* withScans(count: number): Generator<number> {
   }
 }
 
+/** Stores the keys `from` to `to` - 1, with values of so many bytes. */
+function pour(rig: Rig, from: number, to: number, valueBytes: number): void {
+  const value = 'x'.repeat(valueBytes);
+  for (let first = from; first < to; first += 100) {
+    const keys = Array.from({ length: 100 }, (_, n) => `${first + n}`.padStart(16, '.'));
+    rig.run(keys.map((key) => ({ op: OP.SET, key, value })));
+  }
+}
+
+/** The buckets that the search for an absent key goes through, in the mean. */
+function chainLength({ arena }: Rig): number {
+  const words = new Uint32Array(arena.handle.memory.buffer);
+  const wordAt = (at: number): number => words[at / 4] ?? 0;
+  const chains = wordAt(arena.constant('H_TABLE_BUCKETS'));
+  let buckets = 0;
+  for (let n = 0; n < chains; n++) {
+    let bucket = wordAt(arena.constant('H_TABLE_AT')) + n * arena.constant('BUCKET_BYTES');
+    for (; bucket !== 0; bucket = wordAt(bucket + arena.constant('BUCKET_LINK'))) buckets++;
+  }
+  return buckets / chains;
+}
+
+describeBuilds('an arena that has long been full', (open) => {
+  test.each([100, 150])('has chains of two buckets (values of %i bytes)', (valueBytes) => {
+    const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
+    pour(rig, 0, 100_000, valueBytes);
+    const { evicted, memory, items } = rig.arena.stats();
+    expect(chainLength(rig)).toBeLessThan(2.4);
+    expect(memory.tableBytes / items).toBeLessThan(14.5);
+    expect(evicted.chain).toBeLessThan(evicted.policy / 15);
+  });
+
+  test('has no chain give up what has proved its worth, while there is anything new', () => {
+    const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
+    const proved = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
+    for (const key of proved) {
+      rig.set(key, 'x'.repeat(100));
+      rig.get(key);
+      // Of segments in which everything was read, half would have to go.
+      rig.set(`beside ${key}`, 'x'.repeat(100));
+    }
+    pour(rig, 0, 100_000, 100);
+    expect(rig.arena.stats().evicted.chain).toBeGreaterThan(100);
+    expect(proved.filter((key) => rig.get(key) === undefined)).toEqual([]);
+  });
+});
+
 describeBuilds('a full arena', (open) => {
   test('evicts and never fails a write that fits', () => {
     for (const policy of POLICIES) {

@@ -30,6 +30,25 @@ function crowdUnderPressure(stage: Stage): void {
   crowd(stage, PLACES + 2, PLACES);
 }
 
+/**
+ * The first two buckets are full, of items so large that they share an overflow bucket. Each has
+ * `PLACES + 1` of the keys, and its last is not there yet.
+ */
+function crowdNeighbours(stage: Stage): void {
+  for (const home of [0, 1]) {
+    const keys = keysThat(stage.world, PLACES + 1, ({ bucket }) => bucket === home);
+    stage.world.keys.push(...keys);
+    for (const key of keys.slice(0, PLACES)) stage.run(0, set(key, `old ${key}`.padEnd(300)));
+  }
+}
+
+const lastOf = (keys: readonly string[], home: number): string =>
+  key(keys, home * (PLACES + 1) + PLACES);
+
+const overflows =
+  (count: number): Witness =>
+  (stage) =>
+    stage.header('H_OVERFLOWS') === count;
 const grew: Witness = (stage) => stage.header('H_OVERFLOWS') > 0;
 const gaveUp: Witness = (stage) => stage.countedSince('EVICTED_CHAIN') > 0;
 
@@ -51,6 +70,15 @@ export const CHAIN_SCENARIOS: readonly Scenario[] = [
       sendsFor((keys) => [set(key(keys, 16), 'b'), get(key(keys, 15))]),
     ],
     witnesses: { 'a bucket was linked': grew },
+  },
+  {
+    name: 'an overflow bucket that two chains share',
+    setup: crowdNeighbours,
+    actors: [
+      sendsFor((keys) => [set(lastOf(keys, 0), 'a'), get(lastOf(keys, 1))]),
+      sendsFor((keys) => [set(lastOf(keys, 1), 'b'), get(lastOf(keys, 0))]),
+    ],
+    witnesses: { 'they have the same': overflows(1), 'each has its own': overflows(2) },
   },
   {
     name: 'one key into a full bucket, twice',
