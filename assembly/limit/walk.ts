@@ -24,10 +24,10 @@ function placeAt(places: u32, n: u32): u32 {
   return places + (n << PLACE_SHIFT);
 }
 
-function touchLines(first: u32, end: u32, part: u32): void {
+function touchLines(first: u32, end: u32, part: u32, apart: u32): void {
   let seen: u64 = 0;
   for (let at = first; at < end; at += 1 << PLACE_SHIFT) {
-    const line = load<u32>(at + part);
+    const line = load<u32>(at + part) + apart;
     seen += load<u64>(line) + load<u64>(line ^ LINE_BYTES);
   }
   sink += seen;
@@ -56,7 +56,7 @@ export function read(places: u32, count: u32, bytes: u32, head: u32, out: u32, o
   for (let n: u32 = 0; n < count; n += GROUP) {
     const first = placeAt(places, n);
     const end = placeAt(places, min<u32>(count, n + GROUP));
-    touchLines(first, end, 0);
+    touchLines(first, end, 0, 0);
     touchItems(first, end, LINE_BYTES);
     for (let at = first; at < end; at += 1 << PLACE_SHIFT) {
       store<u64>(out + to, u64(at));
@@ -79,7 +79,7 @@ export function write(
   for (let n: u32 = 0; n < count; n += GROUP) {
     const first = placeAt(places, n);
     const end = placeAt(places, min<u32>(count, n + GROUP));
-    touchLines(first, end, 0);
+    touchLines(first, end, 0, 0);
     touchItems(first, end, 18);
     for (let at = first; at < end; at += 1 << PLACE_SHIFT) {
       memory.copy(to, requests + from, bytes);
@@ -96,11 +96,12 @@ export function write(
 /**
  * Writes `count` new items, each in the place of another: as `write`, and for each also a word of
  * another line of the table is emptied and a word of the ghost is stored. The store is filled from
- * end to end, so the items that leave are read in order.
+ * end to end, so the items that leave are read in order. A new key is also sought in an overflow
+ * bucket and in the ghost: in a second table and ghost, which lie `apart` bytes behind the first.
  */
 export function replace(
   places: u32, count: u32, bytes: u32, requests: u32, requestMask: u32, storeFrom: u32,
-  storeEnd: u32, storeAt: u32,
+  storeEnd: u32, storeAt: u32, apart: u32,
 ): u32 {
   let from: u32 = 0;
   let to = storeAt;
@@ -108,10 +109,15 @@ export function replace(
   for (let n: u32 = 0; n < count; n += GROUP) {
     const first = placeAt(places, n);
     const end = placeAt(places, min<u32>(count, n + GROUP));
-    touchLines(first, end, 0);
-    touchLines(first, end, PLACE_VICTIM);
+    touchLines(first, end, 0, 0);
+    touchLines(first, end, 0, apart);
+    touchLines(first, end, PLACE_VICTIM, 0);
     for (let at = first; at < end; at += 1 << PLACE_SHIFT) {
-      seen += load<u64>(to) + load<u64>(load<u32>(at, PLACE_GHOST));
+      const ghost = load<u32>(at, PLACE_GHOST);
+      seen += load<u64>(ghost) + load<u64>(ghost + apart);
+    }
+    for (let at = first; at < end; at += 1 << PLACE_SHIFT) {
+      seen += load<u64>(to);
       memory.copy(to, requests + from, bytes);
       store<u64>(load<u32>(at), u64(to));
       store<u64>(load<u32>(at, PLACE_VICTIM), 0);

@@ -14,8 +14,11 @@ export type Access = 'read' | 'write' | 'replace';
 
 const LINE_BYTES = 64;
 const BUCKET_BYTES = 128;
-/** The table's part of a memory, and the ghost's. */
-const TABLE_SHARE = 0.036;
+/**
+ * The base table's part of a memory, and the ghost's. An arena that is full of the bench's items
+ * has about as much again of each.
+ */
+const TABLE_SHARE = 0.044;
 const GHOST_SHARE = 0.01;
 const HEADER_BYTES = 18;
 const ITEM_BYTES = HEADER_BYTES + KEY_BYTES + VALUE_BYTES;
@@ -52,6 +55,7 @@ type Writer = (
   storeFrom: number,
   storeEnd: number,
   storeAt: number,
+  apart: number,
 ) => number;
 
 /** A well spread number below `limit` for each key. */
@@ -93,6 +97,7 @@ export class Walk {
   readonly #count: number;
   readonly #storeFrom: number;
   readonly #storeEnd: number;
+  readonly #apart: number;
   readonly #bufferAt: number;
   readonly #placesAt: number;
   #storeAt: number;
@@ -111,7 +116,8 @@ export class Walk {
   ) {
     const { tableBytes, ghostBytes, end } = partsOf(memoryBytes);
     const { memory, index, count } = share;
-    const storeFrom = tableBytes + ghostBytes;
+    this.#apart = alignDown(tableBytes + ghostBytes, BUCKET_BYTES);
+    const storeFrom = tableBytes + ghostBytes + (access === 'replace' ? this.#apart : 0);
     const filled = (part: number): number =>
       storeFrom + alignDown(((end - storeFrom) / count) * part, LINE_BYTES);
     this.#access = access;
@@ -163,6 +169,7 @@ export class Walk {
         this.#storeFrom,
         this.#storeEnd,
         this.#storeAt,
+        this.#apart,
       ) >>> 0;
     return count;
   }

@@ -22,8 +22,6 @@ const THREADS = 2;
 const SEED = 20_250_923;
 /** The memory is written over so many times. */
 const ROUNDS = 20;
-const SMALL_MB = 128;
-const NODE_MB = 64;
 /**
  * Small values that are read beside large ones: each about ten times while the memory is written
  * over once, so that all of them are worth keeping. And how often they are read alone.
@@ -94,9 +92,9 @@ function resultOf(
 export async function benchLive(settings: MemorySettings): Promise<LiveBench> {
   const { memoryMb, say } = settings;
   say(`small values through an arena, ${THREADS} threads`);
-  const { live: arena } = await churnArena({ mix: SMALL_MIX, memoryMb: SMALL_MB });
+  const { live: arena } = await churnArena({ mix: SMALL_MIX, memoryMb });
   say('small values through a node');
-  const node = await churnNode(SMALL_MIX, NODE_MB);
+  const node = await churnNode(SMALL_MIX, memoryMb);
   say(`values of all sizes through an arena, ${THREADS} threads`);
   const [large, beside] = await benchBeside(memoryMb);
   return { live: [arena, node, large], beside };

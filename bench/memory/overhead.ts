@@ -2,7 +2,7 @@
  * What an item costs beyond its key and value. A server is started for each size of value, filled
  * with N items and then with N more, and read at each step: what the kernel says is resident, and
  * what the server says it uses. Orlop, whose memory is fixed, is then filled far beyond it with new
- * keys, until it has evicted and reused all of it more than once.
+ * keys, until it has evicted and reused all of it many times.
  *
  * Orlop gets the same flags for every size, and so few items that nothing is evicted before it is
  * to be full.
@@ -30,8 +30,11 @@ const CONNECTIONS = 4;
 const DEPTH = 512;
 /** 2N items fill this much of Orlop's memory at most, if one costs so much beyond its payload. */
 const LIMITS = { fillShare: 0.87, roomBytes: 40, itemsMax: 2_000_000, step: SETS } as const;
-/** A cache counts as full when this many times its memory was stored under new keys. */
-const FULL_ROUNDS = 2.5;
+/**
+ * A cache counts as full when this many times its memory was stored under new keys. Its table goes
+ * on growing for some rounds after the first.
+ */
+const FULL_ROUNDS = 10;
 /** Requests for keys that are not there, so that a node's code is compiled before it is read. */
 const WARM_KEYS = 500;
 const WARM_ROUNDS = 100;
