@@ -7,17 +7,17 @@ import { Arena } from '../../src/arena/arena.js';
 import { seededRandom } from '../../src/base/random.js';
 import { type Draws, draw, fill } from '../draws.js';
 import { encodePool } from '../driver/pool.js';
+import { evictions } from '../evictions.js';
 import { verdict } from '../goals.js';
 import { Job } from '../job.js';
 import { BenchLane } from '../lane.js';
 import { orlopEncoder } from '../orlopRequests.js';
 import { cpuRow, median, type Row, table } from '../report.js';
-import { FreshKeys } from '../scale/freshKeys.js';
 import type { Settings } from '../settings.js';
 import { type Access, Walk } from './walk.js';
+import { EVICTING_BYTES_PER_KEY, evictingTurns, nsOf, PER_FRAME } from './work.js';
 
 const MIB = 1024 * 1024;
-const PER_FRAME = 64;
 /** The measured part of one turn, in milliseconds. */
 const TURN_MS = 400;
 const SEED = 47;
@@ -57,7 +57,7 @@ function scenesFor(keys: number): readonly Scene[] {
     {
       name: 'SET new, evicting',
       keys,
-      memoryBytes: keys * 176,
+      memoryBytes: keys * EVICTING_BYTES_PER_KEY,
       access: 'replace',
       spread: 'uniform',
       goal: 3e6,
@@ -75,10 +75,10 @@ export function benchLimit(settings: Settings): Row[] {
 function measure(scene: Scene, { rounds, say }: Settings): Measured {
   say(`limit: ${scene.name}, ${scene.keys} keys in ${Math.round(scene.memoryBytes / MIB)} MiB`);
   const draws = drawsOf(scene);
-  const job = coreJob(scene, draws);
+  const turn = coreTurns(scene, draws);
   const walk = new Walk(scene.memoryBytes, scene.keys, draws.keys, scene.access);
-  const core = (): number => nsOf(() => job.turn(PER_FRAME));
-  const limit = (): number => nsOf(() => walk.turn());
+  const core = (): number => nsOf(turn, TURN_MS);
+  const limit = (): number => nsOf(() => walk.turn(), TURN_MS);
   core();
   limit();
   const coreNs: number[] = [];
@@ -88,16 +88,6 @@ function measure(scene: Scene, { rounds, say }: Settings): Measured {
     limitNs.push(limit());
   }
   return { scene, coreNs, limitNs };
-}
-
-/** Works for a while; nanoseconds of processor time for an operation. */
-function nsOf(turn: () => number): number {
-  const before = process.cpuUsage();
-  const endMs = performance.now() + TURN_MS;
-  let operations = 0;
-  while (performance.now() < endMs) operations += turn();
-  const { user, system } = process.cpuUsage(before);
-  return ((user + system) * 1000) / operations;
 }
 
 function drawsOf({ keys, spread, access }: Scene): Draws {
@@ -110,15 +100,10 @@ function drawsOf({ keys, spread, access }: Scene): Draws {
 }
 
 /** The scene's requests on a filled arena. */
-function coreJob({ keys, memoryBytes, access }: Scene, draws: Draws): Job {
+function coreTurns({ keys, memoryBytes, access }: Scene, draws: Draws): () => number {
   const arena = Arena.create({ memoryBytes, lanes: 1 });
+  if (access === 'replace') return evictingTurns(arena);
   const lane = new BenchLane(arena, 0);
-  if (access === 'replace') {
-    const fresh = new FreshKeys(0);
-    const job = new Job(lane, fresh.pool, (from, to) => fresh.renew(from, to));
-    while (evictions(arena) < 3 * keys) job.turn(PER_FRAME);
-    return job;
-  }
   const store = (from: number, to: number): void => {
     new Job(lane, encodePool(fill(from, to), 1, orlopEncoder)).pass(PER_FRAME);
   };
@@ -127,12 +112,7 @@ function coreJob({ keys, memoryBytes, access }: Scene, draws: Draws): Job {
   const job = new Job(lane, encodePool(draws, 1, orlopEncoder));
   // Overwrites: until every page has been written to, for the first time costs a fault.
   if (access === 'write') while (arena.stats().segmentsReclaimed === 0) job.pass(PER_FRAME);
-  return job;
-}
-
-function evictions(arena: Arena): number {
-  const { policy, chain, forced } = arena.stats().evicted;
-  return policy + chain + forced;
+  return () => job.turn(PER_FRAME);
 }
 
 function rowsOf({ scene, coreNs, limitNs }: Measured): Row[] {

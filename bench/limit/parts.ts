@@ -11,24 +11,28 @@ import { BenchLane } from '../lane.js';
 import { orlopEncoder, writeGet, writeSet } from '../orlopRequests.js';
 import { cpuRow, median, type Row, table } from '../report.js';
 import type { Settings } from '../settings.js';
+import { EVICTING_BYTES_PER_KEY, evictingTurns, nsOf, PER_FRAME } from './work.js';
 
 const MIB = 1024 * 1024;
 const BYTES_PER_KEY = 512;
-const PER_FRAME = 64;
 const TURN_MS = 250;
 const SEED = 53;
 /** Added to the number of a key it gives one that is not there. */
 const ABSENT = 1_000_000_000;
 const FEW_KEYS = 256;
 const FEED_BYTES = 8 * MIB;
+/** Frames between two looks at the clock. */
+const TURN_FRAMES = 256;
+/** About the least arena whose segments are still worth taking: all of it stays near. */
+const SMALL_ARENA = { memoryBytes: 3 * MIB, segmentBytes: 65_536, lanes: 1, maxValueBytes: 4096 };
 
 /** One line of the table, and what it is compared with. */
 interface Part {
   readonly name: string;
   readonly above: string | undefined;
   readonly adds: string;
-  readonly pool: Pool;
-  readonly fed: boolean;
+  /** Does some of its requests; how many. */
+  readonly turn: () => number;
 }
 
 const absent: Encoder = {
@@ -52,7 +56,15 @@ const general: Encoder = {
 
 const few = ({ keys, sets }: Draws): Draws => ({ keys: keys.map((key) => key % FEW_KEYS), sets });
 
-function partsOf(reads: Draws, writes: Draws): readonly Part[] {
+/** The lines of requests for `keys` keys, over one arena that has them all. */
+function residentParts(keys: number): readonly Part[] {
+  const memoryBytes = keys * BYTES_PER_KEY;
+  const arena = Arena.create({ memoryBytes, lanes: 1, feedBytes: FEED_BYTES });
+  const lane = new BenchLane(arena, 0);
+  const stored = encodePool(fill(0, keys), PER_FRAME, orlopEncoder);
+  do for (let unit = 0; unit < stored.starts.length - 1; unit++) lane.frame(unitOf(stored, unit));
+  while (arena.stats().segmentsReclaimed === 0);
+  const [reads, writes] = [draw(keys, 'uniform', 0, SEED), draw(keys, 'uniform', 1, SEED)];
   const part = (
     name: string,
     above: string | undefined,
@@ -60,7 +72,10 @@ function partsOf(reads: Draws, writes: Draws): readonly Part[] {
     draws: Draws,
     encoder: Encoder,
     fed = false,
-  ): Part => ({ name, above, adds, pool: encodePool(draws, PER_FRAME, encoder), fed });
+  ): Part => {
+    const pool = encodePool(draws, PER_FRAME, encoder);
+    return { name, above, adds, turn: turnsOver(arena, lane, pool, fed) };
+  };
   return [
     part(
       'GET, absent, few keys',
@@ -80,18 +95,28 @@ function partsOf(reads: Draws, writes: Draws): readonly Part[] {
   ];
 }
 
+/** The lines of SETs that evict, each over an arena of its own. */
+function evictingParts(keys: number): readonly Part[] {
+  const small = Arena.create(SMALL_ARENA);
+  const large = Arena.create({ memoryBytes: keys * EVICTING_BYTES_PER_KEY, lanes: 1 });
+  const [near, far] = ['SET, evicting, few keys', 'SET, evicting'];
+  return [
+    {
+      name: near,
+      above: 'SET, few keys',
+      adds: 'insert, cleaner, ghost',
+      turn: evictingTurns(small),
+    },
+    { name: far, above: near, adds: 'waiting for table and ghost', turn: evictingTurns(large) },
+  ];
+}
+
 /** Measures the parts, prints the table and returns the rows. */
 export function benchParts({ keys, rounds, say }: Settings): Row[] {
-  const memoryBytes = keys * BYTES_PER_KEY;
-  const arena = Arena.create({ memoryBytes, lanes: 1, feedBytes: FEED_BYTES });
-  const lane = new BenchLane(arena, 0);
-  const stored = encodePool(fill(0, keys), PER_FRAME, orlopEncoder);
-  do for (let unit = 0; unit < stored.starts.length - 1; unit++) lane.frame(unitOf(stored, unit));
-  while (arena.stats().segmentsReclaimed === 0);
-  const parts = partsOf(draw(keys, 'uniform', 0, SEED), draw(keys, 'uniform', 1, SEED));
+  const parts = [...residentParts(keys), ...evictingParts(keys)];
   const measured = new Map(parts.map(({ name }): [string, number[]] => [name, []]));
   for (let round = 0; round < rounds; round++) {
-    for (const part of parts) measured.get(part.name)?.push(nsOf(arena, lane, part));
+    for (const { name, turn } of parts) measured.get(name)?.push(nsOf(turn, TURN_MS));
   }
   const nsNamed = (name: string): number => median(measured.get(name) ?? []);
   say(tableOf(parts, nsNamed));
@@ -104,24 +129,21 @@ function unitOf({ bytes, starts }: Pool, unit: number): Uint8Array {
   return bytes.subarray(starts[unit] ?? 0, starts[unit + 1] ?? 0);
 }
 
-/** Nanoseconds of processor time for an operation. */
-function nsOf(arena: Arena, lane: BenchLane, { pool, fed }: Part): number {
+/** Turns of the frames of a pool, round and round; changes are published if they are `fed`. */
+function turnsOver(arena: Arena, lane: BenchLane, pool: Pool, fed: boolean): () => number {
   const units = pool.starts.length - 1;
   const feed = arena.openFeed(0);
-  arena.publish(fed);
-  const before = process.cpuUsage();
-  const endMs = performance.now() + TURN_MS;
   let frames = 0;
-  for (; frames % 256 !== 0 || performance.now() < endMs; frames++) {
-    lane.frame(unitOf(pool, frames % units));
-    if (fed && feed.mark()) {
+  return () => {
+    arena.publish(fed);
+    for (const end = frames + TURN_FRAMES; frames < end; frames++) {
+      lane.frame(unitOf(pool, frames % units));
+      if (!fed || !feed.mark()) continue;
       while (feed.run(FEED_BYTES));
       feed.release();
     }
-  }
-  const { user, system } = process.cpuUsage(before);
-  arena.publish(false);
-  return ((user + system) * 1000) / (frames * PER_FRAME);
+    return TURN_FRAMES * PER_FRAME;
+  };
 }
 
 function tableOf(parts: readonly Part[], nsNamed: (name: string) => number): string {

@@ -1,5 +1,6 @@
 /** One arena and 1..N threads: what the core does when no socket is in the way. */
 import { Arena } from '../../src/arena/arena.js';
+import { evictions } from '../evictions.js';
 import { verdict } from '../goals.js';
 import { stolenSeconds } from '../processCpu.js';
 import { median, type Row, table } from '../report.js';
@@ -80,11 +81,6 @@ async function fillBoth(
   do await threads.each(() => ({ kind: 'overflow', keys: Math.ceil(keys / threads.count) }));
   while (evictions(full) < keys);
   say(`scale: ${full.stats().items} keys fit into the full arena`);
-}
-
-function evictions(arena: Arena): number {
-  const { policy, chain, forced } = arena.stats().evicted;
-  return policy + chain + forced;
 }
 
 /** Every frame size; in each round the numbers of threads take turns. */

@@ -32,8 +32,8 @@ export const FRAME_SIZES = [64, 16, 1] as const;
 export const GOALS: ReadonlyMap<string, number> = new Map([
   ['GET uniform', 6e6],
   ['SET uniform', 4e6],
-  ['SET new, evicting', 2e6],
+  ['SET new, evicting', 3e6],
 ]);
 
 /** Throughput of two threads, of one: what those works must reach as well. */
-export const TWO_THREADS_GOAL = 1.85;
+export const TWO_THREADS_GOAL = 1.9;
