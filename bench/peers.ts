@@ -11,7 +11,7 @@ import {
   rowOf,
   withTargets,
 } from './loadTest.js';
-import { median, type Row, table, writeResult } from './report.js';
+import { medianRatio, type Row, table, writeResult } from './report.js';
 import {
   DEPTH_1,
   DEPTH_16,
@@ -81,18 +81,12 @@ function find(results: readonly LoadResult[], system: Program, scenario: Scenari
   return found;
 }
 
-/** The median over the rounds of ours by theirs; both sides of a ratio are seconds apart. */
 function ratio(
   ours: LoadResult,
   theirs: LoadResult,
   figure: (round: LoadResult['rounds'][number]) => number,
 ): number {
-  const pairs = ours.rounds.map((round, i) => {
-    const other = theirs.rounds[i];
-    if (other === undefined) throw new Error('the systems were not measured equally often');
-    return figure(round) / figure(other);
-  });
-  return median(pairs);
+  return medianRatio(ours.rounds.map(figure), theirs.rounds.map(figure));
 }
 
 function ratioTable(results: readonly LoadResult[], system: Program, peer: Program): string {

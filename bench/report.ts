@@ -113,3 +113,12 @@ export function median(values: readonly number[]): number {
   if (upper === undefined) throw new Error('there is no median of nothing');
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? upper) + upper) / 2;
 }
+
+/**
+ * The median over the rounds of one figure by another. Both sides of each ratio are seconds apart,
+ * so a machine that grows slower or faster does so for both.
+ */
+export function medianRatio(ours: readonly number[], theirs: readonly number[]): number {
+  if (ours.length !== theirs.length) throw new Error('the two were not measured equally often');
+  return median(ours.map((figure, round) => figure / (theirs[round] ?? Number.NaN)));
+}

@@ -10,7 +10,16 @@ import { Command } from 'commander';
 import { begin, positive, runBench, sayBeside, whole } from '../commandLine.js';
 import { verdict } from '../goals.js';
 import { merged, newLatencies, percentilesOf, TICKS_PER_MS } from '../latencies.js';
-import { figuresOf, median, type Row, rowsJson, table, usText, writeReport } from '../report.js';
+import {
+  figuresOf,
+  median,
+  medianRatio,
+  type Row,
+  rowsJson,
+  table,
+  usText,
+  writeReport,
+} from '../report.js';
 import { Group, type GroupResult } from './group.js';
 
 const NODES = 3;
@@ -72,7 +81,7 @@ async function throughput({ keys, rounds, seconds }: Flags, say: Say): Promise<T
       for (const [n, group] of groups.entries()) results[n]?.push(await group.run(load));
     }
     const [one = [], three = []] = results;
-    const share = median(one.map((round, n) => cpuUsOf(round) / cpuUsOf(three[n] as GroupResult)));
+    const share = medianRatio(one.map(cpuUsOf), three.map(cpuUsOf));
     return { rows: [rowOf('cluster one node', one), rowOf(THREE, three)], share };
   } finally {
     for (const group of groups) await group.stop();

@@ -12,7 +12,7 @@ import { verdict } from '../goals.js';
 import { Job } from '../job.js';
 import { BenchLane } from '../lane.js';
 import { orlopEncoder } from '../orlopRequests.js';
-import { cpuRow, median, type Row, table } from '../report.js';
+import { cpuRow, median, medianRatio, type Row, table } from '../report.js';
 import type { Settings } from '../settings.js';
 import { type Access, Walk } from './walk.js';
 import { EVICTING_BYTES_PER_KEY, evictingTurns, nsOf, PER_FRAME } from './work.js';
@@ -134,7 +134,7 @@ function tableOf(measured: readonly Measured[]): string {
   ];
   const lines = measured.map(({ scene, coreNs, limitNs }) => {
     const rate = 1e9 / median(coreNs);
-    const distance = median(coreNs.map((ns, round) => ns / (limitNs[round] ?? Number.NaN)));
+    const distance = medianRatio(coreNs, limitNs);
     return [
       scene.name,
       String(scene.keys),

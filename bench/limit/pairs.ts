@@ -10,7 +10,7 @@
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import { median, type Row, table } from '../report.js';
+import { median, medianRatio, type Row, table } from '../report.js';
 import type { Settings } from '../settings.js';
 import { BARRIER_BYTES, type PairCommand, type PairData } from './pairMessages.js';
 import { type Access, walkMemory } from './walk.js';
@@ -132,7 +132,7 @@ function rowsOf({ pair, one, two }: Measured): Row[] {
 
 function tableOf(measured: readonly Measured[]): string {
   const lines = measured.map(({ pair, one, two, tripNs }) => {
-    const ratio = median(two.map((rate, round) => rate / (one[round] ?? Number.NaN)));
+    const ratio = medianRatio(two, one);
     const rates = [median(one), median(two) / THREADS].map((rate) => (rate / 1e6).toFixed(2));
     return [pair.name, ...rates, ratio.toFixed(2), median(tripNs).toFixed(0)];
   });

@@ -10,7 +10,7 @@ import { DriverProcess } from '../driverProcess.js';
 import { verdict } from '../goals.js';
 import { merged, percentilesOf } from '../latencies.js';
 import { cpuUsOf, driverCpuOf, rateOf } from '../loadTest.js';
-import { figuresOf, median, table } from '../report.js';
+import { figuresOf, median, medianRatio, table } from '../report.js';
 import { type DataOptions, Server } from '../servers.js';
 import type { LogRow } from './rows.js';
 import type { LogSettings } from './settings.js';
@@ -165,9 +165,7 @@ function report(
   const [first] = match.subjects;
   const rate = (name: string): readonly number[] => (results.get(name) ?? []).map(rateOf);
   for (const { against, atLeast } of match.goals) {
-    const theirs = rate(against);
-    const ratios = rate(first?.name ?? '').map((ours, round) => ours / (theirs[round] ?? 1));
-    const ratio = median(ratios);
+    const ratio = medianRatio(rate(first?.name ?? ''), rate(against));
     const goal = verdict(ratio >= atLeast, `≥ ${atLeast}`);
     say(`${first?.name} / ${against}: throughput ${ratio.toFixed(2)}, ${goal}`);
   }

@@ -3,7 +3,7 @@ import { Arena } from '../../src/arena/arena.js';
 import { evictions } from '../evictions.js';
 import { verdict } from '../goals.js';
 import { stolenSeconds } from '../processCpu.js';
-import { median, type Row, table } from '../report.js';
+import { median, medianRatio, type Row, table } from '../report.js';
 import type { Settings } from '../settings.js';
 import type { Done } from './messages.js';
 import { Threads } from './threads.js';
@@ -170,8 +170,8 @@ function perThread(one: Measured, count: number): string {
 /** The goal of one thread, the ratio of two threads to one in the same round, and its goal. */
 function judged(one: Measured): string[] {
   const single = ratesOf(one, 1);
-  const pairs = ratesOf(one, 2).map((rate, round) => rate / (single[round] ?? Number.NaN));
-  const ratio = pairs.length === 0 ? undefined : median(pairs);
+  const both = ratesOf(one, 2);
+  const ratio = both.length === 0 ? undefined : medianRatio(both, single);
   const goal = one.perFrame === FRAME_SIZES[0] ? GOALS.get(one.work.name) : undefined;
   if (goal === undefined) return ['–', ratio?.toFixed(2) ?? '–', '–'];
   return [
