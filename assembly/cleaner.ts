@@ -10,11 +10,14 @@
  * that was moved is not pointed at any more.
  *
  * `victims.ts` says which segment is next.
- * A policy may keep everything it meets. After a segment of which almost all stayed the next may
- * keep half, so that one eviction is bounded.
+ *
+ * A policy may keep everything it meets, segment after segment: what is popular tends to lie
+ * together. Then steps grow, so as to be through before the free segments are used up. Only when
+ * they are, and a write waits, the segment after one of which almost all stayed may keep no more
+ * than half, so that one eviction is bounded.
  *
  *   work in progress (lane)   0 segment header u32, 0 = none | 4 next item u32 | 8 mode u32
- *                             12 bytes it may still keep u32
+ *                             12 bytes it has kept u32
  */
 import {
   L_BATCH, L_CLEANING, L_COUNTERS, PAGES_PER_SEGMENT, itemsMax, lane, laneAt, laneBlock,
@@ -61,13 +64,16 @@ import { ghostTell, shapeGhost } from "./ghost";
 
 const WORK_NEXT: u32 = 4;
 const WORK_MODE: u32 = 8;
-const WORK_KEEP: u32 = 12;
+const WORK_KEPT: u32 = 12;
 
 /** Bytes a step walks at the least, and at the most when hardly anything is left in them. */
 const STEP_BYTES_MIN: u32 = 4096;
 const STEP_BYTES_MAX: u32 = 65536;
 /** What a step counts for even if it walked nothing. */
 const STEP_BYTES_LEAST: u32 = 1024;
+/** Where almost all stays, a step is longer by so many times what was allocated, up to a bound. */
+const HURRY_PER_ALLOCATED: u32 = 64;
+const HURRY_BYTES_MAX: u32 = 1 << 20;
 /** Compaction walks so many times as much, for so little of what it walks over is dead. */
 const COMPACTED_PER_FREED: u32 = 4;
 /** Where the number of items is bounded, the policy may keep so many between two that leave. */
@@ -80,6 +86,8 @@ const DEAD_FREE_SHARE: u32 = 16;
 
 /** Whether the last segment cleaned by the policy kept almost everything. */
 let keptAlmostAll: bool = false;
+/** Whether a write waits for the step in work. */
+let isAwaited: bool = false;
 /** Items kept since the last that left. */
 let keptInRow: u32 = 0;
 
@@ -118,7 +126,8 @@ export function tend(): void {
   const short = free < least ? least - free : 0;
   sweepInPassing(allocated);
   if (ordersByRank() && short > 0 && !evictWanted(allocated * (1 + short))) return;
-  clean(allocated * (2 + 2 * short) + STEP_BYTES_MIN, false);
+  const hurry = min<u32>(allocated, HURRY_BYTES_MAX / HURRY_PER_ALLOCATED) * HURRY_PER_ALLOCATED;
+  clean(allocated * (2 + 2 * short) + (keptAlmostAll ? hurry : 0) + STEP_BYTES_MIN, false);
 }
 
 /**
@@ -173,10 +182,13 @@ function isWanting(): bool {
  */
 function clean(budget: u32, always: bool): bool {
   let walked: u32 = 0;
+  isAwaited = always;
   while (walked < budget) {
     if (load<u32>(work()) == 0) {
       if (always) closeIdlePageSegments();
       else if (!isWanting()) return true;
+      // Or this very thread would hold what it has retired, and have nowhere to move items to.
+      pin();
       if (!takeSegment(false)) return false;
     }
     const compacts = load<u32>(work(), WORK_MODE) == MODE_COMPACT;
@@ -218,7 +230,7 @@ function takeSegment(evicting: bool): bool {
     // Where everything is dead there is nothing to look for: the end is next.
     const from = segmentDead(header) >= used ? used : 0;
     store<u32>(work(), segmentBase(header) + from, WORK_NEXT);
-    store<u32>(work(), keptAlmostAll ? segmentBytes / 2 : segmentBytes, WORK_KEEP);
+    store<u32>(work(), 0, WORK_KEPT);
     store<u32>(work(), header);
     if (victimMode == MODE_POLICY && wordPool(word) != POOL_STUB) onTaken(wordStamp(word));
     shapeGhost(u32(countHeld()));
@@ -261,8 +273,7 @@ function cleanBatch(most: u32): u32 {
 
 function finishSegment(header: u32): void {
   if (load<u32>(work(), WORK_MODE) != MODE_COMPACT) {
-    const kept = (keptAlmostAll ? segmentBytes / 2 : segmentBytes) - load<u32>(work(), WORK_KEEP);
-    keptAlmostAll = kept > segmentBytes / 8 * 7;
+    keptAlmostAll = load<u32>(work(), WORK_KEPT) > segmentBytes / 8 * 7;
   }
   store<u32>(work(), 0);
   retireSegment(header);
@@ -314,23 +325,23 @@ function giveWay(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void {
 
 @inline
 function cleanByPolicy(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void {
-  const bytes = itemBytes(item);
   const spared = isSpared(item);
   if (pool == POOL_STUB || !(spared || keeps(item, pool))) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_POLICY);
     return;
   }
-  const left = load<u32>(work(), WORK_KEEP);
+  const kept = load<u32>(work(), WORK_KEPT) + itemBytes(item);
+  const isTooMuch = isAwaited && keptAlmostAll && kept > segmentBytes / 2;
   const rank = spared ? u8(0) : u8(rankKept(item, pool));
   const cursor = keepsPlace() ? CURSOR_COMPACT_MAIN : CURSOR_MAIN;
   const age = keepsPlace() ? wordStamp(segmentWord(load<u32>(work()))) : 0;
-  const may = itemsMax != 0 ? keptInRow < KEPT_IN_ROW_MAX : spared || left >= bytes;
+  const may = itemsMax != 0 ? keptInRow < KEPT_IN_ROW_MAX : spared || !isTooMuch;
   if (!may || !moveItem(item, hash, at, entry, cursor, 0, age, rank)) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_FORCED);
     return;
   }
   keptInRow++;
-  store<u32>(work(), left - min<u32>(left, bytes), WORK_KEEP);
+  store<u32>(work(), kept, WORK_KEPT);
 }
 
 function evict(item: u32, hash: u64, at: u32, entry: u64, pool: u32, cause: u32): void {

@@ -69,13 +69,23 @@ describeBuilds('an arena that has long been full', (open) => {
     expect(evicted.chain).toBeLessThan(evicted.policy / 15);
   });
 
+  test.each(['s3fifo', 'sieve'] as const)('keeps what was read, however close (%s)', (policy) => {
+    const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 16_384, policy });
+    const proved = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
+    rig.run(proved.map((key) => ({ op: OP.SET, key, value: 'x'.repeat(100) })));
+    rig.run(proved.map((key) => ({ op: OP.GET, key })));
+    pour(rig, 0, 20_000, 100);
+    const { evicted } = rig.arena.stats();
+    expect(evicted.policy).toBeGreaterThan(5000);
+    expect(evicted.forced).toBe(0);
+  });
+
   test('has no chain give up what has proved its worth, while there is anything new', () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
     const proved = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
     for (const key of proved) {
       rig.set(key, 'x'.repeat(100));
       rig.get(key);
-      // Of segments in which everything was read, half would have to go.
       rig.set(`beside ${key}`, 'x'.repeat(100));
     }
     pour(rig, 0, 100_000, 100);
