@@ -18,6 +18,9 @@ import { formatSchedule, type Schedule } from './schedule.js';
 import { Stage } from './stage.js';
 import { World } from './world.js';
 
+/** So many times as many schedules are drawn before something counts as never seen. */
+const MORE_DRAWS = 10;
+
 /** A schedule under which a scenario fails. */
 export class Failure extends Error {
   override readonly name = 'Failure';
@@ -152,10 +155,11 @@ export class Explorer {
     return new Reduce(schedule, bound, this.#stage.world.lanes, this.#scenario.mortal);
   }
 
-  /** Plays `count` schedules drawn by chance. */
+  /** Plays `count` schedules drawn by chance; more while something is still to be seen. */
   draw(random: Random, count: number): void {
     let points = 100;
-    for (let done = 0; done < count; done++) {
+    const most = (): number => (this.#missing.size > 0 ? count * MORE_DRAWS : count);
+    for (let done = 0; done < most(); done++) {
       const { lanes } = this.#stage.world;
       const chooser = new Draw(random, lanes, points, this.#scenario.mortal !== undefined);
       this.#play(chooser);
