@@ -11,6 +11,7 @@ import { createCache } from '../../src/embedded/index.js';
 import { merged, percentileUs } from '../latencies.js';
 import { Server } from '../servers.js';
 import type { ChurnData, ChurnDone } from './churnThread.js';
+import { Expiries } from './expiries.js';
 import { hotKeysOf, LARGE_MIX, type Mix, MixedWrites, SMALL_MIX } from './mixedWrites.js';
 import { type Reachable, reachableIn } from './reachable.js';
 import { type NodeStats, nodeStatsOf } from './readings.js';
@@ -201,15 +202,16 @@ async function churnNode(mix: Mix, memoryMb: number): Promise<LiveResult> {
   const server = await Server.start('orlop', { threads: THREADS, memoryMb });
   try {
     const share = (memoryBytes * ROUNDS) / THREADS;
+    const expiries = new Expiries();
     const written = await Promise.all(
       Array.from({ length: THREADS }, (_, client) =>
-        writeTo(server, mix, memoryBytes, client, share),
+        writeTo(server, mix, memoryBytes, client, share, expiries),
       ),
     );
     const client = connect(`ws://127.0.0.1:${server.port}`);
-    const reachable = await reachableIn(client);
-    await client.close();
     const { segments, items } = await nodeStatsOf(server.port);
+    const reachable = await reachableIn(client, expiries.soonest(systemClock.nowMs()));
+    await client.close();
     const writtenBytes = sumOf(written);
     const about = { through: 'node', mix, memoryBytes, writtenBytes } as const;
     return resultOf(about, reachable, { segments, itemBytes: items.bytes });
@@ -224,14 +226,17 @@ async function writeTo(
   memoryBytes: number,
   thread: number,
   bytes: number,
+  expiries: Expiries,
 ): Promise<number> {
   const client = connect(`ws://127.0.0.1:${server.port}`);
   const writes = new MixedWrites(mix, hotKeysOf(mix, memoryBytes), thread, SEED);
   const blob = new Uint8Array(mix.valueBytesMax).fill(7);
   let written = 0;
   while (written < bytes) {
+    const nowMs = systemClock.nowMs();
     const batch = Array.from({ length: BATCH }, () => {
       const { key, valueBytes, ttl } = writes.next();
+      if (ttl !== undefined) expiries.note(key, nowMs + ttl, nowMs);
       written += valueBytes;
       return client.set(key, blob.subarray(0, valueBytes), { ttl });
     });

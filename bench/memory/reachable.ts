@@ -34,11 +34,17 @@ async function readSome(cache: Readable, keys: readonly Uint8Array[]): Promise<R
   return { items, bytes };
 }
 
-/** Every key of a cache once, in batches. */
-async function* batchesOf(cache: Readable): AsyncGenerator<Uint8Array[]> {
+/** Those keys, and then all that a cache has. */
+async function* keysOf(cache: Readable, first: readonly string[]): AsyncGenerator<Uint8Array> {
+  for (const key of first) yield Buffer.from(key);
+  yield* cache.scanBytes();
+}
+
+/** Every key once, in batches. */
+async function* batchesOf(keys: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
   const listed = new Set<string>();
   let batch: Uint8Array[] = [];
-  for await (const key of cache.scanBytes()) {
+  for await (const key of keys) {
     const copy = Buffer.from(key);
     const name = copy.toString('latin1');
     if (listed.has(name)) continue;
@@ -53,11 +59,15 @@ async function* batchesOf(cache: Readable): AsyncGenerator<Uint8Array[]> {
 
 /**
  * Reads everything once, as it is listed and several batches at a time: the longer it takes, the
- * more has expired meanwhile. Nobody may write. Throws for values that are not bytes.
+ * more has expired meanwhile. So keys that are about to are read `first`. Nobody may write. Throws
+ * for values that are not bytes.
  */
-export async function reachableIn(cache: Readable): Promise<Reachable> {
+export async function reachableIn(
+  cache: Readable,
+  first: readonly string[] = [],
+): Promise<Reachable> {
   const parts: Promise<Reachable>[] = [];
-  for await (const batch of batchesOf(cache)) {
+  for await (const batch of batchesOf(keysOf(cache, first))) {
     if (parts.length >= BATCHES_AT_A_TIME) await parts[parts.length - BATCHES_AT_A_TIME];
     parts.push(readSome(cache, batch));
   }
