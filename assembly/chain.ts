@@ -12,14 +12,14 @@ import {
 } from "./table";
 import { COUNTER_EVICTED_CHAIN, count, countItems } from "./counters";
 import { itemVersion, segmentOfItem } from "./item";
-import { POOL_STUB, isPressed, segmentWord, wordPool, wordStamp } from "./segment";
+import { POOL_STUB, isPressed, openedSince, segmentWord, wordPool, wordStamp } from "./segment";
 import { isAlive, isCleared, isExpired, removeEntry } from "./entry";
 import { isHaunted, itemRank, onEvicted, standing } from "./policy";
 import { hashOfItem } from "./hash";
 import { isLapsed } from "./lapse";
 import { isSpared } from "./tombstone";
 import { overflows } from "./overflow";
-import { tableBuckets } from "./layout";
+import { segments, tableBuckets } from "./layout";
 
 /**
  * In a full arena a chain gets its first overflow bucket while so many percent of all entries are
@@ -27,6 +27,8 @@ import { tableBuckets } from "./layout";
  */
 const LOAD_FIRST_PERCENT: u64 = 40;
 const LOAD_FURTHER_PERCENT: u64 = 67;
+/** A segment is young until so small a part of all was opened after it: half the small pool. */
+const YOUNG_SHARE: u32 = 20;
 const ORDER_SPARED: u64 = u64.MAX_VALUE;
 const ORDER_RANK_SHIFT: u64 = 48;
 const ORDER_QUEUE_SHIFT: u64 = 40;
@@ -49,13 +51,16 @@ function orderOf(item: u32): u64 {
 /**
  * When it is the turn of the segment an item lies in: by its age, and stubs before the small pool
  * of S3-FIFO before all else. What left the main pool instead would be what has proved its worth,
- * and its place would stay dead for long. The item itself is not touched.
+ * and its place would stay dead for long. But a chain has few items of the small pool, and the
+ * oldest of them may have been written a moment ago: only its older part goes first. The item
+ * itself is not touched.
  */
 @inline
 function turnOf(item: u32): u64 {
   const word = segmentWord(segmentOfItem(item));
   const pool = wordPool(word);
-  const queue = select<u32>(0, 2 - u32(isHaunted(pool)), pool == POOL_STUB);
+  const isDue = isHaunted(pool) && openedSince(word) > u64(segments / YOUNG_SHARE);
+  const queue = select<u32>(0, 2 - u32(isDue), pool == POOL_STUB);
   return (u64(queue) << ORDER_QUEUE_SHIFT) + wordStamp(word);
 }
 

@@ -152,6 +152,12 @@ export function nextAge(): u64 {
   return atomic.add<u64>(H_SEGMENT_SEQUENCE, 1);
 }
 
+/** How many ages were given out since that of a segment's word. */
+@inline
+export function openedSince(word: u64): u64 {
+  return atomic.load<u64>(H_SEGMENT_SEQUENCE) - wordStamp(word);
+}
+
 @inline
 function isFree(word: u64, safe: u64): bool {
   const state = wordState(word);

@@ -80,6 +80,20 @@ describeBuilds('an arena that has long been full', (open) => {
     expect(evicted.forced).toBe(0);
   });
 
+  test('has no chain give up what was just written, though the small pool is small', () => {
+    const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
+    let lost = 0;
+    for (let first = 0; first < 120_000; first += 200) {
+      pour(rig, first, first + 200, 100);
+      // What is read fills the main pool.
+      const keys = Array.from({ length: 200 }, (_, n) => `${first + n}`.padStart(16, '.'));
+      const answers = rig.run(keys.map((key) => ({ op: OP.GET, key })));
+      lost += answers.filter(({ status }) => status !== STATUS.OK).length;
+    }
+    expect(rig.arena.stats().evicted.chain).toBeGreaterThan(100);
+    expect(lost).toBe(0);
+  });
+
   test('has no chain give up what has proved its worth, while there is anything new', () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
     const proved = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
