@@ -15,6 +15,7 @@ import { itemVersion, segmentOfItem } from "./item";
 import { POOL_STUB, isPressed, openedSince, segmentWord, wordPool, wordStamp } from "./segment";
 import { isAlive, isCleared, isExpired, removeEntry } from "./entry";
 import { isHaunted, itemRank, onEvicted, standing } from "./policy";
+import { SMALL_SHARE_PERCENT } from "./s3fifo";
 import { hashOfItem } from "./hash";
 import { isLapsed } from "./lapse";
 import { isSpared } from "./tombstone";
@@ -28,7 +29,7 @@ import { segments, tableBuckets } from "./layout";
 const LOAD_FIRST_PERCENT: u64 = 40;
 const LOAD_FURTHER_PERCENT: u64 = 67;
 /** A segment is young until so small a part of all was opened after it: half the small pool. */
-const YOUNG_SHARE: u32 = 20;
+const YOUNG_SHARE: u32 = 2 * 100 / SMALL_SHARE_PERCENT;
 const ORDER_SPARED: u64 = u64.MAX_VALUE;
 const ORDER_RANK_SHIFT: u64 = 48;
 const ORDER_QUEUE_SHIFT: u64 = 40;
