@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { evictions } from '../../bench/evictions.js';
 import type { StoreOptions } from '../../src/arena/store.js';
 import { POLICIES } from '../../src/config/config.js';
 import { Disk } from './support/disk.js';
@@ -251,8 +252,7 @@ class Run {
   }
 
   evictions(): number {
-    const { policy, chain, forced } = this.rigs[0].store.stats().evicted;
-    return policy + chain + forced;
+    return evictions(this.rigs[0].store);
   }
 
   #noteEvictions(): void {
@@ -280,12 +280,11 @@ describe.each(['debug', 'release'] as const)('the core against a Map (%s)', (bui
   test('in three tiny arenas, nothing is wrong', () => {
     const memoryBytes = 3 * 272_000;
     const options = { build, arenas: 3, memoryBytes, segmentBytes: 4096, maxValueBytes: 32_768 };
-    let evictions = 0;
+    let evicted = 0;
     const property = runs(options, true, (run) => {
-      evictions += run.evictions();
+      evicted += run.evictions();
     });
-    checkProperty(FILE, 20, property);
-    expect(evictions).toBeGreaterThan(0);
+    checkProperty(FILE, 20, property, () => evicted > 0);
   });
 
   test.each(
@@ -331,11 +330,10 @@ describe.each(['debug', 'release'] as const)('the core against a Map (%s)', (bui
       segmentBytes: 4096,
       maxValueBytes: 32_768,
     };
-    let evictions = 0;
+    let evicted = 0;
     const property = runs(options, true, (run) => {
-      evictions += run.evictions();
+      evicted += run.evictions();
     });
-    checkProperty(FILE, 20, property);
-    expect(evictions).toBeGreaterThan(500);
+    checkProperty(FILE, 20, property, () => evicted > 500);
   });
 });

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { evictions } from '../../bench/evictions.js';
 import { seededRandom } from '../../src/base/random.js';
 import { POLICIES } from '../../src/config/config.js';
 import { describeBuilds } from '../model/support/builds.js';
@@ -8,11 +9,6 @@ import { zipf } from '../model/support/zipf.js';
 
 /** Those that evict no new item before the others. */
 const WELCOMING = ['s3fifo', 'lru', 'sieve', 'fifo'] as const;
-
-const evictions = (rig: Rig): number => {
-  const { policy, chain, forced } = rig.arena.stats().evicted;
-  return policy + chain + forced;
-};
 
 /** Reads through: what is not there is written, as a program in front of a database would. */
 function hitRatio(rig: Rig, keys: Iterable<number>): number {
@@ -118,7 +114,7 @@ describeBuilds('a full arena', (open) => {
         const answer = rig.one({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(length) });
         expect(answer.status).toBe(STATUS.OK);
       }
-      expect(evictions(rig)).toBeGreaterThan(10_000);
+      expect(evictions(rig.arena)).toBeGreaterThan(10_000);
       expect(rig.get('key 29999')).toBeDefined();
     }
   });
@@ -153,7 +149,7 @@ describeBuilds('a full arena', (open) => {
     for (let index = 0; index < 8000; index++) {
       rig.one({ op: OP.SET, key: `key ${index}`, value });
     }
-    expect(evictions(rig)).toBe(0);
+    expect(evictions(rig.arena)).toBe(0);
     for (let index = 0; index < 200_000; index++) {
       rig.one({ op: OP.SET, key: `key ${index % 500}`, value });
     }

@@ -2,6 +2,7 @@
  * Kills threads in the middle of their operations, takes their lanes over, and looks at the rest.
  */
 import { expect } from 'vitest';
+import { evictions } from '../../../bench/evictions.js';
 import { Arena } from '../../../src/arena/arena.js';
 import { DONE, type Lane, WAIT } from '../../../src/arena/lane.js';
 import type { Store, StoreOptions } from '../../../src/arena/store.js';
@@ -89,11 +90,6 @@ function checkRecovery(arena: Arena, lane: Lane): void {
   }
   checkRoom(arena, lane);
 }
-
-const evictions = (arena: Arena): number => {
-  const { policy, chain, forced } = arena.stats().evicted;
-  return policy + chain + forced;
-};
 
 /** How many segments can be filled after a clear before anything has to go. */
 function capacityOf(arena: Arena, lane: Lane): number {

@@ -3,6 +3,7 @@
  * becomes of it: every answer must be right or a clean refusal, and the accounts must be exact.
  */
 import { expect } from 'vitest';
+import { evictions } from '../../../bench/evictions.js';
 import type { Arena } from '../../../src/arena/arena.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { Policy } from '../../../src/config/config.js';
@@ -70,17 +71,12 @@ class Run {
       const requests = Array.from({ length: FRAME_REQUESTS }, () => anyRequest(random));
       const { nowMs } = this.#rig;
       const answers = this.#rig.run(requests);
-      if (this.#evicted() > 0) this.#oracle.mayMiss = true;
+      if (evictions(this.#rig.arena) > 0) this.#oracle.mayMiss = true;
       for (const [index, answer] of answers.entries()) {
         if (REFUSALS.has(answer.status)) this.refused++;
         else this.#oracle.check(requests[index] as Request, answer, nowMs);
       }
     }
-  }
-
-  #evicted(): number {
-    const { policy, chain, forced } = this.#rig.arena.stats().evicted;
-    return policy + chain + forced;
   }
 
   /** What does not add up, and whether all of the memory is still there to be used. */
