@@ -12,6 +12,7 @@ import {
   openBlock,
 } from './block.js';
 import { type DataKeys, type FileCipher, NO_KEYS } from './dataKeys.js';
+import { discard } from './discard.js';
 import { decodeFileHeader, FILE_HEADER_BYTES, type FileHeader, seedOf } from './fileHeader.js';
 import { RecordWalk } from './record.js';
 import { Summary } from './summary.js';
@@ -32,7 +33,7 @@ export class BackupDamage extends InputError {
   }
 }
 
-/** What is done with each put of a backup; `bytes` are what the walk counts in. */
+/** What is done with each put; `bytes` are what the walk counts in, and hold only meanwhile. */
 export type OnPut = (walk: RecordWalk, bytes: Uint8Array) => void;
 
 /** Reads one backup; see the top of this file. */
@@ -186,6 +187,7 @@ export class BackupReader {
         this.#onPut(walk, bytes);
       }
     }
+    if (plain !== undefined) discard(plain);
     if (walk.problem !== undefined) this.#refuse(at, walk.problem);
   }
 

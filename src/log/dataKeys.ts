@@ -14,6 +14,7 @@
  */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from 'node:crypto';
 import { InputError } from '../base/errors.js';
+import { discard } from './discard.js';
 import { KEY_ID_BYTES } from './fileHeader.js';
 
 /** Bytes of a key. */
@@ -50,7 +51,9 @@ export class FileCipher {
   seal(bytes: Uint8Array, headerAt: number, from: number, to: number, number: number): void {
     const cipher = createCipheriv(ALGORITHM, this.#key, nonceOf(number));
     cipher.setAAD(bytes.subarray(headerAt + SUM_BYTES, from));
-    bytes.set(cipher.update(bytes.subarray(from, to)), from);
+    const sealed = cipher.update(bytes.subarray(from, to));
+    bytes.set(sealed, from);
+    discard(sealed);
     cipher.final();
     bytes.set(cipher.getAuthTag(), to);
   }

@@ -122,6 +122,25 @@ test('who has no key can check an encrypted backup, and not read it', () => {
   }
 });
 
+test('encrypting and opening leave nothing that waits for the collector', () => {
+  const [key, value] = [Buffer.from('key'), new Uint8Array(60_000)];
+  const fields = { kind: 'put', encoding: 0, expiryMs: 0, version: 1n } as const;
+  const reader = new BackupReader(1 << 30, () => undefined, GOLDEN_KEYS);
+  const send = (bytes: Uint8Array): void => reader.take(bytes);
+  const writer = new BackupWriter(new Uint8Array(32), 5, send, GOLDEN_KEYS);
+  // From the least: what other tests left may be collected meanwhile.
+  let [leastBytes, grownBytes] = [Number.POSITIVE_INFINITY, 0];
+  for (let n = 0; n < 500; n++) {
+    writer.put(fields, key, value);
+    const { arrayBuffers } = process.memoryUsage();
+    leastBytes = Math.min(leastBytes, arrayBuffers);
+    grownBytes = Math.max(grownBytes, arrayBuffers - leastBytes);
+  }
+  writer.finish();
+  expect(reader.items).toBe(500);
+  expect(grownBytes).toBeLessThan(2 ** 20);
+});
+
 test('blocks that are too long are passed over, and their records counted', () => {
   const [first, , last] = itemsOf(3, 50) as [Item, Item, Item];
   const long = { ...first, key: 'long', value: 'x'.repeat(300_000) };
