@@ -246,6 +246,9 @@ async function growths(memory: string): Promise<{ saving: number; restoring: num
     await client.setMany(Array.from({ length: 1000 }, (_, n) => [`key ${at + n}`, value]));
   }
   await client.close();
+  const stats = await fetch(`${server.httpUrl}/v1/stats`);
+  const items = ((await stats.json()) as { items: { count: number } }).items.count;
+  expect(items).toBeGreaterThan(100_000);
   const file = join(place.folder, 'all.orlop');
   expect(ownBytes(server.pid)).toBeGreaterThan(400_000_000);
   // This is about memory: the machine may be busy.
@@ -253,15 +256,17 @@ async function growths(memory: string): Promise<{ saving: number; restoring: num
   const saving = await growthOf(server.pid, async () => {
     const saved = await orlop(['backup', file, ...patient]);
     expect(saved).toMatchObject({ code: 0, stderr: '' });
-    expect(saved.stdout).toMatch(/^1\d{5} items/);
+    expect(saved.stdout).toMatch(new RegExp(`^${items} items`));
   });
   const restoring = await growthOf(server.pid, async () => {
+    const merged = await orlop(['restore', file, '--merge', ...patient]);
+    expect(merged.stdout).toContain(`0 of ${items} items restored; ${items} are older`);
     const back = await orlop(['restore', file, ...patient]);
-    expect(back.stdout).toMatch(/^(1\d{5}) of \1 items restored/);
+    expect(back.stdout).toBe(`${items} of ${items} items restored\n`);
     // In one piece, and faster than it is restored.
     const request = { method: 'POST', body: readFileSync(file) };
     const answer = await fetch(`${server.httpUrl}/cache/restore`, request);
-    expect(await answer.json()).toMatchObject({ restored: Number.parseInt(back.stdout, 10) });
+    expect(await answer.json()).toMatchObject({ restored: items });
   });
   await server.stop();
   return { saving, restoring };
