@@ -11,8 +11,7 @@ import {
   FLAG_LAST,
   openBlock,
 } from './block.js';
-import { type DataKeys, type FileCipher, NO_KEYS } from './dataKeys.js';
-import { discard } from './discard.js';
+import { type DataKeys, type FileCipher, NO_KEYS, TAG_BYTES } from './dataKeys.js';
 import { decodeFileHeader, FILE_HEADER_BYTES, type FileHeader, seedOf } from './fileHeader.js';
 import { RecordWalk } from './record.js';
 import { Summary } from './summary.js';
@@ -174,11 +173,10 @@ export class BackupReader {
   ): void {
     const walk = this.#walk;
     const from = at + BLOCK_HEADER_BYTES;
-    const plain = cipher?.open(this.#bytes, at, from, from + length, number);
-    if (cipher === undefined) walk.reset(this.#bytes, from, from + length);
-    else if (plain === undefined) this.#refuse(at, 'a block was not made with the key of its file');
-    else walk.reset(plain, 0, plain.length);
-    const bytes = plain ?? this.#bytes;
+    const [bytes, to] = [this.#bytes, from + length];
+    if (cipher === undefined) walk.reset(bytes, from, to);
+    else if (cipher.open(bytes, at, from, to, number)) walk.reset(bytes, from, to - TAG_BYTES);
+    else this.#refuse(at, 'a block was not made with the key of its file');
     while (walk.next()) {
       if (walk.kind === 'summary') this.#compare(at, Summary.decode(walk.value()));
       else if (walk.kind !== 'put') this.#refuse(at, `a backup has no ${walk.kind}`);
@@ -187,7 +185,6 @@ export class BackupReader {
         this.#onPut(walk, bytes);
       }
     }
-    if (plain !== undefined) discard(plain);
     if (walk.problem !== undefined) this.#refuse(at, walk.problem);
   }
 

@@ -85,8 +85,9 @@ function blockAt(
   if (end < from || end > file.length) return undefined;
   const sum = checksum(file.subarray(place + 4, end), place >>> 0);
   if (sum !== view.getUint32(place, true)) return undefined;
-  const contents = cipher ? cipher.open(file, place, from, end, number) : file.subarray(from, end);
-  return contents && [contents, end];
+  if (cipher === undefined) return [file.subarray(from, end), end];
+  const contents = new Uint8Array(Math.max(0, end - from - TAG_BYTES));
+  return cipher.open(file, place, from, end, number, contents) ? [contents, end] : undefined;
 }
 
 /** Where the blocks of a file of this kind begin; 0 for one of another kind. */

@@ -12,7 +12,13 @@
  * The header of a file names the key by an identity that does not give it away. A node may know
  * several keys: it writes with the first, and reads with whichever a file names.
  */
-import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from 'node:crypto';
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHmac,
+  type DecipherGCM,
+  hkdfSync,
+} from 'node:crypto';
 import { InputError } from '../base/errors.js';
 import { discard } from './discard.js';
 import { KEY_ID_BYTES } from './fileHeader.js';
@@ -33,6 +39,16 @@ function nonceOf(number: number): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   new DataView(nonce.buffer).setUint32(0, number, true);
   return nonce;
+}
+
+/** Whether the tag is that of all that went through the cipher. */
+function passes(cipher: DecipherGCM): boolean {
+  try {
+    cipher.final();
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** The key of one file. */
@@ -59,8 +75,9 @@ export class FileCipher {
   }
 
   /**
-   * What was sealed from `from` to `to`, tag included, in bytes of its own; nothing when it was
-   * sealed with another key or changed since.
+   * Decrypts what was sealed from `from` to `to`, tag included, to the start of `into`: where it
+   * stood, unless told otherwise. That is `TAG_BYTES` shorter. False, and nothing is written, when
+   * it was sealed with another key or changed since.
    */
   open(
     bytes: Uint8Array,
@@ -68,19 +85,18 @@ export class FileCipher {
     from: number,
     to: number,
     number: number,
-  ): Uint8Array<ArrayBuffer> | undefined {
+    into: Uint8Array = bytes.subarray(from),
+  ): boolean {
     const end = to - TAG_BYTES;
-    if (end < from) return undefined;
+    if (end < from) return false;
     const cipher = createDecipheriv(ALGORITHM, this.#key, nonceOf(number));
     cipher.setAAD(bytes.subarray(headerAt + SUM_BYTES, from));
     cipher.setAuthTag(bytes.subarray(end, to));
     const plain = cipher.update(bytes.subarray(from, end));
-    try {
-      cipher.final();
-    } catch {
-      return undefined;
-    }
-    return plain as Uint8Array<ArrayBuffer>;
+    const isGenuine = passes(cipher);
+    if (isGenuine) into.set(plain);
+    discard(plain);
+    return isGenuine;
   }
 }
 

@@ -67,6 +67,8 @@ export class FileScan {
   #from = 0;
   /** … up to here. */
   #to = 0;
+  /** The records of the current block of an encrypted file. */
+  #plain = new Uint8Array(0);
 
   /** Opens a file. Reads it only up to `end`, when that is given, and so much at once. */
   constructor(device: Device, path: string, end?: number, chunkBytes = CHUNK_BYTES) {
@@ -169,13 +171,19 @@ export class FileScan {
       this.lacksKey = true;
       return 'the block is encrypted, and nothing tells with which key';
     }
-    const { number } = block;
-    const plain = this.#cipher.open(this.#raw, at, this.recordsAt, this.recordsEnd, number);
-    if (plain === undefined) return 'the block was not made with the key of its file';
+    const isOpen = this.#decrypt(this.#cipher, at, block);
+    return isOpen ? block : 'the block was not made with the key of its file';
+  }
+
+  /** Not where the block stands: who looks for blocks behind damage may come by it again. */
+  #decrypt(cipher: FileCipher, at: number, { bytes, number }: BlockHeader): boolean {
+    if (bytes > this.#plain.length) this.#plain = new Uint8Array(2 * bytes);
+    const plain = this.#plain;
+    if (!cipher.open(this.#raw, at, this.recordsAt, this.recordsEnd, number, plain)) return false;
     this.bytes = plain;
     this.recordsAt = 0;
-    this.recordsEnd = plain.length;
-    return block;
+    this.recordsEnd = bytes - TAG_BYTES;
+    return true;
   }
 
   /** The bytes from `offset` on that are near; at least one, unless the file has none there. */

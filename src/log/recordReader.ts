@@ -148,25 +148,22 @@ export class RecordReader {
       if (length === 0 || length > count) return undefined;
       const block = openBlock(buffer, 0, seed, sought.offset);
       if (typeof block === 'string') return undefined;
-      if (cipher === undefined) {
-        return this.#find(buffer, BLOCK_HEADER_BYTES, length, sought, use);
-      }
-      const plain = cipher.open(buffer, 0, BLOCK_HEADER_BYTES, length, block.number);
-      return plain && this.#find(plain, 0, plain.length, sought, use);
+      if (cipher === undefined) return this.#find(buffer, length, sought, use);
+      if (!cipher.open(buffer, 0, BLOCK_HEADER_BYTES, length, block.number)) return undefined;
+      return this.#find(buffer, length - TAG_BYTES, sought, use);
     } finally {
       if (most === ORDINARY_BYTES && this.#buffers.length < BUFFERS_MAX) this.#buffers.push(buffer);
     }
   }
 
   #find<T>(
-    bytes: Uint8Array,
-    from: number,
+    block: Uint8Array,
     end: number,
     { key, version, length }: Sought,
     use: (value: Uint8Array) => T,
   ): T | undefined {
     const walk = this.#walk;
-    walk.reset(bytes, from, end);
+    walk.reset(block, BLOCK_HEADER_BYTES, end);
     while (walk.next()) {
       if (walk.kind !== 'put' || walk.valueLength !== length) continue;
       if (walk.version() !== version || Buffer.compare(walk.key(), key) !== 0) continue;

@@ -5,6 +5,7 @@ import { BackupWriter } from '../../../src/log/backupWriter.js';
 import { readWhole, systemDevice } from '../../../src/log/device.js';
 import { logPath } from '../../../src/log/names.js';
 import { replayLine, seed } from '../../model/support/seed.js';
+import { BufferGrowth } from './support/bufferGrowth.js';
 import { fileOf, newFolder, putRecord } from './support/files.js';
 import { GOLDEN_ITEMS, GOLDEN_KEYS, makeGoldenBackup } from './support/golden.js';
 
@@ -128,17 +129,14 @@ test('encrypting and opening leave nothing that waits for the collector', () => 
   const reader = new BackupReader(1 << 30, () => undefined, GOLDEN_KEYS);
   const send = (bytes: Uint8Array): void => reader.take(bytes);
   const writer = new BackupWriter(new Uint8Array(32), 5, send, GOLDEN_KEYS);
-  // From the least: what other tests left may be collected meanwhile.
-  let [leastBytes, grownBytes] = [Number.POSITIVE_INFINITY, 0];
+  const growth = new BufferGrowth();
   for (let n = 0; n < 500; n++) {
     writer.put(fields, key, value);
-    const { arrayBuffers } = process.memoryUsage();
-    leastBytes = Math.min(leastBytes, arrayBuffers);
-    grownBytes = Math.max(grownBytes, arrayBuffers - leastBytes);
+    growth.look();
   }
   writer.finish();
   expect(reader.items).toBe(500);
-  expect(grownBytes).toBeLessThan(2 ** 20);
+  expect(growth.bytes).toBeLessThan(2 ** 20);
 });
 
 test('blocks that are too long are passed over, and their records counted', () => {

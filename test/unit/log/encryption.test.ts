@@ -13,6 +13,7 @@ import { reportOn } from '../../../src/log/report.js';
 import { salvageFolder } from '../../../src/log/salvage.js';
 import { scanBlocks } from '../../../src/log/survey.js';
 import { replayLine, seed } from '../../model/support/seed.js';
+import { BufferGrowth } from './support/bufferGrowth.js';
 import { fileOf, newFolder, putRecord } from './support/files.js';
 import { LogRig } from './support/logRig.js';
 
@@ -51,6 +52,17 @@ test('an encrypted file says the same as one that is not, and shows none of it',
   expect(bytes.length).toBe(readFileSync(logPath(plain, 1)).length + 4 * TAG_BYTES);
   expect(readFileSync(logPath(plain, 1)).includes('value 3')).toBe(true);
   for (const text of ['key 1', 'value 2', 'value 3']) expect(bytes.includes(text)).toBe(false);
+});
+
+test('a scan leaves nothing that waits for the collector', () => {
+  const [folder, device] = [newFolder(), deviceWith(keyOf())];
+  fileOf(folder, 1, Array(500).fill([putRecord(1, 20_000)]), device).close();
+  const scan = new FileScan(device, logPath(folder, 1));
+  const growth = new BufferGrowth();
+  while (scan.step()) growth.look();
+  scan.close();
+  expect([scan.ended, scan.block.number]).toEqual(['end', 499]);
+  expect(growth.bytes).toBeLessThan(2 ** 20);
 });
 
 test('the same records are never encrypted to the same bytes', () => {
@@ -110,24 +122,16 @@ test('every change of a block is found, that of a header included, by the tag al
   const bytes = random.bytes(32 + 64 + TAG_BYTES);
   const plain = bytes.slice(32, 96);
   cipher.seal(bytes, 0, 32, 96, 7);
-  expect(cipher.open(bytes, 0, 32, bytes.length, 7)).toEqual(Buffer.from(plain));
-  expect(cipher.open(bytes, 0, 32, bytes.length, 8)).toBeUndefined();
+  expect(cipher.open(bytes, 0, 32, bytes.length, 8)).toBe(false);
   for (let at = 4; at < bytes.length; at++) {
-    bytes[at] = (bytes[at] ?? 0) ^ (1 << random.below(8));
-    expect(cipher.open(bytes, 0, 32, bytes.length, 7), `byte ${at}`).toBeUndefined();
-    bytes[at] = readBack(bytes, at, cipher);
+    const changed = bytes.with(at, (bytes[at] ?? 0) ^ (1 << random.below(8)));
+    const into = new Uint8Array(64);
+    expect(cipher.open(changed, 0, 32, bytes.length, 7, into), `byte ${at}`).toBe(false);
+    expect(into, 'nothing comes out that was not proven').toEqual(new Uint8Array(64));
   }
+  expect(cipher.open(bytes, 0, 32, bytes.length, 7)).toBe(true);
+  expect(bytes.subarray(32, 96)).toEqual(plain);
 });
-
-/** The byte that makes the block whole again. */
-function readBack(bytes: Uint8Array, at: number, cipher: FileCipher): number {
-  const changed = bytes[at] ?? 0;
-  for (let bit = 0; bit < 8; bit++) {
-    bytes[at] = changed ^ (1 << bit);
-    if (cipher.open(bytes, 0, 32, bytes.length, 7) !== undefined) return changed ^ (1 << bit);
-  }
-  throw new Error('no bit was flipped');
-}
 
 test('damage of an encrypted log is found and salvaged with its key', () => {
   const key = keyOf();

@@ -7,6 +7,7 @@ import { BLOCK_BYTES, LogFile } from '../../../src/log/logFile.js';
 import { logPath } from '../../../src/log/names.js';
 import { encodeRecord } from '../../../src/log/record.js';
 import { RecordReader, type Sought } from '../../../src/log/recordReader.js';
+import { BufferGrowth } from './support/bufferGrowth.js';
 import { headerOf, newFolder } from './support/files.js';
 
 interface Written {
@@ -70,6 +71,19 @@ test('reads each record of a file, short and long ones', async () => {
     expect([n, Buffer.compare(value ?? Buffer.of(), wanted)]).toEqual([n, 0]);
   });
   reader.close();
+});
+
+test('what was decrypted does not wait for the collector', async () => {
+  const keys = new DataKeys([new Uint8Array(KEY_BYTES)]);
+  const { folder, sought } = write(newFolder(), 3, Array(1000).fill(10_000), keys);
+  const reader = open(folder, systemAsyncDevice, keys);
+  const growth = new BufferGrowth();
+  for (const each of sought) {
+    expect(await reader.read(each, ({ length }) => length)).toBe(10_000);
+    growth.look();
+  }
+  reader.close();
+  expect(growth.bytes).toBeLessThan(2 ** 20);
 });
 
 test('reads what is encrypted, with the right key alone', async () => {
