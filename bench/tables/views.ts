@@ -250,6 +250,7 @@ const VIEWS: Readonly<Record<string, View>> = {
   load: latencyView('load'),
   floor: latencyView('floor'),
   log: latencyView('log'),
+  tier: latencyView('tier'),
   cluster: latencyView('cluster'),
   arenas,
   limit,

@@ -13,7 +13,16 @@ import { begin, positive, runBench, sayBeside, whole } from '../commandLine.js';
 import { verdict } from '../goals.js';
 import { percentilesOf } from '../latencies.js';
 import { cpuSecondsOf } from '../processCpu.js';
-import { figuresOf, median, type Row, rowsJson, table, usText, writeReport } from '../report.js';
+import {
+  figuresOf,
+  median,
+  medianRatio,
+  type Row,
+  rowsJson,
+  table,
+  usText,
+  writeReport,
+} from '../report.js';
 import { Server } from '../servers.js';
 import { type Ran, TierLoad } from './load.js';
 import { benchTierWrites } from './writes.js';
@@ -75,6 +84,9 @@ async function measure(target: Target, work: (load: TierLoad) => Promise<Ran>): 
   return { ran, cpuUs };
 }
 
+const rateOf = ({ ran }: Measured): number => ran.operations / ran.seconds;
+const cpuUsOf = ({ cpuUs }: Measured): number => cpuUs;
+
 function rowOf(scenario: string, all: readonly Measured[]): Row {
   const [first] = all;
   if (first === undefined) throw new Error('nothing was measured');
@@ -83,9 +95,9 @@ function rowOf(scenario: string, all: readonly Measured[]): Row {
   return {
     system: 'orlop',
     scenario,
-    opsPerSecond: median(all.map(({ ran }) => ran.operations / ran.seconds)),
+    opsPerSecond: median(all.map(rateOf)),
     ...percentilesOf(latencies),
-    cpuUsPerOp: median(all.map(({ cpuUs }) => cpuUs)),
+    cpuUsPerOp: median(all.map(cpuUsOf)),
     driverCpu: null,
   };
 }
@@ -138,6 +150,7 @@ async function run(flags: Flags, say: (text: string) => void): Promise<Row[]> {
       rowOf('tier any reads, depth 1', cold),
     ];
     tell(rows, cold, { before, after, keys }, say);
+    judge(hots.get(tiered.name) ?? [], hots.get(plain.name) ?? [], rows.at(-1), say);
     return rows;
   } finally {
     for (const { server, load, folder } of both) {
@@ -163,9 +176,17 @@ function tell(
   say(`of ${keys} keys ${share(before.tier?.items ?? 0, keys)} were on disk alone`);
   const came = `${share(found, reads)} came from the disk`;
   say(`of ${reads} reads of any key ${came}, ${share(misses, reads)} missed`);
-  const [plain, tiered, any] = rows;
-  const ratio = (tiered?.opsPerSecond ?? 0) / (plain?.opsPerSecond ?? 1);
-  const cpu = (plain?.cpuUsPerOp ?? 0) / (tiered?.cpuUsPerOp ?? 1);
+}
+
+/** Says whether the rounds of hot reads, and the row of any reads, reach their goals. */
+function judge(
+  tiered: readonly Measured[],
+  plain: readonly Measured[],
+  any: Row | undefined,
+  say: (text: string) => void,
+): void {
+  const ratio = medianRatio(tiered.map(rateOf), plain.map(rateOf));
+  const cpu = medianRatio(plain.map(cpuUsOf), tiered.map(cpuUsOf));
   const met = verdict(ratio >= SHARE_GOAL, '≥ 0.9');
   say(`hot reads with a tier to without: ${ratio.toFixed(2)} ${met}, by CPU ${cpu.toFixed(2)}`);
   const p99 = any?.p99Us ?? Number.POSITIVE_INFINITY;
