@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { verdict } from '../goals.js';
-import { writtenBytesOf } from '../processWrites.js';
+import { writtenBytesOf } from '../processDisk.js';
 import { rateText, table } from '../report.js';
 import { Server } from '../servers.js';
 import { KEY_BYTES, VALUE_BYTES } from '../workload.js';

@@ -1,18 +1,19 @@
 /**
  * The tier bench's command line: `npm run bench:tier`. Two nodes of the same memory with a log, one
  * of them with a tier of ten times that, hold the same keys. Measured in turns: reads of keys that
- * both have in memory, and reads of any key, which the one with the tier gets from the disk.
+ * both have in memory, and reads of any key, which the one with the tier gets from its files:
+ * out of the page cache, and with that emptied.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Command } from 'commander';
 import { seededRandom } from '../../src/base/random.js';
 import { begin, positive, runBench, sayBeside, whole } from '../commandLine.js';
 import { verdict } from '../goals.js';
 import { percentilesOf } from '../latencies.js';
 import { cpuSecondsOf } from '../processCpu.js';
+import { readBytesOf } from '../processDisk.js';
 import {
   figuresOf,
   median,
@@ -25,6 +26,7 @@ import {
 } from '../report.js';
 import { Server } from '../servers.js';
 import { type Ran, TierLoad } from './load.js';
+import { dropFromPageCache } from './pageCache.js';
 import { benchTierWrites } from './writes.js';
 
 /** A tier is so many times the memory. */
@@ -37,6 +39,8 @@ const HOT_SHARE = 0.05;
 const SOCKETS = 16;
 /** Of those that ask for one key after the other. */
 const COLD_SOCKETS = 8;
+/** The page cache is emptied so often meanwhile: too soon for many to find their block there. */
+const UNCACHED_MS = 500;
 const PER_FRAME = 16;
 const MIB = 1024 * 1024;
 const SHARE_GOAL = 0.9;
@@ -53,7 +57,6 @@ interface Flags {
 }
 
 interface Target {
-  readonly name: string;
   readonly server: Server;
   readonly load: TierLoad;
   readonly folder: string;
@@ -64,7 +67,7 @@ interface Measured {
   readonly cpuUs: number;
 }
 
-async function openTarget(name: string, flags: Flags, tiered: boolean): Promise<Target> {
+async function openTarget(flags: Flags, tiered: boolean): Promise<Target> {
   const folder = mkdtempSync(join(flags.place, 'orlop-tier-'));
   const tier = ['--tier', `ssd:${flags.memory * TIMES * 2}mb`];
   const server = await Server.start('orlop', {
@@ -74,7 +77,7 @@ async function openTarget(name: string, flags: Flags, tiered: boolean): Promise<
     flags: ['--max-value', '1mb', '--data-file-size', '16mb', ...(tiered ? tier : [])],
   });
   const load = await TierLoad.open(server.port, SOCKETS, flags.value);
-  return { name, server, load, folder };
+  return { server, load, folder };
 }
 
 async function measure(target: Target, work: (load: TierLoad) => Promise<Ran>): Promise<Measured> {
@@ -102,58 +105,41 @@ function rowOf(scenario: string, all: readonly Measured[]): Row {
   };
 }
 
-interface Stats {
-  readonly tier?: { readonly items: number; readonly found: number; readonly lost: number };
+/** How many reads a node has answered from its tier. */
+async function foundBy({ server }: Target): Promise<number> {
+  const answer = await fetch(`http://127.0.0.1:${server.port}/v1/stats`);
+  return ((await answer.json()) as { tier: { found: number } }).tier.found;
 }
 
-async function statsOf({ server }: Target): Promise<Stats> {
-  return (await (await fetch(`http://127.0.0.1:${server.port}/v1/stats`)).json()) as Stats;
-}
+type Say = (text: string) => void;
 
-async function run(flags: Flags, say: (text: string) => void): Promise<Row[]> {
+const random = seededRandom(7);
+const below = (limit: number) => (): number => random.below(limit);
+
+async function run(flags: Flags, say: Say): Promise<Row[]> {
   const bytes = flags.value + KEY_BYTES + RECORD_EXTRA_BYTES;
   const keys = Math.floor((flags.memory * MIB * TIMES) / bytes);
   const hot = Math.floor((keys / TIMES) * HOT_SHARE);
-  const random = seededRandom(7);
-  const below = (limit: number) => (): number => Math.floor(random.fraction() * limit);
-  const plain = await openTarget('without', flags, false);
-  const tiered = await openTarget('with', flags, true);
-  const both = [plain, tiered];
+  const plain = await openTarget(flags, false);
+  const tiered = await openTarget(flags, true);
   try {
     say(`storing ${keys} keys with values of ${flags.value} bytes in ${flags.memory} MiB`);
-    for (const { load } of both) {
+    for (const { load } of [plain, tiered]) {
       await load.store(keys, PER_FRAME);
       // The hot ones are stored anew, and read twice, so that both nodes have them in memory.
       await load.store(hot, PER_FRAME);
       for (let pass = 0; pass < 3; pass++) await load.read(below(hot), PER_FRAME, 300);
     }
-    const measuredMs = flags.seconds * 1000;
-    const hots = new Map<string, Measured[]>(both.map(({ name }) => [name, []]));
-    for (let round = 0; round < flags.rounds; round++) {
-      for (const target of both) {
-        const one = await measure(target, (load) => load.read(below(hot), PER_FRAME, measuredMs));
-        hots.get(target.name)?.push(one);
-      }
-    }
-    const alone = await TierLoad.open(tiered.server.port, COLD_SOCKETS, flags.value);
-    const before = await statsOf(tiered);
-    const cold: Measured[] = [];
-    for (let round = 0; round < flags.rounds; round++) {
-      const target = { ...tiered, load: alone };
-      cold.push(await measure(target, (load) => load.read(below(keys), 1, measuredMs)));
-      await sleep(100);
-    }
-    const after = await statsOf(tiered);
-    alone.close();
     const rows = [
-      ...both.map(({ name }) => rowOf(`tier hot reads, ${name}`, hots.get(name) ?? [])),
-      rowOf('tier any reads, depth 1', cold),
+      ...(await readHot(plain, tiered, hot, flags, say)),
+      await readAny(tiered, keys, 'cached', flags, say),
+      await readAny(tiered, keys, 'uncached', flags, say),
     ];
-    tell(rows, cold, { before, after, keys }, say);
-    judge(hots.get(tiered.name) ?? [], hots.get(plain.name) ?? [], rows.at(-1), say);
+    const lines = rows.map((row) => [row.scenario, ...figuresOf(row)]);
+    say(table(['reads', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'], lines));
     return rows;
   } finally {
-    for (const { server, load, folder } of both) {
+    for (const { server, load, folder } of [plain, tiered]) {
       load.close();
       await server.stop();
       rmSync(folder, { recursive: true, force: true });
@@ -161,36 +147,57 @@ async function run(flags: Flags, say: (text: string) => void): Promise<Row[]> {
   }
 }
 
-function tell(
-  rows: readonly Row[],
-  cold: readonly Measured[],
-  { before, after, keys }: { before: Stats; after: Stats; keys: number },
-  say: (text: string) => void,
-): void {
-  const lines = rows.map((row) => [row.scenario, ...figuresOf(row)]);
-  say(table(['reads', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'], lines));
-  const reads = cold.reduce((sum, { ran }) => sum + ran.operations, 0);
-  const misses = cold.reduce((sum, { ran }) => sum + ran.misses, 0);
-  const found = (after.tier?.found ?? 0) - (before.tier?.found ?? 0);
-  const share = (part: number, of: number): string => `${((part / of) * 100).toFixed(1)} %`;
-  say(`of ${keys} keys ${share(before.tier?.items ?? 0, keys)} were on disk alone`);
-  const came = `${share(found, reads)} came from the disk`;
-  say(`of ${reads} reads of any key ${came}, ${share(misses, reads)} missed`);
-}
-
-/** Says whether the rounds of hot reads, and the row of any reads, reach their goals. */
-function judge(
-  tiered: readonly Measured[],
-  plain: readonly Measured[],
-  any: Row | undefined,
-  say: (text: string) => void,
-): void {
-  const ratio = medianRatio(tiered.map(rateOf), plain.map(rateOf));
-  const cpu = medianRatio(plain.map(cpuUsOf), tiered.map(cpuUsOf));
+/** Reads of the first `hot` keys from both nodes in turns. */
+async function readHot(
+  plain: Target,
+  tiered: Target,
+  hot: number,
+  { rounds, seconds }: Flags,
+  say: Say,
+): Promise<Row[]> {
+  const read = (load: TierLoad): Promise<Ran> => load.read(below(hot), PER_FRAME, seconds * 1000);
+  const ofPlain: Measured[] = [];
+  const ofTiered: Measured[] = [];
+  for (let round = 0; round < rounds; round++) {
+    ofPlain.push(await measure(plain, read));
+    ofTiered.push(await measure(tiered, read));
+  }
+  const ratio = medianRatio(ofTiered.map(rateOf), ofPlain.map(rateOf));
+  const cpu = medianRatio(ofPlain.map(cpuUsOf), ofTiered.map(cpuUsOf));
   const met = verdict(ratio >= SHARE_GOAL, '≥ 0.9');
   say(`hot reads with a tier to without: ${ratio.toFixed(2)} ${met}, by CPU ${cpu.toFixed(2)}`);
-  const p99 = any?.p99Us ?? Number.POSITIVE_INFINITY;
-  say(`p99 of any reads: ${usText(p99)} µs ${verdict(p99 <= P99_GOAL_US, '≤ 5 ms')}`);
+  return [rowOf('tier hot reads, without', ofPlain), rowOf('tier hot reads, with', ofTiered)];
+}
+
+/** Reads of any key, one at a time on each socket; the files are in the page cache, or not. */
+async function readAny(
+  tiered: Target,
+  keys: number,
+  files: 'cached' | 'uncached',
+  { rounds, seconds, value }: Flags,
+  say: Say,
+): Promise<Row> {
+  const { server, folder } = tiered;
+  const turnMs = files === 'cached' ? seconds * 1000 : UNCACHED_MS;
+  const alone = { ...tiered, load: await TierLoad.open(server.port, COLD_SOCKETS, value) };
+  const [foundBefore, bytesBefore] = [await foundBy(tiered), readBytesOf(server.pid)];
+  const turns: Measured[] = [];
+  for (let ms = 0; ms < rounds * seconds * 1000; ms += turnMs) {
+    if (files === 'uncached') dropFromPageCache(folder);
+    turns.push(await measure(alone, (load) => load.read(below(keys), 1, turnMs)));
+  }
+  alone.load.close();
+  const reads = turns.reduce((sum, { ran }) => sum + ran.operations, 0);
+  const misses = turns.reduce((sum, { ran }) => sum + ran.misses, 0);
+  const share = (part: number): string => `${((part / reads) * 100).toFixed(1)} %`;
+  const found = share((await foundBy(tiered)) - foundBefore);
+  const kib = ((readBytesOf(server.pid) - bytesBefore) / reads / 1024).toFixed(1);
+  const row = rowOf(`tier any reads, depth 1, ${files}`, turns);
+  const p99 = row.p99Us ?? Number.POSITIVE_INFINITY;
+  say(`${reads} reads of any key, ${files}: ${found} from the tier, ${share(misses)} missed`);
+  const met = verdict(p99 <= P99_GOAL_US, '≤ 5 ms');
+  say(`  ${kib} KiB from the device for each; p99 ${usText(p99)} µs ${met}`);
+  return row;
 }
 
 async function main(): Promise<void> {

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../src/base/random.js';
 import { verdict } from '../goals.js';
-import { writtenBytesOf } from '../processWrites.js';
+import { writtenBytesOf } from '../processDisk.js';
 import { Server } from '../servers.js';
 import { KEY_BYTES } from '../workload.js';
 import { TierLoad } from './load.js';
