@@ -2,30 +2,32 @@
  * What has come of a backup before there is room for it, first in, first out. Its file is never
  * synced: as a rule it lives in the kernel's cache alone.
  */
-import { type DeviceFile, writeFully } from './device.js';
+import { tmpdir } from 'node:os';
+import { namelessFile, systemDevice, writeFully } from './device.js';
 
 const PIECE_BYTES = 128 * 1024;
+/** Of what is free on its disk, a spool takes so much at most: the log may be there, too. */
+const ROOM_SHARE = 0.5;
 
 /** See the top of this file. Throws what its file throws. */
 export class Spool {
-  readonly #file: DeviceFile;
+  readonly #maxBytes = ROOM_SHARE * systemDevice.freeBytes(tmpdir());
   readonly #piece = new Uint8Array(PIECE_BYTES);
+  readonly #file = namelessFile();
   #from = 0;
   #to = 0;
-
-  /** `file` is empty, and the spool's from now on. */
-  constructor(file: DeviceFile) {
-    this.#file = file;
-  }
 
   /** Whether all that was added was taken. */
   get isEmpty(): boolean {
     return this.#from === this.#to;
   }
 
-  /** Adds bytes at the end. */
+  /** Adds bytes at the end. Throws `ENOSPC` when they are more than its share of the disk. */
   add(bytes: Uint8Array): void {
     if (this.isEmpty) [this.#from, this.#to] = [0, 0];
+    if (this.#to + bytes.length > this.#maxBytes) {
+      throw Object.assign(new Error('the spool is full'), { code: 'ENOSPC' });
+    }
     writeFully(this.#file, bytes, this.#to);
     this.#to += bytes.length;
   }

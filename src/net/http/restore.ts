@@ -18,7 +18,6 @@ import type { Timers } from '../../base/timers.js';
 import { timeOf } from '../../base/versionTime.js';
 import { BackupReader } from '../../log/backupReader.js';
 import type { DataKeys } from '../../log/dataKeys.js';
-import { namelessFile } from '../../log/device.js';
 import type { RecordWalk } from '../../log/record.js';
 import { Spool } from '../../log/spool.js';
 import { AnswerReader } from '../../protocol/answerReader.js';
@@ -181,7 +180,7 @@ export class Restore extends Party {
   /** False when the spool has failed, and with it the restoration. */
   #withSpool(work: (spool: Spool) => void): boolean {
     try {
-      this.#spool ??= new Spool(namelessFile());
+      this.#spool ??= new Spool();
       work(this.#spool);
     } catch (error) {
       const why = `the body comes faster than it is restored, and can't wait (${codeOf(error)})`;

@@ -3,6 +3,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { firstVersionOf } from '../../../src/base/versionTime.js';
 import { BackupWriter } from '../../../src/log/backupWriter.js';
 import { NO_KEYS } from '../../../src/log/dataKeys.js';
+import { systemDevice } from '../../../src/log/device.js';
 import { Restore, type Restored, type RestoreFailure } from '../../../src/net/http/restore.js';
 import { RestoreRoom } from '../../../src/net/http/restoreRoom.js';
 import { Loop } from './support/loop.js';
@@ -66,7 +67,10 @@ describe('a body that comes faster than it is restored', () => {
   const ITEMS = 60_000;
   const PIECE_BYTES = 100_001;
   const backup = backupOf(Array(ITEMS).fill(1));
-  afterEach(() => void vi.unstubAllEnvs());
+  afterEach(() => {
+    vi.unstubAllEnvs();
+    vi.restoreAllMocks();
+  });
 
   /** Hands all of it over in one turn. */
   function flood(body: Uint8Array): unknown[] {
@@ -92,6 +96,14 @@ describe('a body that comes faster than it is restored', () => {
     vi.stubEnv('TMPDIR', '/dev/null');
     const message = expect.stringContaining('ENOTDIR');
     expect(flood(backup)).toEqual([{ status: 'TOO_LARGE', message }]);
+  });
+
+  test('takes half of what is free on its disk at most: the log may be there, too', () => {
+    const free = vi.spyOn(systemDevice, 'freeBytes').mockReturnValue(4 * PIECE_BYTES);
+    const message = expect.stringContaining('ENOSPC');
+    expect(flood(backup)).toEqual([{ status: 'TOO_LARGE', message }]);
+    free.mockReturnValue(2 * backup.length);
+    expect(flood(backup)).toMatchObject([{ restored: ITEMS }]);
   });
 
   test('is not taken for damaged if it is compressed', () => {
