@@ -31,7 +31,7 @@ const RELAYED_MS = 220;
 /** How many others are asked to ping. */
 const RELAYS = 3;
 /** Relayed pings under way at most. */
-const CALLS_MAX = 1_024;
+const RELAYS_MAX = 1_024;
 const SEQ_LIMIT = 2 ** 32;
 
 /** What a prober works with. */
@@ -56,7 +56,7 @@ interface Probe {
   nacks: number;
 }
 
-interface HttpCall {
+interface RelayedPing {
   readonly endpoint: string;
   readonly seq: number;
   readonly timer: Timer;
@@ -66,7 +66,7 @@ interface HttpCall {
 export class Prober {
   readonly #parts: ProberParts;
   readonly #probes = new Map<number, Probe>();
-  readonly #httpCalls = new Map<number, HttpCall>();
+  readonly #relays = new Map<number, RelayedPing>();
   #seq: number;
   #round: string[] = [];
   #timer: Timer | undefined;
@@ -85,9 +85,9 @@ export class Prober {
   /** Ends; nothing is reported any more. */
   stop(): void {
     this.#timer?.cancel();
-    for (const { timer } of [...this.#probes.values(), ...this.#httpCalls.values()]) timer.cancel();
+    for (const { timer } of [...this.#probes.values(), ...this.#relays.values()]) timer.cancel();
     this.#probes.clear();
-    this.#httpCalls.clear();
+    this.#relays.clear();
   }
 
   #schedule(delayMs: number): void {
@@ -201,10 +201,10 @@ export class Prober {
   /** An answer to a ping: for a probe of this node, or for one it relayed. */
   answered({ kind, seq }: Ack): void {
     const { clock, awareness, post, onAnswered } = this.#parts;
-    const httpCall = this.#httpCalls.get(seq);
-    if (httpCall !== undefined && kind === 'ack') {
-      this.#drop(seq, httpCall);
-      post.send(httpCall.endpoint, { kind: 'ack', seq: httpCall.seq });
+    const relay = this.#relays.get(seq);
+    if (relay !== undefined && kind === 'ack') {
+      this.#drop(seq, relay);
+      post.send(relay.endpoint, { kind: 'ack', seq: relay.seq });
       return;
     }
     const probe = this.#probes.get(seq);
@@ -222,19 +222,19 @@ export class Prober {
   /** Pings on behalf of the node at `endpoint`. */
   relay(endpoint: string, { seq: theirs, state, incarnation, target, endpoint: to }: Relay): void {
     const { post, timers } = this.#parts;
-    if (this.#httpCalls.size >= CALLS_MAX) return;
+    if (this.#relays.size >= RELAYS_MAX) return;
     const seq = this.#nextSeq();
     const timer = timers.after(RELAYED_MS, () => {
-      this.#httpCalls.delete(seq);
+      this.#relays.delete(seq);
       post.send(endpoint, { kind: 'nack', seq: theirs });
     });
-    this.#httpCalls.set(seq, { endpoint, seq: theirs, timer });
+    this.#relays.set(seq, { endpoint, seq: theirs, timer });
     post.send(to, { kind: 'ping', seq, state, incarnation, target });
   }
 
-  #drop(seq: number, { timer }: HttpCall): void {
+  #drop(seq: number, { timer }: RelayedPing): void {
     timer.cancel();
-    this.#httpCalls.delete(seq);
+    this.#relays.delete(seq);
   }
 }
 

@@ -95,7 +95,7 @@ class Porter extends Party {
 }
 
 /** One value that is being got, and who wants it. */
-interface HttpCall {
+interface Retrieval {
   readonly name: string;
   readonly want: Want;
   readonly key: Uint8Array;
@@ -109,8 +109,8 @@ export class TierHandler {
   readonly #frame = new PlaceFrame();
   readonly #answer = new FrameWriter();
   /** By what they want. */
-  readonly #httpCalls = new Map<string, HttpCall>();
-  #queue: HttpCall[] = [];
+  readonly #retrievals = new Map<string, Retrieval>();
+  #queue: Retrieval[] = [];
   #reading = 0;
   #waiting = 0;
   /** The bytes that each party waits for. */
@@ -167,32 +167,32 @@ export class TierHandler {
     const key = readRequest(want).key();
     const { file, offset, version } = want;
     const name = `${file}:${offset}:${version}:${Buffer.from(key).toString('latin1')}`;
-    const known = this.#httpCalls.get(name);
+    const known = this.#retrievals.get(name);
     if (known !== undefined) {
       known.seekers.push(seeker);
       return;
     }
-    const httpCall = { name, want, key, seekers: [seeker] };
-    this.#httpCalls.set(name, httpCall);
-    if (this.#reading < READS_MAX) void this.#run(httpCall);
-    else this.#queue.push(httpCall);
+    const retrieval = { name, want, key, seekers: [seeker] };
+    this.#retrievals.set(name, retrieval);
+    if (this.#reading < READS_MAX) void this.#run(retrieval);
+    else this.#queue.push(retrieval);
   }
 
-  async #run(httpCall: HttpCall): Promise<void> {
+  async #run(retrieval: Retrieval): Promise<void> {
     const { reader, clock, tally } = this.#parts;
-    const { want, key } = httpCall;
+    const { want, key } = retrieval;
     this.#reading++;
     const startMs = clock.monotonicMs();
     const found = await reader
-      .read({ ...want, key }, (value) => this.#found(httpCall, value))
+      .read({ ...want, key }, (value) => this.#found(retrieval, value))
       .catch((error) => (PASSING.has(codeOf(error) ?? '') ? false : undefined));
     noteTierRead(tally, (clock.monotonicMs() - startMs) * 1000);
     this.#reading--;
-    this.#httpCalls.delete(httpCall.name);
+    this.#retrievals.delete(retrieval.name);
     // Who merges brings a value along, and need not do without because of the one that is there.
-    if (found === undefined || (!found && httpCall.seekers.some(isMerge))) this.#lost(httpCall);
-    else if (!found) this.#failed(httpCall);
-    this.#release(httpCall);
+    if (found === undefined || (!found && retrieval.seekers.some(isMerge))) this.#lost(retrieval);
+    else if (!found) this.#failed(retrieval);
+    this.#release(retrieval);
     this.#runNext();
   }
 
@@ -202,7 +202,7 @@ export class TierHandler {
   }
 
   /** Answers with a value, and puts it back. */
-  #found({ want, key, seekers }: HttpCall, value: Uint8Array): true {
+  #found({ want, key, seekers }: Retrieval, value: Uint8Array): true {
     const { deliver, submit, clock, tally } = this.#parts;
     for (const { party, want: asked } of seekers) {
       if (asked.held || party.slot < 0) continue;
@@ -220,7 +220,7 @@ export class TierHandler {
   }
 
   /** Drops what can't be read, and lets those who wanted it ask once more. */
-  #lost({ want, key, seekers }: HttpCall): void {
+  #lost({ want, key, seekers }: Retrieval): void {
     const { submit, tally } = this.#parts;
     addTo(tally, FIGURE.tierLost);
     const frame = this.#frame;
@@ -233,7 +233,7 @@ export class TierHandler {
   }
 
   /** Refuses those who wanted it; a request that is held has not run, and does not any more. */
-  #failed({ seekers }: HttpCall): void {
+  #failed({ seekers }: Retrieval): void {
     const { deliver, tally } = this.#parts;
     addTo(tally, FIGURE.tierFailed);
     for (const { party, want } of seekers) {
@@ -247,7 +247,7 @@ export class TierHandler {
   }
 
   /** Those who wanted it wait for one value less. */
-  #release({ seekers }: HttpCall): void {
+  #release({ seekers }: Retrieval): void {
     const { resume, poke } = this.#parts;
     const wasFull = this.full;
     for (const { party, want } of seekers) {
