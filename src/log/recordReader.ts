@@ -49,8 +49,8 @@ interface OpenFile {
 interface Entry {
   readonly opening: Promise<OpenFile | undefined>;
   users: number;
-  /** It was used since `tidy` looked last. */
-  recent: boolean;
+  /** The number of the last read of it. */
+  lastRead: number;
 }
 
 /** See the top of this file. */
@@ -59,6 +59,9 @@ export class RecordReader {
   readonly #files = new Map<number, Entry>();
   readonly #walk = new RecordWalk();
   #buffers: Uint8Array<ArrayBuffer>[] = [];
+  #reads = 0;
+  /** So many reads there were when `tidy` looked last. */
+  #tidiedReads = 0;
 
   constructor(parts: RecordReaderParts) {
     this.#parts = parts;
@@ -69,9 +72,9 @@ export class RecordReader {
    * returns; nothing when the record is not there any more. Throws what the device throws.
    */
   async read<T>(sought: Sought, use: (value: Uint8Array) => T): Promise<T | undefined> {
-    const entry = this.#entryOf(sought.file);
+    const entry = this.#files.get(sought.file) ?? this.#enter(sought.file);
     entry.users++;
-    entry.recent = true;
+    entry.lastRead = ++this.#reads;
     try {
       const open = await entry.opening;
       return open && (await this.#readFrom(open, sought, use));
@@ -84,9 +87,9 @@ export class RecordReader {
   /** Closes the files that were not read since the last call. */
   tidy(): void {
     for (const [number, entry] of this.#files) {
-      if (!entry.recent && entry.users === 0) this.#forget(number, entry);
-      entry.recent = false;
+      if (entry.lastRead <= this.#tidiedReads && entry.users === 0) this.#forget(number, entry);
     }
+    this.#tidiedReads = this.#reads;
   }
 
   /** Closes all files; nothing may be being read. */
@@ -94,15 +97,8 @@ export class RecordReader {
     for (const [number, entry] of this.#files) this.#forget(number, entry);
   }
 
-  #entryOf(number: number): Entry {
-    const known = this.#files.get(number);
-    if (known !== undefined) {
-      // The map's order is the order of use.
-      this.#files.delete(number);
-      this.#files.set(number, known);
-      return known;
-    }
-    const entry = { opening: this.#open(number), users: 0, recent: true };
+  #enter(number: number): Entry {
+    const entry = { opening: this.#open(number), users: 0, lastRead: 0 };
     this.#files.set(number, entry);
     // What could not be opened is tried again by the next who asks.
     entry.opening.then(
@@ -177,12 +173,11 @@ export class RecordReader {
   }
 
   #closeSurplus(): void {
-    if (this.#files.size <= FILES_MAX) return;
-    for (const [number, entry] of this.#files) {
-      if (entry.users > 0) continue;
-      this.#forget(number, entry);
-      if (this.#files.size <= FILES_MAX) return;
-    }
+    const surplus = this.#files.size - FILES_MAX;
+    if (surplus <= 0) return;
+    const idle = [...this.#files].filter(([, { users }]) => users === 0);
+    idle.sort(([, a], [, b]) => a.lastRead - b.lastRead);
+    for (const [number, entry] of idle.slice(0, surplus)) this.#forget(number, entry);
   }
 
   #forget(number: number, { opening }: Entry): void {

@@ -25,6 +25,8 @@ export abstract class Party {
   owedBytes = 0;
   /** Bytes that are held for its requests while other nodes are asked. */
   relayedBytes = 0;
+  /** Bytes of the values that it waits for from the tier. */
+  soughtBytes = 0;
   /** What it has to see of its own writes, if it wants to. */
   session: PartySession | undefined;
   /** True for another node, whose requests are for this one. */

@@ -109,12 +109,10 @@ export class TierHandler {
   readonly #frame = new PlaceFrame();
   readonly #answer = new FrameWriter();
   /** By what they want. */
-  readonly #retrievals = new Map<string, Retrieval>();
+  #retrievals = new Map<string, Retrieval>();
   #queue: Retrieval[] = [];
   #reading = 0;
   #waiting = 0;
-  /** The bytes that each party waits for. */
-  readonly #soughtBy = new Map<Party, number>();
 
   constructor(parts: TierHandlerParts) {
     this.#parts = parts;
@@ -134,7 +132,7 @@ export class TierHandler {
 
   /** Whether a party waits for too much to go on. */
   holds(party: Party): boolean {
-    return (this.#soughtBy.get(party) ?? 0) > MAX_SOUGHT_BYTES / 2;
+    return party.soughtBytes > MAX_SOUGHT_BYTES / 2;
   }
 
   /**
@@ -154,10 +152,9 @@ export class TierHandler {
     const party = this.#parts.partyAt(want.connection);
     if (party === undefined) return false;
     this.#seek({ party, want });
-    const sought = (this.#soughtBy.get(party) ?? 0) + weightOf(want);
-    this.#soughtBy.set(party, sought);
+    party.soughtBytes += weightOf(want);
     this.#waiting++;
-    if (!want.held && sought < MAX_SOUGHT_BYTES) return false;
+    if (!want.held && party.soughtBytes < MAX_SOUGHT_BYTES) return false;
     party.pause();
     return true;
   }
@@ -180,15 +177,19 @@ export class TierHandler {
 
   async #run(retrieval: Retrieval): Promise<void> {
     const { reader, clock, tally } = this.#parts;
-    const { want, key } = retrieval;
+    const { file, offset, version, length } = retrieval.want;
+    const sought = { file, offset, version, length, key: retrieval.key };
     this.#reading++;
     const startMs = clock.monotonicMs();
     const found = await reader
-      .read({ ...want, key }, (value) => this.#found(retrieval, value))
+      .read(sought, (value) => this.#found(retrieval, value))
       .catch((error) => (PASSING.has(codeOf(error) ?? '') ? false : undefined));
     noteTierRead(tally, (clock.monotonicMs() - startMs) * 1000);
     this.#reading--;
     this.#retrievals.delete(retrieval.name);
+    // The tables that a map has outworn each point to the next: once one of them is old, no young
+    // collection frees anything that has been in the map since (docs/performance.md).
+    if (this.#retrievals.size === 0) this.#retrievals = new Map();
     // Who merges brings a value along, and need not do without because of the one that is there.
     if (found === undefined || (!found && retrieval.seekers.some(isMerge))) this.#lost(retrieval);
     else if (!found) this.#failed(retrieval);
@@ -252,11 +253,9 @@ export class TierHandler {
     const wasFull = this.full;
     for (const { party, want } of seekers) {
       this.#waiting--;
-      const before = this.#soughtBy.get(party) ?? 0;
-      const sought = before - weightOf(want);
-      if (sought > 0) this.#soughtBy.set(party, sought);
-      else this.#soughtBy.delete(party);
-      const isEased = before > MAX_SOUGHT_BYTES / 2 && sought <= MAX_SOUGHT_BYTES / 2;
+      const wasHeld = this.holds(party);
+      party.soughtBytes -= weightOf(want);
+      const isEased = wasHeld && !this.holds(party);
       if ((want.held || isEased) && !party.choked) resume(party);
     }
     if (wasFull && !this.full) poke();
