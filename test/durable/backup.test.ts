@@ -1,4 +1,12 @@
-import { existsSync, lstatSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  mkdtempSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -225,6 +233,12 @@ function ownBytes(pid: number): number {
   return (kilobytes('RssAnon') + kilobytes('RssShmem')) * 1024;
 }
 
+function keyFileIn(folder: string): string {
+  const file = join(folder, 'key');
+  writeFileSync(file, `${Buffer.alloc(32, 7).toString('base64')}\n`, { mode: 0o600 });
+  return file;
+}
+
 /** By how much a process grows at most while something is done. */
 async function growthOf(pid: number, work: () => Promise<void>): Promise<number> {
   const before = ownBytes(pid);
@@ -238,29 +252,36 @@ async function growthOf(pid: number, work: () => Promise<void>): Promise<number>
 }
 
 /** By how much a full node grows while it is backed up, and while that is restored. */
-async function growths(memory: string): Promise<{ saving: number; restoring: number }> {
-  const server = await startServer({ flags: ['--memory', memory, '--threads', '1'] });
+async function growths(hasTier: boolean): Promise<{ saving: number; restoring: number }> {
+  const keyed = hasTier ? ['--data-key-file', keyFileIn(place.folder)] : [];
+  const tier = ['--tier', 'ssd:4gb', '--data-dir', mkdtempSync(join(place.folder, 'log-'))];
+  // What may wait for the log follows from the largest value, and any writes can fill that.
+  const logged = hasTier ? [...tier, ...keyed, '--max-value', '1mb'] : [];
+  const flags = ['--memory', '512mb', '--threads', '1', ...logged];
+  const server = await startServer({ flags });
   const client = connectTo(server);
   const value = Buffer.alloc(4000, 'value');
-  for (let at = 0; at < 140_000; at += 1000) {
+  for (let at = 0; at < (hasTier ? 200_000 : 140_000); at += 1000) {
     await client.setMany(Array.from({ length: 1000 }, (_, n) => [`key ${at + n}`, value]));
   }
   await client.close();
   const stats = await fetch(`${server.httpUrl}/v1/stats`);
   const items = ((await stats.json()) as { items: { count: number } }).items.count;
-  expect(items).toBeGreaterThan(100_000);
+  expect(items).toBeGreaterThan(hasTier ? 190_000 : 100_000);
   const file = join(place.folder, 'all.orlop');
   expect(ownBytes(server.pid)).toBeGreaterThan(400_000_000);
   // This is about memory: the machine may be busy.
-  const patient = ['--url', server.url, '--timeout', '60s'];
+  const patient = ['--url', server.url, '--timeout', '60s', ...keyed];
   const saving = await growthOf(server.pid, async () => {
     const saved = await orlop(['backup', file, ...patient]);
     expect(saved).toMatchObject({ code: 0, stderr: '' });
     expect(saved.stdout).toMatch(new RegExp(`^${items} items`));
   });
-  const restoring = await growthOf(server.pid, async () => {
+  const merging = await growthOf(server.pid, async () => {
     const merged = await orlop(['restore', file, '--merge', ...patient]);
     expect(merged.stdout).toContain(`0 of ${items} items restored; ${items} are older`);
+  });
+  const restoring = await growthOf(server.pid, async () => {
     const back = await orlop(['restore', file, ...patient]);
     expect(back.stdout).toBe(`${items} of ${items} items restored\n`);
     // In one piece, and faster than it is restored.
@@ -269,28 +290,31 @@ async function growths(memory: string): Promise<{ saving: number; restoring: num
     expect(await answer.json()).toMatchObject({ restored: items });
   });
   await server.stop();
-  return { saving, restoring };
+  return { saving, restoring: Math.max(merging, restoring) };
 }
 
-it('takes less than a twentieth more memory, and so does restoring it', async () => {
-  const memoryBytes = 512 * 2 ** 20;
-  // A collector that gets no processor is late: a node needs the least that any of three took.
-  let [saving, restoring] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
-  const isSmall = (): boolean => saving < memoryBytes / 20 && restoring < memoryBytes / 20;
-  for (let run = 0; run < 3 && !isSmall(); run++) {
-    const grown = await growths('512mb');
-    saving = Math.min(saving, grown.saving);
-    restoring = Math.min(restoring, grown.restoring);
-  }
-  expect(saving).toBeLessThan(memoryBytes / 20);
-  expect(restoring).toBeLessThan(memoryBytes / 20);
-}, 400_000);
+it.for([false, true])(
+  'takes a twentieth more memory at most, and so does restoring it (encrypted tier: %s)',
+  { timeout: 600_000 },
+  async (hasTier) => {
+    const memoryBytes = 512 * 2 ** 20;
+    // A collector that gets no processor is late: a node needs the least that any of three took.
+    let [saving, restoring] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
+    const isSmall = (): boolean => saving < memoryBytes / 20 && restoring < memoryBytes / 20;
+    for (let run = 0; run < 3 && !isSmall(); run++) {
+      const grown = await growths(hasTier);
+      saving = Math.min(saving, grown.saving);
+      restoring = Math.min(restoring, grown.restoring);
+    }
+    expect(saving).toBeLessThan(memoryBytes / 20);
+    expect(restoring).toBeLessThan(memoryBytes / 20);
+  },
+);
 
 it('is encrypted with a key, and nobody reads it without', async () => {
   const server = await startServer({ flags: ['--memory', '64mb'] });
   const file = join(place.folder, 'sealed.orlop');
-  const keyFile = join(place.folder, 'key');
-  writeFileSync(keyFile, `${Buffer.alloc(32, 7).toString('base64')}\n`, { mode: 0o600 });
+  const keyFile = keyFileIn(place.folder);
   const run = (...args: string[]) => orlop([...args, '--url', server.url]);
   const secret = 'a value that nobody must find';
   await run('set', 'key', secret);
