@@ -290,7 +290,8 @@ async function growths(hasTier: boolean): Promise<{ saving: number; restoring: n
     expect(await answer.json()).toMatchObject({ restored: items });
   });
   await server.stop();
-  return { saving, restoring: Math.max(merging, restoring) };
+  // With a tier, a merge grows the heap by its reads; without one, both fit into one bound.
+  return { saving, restoring: hasTier ? Math.max(merging, restoring) : merging + restoring };
 }
 
 it.for([false, true])(
