@@ -119,7 +119,7 @@ function checkChanges(store: Store, changes: LastChanges): void {
   changes.drain();
   const rig = new Rig({}, 0, store);
   rig.nowMs = Date.now();
-  // A clear may have been among the last of them.
+  // There are few after a clear, but some: the thread that clears goes on for a while.
   expect(changes.check(rig)).toBeGreaterThan(10);
   store.publish(false);
 }

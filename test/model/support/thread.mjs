@@ -25,6 +25,8 @@ const ANSWER_CURSOR = 4;
 const ANSWER_HAS_VALUE = 16;
 const HEADER = 16;
 const ALL_GRANTS = 0x1ff;
+/** For how many operations a thread goes on after its clear, even when it is asked to stop. */
+const OPERATIONS_AFTER_CLEAR = 1000;
 
 const { handle, laneIndex, writer, seed, options, shared } = workerData;
 const {
@@ -196,6 +198,13 @@ function putMerge(id, nowMs) {
   put(id, OP.MERGE, FLAG.VERSION, PLAIN + counters + below(mergeKeys), [field], valueLength());
 }
 
+/** A store that ends with a clear is empty, and agrees with whatever it is compared to. */
+let stopsFrom = 0;
+function putClear(id) {
+  stopsFrom = done.operations + id + OPERATIONS_AFTER_CLEAR;
+  put(id, CLEAR, 0, -1, [], 0);
+}
+
 function putAny(id, nowMs) {
   const dice = below(1000);
   if (dice < 480) put(id, OP.GET, FLAG.WITH_META, anyKey(), [], 0);
@@ -206,7 +215,7 @@ function putAny(id, nowMs) {
   else if (dice < 975) put(id, OP.INCR, FLAG.WITH_META, PLAIN + below(counters), [], 0);
   else if (dice < 985) putMerge(id, nowMs);
   else if (dice < 997) put(id, OP.GET, FLAG.WITH_META, PLAIN + counters + below(mergeKeys), [], 0);
-  else if (clears && dice === 999 && below(50) === 0) put(id, CLEAR, 0, -1, [], 0);
+  else if (clears && dice === 999 && below(50) === 0) putClear(id);
   else put(id, OP.SCAN, 0, -1, [], 0);
 }
 
@@ -407,7 +416,9 @@ function drain(count) {
   if (answered !== count) fail('answers are missing', { answered, count });
 }
 
-while (done.operations < operations && Atomics.load(progress, STOP) === 0) {
+const isStopped = () => Atomics.load(progress, STOP) !== 0 && done.operations >= stopsFrom;
+
+while (done.operations < operations && !isStopped()) {
   const count = 1 + below(BATCH);
   const nowMs = Date.now();
   end = 0;
