@@ -5,21 +5,16 @@
  * a promise is not kept. With `--json` standard output is one array with an object for each
  * scenario; what is said otherwise goes to standard error.
  */
-import { parseArgs } from 'node:util';
 import Table from 'cli-table3';
-import { type Outcome, runSuite, type Say } from '../suite.js';
+import { positive } from '../../bench/commandLine.js';
+import { type Outcome, runSuite, type Say, type SuiteFlags, suiteCommand } from '../suite.js';
 import { runScenario, SCENARIOS, type Scenario } from './scenarios/index.js';
 import type { Tally } from './tally.js';
 
-const { values } = parseArgs({
-  options: {
-    json: { type: 'boolean', default: false },
-    small: { type: 'boolean', default: false },
-    scenario: { type: 'string' },
-    seconds: { type: 'string' },
-    seed: { type: 'string' },
-  },
-});
+const flags = suiteCommand('test:cluster', 'Runs what a cluster of real nodes has to survive.')
+  .option('--seconds <number>', 'how long, instead of what a scenario asks for', positive)
+  .parse()
+  .opts<SuiteFlags & { readonly seconds?: number }>();
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
 
@@ -41,8 +36,8 @@ function resultOf({ name }: Scenario, tally: Tally, seed: number, seconds: numbe
 /** Runs one scenario; its result, and whether nothing went wrong. */
 async function runOne(scenario: Scenario, seed: number, say: Say): Promise<Outcome<Result>> {
   const { name, small, large } = scenario;
-  const seconds = Number(values.seconds ?? (values.small ? small : large));
-  const tally = await runScenario(scenario, { seed, seconds, alone: !values.small });
+  const seconds = flags.seconds ?? (flags.small ? small : large);
+  const tally = await runScenario(scenario, { seed, seconds, alone: !flags.small });
   if (tally === undefined) {
     say(`${name}: left out, this machine can't run it`);
     return { result: undefined, clean: true };
@@ -68,4 +63,4 @@ function tableOf(results: readonly Result[]): string {
   return table.toString();
 }
 
-await runSuite({ scenarios: SCENARIOS, values, runOne, summary: tableOf });
+await runSuite({ scenarios: SCENARIOS, flags, runOne, summary: tableOf });

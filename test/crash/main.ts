@@ -4,22 +4,17 @@
  * Runs what a log has to survive, in full unless told otherwise; ends with 1 when anything is lost.
  * With `--json` the last line of standard output is one array with an object for each scenario.
  */
-import { parseArgs } from 'node:util';
-import { type Outcome, runSuite, type Say } from '../suite.js';
+import { whole } from '../../bench/commandLine.js';
+import { type Outcome, runSuite, type Say, type SuiteFlags, suiteCommand } from '../suite.js';
 import type { Tally } from './oracle.js';
 import { isClean, runScenario, SCENARIOS, type Scenario } from './scenarios/index.js';
 
 const PROBLEMS_SHOWN = 20;
 
-const { values } = parseArgs({
-  options: {
-    json: { type: 'boolean', default: false },
-    small: { type: 'boolean', default: false },
-    scenario: { type: 'string' },
-    count: { type: 'string' },
-    seed: { type: 'string' },
-  },
-});
+const flags = suiteCommand('test:crash', 'Runs what a log has to survive.')
+  .option('--count <number>', 'how many faults, instead of what a scenario asks for', whole)
+  .parse()
+  .opts<SuiteFlags & { readonly count?: number }>();
 
 /** What is said about one scenario. */
 function resultOf({ name }: Scenario, tally: Tally, seed: number, seconds: number): object {
@@ -31,7 +26,7 @@ function resultOf({ name }: Scenario, tally: Tally, seed: number, seconds: numbe
 /** Runs one scenario; its result, and whether nothing went wrong. */
 async function runOne(scenario: Scenario, seed: number, say: Say): Promise<Outcome<object>> {
   const { name, small, large } = scenario;
-  const count = Number(values.count ?? (values.small ? small : large));
+  const count = flags.count ?? (flags.small ? small : large);
   const startMs = performance.now();
   const tally = await runScenario(scenario, { seed, count });
   if (tally === undefined) {
@@ -48,4 +43,4 @@ async function runOne(scenario: Scenario, seed: number, say: Say): Promise<Outco
   return { result, clean };
 }
 
-await runSuite({ scenarios: SCENARIOS, values, runOne });
+await runSuite({ scenarios: SCENARIOS, flags, runOne });
