@@ -13,6 +13,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
 import { freePorts, startMember } from '../e2e/support/cluster.js';
 import { orlop } from '../e2e/support/command.js';
+import { keyFlags } from '../e2e/support/keyFile.js';
 import { LISTENERS } from '../e2e/support/listeners.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { placeForEach } from './support/place.js';
@@ -233,12 +234,6 @@ function ownBytes(pid: number): number {
   return (kilobytes('RssAnon') + kilobytes('RssShmem')) * 1024;
 }
 
-function keyFileIn(folder: string): string {
-  const file = join(folder, 'key');
-  writeFileSync(file, `${Buffer.alloc(32, 7).toString('base64')}\n`, { mode: 0o600 });
-  return file;
-}
-
 /** By how much a process grows at most while something is done. */
 async function growthOf(pid: number, work: () => Promise<void>): Promise<number> {
   const before = ownBytes(pid);
@@ -253,7 +248,7 @@ async function growthOf(pid: number, work: () => Promise<void>): Promise<number>
 
 /** By how much a full node grows while it is backed up, and while that is restored. */
 async function growths(hasTier: boolean): Promise<{ saving: number; restoring: number }> {
-  const keyed = hasTier ? ['--data-key-file', keyFileIn(place.folder)] : [];
+  const keyed = hasTier ? keyFlags(place.folder) : [];
   const tier = ['--tier', 'ssd:4gb', '--data-dir', mkdtempSync(join(place.folder, 'log-'))];
   // What may wait for the log follows from the largest value, and any writes can fill that.
   const logged = hasTier ? [...tier, ...keyed, '--max-value', '1mb'] : [];
@@ -315,15 +310,15 @@ it.for([false, true])(
 it('is encrypted with a key, and nobody reads it without', async () => {
   const server = await startServer({ flags: ['--memory', '64mb'] });
   const file = join(place.folder, 'sealed.orlop');
-  const keyFile = keyFileIn(place.folder);
+  const keyed = keyFlags(place.folder);
   const run = (...args: string[]) => orlop([...args, '--url', server.url]);
   const secret = 'a value that nobody must find';
   await run('set', 'key', secret);
-  expect((await run('backup', file, '--data-key-file', keyFile)).stdout).toMatch(/^1 item /);
+  expect((await run('backup', file, ...keyed)).stdout).toMatch(/^1 item /);
   expect(readFileSync(file).includes(secret)).toBe(false);
   await run('del', 'key');
   expect((await run('restore', file)).stderr).toMatch(/encrypted with the key/);
-  const back = await run('restore', file, '--data-key-file', keyFile);
+  const back = await run('restore', file, ...keyed);
   expect(back.stdout).toMatch(/^1 of 1 items restored/);
   expect((await run('get', 'key')).stdout).toBe(`${secret}\n`);
   await server.stop();

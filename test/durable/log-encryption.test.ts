@@ -1,24 +1,21 @@
 /** A node whose log is encrypted, and what somebody finds who has the disk but not the key. */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { Client } from '../../src/client/index.js';
 import { orlop } from '../e2e/support/command.js';
+import { keyFlags } from '../e2e/support/keyFile.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { placeForEach, using } from './support/place.js';
 
 const KNOWN = 'a value that nobody must find';
-const [OLD, FRESH] = [1, 2].map((byte) => Buffer.alloc(32, byte).toString('base64'));
+const OLD = Buffer.alloc(32, 1);
+const FRESH = Buffer.alloc(32, 2);
 
 const place = placeForEach();
 
 /** The flags of a node with these keys. */
-function keyFlags(...keys: readonly (string | undefined)[]): string[] {
-  const path = join(place.folder, 'keys');
-  rmSync(path, { force: true });
-  writeFileSync(path, keys.join('\n'), { mode: 0o600 });
-  return ['--data-key-file', path];
-}
+const keyed = (...keys: readonly Uint8Array[]): string[] => keyFlags(place.folder, keys);
 
 const start = (...flags: readonly string[]): Promise<TestServer> =>
   startServer({ flags: ['--data-dir', place.log, '--fsync', 'always', ...flags] });
@@ -36,11 +33,11 @@ async function fill(client: Client): Promise<void> {
 }
 
 it('keeps nothing readable on the disk, and reads it back when it is killed', async () => {
-  let server = await start(...keyFlags(OLD));
+  let server = await start(...keyed(OLD));
   await using(server, fill);
   await server.stop('SIGKILL');
   expect(leaks()).toEqual([]);
-  server = await start(...keyFlags(OLD));
+  server = await start(...keyed(OLD));
   await using(server, async (client) => {
     expect(await client.get('known key 7')).toBe(`7 ${KNOWN}`);
   });
@@ -56,19 +53,19 @@ it('is found by this test when it is not encrypted', async () => {
 });
 
 it('refuses a missing and a wrong key, and looks into the log with the right one', async () => {
-  const server = await start(...keyFlags(OLD));
+  const server = await start(...keyed(OLD));
   await using(server, fill);
   await server.stop();
   await expect(start()).rejects.toThrow(/ended with 2.*is encrypted with the key [0-9a-f]{32}/s);
-  await expect(start(...keyFlags(FRESH))).rejects.toThrow(/the keys given are [0-9a-f]{32}/);
+  await expect(start(...keyed(FRESH))).rejects.toThrow(/the keys given are [0-9a-f]{32}/);
   const blind = await orlop(['log', 'verify', place.log]);
   expect([blind.code, blind.stderr]).toEqual([2, expect.stringMatching(/no key was given/)]);
-  const seeing = await orlop(['log', 'verify', place.log, ...keyFlags(OLD)]);
+  const seeing = await orlop(['log', 'verify', place.log, ...keyed(OLD)]);
   expect([seeing.code, seeing.stdout]).toEqual([0, expect.stringMatching(/ 20 .*whole$/m)]);
 });
 
 it('backs up with its key, over HTTP and to a file, and takes such a backup back', async () => {
-  const server = await start(...keyFlags(OLD), '--tier', 'ssd:256mb');
+  const server = await start(...keyed(OLD), '--tier', 'ssd:256mb');
   await using(server, fill);
   const sealed = await fetch(`${server.httpUrl}/cache/backup`, { method: 'POST' });
   const bytes = Buffer.from(await sealed.arrayBuffer());
@@ -84,7 +81,7 @@ it('backs up with its key, over HTTP and to a file, and takes such a backup back
   expect((await run('backup', join(place.log, 'open.orlop'), '--plain')).code).toBe(0);
   expect(leaks()).toEqual(['open.orlop']);
   expect((await run('restore', file, '--check')).stderr).toMatch(/encrypted with the key/);
-  expect((await run('restore', file, '--check', ...keyFlags(OLD))).code).toBe(0);
+  expect((await run('restore', file, '--check', ...keyed(OLD))).code).toBe(0);
 
   const restore = (body: Uint8Array<ArrayBuffer>) =>
     fetch(`${server.httpUrl}/cache/restore`, { method: 'POST', body });
@@ -94,7 +91,7 @@ it('backs up with its key, over HTTP and to a file, and takes such a backup back
     expect(await client.get('known key 7')).toBe(`7 ${KNOWN}`);
     await client.clear();
   });
-  const back = await run('restore', `${file}.gz`, ...keyFlags(OLD));
+  const back = await run('restore', `${file}.gz`, ...keyed(OLD));
   expect(back.stdout).toMatch(/^20 of 20 items restored/);
   await server.stop();
   expect(leaks()).toEqual(['open.orlop']);
@@ -108,15 +105,15 @@ it('backs up with its key, over HTTP and to a file, and takes such a backup back
 });
 
 it('writes with a new key and still reads what was written with the old one', async () => {
-  let server = await start(...keyFlags(OLD));
+  let server = await start(...keyed(OLD));
   await using(server, fill);
   await server.stop();
   // Before a node has both keys: with those it soon writes everything anew.
-  await expect(start(...keyFlags(FRESH))).rejects.toThrow(/is encrypted with the key/);
-  server = await start(...keyFlags(FRESH, OLD));
+  await expect(start(...keyed(FRESH))).rejects.toThrow(/is encrypted with the key/);
+  server = await start(...keyed(FRESH, OLD));
   await using(server, (client) => client.set('known key 1', `fresh, ${KNOWN}`));
   await server.stop('SIGKILL');
-  server = await start(...keyFlags(FRESH, OLD));
+  server = await start(...keyed(FRESH, OLD));
   await using(server, async (client) => {
     expect(await client.get('known key 1')).toBe(`fresh, ${KNOWN}`);
     expect(await client.get('known key 2')).toBe(`2 ${KNOWN}`);
@@ -126,14 +123,13 @@ it('writes with a new key and still reads what was written with the old one', as
 });
 
 it('refuses a key file that others can read, and keys without a log', async () => {
-  const flags = keyFlags(OLD);
-  const path = flags[1] ?? '';
-  writeFileSync(path, OLD ?? '');
+  const flags = keyed(OLD);
+  const text = OLD.toString('base64');
   const open = join(place.folder, 'open');
-  writeFileSync(open, OLD ?? '', { mode: 0o644 });
+  writeFileSync(open, text, { mode: 0o644 });
   const refused = await orlop(['serve', '--data-dir', place.log, '--data-key-file', open]);
   expect([refused.code, refused.stderr]).toEqual([2, expect.stringMatching(/chmod 600/)]);
-  expect(refused.stderr).not.toContain(OLD);
+  expect(refused.stderr).not.toContain(text);
   const alone = await orlop(['serve', ...flags]);
   expect([alone.code, alone.stderr]).toEqual([2, expect.stringMatching(/Set data-dir/)]);
 });

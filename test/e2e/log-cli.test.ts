@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { GOLDEN_ITEMS, GOLDEN_KEY, goldenPath } from '../unit/log/support/golden.js';
 import { orlop } from './support/command.js';
+import { keyFlags } from './support/keyFile.js';
 
 let folder = '';
 beforeEach(() => {
@@ -88,14 +89,12 @@ describe.each([
   ['format-1-compacted', false, 3],
   ['format-1-compacted-encrypted', true, 3],
 ])('orlop log on %s', (golden, encrypted, files) => {
-  let keyFlags: string[] = [];
+  let keyed: string[] = [];
   beforeEach(() => {
     cpSync(goldenPath(golden), folder, { recursive: true, force: true });
-    const path = join(folder, '.key');
-    writeFileSync(path, Buffer.from(GOLDEN_KEY).toString('base64'), { mode: 0o600 });
-    keyFlags = encrypted ? ['--data-key-file', path] : [];
+    keyed = encrypted ? keyFlags(folder, [GOLDEN_KEY]) : [];
   });
-  const run = (verb: string) => orlop(['log', verb, folder, ...keyFlags, '--json']);
+  const run = (verb: string) => orlop(['log', verb, folder, ...keyed, '--json']);
 
   it('inspects, verifies, and finds nothing to salvage', async () => {
     const { code, stdout } = await run('inspect');
@@ -126,9 +125,7 @@ it.each([
   ['format-1-backup.orlop', false],
   ['format-1-backup-encrypted.orlop', true],
 ])('orlop restore --check on %s', async (golden, encrypted) => {
-  const path = join(folder, '.key');
-  writeFileSync(path, Buffer.from(GOLDEN_KEY).toString('base64'), { mode: 0o600 });
-  const keyFlags = encrypted ? ['--data-key-file', path] : [];
-  const run = await orlop(['restore', goldenPath(golden), '--check', ...keyFlags, '--json']);
+  const keyed = encrypted ? keyFlags(folder, [GOLDEN_KEY]) : [];
+  const run = await orlop(['restore', goldenPath(golden), '--check', ...keyed, '--json']);
   expect([run.code, JSON.parse(run.stdout).items]).toEqual([0, GOLDEN_ITEMS.length]);
 });

@@ -4,10 +4,11 @@
  *
  *   start ─▶ check every key ─▶ write ──random time──▶ kill -9 ─▶ start …
  */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { seededRandom } from '../../../src/base/random.js';
 import type { Fsync } from '../../../src/config/config.js';
+import { keyFlags } from '../../e2e/support/keyFile.js';
 import type { TestServer } from '../../e2e/support/server.js';
 import { pause, startNode, withFolder } from '../node.js';
 import { book, bookFailure, bookOrder, emptyTally, type KeyOracle, type Tally } from '../oracle.js';
@@ -91,13 +92,6 @@ async function killOver(
   }
   if (options.tier && tierFound === 0) bookFailure(tally, 'nothing was read from the disk');
   if (options.encrypted) lookForKeys(join(folder, 'log'), tally);
-}
-
-/** The flags of a node with a file of one key. */
-function keyFlags(folder: string): string[] {
-  const path = join(folder, 'key');
-  writeFileSync(path, Buffer.alloc(32, 7).toString('base64'), { mode: 0o600 });
-  return ['--data-key-file', path];
 }
 
 /** All keys that are written begin with the same text, and so do many values. */
