@@ -19,7 +19,7 @@ import { readBack } from '../writers.js';
 import { checkKeys, noLoss } from './kill.js';
 
 /** Runs of a point until the fault has to have fired: timers decide when compaction begins. */
-export const TRIES = 5;
+const TRIES = 5;
 
 /** How many points are tried, and what happens there. */
 export interface CallOptions {

@@ -12,8 +12,14 @@ import { type Lived, type LiveScript, playLive } from '../liveScript.js';
 import { IN_MEMORY, startNode, withFolder } from '../node.js';
 import { bookFailure, emptyTally, KeyOracle, type Tally } from '../oracle.js';
 import { type Call, callsIn, counting, injecting } from '../strace.js';
-import { pickEach, pidOf, steadyCalls, TRIES } from './calls.js';
+import { pickEach, pidOf, steadyCalls } from './calls.js';
 import { checkKeys, noLoss } from './kill.js';
+
+/**
+ * Runs of a point until its fault has to have fired. How many writes of a burst share a sync is a
+ * matter of time, so a file's last sync may be made in both runs that count, and in few others.
+ */
+const TRIES = 40;
 
 /** The log may have three files of a mebibyte, and has that much at the end of the burst. */
 const PLAIN: LiveScript = {
