@@ -1,7 +1,7 @@
 /** Ways to choose a schedule: as it was printed, every one, or by chance. */
 import type { Random } from '../../src/base/random.js';
 import { type Chooser, type Machine, Pruned } from './machine.js';
-import { Races } from './races.js';
+import type { Races } from './races.js';
 import { type Decision, preemptionsOf, type Schedule } from './schedule.js';
 
 /** Follows a schedule; where it says nothing the lane goes on, or the first that can. */
@@ -82,8 +82,9 @@ export class Reduce implements Branching {
   readonly #mortal: number | undefined;
   readonly #choices: Decision[] = [];
 
-  constructor(schedule: Schedule, bound: number, lanes: number, mortal: number | undefined) {
-    this.#races = new Races(lanes);
+  constructor(schedule: Schedule, bound: number, races: Races, mortal: number | undefined) {
+    races.reset();
+    this.#races = races;
     this.#follow = new Follow(schedule);
     this.#last = schedule.at(-1)?.moment ?? -1;
     this.#bound = bound;

@@ -13,6 +13,7 @@ import { type Branching, Draw, Exhaust, Follow, Reduce } from './choosers.js';
 import { Conflicts } from './conflicts.js';
 import { judgeRun } from './judge.js';
 import { type Chooser, Machine, Pruned, type Run } from './machine.js';
+import { Races } from './races.js';
 import type { Scenario, Witness } from './scenario.js';
 import { formatSchedule, type Schedule } from './schedule.js';
 import { Stage } from './stage.js';
@@ -53,6 +54,7 @@ export class Explorer {
   readonly #scenario: Scenario;
   readonly #stage: Stage;
   readonly #conflicts: Conflicts;
+  readonly #races: Races;
   readonly #machine: Machine;
   readonly #missing: Map<string, Witness>;
   #schedules = 0;
@@ -67,6 +69,7 @@ export class Explorer {
     scenario.setup?.(this.#stage);
     this.#stage.begin();
     this.#conflicts = new Conflicts(world.bytes.length);
+    this.#races = new Races(lanes, world.bytes.length);
     this.#machine = new Machine(world, scenario, this.#conflicts);
   }
 
@@ -132,19 +135,20 @@ export class Explorer {
     while (!this.#enumerateOnce(bound, whole));
   }
 
+  /**
+   * Breadth first: short schedules meet nearly all conflicts, so little is played before the last
+   * new one has the search begin again; and the first schedule that fails is a short one.
+   */
   #enumerateOnce(bound: number, whole: boolean): boolean {
     this.#judged.clear();
     this.#orders.clear();
-    const known = new Set(['']);
-    const waiting: Schedule[] = [[]];
-    for (let schedule = waiting.pop(); schedule !== undefined; schedule = waiting.pop()) {
+    // The loop also comes to what is added on its way, and to each text once.
+    const found = new Map<string, Schedule>([['', []]]);
+    for (const schedule of found.values()) {
       const chooser = this.#branching(schedule, bound, whole);
       if (!this.#play(chooser)) return false;
       for (const branch of chooser.branches(this.#machine.schedule)) {
-        const text = formatSchedule(branch);
-        if (known.has(text)) continue;
-        known.add(text);
-        waiting.push(branch);
+        found.set(formatSchedule(branch), branch);
       }
     }
     return true;
@@ -152,7 +156,7 @@ export class Explorer {
 
   #branching(schedule: Schedule, bound: number, whole: boolean): Branching {
     if (whole) return new Exhaust(schedule, bound);
-    return new Reduce(schedule, bound, this.#stage.world.lanes, this.#scenario.mortal);
+    return new Reduce(schedule, bound, this.#races, this.#scenario.mortal);
   }
 
   /** Plays `count` schedules drawn by chance; more while something is still to be seen. */

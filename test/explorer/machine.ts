@@ -78,7 +78,7 @@ export class Machine {
   constructor(world: World, scenario: Scenario, conflicts: Conflicts) {
     this.world = world;
     this.scenario = scenario;
-    this.trace = new Trace(world.lanes);
+    this.trace = new Trace(world.lanes, world.bytes.length);
     this.#conflicts = conflicts;
   }
 

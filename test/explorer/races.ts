@@ -13,6 +13,7 @@
  * When a call began is of interest too: it must not miss what was over before. So a call that ends
  * is taken to meet the beginnings of calls before it.
  */
+import { ByteMap } from './byteMap.js';
 import { WRITES } from './instrument.js';
 
 /** A place where a lane should be stopped instead, and who should go on there. */
@@ -38,29 +39,40 @@ export class Races {
   readonly alternatives: Alternative[] = [];
   readonly #blocks: (Block | undefined)[] = [];
   /** The last access and the last write of each lane to a byte, as places in the log. */
-  readonly #lastAccess: Map<number, number>[];
-  readonly #lastWrite: Map<number, number>[];
+  readonly #lastAccess: readonly ByteMap[];
+  readonly #lastWrite: readonly ByteMap[];
   readonly #moments: number[] = [];
   #running = -1;
 
-  constructor(lanes: number) {
-    this.#lastAccess = Array.from({ length: lanes }, () => new Map<number, number>());
-    this.#lastWrite = Array.from({ length: lanes }, () => new Map<number, number>());
+  constructor(lanes: number, memoryBytes: number) {
+    this.#lastAccess = Array.from({ length: lanes }, () => new ByteMap(memoryBytes));
+    this.#lastWrite = Array.from({ length: lanes }, () => new ByteMap(memoryBytes));
+  }
+
+  /** Forgets the run before. */
+  reset(): void {
+    this.alternatives.length = 0;
+    this.#blocks.length = 0;
+    this.#moments.length = 0;
+    this.#running = -1;
+    for (const places of [...this.#lastAccess, ...this.#lastWrite]) places.clear();
   }
 
   /** An access that is done now; `moment` is when the lane came to it. */
   access(lane: number, moment: number, address: number, bytes: number, kind: number): void {
     if (lane !== this.#running) this.#change(lane);
-    this.#blocks.forEach((block, other) => {
-      if (other !== lane && block !== undefined)
-        this.#meet(lane, block, other, address, bytes, kind);
-    });
+    for (let other = 0; other < this.#blocks.length; other++) {
+      const block = this.#blocks[other];
+      if (other === lane || block === undefined) continue;
+      this.#meet(lane, block, other, address, bytes, kind);
+    }
     const place = this.#moments.push(moment) - 1;
-    const accesses = this.#lastAccess[lane] as Map<number, number>;
-    const writes = this.#lastWrite[lane] as Map<number, number>;
+    const accesses = this.#lastAccess[lane] as ByteMap;
+    const writes = this.#lastWrite[lane] as ByteMap;
+    const isWrite = (kind & WRITES) !== 0;
     for (let at = address; at < address + bytes; at++) {
       accesses.set(at, place);
-      if ((kind & WRITES) !== 0) writes.set(at, place);
+      if (isWrite) writes.set(at, place);
     }
   }
 

@@ -7,9 +7,8 @@
  * A lane's hash says what it has done and seen: it takes in, with each access, the hash of the
  * write it reads, and with each write also the reads before it.
  */
+import { ByteMap } from './byteMap.js';
 import { WRITES } from './instrument.js';
-
-const LOCATION_SHIFT = 0;
 
 function scramble(hash: number): number {
   let word = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
@@ -24,11 +23,14 @@ const high = (hash: number, word: number): number => scramble(Math.imul(hash, 37
 export class Trace {
   readonly #lanes: Int32Array;
   readonly #notes: Int32Array;
-  readonly #index = new Map<number, number>();
+  /** Where the hashes of a byte are, and where those of the next new one will be. */
+  readonly #index: ByteMap;
+  #end = 0;
   #writes = new Int32Array(1024);
   #reads = new Int32Array(1024);
 
-  constructor(lanes: number) {
+  constructor(lanes: number, memoryBytes: number) {
+    this.#index = new ByteMap(memoryBytes);
     this.#lanes = new Int32Array(2 * lanes);
     this.#notes = new Int32Array(2 * lanes);
   }
@@ -37,12 +39,14 @@ export class Trace {
     this.#lanes.fill(0);
     this.#notes.fill(0);
     this.#index.clear();
+    this.#end = 0;
   }
 
   #locationAt(address: number): number {
     const known = this.#index.get(address);
-    if (known !== undefined) return known;
-    const at = 2 * this.#index.size;
+    if (known >= 0) return known;
+    const at = this.#end;
+    this.#end += 2;
     if (at === this.#writes.length) this.#grow();
     this.#writes[at] = this.#writes[at + 1] = this.#reads[at] = this.#reads[at + 1] = 0;
     this.#index.set(address, at);
@@ -67,10 +71,8 @@ export class Trace {
 
   /** Takes in an access that is done now. */
   access(lane: number, address: number, bytes: number, kind: number): void {
-    const end = (address + bytes - 1) >>> LOCATION_SHIFT;
-    for (let location = address >>> LOCATION_SHIFT; location <= end; location++) {
-      this.#touch(lane, location, (kind & WRITES) !== 0);
-    }
+    const isWrite = (kind & WRITES) !== 0;
+    for (let at = address; at < address + bytes; at++) this.#touch(lane, at, isWrite);
   }
 
   #touch(lane: number, location: number, isWrite: boolean): void {
