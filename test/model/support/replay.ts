@@ -39,9 +39,18 @@ export function mergeOf(change: Change): Request {
   return { op: OP.MERGE, key, version, value: change.value, encoding: change.encoding, ...expiry };
 }
 
-/** The last change of each key that the feeds of a store have told of. */
+/** What is kept of a change: its value has a character for each byte. */
+interface Last {
+  readonly version: bigint;
+  readonly value: string;
+}
+
+/**
+ * The last change of each key that the feeds of a store have told of. It keeps strings: a reader
+ * that makes a buffer for each record is slower than the writers, which then do little but wait.
+ */
 export class LastChanges {
-  readonly #last = new Map<string, Change>();
+  readonly #last = new Map<string, Last>();
   readonly #feeds: readonly FeedReader[];
 
   /** Has the store publish from now on. */
@@ -53,10 +62,20 @@ export class LastChanges {
 
   /** Reads what has been published since the last time. */
   drain(): void {
-    for (const change of this.#feeds.flatMap(readChanges)) {
-      const name = Buffer.from(change.key).toString('latin1');
-      if (change.version > (this.#last.get(name)?.version ?? 0n)) this.#last.set(name, change);
+    for (const feed of this.#feeds) this.#read(feed);
+  }
+
+  #read(feed: FeedReader): void {
+    const memory = Buffer.from(feed.memory.buffer);
+    while (feed.next()) {
+      const { keyAt, valueAt, valueLength } = feed;
+      const name = memory.toString('latin1', keyAt, valueAt);
+      const version = feed.version();
+      if (version <= (this.#last.get(name)?.version ?? 0n)) continue;
+      const value = memory.toString('latin1', valueAt, valueAt + valueLength);
+      this.#last.set(name, { version, value });
     }
+    feed.release();
   }
 
   /**
@@ -67,10 +86,10 @@ export class LastChanges {
     let found = 0;
     for (const [name, change] of this.#last) {
       if (name.startsWith('m:')) continue;
-      const { status, version, value } = rig.meta(change.key);
+      const { status, version, value } = rig.meta(Buffer.from(name, 'latin1'));
       if (status !== 0) continue;
       found++;
-      const same = Buffer.compare(value ?? new Uint8Array(0), change.value) === 0;
+      const same = Buffer.from(value ?? []).toString('latin1') === change.value;
       if (version !== change.version || !same) {
         throw new Error(`${name} is at ${version}, its last change was ${change.version}`);
       }
