@@ -213,7 +213,7 @@ function endTail(device: Device, folder: string, manifest: Manifest, tail: Surve
  * written though it never was, and would sync nothing.
  */
 function writeAgain(file: DeviceFile, from: number, to: number): void {
-  const bytes = new Uint8Array(AGAIN_BYTES);
+  const bytes = new Uint8Array(Math.max(0, Math.min(AGAIN_BYTES, to - from)));
   for (let at = from; at < to; ) {
     const length = readFully(file, bytes, 0, Math.min(bytes.length, to - at), at);
     if (length === 0) throw new Error('a log file became shorter while it was read');
