@@ -15,7 +15,7 @@ import { FAILED, RUNNING } from '../../../src/log/signals.js';
 import { MIB, Rig } from '../../model/support/rig.js';
 import { STATUS } from '../../model/support/wire.js';
 import { FaultyDevice, type Plan } from '../../unit/log/support/faultyDevice.js';
-import { recoverRig } from '../../unit/log/support/recovering.js';
+import { recoverUnlocked } from '../../unit/log/support/recovering.js';
 import { LogOver } from '../logOver.js';
 import { IN_MEMORY, withFolder } from '../node.js';
 import { book, bookFailure, emptyTally, KeyOracle, type Tally } from '../oracle.js';
@@ -108,7 +108,7 @@ async function work(folder: string, plan: Plan, tally: Tally): Promise<Run> {
     // A node has in its store what it found in its log, and nothing else.
     const known = life > 0 && readManifest(systemDevice, folder) !== undefined;
     if (known)
-      rig = (await recoverRig({ folder, memoryBytes: MEMORY_BYTES, nowMs: rig.nowMs })).rig;
+      rig = (await recoverUnlocked({ folder, memoryBytes: MEMORY_BYTES, nowMs: rig.nowMs })).rig;
     const opened = open(folder, device, tally);
     if (opened === undefined) break;
     await live(opened, rig, device, keys, life, tally);
@@ -190,7 +190,7 @@ async function check(folder: string, run: Run, tally: Tally): Promise<void> {
   if (opened === undefined) return;
   const options = { folder, memoryBytes: MEMORY_BYTES, nowMs: run.rig.nowMs + 1 };
   try {
-    const { rig } = await recoverRig(options);
+    const { rig } = await recoverUnlocked(options);
     for (const key of run.keys) {
       book(tally, key.key, key.check(rig.get(key.key)), performance.now(), 0);
     }

@@ -9,7 +9,7 @@ import type { Fsync } from '../../../src/config/config.js';
 import { lookInto } from '../../../src/log/opening.js';
 import { MIB, Rig } from '../../model/support/rig.js';
 import { STATUS } from '../../model/support/wire.js';
-import { recoverOpened } from '../../unit/log/support/recovering.js';
+import { recoverUnlocked } from '../../unit/log/support/recovering.js';
 import { LogOver } from '../logOver.js';
 import { MachineOff, MemoryDevice } from '../memoryDevice.js';
 import { book, bookFailure, emptyTally, KeyOracle, type Sent, type Tally } from '../oracle.js';
@@ -122,10 +122,8 @@ async function look(run: Run, device: MemoryDevice, name: string, tally: Tally):
   const before = tally.problems.length;
   tally.checks++;
   try {
-    const found = lookInto({ device, random: seededRandom(1) }, FOLDER);
-    const opened = { ...found, folder: FOLDER, lock: { release: () => undefined } };
-    const how = { memoryBytes: MEMORY_BYTES, nowMs: run.nowMs, device };
-    const { rig } = await recoverOpened(opened, how);
+    const how = { folder: FOLDER, memoryBytes: MEMORY_BYTES, nowMs: run.nowMs, device };
+    const { rig } = await recoverUnlocked(how);
     for (const oracle of run.keys) {
       book(tally, oracle.key, oracle.copy().check(rig.get(oracle.key)), performance.now(), 0);
     }

@@ -6,7 +6,7 @@ import { systemTimers } from '../../../../src/base/timers.js';
 import type { Policy } from '../../../../src/config/config.js';
 import { type Device, systemDevice } from '../../../../src/log/device.js';
 import { type LoadTask, loadFiles } from '../../../../src/log/load.js';
-import { type OpenedLog, openFolder } from '../../../../src/log/opening.js';
+import { lookInto, type OpenedLog, openFolder } from '../../../../src/log/opening.js';
 import { type Recovered, recover } from '../../../../src/log/recovery.js';
 import { HASH_KEY, Rig } from '../../../model/support/rig.js';
 
@@ -44,8 +44,15 @@ export async function recoverRig(
   return { ...(await recoverOpened(opened, options)), opened };
 }
 
+/** Recovers from a folder without its lock, for which a process would have to be started. */
+export async function recoverUnlocked(options: RecoverOptions): Promise<RecoveredRig> {
+  const { device = systemDevice, folder } = options;
+  const found = lookInto({ device, random: seededRandom(1) }, folder);
+  return recoverOpened({ ...found, folder, lock: { release: () => undefined } }, options);
+}
+
 /** Recovers from a folder that was opened. */
-export async function recoverOpened(
+async function recoverOpened(
   opened: OpenedLog,
   options: Omit<RecoverOptions, 'folder'>,
 ): Promise<RecoveredRig> {
