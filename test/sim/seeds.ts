@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { effort } from '../model/support/seed.js';
 import { faultsOf } from './report.js';
 import { SCENARIOS } from './scenarios.js';
+import { freeWorlds } from './world.js';
 
 /** As many as each scenario has to survive: those that say the most for the time they take. */
 const SEEDS: Readonly<Record<string, number>> = {
@@ -19,12 +20,13 @@ export function survivesAllSeeds(name: string): void {
     { length: Math.ceil(((SEEDS[name] ?? 0) / AT_A_TIME) * Math.max(1, effort)) },
     (_, n) => 1 + n * AT_A_TIME,
   );
-  it.each(firsts)(`of ${AT_A_TIME} seeds from %i on violate nothing`, (first) => {
+  it.each(firsts)(`of ${AT_A_TIME} seeds from %i on violate nothing`, async (first) => {
     for (let seed = first; seed < first + AT_A_TIME; seed++) {
       const report = run?.(seed);
       const again = `npm run sim -- --scenario ${name} --seed ${seed}`;
       expect(report && faultsOf(report), again).toEqual([]);
       if (seed === first) expect(run?.(seed).hash, again).toBe(report?.hash);
+      await freeWorlds();
     }
   });
 }
