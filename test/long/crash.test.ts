@@ -6,7 +6,7 @@ import { goOff } from '../crash/scenarios/off.js';
 import { effort, seed } from '../model/support/seed.js';
 
 test.each(SCENARIOS)('a log survives $name', async (scenario) => {
-  const count = Math.ceil(scenario.small * effort);
+  const count = Math.max(scenario.least ?? 1, Math.ceil(scenario.small * effort));
   const tally = await runScenario(scenario, { seed, count });
   if (tally === undefined) return;
   const again = `npm run test:crash -- --scenario ${scenario.name} --small --seed ${seed}`;

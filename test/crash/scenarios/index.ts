@@ -24,6 +24,8 @@ export interface Scenario {
   /** What is run in CI, and what before a release. */
   readonly small: number;
   readonly large: number;
+  /** What CI runs however slow its machine is; 1 by default. */
+  readonly least?: number;
   readonly run: (amount: Amount) => Promise<Tally>;
   /** Why this machine can't run it; nothing when it can. */
   readonly problem?: () => string | undefined;
@@ -62,6 +64,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'kill-always',
     small: 100,
     large: 2000,
+    least: 100,
     run: ({ seed, count }) => killAtRandom({ ...KILL, fsync: 'always', cycles: count, seed }),
   },
   {
