@@ -1,4 +1,5 @@
 import { defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /**
  * Tests by distance from the code: a file in `src`, a random model, a real process, the repository
@@ -15,6 +16,14 @@ const project = (name: string, timeoutMs: number) => ({
   },
 });
 
+/** What may take longest begins first: at the end no worker waits for minutes for the other. */
+class LongestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const timeoutMs = ({ project }: TestSpecification): number => project.config.testTimeout;
+    return (await super.sort(files)).sort((a, b) => timeoutMs(b) - timeoutMs(a));
+  }
+}
+
 export default defineConfig({
   test: {
     projects: [
@@ -27,6 +36,7 @@ export default defineConfig({
       project('long', 1_800_000),
     ],
     maxWorkers: 2,
+    sequence: { sequencer: LongestFirst },
     coverage: { provider: 'v8', include: ['src/**'], reporter: ['text-summary', 'json-summary'] },
   },
 });
