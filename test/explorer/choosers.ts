@@ -102,8 +102,8 @@ export class Reduce implements Branching {
     return this.#follow.atStop(moment, lanes);
   }
 
-  access(lane: number, moment: number, address: number, bytes: number, kind: number): void {
-    this.#races.access(lane, moment, address, bytes, kind);
+  access(lane: number, moment: number, address: number, bytes: number, writes: boolean): void {
+    this.#races.access(lane, moment, address, bytes, writes);
   }
 
   call(lane: number, phase: 'begins' | 'ends'): void {

@@ -5,7 +5,6 @@
  *
  * Found by looking: the set grows while schedules run, and a search that saw it grow starts again.
  */
-import { WRITES } from './instrument.js';
 
 /** Lanes a scenario may have: a byte holds a bit for reads and one for writes of each. */
 export const LANES_MAX = 4;
@@ -28,8 +27,8 @@ export class Conflicts {
   }
 
   /** Notes an access; true when another lane could be in its way. */
-  touch(lane: number, address: number, bytes: number, kind: number): boolean {
-    const bit = (kind & WRITES) === 0 ? 1 << lane : (1 << LANES_MAX) << lane;
+  touch(lane: number, address: number, bytes: number, writes: boolean): boolean {
+    const bit = writes ? (1 << LANES_MAX) << lane : 1 << lane;
     const touched = this.#touched;
     let found = 0;
     for (let at = address; at < address + bytes; at++) {

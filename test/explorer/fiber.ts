@@ -18,8 +18,8 @@ export interface FiberExports extends CoreFunctions {
   asyncify_stop_rewind(): void;
 }
 
-/** Told of each access before it is done; the fiber may be suspended there. */
-export type Point = (address: number, bytes: number, kind: number) => void;
+/** Told of each access before it is done (`writes` is 1 or 0); it may suspend the fiber. */
+export type Point = (address: number, bytes: number, writes: number) => void;
 
 export class Fiber {
   readonly exports: FiberExports;

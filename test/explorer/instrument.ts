@@ -3,7 +3,7 @@
  *
  * Wasm cannot be stopped in the middle, so the text of the compiled module is rewritten: each load,
  * store, atomic operation, copy and fill becomes a call of a helper that first calls the imported
- * `point(address, bytes, kind)` and then does the access. Binaryen's Asyncify pass then lets that
+ * `point(address, bytes, writes)` and then does the access. Binaryen's Asyncify pass then lets that
  * import unwind the stack, so that one JavaScript thread can run several instances over one memory
  * and change between them at any access. The core itself is what `asc` has built; nothing in it is
  * replaced but the instructions that touch memory.
@@ -15,9 +15,9 @@
  */
 import binaryen from 'assemblyscript/binaryen';
 
-/** Whether an access reads, writes, or does both in one step. */
-export const READS = 1;
-export const WRITES = 2;
+/** Whether an access only reads; one that reads and writes in one step is a write. */
+const READS = 0;
+const WRITES = 1;
 
 const COPY_WORDS_BYTES = 128;
 const COPY_PIECE_BYTES = 64;
@@ -53,7 +53,7 @@ function helperFor(name: string, type: string, operation: string, verb: string):
   const swaps = operation.includes('cmpxchg');
   const values = verb === 'load' ? 0 : swaps ? 2 : 1;
   const params = ['$a', '$b'].slice(0, values).map((value) => `(param ${value} ${type})`);
-  const kind = { load: READS, store: WRITES, rmw: READS | WRITES }[verb] ?? 0;
+  const kind = verb === 'load' ? READS : WRITES;
   const result = verb === 'store' ? '' : `(result ${type})`;
   const operands = ['(local.get $a)', '(local.get $b)'].slice(0, values).join(' ');
   return `(func $explorer.${name} (param $p i32) ${params.join(' ')} (param $o i32) ${result}

@@ -25,7 +25,7 @@ export interface Chooser {
   /** When no lane is running: which of `lanes` goes on. */
   atStop(moment: number, lanes: readonly number[], machine: Machine): number;
   /** Told of each access that is in conflict when it is done; `moment` is when it was come to. */
-  access?(lane: number, moment: number, address: number, bytes: number, kind: number): void;
+  access?(lane: number, moment: number, address: number, bytes: number, writes: boolean): void;
   /** Told before the first access of each call, and when the call is over. */
   call?(lane: number, phase: 'begins' | 'ends'): void;
 }
@@ -95,7 +95,8 @@ export class Machine {
   /** Plays the scenario from its beginning; throws what goes wrong in it. */
   play(chooser: Chooser): Run {
     this.#begin(chooser);
-    this.world.onPoint = (lane, address, bytes, kind) => this.#point(lane, address, bytes, kind);
+    this.world.onPoint = (lane, address, bytes, writes) =>
+      this.#point(lane, address, bytes, writes);
     try {
       this.#running = this.#choose();
       while (this.#running >= 0) this.#running = this.#advance(this.#cast[this.#running] as Cast);
@@ -188,19 +189,19 @@ export class Machine {
   }
 
   /** An access of the lane that is running, before it is done. */
-  #point(lane: number, address: number, bytes: number, kind: number): void {
+  #point(lane: number, address: number, bytes: number, writes: boolean): void {
     const { fiber } = (this.#cast[lane] as Cast).actor;
     if (fiber.rewinding) {
       fiber.rewound();
-      this.#access(lane, this.#stoppedAt[lane] ?? 0, address, bytes, kind);
+      this.#access(lane, this.#stoppedAt[lane] ?? 0, address, bytes, writes);
       return;
     }
     const moment = this.#moment++;
     if (moment > MOMENTS_MAX) throw new Error('the run does not come to an end');
-    if (!this.#conflicts.touch(lane, address, bytes, kind)) return;
+    if (!this.#conflicts.touch(lane, address, bytes, writes)) return;
     const decision = this.#chooser?.atPoint(moment, lane, this);
     if (decision === undefined) {
-      this.#access(lane, moment, address, bytes, kind);
+      this.#access(lane, moment, address, bytes, writes);
       return;
     }
     this.#stoppedAt[lane] = moment;
@@ -214,7 +215,7 @@ export class Machine {
   }
 
   /** Notes an access that is done now. */
-  #access(lane: number, moment: number, address: number, bytes: number, kind: number): void {
+  #access(lane: number, moment: number, address: number, bytes: number, writes: boolean): void {
     const history = this.#history;
     const { span } = (this.#cast[lane] as Cast).actor;
     history.time++;
@@ -226,7 +227,7 @@ export class Machine {
       }
       span.last = history.time;
     }
-    this.trace.access(lane, address, bytes, kind);
-    this.#chooser?.access?.(lane, moment, address, bytes, kind);
+    this.trace.access(lane, address, bytes, writes);
+    this.#chooser?.access?.(lane, moment, address, bytes, writes);
   }
 }

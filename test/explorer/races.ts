@@ -14,7 +14,6 @@
  * is taken to meet the beginnings of calls before it.
  */
 import { ByteMap } from './byteMap.js';
-import { WRITES } from './instrument.js';
 
 /** A place where a lane should be stopped instead, and who should go on there. */
 export interface Alternative {
@@ -59,20 +58,19 @@ export class Races {
   }
 
   /** An access that is done now; `moment` is when the lane came to it. */
-  access(lane: number, moment: number, address: number, bytes: number, kind: number): void {
+  access(lane: number, moment: number, address: number, bytes: number, writes: boolean): void {
     if (lane !== this.#running) this.#change(lane);
     for (let other = 0; other < this.#blocks.length; other++) {
       const block = this.#blocks[other];
       if (other === lane || block === undefined) continue;
-      this.#meet(lane, block, other, address, bytes, kind);
+      this.#meet(lane, block, other, address, bytes, writes);
     }
     const place = this.#moments.push(moment) - 1;
-    const accesses = this.#lastAccess[lane] as ByteMap;
-    const writes = this.#lastWrite[lane] as ByteMap;
-    const isWrite = (kind & WRITES) !== 0;
+    const accessed = this.#lastAccess[lane] as ByteMap;
+    const written = this.#lastWrite[lane] as ByteMap;
     for (let at = address; at < address + bytes; at++) {
-      accesses.set(at, place);
-      if (isWrite) writes.set(at, place);
+      accessed.set(at, place);
+      if (writes) written.set(at, place);
     }
   }
 
@@ -91,9 +89,9 @@ export class Races {
     other: number,
     address: number,
     bytes: number,
-    kind: number,
+    writes: boolean,
   ): void {
-    const places = (kind & WRITES) !== 0 ? this.#lastAccess[other] : this.#lastWrite[other];
+    const places = writes ? this.#lastAccess[other] : this.#lastWrite[other];
     let last = -1;
     for (let at = address; at < address + bytes; at++) {
       last = Math.max(last, places?.get(at) ?? -1);

@@ -8,7 +8,6 @@
  * write it reads, and with each write also the reads before it.
  */
 import { ByteMap } from './byteMap.js';
-import { WRITES } from './instrument.js';
 
 function scramble(hash: number): number {
   let word = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
@@ -70,12 +69,11 @@ export class Trace {
   }
 
   /** Takes in an access that is done now. */
-  access(lane: number, address: number, bytes: number, kind: number): void {
-    const isWrite = (kind & WRITES) !== 0;
-    for (let at = address; at < address + bytes; at++) this.#touch(lane, at, isWrite);
+  access(lane: number, address: number, bytes: number, writes: boolean): void {
+    for (let at = address; at < address + bytes; at++) this.#touch(lane, at, writes);
   }
 
-  #touch(lane: number, location: number, isWrite: boolean): void {
+  #touch(lane: number, location: number, writes: boolean): void {
     const at = this.#locationAt(location);
     const own = 2 * lane;
     const lanes = this.#lanes;
@@ -83,7 +81,7 @@ export class Trace {
     let b = high(lanes[own + 1] as number, location);
     a = low(a, this.#writes[at] as number);
     b = high(b, this.#writes[at + 1] as number);
-    if (isWrite) {
+    if (writes) {
       a = low(a, this.#reads[at] as number);
       b = high(b, this.#reads[at + 1] as number);
       this.#writes[at] = a;

@@ -5,13 +5,12 @@
 import { Arena, type ArenaOptions } from '../../src/arena/arena.js';
 import { HASH_KEY } from '../model/support/rig.js';
 import { Fiber, STACK_BYTES } from './fiber.js';
-import { WRITES } from './instrument.js';
 
 const WASM_PAGE_BYTES = 65_536;
 const DIRTY_SHIFT = 10;
 
 /** Told of each access of lane `lane`, before it is done. */
-export type LanePoint = (lane: number, address: number, bytes: number, kind: number) => void;
+export type LanePoint = (lane: number, address: number, bytes: number, writes: boolean) => void;
 
 export class World {
   readonly fibers: readonly Fiber[];
@@ -51,8 +50,8 @@ export class World {
     this.fibers = Array.from(
       { length: lanes },
       (_, lane) =>
-        new Fiber(module, memory, arenaBytes + lane * STACK_BYTES, (address, bytes, kind) =>
-          this.#point(lane, address, bytes, kind),
+        new Fiber(module, memory, arenaBytes + lane * STACK_BYTES, (address, bytes, writes) =>
+          this.#point(lane, address, bytes, writes === 1),
         ),
     );
     const boxesWord = arena.constant('H_BOXES_AT') >> 2;
@@ -79,13 +78,13 @@ export class World {
     return this.bytes.subarray(at, at + this.feedBytes);
   }
 
-  #point(lane: number, address: number, bytes: number, kind: number): void {
+  #point(lane: number, address: number, bytes: number, writes: boolean): void {
     const from = address >>> 0;
-    if ((kind & WRITES) !== 0 && from < this.sharedEnd) {
+    if (writes && from < this.sharedEnd) {
       this.#dirty[from >> DIRTY_SHIFT] = 1;
       this.#dirty[(from + bytes - 1) >> DIRTY_SHIFT] = 1;
     }
-    this.onPoint(lane, from, bytes, kind);
+    this.onPoint(lane, from, bytes, writes);
   }
 
   /** Makes the present state the one that `restore` goes back to. */
