@@ -139,8 +139,13 @@ async function tryPoint(place: string, point: Point, tally: Tally): Promise<void
   const { stage, call, path, when, what } = point;
   const before = tally.problems.length;
   try {
-    const { folder, keys } = await insist(place, point, tally);
-    const server = await startNode({ folder, fsync: 'always' });
+    const keys = await insist(
+      TRIES,
+      tally,
+      () => scriptKeys(stage.states),
+      (fresh) => meetFault(layOut(place, stage), point, fresh, tally),
+    );
+    const server = await startNode({ folder: join(place, 'log'), fsync: 'always' });
     await checkKeys(server, keys, tally, noLoss());
     await server.stop('SIGKILL');
   } catch (error) {
@@ -152,20 +157,19 @@ async function tryPoint(place: string, point: Point, tally: Tally): Promise<void
   }
 }
 
-/** Plays the script, again if need be, until the fault has fired; what it leaves. */
-async function insist(
-  place: string,
-  point: Point,
+/** Plays a script up to so many times, until its fault has fired; the keys as they were left. */
+export async function insist(
+  tries: number,
   tally: Tally,
-): Promise<{ readonly folder: string; readonly keys: readonly KeyOracle[] }> {
-  for (let tries = 1; ; tries++) {
-    const folder = layOut(place, point.stage);
-    const keys = scriptKeys(point.stage.states);
-    const fired = await meetFault(folder, point, keys, tally);
-    if (fired) tally.faultsFired++;
-    else if (tries < TRIES) continue;
+  freshKeys: () => readonly KeyOracle[],
+  fires: (keys: readonly KeyOracle[]) => Promise<boolean>,
+): Promise<readonly KeyOracle[]> {
+  for (let left = tries - 1; ; left--) {
+    const keys = freshKeys();
+    if (await fires(keys)) tally.faultsFired++;
+    else if (left > 0) continue;
     else bookFailure(tally, 'the fault did not fire');
-    return { folder, keys };
+    return keys;
   }
 }
 

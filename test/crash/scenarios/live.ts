@@ -12,7 +12,7 @@ import { type Lived, type LiveScript, playLive } from '../liveScript.js';
 import { IN_MEMORY, startNode, withFolder } from '../node.js';
 import { bookFailure, emptyTally, KeyOracle, type Tally } from '../oracle.js';
 import { type Call, callsIn, counting, injecting } from '../strace.js';
-import { pickEach, pidOf, steadyCalls } from './calls.js';
+import { insist, pickEach, pidOf, steadyCalls } from './calls.js';
 import { checkKeys, noLoss } from './kill.js';
 
 /**
@@ -114,8 +114,14 @@ async function tryPoint(
 ): Promise<void> {
   const before = tally.problems.length;
   const folder = join(place, 'log');
+  const under = injecting({ ...call, what: 'signal=KILL' }, `${folder}.calls`);
   try {
-    const keys = await meetFault(folder, script, call, tally);
+    const keys = await insist(
+      TRIES,
+      tally,
+      () => keysOf(script),
+      async (fresh) => (await run(folder, script, fresh, tally, under)).exit.signal === 'SIGKILL',
+    );
     const server = await startNode({ folder, fsync: 'always', flags: script.flags });
     await checkKeys(server, keys, tally, noLoss());
     await server.stop('SIGKILL');
@@ -125,23 +131,5 @@ async function tryPoint(
   for (let n = before; n < tally.problems.length; n++) {
     const { call: name, path, when } = call;
     tally.problems[n] = `${name} ${when} to ${basename(path)}: ${tally.problems[n]}`;
-  }
-}
-
-/** Plays the script until the node is killed at the call; the keys as they were left. */
-async function meetFault(
-  folder: string,
-  script: LiveScript,
-  call: Call,
-  tally: Tally,
-): Promise<readonly KeyOracle[]> {
-  const under = injecting({ ...call, what: 'signal=KILL' }, `${folder}.calls`);
-  for (let tries = 1; ; tries++) {
-    const keys = keysOf(script);
-    const { exit } = await run(folder, script, keys, tally, under);
-    if (exit.signal === 'SIGKILL') tally.faultsFired++;
-    else if (tries < TRIES) continue;
-    else bookFailure(tally, 'the fault did not fire');
-    return keys;
   }
 }
