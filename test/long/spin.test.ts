@@ -64,24 +64,25 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Explores one configuration; the checker's report. */
-function explore(model: string, flags: string): string {
+/** Explores one configuration with a checker that is optimised so much; its report. */
+function explore(model: string, flags: string, level: '-O0' | '-O1'): string {
   const run = (command: string, args: readonly string[]): string =>
     execFileSync(command, args, { cwd: folder, encoding: 'utf8', maxBuffer: 1 << 26 });
   copyFileSync(packageFile(`test/model/spin/${model}.pml`), join(folder, `${model}.pml`));
   run('spin', ['-a', ...flags.split(' ').filter(Boolean), `${model}.pml`]);
-  run('cc', ['-w', '-O2', '-DSAFETY', '-o', 'pan', 'pan.c']);
+  run('cc', ['-w', level, '-DSAFETY', '-o', 'pan', 'pan.c']);
   return run('./pan', ['-m1000000']);
 }
 
 describe.each(MODELS)('$name', ({ name, holds, holdsSlowly, fails }) => {
   test.each(full ? [...holds, ...holdsSlowly] : holds)('holds with "%s"', (flags) => {
-    const report = explore(name, flags);
+    const report = explore(name, flags, '-O1');
     expect(report).toMatch(/errors: 0/);
     expect(report).not.toMatch(/max search depth too small|out of memory|Search not completed/);
   });
 
   test.each(fails)('fails with "%s"', (flags) => {
-    expect(explore(name, flags)).toMatch(/errors: [1-9]/);
+    // An error is found in less time than optimising takes.
+    expect(explore(name, flags, '-O0')).toMatch(/errors: [1-9]/);
   });
 });
