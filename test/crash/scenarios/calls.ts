@@ -71,8 +71,10 @@ async function makeStages(place: string): Promise<Stage[]> {
   return stages;
 }
 
+const folderIn = (place: string): string => join(place, 'log');
+
 function layOut(place: string, { template }: Stage): string {
-  const folder = join(place, 'log');
+  const folder = folderIn(place);
   if (template === undefined) rmSync(folder, { recursive: true, force: true });
   else copyFolder(template, folder);
   return folder;
@@ -145,7 +147,7 @@ async function tryPoint(place: string, point: Point, tally: Tally): Promise<void
       () => scriptKeys(stage.states),
       (fresh) => meetFault(layOut(place, stage), point, fresh, tally),
     );
-    const server = await startNode({ folder: join(place, 'log'), fsync: 'always' });
+    const server = await startNode({ folder: folderIn(place), fsync: 'always' });
     await checkKeys(server, keys, tally, noLoss());
     await server.stop('SIGKILL');
   } catch (error) {
