@@ -8,8 +8,8 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import type * as browserClient from '../../src/client/browser.js';
-import { LISTENERS } from './support/listeners.js';
-import { startServer, type TestServer } from './support/server.js';
+import { LISTENERS } from '../e2e/support/listeners.js';
+import { startServer, type TestServer } from '../e2e/support/server.js';
 
 const CHROMIUM = '/usr/bin/chromium';
 /** How long the browser may take for anything on a machine that does other things, too. */
