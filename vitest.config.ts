@@ -6,10 +6,18 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
  * itself. `npm test` runs what is quick; nodes that are killed and started again, simulated
  * clusters and all that is long are run by `npm run test:ci`.
  */
+const INCLUDE: Record<string, string> = {
+  durable: 'test/e2e/durable/*.test.ts',
+  long: 'test/**/*.long.test.ts',
+};
 const project = (name: string, timeoutMs: number) => ({
   test: {
     name,
-    include: [`test/${name}/**/*.test.ts`],
+    include: [INCLUDE[name] ?? `test/${name}/**/*.test.ts`],
+    exclude: [
+      ...(name === 'long' ? [] : ['**/*.long.test.ts']),
+      ...(name === 'e2e' ? ['test/e2e/durable/**'] : []),
+    ],
     testTimeout: timeoutMs,
     hookTimeout: timeoutMs,
     pool: 'forks' as const,

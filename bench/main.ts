@@ -4,19 +4,19 @@
  * terminal.
  */
 import { Command } from 'commander';
-import { benchArenas } from './arenas.js';
-import { begin, namedOr, oneOf, positive, runBench, sayBeside, whole } from './commandLine.js';
-import { benchLimit } from './limit/main.js';
-import { benchPairs } from './limit/pairs.js';
-import { benchParts } from './limit/parts.js';
-import { benchLoad } from './load.js';
-import { type Target, withTargets } from './loadTest.js';
-import { benchFloor, benchPeers } from './peers.js';
-import { benchRepair } from './repair.js';
-import { type Row, rowsJson, writeReport } from './report.js';
-import { benchScale } from './scale/main.js';
-import { benchSeal } from './seal.js';
-import type { Settings } from './settings.js';
+import { benchArenas } from './core/arenas.js';
+import { benchScale } from './core/scale/main.js';
+import { begin, namedOr, oneOf, positive, runBench, sayBeside, whole } from './lib/commandLine.js';
+import { type Row, rowsJson, writeReport } from './lib/report.js';
+import type { Settings } from './lib/settings.js';
+import { benchLoad } from './server/load.js';
+import { type Target, withTargets } from './server/loadTest.js';
+import { benchFloor, benchPeers } from './server/peers.js';
+import { benchLimit } from './studies/limit/main.js';
+import { benchPairs } from './studies/limit/pairs.js';
+import { benchParts } from './studies/limit/parts.js';
+import { benchRepair } from './studies/repair.js';
+import { benchSeal } from './studies/seal.js';
 
 const BENCHES = [
   'micro',
@@ -88,7 +88,7 @@ function needsServer(bench: Bench): boolean {
 /** The drivers of micro and http are not there where the package is only used; load needs none. */
 async function runOne(bench: Bench, settings: Settings, target?: Target): Promise<Row[]> {
   settings.say(`\n${bench}`);
-  if (bench === 'micro') return (await import('./micro/main.js')).benchMicro(settings);
+  if (bench === 'micro') return (await import('./core/micro/main.js')).benchMicro(settings);
   if (bench === 'scale') return benchScale(settings);
   if (bench === 'limit') return benchAllLimits(settings);
   if (bench === 'arenas') return benchArenas(settings);
@@ -98,7 +98,7 @@ async function runOne(bench: Bench, settings: Settings, target?: Target): Promis
   if (bench === 'floor') return benchFloor(settings);
   if (target === undefined) throw new Error(`${bench} needs a node`);
   if (bench === 'load') return benchLoad(target, settings);
-  return (await import('./http.js')).benchHttp(target, settings);
+  return (await import('./server/http.js')).benchHttp(target, settings);
 }
 
 async function benchAllLimits(settings: Settings): Promise<Row[]> {

@@ -24,7 +24,7 @@ const context: Context = {
   // Loaded late: `orlop get` has no use for a server.
   startNode: async (config) => {
     setEngineFlags();
-    return (await import('./node.js')).startNode(config);
+    return (await import('./node/node.js')).startNode(config);
   },
   exit: (code) => process.exit(code),
 };

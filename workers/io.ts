@@ -1,7 +1,7 @@
-/** The entry of an I/O thread: everything it does is in `src/net/threads/ioThread.ts`. */
+/** The entry of an I/O thread: everything it does is in `src/node/ioThread.ts`. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { IoThread } from '../src/net/threads/ioThread.js';
-import type { IoThreadStart } from '../src/net/threads/messages.js';
+import { IoThread } from '../src/node/ioThread.js';
+import type { IoThreadStart } from '../src/node/messages.js';
 
 if (parentPort === null) throw new Error('this file is the entry of a worker thread');
 const thread = await IoThread.start(parentPort, workerData as IoThreadStart);

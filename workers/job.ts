@@ -1,12 +1,19 @@
 /** The tasks of the job pool; each is found by its name. */
 import { workerData } from 'node:worker_threads';
 import { systemClock } from '../src/base/clock.js';
-import { type CompactResult, type CompactTask, compactFiles } from '../src/log/compact.js';
-import { DataKeys } from '../src/log/dataKeys.js';
-import { encryptedDevice, removeFiles } from '../src/log/device.js';
-import type { JobStart } from '../src/log/jobs.js';
-import { type LoadResult, type LoadTask, loadFiles } from '../src/log/load.js';
-import { type RelocateTask, relocate as relocateValues } from '../src/log/relocate.js';
+import {
+  type CompactResult,
+  type CompactTask,
+  compactFiles,
+} from '../src/persistence/compaction/compact.js';
+import {
+  type RelocateTask,
+  relocate as relocateValues,
+} from '../src/persistence/compaction/relocate.js';
+import { DataKeys } from '../src/persistence/disk/dataKeys.js';
+import { encryptedDevice, removeFiles } from '../src/persistence/disk/device.js';
+import type { JobStart } from '../src/persistence/jobs.js';
+import { type LoadResult, type LoadTask, loadFiles } from '../src/persistence/recovery/load.js';
 
 const device = encryptedDevice(new DataKeys((workerData as JobStart).secrets));
 const pauseWords = new Int32Array(new SharedArrayBuffer(4));

@@ -1,11 +1,11 @@
-/** The entry of the log's thread: everything it does is in `src/log/thread.ts`. */
+/** The entry of the log's thread: everything it does is in `src/persistence/wal/thread.ts`. */
 import { setPriority } from 'node:os';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../src/base/clock.js';
 import { systemRandom } from '../src/base/random.js';
-import { DataKeys } from '../src/log/dataKeys.js';
-import { encryptedDevice } from '../src/log/device.js';
-import { type LogThreadStart, runLog, type ToLog } from '../src/log/thread.js';
+import { DataKeys } from '../src/persistence/disk/dataKeys.js';
+import { encryptedDevice } from '../src/persistence/disk/device.js';
+import { type LogThreadStart, runLog, type ToLog } from '../src/persistence/wal/thread.js';
 
 /** Of threads that want a processor at once this one gets it; 0 is usual, and less is sooner. */
 const PRIORITY = -10;

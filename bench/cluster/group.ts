@@ -2,9 +2,9 @@
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RunResult } from '../driver/messages.js';
-import { DriverProcess } from '../driverProcess.js';
-import { Server } from '../servers.js';
+import type { RunResult } from '../lib/driver/messages.js';
+import { DriverProcess } from '../lib/driverProcess.js';
+import { Server } from '../lib/servers.js';
 
 const MEMORY_MB = 256;
 const SETTLE_LIMIT_MS = 30_000;

@@ -7,9 +7,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Command } from 'commander';
-import { begin, positive, runBench, sayBeside, whole } from '../commandLine.js';
-import { verdict } from '../goals.js';
-import { merged, newLatencies, percentilesOf, TICKS_PER_MS } from '../latencies.js';
+import { begin, positive, runBench, sayBeside, whole } from '../lib/commandLine.js';
+import { verdict } from '../lib/goals.js';
+import { merged, newLatencies, percentilesOf, TICKS_PER_MS } from '../lib/latencies.js';
 import {
   figuresOf,
   median,
@@ -19,7 +19,7 @@ import {
   table,
   usText,
   writeReport,
-} from '../report.js';
+} from '../lib/report.js';
 import { Group, type GroupResult } from './group.js';
 
 const NODES = 3;

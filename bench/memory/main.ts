@@ -3,8 +3,8 @@
  * the circumstances beside them, tables to the terminal.
  */
 import { Command, InvalidArgumentError } from 'commander';
-import { begin, namedOr, oneOf, runBench, sayBeside } from '../commandLine.js';
-import { writeResult } from '../report.js';
+import { begin, namedOr, oneOf, runBench, sayBeside } from '../lib/commandLine.js';
+import { writeResult } from '../lib/report.js';
 import { benchLive } from './live.js';
 import { benchOverhead } from './overhead.js';
 import {

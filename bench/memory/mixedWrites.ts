@@ -7,7 +7,7 @@
  *           10^9 (thread + 1) + 0, 1, ...   stored once
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
-import { keyText } from '../workload.js';
+import { keyText } from '../lib/workload.js';
 
 /** What the writes are like. */
 export interface Mix {

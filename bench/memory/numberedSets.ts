@@ -15,11 +15,11 @@ import {
   REQUEST_OPCODE_AT,
   SIZE_AT,
 } from '../../src/protocol/wire.js';
-import { fill } from '../draws.js';
-import type { System } from '../driver/messages.js';
-import { type Encoder, encodePool, type Pool } from '../driver/pool.js';
-import { BINARY, maskedHeadBytes, sealMasked } from '../driver/websocket.js';
-import { KEY_BYTES, writeKey } from '../workload.js';
+import { fill } from '../lib/draws.js';
+import type { System } from '../lib/driver/messages.js';
+import { type Encoder, encodePool, type Pool } from '../lib/driver/pool.js';
+import { BINARY, maskedHeadBytes, sealMasked } from '../lib/driver/websocket.js';
+import { KEY_BYTES, writeKey } from '../lib/workload.js';
 
 /** What a SET stores. */
 export interface SetShape {

@@ -8,14 +8,14 @@
  * to be full.
  */
 import { connect } from '../../src/client/index.js';
-import type { Dialect } from '../driver/dialect.js';
-import { Engine } from '../driver/engine.js';
-import { memcached } from '../driver/memcached.js';
-import type { System } from '../driver/messages.js';
-import { orlop } from '../driver/orlop.js';
-import { resp } from '../driver/resp.js';
-import { isInstalled, Server } from '../servers.js';
-import { KEY_BYTES } from '../workload.js';
+import type { Dialect } from '../lib/driver/dialect.js';
+import { Engine } from '../lib/driver/engine.js';
+import { memcached } from '../lib/driver/memcached.js';
+import type { System } from '../lib/driver/messages.js';
+import { orlop } from '../lib/driver/orlop.js';
+import { resp } from '../lib/driver/resp.js';
+import { isInstalled, Server } from '../lib/servers.js';
+import { KEY_BYTES } from '../lib/workload.js';
 import { NumberedSets, SETS, type SetShape } from './numberedSets.js';
 import { halfOf, type Overhead, overheadOf, type Reading, type Readings } from './perItem.js';
 import { readingOf } from './readings.js';

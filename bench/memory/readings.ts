@@ -1,9 +1,9 @@
 /** What a running server holds, and what it takes by the kernel's account and by its own. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Connection } from '../driver/connection.js';
-import type { System } from '../driver/messages.js';
-import type { Server } from '../servers.js';
+import { Connection } from '../lib/driver/connection.js';
+import type { System } from '../lib/driver/messages.js';
+import type { Server } from '../lib/servers.js';
 import type { Reading } from './perItem.js';
 
 /** Time for a server to end what it does in the background, such as collecting garbage. */

@@ -1,7 +1,7 @@
 /** The memory bench's results: rows for programs, tables and verdicts for people. */
 import { formatSize } from '../../src/base/sizes.js';
-import { verdict } from '../goals.js';
-import { table, usText } from '../report.js';
+import { verdict } from '../lib/goals.js';
+import { table, usText } from '../lib/report.js';
 import type { BesideResult, LiveResult, SmallResult } from './live.js';
 import type { OverheadResult } from './overhead.js';
 import { worstOf } from './perItem.js';

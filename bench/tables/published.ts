@@ -5,8 +5,8 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageFile } from '../../src/base/packageRoot.js';
-import type { Circumstances } from '../machine.js';
-import { resultsFolder } from '../report.js';
+import type { Circumstances } from '../lib/machine.js';
+import { resultsFolder } from '../lib/report.js';
 
 /** Rows of one bench with how they came about; the shape of a row is the bench's own. */
 export interface Published<R = unknown> {

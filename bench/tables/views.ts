@@ -1,6 +1,7 @@
 /** What each table of the pages shows, from the published results. */
+
+import { type Row, rateText } from '../lib/report.js';
 import type { MemoryRow } from '../memory/rows.js';
-import { type Row, rateText } from '../report.js';
 import type { MemoryRow as PeerMisses } from '../trace/peers/equalMemory.js';
 import type { TraceRow } from '../trace/point.js';
 import { markdownTable } from './page.js';

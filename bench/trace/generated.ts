@@ -3,8 +3,8 @@
  * The same seed makes the same stream on every machine.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
-import { permutation, ZIPF_SKEW } from '../draws.js';
-import { zipfRanks } from '../zipf.js';
+import { permutation, ZIPF_SKEW } from '../lib/draws.js';
+import { zipfRanks } from '../lib/zipf.js';
 import { type Stream, streamOf } from './stream.js';
 
 /** The names of the generated streams. */

@@ -1,10 +1,10 @@
 /** The command line of the trace bench. */
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { LANES_MAX } from '../../src/arena/geometry.js';
 import { messageOf } from '../../src/base/errors.js';
 import { parseSize } from '../../src/base/sizes.js';
 import { didYouMean } from '../../src/base/suggestion.js';
 import { POLICIES, type Policy } from '../../src/config/config.js';
+import { LANES_MAX } from '../../src/store/geometry.js';
 import { type Capacity, parseCapacity } from './capacity.js';
 import { TRACE_TYPES, type TraceType } from './formats/traceFile.js';
 import { GENERATED, RECIPE_DEFAULT } from './generated.js';

@@ -1,4 +1,4 @@
-import { table } from '../report.js';
+import { table } from '../lib/report.js';
 import type { Point, TraceRow } from './point.js';
 import { deviationMax, deviationOf, deviationText, isFaithful } from './verdicts.js';
 

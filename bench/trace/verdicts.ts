@@ -1,6 +1,6 @@
 /** What must be reached, and whether it is. */
 import type { Policy } from '../../src/config/config.js';
-import { verdict } from '../goals.js';
+import { verdict } from '../lib/goals.js';
 import type { Landmarks, Point, TraceRow } from './point.js';
 
 /** The store's policy when it is told no other. */

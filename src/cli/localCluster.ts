@@ -8,7 +8,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { InputError } from '../base/errors.js';
-import { isFree } from '../net/freePort.js';
+import { isFree } from '../server/listeners/freePort.js';
 import { type Context, say, warn } from './context.js';
 import { SIGNALS } from './shutdown.js';
 

@@ -7,9 +7,9 @@ import { FormatError } from '../base/fields.js';
 import type { AnswerReader } from '../protocol/answerReader.js';
 import { InvalidArgumentError, ProtocolError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
+import { SessionToken } from '../protocol/sessionToken.js';
 import { STATUS } from '../protocol/status.js';
 import { OP_SESSION } from '../protocol/wire.js';
-import { SessionToken } from '../replication/session.js';
 
 /** The id of the request for a session, on every connection. */
 export const SESSION_ID = 0xffff_fffe;

@@ -1,6 +1,3 @@
-import { LaneTrap } from '../arena/lane.js';
-import type { ArenaStats } from '../arena/stats.js';
-import type { Store } from '../arena/store.js';
 import type { Clock } from '../base/clock.js';
 import { checkOptions, listOf } from '../protocol/arguments.js';
 import { ClosedError, InternalError, StatusError } from '../protocol/errors.js';
@@ -47,6 +44,9 @@ import type {
   TouchOptions,
   Ttl,
 } from '../protocol/verbs.js';
+import { LaneTrap } from '../store/lane.js';
+import type { ArenaStats } from '../store/stats.js';
+import type { Store } from '../store/store.js';
 import type { Seat } from './seat.js';
 import { type Read, Turn } from './turn.js';
 

@@ -1,9 +1,9 @@
 import type { MessagePort } from 'node:worker_threads';
-import { LaneTrap } from '../arena/lane.js';
-import type { Store } from '../arena/store.js';
-import type { StoreLane } from '../arena/storeLane.js';
 import type { Clock } from '../base/clock.js';
 import { ClosedError, InvalidArgumentError } from '../protocol/errors.js';
+import { LaneTrap } from '../store/lane.js';
+import type { Store } from '../store/store.js';
+import type { StoreLane } from '../store/storeLane.js';
 import type { CacheHandle } from './handle.js';
 import { HOST } from './host.js';
 import { LaneTable } from './laneTable.js';

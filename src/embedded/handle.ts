@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { StoreHandle } from '../arena/store.js';
+import type { StoreHandle } from '../store/store.js';
 
 /**
  * A cache as one other thread gets it, for one `attachCache` there. Its port has to be transferred:

@@ -11,7 +11,7 @@
  * over what threads leave behind when they end, so its event loop should turn now and then, and it
  * should live longer than the others; if it ends first, they go on, but no new threads can attach.
  */
-import { Store, type StoreOptions } from '../arena/store.js';
+
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError } from '../base/errors.js';
 import { type Random, systemRandom } from '../base/random.js';
@@ -20,14 +20,15 @@ import { systemTimers, type Timers } from '../base/timers.js';
 import type { Policy } from '../config/config.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
+import { Store, type StoreOptions } from '../store/store.js';
 import { Cache } from './cache.js';
 import { Guest } from './guest.js';
 import type { CacheHandle } from './handle.js';
 import { Host } from './host.js';
 
-export type { ArenaStats as CacheStats } from '../arena/stats.js';
 export * from '../protocol/errors.js';
 export type * from '../protocol/verbs.js';
+export type { ArenaStats as CacheStats } from '../store/stats.js';
 export { Cache } from './cache.js';
 export type { CacheHandle } from './handle.js';
 

@@ -1,4 +1,4 @@
-import type { StoreLane } from '../arena/storeLane.js';
+import type { StoreLane } from '../store/storeLane.js';
 
 /** A thread's place in a cache: its lane, until it is given up. */
 export interface Seat {

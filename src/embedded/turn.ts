@@ -1,11 +1,11 @@
-import { DONE, LaneTrap, WAIT } from '../arena/lane.js';
-import type { StoreLane } from '../arena/storeLane.js';
 import type { Clock } from '../base/clock.js';
 import { AnswerReader } from '../protocol/answerReader.js';
 import { InternalError, ProtocolError, TooLargeError } from '../protocol/errors.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../protocol/request.js';
 import { STATUS } from '../protocol/status.js';
+import { DONE, LaneTrap, WAIT } from '../store/lane.js';
+import type { StoreLane } from '../store/storeLane.js';
 
 /** Requests are gathered into frames of about this many bytes. */
 const FRAME_BYTES_AIM = 256 * 1024;

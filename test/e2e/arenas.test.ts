@@ -6,7 +6,7 @@ import { connect } from '../../src/client/index.js';
 import type { Request } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_CLEAR, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
-import { replayLine, seed } from '../model/support/seed.js';
+import { replayLine, seed } from '../support/seed.js';
 import { get, RawSocket, type SeenAnswer, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 

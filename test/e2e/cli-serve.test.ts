@@ -117,7 +117,7 @@ describe('orlop serve', () => {
   });
 
   it.each(['', '1'])('colours its log unless NO_COLOR is set: "%s"', (NO_COLOR) => {
-    const logger = JSON.stringify(packageFile('dist', 'src', 'observe', 'logger.js'));
+    const logger = JSON.stringify(packageFile('dist', 'src', 'node', 'logger.js'));
     const options = "{ level: 'info', format: 'text', terminal: true }";
     const code = `(await (await import(${logger})).createLogger(${options})).info('x')`;
     const env = { ...plainEnvironment(), NO_COLOR };

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { systemRandom } from '../../src/base/random.js';
-import { LinkKeys } from '../../src/net/peers/linkKeys.js';
-import { OpenerSeal } from '../../src/net/peers/linkSeal.js';
-import { passOf } from '../../src/net/peers/secret.js';
+import { LinkKeys } from '../../src/cluster/transport/linkKeys.js';
+import { OpenerSeal } from '../../src/cluster/transport/linkSeal.js';
+import { passOf } from '../../src/cluster/transport/secret.js';
 import { encodeHello } from '../../src/protocol/hello.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {

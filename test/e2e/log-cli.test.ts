@@ -10,7 +10,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { GOLDEN_ITEMS, GOLDEN_KEY, goldenPath } from '../unit/log/support/golden.js';
+import { GOLDEN_ITEMS, GOLDEN_KEY, goldenPath } from '../unit/persistence/support/golden.js';
 import { orlop } from './support/command.js';
 import { keyFlags } from './support/keyFile.js';
 

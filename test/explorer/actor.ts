@@ -2,8 +2,8 @@
  * What a lane does in a scenario, step by step. A script is a generator: it yields the calls into
  * the core, in which the scheduler may change to another lane, and nothing happens in between.
  */
-import { DESCRIPTOR_BYTES, DONE, WAIT } from '../../src/arena/lane.js';
-import { ALL_GRANTS, START_MS } from '../model/support/rig.js';
+import { DESCRIPTOR_BYTES, DONE, WAIT } from '../../src/store/lane.js';
+import { ALL_GRANTS, START_MS } from '../support/rig.js';
 import {
   type Answer,
   decodeAnswers,
@@ -12,7 +12,7 @@ import {
   OP,
   type Request,
   textOf,
-} from '../model/support/wire.js';
+} from '../support/wire.js';
 import type { Fiber } from './fiber.js';
 import type { History, Operation, Span } from './history.js';
 import type { World } from './world.js';

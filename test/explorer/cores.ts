@@ -1,7 +1,7 @@
 /** The instrumented cores, made from the text that `npm run build:core` leaves in `build/`. */
 import { readFileSync } from 'node:fs';
-import type { CoreBuild } from '../../src/arena/wasm.js';
 import { packageFile } from '../../src/base/packageRoot.js';
+import type { CoreBuild } from '../../src/store/wasm.js';
 import { instrument } from './instrument.js';
 
 const modules = new Map<CoreBuild, WebAssembly.Module>();

@@ -3,7 +3,7 @@
  * and taken up again later. Asyncify copies the instance's stack into a piece of the memory behind
  * the arena while it is suspended.
  */
-import type { CoreFunctions } from '../../src/arena/core.js';
+import type { CoreFunctions } from '../../src/store/core.js';
 
 /** Bytes that a suspended stack may take. */
 export const STACK_BYTES = 32_768;

@@ -3,7 +3,7 @@
  * access that others can notice and ends with the last. That is as short as a caller could ever see
  * it, so what holds for these intervals holds for all.
  */
-import type { Answer, Request } from '../model/support/wire.js';
+import type { Answer, Request } from '../support/wire.js';
 import { LANES_MAX } from './conflicts.js';
 
 /** The beginning of a call that has not begun. */

@@ -1,5 +1,5 @@
 /** What must hold when a run is over: its history can be put in order, and the accounts agree. */
-import { bytesOf, OP, textOf } from '../model/support/wire.js';
+import { bytesOf, OP, textOf } from '../support/wire.js';
 import { auditArena } from './audit.js';
 import type { Operation, ScanOperation } from './history.js';
 import { ABSENT, type Circumstances, type KeyState, stateId, statesAfter } from './keyModel.js';

@@ -1,5 +1,5 @@
 /** What a key may answer: the store as one key, one operation at a time. */
-import { bytesOf, FLAG, OP, type Request, STATUS, textOf } from '../model/support/wire.js';
+import { bytesOf, FLAG, OP, type Request, STATUS, textOf } from '../support/wire.js';
 import type { Operation } from './history.js';
 
 const VERSION_COUNTER_BITS = 22n;

@@ -1,6 +1,6 @@
 /** Requests as scenarios write them; every write and read asks for the version it met. */
-import { START_MS } from '../model/support/rig.js';
-import { FLAG, OP, type Request } from '../model/support/wire.js';
+import { START_MS } from '../support/rig.js';
+import { FLAG, OP, type Request } from '../support/wire.js';
 
 const VERSION_COUNTER_BITS = 22n;
 

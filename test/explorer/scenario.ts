@@ -1,6 +1,6 @@
 /** A scenario: how an arena is set up, what each lane then does, and what must hold at the end. */
-import type { ArenaOptions } from '../../src/arena/arena.js';
-import type { Request } from '../model/support/wire.js';
+import type { ArenaOptions } from '../../src/store/arena.js';
+import type { Request } from '../support/wire.js';
 import type { Actor, Script } from './actor.js';
 import type { Run } from './machine.js';
 import type { Stage } from './stage.js';

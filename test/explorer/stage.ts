@@ -1,5 +1,5 @@
 /** A world with what was done in it before the race began, and what is looked at after. */
-import { type Answer, FLAG, OP, type Request, textOf } from '../model/support/wire.js';
+import { type Answer, FLAG, OP, type Request, textOf } from '../support/wire.js';
 import { Actor, type Script } from './actor.js';
 import { ArenaMap, type Entry } from './arenaMap.js';
 import { History, type Operation } from './history.js';

@@ -2,8 +2,8 @@
  * The arena that a scenario plays in, with an instance of the instrumented core for each lane. It
  * can be put back to where the scenario began, which is what makes thousands of schedules cheap.
  */
-import { Arena, type ArenaOptions } from '../../src/arena/arena.js';
-import { HASH_KEY } from '../model/support/rig.js';
+import { Arena, type ArenaOptions } from '../../src/store/arena.js';
+import { HASH_KEY } from '../support/rig.js';
 import { Fiber, STACK_BYTES } from './fiber.js';
 
 const WASM_PAGE_BYTES = 65_536;

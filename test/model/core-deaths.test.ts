@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { seed } from '../support/seed.js';
 import { runDeaths } from './support/deaths.js';
-import { seed } from './support/seed.js';
 
 describe.each([
   { build: 'debug', publish: true },

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
+import { MIB, Rig } from '../support/rig.js';
+import { checkProperty, seed } from '../support/seed.js';
+import { type Answer, FLAG, OP, type Request } from '../support/wire.js';
 import { LastChanges, mergeOf, readChanges } from './support/replay.js';
-import { MIB, Rig } from './support/rig.js';
-import { checkProperty, seed } from './support/seed.js';
 import { Attendance, Crew, checkPatience, type ThreadReport } from './support/threads.js';
-import { type Answer, FLAG, OP, type Request } from './support/wire.js';
 
 const FILE = 'test/model/core-feed.test.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { seed } from '../support/seed.js';
 import { fuzz } from './support/fuzz.js';
-import { seed } from './support/seed.js';
 
 describe.each(['debug', 'release'] as const)('strange frames (%s)', (build) => {
   test('are answered by the book, and harm nobody', () => {

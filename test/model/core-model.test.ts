@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { evictions } from '../../bench/evictions.js';
-import type { StoreOptions } from '../../src/arena/store.js';
+import { evictions } from '../../bench/lib/evictions.js';
 import { POLICIES } from '../../src/config/config.js';
+import type { StoreOptions } from '../../src/store/store.js';
+import { MIB, Rig, START_MS } from '../support/rig.js';
+import { checkProperty } from '../support/seed.js';
+import { bytesOf, FLAG, OP, type Request, STATUS } from '../support/wire.js';
 import { Disk } from './support/disk.js';
 import { Oracle } from './support/oracle.js';
-import { MIB, Rig, START_MS } from './support/rig.js';
-import { checkProperty } from './support/seed.js';
-import { bytesOf, FLAG, OP, type Request, STATUS } from './support/wire.js';
 
 const FILE = 'test/model/core-model.test.ts';
 

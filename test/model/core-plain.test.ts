@@ -4,10 +4,10 @@
  */
 import { expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../src/base/random.js';
-import { describeBuilds } from './support/builds.js';
-import { ALL_GRANTS, type Rig } from './support/rig.js';
-import { replayLine, seed } from './support/seed.js';
-import { encodeFrame, FLAG, OP, type Request } from './support/wire.js';
+import { describeBuilds } from '../support/builds.js';
+import { ALL_GRANTS, type Rig } from '../support/rig.js';
+import { replayLine, seed } from '../support/seed.js';
+import { encodeFrame, FLAG, OP, type Request } from '../support/wire.js';
 
 const FILE = 'test/model/core-plain.test.ts';
 const FRAMES = 600;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seed } from './support/seed.js';
+import { seed } from '../support/seed.js';
 import {
   Crew,
   checkCounts,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { attachCache, type Cache, createCache } from '../../src/embedded/index.js';
-import { effort, replayLine, seed } from './support/seed.js';
+import { effort, replayLine, seed } from '../support/seed.js';
 
 const FILE = 'test/model/embedded-model.test.ts';
 const KEYS = 400;

@@ -5,7 +5,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../src/base/random.js';
-import type { Ballot } from '../../src/ring/ballot.js';
+import type { Ballot } from '../../src/cluster/consensus/paxos/ballot.js';
 import {
   type Accepted,
   type Acceptor,
@@ -16,7 +16,7 @@ import {
   type Rules,
   react,
   roundOf,
-} from '../../src/ring/register.js';
+} from '../../src/cluster/consensus/paxos/register.js';
 
 const SEED = Number(process.env.RING_SEED ?? Date.now() % 2 ** 31);
 const ACCEPTORS = ['x', 'y', 'z'];

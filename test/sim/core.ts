@@ -1,4 +1,4 @@
-import { Store } from '../../src/arena/store.js';
+import { Store } from '../../src/store/store.js';
 import type { Host } from './host.js';
 
 const MIB = 1024 * 1024;

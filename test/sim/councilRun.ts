@@ -5,11 +5,11 @@
  * number, and where owners have roles, none that leaves nobody in good standing.
  */
 import { seededRandom } from '../../src/base/random.js';
-import { startCouncil } from '../../src/cluster/council.js';
-import type { Configuration } from '../../src/ring/configuration.js';
-import { digestOfConfiguration } from '../../src/ring/configurationCodec.js';
-import type { Council, MemoryStore } from '../../src/ring/council.js';
-import { foundingOf } from '../../src/ring/founding.js';
+import { startCouncil } from '../../src/cluster/metadata/controller.js';
+import type { Council, MemoryStore } from '../../src/cluster/metadata/council.js';
+import type { Configuration } from '../../src/cluster/topology/configuration.js';
+import { digestOfConfiguration } from '../../src/cluster/topology/configurationCodec.js';
+import { foundingOf } from '../../src/cluster/topology/founding.js';
 import { Echoes } from './echoes.js';
 import { Storm } from './faults.js';
 import type { Host } from './host.js';

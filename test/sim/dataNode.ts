@@ -3,28 +3,29 @@
  * switchboard, claims, senders and hints, over links of the simulator. Who its members are is
  * given and does not change.
  */
-import type { Store } from '../../src/arena/store.js';
-import type { StoreLane } from '../../src/arena/storeLane.js';
-import { LINK_TOPICS } from '../../src/base/links.js';
+
 import type { Timer } from '../../src/base/timers.js';
-import { Board } from '../../src/net/board.js';
-import { Gather } from '../../src/net/gather.js';
-import { Party } from '../../src/net/party.js';
-import { Forwarder } from '../../src/net/peers/forwarder.js';
-import { Peers } from '../../src/net/peers/peers.js';
-import { NO_PASS } from '../../src/net/peers/secret.js';
-import { PartySession } from '../../src/net/peers/session.js';
-import { Switchboard } from '../../src/net/peers/switchboard.js';
-import { Stopwatch, verbTotals } from '../../src/net/stopwatch.js';
+import { PartySession } from '../../src/cluster/coordinator/session.js';
+import { Switchboard } from '../../src/cluster/coordinator/switchboard.js';
+import { Peers } from '../../src/cluster/peers.js';
+import { Mover, type MoverParts } from '../../src/cluster/rebalance/mover.js';
+import { encodeDigestRequest } from '../../src/cluster/repair/digestMessage.js';
+import { Reach } from '../../src/cluster/replication/reach.js';
+import type { Configuration } from '../../src/cluster/topology/configuration.js';
+import { ClusterView } from '../../src/cluster/topology/view.js';
+import { Forwarder } from '../../src/cluster/transport/forwarder.js';
+import { LINK_TOPICS } from '../../src/cluster/transport/rpc.js';
+import { NO_PASS } from '../../src/cluster/transport/secret.js';
+import { Board } from '../../src/pipeline/counters.js';
+import { Gather } from '../../src/pipeline/executor.js';
+import { Stopwatch, verbTotals } from '../../src/pipeline/latency.js';
+import { Party } from '../../src/pipeline/session.js';
 import { AnswerReader } from '../../src/protocol/answerReader.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
+import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { FLAG_PEEK, FLAG_WITH_META, OP_GET } from '../../src/protocol/wire.js';
-import { Mover, type MoverParts } from '../../src/rebalance/mover.js';
-import { encodeDigestRequest } from '../../src/replication/digestMessage.js';
-import { Reach } from '../../src/replication/reach.js';
-import type { SessionToken } from '../../src/replication/session.js';
-import type { Configuration } from '../../src/ring/configuration.js';
-import { ClusterView } from '../../src/ring/view.js';
+import type { Store } from '../../src/store/store.js';
+import type { StoreLane } from '../../src/store/storeLane.js';
 import { storeOf } from './core.js';
 import type { Host, Running } from './host.js';
 import { Exchange } from './links.js';

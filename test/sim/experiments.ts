@@ -1,7 +1,7 @@
 /** Experiments on membership that are about time, each on one world. */
 
-import { SPREAD_EVERY_MS } from '../../src/gossip/gossip.js';
-import { isPresent } from '../../src/gossip/member.js';
+import { SPREAD_EVERY_MS } from '../../src/cluster/membership/gossip.js';
+import { isPresent } from '../../src/cluster/membership/member.js';
 import type { Host } from './host.js';
 import { addressOf, type MemberNode, memberNode } from './memberNode.js';
 import { World } from './world.js';

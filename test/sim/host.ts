@@ -5,7 +5,7 @@
 import type { Clock } from '../../src/base/clock.js';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Timer, Timers } from '../../src/base/timers.js';
-import type { Datagrams } from '../../src/gossip/channel.js';
+import type { Datagrams } from '../../src/cluster/transport/channel.js';
 import type { Agenda } from './agenda.js';
 import { Disk } from './disk.js';
 import type { Network } from './network.js';

@@ -11,12 +11,16 @@
  *
  * The steps are given, not agreed: agreement has a scenario of its own.
  */
-import { Departure } from '../../src/cluster/departure.js';
+import { Departure } from '../../src/cluster/metadata/departure.js';
+import { applied, type Change } from '../../src/cluster/topology/change.js';
+import {
+  type Configuration,
+  membersOf,
+  type Strategy,
+} from '../../src/cluster/topology/configuration.js';
+import { inGoodStanding } from '../../src/cluster/topology/roles.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_WITH_META, LEVEL_ONE, OP_GET, OP_SET } from '../../src/protocol/wire.js';
-import { applied, type Change } from '../../src/ring/change.js';
-import { type Configuration, membersOf, type Strategy } from '../../src/ring/configuration.js';
-import { inGoodStanding } from '../../src/ring/roles.js';
 import { DataNode } from './dataNode.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';
@@ -242,7 +246,7 @@ class LeadingRun {
     }
   }
 
-  /** What `src/rebalance/standing.ts` does by asking. */
+  /** What `src/cluster/rebalance/standing.ts` does by asking. */
   #confirm(): void {
     const { number } = this.#newest;
     const standing = this.#standing();

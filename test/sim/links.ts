@@ -7,9 +7,10 @@
  *
  *   0 kind u32 | 4 channel u32 | 8 epoch u32 | 12 serial number u32 | 16 body
  */
-import type { LinkHandler, Links, Settle } from '../../src/base/links.js';
+
 import type { Timer } from '../../src/base/timers.js';
-import type { Link, PeerLinkParts } from '../../src/net/peers/peerLink.js';
+import type { Link, PeerLinkParts } from '../../src/cluster/transport/peerLink.js';
+import type { LinkHandler, Links, Settle } from '../../src/cluster/transport/rpc.js';
 import { AnswerReader } from '../../src/protocol/answerReader.js';
 import { u32At } from '../../src/protocol/bytes.js';
 import type { Host } from './host.js';

@@ -1,6 +1,6 @@
 /** The simulator itself: time, hosts, network and disk do what they say, from a seed alone. */
 import { describe, expect, it } from 'vitest';
-import { Rig } from '../model/support/rig.js';
+import { Rig } from '../support/rig.js';
 import { Agenda } from './agenda.js';
 import { storeOf } from './core.js';
 import { runMembership } from './membershipRun.js';

@@ -1,12 +1,13 @@
 /**
- * The membership of a simulated node, put together as `src/cluster/node.ts` does it for a real one.
+ * The membership of a simulated node, put together as `src/cluster/clusterNode.ts` does it for a real one.
  */
-import type { Channel } from '../../src/gossip/channel.js';
-import { Discovery } from '../../src/gossip/discovery.js';
-import { Gossip } from '../../src/gossip/gossip.js';
-import { GossipKeys } from '../../src/gossip/gossipKeys.js';
-import { PlainChannel } from '../../src/gossip/plainChannel.js';
-import { SealedChannel } from '../../src/gossip/sealedChannel.js';
+
+import { Discovery } from '../../src/cluster/discovery/discovery.js';
+import { Gossip } from '../../src/cluster/membership/gossip.js';
+import type { Channel } from '../../src/cluster/transport/channel.js';
+import { GossipKeys } from '../../src/cluster/transport/gossipKeys.js';
+import { PlainChannel } from '../../src/cluster/transport/plainChannel.js';
+import { SealedChannel } from '../../src/cluster/transport/sealedChannel.js';
 import type { Host } from './host.js';
 
 /** The port that simulated nodes gossip on. */

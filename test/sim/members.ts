@@ -1,5 +1,9 @@
 /** Configurations of simulated nodes that are given theirs. */
-import { type Configuration, NO_DIGEST, type Strategy } from '../../src/ring/configuration.js';
+import {
+  type Configuration,
+  NO_DIGEST,
+  type Strategy,
+} from '../../src/cluster/topology/configuration.js';
 import { BOOT } from './dataNode.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';

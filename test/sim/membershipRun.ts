@@ -3,7 +3,7 @@
  * nothing may be violated, then calm, in which they must come to agree and stay in agreement.
  */
 import { seededRandom } from '../../src/base/random.js';
-import { isPresent, type Member, type MemberState } from '../../src/gossip/member.js';
+import { isPresent, type Member, type MemberState } from '../../src/cluster/membership/member.js';
 import { Echoes } from './echoes.js';
 import { Storm } from './faults.js';
 import type { Host } from './host.js';

@@ -11,21 +11,21 @@
  * changes, who knows a later configuration takes it but says so, and then does not count.
  */
 
-import { LINK_TOPICS } from '../../src/base/links.js';
 import { seededRandom } from '../../src/base/random.js';
 import { slotOf } from '../../src/base/slot.js';
-import { startCouncil } from '../../src/cluster/council.js';
-import { Departure } from '../../src/cluster/departure.js';
-import type { Gossip } from '../../src/gossip/gossip.js';
-import { isPresent } from '../../src/gossip/member.js';
-import { Mover } from '../../src/rebalance/mover.js';
-import type { HaulOrder } from '../../src/replication/hauling.js';
-import type { Configuration, Layout } from '../../src/ring/configuration.js';
-import { digestOfConfiguration } from '../../src/ring/configurationCodec.js';
-import type { Council } from '../../src/ring/council.js';
-import { foundingOf } from '../../src/ring/founding.js';
-import { ownersOf, placementOf } from '../../src/ring/placement.js';
-import { ClusterView } from '../../src/ring/view.js';
+import type { Gossip } from '../../src/cluster/membership/gossip.js';
+import { isPresent } from '../../src/cluster/membership/member.js';
+import { startCouncil } from '../../src/cluster/metadata/controller.js';
+import type { Council } from '../../src/cluster/metadata/council.js';
+import { Departure } from '../../src/cluster/metadata/departure.js';
+import { Mover } from '../../src/cluster/rebalance/mover.js';
+import type { HaulOrder } from '../../src/cluster/repair/hauling.js';
+import type { Configuration, Layout } from '../../src/cluster/topology/configuration.js';
+import { digestOfConfiguration } from '../../src/cluster/topology/configurationCodec.js';
+import { foundingOf } from '../../src/cluster/topology/founding.js';
+import { ownersOf, placementOf } from '../../src/cluster/topology/placement.js';
+import { ClusterView } from '../../src/cluster/topology/view.js';
+import { LINK_TOPICS } from '../../src/cluster/transport/rpc.js';
 import { Storm } from './faults.js';
 import type { Host } from './host.js';
 import { addressOf, memberNode } from './memberNode.js';

@@ -4,9 +4,9 @@
  */
 import { expect, it } from 'vitest';
 import type { Request } from '../../src/protocol/request.js';
+import { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { LEVEL_ONE, LEVEL_QUORUM, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
-import { SessionToken } from '../../src/replication/session.js';
 import type { DataNode } from './dataNode.js';
 import { Scene, SECOND_MS } from './scene.js';
 

@@ -17,6 +17,8 @@
  */
 import { seededRandom } from '../../src/base/random.js';
 import { timeOf } from '../../src/base/versionTime.js';
+import type { Configuration } from '../../src/cluster/topology/configuration.js';
+import { ClusterView } from '../../src/cluster/topology/view.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {
   FLAG_TTL,
@@ -27,8 +29,6 @@ import {
   OP_GET,
   OP_SET,
 } from '../../src/protocol/wire.js';
-import type { Configuration } from '../../src/ring/configuration.js';
-import { ClusterView } from '../../src/ring/view.js';
 import { ambush } from './ambush.js';
 import { DataNode } from './dataNode.js';
 import { type Fault, SKEW_MAX_MS, Storm } from './faults.js';

@@ -1,8 +1,9 @@
 /** Few nodes that a test cuts off, stops and asks: steps are given, not agreed. */
+
+import { applied, type Change } from '../../src/cluster/topology/change.js';
+import type { Configuration } from '../../src/cluster/topology/configuration.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_SET } from '../../src/protocol/wire.js';
-import { applied, type Change } from '../../src/ring/change.js';
-import type { Configuration } from '../../src/ring/configuration.js';
 import { DataNode } from './dataNode.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';

@@ -3,16 +3,17 @@
  * one: membership, its council, and what operators tell it to do. It has no data, so what is to
  * move has arrived at once.
  */
-import { Calls } from '../../src/cluster/calls.js';
-import { type SeatedCouncil, startCouncil } from '../../src/cluster/council.js';
-import { Departure } from '../../src/cluster/departure.js';
-import { foundingFor } from '../../src/cluster/founders.js';
-import { Invitations } from '../../src/cluster/invitations.js';
-import type { Gossip } from '../../src/gossip/gossip.js';
-import { isPresent } from '../../src/gossip/member.js';
-import type { Strategy } from '../../src/ring/configuration.js';
-import type { MemoryStore } from '../../src/ring/council.js';
-import { ClusterView } from '../../src/ring/view.js';
+
+import type { Gossip } from '../../src/cluster/membership/gossip.js';
+import { isPresent } from '../../src/cluster/membership/member.js';
+import { type SeatedCouncil, startCouncil } from '../../src/cluster/metadata/controller.js';
+import type { MemoryStore } from '../../src/cluster/metadata/council.js';
+import { Departure } from '../../src/cluster/metadata/departure.js';
+import { foundingFor } from '../../src/cluster/metadata/founders.js';
+import { Invitations } from '../../src/cluster/metadata/invitations.js';
+import type { Strategy } from '../../src/cluster/topology/configuration.js';
+import { ClusterView } from '../../src/cluster/topology/view.js';
+import { Calls } from '../../src/cluster/transport/calls.js';
 import type { Host } from './host.js';
 import { addressOf, type MemberOptions, memberNode } from './memberNode.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { effort } from '../model/support/seed.js';
+import { effort } from '../support/seed.js';
 import { faultsOf } from './report.js';
 import { SCENARIOS } from './scenarios.js';
 import { freeWorlds } from './world.js';

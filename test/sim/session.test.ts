@@ -1,8 +1,8 @@
 /** Sessions across restarts: the mark of a node's present run stands for the runs before, too. */
 import { expect, it } from 'vitest';
+import { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_GET, OP_SET } from '../../src/protocol/wire.js';
-import { SessionToken } from '../../src/replication/session.js';
 import { Scene, SECOND_MS } from './scene.js';
 
 const MOMENT_MS = 250;

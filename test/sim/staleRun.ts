@@ -12,12 +12,13 @@
  * hauls and movers are those that are shipped. Nobody compares itself with anybody: repair would
  * make up for what is lacking, some time later.
  */
+
+import type { Mover } from '../../src/cluster/rebalance/mover.js';
+import { applied } from '../../src/cluster/topology/change.js';
+import type { Configuration } from '../../src/cluster/topology/configuration.js';
+import { ClusterView } from '../../src/cluster/topology/view.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_WITH_META, LEVEL_QUORUM, OP_GET, OP_SET } from '../../src/protocol/wire.js';
-import type { Mover } from '../../src/rebalance/mover.js';
-import { applied } from '../../src/ring/change.js';
-import type { Configuration } from '../../src/ring/configuration.js';
-import { ClusterView } from '../../src/ring/view.js';
 import { DataNode } from './dataNode.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';

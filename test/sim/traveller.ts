@@ -1,8 +1,8 @@
 /** A client with a session that wants to see its own writes, at whatever node it reads. */
 import type { Random } from '../../src/base/random.js';
+import { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_WITH_META, LEVEL_ONE, OP_GET, OP_SET } from '../../src/protocol/wire.js';
-import { SessionToken } from '../../src/replication/session.js';
 import type { DataNode } from './dataNode.js';
 
 /** Who follows what a traveller does. */

@@ -1,5 +1,5 @@
 /** Stores of the scenario `moving`: the version that there is of each key. */
-import type { MemoryStore } from '../../src/ring/council.js';
+import type { MemoryStore } from '../../src/cluster/metadata/council.js';
 import type { Host } from './host.js';
 
 /** Versions by keys. */

@@ -1,8 +1,8 @@
 /** Orlop and its peers on the same stream with the same memory, and what Orlop saves. */
 
-import { verdict } from '../../goals.js';
-import { table } from '../../report.js';
-import { isInstalled } from '../../servers.js';
+import { verdict } from '../../lib/goals.js';
+import { table } from '../../lib/report.js';
+import { isInstalled } from '../../lib/servers.js';
 import { replayInMemory } from '../store/storeReplay.js';
 import type { Stream } from '../stream.js';
 import { type Budget, budgetFor, type Limits } from './budget.js';

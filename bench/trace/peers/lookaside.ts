@@ -4,8 +4,8 @@
  * goes on with GETs up to the first key that is in it already, so each miss is stored before its
  * key is asked for again, as the peers execute a connection's requests in order.
  */
-import type { Connection } from '../../driver/connection.js';
-import { refuse } from '../../driver/dialect.js';
+import type { Connection } from '../../lib/driver/connection.js';
+import { refuse } from '../../lib/driver/dialect.js';
 import { type Answer, isValueOf, Requests, type Speech, tagAt } from './speech.js';
 
 /** GETs of a batch at most. */

@@ -1,7 +1,7 @@
 /** A stream through redis-server or memcached with as much memory as Orlop has. */
 import { systemClock } from '../../../src/base/clock.js';
-import { Connection } from '../../driver/connection.js';
-import { Server } from '../../servers.js';
+import { Connection } from '../../lib/driver/connection.js';
+import { Server } from '../../lib/servers.js';
 import type { Stream } from '../stream.js';
 import { type Budget, PAGE_BYTES } from './budget.js';
 import { BATCH, Lookaside, type Share } from './lookaside.js';

@@ -3,7 +3,7 @@
  * are their key, twice.
  */
 
-import { keyText } from '../../workload.js';
+import { keyText } from '../../lib/workload.js';
 import { KEY_BYTES, VALUE_BYTES } from '../store/shape.js';
 
 /** Stored values live for an hour, longer than any replay. */

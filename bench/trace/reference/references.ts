@@ -1,7 +1,7 @@
 /** Which exact simulation each policy of the store is measured against. */
 import { seededRandom } from '../../../src/base/random.js';
 import type { Policy } from '../../../src/config/config.js';
-import { median } from '../../report.js';
+import { median } from '../../lib/report.js';
 import type { Stream } from '../stream.js';
 import { Fifo } from './fifo.js';
 import { Lfu } from './lfu.js';

@@ -1,6 +1,6 @@
 /** One thread of a replay: a lane of the arena, told once to work through the stream. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { Arena, type ArenaHandle } from '../../../src/arena/arena.js';
+import { Arena, type ArenaHandle } from '../../../src/store/arena.js';
 import { Replayer, type Shared } from './replayer.js';
 
 /** What a thread is born with. */

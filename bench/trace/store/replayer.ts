@@ -13,7 +13,7 @@
  *
  * The clock is the stream's: a request a millisecond.
  */
-import { DONE, type Lane, WAIT } from '../../../src/arena/lane.js';
+
 import { STATUS } from '../../../src/protocol/status.js';
 import {
   ANSWER_HEADER_BYTES,
@@ -21,6 +21,7 @@ import {
   ID_AT,
   SIZE_AT,
 } from '../../../src/protocol/wire.js';
+import { DONE, type Lane, WAIT } from '../../../src/store/lane.js';
 import { type Copies, keyOf } from '../copies.js';
 import { Gets, Sets } from './requests.js';
 import type { Shape } from './shape.js';

@@ -1,10 +1,10 @@
 /** A stream through the real store, by one thread or several at the same time. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import { Arena } from '../../../src/arena/arena.js';
-import type { EvictionCounts } from '../../../src/arena/stats.js';
 import { systemClock } from '../../../src/base/clock.js';
 import type { Policy } from '../../../src/config/config.js';
+import { Arena } from '../../../src/store/arena.js';
+import type { EvictionCounts } from '../../../src/store/stats.js';
 import { type Copies, oneCopy } from '../copies.js';
 import type { Stream } from '../stream.js';
 import type { Replayed, Shared } from './replayer.js';

@@ -1,8 +1,8 @@
 /** What `orlop cluster` changes: each is a request to the node, which brings it about. */
 import { InputError } from '../../base/errors.js';
 import { formatSize, parseSize } from '../../base/sizes.js';
+import { MAX_WEIGHT } from '../../cluster/topology/configuration.js';
 import { MOVE_RATE_MAX, MOVE_RATE_MIN } from '../../config/clusterSettings.js';
-import { MAX_WEIGHT } from '../../ring/configuration.js';
 import { type AccessFlags, accessOf } from '../access.js';
 import { type Shell, say } from '../context.js';
 import { askNode, type Question, withOneNode } from '../nodeHttp.js';

@@ -3,12 +3,16 @@ import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
 import { timeOf } from '../../base/versionTime.js';
 import { readKeyFile } from '../../config/keyFile.js';
-import { DataKeys } from '../../log/dataKeys.js';
-import { type Device, encryptedDevice, systemDevice } from '../../log/device.js';
-import { lockFolder } from '../../log/lock.js';
-import { type FolderReport, reportOn, stateOf } from '../../log/report.js';
-import { type Salvaged, type SalvageReport, salvageFolder } from '../../log/salvage.js';
-import type { Survey } from '../../log/survey.js';
+import { DataKeys } from '../../persistence/disk/dataKeys.js';
+import { type Device, encryptedDevice, systemDevice } from '../../persistence/disk/device.js';
+import { lockFolder } from '../../persistence/disk/lock.js';
+import type { Survey } from '../../persistence/format/survey.js';
+import { type FolderReport, reportOn, stateOf } from '../../persistence/recovery/report.js';
+import {
+  type Salvaged,
+  type SalvageReport,
+  salvageFolder,
+} from '../../persistence/recovery/salvage.js';
 import { type Shell, say } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../shownValue.js';

@@ -1,6 +1,6 @@
+import type { Configuration } from '../../cluster/topology/configuration.js';
 import type { AnswerReader } from '../../protocol/answerReader.js';
 import type { Greeting } from '../../protocol/hello.js';
-import type { Configuration } from '../../ring/configuration.js';
 import type { Call } from '../call.js';
 import { Dispatcher } from '../dispatcher.js';
 import type { Settings } from '../options.js';

@@ -9,6 +9,7 @@
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Timer, Timers } from '../../base/timers.js';
+import type { Configuration, Member } from '../../cluster/topology/configuration.js';
 import type { AnswerReader } from '../../protocol/answerReader.js';
 import {
   ClosedError,
@@ -19,7 +20,6 @@ import {
 import type { Greeting } from '../../protocol/hello.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Key } from '../../protocol/verbs.js';
-import type { Configuration, Member } from '../../ring/configuration.js';
 import { BatchCall } from '../batchCall.js';
 import type { Call } from '../call.js';
 import { type EventListener, guarded } from '../events.js';

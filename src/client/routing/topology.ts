@@ -8,18 +8,18 @@
  * same node meet there and not later.
  */
 import { slotOf } from '../../base/slot.js';
-import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
-import type { Key } from '../../protocol/verbs.js';
 import {
   type Configuration,
   type Layout,
   type Member,
   membersOf,
   type Partitioner,
-} from '../../ring/configuration.js';
-import { partitionOf } from '../../ring/partition.js';
-import { ownersOf, type Placement, placementOf } from '../../ring/placement.js';
-import { inGoodStanding, isLed, ownersFor, type Role } from '../../ring/roles.js';
+} from '../../cluster/topology/configuration.js';
+import { partitionOf } from '../../cluster/topology/partition.js';
+import { ownersOf, type Placement, placementOf } from '../../cluster/topology/placement.js';
+import { inGoodStanding, isLed, ownersFor, type Role } from '../../cluster/topology/roles.js';
+import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
+import type { Key } from '../../protocol/verbs.js';
 
 /** What a call is going to do, which depends on the strategy; to list is up to all owners. */
 export type Intent = Role | 'list';

@@ -4,11 +4,11 @@
  * under the id of the request, until the connection ends.
  */
 import { FormatError } from '../../base/fields.js';
+import type { Configuration } from '../../cluster/topology/configuration.js';
+import { decodeConfiguration } from '../../cluster/topology/configurationCodec.js';
 import { ProtocolError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import { FLAG_VERSION, OP_FOLLOW } from '../../protocol/wire.js';
-import type { Configuration } from '../../ring/configuration.js';
-import { decodeConfiguration } from '../../ring/configurationCodec.js';
 
 /** The id of the request for configurations, on every connection. */
 export const FOLLOW_ID = 0xffff_ffff;

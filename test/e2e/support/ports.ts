@@ -3,7 +3,7 @@
  * may be anybody's a moment later: another test's connection is given it. So these lie below the
  * range from which the system picks (32768 on Linux), in a stretch of this worker's own.
  */
-import { isFree } from '../../../src/net/freePort.js';
+import { isFree } from '../../../src/server/listeners/freePort.js';
 
 const FIRST = 12_000;
 const PER_WORKER = 400;

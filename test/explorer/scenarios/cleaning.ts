@@ -1,5 +1,5 @@
 /** A lane that cleans a segment, against lanes that use what lies in it. */
-import { START_MS } from '../../model/support/rig.js';
+import { START_MS } from '../../support/rig.js';
 import {
   add,
   bury,

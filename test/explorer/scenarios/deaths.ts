@@ -3,8 +3,8 @@
  * goes on. Nothing may be lost that was answered, nothing half done may show, and all the memory
  * the dead lane held must belong to somebody or be free.
  */
-import { START_MS } from '../../model/support/rig.js';
-import type { Request } from '../../model/support/wire.js';
+import { START_MS } from '../../support/rig.js';
+import type { Request } from '../../support/wire.js';
 import { checkFeeds } from '../feed.js';
 import { keysThat, placeOf } from '../keys.js';
 import type { Run } from '../machine.js';

@@ -1,5 +1,5 @@
 /** Changes that are published as they happen. */
-import { START_MS } from '../../model/support/rig.js';
+import { START_MS } from '../../support/rig.js';
 import { checkFeeds } from '../feed.js';
 import type { Run } from '../machine.js';
 import { clear, get, incr, merge, remove, set, signed, touch, versionAt } from '../requests.js';

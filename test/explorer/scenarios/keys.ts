@@ -1,6 +1,6 @@
 /** Races of verbs on one key, in an arena with room for everything. */
-import { START_MS } from '../../model/support/rig.js';
-import { FLAG, STATUS } from '../../model/support/wire.js';
+import { START_MS } from '../../support/rig.js';
+import { FLAG, STATUS } from '../../support/wire.js';
 import { placeOf } from '../keys.js';
 import type { Run } from '../machine.js';
 import {

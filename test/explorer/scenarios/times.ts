@@ -1,5 +1,5 @@
 /** Time: what expires, and lanes whose clocks differ. */
-import { START_MS } from '../../model/support/rig.js';
+import { START_MS } from '../../support/rig.js';
 import {
   clear,
   filler,

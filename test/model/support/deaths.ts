@@ -2,15 +2,15 @@
  * Kills threads in the middle of their operations, takes their lanes over, and looks at the rest.
  */
 import { expect } from 'vitest';
-import { evictions } from '../../../bench/evictions.js';
-import { Arena } from '../../../src/arena/arena.js';
-import { DONE, type Lane, WAIT } from '../../../src/arena/lane.js';
-import type { Store, StoreOptions } from '../../../src/arena/store.js';
+import { evictions } from '../../../bench/lib/evictions.js';
 import { seededRandom } from '../../../src/base/random.js';
+import { Arena } from '../../../src/store/arena.js';
+import { DONE, type Lane, WAIT } from '../../../src/store/lane.js';
+import type { Store, StoreOptions } from '../../../src/store/store.js';
+import { ALL_GRANTS, MIB, Rig } from '../../support/rig.js';
+import { decodeAnswers, encodeFrame, OP, type Request, STATUS } from '../../support/wire.js';
 import { LastChanges } from './replay.js';
-import { ALL_GRANTS, MIB, Rig } from './rig.js';
 import { ABSENCE_MS_MAX, Attendance, Crew, type Thread, type ThreadReport } from './threads.js';
-import { decodeAnswers, encodeFrame, OP, type Request, STATUS } from './wire.js';
 
 export interface DeathOptions {
   build: 'debug' | 'release';

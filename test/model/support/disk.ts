@@ -1,9 +1,9 @@
-import type { StoreLane } from '../../../src/arena/storeLane.js';
-import { takeWants, type Want } from '../../../src/arena/wants.js';
-import { PlaceFrame } from '../../../src/log/placeFrame.js';
-import type { Message, Rig } from './rig.js';
-import { ALL_GRANTS } from './rig.js';
-import { ANSWER, FLAG, OP } from './wire.js';
+import { PlaceFrame } from '../../../src/persistence/tier/placeFrame.js';
+import { takeWants, type Want } from '../../../src/store/pendingReads.js';
+import type { StoreLane } from '../../../src/store/storeLane.js';
+import type { Message, Rig } from '../../support/rig.js';
+import { ALL_GRANTS } from '../../support/rig.js';
+import { ANSWER, FLAG, OP } from '../../support/wire.js';
 
 /** The connection under which values are put back; its answers are nobody's. */
 export const PORTER = 0x7fff;

@@ -3,16 +3,16 @@
  * becomes of it: every answer must be right or a clean refusal, and the accounts must be exact.
  */
 import { expect } from 'vitest';
-import { evictions } from '../../../bench/evictions.js';
-import type { Arena } from '../../../src/arena/arena.js';
+import { evictions } from '../../../bench/lib/evictions.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { Policy } from '../../../src/config/config.js';
+import type { Arena } from '../../../src/store/arena.js';
 import type { ArenaMemory } from '../../explorer/arenaMap.js';
 import { auditArena } from '../../explorer/audit.js';
+import { Rig } from '../../support/rig.js';
+import { seed } from '../../support/seed.js';
+import { FLAG, OP, type Request, STATUS } from '../../support/wire.js';
 import { Oracle } from './oracle.js';
-import { Rig } from './rig.js';
-import { seed } from './seed.js';
-import { FLAG, OP, type Request, STATUS } from './wire.js';
 
 const LANES = 1;
 const FRAMES = 130;

@@ -7,7 +7,7 @@
  * the same turn must be answered as if nothing were.
  */
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import { ALL_GRANTS, type Message, MIB, Rig, START_MS } from './rig.js';
+import { ALL_GRANTS, type Message, MIB, Rig, START_MS } from '../../support/rig.js';
 import {
   type Answer,
   CLOSE_MALFORMED,
@@ -20,7 +20,7 @@ import {
   REQUEST_HEADER_BYTES,
   type Request,
   STATUS,
-} from './wire.js';
+} from '../../support/wire.js';
 
 const FRAME_BYTES_MAX = 100_000;
 const KNOWN_STATUSES = new Set<number>(Object.values(STATUS));

@@ -7,7 +7,15 @@
  * is as good, and the oracle forgets the item. An answer never fits by half: a wrong value, a
  * version that goes back or a condition that is judged wrong is found either way.
  */
-import { type Answer, bytesOf, FLAG, OP, type Request, STATUS, textOf } from './wire.js';
+import {
+  type Answer,
+  bytesOf,
+  FLAG,
+  OP,
+  type Request,
+  STATUS,
+  textOf,
+} from '../../support/wire.js';
 
 interface Item {
   value: Uint8Array;

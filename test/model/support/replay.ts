@@ -1,7 +1,7 @@
-import type { FeedConsumer, FeedReader } from '../../../src/arena/feedReader.js';
-import type { Store } from '../../../src/arena/store.js';
-import type { Rig } from './rig.js';
-import { FLAG, OP, type Request } from './wire.js';
+import type { FeedConsumer, FeedReader } from '../../../src/store/feedReader.js';
+import type { Store } from '../../../src/store/store.js';
+import type { Rig } from '../../support/rig.js';
+import { FLAG, OP, type Request } from '../../support/wire.js';
 
 /** A change as it was read from a feed, copied out. */
 export interface Change {

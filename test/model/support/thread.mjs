@@ -14,7 +14,7 @@
  * whether each took effect exactly once.
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import { Store } from '../../../dist/src/arena/store.js';
+import { Store } from '../../../dist/src/store/store.js';
 
 const OP = { GET: 0x10, SET: 0x11, DELETE: 0x12, TOUCH: 0x13, INCR: 0x14, MERGE: 0x15, SCAN: 0x16 };
 const CLEAR = 0x17;

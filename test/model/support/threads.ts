@@ -1,9 +1,9 @@
 /** Starts threads of `thread.mjs` on one store, and judges together what each has logged. */
 import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
-import type { Arena } from '../../../src/arena/arena.js';
-import { Store, type StoreOptions } from '../../../src/arena/store.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import type { Arena } from '../../../src/store/arena.js';
+import { Store, type StoreOptions } from '../../../src/store/store.js';
 
 const WORKER = new URL('./thread.mjs', import.meta.url);
 
@@ -54,7 +54,7 @@ export class Crew {
   #writers = 0;
 
   constructor(storeOptions: StoreOptions, options: ThreadOptions) {
-    if (!existsSync(packageFile('dist', 'src', 'arena', 'arena.js'))) {
+    if (!existsSync(packageFile('dist', 'src', 'store', 'arena.js'))) {
       throw new Error('threads run from dist: npm run build:ts first');
     }
     this.store = Store.create(storeOptions);

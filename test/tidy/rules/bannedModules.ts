@@ -23,7 +23,7 @@ const BANS: readonly Ban[] = [
   {
     modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^ws$|^uWebSockets\.js$/,
     allowedIn: /^src\/(net|client|cli\/http|gossip\/udp)\b|^workers\//,
-    instead: 'sockets live in src/net, src/client and src/gossip/udp.ts',
+    instead: 'sockets live in src/net, src/client and src/cluster/transport/udp.ts',
   },
   {
     modules: /^(node:)?fs(\/promises)?$/,

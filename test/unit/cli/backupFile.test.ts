@@ -4,7 +4,7 @@ import { pipeline } from 'node:stream/promises';
 import { expect, test } from 'vitest';
 import { writeTo } from '../../../src/cli/commands/backup.js';
 import { failureOf } from '../../../src/cli/failure.js';
-import { newFolder } from '../log/support/files.js';
+import { newFolder } from '../persistence/support/files.js';
 
 const PIECE = 100_000;
 

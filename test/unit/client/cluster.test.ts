@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
 import type { ClientOptions } from '../../../src/client/options.js';
+import { applied } from '../../../src/cluster/topology/change.js';
+import type { Member } from '../../../src/cluster/topology/configuration.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeScanPage } from '../../../src/protocol/scanPage.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { ANSWER_CURSOR, OP_GET, OP_SCAN, OP_SET } from '../../../src/protocol/wire.js';
-import { applied } from '../../../src/ring/change.js';
-import type { Member } from '../../../src/ring/configuration.js';
-import { founding } from '../ring/support/clusters.js';
+import { founding } from '../cluster/support/clusters.js';
 import { members, Nodes } from './support/nodes.js';
 import { type FakeSocket, fateOf, World } from './support/world.js';
 

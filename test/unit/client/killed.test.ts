@@ -1,8 +1,8 @@
 /** What a client does while a node is gone that its cluster still counts on. */
 import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
+import { applied } from '../../../src/cluster/topology/change.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { applied } from '../../../src/ring/change.js';
 import { Nodes } from './support/nodes.js';
 import { fateOf, type SeenRequest, World } from './support/world.js';
 

@@ -1,8 +1,8 @@
 /** Nodes that come back at other addresses than a client knows. */
 import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import { applied } from '../../../src/ring/change.js';
-import type { Member } from '../../../src/ring/configuration.js';
+import { applied } from '../../../src/cluster/topology/change.js';
+import type { Member } from '../../../src/cluster/topology/configuration.js';
 import { members, Nodes, SEED } from './support/nodes.js';
 import { fateOf, World } from './support/world.js';
 

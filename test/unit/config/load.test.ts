@@ -2,12 +2,12 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { drawGeometry } from '../../../src/arena/geometry.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import type { Flags } from '../../../src/config/flagLayer.js';
 import { configOf, type Loaded, loadConfig } from '../../../src/config/load.js';
 import type { Machine } from '../../../src/config/machine.js';
 import { printSettings } from '../../../src/config/print.js';
+import { drawGeometry } from '../../../src/store/geometry.js';
 
 const MIB = 1024 * 1024;
 const machine: Machine = { cores: 8, memoryBytes: 2048 * MIB };

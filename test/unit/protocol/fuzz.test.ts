@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { replayLine, seed } from '../../model/support/seed.js';
+import { replayLine, seed } from '../../support/seed.js';
 import { corpus, fuzz } from './support/fuzz.js';
 
 test.each(['debug', 'release'] as const)(

@@ -1,7 +1,7 @@
-import type { AgreementState } from '../../../../src/ring/agreementState.js';
-import { memberOf } from '../../../../src/ring/configuration.js';
-import type { Memory } from '../../../../src/ring/memory.js';
-import type { Message } from '../../../../src/ring/message.js';
+import type { AgreementState } from '../../../../src/cluster/metadata/agreementState.js';
+import type { Memory } from '../../../../src/cluster/metadata/memory.js';
+import type { Message } from '../../../../src/cluster/metadata/message.js';
+import { memberOf } from '../../../../src/cluster/topology/configuration.js';
 import { type Mutant, madeAlone } from './world.js';
 
 function withMemory(state: AgreementState, changes: Partial<Memory>): AgreementState {

@@ -5,25 +5,33 @@
  * shipped machine and the world.
  */
 import type { Random } from '../../../../src/base/random.js';
-import { agreementStep } from '../../../../src/ring/agreement.js';
+import { agreementStep } from '../../../../src/cluster/metadata/agreement.js';
 import {
   type AgreementState,
   agreementOf,
   type Effects,
   type Event,
   type Send,
-} from '../../../../src/ring/agreementState.js';
-import { applied, type Change, ChangeError } from '../../../../src/ring/change.js';
-import { type Configuration, type Member, NO_DIGEST } from '../../../../src/ring/configuration.js';
-import { digestOfConfiguration } from '../../../../src/ring/configurationCodec.js';
-import { foundingOf } from '../../../../src/ring/founding.js';
+} from '../../../../src/cluster/metadata/agreementState.js';
 import {
   blankMemory,
   decodeMemory,
   encodeMemory,
   type Memory,
-} from '../../../../src/ring/memory.js';
-import { decodeMessage, encodeMessage, type Message } from '../../../../src/ring/message.js';
+} from '../../../../src/cluster/metadata/memory.js';
+import {
+  decodeMessage,
+  encodeMessage,
+  type Message,
+} from '../../../../src/cluster/metadata/message.js';
+import { applied, type Change, ChangeError } from '../../../../src/cluster/topology/change.js';
+import {
+  type Configuration,
+  type Member,
+  NO_DIGEST,
+} from '../../../../src/cluster/topology/configuration.js';
+import { digestOfConfiguration } from '../../../../src/cluster/topology/configurationCodec.js';
+import { foundingOf } from '../../../../src/cluster/topology/founding.js';
 
 /** What a mutant gets wrong; what it leaves out is right. */
 export interface Mutant {

@@ -3,13 +3,13 @@ import type { Client } from '../../../../src/client/client.js';
 import { connectThrough } from '../../../../src/client/client.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
 import { FOLLOW_ID } from '../../../../src/client/routing/topologyFrames.js';
+import type { Configuration, Member } from '../../../../src/cluster/topology/configuration.js';
+import { encodeConfiguration } from '../../../../src/cluster/topology/configurationCodec.js';
+import { partitionOf } from '../../../../src/cluster/topology/partition.js';
+import { ownersOf, placementOf } from '../../../../src/cluster/topology/placement.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { ANSWER_HAS_VALUE, OP_FOLLOW } from '../../../../src/protocol/wire.js';
-import type { Configuration, Member } from '../../../../src/ring/configuration.js';
-import { encodeConfiguration } from '../../../../src/ring/configurationCodec.js';
-import { partitionOf } from '../../../../src/ring/partition.js';
-import { ownersOf, placementOf } from '../../../../src/ring/placement.js';
-import { founding, member } from '../../ring/support/clusters.js';
+import { founding, member } from '../../cluster/support/clusters.js';
 import { type FakeSocket, fateOf, type SeenRequest, type World } from './world.js';
 
 /** What the program calls the first node; its member has an address. */

@@ -21,8 +21,8 @@ import {
   OP_MERGE,
   OP_PING,
 } from '../../../../src/protocol/wire.js';
-import { Rig } from '../../../model/support/rig.js';
-import { decodeAnswers } from '../../../model/support/wire.js';
+import { Rig } from '../../../support/rig.js';
+import { decodeAnswers } from '../../../support/wire.js';
 import { hex, unhex, vectorsOf } from './vectors.js';
 
 /** Every frame of the page that a client could send. */

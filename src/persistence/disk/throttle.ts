@@ -1,0 +1,25 @@
+import type { Clock } from '../../base/clock.js';
+
+/** Keeps a job that reads files from taking the device for itself. */
+export class Throttle {
+  readonly #clock: Clock;
+  readonly #pause: (ms: number) => void;
+  readonly #bytesPerSecond: number;
+  readonly #startMs: number;
+  #bytes = 0;
+
+  constructor(clock: Clock, pause: (ms: number) => void, bytesPerSecond: number) {
+    this.#clock = clock;
+    this.#pause = pause;
+    this.#bytesPerSecond = bytesPerSecond;
+    this.#startMs = clock.monotonicMs();
+  }
+
+  /** Sleeps if more was read than the time allows. */
+  took(bytes: number): void {
+    this.#bytes += bytes;
+    const dueMs = (this.#bytes / this.#bytesPerSecond) * 1000;
+    const aheadMs = dueMs - (this.#clock.monotonicMs() - this.#startMs);
+    if (aheadMs >= 1) this.#pause(aheadMs);
+  }
+}

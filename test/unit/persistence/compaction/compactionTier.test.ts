@@ -1,0 +1,121 @@
+/** Compaction with a tier: values that only the disk has move from file to file. */
+import { expect, test } from 'vitest';
+import type {
+  Compactor,
+  CompactorParts,
+} from '../../../../src/persistence/compaction/compactor.js';
+import { systemAsyncDevice } from '../../../../src/persistence/disk/asyncDevice.js';
+import { NO_KEYS } from '../../../../src/persistence/disk/dataKeys.js';
+import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
+import { encodeManifest } from '../../../../src/persistence/format/manifest.js';
+import { Summary } from '../../../../src/persistence/format/summary.js';
+import { Locator } from '../../../../src/persistence/tier/locator.js';
+import { RecordReader } from '../../../../src/persistence/tier/recordReader.js';
+import { wantsOf } from '../../../model/support/disk.js';
+import { ALL_GRANTS, MIB, Rig } from '../../../support/rig.js';
+import { decodeAnswers, encodeFrame, OP, STATUS } from '../../../support/wire.js';
+import { compactorOver } from '../support/compacting.js';
+import { FaultyDevice } from '../support/faultyDevice.js';
+import { headerOf } from '../support/files.js';
+import { LogRig } from '../support/logRig.js';
+
+const VALUES = 8000;
+const longValue = (n: number): string => `${n} `.padEnd(1000, 'z');
+
+/** A log with more values than its store has room for, which is told where they lie. */
+function openTiered(device: Device): { log: LogRig; compactor: Compactor } {
+  const tier = { leastBytes: 256, stubs: 10_000 };
+  const lanes = 3;
+  const sizes = { memoryBytes: 6 * MIB, segmentBytes: 16_384, maxValueBytes: 65_536 };
+  const rig = new Rig({ ...sizes, lanes, feedBytes: MIB, tier, build: 'release' });
+  const grants = ALL_GRANTS;
+  const locator = new Locator({ lane: rig.store.openLane(1), grants, nowMs: () => rig.nowMs });
+  const fileBytes = 3 * MIB;
+  const log = new LogRig({ lanes, rig, locator, device, fileBytes, fsync: 'never' });
+  for (let n = 0; n < VALUES; n++) {
+    rig.set(`key ${n}`, longValue(n));
+    if (n % 50 === 0) log.writer.round();
+  }
+  log.writer.round();
+  return { log, compactor: compactorOver(log, { device, fileBytes, tierBytes: 1000 * MIB }) };
+}
+
+/** How many values the store has, in memory or where it says that they lie. */
+async function countReadable({ rig, folder }: LogRig): Promise<number> {
+  const reader = new RecordReader({ device: systemAsyncDevice, folder, keys: NO_KEYS });
+  let found = 0;
+  for (let n = 0; n < VALUES; n++) {
+    const key = Buffer.from(`key ${n}`);
+    const [message] = rig.send(encodeFrame([{ op: OP.GET, key }]));
+    const [want] = wantsOf(rig.lane);
+    const use = (value: Uint8Array): boolean => Buffer.from(value).toString() === longValue(n);
+    if (want && (await reader.read({ ...want, key }, use).catch(() => false))) found++;
+    else if (message && decodeAnswers(message.bytes)[0]?.status === STATUS.OK) found++;
+  }
+  reader.close();
+  return found;
+}
+
+test('a compaction that comes to nothing leaves what only the disk has readable', async () => {
+  const device = new FaultyDevice(systemDevice);
+  const { log, compactor } = openTiered(device);
+  const before = await countReadable(log);
+  expect(before).toBeGreaterThan(0.9 * VALUES);
+  // The disk is full when most of the new file is written.
+  const written = new Map<string, number>();
+  device.plan = ({ name, path, bytes }) => {
+    if (name !== 'write') return undefined;
+    const sum = (written.get(path) ?? 0) + bytes;
+    written.set(path, sum);
+    return sum > 5 * MIB ? { code: 'ENOSPC' } : undefined;
+  };
+  expect(await compactor.compact()).toBe(false);
+  expect(device.fired).toBe(1);
+  expect(await countReadable(log)).toBe(before);
+  device.plan = () => undefined;
+  expect(await compactor.compact()).toBe(true);
+  expect(await countReadable(log)).toBe(before);
+}, 60_000);
+
+test('where values lie is told as soon as a file may be opened again', async () => {
+  const device = new FaultyDevice(systemDevice);
+  const { log, compactor } = openTiered(device);
+  const before = await countReadable(log);
+  // First comes the file that is divided off, then the one into which the job copies.
+  const made: string[] = [];
+  device.plan = ({ name, path }) => {
+    if (name === 'create' && path.endsWith('.orlop')) made.push(path);
+    return name === 'open' && path === made[1] && device.fired < 3 ? { code: 'EMFILE' } : undefined;
+  };
+  expect(await compactor.compact()).toBe(true);
+  expect(device.fired).toBe(3);
+  expect(await countReadable(log)).toBe(before);
+}, 60_000);
+
+test('a file that others are compacted into is never longer than places can say', async () => {
+  const GIB = 1024 * MIB;
+  const { node } = headerOf(1);
+  const files = Array.from({ length: 100 }, (_, n) => {
+    return { number: n + 1, end: GIB, summary: new Summary() };
+  });
+  const manifest = encodeManifest({ node, next: 102, floor: 0n, files });
+  const asked: number[] = [];
+  const compact: CompactorParts['jobs']['compact'] = async (task) => {
+    asked.push(task.files.length);
+    return { damage: undefined, stopped: true, records: 0, bytes: 0 };
+  };
+  const compactor = compactorOver(new LogRig(), {
+    device: { ...systemDevice, freeBytes: () => 1000 * GIB },
+    tierBytes: 1000 * GIB,
+    fileBytes: GIB,
+    jobs: { compact, relocate: async () => undefined, remove: async () => undefined },
+    log: {
+      divide: async () => ({ manifest, before: 100, number: 101 }),
+      install: async () => false,
+    },
+  });
+  await compactor.compact();
+  // The place of a block has 32 bits, in units of 8 bytes.
+  expect(asked[0]).toBeGreaterThan(1);
+  expect(asked[0]).toBeLessThan((2 ** 32 * 8) / GIB);
+});

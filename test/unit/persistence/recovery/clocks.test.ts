@@ -1,0 +1,88 @@
+/** What comes back from a log when the clock was wrong, is wrong, or goes on meanwhile. */
+import { expect, test } from 'vitest';
+import { seededRandom } from '../../../../src/base/random.js';
+import { MIB } from '../../../support/rig.js';
+import { replayLine, seed } from '../../../support/seed.js';
+import { FLAG, OP } from '../../../support/wire.js';
+import { LogRig } from '../support/logRig.js';
+import { recoverRig } from '../support/recovering.js';
+
+const FILE = 'test/unit/persistence/recovery/clocks.test.ts';
+const DAY_MS = 24 * 3_600_000;
+const [KEYS, WRITES] = [20_000, 30_000];
+const memoryBytes = 8 * MIB;
+
+const valueFor = (write: number): string => `${write} `.padEnd(1000, 'x');
+
+/** Four times the memory, written after the clock was a day ahead for one key, or for a clear. */
+function outgrownAfter(ahead: 'one key' | 'all keys'): LogRig {
+  const log = new LogRig({ fileBytes: 500_000, fsync: 'never', memoryBytes });
+  log.rig.nowMs += DAY_MS;
+  log.rig.set('counter', '0');
+  if (ahead === 'all keys') log.rig.clear();
+  log.rig.nowMs -= DAY_MS;
+  for (let n = 0; n < WRITES; n++) {
+    log.rig.set(`key ${n % KEYS}`, valueFor(n));
+    if (n % 50 !== 49) continue;
+    log.rig.nowMs += 10;
+    log.rig.set('counter', `${n}`);
+    log.writer.round();
+  }
+  return log;
+}
+
+test.each([
+  ['one key', false],
+  ['all keys', false],
+  ['all keys', true],
+] as const)('the newest comes back with %s in the future (tier: %s)', async (ahead, hasTier) => {
+  const { folder, rig: before } = outgrownAfter(ahead);
+  const tier = hasTier ? { leastBytes: 256, bytes: 64 * MIB, stubs: KEYS } : undefined;
+  const options = { folder, memoryBytes, nowMs: before.nowMs, tier };
+  const { rig } = await recoverRig({ ...options, random: seededRandom(seed) });
+  expect(rig.get('counter')).toBe(`${WRITES - 1}`);
+  expect(rig.scan().length).toBeGreaterThan(hasTier ? 15_000 : 3500);
+  for (let n = WRITES - (hasTier ? 1000 : KEYS); n < WRITES; n++) {
+    const found = rig.get(`key ${n % KEYS}`);
+    const isDue = found !== undefined || n >= WRITES - 1000;
+    if (isDue) expect(found, replayLine(FILE)).toBe(valueFor(n));
+  }
+});
+
+test('what expires while the log is loaded does not give way to older values', async () => {
+  const log = new LogRig({ fileBytes: 500_000, fsync: 'never', memoryBytes });
+  const write = (count: number, one: (n: number) => unknown): void => {
+    for (let n = 0; n < count; n++) {
+      one(n);
+      log.rig.nowMs++;
+      if (n % 100 === 99) log.writer.round();
+    }
+  };
+  write(2500, (n) => log.rig.set(`key ${n}`, 'old'));
+  write(10_000, (n) => log.rig.set(`filler ${n >> 7}`, valueFor(n)));
+  write(2500, (n) => log.rig.set(`key ${n}`, valueFor(n), { ttlMs: 60_000 }));
+  const options = { folder: log.folder, memoryBytes, nowMs: log.rig.nowMs };
+  const { rig, recovered } = await recoverRig({ ...options, loadMs: 100_000 });
+  expect(recovered.sinceMs).toBe(0);
+  expect(rig.scan('key')).toEqual([]);
+});
+
+test('a value that the core refuses hides older ones', async () => {
+  const log = new LogRig({ fsync: 'never' });
+  log.rig.set('key', 'old');
+  log.rig.set('key', 'new', { ttlMs: 1000 });
+  log.writer.round();
+  // Seen from 1970, it expires later than any item can.
+  const { rig, recovered } = await recoverRig({ folder: log.folder, memoryBytes, nowMs: 5000 });
+  expect([rig.get('key'), recovered.refused]).toEqual([undefined, 1]);
+});
+
+test('a value that has expired by this clock is not said to be removed', async () => {
+  const log = new LogRig({ fsync: 'never' });
+  const { version = 0n } = log.rig.set('key', 'v', { ttlMs: 1000 });
+  log.writer.round();
+  const nowMs = log.rig.nowMs + DAY_MS;
+  const { rig } = await recoverRig({ folder: log.folder, memoryBytes, nowMs });
+  const flags = FLAG.PEEK | FLAG.WITH_META;
+  expect(rig.one({ op: OP.GET, key: 'key', flags }).version).toBe(version - 1n);
+});

@@ -1,0 +1,28 @@
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { Arena } from '../../../src/store/arena.js';
+
+const MIB = 1024 * 1024;
+
+/** Bytes of this process for which huge pages were asked: `hg`, as proc(5) calls it. */
+function askedBytes(): number {
+  const mappings = readFileSync('/proc/self/smaps', 'utf8').split(/^VmFlags:/m);
+  let bytes = 0;
+  for (const [n, mapping] of mappings.entries()) {
+    if (!/^.*\bhg\b/.test(mappings[n + 1] ?? '')) continue;
+    bytes += Number(/^Size: +(\d+) kB/m.exec(mapping)?.[1]) * 1024;
+  }
+  return bytes;
+}
+
+describe.runIf(process.platform === 'linux')('huge pages', () => {
+  it('are asked for where an arena is large, but not for the buffers of its lanes', () => {
+    const before = askedBytes();
+    const small = Arena.create({ memoryBytes: 16 * MIB, lanes: 1, maxValueBytes: 65_536 });
+    expect(askedBytes()).toBe(before);
+    const large = Arena.create({ memoryBytes: 128 * MIB, lanes: 1, maxValueBytes: 65_536 });
+    expect(askedBytes() - before).toBe(128 * MIB);
+    expect(large.handle.memory.buffer.byteLength).toBeGreaterThan(130 * MIB);
+    expect(small.handle.memory.buffer.byteLength).toBeLessThan(64 * MIB);
+  });
+});
