@@ -87,8 +87,8 @@ export class Group {
   async setEverywhere(key: string): Promise<void> {
     const url = `http://127.0.0.1:${this.servers[0]?.port}/v1/keys/${key}`;
     const headers = { 'orlop-level': 'all' };
-    const answer = await fetch(url, { method: 'PUT', body: 'x', headers });
-    if (!answer.ok) throw new Error(`a SET at level all was answered ${answer.status}`);
+    const response = await fetch(url, { method: 'PUT', body: 'x', headers });
+    if (!response.ok) throw new Error(`a SET at level all was answered ${response.status}`);
   }
 
   /** Loads the group with all its drivers at once. */
@@ -136,8 +136,8 @@ async function startServers(count: number): Promise<Server[]> {
 async function until<T>(port: number, path: string, isWanted: (told: T) => boolean): Promise<void> {
   const limitMs = performance.now() + SETTLE_LIMIT_MS;
   while (performance.now() < limitMs) {
-    const answer = await fetch(`http://127.0.0.1:${port}${path}`);
-    if (isWanted((await answer.json()) as T)) return;
+    const response = await fetch(`http://127.0.0.1:${port}${path}`);
+    if (isWanted((await response.json()) as T)) return;
     await sleep(LOOK_MS);
   }
   throw new Error(`the nodes did not become one cluster: ${path}`);

@@ -40,9 +40,9 @@ export class Job {
     const from = this.#unit === this.#units ? 0 : this.#unit;
     const to = Math.min(this.#units, from + TURN);
     this.#renew?.(from, to);
-    const before = this.#lane.answerBytes;
+    const before = this.#lane.responseBytes;
     this.#lane.turn(this.pool, from, to, perFrame);
-    const missing = (this.#bytesOfTurns[from / TURN] ?? 0) - (this.#lane.answerBytes - before);
+    const missing = (this.#bytesOfTurns[from / TURN] ?? 0) - (this.#lane.responseBytes - before);
     if (missing !== 0) throw new Error(`a turn of ${to - from} answers lacks ${missing} bytes`);
     this.#unit = to;
     return to - from;

@@ -3,7 +3,7 @@
  * are pushed into the inbox and executed together, and every message of the outbox is looked at.
  */
 
-import { ANSWER_HEADER_BYTES, ANSWER_STATUS_AT, ID_AT } from '../../src/protocol/wire.js';
+import { ID_AT, RESPONSE_HEADER_BYTES, RESPONSE_STATUS_AT } from '../../src/protocol/wire.js';
 import { DONE, WAIT } from '../../src/store/lane.js';
 import type { StoreLane } from '../../src/store/storeLane.js';
 import type { Pool } from '../lib/driver/pool.js';
@@ -26,7 +26,7 @@ export interface Benched {
 /** A lane that is given pools of requests, each a unit of its own. */
 export class BenchLane {
   /** Bytes of answers so far; for answers of known sizes it tells whether each was as expected. */
-  answerBytes = 0;
+  responseBytes = 0;
   /** How often an execution had to stop because other threads held the memory it needed. */
   waits = 0;
 
@@ -86,7 +86,7 @@ export class BenchLane {
 
   #look(isChecked: boolean): void {
     const lane = this.#lane;
-    this.answerBytes += lane.messageLength;
+    this.responseBytes += lane.messageLength;
     if (lane.closeCode !== 0) throw new Error(`the core closes with ${lane.closeCode}`);
     if (!isChecked || ++this.#unchecked < CHECK_EVERY) return;
     this.#unchecked = 0;
@@ -97,12 +97,12 @@ export class BenchLane {
   #checkFirst(at: number): void {
     if (this.#words.buffer !== this.#lane.buffer) this.#words = new Uint32Array(this.#lane.buffer);
     const size = this.#words[at >>> 2];
-    const kind = this.#words[(at + ANSWER_STATUS_AT) >>> 2] ?? 0;
+    const kind = this.#words[(at + RESPONSE_STATUS_AT) >>> 2] ?? 0;
     if (size === STORED_BYTES && (kind | 0) === STORED_WORD) return;
     if (size !== HIT_BYTES || (kind | 0) !== HIT_WORD) {
       throw new Error(`an answer of ${size} bytes with the status ${kind & 0xff}`);
     }
     const key = this.#words[(at + ID_AT) >>> 2] ?? 0;
-    checkValue(this.#lane.memory, at + ANSWER_HEADER_BYTES, key);
+    checkValue(this.#lane.memory, at + RESPONSE_HEADER_BYTES, key);
   }
 }

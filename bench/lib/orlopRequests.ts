@@ -6,8 +6,6 @@
  * Values are stored with a time to live: the benches measure the store with expiry, not without.
  */
 import {
-  ANSWER_HAS_VALUE,
-  ANSWER_HEADER_BYTES,
   FIELD_BYTES,
   FLAG_TTL,
   ID_AT,
@@ -17,6 +15,8 @@ import {
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
   REQUEST_OPCODE_AT,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_HEADER_BYTES,
   SIZE_AT,
 } from '../../src/protocol/wire.js';
 import type { Encoder } from './driver/pool.js';
@@ -29,12 +29,12 @@ export const SET_KEY_AT = REQUEST_HEADER_BYTES + FIELD_BYTES;
 /** Bytes of a SET. */
 export const SET_BYTES = SET_KEY_AT + KEY_BYTES + VALUE_BYTES;
 /** Bytes of the answer to a GET that hits. */
-export const HIT_BYTES = ANSWER_HEADER_BYTES + VALUE_BYTES;
+export const HIT_BYTES = RESPONSE_HEADER_BYTES + VALUE_BYTES;
 /** Bytes of the answer to a SET. */
-export const STORED_BYTES = ANSWER_HEADER_BYTES;
+export const STORED_BYTES = RESPONSE_HEADER_BYTES;
 
 /** Bytes 8 to 11 of the answer to a GET that hits: status OK, a value, raw, GET; little-endian. */
-export const HIT_WORD = (ANSWER_HAS_VALUE << 8) | (OP_GET << 24);
+export const HIT_WORD = (RESPONSE_HAS_VALUE << 8) | (OP_GET << 24);
 /**
  * Bytes 8 to 11 of the answer to a SET that stored: status OK, nothing else, SET; little-endian.
  */

@@ -108,7 +108,7 @@ function accepts(port: number): Promise<boolean> {
 }
 
 /** Whether a Redis answers, and is not still loading. */
-function answersPing(port: number): Promise<boolean> {
+function responsesPing(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () => socket.write('PING\r\n'));
     socket.once('data', (data) => {
@@ -121,7 +121,7 @@ function answersPing(port: number): Promise<boolean> {
 }
 
 async function isReady(system: Program, port: number): Promise<boolean> {
-  if (system === 'redis') return answersPing(port);
+  if (system === 'redis') return responsesPing(port);
   if (system !== 'orlop') return accepts(port);
   try {
     return (await fetch(`http://127.0.0.1:${port}/readyz`)).ok;

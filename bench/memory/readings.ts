@@ -41,9 +41,9 @@ export interface NodeStats {
 
 /** The statistics of the node on `port`. */
 export async function nodeStatsOf(port: number): Promise<NodeStats> {
-  const answer = await fetch(`http://127.0.0.1:${port}/v1/stats`);
-  if (!answer.ok) throw new Error(`/v1/stats answered ${answer.status}`);
-  return (await answer.json()) as NodeStats;
+  const response = await fetch(`http://127.0.0.1:${port}/v1/stats`);
+  if (!response.ok) throw new Error(`/v1/stats answered ${response.status}`);
+  return (await response.json()) as NodeStats;
 }
 
 /** All of the memory that is not in free segments: table, ghost and everything fixed included. */
@@ -83,8 +83,8 @@ async function ask(port: number, request: string, isWhole: IsWhole): Promise<str
   const connection = await Connection.open(port);
   try {
     const bytes = Buffer.from(request);
-    const answer = await connection.exchange(bytes, (got) => isWhole(got.toString('latin1')));
-    return answer.toString('latin1');
+    const response = await connection.exchange(bytes, (got) => isWhole(got.toString('latin1')));
+    return response.toString('latin1');
   } finally {
     connection.close();
   }

@@ -4,7 +4,7 @@
  * for each socket as a node does. What it costs, every server on uWebSockets.js costs.
  */
 import { setEngineFlags } from '../../src/cli/engineFlags.js';
-import { ANSWER_HEADER_BYTES, ANSWER_STATUS_AT, SOCKET_PATH } from '../../src/protocol/wire.js';
+import { RESPONSE_HEADER_BYTES, RESPONSE_STATUS_AT, SOCKET_PATH } from '../../src/protocol/wire.js';
 import {
   isBinding,
   loadBinding,
@@ -20,13 +20,13 @@ type Asker = NativeSocket & { owed: number };
 /** The answer to a GET of the key 0. Its status is all that the driver wants for a hello, too. */
 const hit = Buffer.alloc(HIT_BYTES);
 hit.writeUInt32LE(HIT_BYTES);
-hit.writeUInt32LE(HIT_WORD, ANSWER_STATUS_AT);
-writeValue(hit, ANSWER_HEADER_BYTES, 0);
+hit.writeUInt32LE(HIT_WORD, RESPONSE_STATUS_AT);
+writeValue(hit, RESPONSE_HEADER_BYTES, 0);
 /** So many of them as the index says. */
 const hits = Array.from({ length: DEPTH_64.depth + 1 }, (_, n) => Buffer.alloc(n * HIT_BYTES, hit));
 const waiting: Asker[] = [];
 
-function answer(): void {
+function response(): void {
   for (const socket of waiting) {
     if (socket.owed > 0) socket.send(hits[socket.owed] as Buffer, true);
     socket.owed = 0;
@@ -36,7 +36,7 @@ function answer(): void {
 
 function count(socket: NativeSocket): void {
   const asker = socket as Asker;
-  if (asker.owed++ === 0 && waiting.push(asker) === 1) setImmediate(answer);
+  if (asker.owed++ === 0 && waiting.push(asker) === 1) setImmediate(response);
 }
 
 function forget(socket: NativeSocket): void {

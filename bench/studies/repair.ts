@@ -7,12 +7,12 @@
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
-import { type ComparisonParts, compareWith } from '../../src/cluster/repair/comparison.js';
+import { type ComparisonDeps, compareWith } from '../../src/cluster/repair/comparison.js';
 import { DigestHandler } from '../../src/cluster/repair/digestHandler.js';
 import { haulFrom } from '../../src/cluster/repair/repair.js';
 import type { LinkHandler } from '../../src/cluster/transport/rpc.js';
 import type { Settle } from '../../src/pipeline/localClient.js';
-import { AnswerReader } from '../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../src/protocol/answerReader.js';
 import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import { encodeRequest } from '../../src/protocol/request.js';
 import { FLAG_VERSION, ID_AT, OP_MERGE } from '../../src/protocol/wire.js';
@@ -89,7 +89,7 @@ class Side {
     for (let result = -1; result !== DONE; ) {
       result = lane.execute(nowMs);
       while (lane.next()) {
-        const reader = new AnswerReader();
+        const reader = new ResponseReader();
         reader.reset(lane.memory.slice(lane.messageAt, lane.messageAt + lane.messageLength));
         this.bytes += lane.messageLength;
         while (reader.next()) settles[reader.id]?.(reader);
@@ -111,7 +111,7 @@ async function costOf(run: (done: (bytes: number) => void) => void): Promise<Cos
   return { cpuMs: (user + system) / 1000, bytes };
 }
 
-function partsOf(own: Side, other: Side): ComparisonParts {
+function partsOf(own: Side, other: Side): ComparisonDeps {
   return {
     timers: systemTimers,
     clock: systemClock,

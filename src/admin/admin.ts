@@ -37,7 +37,7 @@ import { jsonReport } from './reports.js';
 import { statusDocument } from './status.js';
 
 /** What a node's administration works with. */
-export interface AdminParts {
+export interface AdminDeps {
   readonly node: ClusterNode;
   readonly figures: () => NodeFigures;
   /** How changes get to other nodes. */
@@ -74,18 +74,18 @@ interface Order {
 
 /** A node's administration; see the top of this file. */
 export class ClusterAdmin {
-  readonly #parts: AdminParts;
+  readonly #deps: AdminDeps;
   readonly #decisions: Decisions;
   readonly #pace: Pace;
 
-  constructor(parts: AdminParts) {
-    this.#parts = parts;
-    const { node, timers } = parts;
+  constructor(deps: AdminDeps) {
+    this.#deps = deps;
+    const { node, timers } = deps;
     const wish = (change: Change): void => node.council.wish(change);
-    this.#pace = new Pace(node, parts.thresholdPercent);
+    this.#pace = new Pace(node, deps.thresholdPercent);
     this.#decisions = new Decisions({ view: node.view, timers, wish });
     node.calls.serve('figures', () => ({
-      ...parts.figures(),
+      ...deps.figures(),
       cluster: node.view.configuration?.cluster ?? '',
     }));
   }
@@ -98,14 +98,14 @@ export class ClusterAdmin {
       if (about === 'partitioning') return this.#split(body);
       return this.#order((body ?? {}) as Order);
     }
-    if (about === 'nodes') return jsonReport(200, nodesDocument(this.#parts.node));
+    if (about === 'nodes') return jsonReport(200, nodesDocument(this.#deps.node));
     if (about === 'status') return jsonReport(200, await this.#status());
-    const { mover, splitting, view } = this.#parts.node;
+    const { mover, splitting, view } = this.#deps.node;
     const reports = about === 'partitioning' ? await splitting.reports() : undefined;
     const { configuration, placement } = view;
     if (configuration === undefined || placement === undefined) return NO_CLUSTER;
     if (about === 'replication') {
-      const { clock, peers } = this.#parts;
+      const { clock, peers } = this.#deps;
       const nowMs = clock.monotonicMs();
       return jsonReport(200, replicationDocument({ configuration, placement, peers, nowMs }));
     }
@@ -116,7 +116,7 @@ export class ClusterAdmin {
   }
 
   async #status(): Promise<object> {
-    const { node, figures, clock } = this.#parts;
+    const { node, figures, clock } = this.#deps;
     const { thresholdPercent } = this.#pace;
     const { gossip, view, calls } = node;
     const nowMs = clock.monotonicMs();
@@ -138,7 +138,7 @@ export class ClusterAdmin {
       moved: movedOf(node.mover.overall()),
       ranges: reports && node.splitting.documentOf(reports),
       thresholdPercent,
-      lagMs: lagOf(this.#parts.peers),
+      lagMs: lagOf(this.#deps.peers),
     });
   }
 
@@ -153,7 +153,7 @@ export class ClusterAdmin {
     if (!Number.isInteger(weight) || Number(weight) < 0 || Number(weight) > MAX_WEIGHT) {
       return badOrder();
     }
-    const { layout } = this.#parts.node.view.configuration ?? {};
+    const { layout } = this.#deps.node.view.configuration ?? {};
     if (layout === undefined) return NO_CLUSTER;
     if (memberOf(layout, id) === undefined) return noMember(id);
     return this.#decide({ kind: 'weigh', id, weight: Number(weight) });
@@ -161,16 +161,16 @@ export class ClusterAdmin {
 
   /** Tells the node at an address to join; it gives up its own cluster of one for that. */
   async #invite(address: string): Promise<Report> {
-    const { node } = this.#parts;
+    const { node } = this.#deps;
     if (splitAddress(address) === undefined) return badOrder();
-    const answer = await node.invitations.send(address);
-    if (answer === undefined) return refusal(504, 'TIMEOUT', `nobody answers at ${address}`);
-    if (answer !== '') return refusal(409, 'REFUSED', answer);
+    const response = await node.invitations.send(address);
+    if (response === undefined) return refusal(504, 'TIMEOUT', `nobody answers at ${address}`);
+    if (response !== '') return refusal(409, 'REFUSED', response);
     return jsonReport(202, { message: `the node at ${address} joins` });
   }
 
   #replace(id: string, by: string): Promise<Report> | Report {
-    const { view } = this.#parts.node;
+    const { view } = this.#deps.node;
     const { layout } = view.configuration ?? {};
     const lost = layout && memberOf(layout, id);
     const spare = layout && memberOf(layout, by);
@@ -184,7 +184,7 @@ export class ClusterAdmin {
   }
 
   async #remove(id: string): Promise<Report> {
-    const { node } = this.#parts;
+    const { node } = this.#deps;
     const { layout } = node.view.configuration ?? {};
     if (layout === undefined) return NO_CLUSTER;
     if (memberOf(layout, id) === undefined) return noMember(id);
@@ -200,7 +200,7 @@ export class ClusterAdmin {
 
   /** Has a living member leave: nothing when it does not answer, or else why not, if that is so. */
   async #dismiss(id: string): Promise<string | undefined> {
-    const { view, departure, calls } = this.#parts.node;
+    const { view, departure, calls } = this.#deps.node;
     if (id === view.self) return departure.begin() ?? '';
     const { refusal } = ((await calls.ask(id, 'leave', null)) ?? {}) as { refusal?: unknown };
     return typeof refusal === 'string' ? refusal : undefined;
@@ -212,7 +212,7 @@ export class ClusterAdmin {
     if (typeof split !== 'string' || split === '') {
       return refusal(400, 'BAD_REQUEST', 'say {"split": "the key that a new range begins with"}');
     }
-    const { configuration } = this.#parts.node.view;
+    const { configuration } = this.#deps.node.view;
     if (configuration !== undefined && isFull(configuration)) {
       return refusal(409, 'REFUSED', 'with more split points there would be no room to move any');
     }
@@ -232,7 +232,7 @@ export class ClusterAdmin {
       const message = 'say {"rate": bytes a second, "threshold": percent}, or nothing';
       return refusal(400, 'BAD_REQUEST', message);
     }
-    const { node } = this.#parts;
+    const { node } = this.#deps;
     const { layout } = node.view.configuration ?? {};
     if (layout === undefined) return NO_CLUSTER;
     const wanted = node.gossip.members().filter(isPresent);

@@ -20,8 +20,8 @@ function isCount(value: unknown): value is number {
 }
 
 /** The figures in an answer, or nothing when there are none in it. */
-function figuresIn(answer: unknown): NodeFigures | undefined {
-  const { keys, memoryBytes, uptimeMs, cluster } = (answer ?? {}) as Partial<NodeFigures>;
+function figuresIn(response: unknown): NodeFigures | undefined {
+  const { keys, memoryBytes, uptimeMs, cluster } = (response ?? {}) as Partial<NodeFigures>;
   if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
   return { keys, memoryBytes, uptimeMs, ...(typeof cluster === 'string' && { cluster }) };
 }
@@ -31,8 +31,8 @@ export async function figuresOf(
   calls: Calls,
   ids: readonly string[],
 ): Promise<Map<string, NodeFigures>> {
-  const answers = await Promise.all(ids.map((id) => calls.ask(id, 'figures', null)));
-  const entries = ids.map((id, at) => [id, figuresIn(answers[at])] as const);
+  const responses = await Promise.all(ids.map((id) => calls.ask(id, 'figures', null)));
+  const entries = ids.map((id, at) => [id, figuresIn(responses[at])] as const);
   return new Map(entries.filter((entry): entry is [string, NodeFigures] => entry[1] !== undefined));
 }
 

@@ -1,4 +1,4 @@
-import type { AnswerReader } from '../protocol/answerReader.js';
+import type { ResponseReader } from '../protocol/answerReader.js';
 import { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { Key } from '../protocol/verbs.js';
@@ -18,7 +18,7 @@ export interface Batch<T> {
    */
   request(place: number): Request;
   /** Takes the answer of a place, or throws the error that it stands for. */
-  accept(place: number, answer: AnswerReader): void;
+  accept(place: number, response: ResponseReader): void;
   /** The result when all answers were taken. */
   result(): T;
 }
@@ -88,11 +88,11 @@ export class BatchCall<T> implements Call {
     return this.#recalled.peek() ?? this.#next;
   }
 
-  settle(place: number, answer: AnswerReader): void {
+  settle(place: number, response: ResponseReader): void {
     const batch = this.#batch;
     if (batch === undefined) return;
     try {
-      batch.accept(place, answer);
+      batch.accept(place, response);
       this.#open--;
       if (this.#open === 0) this.#finish(batch);
     } catch (error) {

@@ -1,5 +1,5 @@
 import { messageOf } from '../base/errors.js';
-import type { AnswerReader } from '../protocol/answerReader.js';
+import type { ResponseReader } from '../protocol/answerReader.js';
 import { listOf } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
@@ -47,8 +47,8 @@ export class GetBatch implements Batch<unknown[]> {
     return getRequest(this.#keys[place] as Key, false, this.#options);
   }
 
-  accept(place: number, answer: AnswerReader): void {
-    this.#values[place] = readGet(answer);
+  accept(place: number, response: ResponseReader): void {
+    this.#values[place] = readGet(response);
   }
 
   result(): unknown[] {
@@ -80,8 +80,8 @@ class ChangeBatch<T> implements Batch<number> {
     return this.#requestOf(this.#items[place] as T);
   }
 
-  accept(_place: number, answer: AnswerReader): void {
-    if (readDone(answer)) this.#happened++;
+  accept(_place: number, response: ResponseReader): void {
+    if (readDone(response)) this.#happened++;
   }
 
   result(): number {

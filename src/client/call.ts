@@ -1,4 +1,4 @@
-import type { AnswerReader } from '../protocol/answerReader.js';
+import type { ResponseReader } from '../protocol/answerReader.js';
 import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 
@@ -30,7 +30,7 @@ export interface Call {
   /** Puts requests while there is room; true when none is left to put. May throw like `put`. */
   feed(outlet: Outlet): boolean;
   /** Takes the current answer of `answer`, which belongs to `place`. */
-  settle(place: number, answer: AnswerReader): void;
+  settle(place: number, response: ResponseReader): void;
   /** Ends it with an error; without effect when it is done. */
   fail(error: OrlopError): void;
   /**

@@ -6,7 +6,7 @@
  * may have happened. No event has to be listened to, and none can crash the program.
  */
 import type { Clock } from '../base/clock.js';
-import type { AnswerReader } from '../protocol/answerReader.js';
+import type { ResponseReader } from '../protocol/answerReader.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { Level } from '../protocol/levels.js';
 import type { Request } from '../protocol/request.js';
@@ -380,7 +380,7 @@ function sessionOf({ session }: Settings): ClientSession | undefined {
   return new ClientSession(session === true ? '' : session);
 }
 
-type Read<T> = (answer: AnswerReader) => T;
+type Read<T> = (response: ResponseReader) => T;
 
 /** Connects through whatever `runtime` brings. Throws `InvalidArgumentError`. */
 export function connectThrough(

@@ -13,7 +13,7 @@
 import type { Clock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
 import type { Timer, Timers } from '../base/timers.js';
-import { AnswerReader } from '../protocol/answerReader.js';
+import { ResponseReader } from '../protocol/answerReader.js';
 import {
   ClosedError,
   DisconnectedError,
@@ -29,7 +29,7 @@ import type { Call, Outlet } from './call.js';
 import { DeadlineAlarm } from './deadlines.js';
 import { Flights } from './flights.js';
 import { Frames } from './frames.js';
-import { answersAll, isFinal } from './handshake.js';
+import { isFinal, responsesAll } from './handshake.js';
 import { Link, type LinkOwner } from './link.js';
 import type { Settings } from './options.js';
 import { probeOf } from './probe.js';
@@ -44,7 +44,7 @@ export interface Onlooker {
   /** The node greeted us; what is asked now goes out before all calls. */
   greeted(greeting: Greeting): void;
   /** An answer to what was asked by `ask` came. */
-  told(answer: AnswerReader): void;
+  told(response: ResponseReader): void;
   /** The connection is lost, or did not come about. */
   lost(): void;
   /** What the node has to know before it is asked the next thing, if there is something. */
@@ -65,7 +65,7 @@ export class Dispatcher implements Outlet, LinkOwner {
   readonly #queue: WaitingCalls;
   readonly #alarm: DeadlineAlarm;
   readonly #watch: Watch;
-  readonly #reader = new AnswerReader();
+  readonly #reader = new ResponseReader();
   readonly #onlooker: Onlooker;
   /** Calls wait even when the node is away: there is no other one. */
   #patient = true;
@@ -285,7 +285,7 @@ export class Dispatcher implements Outlet, LinkOwner {
     this.#checkDrained();
   }
 
-  #answered(reader: AnswerReader): void {
+  #answered(reader: ResponseReader): void {
     if (reader.id >= FIRST_STANDING_ID) {
       this.#onlooker.told(reader);
       return;
@@ -346,7 +346,7 @@ export class Dispatcher implements Outlet, LinkOwner {
     const none = new DisconnectedError(error.message, { cause: error, outcome: 'none' });
     const recalled: Call[] = [];
     for (const { call, place, sent } of this.#flights.takeAll()) {
-      const executed = sent && !answersAll(error);
+      const executed = sent && !responsesAll(error);
       if (mayWait && call.recall?.(place, executed)) recalled.push(call);
       else call.fail(executed ? unknown : none);
     }

@@ -1,4 +1,4 @@
-import type { AnswerReader } from '../protocol/answerReader.js';
+import type { ResponseReader } from '../protocol/answerReader.js';
 import {
   DisconnectedError,
   errorOfStatus,
@@ -18,9 +18,9 @@ export function helloFrame(name: string, token: string): Uint8Array<ArrayBuffer>
 }
 
 /** The greeting in the answer to hello. Throws the error of any other answer. */
-export function readGreeting(answer: AnswerReader): Greeting {
-  if (answer.status !== STATUS.OK) throw errorOfStatus(answer.status);
-  return decodeGreeting(readText(answer.bytes, answer.bodyAt, answer.bodyEnd));
+export function readGreeting(response: ResponseReader): Greeting {
+  if (response.status !== STATUS.OK) throw errorOfStatus(response.status);
+  return decodeGreeting(readText(response.bytes, response.bodyAt, response.bodyEnd));
 }
 
 /** Whether trying again with the same token and version is pointless. */
@@ -29,7 +29,7 @@ export function isFinal(error: OrlopError): boolean {
 }
 
 /** Whether the node has answered all that it took, and carried out nothing else. */
-export function answersAll(error: OrlopError): boolean {
+export function responsesAll(error: OrlopError): boolean {
   return error instanceof DisconnectedError && error.closeCode === CLOSE_GOING_AWAY;
 }
 

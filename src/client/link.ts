@@ -13,7 +13,7 @@
 
 import { messageOf } from '../base/errors.js';
 import type { Timer } from '../base/timers.js';
-import { AnswerReader } from '../protocol/answerReader.js';
+import { ResponseReader } from '../protocol/answerReader.js';
 import { DisconnectedError, OrlopError, ProtocolError } from '../protocol/errors.js';
 import type { Greeting } from '../protocol/hello.js';
 import { CLOSE_NORMAL, CLOSE_TOO_MANY } from '../protocol/wire.js';
@@ -57,7 +57,7 @@ export class Link {
   readonly #runtime: Runtime;
   readonly #owner: LinkOwner;
   readonly #tell: EventListener;
-  readonly #reader = new AnswerReader();
+  readonly #reader = new ResponseReader();
   #state: State = 'resting';
   #socket: Socket | undefined;
   #events: SocketEvents | undefined;

@@ -89,7 +89,7 @@ export class ReadThrough {
   async #read(run: Run, key: Key, make: () => unknown, options: GetOrSetOptions): Promise<unknown> {
     const { ttl, expiresAt, ...call } = options;
     const found = await spared(this.#cache.get(key, call));
-    if (found?.answer !== undefined) return found.answer;
+    if (found?.response !== undefined) return found.response;
     const value = await make();
     // Who could not be asked is not waited for again; whoever stored a value meanwhile keeps it.
     if (found !== undefined && value !== undefined && !run.outdated) {
@@ -128,9 +128,9 @@ function copierOf(value: unknown): () => unknown {
 }
 
 /** What the cache answers, or undefined when it fails; the program's own mistakes are thrown. */
-async function spared<T>(call: Promise<T>): Promise<{ answer: T } | undefined> {
+async function spared<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
   try {
-    return { answer: await call };
+    return { response: await call };
   } catch (error) {
     if (error instanceof InvalidArgumentError) throw error;
     return undefined;

@@ -4,7 +4,7 @@
  * before it is asked the next thing.
  */
 import { FormatError } from '../base/fields.js';
-import type { AnswerReader } from '../protocol/answerReader.js';
+import type { ResponseReader } from '../protocol/answerReader.js';
 import { InvalidArgumentError, ProtocolError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import { SessionToken } from '../protocol/sessionToken.js';
@@ -80,10 +80,10 @@ export class ClientSession implements Session {
       speaks = knows;
       told = -1;
     };
-    const hear = (answer: AnswerReader): void => {
-      if (answer.status !== STATUS.OK || !answer.hasValue) return;
+    const hear = (response: ResponseReader): void => {
+      if (response.status !== STATUS.OK || !response.hasValue) return;
       const current = told === this.#revision;
-      this.#hear(answer.body());
+      this.#hear(response.body());
       // The node knows what it has told itself.
       if (current) told = this.#revision;
     };
@@ -107,5 +107,5 @@ export interface SessionVoice {
   /** The connection is there; whether its node knows sessions. */
   begin(knows: boolean): void;
   /** The node has told of marks. Throws `ProtocolError`. */
-  hear(answer: AnswerReader): void;
+  hear(response: ResponseReader): void;
 }

@@ -1,4 +1,4 @@
-import type { AnswerReader } from '../protocol/answerReader.js';
+import type { ResponseReader } from '../protocol/answerReader.js';
 import { copyBytes } from '../protocol/bytes.js';
 import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
@@ -6,7 +6,7 @@ import { ENCODING_RAW } from '../protocol/wire.js';
 import type { Call, Outlet, Passage } from './call.js';
 
 /** Reads the result of a verb from its answer, or throws the error that the answer stands for. */
-export type ReadResult<T> = (answer: AnswerReader) => T;
+export type ReadResult<T> = (response: ResponseReader) => T;
 
 function owned(data: string | Uint8Array): string | Uint8Array {
   return typeof data === 'string' ? data : copyBytes(data);
@@ -74,10 +74,10 @@ export class SingleCall<T> implements Call {
     return true;
   }
 
-  settle(_place: number, answer: AnswerReader): void {
+  settle(_place: number, response: ResponseReader): void {
     this.done = true;
     try {
-      this.#resolve(this.#read(answer));
+      this.#resolve(this.#read(response));
     } catch (error) {
       this.#reject(error);
     }

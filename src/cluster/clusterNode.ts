@@ -143,7 +143,7 @@ function logChanges(gossip: Gossip, log: Log): void {
 }
 
 /** What a cluster node is made from. */
-interface Parts {
+interface Deps {
   readonly config: ClusterConfig;
   readonly socket: UdpSocket;
   readonly boot: string;
@@ -156,7 +156,7 @@ interface Opened {
   readonly watch: Timer | undefined;
 }
 
-function openChannel({ config, socket, boot, log, rekey }: Parts): Opened {
+function openChannel({ config, socket, boot, log, rekey }: Deps): Opened {
   const { keys, keyFile, cluster } = config;
   if (keys === undefined) {
     return { channel: new PlainChannel(socket, cluster, boot), watch: undefined };

@@ -18,12 +18,12 @@ import { Purger } from './rebalance/purger.js';
 import type { TouchPlace } from './repair/rejoin/absence.js';
 import type { GapPlace } from './repair/rejoin/soundness.js';
 import { Repairs } from './repair/repairs.js';
-import { Clocks, type ClocksParts } from './replication/clocks.js';
+import { Clocks, type ClocksDeps } from './replication/clocks.js';
 import { Distributor } from './replication/distributor.js';
 import { HintKeeper, type HintPlace } from './replication/hints/hintKeeper.js';
 import type { Hints } from './replication/hints/hints.js';
 import { Leadership } from './replication/leadership.js';
-import { Peer, type PeerParts } from './replication/peer.js';
+import { Peer, type PeerDeps } from './replication/peer.js';
 import { lagsOf, type PeerLag } from './replication/peerLag.js';
 import type { Sender } from './replication/sender.js';
 import { type Member, membersOf } from './topology/configuration.js';
@@ -31,8 +31,7 @@ import { FOUNDED } from './topology/founding.js';
 import type { Forwarder } from './transport/forwarder.js';
 
 /** What peers are seen to with. */
-export interface PeersParts
-  extends Omit<PeerParts, 'keeper' | 'clocks' | 'leadership' | 'repairs'> {
+export interface PeersDeps extends Omit<PeerDeps, 'keeper' | 'clocks' | 'leadership' | 'repairs'> {
   readonly store: Store;
   /** Questions of the main thread to other nodes. */
   readonly forwarder: () => Forwarder | undefined;
@@ -56,7 +55,7 @@ const IDLE_MS = 10;
 
 /** See the top of this file. */
 export class Peers {
-  readonly #parts: PeersParts;
+  readonly #deps: PeersDeps;
   readonly #feeds: readonly FeedReader[];
   readonly #distributor: Distributor;
   readonly #keeper: HintKeeper;
@@ -74,9 +73,9 @@ export class Peers {
   readonly purger: Purger;
   #stopped = false;
 
-  constructor(parts: PeersParts) {
-    this.#parts = parts;
-    const { store, view, reach, clock, timers, random, log, forwarder, askOwn } = parts;
+  constructor(deps: PeersDeps) {
+    this.#deps = deps;
+    const { store, view, reach, clock, timers, random, log, forwarder, askOwn } = deps;
     this.#feeds = Array.from({ length: store.lanes }, (_, lane) =>
       store.openFeeds(lane, 'peers'),
     ).flat();
@@ -88,7 +87,7 @@ export class Peers {
       senderOf: (id) => this.#peers.get(id)?.sender,
       senders: () => this.#senders(),
     });
-    this.#keeper = new HintKeeper({ limits: HINTS, place: parts.hints, clock, random, log });
+    this.#keeper = new HintKeeper({ limits: HINTS, place: deps.hints, clock, random, log });
     this.#hints = this.#keeper.hints;
     this.repairs = new Repairs({
       view,
@@ -103,11 +102,11 @@ export class Peers {
       cleared: () => this.#distributor.cleared,
       isRefusing: () => store.isRefusing,
       isEmpty: store.stats().items === 0,
-      touched: parts.touched,
-      gap: parts.gap,
+      touched: deps.touched,
+      gap: deps.gap,
     });
     const { client } = this.repairs;
-    const askDoubts: ClocksParts['askDoubts'] = (id, settle) => client.askDoubts(id, settle);
+    const askDoubts: ClocksDeps['askDoubts'] = (id, settle) => client.askDoubts(id, settle);
     const onRight = (): void => this.repairs.allSoon();
     this.#clocks = new Clocks({ clock, reach, log, forwarder, askDoubts, onRight });
     const led = { view, reach, clocks: this.#clocks, hints: this.#hints, peers: this.#peers };
@@ -129,7 +128,7 @@ export class Peers {
   /** The peers that are connected, or else those that live and are not. */
   *#living(up: boolean): Iterable<Member> {
     for (const { member, up: isUp } of this.#peers.values()) {
-      if (isUp === up && (up || this.#parts.view.isAlive(member.id))) yield member;
+      if (isUp === up && (up || this.#deps.view.isAlive(member.id))) yield member;
     }
   }
 
@@ -139,7 +138,7 @@ export class Peers {
 
   /** How far each peer is behind this node, in the order of their ids. */
   lags(): PeerLag[] {
-    return lagsOf(this.#senders(), this.#hints, this.#parts.clock.monotonicMs());
+    return lagsOf(this.#senders(), this.#hints, this.#deps.clock.monotonicMs());
   }
 
   #upPeer(id: string): Peer | undefined {
@@ -154,7 +153,7 @@ export class Peers {
 
   /** Has a link to each other member of the configuration, and to nobody else. */
   #arrange(): void {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const wanted = new Map(membersOf(view.configuration).map((member) => [member.id, member]));
     wanted.delete(view.self);
     this.leadership.turn();
@@ -175,14 +174,14 @@ export class Peers {
   #publish(on: boolean): void {
     if (on === this.#publishing) return;
     this.#publishing = on;
-    this.#parts.store.publish(on, 'peers');
+    this.#deps.store.publish(on, 'peers');
     if (!on) return;
     this.#distributor.begin();
     this.#schedule(BUSY_MS);
   }
 
   #open(member: Member): void {
-    const { reach, view, log } = this.#parts;
+    const { reach, view, log } = this.#deps;
     const { id } = member;
     const row = reach.open(id, (other) => view.memberOf(other) !== undefined);
     if (row === undefined) {
@@ -191,7 +190,7 @@ export class Peers {
     }
     const { leadership, repairs } = this;
     const shared = { keeper: this.#keeper, clocks: this.#clocks, leadership, repairs };
-    const peer = new Peer({ ...this.#parts, ...shared }, member, row);
+    const peer = new Peer({ ...this.#deps, ...shared }, member, row);
     this.#peers.set(id, peer);
     if (this.#keeper.damagedBytes > 0) this.#hints.lose(id);
     for (const [source, feed] of this.#feeds.entries()) reach.advance(row, source, feed.position);
@@ -202,7 +201,7 @@ export class Peers {
     const peer = this.#peers.get(id);
     peer?.stop();
     // What waited for it waits no more.
-    if (peer !== undefined) this.#parts.reach.giveUp(peer.row);
+    if (peer !== undefined) this.#deps.reach.giveUp(peer.row);
     this.#peers.delete(id);
     if (forGood) this.#hints.settle(id);
   }
@@ -210,16 +209,16 @@ export class Peers {
   #schedule(pauseMs: number): void {
     if (this.#stopped || !this.#publishing) return;
     this.#timer?.cancel();
-    this.#timer = this.#parts.timers.after(pauseMs, () => this.#turn());
+    this.#timer = this.#deps.timers.after(pauseMs, () => this.#turn());
   }
 
   #turn(): void {
     if (this.#stopped || !this.#publishing) return;
     const before = this.#position();
     const more = this.#distributor.pump();
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     // As if hints were lost: each peer is asked to compare itself.
-    if (this.#parts.reach.takeLate()) for (const id of this.#peers.keys()) this.#hints.lose(id);
+    if (this.#deps.reach.takeLate()) for (const id of this.#peers.keys()) this.#hints.lose(id);
     for (const { delivery } of this.#peers.values()) delivery.tick(nowMs);
     this.#clocks.tick(this.#living(true), this.#living(false));
     for (const peer of this.#peers.values()) peer.watch(nowMs);
@@ -227,7 +226,7 @@ export class Peers {
     this.repairs.tick(nowMs);
     this.purger.tick(nowMs);
     if (more) {
-      this.#parts.timers.soon(() => this.#turn());
+      this.#deps.timers.soon(() => this.#turn());
       return;
     }
     this.#schedule(this.#position() === before ? IDLE_MS : BUSY_MS);
@@ -239,7 +238,7 @@ export class Peers {
 
   /** Somebody waits for a change to be with other owners: looks at once. */
   #listen(): void {
-    const { reach } = this.#parts;
+    const { reach } = this.#deps;
     const { work } = reach;
     reach.whenNudged(work, () => {
       if (this.#stopped) return;
@@ -250,7 +249,7 @@ export class Peers {
 
   /** Waits until the peers that are there have everything, for at most so long. */
   async drain(drainMs: number): Promise<void> {
-    const { clock, timers } = this.#parts;
+    const { clock, timers } = this.#deps;
     const endMs = clock.monotonicMs() + drainMs;
     const busy = (): boolean =>
       [...this.#peers.values()].some(({ sender }) => sender.connected && !sender.idle);
@@ -273,6 +272,6 @@ export class Peers {
       if (this.#keeper.isKept) peer.sender.giveUp();
     }
     this.#keeper.close();
-    this.#parts.reach.nudge();
+    this.#deps.reach.nudge();
   }
 }

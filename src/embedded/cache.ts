@@ -51,7 +51,7 @@ import type { Seat } from './seat.js';
 import { type Read, Turn } from './turn.js';
 
 /** What a cache in process needs besides its memory. */
-export interface CacheParts {
+export interface CacheDeps {
   readonly store: Store;
   readonly seat: Seat;
   readonly clock: Clock;
@@ -73,14 +73,14 @@ export class Cache {
   readonly #seat: Seat;
   readonly #turn: Turn;
 
-  constructor(parts: CacheParts) {
-    this.#store = parts.store;
-    this.#seat = parts.seat;
+  constructor(deps: CacheDeps) {
+    this.#store = deps.store;
+    this.#seat = deps.seat;
     this.#turn = new Turn({
-      lane: parts.seat.lane,
-      clock: parts.clock,
-      grants: parts.store.constant('GRANTS_CLIENT'),
-      maxFrameBytes: parts.store.geometry.maxFrameBytes,
+      lane: deps.seat.lane,
+      clock: deps.clock,
+      grants: deps.store.constant('GRANTS_CLIENT'),
+      maxFrameBytes: deps.store.geometry.maxFrameBytes,
     });
   }
 

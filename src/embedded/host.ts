@@ -19,7 +19,7 @@ const SWEEP_PERIOD_MS = 100;
 const SWEEP_PERIODS = 300;
 
 /** What a host works with. */
-export interface HostParts {
+export interface HostDeps {
   readonly store: Store;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -39,14 +39,14 @@ export class Host implements Seat {
   #lastHolder = HOST;
   #closed = false;
 
-  constructor(parts: HostParts) {
-    this.#store = parts.store;
-    this.#clock = parts.clock;
-    this.#table = LaneTable.create(parts.store.lanes);
-    this.lane = parts.store.openLane(this.#table.claim(HOST) ?? 0);
+  constructor(deps: HostDeps) {
+    this.#store = deps.store;
+    this.#clock = deps.clock;
+    this.#table = LaneTable.create(deps.store.lanes);
+    this.lane = deps.store.openLane(this.#table.claim(HOST) ?? 0);
     const lines = Math.ceil(this.lane.sweepLines() / SWEEP_PERIODS);
     const sweep = (): void => this.#guard(() => this.lane.sweep(this.#clock.nowMs(), lines));
-    this.#sweep = parts.timers.every(SWEEP_PERIOD_MS, sweep).unref();
+    this.#sweep = deps.timers.every(SWEEP_PERIOD_MS, sweep).unref();
   }
 
   get closed(): boolean {

@@ -1,5 +1,5 @@
 import type { Clock } from '../base/clock.js';
-import { AnswerReader } from '../protocol/answerReader.js';
+import { ResponseReader } from '../protocol/answerReader.js';
 import { InternalError, ProtocolError, TooLargeError } from '../protocol/errors.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../protocol/request.js';
@@ -22,10 +22,10 @@ const CONNECTION = 0;
 const restCell = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 
 /** Reads what a verb's answer means. */
-export type Read<T> = (answer: AnswerReader) => T;
+export type Read<T> = (response: ResponseReader) => T;
 
 /** What turns are made with. */
-export interface TurnParts {
+export interface TurnDeps {
   readonly lane: StoreLane;
   readonly clock: Clock;
   /** What the requests may do, a bit for each verb. */
@@ -43,13 +43,13 @@ export class Turn {
   readonly #grants: number;
   readonly #maxFrameBytes: number;
   readonly #writer = new FrameWriter();
-  readonly #answer = new AnswerReader();
+  readonly #response = new ResponseReader();
 
-  constructor(parts: TurnParts) {
-    this.#lane = parts.lane;
-    this.#clock = parts.clock;
-    this.#grants = parts.grants;
-    this.#maxFrameBytes = parts.maxFrameBytes;
+  constructor(deps: TurnDeps) {
+    this.#lane = deps.lane;
+    this.#clock = deps.clock;
+    this.#grants = deps.grants;
+    this.#maxFrameBytes = deps.maxFrameBytes;
   }
 
   /** Runs one request and returns its answer as `read` sees it. */
@@ -58,9 +58,9 @@ export class Turn {
     this.#push();
     for (;;) {
       const result = this.#lane.execute(this.#clock.nowMs());
-      if (this.#nextMessage() && this.#answer.next()) {
+      if (this.#nextMessage() && this.#response.next()) {
         try {
-          return read(this.#answer);
+          return read(this.#response);
         } finally {
           if (result !== DONE) this.#drain(() => {});
         }
@@ -85,9 +85,9 @@ export class Turn {
         errors.push(error);
       }
     };
-    const take: Read<void> = (answer) =>
+    const take: Read<void> = (response) =>
       attempt(() => {
-        results[answer.id] = read(answer);
+        results[response.id] = read(response);
       });
     requests.forEach((request, id) => {
       attempt(() => this.#append({ ...request, id }));
@@ -123,7 +123,7 @@ export class Turn {
     for (;;) {
       const result = this.#lane.execute(this.#clock.nowMs());
       while (this.#nextMessage()) {
-        while (this.#answer.next()) take(this.#answer);
+        while (this.#response.next()) take(this.#response);
       }
       if (result === DONE) return;
       if (result === WAIT) rest();
@@ -133,7 +133,7 @@ export class Turn {
   #nextMessage(): boolean {
     const lane = this.#lane;
     if (!lane.next()) return false;
-    this.#answer.reset(lane.memory, lane.messageAt, lane.messageLength);
+    this.#response.reset(lane.memory, lane.messageAt, lane.messageLength);
     return true;
   }
 }

@@ -45,8 +45,8 @@ function isFamily(value: unknown): value is Family {
 }
 
 /** The families in an answer of another node; nothing when it makes no sense. */
-export function familiesIn(answer: unknown): readonly Family[] | undefined {
-  return Array.isArray(answer) && answer.every(isFamily) ? answer : undefined;
+export function familiesIn(response: unknown): readonly Family[] | undefined {
+  return Array.isArray(response) && response.every(isFamily) ? response : undefined;
 }
 
 function placeOf({ metricName = '', labels }: Sample): string {

@@ -12,7 +12,7 @@ import {
   type Tally,
   TIER_HISTOGRAM_AT,
 } from '../pipeline/counters.js';
-import { VERBS } from '../store/stats.js';
+import { COMMANDS } from '../store/stats.js';
 import { ofTheClocks } from './clockSamples.js';
 import { ofTheCluster } from './clusterSamples.js';
 import { type Family, histogram, many, one, type Sample } from './family.js';
@@ -23,8 +23,11 @@ const US_PER_S = 1e6;
 const MS_PER_S = 1000;
 
 function operations({ store }: Snapshot): Family {
-  const samples = Object.entries(store.verbs).flatMap(([verb, counts]) =>
-    Object.entries(counts).map(([outcome, value]) => ({ value, labels: { verb, outcome } })),
+  const samples = Object.entries(store.commands).flatMap(([command, counts]) =>
+    Object.entries(counts).map(([outcome, value]) => ({
+      value,
+      labels: { verb: command, outcome },
+    })),
   );
   const help = 'Operations by verb and outcome; a miss found the key absent, present or changed';
   return { name: 'orlop_operations_total', help, type: 'counter', samples };
@@ -145,9 +148,9 @@ function loopDelays(board: Board): Family {
 
 const DURATION = 'orlop_request_duration_seconds';
 
-function verbHistogram(tallies: readonly Tally[], verb: string, index: number): Sample[] {
+function commandHistogram(tallies: readonly Tally[], command: string, index: number): Sample[] {
   const start = HISTOGRAMS_AT + index * HISTOGRAM_WORDS;
-  return histogramAt(tallies, start, DURATION, { verb });
+  return histogramAt(tallies, start, DURATION, { verb: command });
 }
 
 /** The histogram that starts at a place of the tallies, all of them together. */
@@ -167,7 +170,7 @@ function histogramAt(
 
 function durations(board: Board): Family {
   const tallies = talliesOf(board);
-  const samples = VERBS.flatMap((verb, index) => verbHistogram(tallies, verb, index));
+  const samples = COMMANDS.flatMap((command, index) => commandHistogram(tallies, command, index));
   const help = 'From arrival to answer, of the requests in every 16th turn of the event loop';
   return { name: DURATION, help, type: 'histogram', samples };
 }

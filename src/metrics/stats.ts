@@ -28,7 +28,7 @@ export function statsDocument(sources: Sources): object {
       misses: store.misses,
       hitRatio: reads === 0 ? 0 : Number((store.hits / reads).toFixed(4)),
     },
-    operations: store.verbs,
+    operations: store.commands,
     memory: { ...store.memory, residentBytes: process.memoryUsage.rss() },
     arenas: arenas.map(({ items, itemBytes, memory }) => {
       return { items, bytes: itemBytes, usedBytes: memory.usedBytes };

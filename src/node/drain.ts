@@ -15,7 +15,7 @@ export interface Draining {
 }
 
 /** What a node ends with. */
-export interface DrainParts {
+export interface DrainDeps {
   readonly clock: Clock;
   readonly hosts: readonly (Draining | undefined)[];
   /** Brings to other nodes what was changed here. */
@@ -23,20 +23,20 @@ export interface DrainParts {
 }
 
 /** However long clients took, other nodes have this to get their answers ... */
-const ANSWERS_MS = 200;
+const RESPONSES_MS = 200;
 /** ... and this to get what was changed, but no more than clients have. */
 const CHANGES_MS = 1_000;
 
 /** Ends all service; clients have at most `drainMs`. */
 export async function drainNode(
-  { clock, hosts, peers }: DrainParts,
+  { clock, hosts, peers }: DrainDeps,
   drainMs: number,
 ): Promise<void> {
   const endMs = clock.monotonicMs() + drainMs;
   const leftMs = (leastMs: number): number =>
     Math.max(endMs - clock.monotonicMs(), Math.min(drainMs, leastMs));
   await Promise.all(hosts.map((host) => host?.drain(drainMs, 'clients')));
-  const answersMs = leftMs(ANSWERS_MS);
-  await Promise.all(hosts.map((host) => host?.drain(answersMs, 'all')));
+  const responsesMs = leftMs(RESPONSES_MS);
+  await Promise.all(hosts.map((host) => host?.drain(responsesMs, 'all')));
   await peers?.drain(leftMs(CHANGES_MS));
 }

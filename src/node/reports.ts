@@ -35,7 +35,7 @@ export class Reports {
   }
 
   /** Answers an inquiry that came by HTTP. */
-  async answer(inquiry: Inquiry): Promise<Report> {
+  async response(inquiry: Inquiry): Promise<Report> {
     if (inquiry.name === 'metrics') {
       const node = inquiry.scope && this.#sources.cluster;
       return metricsPage(await familiesOfAll(this.families(), node));

@@ -30,7 +30,7 @@ export interface SocketSource {
 }
 
 /** What the supervisor works with. */
-export interface SupervisorParts {
+export interface SupervisorDeps {
   readonly store: StoreHandle;
   readonly board: Board;
   readonly limits: Limits;
@@ -69,7 +69,7 @@ interface Thread {
 
 /** Supervises the I/O threads; see the top of this file. */
 export class Supervisor {
-  readonly #parts: SupervisorParts;
+  readonly #deps: SupervisorDeps;
   readonly #threads = new Map<number, Thread>();
   #starting = false;
   #stopping = false;
@@ -78,9 +78,9 @@ export class Supervisor {
   #pauseMs = FIRST_PAUSE_MS;
   #changed: (() => void)[] = [];
 
-  constructor(parts: SupervisorParts) {
-    this.#parts = parts;
-    const { cluster, peers } = parts;
+  constructor(deps: SupervisorDeps) {
+    this.#deps = deps;
+    const { cluster, peers } = deps;
     const keys = peers?.pass.keys;
     keys?.onChange(() => this.#tellAll({ kind: 'keys', keys: keys.all }));
     cluster.onConfiguration(() => this.#tellAll({ kind: 'cluster', news: newsOf(cluster, true) }));
@@ -106,14 +106,14 @@ export class Supervisor {
   }
 
   #spawn(lane: number): void {
-    const { store, board, limits, tokenDigest, dataLog } = this.#parts;
+    const { store, board, limits, tokenDigest, dataLog } = this.#deps;
     const log = dataLog && {
       signals: dataLog.signals.buffer,
       fsync: dataLog.fsync,
       secrets: dataLog.secrets,
       tier: dataLog.tier,
     };
-    const { peers: share } = this.#parts;
+    const { peers: share } = this.#deps;
     const peers = share && tellShare(share);
     const shared = { store, board: board.buffer, limits, tokenDigest, log, peers };
     const start: IoThreadStart = { ...shared, lane };
@@ -133,7 +133,7 @@ export class Supervisor {
 
   #receive(thread: Thread, message: FromIoThread): void {
     if (message.kind === 'ready') this.#ready(thread, message.descriptor);
-    else if (message.kind === 'ask') void this.#answer(thread, message.id, message.inquiry);
+    else if (message.kind === 'ask') void this.#response(thread, message.id, message.inquiry);
     else if (message.kind === 'failed') this.#failed(thread, message.reason, message.stack);
     else if (message.kind === 'drained') thread.drained = true;
     else void thread.worker.terminate();
@@ -142,15 +142,15 @@ export class Supervisor {
 
   #ready(thread: Thread, descriptor: Descriptor): void {
     thread.descriptor = descriptor;
-    this.#tell(thread, { kind: 'cluster', news: newsOf(this.#parts.cluster, true) });
+    this.#tell(thread, { kind: 'cluster', news: newsOf(this.#deps.cluster, true) });
     this.#pauseMs = FIRST_PAUSE_MS;
-    if (!this.#stopping) this.#parts.source.attach(descriptor);
-    this.#parts.log.debug({ lane: thread.lane }, 'an I/O thread serves');
+    if (!this.#stopping) this.#deps.source.attach(descriptor);
+    this.#deps.log.debug({ lane: thread.lane }, 'an I/O thread serves');
   }
 
-  async #answer(thread: Thread, id: number, inquiry: Inquiry): Promise<void> {
+  async #response(thread: Thread, id: number, inquiry: Inquiry): Promise<void> {
     try {
-      const report: Report = await this.#parts.report(inquiry);
+      const report: Report = await this.#deps.report(inquiry);
       this.#tell(thread, { kind: 'told', id, report });
     } catch (error) {
       this.#tell(thread, { kind: 'untold', id, reason: messageOf(error) });
@@ -172,13 +172,13 @@ export class Supervisor {
   }
 
   #report(thread: Thread, reason: string, stack: string | undefined): void {
-    const { log } = this.#parts;
+    const { log } = this.#deps;
     this.#reason = reason;
     log.error({ lane: thread.lane, reason, stack }, 'an I/O thread failed and is replaced');
   }
 
   #cutOff(thread: Thread): void {
-    if (thread.descriptor !== undefined) this.#parts.source.detach(thread.descriptor);
+    if (thread.descriptor !== undefined) this.#deps.source.detach(thread.descriptor);
     thread.descriptor = undefined;
   }
 
@@ -186,22 +186,22 @@ export class Supervisor {
     this.#cutOff(thread);
     this.#threads.delete(thread.lane);
     this.#settle(thread.lane);
-    this.#parts.takeOver(thread.lane);
+    this.#deps.takeOver(thread.lane);
     this.#notify();
     if (this.#stopping || this.#starting) return;
     const pauseMs = this.#pauseMs;
     this.#pauseMs = Math.min(MAX_PAUSE_MS, pauseMs * 2);
-    this.#parts.timers.after(pauseMs, () => {
+    this.#deps.timers.after(pauseMs, () => {
       if (!this.#stopping) this.#spawn(thread.lane);
     });
   }
 
   /** The connections that a dead thread could not count out any more. */
   #settle(lane: number): void {
-    const tally = this.#parts.board.tally(lane);
+    const tally = this.#deps.board.tally(lane);
     const opened = tally[FIGURE.opened] ?? 0;
     const left = opened - (tally[FIGURE.closed] ?? 0);
-    if (left > 0) this.#parts.board.release(left);
+    if (left > 0) this.#deps.board.release(left);
     tally[FIGURE.closed] = opened;
   }
 

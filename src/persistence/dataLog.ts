@@ -32,7 +32,7 @@ export interface LogNews {
 }
 
 /** What a data log works with. */
-export interface DataLogParts {
+export interface DataLogDeps {
   readonly folder: string;
   readonly fsync: Fsync;
   readonly fileBytes: number;
@@ -60,13 +60,13 @@ const THREAD_FILE = ['dist', 'workers', 'log.js'] as const;
 export class DataLog {
   readonly fsync: Fsync;
   readonly signals = Signals.create();
-  readonly #parts: DataLogParts;
+  readonly #deps: DataLogDeps;
   readonly #opened: OpenedLog;
   #thread: { readonly worker: Worker; readonly commands: MessagePort } | undefined;
   #store: Store | undefined;
   #compactor: Compactor | undefined;
   #jobs: Jobs | undefined;
-  readonly #questions = new Map<number, (answer: unknown) => void>();
+  readonly #questions = new Map<number, (response: unknown) => void>();
   #nextId = 1;
   /** The thread has ended. */
   #over = false;
@@ -76,32 +76,32 @@ export class DataLog {
   /** Settles when the thread has ended. */
   #ended: Promise<void> = Promise.resolve();
 
-  private constructor(parts: DataLogParts, opened: OpenedLog) {
-    this.#parts = parts;
+  private constructor(deps: DataLogDeps, opened: OpenedLog) {
+    this.#deps = deps;
     this.#opened = opened;
-    this.fsync = parts.fsync;
+    this.fsync = deps.fsync;
   }
 
   /** Opens the folder for this process. Throws `InputError`, and `LogDamage` for damage. */
-  static open(parts: DataLogParts): DataLog {
-    const opened = openFolder(parts, parts.folder);
-    const { folder, news } = parts;
+  static open(deps: DataLogDeps): DataLog {
+    const opened = openFolder(deps, deps.folder);
+    const { folder, news } = deps;
     if (opened.cut !== undefined) {
       news.warn({ folder, ...opened.cut }, 'cut off the torn tail of a log file');
     }
     for (const name of opened.removed) news.info({ folder, name }, 'removed a leftover file');
-    return new DataLog(parts, opened);
+    return new DataLog(deps, opened);
   }
 
   /** Where values are read from that only the disk has, if there is a tier. */
   get tier(): TierPlace | undefined {
-    const { tierBytes, folder } = this.#parts;
+    const { tierBytes, folder } = this.#deps;
     return tierBytes === undefined ? undefined : { folder };
   }
 
   /** The keys that the log is encrypted with, the first to write with; none when it is not. */
   get secrets(): readonly Uint8Array[] {
-    return (this.#parts.device.keys ?? NO_KEYS).secrets;
+    return (this.#deps.device.keys ?? NO_KEYS).secrets;
   }
 
   /** How much of the log is loaded, from 0 to 1. */
@@ -118,12 +118,12 @@ export class DataLog {
     jobs: Pick<Jobs, 'load'>,
     lanes: readonly number[],
   ): Promise<Recovered> {
-    const { folder, clock, timers, news } = this.#parts;
+    const { folder, clock, timers, news } = this.#deps;
     const recovered = await recover({
       opened: this.#opened,
       makeStore,
       lanes,
-      tier: this.#parts.tierBytes !== undefined,
+      tier: this.#deps.tierBytes !== undefined,
       load: (task) => jobs.load(task),
       clock,
       timers,
@@ -147,7 +147,7 @@ export class DataLog {
    * used by nobody else: one for jobs, and with a tier one for the log's thread.
    */
   async start(store: Store, { jobs, lane, tierLane }: LogHelp): Promise<void> {
-    const { folder, fsync, fileBytes } = this.#parts;
+    const { folder, fsync, fileBytes } = this.#deps;
     this.#jobs = jobs;
     this.#store = store;
     const { port1, port2 } = new MessageChannel();
@@ -178,8 +178,8 @@ export class DataLog {
       install: (change) => this.#ask((id) => ({ kind: 'install', id, change })),
     };
     const { staleUpTo } = this.#opened;
-    const parts = { ...this.#parts, signals, store, lane, jobs, log, staleUpTo };
-    this.#compactor = new Compactor(parts);
+    const deps = { ...this.#deps, signals, store, lane, jobs, log, staleUpTo };
+    this.#compactor = new Compactor(deps);
     this.#compactor.start();
   }
 
@@ -188,14 +188,14 @@ export class DataLog {
     const id = this.#nextId++;
     if (this.#over) return Promise.resolve(undefined as T);
     return new Promise((resolve) => {
-      this.#questions.set(id, resolve as (answer: unknown) => void);
+      this.#questions.set(id, resolve as (response: unknown) => void);
       this.#thread?.commands.postMessage(command(id));
       this.signals.nudge();
     });
   }
 
-  #answer(id: number, answer: unknown): void {
-    this.#questions.get(id)?.(answer);
+  #response(id: number, response: unknown): void {
+    this.#questions.get(id)?.(response);
     this.#questions.delete(id);
   }
 
@@ -207,13 +207,13 @@ export class DataLog {
         else this.#tell(message);
       });
       worker.on('error', (error) => {
-        reject(explained(error, this.#parts.folder));
+        reject(explained(error, this.#deps.folder));
         this.#fail(messageOf(error));
       });
       this.#ended = new Promise((ended) => {
         worker.on('exit', () => {
           this.#over = true;
-          for (const id of this.#questions.keys()) this.#answer(id, undefined);
+          for (const id of this.#questions.keys()) this.#response(id, undefined);
           ended();
         });
       });
@@ -221,9 +221,9 @@ export class DataLog {
   }
 
   #tell(message: FromLog): void {
-    const { news, folder } = this.#parts;
-    if (message.kind === 'divided') this.#answer(message.id, message.divided);
-    else if (message.kind === 'installed') this.#answer(message.id, message.done);
+    const { news, folder } = this.#deps;
+    if (message.kind === 'divided') this.#response(message.id, message.divided);
+    else if (message.kind === 'installed') this.#response(message.id, message.done);
     else if (message.kind === 'failed') this.#fail(message.reason);
     else if (message.kind === 'full') {
       const { reason } = message;
@@ -236,7 +236,7 @@ export class DataLog {
   }
 
   #fail(reason: string): void {
-    const { news, folder } = this.#parts;
+    const { news, folder } = this.#deps;
     this.#store?.refuseChanges(refusalIn(FAILED));
     this.signals.state = FAILED;
     const message = 'the log failed: no writes are taken until the node is started anew';

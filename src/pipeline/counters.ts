@@ -11,7 +11,7 @@
  * A tally has one writer and needs no atomics; a reader on another thread may see two of its
  * figures from different moments, never half of one (they are aligned words of eight bytes).
  */
-import { VERBS } from '../store/stats.js';
+import { COMMANDS } from '../store/stats.js';
 
 /** The node is not ready yet. */
 export const STARTING = 0;
@@ -75,7 +75,7 @@ export const HISTOGRAM_WORDS = LATENCY_BOUNDS_US.length + 2;
 export const HISTOGRAMS_AT = FIGURES.length;
 
 /** Where the histogram of reads from the tier starts, behind those of the verbs. */
-export const TIER_HISTOGRAM_AT = HISTOGRAMS_AT + VERBS.length * HISTOGRAM_WORDS;
+export const TIER_HISTOGRAM_AT = HISTOGRAMS_AT + COMMANDS.length * HISTOGRAM_WORDS;
 
 const TALLY_WORDS = TIER_HISTOGRAM_AT + HISTOGRAM_WORDS;
 /** Tallies start on cache lines of their own, so that threads do not slow each other down. */

@@ -24,26 +24,26 @@ import { mustWait, withoutChanges } from './answers.js';
 import type { Party } from './session.js';
 
 /** What a thread's durability works with. */
-export interface DurabilityParts {
+export interface DurabilityDeps {
   readonly signals: Signals;
   /** A party with so many bytes of answers waiting is not executed any further. */
   readonly maxWithheldBytes: number;
   /** Delivers a message; true when its party can take no more. */
-  readonly deliver: (party: Party, answers: Uint8Array, closeCode: number) => boolean;
+  readonly deliver: (party: Party, responses: Uint8Array, closeCode: number) => boolean;
   /** A party may be able to go on that could not because of its withheld answers. */
   readonly ease: (party: Party) => void;
 }
 
 interface Withheld {
   readonly party: Party;
-  readonly answers: Uint8Array;
+  readonly responses: Uint8Array;
   readonly closeCode: number;
   readonly ticket: number;
 }
 
 /** One thread's; see the top of this file. */
 export class Durability {
-  readonly #parts: DurabilityParts;
+  readonly #deps: DurabilityDeps;
   #withheld: Withheld[] = [];
   #ticket = 0;
   /** What `moved` was when was looked last at what is durable. */
@@ -52,8 +52,8 @@ export class Durability {
   #nudged: number | undefined;
   #watching = false;
 
-  constructor(parts: DurabilityParts) {
-    this.#parts = parts;
+  constructor(deps: DurabilityDeps) {
+    this.#deps = deps;
   }
 
   /** Whether no answers wait. */
@@ -63,27 +63,27 @@ export class Durability {
 
   /** A call of the core has ended; messages that come now are of its making. */
   executed(): void {
-    this.#ticket = this.#parts.signals.ticket();
+    this.#ticket = this.#deps.signals.ticket();
   }
 
   /**
    * Takes care of a message of answers, a view that holds only during the call. Returns whether the
    * party can take no more.
    */
-  pass(party: Party, answers: Uint8Array, closeCode: number): boolean {
+  pass(party: Party, responses: Uint8Array, closeCode: number): boolean {
     // Handing out takes longer than a sync when many connections are read in one turn.
-    if (!this.idle && this.#parts.signals.moved !== this.#looked) this.release();
-    if (party.withheldBytes === 0 && !mustWait(answers)) {
-      return this.#parts.deliver(party, answers, closeCode);
+    if (!this.idle && this.#deps.signals.moved !== this.#looked) this.release();
+    if (party.withheldBytes === 0 && !mustWait(responses)) {
+      return this.#deps.deliver(party, responses, closeCode);
     }
-    return this.#withhold(party, answers.slice(), closeCode);
+    return this.#withhold(party, responses.slice(), closeCode);
   }
 
-  #withhold(party: Party, answers: Uint8Array, closeCode: number): boolean {
-    const { signals, maxWithheldBytes } = this.#parts;
+  #withhold(party: Party, responses: Uint8Array, closeCode: number): boolean {
+    const { signals, maxWithheldBytes } = this.#deps;
     // A message without answers only closes; it still has its place behind the others.
-    party.withheldBytes += answers.length + 1;
-    this.#withheld.push({ party, answers, closeCode, ticket: this.#ticket });
+    party.withheldBytes += responses.length + 1;
+    this.#withheld.push({ party, responses, closeCode, ticket: this.#ticket });
     if (this.#nudged !== this.#ticket) {
       this.#nudged = this.#ticket;
       signals.nudge();
@@ -96,7 +96,7 @@ export class Durability {
   }
 
   #watch(): void {
-    const { signals } = this.#parts;
+    const { signals } = this.#deps;
     const { moved } = signals;
     this.release();
     if (this.idle) this.#watching = false;
@@ -105,26 +105,26 @@ export class Durability {
 
   /** Delivers what waits no longer. */
   release(): void {
-    const { signals } = this.#parts;
+    const { signals } = this.#deps;
     this.#looked = signals.moved;
     const { state } = signals;
     // What was taken is still written.
     const refusal = state === SHORT ? 0 : refusalIn(state);
     let released = 0;
-    for (const { party, answers, closeCode, ticket } of this.#withheld) {
+    for (const { party, responses, closeCode, ticket } of this.#withheld) {
       const durable = signals.isDurable(ticket);
       if (!durable && refusal === 0) break;
       released++;
-      party.withheldBytes -= answers.length + 1;
-      this.#deliver(party, durable ? answers : withoutChanges(answers, refusal), closeCode);
+      party.withheldBytes -= responses.length + 1;
+      this.#deliver(party, durable ? responses : withoutChanges(responses, refusal), closeCode);
     }
     if (released > 0) this.#withheld = this.#withheld.slice(released);
   }
 
-  #deliver(party: Party, answers: Uint8Array, closeCode: number): void {
+  #deliver(party: Party, responses: Uint8Array, closeCode: number): void {
     if (party.slot < 0) return;
-    if (this.#parts.deliver(party, answers, closeCode)) party.pause();
-    else if (party.paused && party.withheldBytes === 0) this.#parts.ease(party);
+    if (this.#deps.deliver(party, responses, closeCode)) party.pause();
+    else if (party.paused && party.withheldBytes === 0) this.#deps.ease(party);
   }
 }
 
@@ -137,7 +137,7 @@ export function durabilityOf(
   return new Durability({
     signals,
     maxWithheldBytes,
-    deliver: (party, answers, closeCode) => party.deliver(answers, closeCode),
+    deliver: (party, responses, closeCode) => party.deliver(responses, closeCode),
     ease: (party) => party.ease(),
   });
 }

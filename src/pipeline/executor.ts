@@ -73,7 +73,7 @@ export interface TierLink {
 }
 
 /** What the loop works with; all of it belongs to one thread. */
-export interface GatherParts {
+export interface GatherDeps {
   readonly lane: StoreLane;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -94,7 +94,7 @@ export interface GatherParts {
 /** One thread's loop; see the top of this file. */
 export class Gather {
   readonly #lane: StoreLane;
-  readonly #parts: GatherParts;
+  readonly #deps: GatherDeps;
   readonly #slots: (Party | undefined)[] = [];
   readonly #free: number[] = [];
   /** Those who left while the inbox was not empty; their slots are not free yet. */
@@ -114,13 +114,13 @@ export class Gather {
   admit: ((party: Party, frame: Uint8Array) => Uint8Array | undefined) | undefined;
   readonly #task = (): void => this.#turn();
 
-  constructor(parts: GatherParts) {
-    this.#parts = parts;
-    this.#durability = parts.log && durabilityOf(parts.log, parts.maxPipelinedBytes);
-    this.#lane = parts.lane;
-    this.#tier = parts.tier && this.#makeHandler(parts.tier);
-    this.#logWaker = parts.tier && parts.log && new LogWaker(parts.lane, parts.log.signals);
-    this.#claims = parts.peers && this.#makeClaims(parts.peers);
+  constructor(deps: GatherDeps) {
+    this.#deps = deps;
+    this.#durability = deps.log && durabilityOf(deps.log, deps.maxPipelinedBytes);
+    this.#lane = deps.lane;
+    this.#tier = deps.tier && this.#makeHandler(deps.tier);
+    this.#logWaker = deps.tier && deps.log && new LogWaker(deps.lane, deps.log.signals);
+    this.#claims = deps.peers && this.#makeClaims(deps.peers);
   }
 
   /** True when everything that was queued is executed and answered. */
@@ -183,8 +183,8 @@ export class Gather {
   }
 
   /** Delivers answers that do not come from the lane. */
-  answer(party: Party, answers: Uint8Array): void {
-    if (party.slot >= 0 && this.#hand(party, answers, 0)) party.pause();
+  response(party: Party, responses: Uint8Array): void {
+    if (party.slot >= 0 && this.#hand(party, responses, 0)) party.pause();
   }
 
   /** Takes a frame of whole requests, which is copied, to be executed when this turn ends. */
@@ -206,7 +206,7 @@ export class Gather {
       this.#run();
     } catch (error) {
       this.#failed = true;
-      this.#parts.onFailure(error);
+      this.#deps.onFailure(error);
     }
     this.#running = false;
   }
@@ -223,9 +223,9 @@ export class Gather {
   #schedule(): void {
     if (this.#scheduled || this.#failed) return;
     this.#scheduled = true;
-    this.#arrivalMs = this.#parts.clock.nowMs();
-    this.#parts.stopwatch.arm();
-    this.#parts.timers.soon(this.#task);
+    this.#arrivalMs = this.#deps.clock.nowMs();
+    this.#deps.stopwatch.arm();
+    this.#deps.timers.soon(this.#task);
   }
 
   #submitLater(party: Party, bytes: Uint8Array): void {
@@ -239,7 +239,7 @@ export class Gather {
     party.held = true;
     party.queue.push(bytes.slice(), this.#arrivalMs);
     this.#list(party);
-    if (party.queue.bytes > this.#parts.maxPipelinedBytes) party.overflow();
+    if (party.queue.bytes > this.#deps.maxPipelinedBytes) party.overflow();
   }
 
   #list(party: Party): void {
@@ -260,7 +260,7 @@ export class Gather {
   }
 
   #makeClaims({ reach, view }: PeersLink): Claims {
-    const { clock, timers, maxPipelinedBytes, lane } = this.#parts;
+    const { clock, timers, maxPipelinedBytes, lane } = this.#deps;
     const arenas = lane.parts.length;
     return new Claims({
       reach,
@@ -270,13 +270,13 @@ export class Gather {
       maxWithheldBytes: maxPipelinedBytes,
       sources: lane.parts.map((_, arena) => lane.index * arenas + arena),
       heads: () => lane.parts.map(({ feedHead }) => feedHead),
-      deliver: (party, answers, closeCode) => this.#confirm(party, answers, closeCode),
+      deliver: (party, responses, closeCode) => this.#confirm(party, responses, closeCode),
       ease: (party) => party.ease(),
     });
   }
 
   #makeHandler({ reader, grants }: TierLink): TierHandler {
-    const { clock, tally } = this.#parts;
+    const { clock, tally } = this.#deps;
     return new TierHandler({
       reader,
       clock,
@@ -284,8 +284,8 @@ export class Gather {
       grants,
       partyAt: (slot) => this.#slots[slot],
       join: (party) => this.join(party),
-      deliver: (party, answers) => {
-        if (this.#hand(party, answers, 0)) party.pause();
+      deliver: (party, responses) => {
+        if (this.#hand(party, responses, 0)) party.pause();
       },
       submit: (party, frame) => this.submit(party, frame),
       resume: (party) => this.resume(party),
@@ -294,23 +294,23 @@ export class Gather {
   }
 
   /** Delivers a message, or keeps it until it may be; true when its party can take no more. */
-  #hand(party: Party, answers: Uint8Array, closeCode: number): boolean {
+  #hand(party: Party, responses: Uint8Array, closeCode: number): boolean {
     const claims = this.#claims;
     if (claims !== undefined && (party.claims !== undefined || party.owedBytes > 0)) {
-      return claims.pass(party, answers, closeCode);
+      return claims.pass(party, responses, closeCode);
     }
-    return this.#confirm(party, answers, closeCode);
+    return this.#confirm(party, responses, closeCode);
   }
 
-  #confirm(party: Party, answers: Uint8Array, closeCode: number): boolean {
+  #confirm(party: Party, responses: Uint8Array, closeCode: number): boolean {
     const durability = this.#durability;
-    if (durability === undefined) return party.deliver(answers, closeCode);
-    return durability.pass(party, answers, closeCode);
+    if (durability === undefined) return party.deliver(responses, closeCode);
+    return durability.pass(party, responses, closeCode);
   }
 
   #run(): void {
     if (this.#tier?.full) return;
-    const { clock, tally, stopwatch } = this.#parts;
+    const { clock, tally, stopwatch } = this.#deps;
     addTo(tally, FIGURE.turns);
     for (let round = 0; round < ROUNDS_PER_TURN; round++) {
       this.#nowMs = clock.nowMs();
@@ -327,7 +327,7 @@ export class Gather {
       if (result !== WAIT) continue;
       addTo(tally, FIGURE.waits);
       // It may be the feed that is full.
-      this.#parts.log?.signals.nudge();
+      this.#deps.log?.signals.nudge();
       return;
     }
     stopwatch.stop();
@@ -342,8 +342,8 @@ export class Gather {
     while (lane.next()) {
       const party = this.#slots[lane.messageConnection];
       if (party === undefined) continue;
-      const answers = new Uint8Array(lane.buffer, lane.messageAt, lane.messageLength);
-      if (!this.#hand(party, answers, lane.closeCode)) continue;
+      const responses = new Uint8Array(lane.buffer, lane.messageAt, lane.messageLength);
+      if (!this.#hand(party, responses, lane.closeCode)) continue;
       party.pause();
       choked = true;
     }
@@ -352,8 +352,8 @@ export class Gather {
 
   /** Moves everything not yet executed from the inbox to the queues of its senders, in order. */
   #takeBack(): void {
-    this.#parts.stopwatch.cancel();
-    const taken = this.#lane.takeRest(this.#parts.clock.nowMs());
+    this.#deps.stopwatch.cancel();
+    const taken = this.#lane.takeRest(this.#deps.clock.nowMs());
     const served = this.#slots[taken[0]?.connection ?? -1];
     const waiting = new Set<Party>();
     // What already waits in a queue came after what was in the inbox.

@@ -6,7 +6,7 @@
  */
 
 import type { Clock } from '../base/clock.js';
-import { VERBS, type Verb } from '../store/stats.js';
+import { COMMANDS, type Command } from '../store/stats.js';
 import type { Store } from '../store/store.js';
 import type { StoreLane } from '../store/storeLane.js';
 import { HISTOGRAM_WORDS, HISTOGRAMS_AT, noteLatency, type Tally } from './counters.js';
@@ -17,7 +17,7 @@ const WATCHED_TURNS = 16;
 const OUTCOMES = ['OK', 'MISS', 'ERROR'] as const;
 
 /** Tells how many requests of each verb a lane has executed; the order is that of `VERBS`. */
-export type VerbTotals = (into: Float64Array) => void;
+export type CommandTotals = (into: Float64Array) => void;
 
 /** A word that counts, and the memory it is in. */
 interface Place {
@@ -26,42 +26,42 @@ interface Place {
 }
 
 /** Reads the counters of a lane: the low halves, whose differences are right for 2^32 requests. */
-export function verbTotals(store: Store, lane: StoreLane): VerbTotals {
+export function commandTotals(store: Store, lane: StoreLane): CommandTotals {
   const blocks = lane.parts.map(({ memory, countersAt }) => ({
     words: new Uint32Array(memory.buffer),
     at: countersAt >>> 2,
   }));
-  const placesOf = (verb: Verb): Place[] => {
-    const counters = OUTCOMES.map((outcome) => `COUNTER_${verb.toUpperCase()}_${outcome}`);
+  const placesOf = (command: Command): Place[] => {
+    const counters = OUTCOMES.map((outcome) => `COUNTER_${command.toUpperCase()}_${outcome}`);
     const offsets = counters.map((name) => 2 * store.constant(name));
     // A clear goes through every arena, and the first counts it.
-    const counting = verb === 'clear' ? blocks.slice(0, 1) : blocks;
+    const counting = command === 'clear' ? blocks.slice(0, 1) : blocks;
     return counting.flatMap(({ words, at }) =>
       offsets.map((offset) => ({ words, at: at + offset })),
     );
   };
-  const places = VERBS.map(placesOf);
+  const places = COMMANDS.map(placesOf);
   return (into) => {
-    for (let verb = 0; verb < places.length; verb++) {
+    for (let command = 0; command < places.length; command++) {
       let sum = 0;
-      for (const { words, at } of places[verb] ?? []) sum += words[at] ?? 0;
-      into[verb] = sum;
+      for (const { words, at } of places[command] ?? []) sum += words[at] ?? 0;
+      into[command] = sum;
     }
   };
 }
 
 /** Watches one turn in `WATCHED_TURNS`; see the top of this file. */
 export class Stopwatch {
-  readonly #totals: VerbTotals;
+  readonly #totals: CommandTotals;
   readonly #tally: Tally;
   readonly #clock: Clock;
-  readonly #before = new Float64Array(VERBS.length);
-  readonly #after = new Float64Array(VERBS.length);
+  readonly #before = new Float64Array(COMMANDS.length);
+  readonly #after = new Float64Array(COMMANDS.length);
   #countdown = 1;
   #startMs = 0;
   #armed = false;
 
-  constructor(totals: VerbTotals, tally: Tally, clock: Clock) {
+  constructor(totals: CommandTotals, tally: Tally, clock: Clock) {
     this.#totals = totals;
     this.#tally = tally;
     this.#clock = clock;
@@ -87,10 +87,10 @@ export class Stopwatch {
     this.#armed = false;
     const tookUs = (this.#clock.monotonicMs() - this.#startMs) * 1000;
     this.#totals(this.#after);
-    for (let verb = 0; verb < VERBS.length; verb++) {
-      const count = ((this.#after[verb] ?? 0) - (this.#before[verb] ?? 0)) >>> 0;
+    for (let command = 0; command < COMMANDS.length; command++) {
+      const count = ((this.#after[command] ?? 0) - (this.#before[command] ?? 0)) >>> 0;
       if (count === 0) continue;
-      noteLatency(this.#tally, HISTOGRAMS_AT + verb * HISTOGRAM_WORDS, tookUs, count);
+      noteLatency(this.#tally, HISTOGRAMS_AT + command * HISTOGRAM_WORDS, tookUs, count);
     }
   }
 }

@@ -1,15 +1,15 @@
-import { AnswerReader } from '../protocol/answerReader.js';
+import { ResponseReader } from '../protocol/answerReader.js';
 import { ID_AT } from '../protocol/wire.js';
 import { Party } from './session.js';
 
 /** Called once: with an answer, which holds during the call, or with nothing. */
-export type Settle = (answer: AnswerReader | undefined) => void;
+export type Settle = (response: ResponseReader | undefined) => void;
 
 /** The node itself, where it reads or repairs what it owns for one of its own questions. */
 export class Inquirer extends Party {
   override readonly isNode = true;
   readonly #settles = new Map<number, Settle>();
-  readonly #reader = new AnswerReader();
+  readonly #reader = new ResponseReader();
   #nextId = 1;
 
   constructor(grants: number) {
@@ -27,10 +27,10 @@ export class Inquirer extends Party {
     return frame;
   }
 
-  override deliver(answers: Uint8Array): boolean {
+  override deliver(responses: Uint8Array): boolean {
     const reader = this.#reader;
     // Whoever is told may ask the next thing at once, and what is read here must stay.
-    reader.reset(answers.slice());
+    reader.reset(responses.slice());
     while (reader.next()) {
       const settle = this.#settles.get(reader.id);
       this.#settles.delete(reader.id);

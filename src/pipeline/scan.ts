@@ -3,7 +3,7 @@
  * of this node or of another one.
  */
 import type { Timers } from '../base/timers.js';
-import type { AnswerReader } from '../protocol/answerReader.js';
+import type { ResponseReader } from '../protocol/answerReader.js';
 import { u64Of } from '../protocol/bytes.js';
 import { requestFrame } from '../protocol/request.js';
 import { STATUS } from '../protocol/status.js';
@@ -57,10 +57,10 @@ function pageRequest(cursor: bigint, limit: number): Uint8Array {
   return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit });
 }
 
-function readPage(answer: AnswerReader | undefined): Page | undefined {
-  const cursor = answer?.cursor();
-  if (answer?.status !== STATUS.OK || cursor === undefined) return undefined;
-  return { cursor, body: answer.bytes.slice(answer.bodyAt, answer.bodyEnd) };
+function readPage(response: ResponseReader | undefined): Page | undefined {
+  const cursor = response?.cursor();
+  if (response?.status !== STATUS.OK || cursor === undefined) return undefined;
+  return { cursor, body: response.bytes.slice(response.bodyAt, response.bodyEnd) };
 }
 
 /** Goes through a store; never throws. */
@@ -71,8 +71,8 @@ export function walk(order: Walk): void {
       done(false, cursor);
       return;
     }
-    ask(pageRequest(cursor, pageKeys), (answer) => {
-      const page = readPage(answer);
+    ask(pageRequest(cursor, pageKeys), (response) => {
+      const page = readPage(response);
       if (page === undefined) {
         timers.soon(() => step(cursor, tries + 1));
         return;

@@ -57,7 +57,7 @@ export abstract class Party {
    * Takes one message of answers, a view of the shared memory that holds only during the call.
    * True when it can take no further ones for now.
    */
-  abstract deliver(answers: Uint8Array, closeCode: number): boolean;
+  abstract deliver(responses: Uint8Array, closeCode: number): boolean;
 
   /** Nothing of it waits for the disk any more: it may go on, if that was why it was paused. */
   abstract ease(): void;

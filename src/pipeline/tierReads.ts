@@ -23,18 +23,18 @@ import type { Clock } from '../base/clock.js';
 import { codeOf } from '../base/errors.js';
 import { PlaceFrame } from '../persistence/tier/placeFrame.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
-import { encodeAnswer } from '../protocol/answer.js';
+import { encodeResponse } from '../protocol/answer.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { STATUS } from '../protocol/status.js';
 import {
-  ANSWER_HAS_VALUE,
-  ANSWER_TTL,
-  ANSWER_VERSION,
   FLAG_PEEK,
   FLAG_VERSION,
   FLAG_WITH_META,
   OP_MERGE,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_TTL,
+  RESPONSE_VERSION,
 } from '../protocol/wire.js';
 import type { Lane } from '../store/lane.js';
 import { takeWants, type Want } from '../store/pendingReads.js';
@@ -54,7 +54,7 @@ const PASSING: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE', 'ENOMEM', 'EAG
 const KEEP_BYTES = 64 * 1024;
 
 /** What a handler works with. */
-export interface TierHandlerParts {
+export interface TierHandlerDeps {
   readonly reader: Pick<RecordReader, 'read'>;
   readonly clock: Clock;
   readonly tally: Tally;
@@ -64,7 +64,7 @@ export interface TierHandlerParts {
   /** Gives a party a slot. */
   readonly join: (party: Party) => void;
   /** Delivers answers. */
-  readonly deliver: (party: Party, answers: Uint8Array) => void;
+  readonly deliver: (party: Party, responses: Uint8Array) => void;
   /** Takes a frame to be executed. */
   readonly submit: (party: Party, frame: Uint8Array) => void;
   /** Lets a paused party go on. */
@@ -105,20 +105,20 @@ interface Retrieval {
 
 /** One thread's; see the top of this file. */
 export class TierHandler {
-  readonly #parts: TierHandlerParts;
+  readonly #deps: TierHandlerDeps;
   readonly #porter: Porter;
   readonly #frame = new PlaceFrame();
-  readonly #answer = new FrameWriter();
+  readonly #response = new FrameWriter();
   /** By what they want. */
   #retrievals = new Map<string, Retrieval>();
   #queue: Retrieval[] = [];
   #reading = 0;
   #waiting = 0;
 
-  constructor(parts: TierHandlerParts) {
-    this.#parts = parts;
-    this.#porter = new Porter(parts.grants);
-    parts.join(this.#porter);
+  constructor(deps: TierHandlerDeps) {
+    this.#deps = deps;
+    this.#porter = new Porter(deps.grants);
+    deps.join(this.#porter);
   }
 
   /** Whether nobody waits. */
@@ -150,7 +150,7 @@ export class TierHandler {
   }
 
   #take(want: Want): boolean {
-    const party = this.#parts.partyAt(want.connection);
+    const party = this.#deps.partyAt(want.connection);
     if (party === undefined) return false;
     this.#seek({ party, want });
     party.soughtBytes += weightOf(want);
@@ -177,7 +177,7 @@ export class TierHandler {
   }
 
   async #run(retrieval: Retrieval): Promise<void> {
-    const { reader, clock, tally } = this.#parts;
+    const { reader, clock, tally } = this.#deps;
     const { file, offset, version, length } = retrieval.want;
     const sought = { file, offset, version, length, key: retrieval.key };
     this.#reading++;
@@ -205,12 +205,12 @@ export class TierHandler {
 
   /** Answers with a value, and puts it back. */
   #found({ want, key, seekers }: Retrieval, value: Uint8Array): true {
-    const { deliver, submit, clock, tally } = this.#parts;
+    const { deliver, submit, clock, tally } = this.#deps;
     for (const { party, want: asked } of seekers) {
       if (asked.held || party.slot < 0) continue;
-      encodeHit(this.#answer, asked, value, clock.nowMs());
-      deliver(party, this.#answer.frame());
-      this.#answer.clear(KEEP_BYTES);
+      encodeHit(this.#response, asked, value, clock.nowMs());
+      deliver(party, this.#response.frame());
+      this.#response.clear(KEEP_BYTES);
     }
     addTo(tally, FIGURE.tierFound, seekers.length);
     if (seekers.every(isPeek)) return true;
@@ -223,7 +223,7 @@ export class TierHandler {
 
   /** Drops what can't be read, and lets those who wanted it ask once more. */
   #lost({ want, key, seekers }: Retrieval): void {
-    const { submit, tally } = this.#parts;
+    const { submit, tally } = this.#deps;
     addTo(tally, FIGURE.tierLost);
     const frame = this.#frame;
     frame.clear();
@@ -236,21 +236,21 @@ export class TierHandler {
 
   /** Refuses those who wanted it; a request that is held has not run, and does not any more. */
   #failed({ seekers }: Retrieval): void {
-    const { deliver, tally } = this.#parts;
+    const { deliver, tally } = this.#deps;
     addTo(tally, FIGURE.tierFailed);
     for (const { party, want } of seekers) {
       // One that is not in the queue is about to be executed, and will ask again.
       if (party.slot < 0 || (want.held && !party.queue.remove(want.request))) continue;
       const { id, opcode } = readRequest(want);
-      encodeAnswer(this.#answer, { id, opcode, status: STATUS.INTERNAL });
-      deliver(party, this.#answer.frame());
-      this.#answer.clear(KEEP_BYTES);
+      encodeResponse(this.#response, { id, opcode, status: STATUS.INTERNAL });
+      deliver(party, this.#response.frame());
+      this.#response.clear(KEEP_BYTES);
     }
   }
 
   /** Those who wanted it wait for one value less. */
   #release({ seekers }: Retrieval): void {
-    const { resume, poke } = this.#parts;
+    const { resume, poke } = this.#deps;
     const wasFull = this.full;
     for (const { party, want } of seekers) {
       this.#waiting--;
@@ -285,12 +285,12 @@ function encodeHit(writer: FrameWriter, want: Want, value: Uint8Array, nowMs: nu
   const { version, expiryMs, kind } = want;
   const { id, opcode, flags } = readRequest(want);
   const withMeta = (flags & FLAG_WITH_META) !== 0;
-  const meta = withMeta ? ANSWER_VERSION | (expiryMs === 0 ? 0 : ANSWER_TTL) : 0;
-  encodeAnswer(writer, {
+  const meta = withMeta ? RESPONSE_VERSION | (expiryMs === 0 ? 0 : RESPONSE_TTL) : 0;
+  encodeResponse(writer, {
     id,
     status: STATUS.OK,
     opcode,
-    flags: ANSWER_HAS_VALUE | meta,
+    flags: RESPONSE_HAS_VALUE | meta,
     encoding: kind,
     version,
     ttlMs: Math.max(0, expiryMs - nowMs),

@@ -6,18 +6,18 @@
 import { copyBytes } from './bytes.js';
 import { ProtocolError } from './errors.js';
 import {
-  ANSWER_CURSOR,
-  ANSWER_ENCODING_AT,
-  ANSWER_FIELD_FLAGS,
-  ANSWER_FLAGS_AT,
-  ANSWER_HAS_VALUE,
-  ANSWER_HEADER_BYTES,
-  ANSWER_OPCODE_AT,
-  ANSWER_STATUS_AT,
-  ANSWER_TTL,
-  ANSWER_VERSION,
   FIELD_BYTES,
   ID_AT,
+  RESPONSE_CURSOR,
+  RESPONSE_ENCODING_AT,
+  RESPONSE_FIELD_FLAGS,
+  RESPONSE_FLAGS_AT,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_HEADER_BYTES,
+  RESPONSE_OPCODE_AT,
+  RESPONSE_STATUS_AT,
+  RESPONSE_TTL,
+  RESPONSE_VERSION,
 } from './wire.js';
 
 const TWO_32 = 2 ** 32;
@@ -28,7 +28,7 @@ function countFields(flags: number): number {
 }
 
 /** Steps over the answers of messages. */
-export class AnswerReader {
+export class ResponseReader {
   /** The bytes that `bodyAt` and `bodyEnd` count in. */
   bytes: Uint8Array = NOTHING;
   id = 0;
@@ -69,15 +69,15 @@ export class AnswerReader {
     this.at = at;
     const view = this.#view;
     const left = this.#end - at;
-    const size = left >= ANSWER_HEADER_BYTES ? view.getUint32(at, true) : 0;
-    if (size < ANSWER_HEADER_BYTES || size > left) this.#refuse(size, left);
+    const size = left >= RESPONSE_HEADER_BYTES ? view.getUint32(at, true) : 0;
+    if (size < RESPONSE_HEADER_BYTES || size > left) this.#refuse(size, left);
     this.id = view.getUint32(at + ID_AT, true);
-    this.status = view.getUint8(at + ANSWER_STATUS_AT);
-    this.flags = view.getUint8(at + ANSWER_FLAGS_AT);
-    this.encoding = view.getUint8(at + ANSWER_ENCODING_AT);
-    this.opcode = view.getUint8(at + ANSWER_OPCODE_AT);
-    this.#fieldsAt = at + ANSWER_HEADER_BYTES;
-    this.bodyAt = this.#fieldsAt + FIELD_BYTES * countFields(this.flags & ANSWER_FIELD_FLAGS);
+    this.status = view.getUint8(at + RESPONSE_STATUS_AT);
+    this.flags = view.getUint8(at + RESPONSE_FLAGS_AT);
+    this.encoding = view.getUint8(at + RESPONSE_ENCODING_AT);
+    this.opcode = view.getUint8(at + RESPONSE_OPCODE_AT);
+    this.#fieldsAt = at + RESPONSE_HEADER_BYTES;
+    this.bodyAt = this.#fieldsAt + FIELD_BYTES * countFields(this.flags & RESPONSE_FIELD_FLAGS);
     this.bodyEnd = at + size;
     if (this.bodyAt > this.bodyEnd) this.#refuse(size, left);
     this.#next = this.bodyEnd;
@@ -96,26 +96,26 @@ export class AnswerReader {
 
   /** The body is a value, though perhaps an empty one. */
   get hasValue(): boolean {
-    return (this.flags & ANSWER_HAS_VALUE) !== 0;
+    return (this.flags & RESPONSE_HAS_VALUE) !== 0;
   }
 
   /** The item's version, if the answer tells it. */
   version(): bigint | undefined {
-    if ((this.flags & ANSWER_VERSION) === 0) return undefined;
+    if ((this.flags & RESPONSE_VERSION) === 0) return undefined;
     return this.#view.getBigUint64(this.#fieldsAt, true);
   }
 
   /** The remaining time to live in milliseconds; nothing when the item does not expire. */
   ttlMs(): number | undefined {
-    if ((this.flags & ANSWER_TTL) === 0) return undefined;
-    const at = this.#fieldsAt + FIELD_BYTES * (this.flags & ANSWER_VERSION);
+    if ((this.flags & RESPONSE_TTL) === 0) return undefined;
+    const at = this.#fieldsAt + FIELD_BYTES * (this.flags & RESPONSE_VERSION);
     return this.#view.getUint32(at, true) + this.#view.getUint32(at + 4, true) * TWO_32;
   }
 
   /** Where a scan goes on, 0 when it is done; nothing in other answers. */
   cursor(): bigint | undefined {
-    if ((this.flags & ANSWER_CURSOR) === 0) return undefined;
-    const before = countFields(this.flags & (ANSWER_VERSION | ANSWER_TTL));
+    if ((this.flags & RESPONSE_CURSOR) === 0) return undefined;
+    const before = countFields(this.flags & (RESPONSE_VERSION | RESPONSE_TTL));
     return this.#view.getBigUint64(this.#fieldsAt + FIELD_BYTES * before, true);
   }
 

@@ -1,5 +1,5 @@
 /** What has to be known of requests and answers on their way from node to node. */
-import type { AnswerReader } from './answerReader.js';
+import type { ResponseReader } from './answerReader.js';
 import {
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
@@ -32,8 +32,8 @@ export function isRouted(opcode: number): boolean {
 }
 
 /** A copy of the answer that a reader stands at, under another id. */
-export function answerUnder(id: number, answer: AnswerReader): Uint8Array {
-  const bytes = answer.bytes.slice(answer.at, answer.bodyEnd);
+export function responseUnder(id: number, response: ResponseReader): Uint8Array {
+  const bytes = response.bytes.slice(response.at, response.bodyEnd);
   new DataView(bytes.buffer).setUint32(ID_AT, id, true);
   return bytes;
 }

@@ -2,7 +2,7 @@
  * Answers as results: each function reads the current answer of a reader as the result of its verb,
  * or throws the error that the answer stands for.
  */
-import type { AnswerReader } from './answerReader.js';
+import type { ResponseReader } from './answerReader.js';
 import { errorOfStatus, ProtocolError, UnsafeIntegerError } from './errors.js';
 import { decodeRawScanPage, decodeScanPage } from './scanPage.js';
 import { STATUS } from './status.js';
@@ -12,23 +12,23 @@ import type { DelResult, Meta, Refusal, SetResult } from './verbs.js';
 
 const { OK, NOT_FOUND, EXISTS, VERSION_MISMATCH } = STATUS;
 
-function bodyValue(answer: AnswerReader): unknown {
-  if (!answer.hasValue) return undefined;
-  return decodeValue(answer.bytes, answer.bodyAt, answer.bodyEnd, answer.encoding);
+function bodyValue(response: ResponseReader): unknown {
+  if (!response.hasValue) return undefined;
+  return decodeValue(response.bytes, response.bodyAt, response.bodyEnd, response.encoding);
 }
 
 /** The value, or undefined for a miss. */
-export function readGet(answer: AnswerReader): unknown {
-  if (answer.status === OK) return bodyValue(answer);
-  if (answer.status === NOT_FOUND) return undefined;
-  throw errorOfStatus(answer.status);
+export function readGet(response: ResponseReader): unknown {
+  if (response.status === OK) return bodyValue(response);
+  if (response.status === NOT_FOUND) return undefined;
+  throw errorOfStatus(response.status);
 }
 
 /** The value with its version and remaining time to live, or undefined for a miss. */
-export function readGetWithMeta(answer: AnswerReader): Meta<unknown> | undefined {
-  if (answer.status === NOT_FOUND) return undefined;
-  if (answer.status !== OK) throw errorOfStatus(answer.status);
-  return { value: bodyValue(answer), version: answer.version() ?? 0n, ttlMs: answer.ttlMs() };
+export function readGetWithMeta(response: ResponseReader): Meta<unknown> | undefined {
+  if (response.status === NOT_FOUND) return undefined;
+  if (response.status !== OK) throw errorOfStatus(response.status);
+  return { value: bodyValue(response), version: response.version() ?? 0n, ttlMs: response.ttlMs() };
 }
 
 function refusalOf(status: number): Refusal | undefined {
@@ -40,46 +40,46 @@ function refusalOf(status: number): Refusal | undefined {
 }
 
 /** Whether a conditional change happened. */
-export function readDone(answer: AnswerReader): boolean {
-  return refusalOf(answer.status) === undefined;
+export function readDone(response: ResponseReader): boolean {
+  return refusalOf(response.status) === undefined;
 }
 
 /** What a set did. */
-export function readSetWithMeta(answer: AnswerReader): SetResult<unknown> {
-  const refusal = refusalOf(answer.status);
+export function readSetWithMeta(response: ResponseReader): SetResult<unknown> {
+  const refusal = refusalOf(response.status);
   return {
     stored: refusal === undefined,
     refusal,
-    version: answer.version(),
-    ttlMs: answer.ttlMs(),
-    old: bodyValue(answer),
+    version: response.version(),
+    ttlMs: response.ttlMs(),
+    old: bodyValue(response),
   };
 }
 
 /** What a removal did. */
-export function readDelWithMeta(answer: AnswerReader): DelResult<unknown> {
-  const refusal = refusalOf(answer.status);
-  if (refusal === 'exists') throw errorOfStatus(answer.status);
+export function readDelWithMeta(response: ResponseReader): DelResult<unknown> {
+  const refusal = refusalOf(response.status);
+  if (refusal === 'exists') throw errorOfStatus(response.status);
   return {
     deleted: refusal === undefined,
     refusal,
-    version: answer.version(),
-    old: bodyValue(answer),
+    version: response.version(),
+    old: bodyValue(response),
   };
 }
 
 /** A counter as a bigint, or undefined when it had to be present and was not. */
-export function readBigCounter(answer: AnswerReader): bigint | undefined {
-  if (answer.status === NOT_FOUND) return undefined;
-  if (answer.status !== OK) throw errorOfStatus(answer.status);
-  const text = readText(answer.bytes, answer.bodyAt, answer.bodyEnd);
+export function readBigCounter(response: ResponseReader): bigint | undefined {
+  if (response.status === NOT_FOUND) return undefined;
+  if (response.status !== OK) throw errorOfStatus(response.status);
+  const text = readText(response.bytes, response.bodyAt, response.bodyEnd);
   if (!/^-?\d+$/.test(text)) throw new ProtocolError('the node answered a counter with no number');
   return BigInt(text);
 }
 
 /** Like `readBigCounter`, as a number. Throws `UnsafeIntegerError` when a number cannot hold it. */
-export function readCounter(answer: AnswerReader): number | undefined {
-  const value = readBigCounter(answer);
+export function readCounter(response: ResponseReader): number | undefined {
+  const value = readBigCounter(response);
   if (value === undefined) return undefined;
   const number = Number(value);
   if (!Number.isSafeInteger(number)) throw new UnsafeIntegerError(value);
@@ -93,28 +93,28 @@ export interface ScanPage<K> {
 }
 
 function scanPage<K>(
-  answer: AnswerReader,
+  response: ResponseReader,
   decode: (bytes: Uint8Array, at: number, end: number) => K[],
 ): ScanPage<K> {
-  if (answer.status !== OK) throw errorOfStatus(answer.status);
-  const keys = decode(answer.bytes, answer.bodyAt, answer.bodyEnd);
-  const cursor = answer.cursor();
+  if (response.status !== OK) throw errorOfStatus(response.status);
+  const keys = decode(response.bytes, response.bodyAt, response.bodyEnd);
+  const cursor = response.cursor();
   // Without one, a scan would seem to be done.
   if (cursor === undefined) throw new ProtocolError('the node answered a scan without a cursor');
   return { keys, cursor };
 }
 
 /** A page of keys as text. */
-export function readScanPage(answer: AnswerReader): ScanPage<string> {
-  return scanPage(answer, decodeScanPage);
+export function readScanPage(response: ResponseReader): ScanPage<string> {
+  return scanPage(response, decodeScanPage);
 }
 
 /** A page of keys as bytes. */
-export function readRawScanPage(answer: AnswerReader): ScanPage<Uint8Array> {
-  return scanPage(answer, decodeRawScanPage);
+export function readRawScanPage(response: ResponseReader): ScanPage<Uint8Array> {
+  return scanPage(response, decodeRawScanPage);
 }
 
 /** Nothing, or the error of an answer that is not OK. */
-export function readNothing(answer: AnswerReader): void {
-  if (answer.status !== OK) throw errorOfStatus(answer.status);
+export function readNothing(response: ResponseReader): void {
+  if (response.status !== OK) throw errorOfStatus(response.status);
 }

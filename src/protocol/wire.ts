@@ -31,7 +31,7 @@ export const DEFAULT_PORT = 7700;
 /** Bytes of a request before its optional fields. */
 export const REQUEST_HEADER_BYTES = 20;
 /** Bytes of an answer before its optional fields. */
-export const ANSWER_HEADER_BYTES = 12;
+export const RESPONSE_HEADER_BYTES = 12;
 /** Bytes of each optional field. */
 export const FIELD_BYTES = 8;
 
@@ -58,13 +58,13 @@ export const REQUEST_ENCODING_AT = 18;
 export const REQUEST_RESERVED_AT = 19;
 
 /** Offset of an answer's status: u8. */
-export const ANSWER_STATUS_AT = 8;
+export const RESPONSE_STATUS_AT = 8;
 /** Offset of an answer's flags: u8. */
-export const ANSWER_FLAGS_AT = 9;
+export const RESPONSE_FLAGS_AT = 9;
 /** Offset of the type and encoding of an answer's value: u8. */
-export const ANSWER_ENCODING_AT = 10;
+export const RESPONSE_ENCODING_AT = 10;
 /** Offset of an answer's opcode, that of its request: u8. */
-export const ANSWER_OPCODE_AT = 11;
+export const RESPONSE_OPCODE_AT = 11;
 
 /** Introduces the client and proves that it may talk. */
 export const OP_HELLO = 0x01;
@@ -143,15 +143,15 @@ export const FLAG_NO_VALUE = 1 << 14;
 export const FLAG_PEEK = 1 << 15;
 
 /** Optional field of an answer: the item's version, u64. */
-export const ANSWER_VERSION = 1 << 0;
+export const RESPONSE_VERSION = 1 << 0;
 /** Optional field of an answer: remaining time to live in milliseconds, u64. */
-export const ANSWER_TTL = 1 << 1;
+export const RESPONSE_TTL = 1 << 1;
 /** Optional field of an answer: where the scan goes on, u64; 0 when it is done. */
-export const ANSWER_CURSOR = 1 << 2;
+export const RESPONSE_CURSOR = 1 << 2;
 /** The answer flags that announce an optional field of 8 bytes. */
-export const ANSWER_FIELD_FLAGS = 0x0007;
+export const RESPONSE_FIELD_FLAGS = 0x0007;
 /** The body of the answer is a value, though perhaps an empty one. */
-export const ANSWER_HAS_VALUE = 1 << 4;
+export const RESPONSE_HAS_VALUE = 1 << 4;
 
 /** The low four bits of the encoding byte say how the value is written. */
 export const ENCODING_MASK = 0x0f;

@@ -27,7 +27,7 @@ import {
   type Tally,
 } from '../pipeline/counters.js';
 import { Gather, type LogLink, type TierLink } from '../pipeline/executor.js';
-import { Stopwatch, verbTotals } from '../pipeline/latency.js';
+import { commandTotals, Stopwatch } from '../pipeline/latency.js';
 import type { Limits } from '../pipeline/limits.js';
 import { Party } from '../pipeline/session.js';
 import { CLOSE_GOING_AWAY, CLOSE_TOO_MANY } from '../protocol/wire.js';
@@ -37,14 +37,14 @@ import type { StoreLane } from '../store/storeLane.js';
 import { Door, type Reporter } from './http/door.js';
 import type { Exchange, ExchangeHost } from './http/exchange.js';
 import { originMayEnter } from './http/origin.js';
-import { Conversation, type ConversationParts } from './websocket/conversation.js';
+import { Conversation, type ConversationDeps } from './websocket/conversation.js';
 import { CLOSE_UNANSWERED, reasonOf } from './websocket/farewell.js';
 import { Greeter } from './websocket/greeting.js';
 import { Reaper, tickMs } from './websocket/reaper.js';
 import type { Wire } from './websocket/wire.js';
 
 /** What a station is made from. */
-export interface StationParts {
+export interface StationDeps {
   readonly store: Store;
   readonly lane: StoreLane;
   readonly board: Board;
@@ -83,23 +83,23 @@ export class Station implements ExchangeHost {
   readonly replying = new Set<Exchange>();
   /** What other nodes are dealt with by, where there may be some. */
   readonly switchboard: Switchboard | undefined;
-  readonly #parts: StationParts;
+  readonly #deps: StationDeps;
   readonly #gather: Gather;
-  readonly #shared: ConversationParts;
+  readonly #shared: ConversationDeps;
   readonly #reaper: Reaper;
   readonly #gate: TokenGate;
   readonly #watch: Timer;
   #failed = false;
 
-  constructor(parts: StationParts) {
-    const { lane, board, limits, clock, timers, cluster, peers } = parts;
-    this.#parts = parts;
+  constructor(deps: StationDeps) {
+    const { lane, board, limits, clock, timers, cluster, peers } = deps;
+    this.#deps = deps;
     this.lane = lane;
     this.limits = limits;
     this.clock = clock;
     this.timers = timers;
     this.tally = board.tally(lane.index);
-    this.#gate = new TokenGate(parts.tokenDigest);
+    this.#gate = new TokenGate(deps.tokenDigest);
     this.#gather = this.#makeGather();
     this.switchboard = peers && this.#makeSwitchboard(peers);
     this.#shared = this.#makeShared();
@@ -112,8 +112,8 @@ export class Station implements ExchangeHost {
   }
 
   /** What all conversations of this thread share. */
-  #makeShared(): ConversationParts {
-    const { store, limits, cluster, peers, random } = this.#parts;
+  #makeShared(): ConversationDeps {
+    const { store, limits, cluster, peers, random } = this.#deps;
     const peerGate = new PeerGate(peers?.pass);
     const keys = peers?.pass.keys;
     return {
@@ -130,7 +130,7 @@ export class Station implements ExchangeHost {
   }
 
   #makeDoor(): Door {
-    const { store, board, clock, timers, random, report, log, peers, cluster } = this.#parts;
+    const { store, board, clock, timers, random, report, log, peers, cluster } = this.#deps;
     return new Door({
       ...this.#shared,
       board,
@@ -155,7 +155,7 @@ export class Station implements ExchangeHost {
 
   /** Takes other keys of the cluster on. */
   replaceKeys(keys: readonly Uint8Array[]): void {
-    this.#parts.peers?.pass.keys?.replace(keys);
+    this.#deps.peers?.pass.keys?.replace(keys);
   }
 
   /** What was let in under the configuration before is carried out before anybody is told. */
@@ -165,26 +165,26 @@ export class Station implements ExchangeHost {
       return;
     }
     this.#gather.readmit();
-    this.tally[FIGURE.knownNumber] = this.#parts.cluster.configuration?.number ?? 0;
+    this.tally[FIGURE.knownNumber] = this.#deps.cluster.configuration?.number ?? 0;
   }
 
   readonly #tick = (): void => this.#reaper.tick(this.#gather.parties);
 
   #makeGather(): Gather {
-    const { store, lane, clock, timers, limits, log } = this.#parts;
+    const { store, lane, clock, timers, limits, log } = this.#deps;
     const { tally } = this;
-    const stopwatch = new Stopwatch(verbTotals(store, lane), tally, clock);
+    const stopwatch = new Stopwatch(commandTotals(store, lane), tally, clock);
     const { maxPipelinedBytes } = limits;
     const onFailure = (error: unknown): void => this.fail(error);
     const shared = { lane, clock, timers, tally, stopwatch, maxPipelinedBytes };
     const tier = this.#makeTier();
-    const { peers, cluster } = this.#parts;
+    const { peers, cluster } = this.#deps;
     const link = peers && { reach: peers.reach, view: cluster };
     return new Gather({ ...shared, log, tier, peers: link, onFailure });
   }
 
   #makeSwitchboard({ reach, heat, pass }: PeersShare): Switchboard {
-    const { cluster: view, store, clock, timers, random, limits } = this.#parts;
+    const { cluster: view, store, clock, timers, random, limits } = this.#deps;
     const gather = this.#gather;
     const self = (): string => view.self;
     const switchboard = new Switchboard({
@@ -198,7 +198,7 @@ export class Station implements ExchangeHost {
       grants: store.constant('GRANTS_PEER'),
       join: (party) => gather.join(party),
       submit: (party, frame) => gather.submit(party, frame),
-      deliver: (party, answers) => gather.answer(party, answers),
+      deliver: (party, responses) => gather.response(party, responses),
     });
     gather.admit = (party, frame) => switchboard.admit(party, frame);
     return switchboard;
@@ -206,7 +206,7 @@ export class Station implements ExchangeHost {
 
   /** What this thread reads values with that only the disk has. */
   #makeTier(): TierLink | undefined {
-    const { store, log, timers } = this.#parts;
+    const { store, log, timers } = this.#deps;
     if (log?.tier === undefined) return undefined;
     const { folder } = log.tier;
     const keys = new DataKeys(log.secrets);
@@ -222,7 +222,7 @@ export class Station implements ExchangeHost {
 
   /** A new socket; nothing, and it is closed, when there is no room or no time left for it. */
   open(wire: Wire): Conversation | undefined {
-    const { board, limits, clock } = this.#parts;
+    const { board, limits, clock } = this.#deps;
     if (board.state === DRAINING || this.#failed) {
       wire.end(CLOSE_GOING_AWAY, reasonOf(CLOSE_GOING_AWAY));
       return undefined;
@@ -242,7 +242,7 @@ export class Station implements ExchangeHost {
   close(conversation: Conversation): void {
     conversation.closed();
     this.#count('closed');
-    this.#parts.board.release(1);
+    this.#deps.board.release(1);
   }
 
   #count(figure: Figure): void {
@@ -263,12 +263,12 @@ export class Station implements ExchangeHost {
     if (this.#failed) return;
     this.#failed = true;
     this.#watch.cancel();
-    this.#parts.onFailure(error);
+    this.#deps.onFailure(error);
   }
 
   /** Waits until everything asked is answered and read, for at most `drainMs`; see `drain.ts`. */
   async drain(drainMs: number, whom: Guests): Promise<void> {
-    const { clock, timers } = this.#parts;
+    const { clock, timers } = this.#deps;
     const endMs = clock.monotonicMs() + drainMs;
     while (!this.#quiet() && clock.monotonicMs() < endMs) await sleep(timers, DRAIN_LOOK_MS);
     // Clients take the first for a promise: what has no answer was not carried out.

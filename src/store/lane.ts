@@ -122,7 +122,7 @@ export class Lane implements StoreLane {
   }
 
   /** Bytes of the messages that the last `execute` wrote, descriptors included. */
-  get answerBytes(): number {
+  get responseBytes(): number {
     return this.#outboxEnd - this.#outboxAt;
   }
 

@@ -1,7 +1,7 @@
 import type { Core } from './core.js';
 
 /** The verbs that the core counts, as the counters name them. */
-export const VERBS = [
+export const COMMANDS = [
   'get',
   'set',
   'delete',
@@ -14,10 +14,10 @@ export const VERBS = [
 ] as const;
 
 /** A verb that the core counts. */
-export type Verb = (typeof VERBS)[number];
+export type Command = (typeof COMMANDS)[number];
 
 /** How the operations of one verb ended; for `get` a hit is `ok`. */
-export interface VerbCounts {
+export interface CommandCounts {
   readonly ok: number;
   /** The key was absent, present or at another version than asked for. */
   readonly miss: number;
@@ -77,7 +77,7 @@ export interface MemoryUse {
 
 /** Counters since the arena was made, and what it holds now. */
 export interface ArenaStats {
-  readonly verbs: Readonly<Record<Verb, VerbCounts>>;
+  readonly commands: Readonly<Record<Command, CommandCounts>>;
   readonly hits: number;
   readonly misses: number;
   readonly items: number;
@@ -122,8 +122,8 @@ function gaugeReader(core: Core, words: BigUint64Array): Read {
   return (name) => Number(Atomics.load(words, block + core.constant(`GAUGE_${name}`)));
 }
 
-function readVerb(verb: Verb, counter: Read): VerbCounts {
-  const name = verb.toUpperCase();
+function readCommand(command: Command, counter: Read): CommandCounts {
+  const name = command.toUpperCase();
   return {
     ok: counter(`${name}_OK`),
     miss: counter(`${name}_MISS`),
@@ -131,9 +131,9 @@ function readVerb(verb: Verb, counter: Read): VerbCounts {
   };
 }
 
-function readVerbs(counter: Read): Record<Verb, VerbCounts> {
-  const pairs = VERBS.map((verb) => [verb, readVerb(verb, counter)] as const);
-  return Object.fromEntries(pairs) as Record<Verb, VerbCounts>;
+function readCommands(counter: Read): Record<Command, CommandCounts> {
+  const pairs = COMMANDS.map((command) => [command, readCommand(command, counter)] as const);
+  return Object.fromEntries(pairs) as Record<Command, CommandCounts>;
 }
 
 function readSegments(gauge: Read): SegmentCounts {
@@ -181,13 +181,13 @@ function readTier(counter: Read): TierCounts {
 export function readStats(core: Core, words: BigUint64Array, lanes: number): ArenaStats {
   const counter = counterReader(core, words, lanes);
   const gauge = gaugeReader(core, words);
-  const verbs = readVerbs(counter);
+  const commands = readCommands(counter);
   const itemsAdded = counter('ITEMS_ADDED');
   const itemsRemoved = counter('ITEMS_REMOVED');
   return {
-    verbs,
-    hits: verbs.get.ok,
-    misses: verbs.get.miss,
+    commands,
+    hits: commands.get.ok,
+    misses: commands.get.miss,
     items: Math.max(0, itemsAdded - itemsRemoved),
     tombstones: Math.max(0, counter('TOMBSTONES_ADDED') - counter('TOMBSTONES_REMOVED')),
     itemBytes: Math.max(0, counter('BYTES_ADDED') - counter('BYTES_REMOVED')),
@@ -234,7 +234,7 @@ export function sumStats(all: readonly ArenaStats[]): ArenaStats {
   const sum = sumOf<ArenaStats>(all);
   return {
     ...sum,
-    verbs: { ...sum.verbs, clear: first.verbs.clear },
+    commands: { ...sum.commands, clear: first.commands.clear },
     segments: { ...sum.segments, bytes: first.segments.bytes },
   };
 }

@@ -7,7 +7,7 @@ import type { Request } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_CLEAR, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { replayLine, seed } from '../support/seed.js';
-import { get, RawSocket, type SeenAnswer, set } from './support/rawSocket.js';
+import { get, RawSocket, type SeenResponse, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const FILE = 'test/e2e/arenas.test.ts';
@@ -87,11 +87,11 @@ class Writer {
       this.#socket.send(...requests);
       asked += requests.length;
     }
-    for (const answer of await this.#socket.take(asked)) this.#check(answer);
+    for (const response of await this.#socket.take(asked)) this.#check(response);
     expect(this.#expected.size).toBe(0);
   }
 
-  #check({ id, status, body }: SeenAnswer): void {
+  #check({ id, status, body }: SeenResponse): void {
     const expected = this.#expected.get(id);
     expect([id, this.#expected.delete(id)]).toEqual([id, true]);
     expect([id, status]).toEqual([id, expected === undefined ? STATUS.NOT_FOUND : STATUS.OK]);
@@ -141,8 +141,8 @@ describe.each([1, 3])('a node of %i arenas', (arenas) => {
       const gets = Array.from({ length: 50 }, (_, id) => get(id, `cleared ${id}`));
       for (const socket of [two, three]) {
         socket.send(...gets, get(50, 'after'));
-        const answers = await socket.take(51);
-        const there = answers.filter(({ status }) => status === STATUS.OK);
+        const responses = await socket.take(51);
+        const there = responses.filter(({ status }) => status === STATUS.OK);
         expect(there.map(({ body }) => Buffer.from(body).toString())).toEqual([`${round}`]);
       }
     }

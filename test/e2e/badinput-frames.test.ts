@@ -72,7 +72,7 @@ describe.each(LISTENERS)('frames that make no sense ($name)', ({ flags }) => {
     socket.socket.send(join(frameOf(set(8, 'before', 'it')), bytes));
     expect(await socket.closed).toEqual({ code: 4400, reason: 'malformed frame' });
     const expected = [{ id: 8, status: 0 }, ...(id === undefined ? [] : [{ id, status: 16 }])];
-    expect(socket.answers.map(({ id, status }) => ({ id, status }))).toEqual(expected);
+    expect(socket.responses.map(({ id, status }) => ({ id, status }))).toEqual(expected);
   });
 
   it.each(MALFORMED)('closes on %s before hello, too', async (_, bytes, id) => {
@@ -80,7 +80,7 @@ describe.each(LISTENERS)('frames that make no sense ($name)', ({ flags }) => {
     socket.socket.send(join(frameOf({ id: 8, opcode: OP_PING }), bytes));
     expect(await socket.closed).toEqual({ code: 4400, reason: 'malformed frame' });
     const expected = [{ id: 8, status: 0 }, ...(id === undefined ? [] : [{ id, status: 16 }])];
-    expect(socket.answers.map(({ id, status }) => ({ id, status }))).toEqual(expected);
+    expect(socket.responses.map(({ id, status }) => ({ id, status }))).toEqual(expected);
   });
 
   it.each(REFUSED)('refuses %s and goes on', async (_, at, byte, status) => {
@@ -124,7 +124,7 @@ describe.each(LISTENERS)('frames that make no sense ($name)', ({ flags }) => {
     socket.send(set(1, 'before', 'text'), get(2, 'before'));
     socket.socket.send('now text');
     expect((await socket.closed).code).toBe(1003);
-    expect(socket.answers.map(({ id, status }) => [id, status])).toEqual([
+    expect(socket.responses.map(({ id, status }) => [id, status])).toEqual([
       [1, 0],
       [2, 0],
     ]);

@@ -224,8 +224,8 @@ describe.each(LISTENERS)('limits ($name)', ({ flags }) => {
       for (let round = 0; round < 5; round++) {
         socket.send(...keys.map((key, id) => set(id, key, key)));
         socket.send(...keys.map((key, id) => get(id, key)));
-        const answers = await socket.take(2 * keys.length);
-        expect(answers.every(({ status }) => status === 0)).toBe(true);
+        const responses = await socket.take(2 * keys.length);
+        expect(responses.every(({ status }) => status === 0)).toBe(true);
       }
       return performance.now() - start;
     };

@@ -52,6 +52,6 @@ describe.each(LISTENERS.slice(0, 3))('strangers ($name)', ({ flags }) => {
     expect((await friend.ask(get(1, 'k'))).status).toBe(1);
     for (const socket of sockets) socket.destroy();
     await pause(100);
-    expect((await RawSocket.greeted(url, TOKEN)).answers).toEqual([]);
+    expect((await RawSocket.greeted(url, TOKEN)).responses).toEqual([]);
   });
 });

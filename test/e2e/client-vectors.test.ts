@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { AnswerReader } from '../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../src/protocol/answerReader.js';
 import { FIRST_ERROR, STATUS, STATUSES } from '../../src/protocol/status.js';
 import { CLOSE_MALFORMED, SUBPROTOCOL } from '../../src/protocol/wire.js';
 import {
@@ -35,7 +35,7 @@ class Plain {
   async open(): Promise<this> {
     await once(this.#socket, 'open');
     this.send(bytesOf(vectorNamed('request', 'hello without a token')));
-    await this.answer();
+    await this.response();
     return this;
   }
 
@@ -44,7 +44,7 @@ class Plain {
   }
 
   /** The next answer as bytes, however the node groups answers into messages. */
-  async answer(): Promise<Uint8Array> {
+  async response(): Promise<Uint8Array> {
     for (;;) {
       const bytes = Buffer.concat(this.#received);
       const size = bytes.length >= 4 ? bytes.readUInt32LE(0) : Number.POSITIVE_INFINITY;
@@ -71,9 +71,9 @@ function vectorNamed(kind: string, name: string): Vector {
 
 const outcomes = STATUSES.map((row) => row.code as number).filter((code) => code < FIRST_ERROR);
 
-function idAndStatus(answer: Uint8Array): [id: number, status: number] {
-  const reader = new AnswerReader();
-  reader.reset(answer);
+function idAndStatus(response: Uint8Array): [id: number, status: number] {
+  const reader = new ResponseReader();
+  reader.reset(response);
   reader.next();
   return [reader.id, reader.status];
 }
@@ -90,7 +90,7 @@ describe.each(LISTENERS)('a node does what the page of the protocol says ($name)
     for (const { fields } of vectorsOf('exchange')) {
       for (const [name, text] of fields) {
         if (name === 'send') socket.send(unhex(text));
-        if (name === 'receive') expect(hex(await socket.answer())).toBe(hex(unhex(text)));
+        if (name === 'receive') expect(hex(await socket.response())).toBe(hex(unhex(text)));
       }
     }
     socket.close();
@@ -101,7 +101,7 @@ describe.each(LISTENERS)('a node does what the page of the protocol says ($name)
     const vectors = vectorsOf('request').filter((v) => numberOf(v, 'opcode') !== 1);
     for (const vector of vectors) {
       socket.send(bytesOf(vector));
-      const [id, status] = idAndStatus(await socket.answer());
+      const [id, status] = idAndStatus(await socket.response());
       expect([vector.name, id]).toEqual([vector.name, numberOf(vector, 'id')]);
       // The page's cursor is made up, and this node may never have told it.
       const allowed = vector.name.startsWith('scan ') ? [STATUS.OK, STATUS.BAD_REQUEST] : outcomes;
@@ -115,9 +115,9 @@ describe.each(LISTENERS)('a node does what the page of the protocol says ($name)
     const socket = await new Plain(server.url).open();
     socket.send(bytesOf(v));
     const wanted = [numberOf(v, 'id'), numberOf(v, 'status')];
-    expect(idAndStatus(await socket.answer())).toEqual(wanted);
+    expect(idAndStatus(await socket.response())).toEqual(wanted);
     socket.send(bytesOf(v));
-    expect(idAndStatus(await socket.answer())).toEqual(wanted);
+    expect(idAndStatus(await socket.response())).toEqual(wanted);
     socket.close();
   });
 
@@ -127,10 +127,13 @@ describe.each(LISTENERS)('a node does what the page of the protocol says ($name)
       const socket = await new Plain(server.url).open();
       socket.send(bytesOf(v));
       for (let i = 0; i < numberOf(v, 'answersBefore'); i++) {
-        expect(idAndStatus(await socket.answer())[1]).toBe(STATUS.OK);
+        expect(idAndStatus(await socket.response())[1]).toBe(STATUS.OK);
       }
       if (fieldOf(v, 'id') !== 'none') {
-        expect(idAndStatus(await socket.answer())).toEqual([numberOf(v, 'id'), STATUS.BAD_REQUEST]);
+        expect(idAndStatus(await socket.response())).toEqual([
+          numberOf(v, 'id'),
+          STATUS.BAD_REQUEST,
+        ]);
       }
       expect(await socket.closed).toBe(CLOSE_MALFORMED);
     },

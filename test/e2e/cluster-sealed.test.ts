@@ -97,8 +97,8 @@ async function refusesInTheClear(url: string, key: Buffer): Promise<void> {
     const version = BigInt(Date.now()) << 22n;
     const named = { id: 0, opcode: OP_HELLO, key: 'peer b', value };
     peer.socket.send(frameOf(named, { ...change, version }));
-    await expect.poll(() => peer.answers.length, LIMIT).toBe(2);
-    expect(peer.answers.map(({ status }) => status)).toEqual([STATUS.OK, STATUS.FORBIDDEN]);
+    await expect.poll(() => peer.responses.length, LIMIT).toBe(2);
+    expect(peer.responses.map(({ status }) => status)).toEqual([STATUS.OK, STATUS.FORBIDDEN]);
     peer.socket.close();
   }
 }

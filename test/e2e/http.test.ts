@@ -94,9 +94,9 @@ describe.each(LISTENERS)('HTTP ($name)', ({ flags }) => {
     const headers = { 'content-type': 'text/plain; charset=utf-8' };
     await ask(server, '/v1/keys/gr%C3%BC%C3%9Fe%2Fa+b', { method: 'PUT', headers, body: 'hallo' });
     const socket = await RawSocket.greeted(server.url);
-    const answer = await socket.ask(get(1, 'grüße/a+b'));
-    expect(Buffer.from(answer.body).toString()).toBe('hallo');
-    expect(answer.encoding).toBe(1);
+    const response = await socket.ask(get(1, 'grüße/a+b'));
+    expect(Buffer.from(response.body).toString()).toBe('hallo');
+    expect(response.encoding).toBe(1);
     await socket.close();
     const read = await ask(server, '/v1/keys/gr%C3%BC%C3%9Fe%2Fa+b');
     expect(read.headers['content-type']).toBe('text/plain; charset=utf-8');

@@ -94,7 +94,7 @@ describe.each([
     cpSync(goldenPath(golden), folder, { recursive: true, force: true });
     keyed = encrypted ? keyFlags(folder, [GOLDEN_KEY]) : [];
   });
-  const run = (verb: string) => orlop(['log', verb, folder, ...keyed, '--json']);
+  const run = (command: string) => orlop(['log', command, folder, ...keyed, '--json']);
 
   it('inspects, verifies, and finds nothing to salvage', async () => {
     const { code, stdout } = await run('inspect');

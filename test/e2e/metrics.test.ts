@@ -25,8 +25,8 @@ describe('the metrics of a node with everything', () => {
         'ssd:512mb',
       ],
     });
-    const answer = await fetch(`${server.httpUrl}/metrics?scope=cluster`);
-    const text = await answer.text();
+    const response = await fetch(`${server.httpUrl}/metrics?scope=cluster`);
+    const text = await response.text();
     await server.stop();
     const told = [...text.matchAll(/^# HELP (\S+)/gm)].map(([, name]) => name);
     const explained = [...PAGE.matchAll(/^\| (`(?:orlop|process)_.*?) \|/gm)].flatMap(([, cell]) =>

@@ -50,7 +50,9 @@ describe.each(LISTENERS)('the end of a node ($name)', ({ flags }) => {
     await socket.take(1);
     const exit = server.stop();
     expect((await socket.closed).code).toBe(4503);
-    expect(socket.answers.map(({ id }) => id)).toEqual(Array.from({ length: 99 }, (_, n) => n + 2));
+    expect(socket.responses.map(({ id }) => id)).toEqual(
+      Array.from({ length: 99 }, (_, n) => n + 2),
+    );
     expect((await exit).code).toBe(0);
   });
 
@@ -168,8 +170,10 @@ describe.each(['1', '3'])('an I/O thread over %s arenas that fails', (arenas) =>
     ]);
     for (const socket of reader) {
       for (let id = 0; id < 1000; id++) socket.send(get(id, `kept:${id}`));
-      const answers = await socket.take(1000);
-      expect(answers.every(({ id, body }) => Buffer.from(body).toString() === `${id}`)).toBe(true);
+      const responses = await socket.take(1000);
+      expect(responses.every(({ id, body }) => Buffer.from(body).toString() === `${id}`)).toBe(
+        true,
+      );
       await socket.close();
     }
     writer.socket.terminate();

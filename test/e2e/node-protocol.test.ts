@@ -30,9 +30,9 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
 
   it('greets with its version and its limits', async () => {
     const socket = await RawSocket.open(server.url);
-    const answer = await socket.ask(hello(7));
-    expect(answer).toMatchObject({ id: 7, status: STATUS.OK, opcode: OP_HELLO, hasValue: true });
-    const { node, cluster, boot, run, ...greeting } = JSON.parse(text(answer.body));
+    const response = await socket.ask(hello(7));
+    expect(response).toMatchObject({ id: 7, status: STATUS.OK, opcode: OP_HELLO, hasValue: true });
+    const { node, cluster, boot, run, ...greeting } = JSON.parse(text(response.body));
     expect(node).toMatch(/^[A-Za-z0-9._-]+-\d+$/);
     // It is a cluster of its own as long as nobody else is there.
     expect(cluster).toEqual({ id: expect.stringMatching(/^[0-9a-f]{16}$/), number: 1 });
@@ -72,8 +72,8 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
 
   it('refuses another version of the protocol and closes', async () => {
     const socket = await RawSocket.open(server.url);
-    const answer = await socket.ask(hello(1, '', 2));
-    expect(answer.status).toBe(STATUS.UNSUPPORTED_VERSION);
+    const response = await socket.ask(hello(1, '', 2));
+    expect(response.status).toBe(STATUS.UNSUPPORTED_VERSION);
     const reason = 'only version 1 of the protocol is spoken here';
     expect(await socket.closed).toEqual({ code: 4400, reason });
   });
@@ -134,9 +134,9 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
       sockets.map(async (socket, who) => {
         for (let id = 0; id < 200; id++)
           socket.send(set(id, `own:${who}`, `${id}`), get(id, `own:${who}`));
-        const answers = await socket.take(400);
-        const reads = answers.filter(({ hasValue }) => hasValue);
-        expect(answers.map(({ id }) => id)).toEqual(answers.map((_, index) => index >> 1));
+        const responses = await socket.take(400);
+        const reads = responses.filter(({ hasValue }) => hasValue);
+        expect(responses.map(({ id }) => id)).toEqual(responses.map((_, index) => index >> 1));
         expect(reads.map(({ id, body }) => text(body) === `${id}`)).toEqual(reads.map(() => true));
       }),
     );
@@ -164,14 +164,14 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
       socket.socket.send(frameOf(get(id, 'slow'), get(id, 'none')));
     await new Promise((resolve) => setTimeout(resolve, 300));
     socket.stream.resume();
-    const answers = await socket.take(2 * count);
+    const responses = await socket.take(2 * count);
     // The order is that of each key.
     for (const found of [true, false]) {
-      const ids = answers.filter(({ status }) => (status === 0) === found).map(({ id }) => id);
+      const ids = responses.filter(({ status }) => (status === 0) === found).map(({ id }) => id);
       expect(ids).toEqual(Array.from({ length: count }, (_, id) => id));
     }
     expect(
-      answers.every(({ body, status }) => body.length === (status === 0 ? value.length : 0)),
+      responses.every(({ body, status }) => body.length === (status === 0 ? value.length : 0)),
     ).toBe(true);
     await socket.close();
   });

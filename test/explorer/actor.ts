@@ -5,12 +5,12 @@
 import { DESCRIPTOR_BYTES, DONE, WAIT } from '../../src/store/lane.js';
 import { ALL_GRANTS, START_MS } from '../support/rig.js';
 import {
-  type Answer,
-  decodeAnswers,
   decodeKeys,
+  decodeResponses,
   encodeFrame,
   OP,
   type Request,
+  type Response,
   textOf,
 } from '../support/wire.js';
 import type { Fiber } from './fiber.js';
@@ -50,20 +50,20 @@ export class Actor {
   }
 
   /** Sends requests as one frame; the answers in the order of the requests. */
-  *run(...requests: Request[]): Script<Answer[]> {
+  *run(...requests: Request[]): Script<Response[]> {
     const span = this.#history.open(this.lane);
     const operations = requests.map((request): Operation => {
       const { lane, nowMs } = this;
-      return { lane, request, nowMs, span, answer: undefined };
+      return { lane, request, nowMs, span, response: undefined };
     });
     this.#history.operations.push(...operations);
-    const answers = yield* this.#execute(requests, span);
-    for (const answer of answers) {
-      const operation = operations[answer.id];
-      if (operation !== undefined) operation.answer = answer;
+    const responses = yield* this.#execute(requests, span);
+    for (const response of responses) {
+      const operation = operations[response.id];
+      if (operation !== undefined) operation.response = response;
     }
     this.#history.close(span);
-    return answers;
+    return responses;
   }
 
   /** Scans all keys, each answer going on from the cursor of the one before. */
@@ -75,9 +75,9 @@ export class Actor {
     do {
       const request: Request = { op: OP.SCAN, limit };
       if (cursor !== undefined) request.cursor = cursor;
-      const [answer] = yield* this.#execute([request], span);
-      keys.push(...decodeKeys(answer?.body ?? new Uint8Array(0)).map((key) => textOf(key) ?? ''));
-      cursor = answer?.cursor;
+      const [response] = yield* this.#execute([request], span);
+      keys.push(...decodeKeys(response?.body ?? new Uint8Array(0)).map((key) => textOf(key) ?? ''));
+      cursor = response?.cursor;
     } while (cursor !== undefined && cursor !== 0n);
     this.#history.close(span);
     this.#history.scans.push({ lane, nowMs, span, keys });
@@ -104,22 +104,22 @@ export class Actor {
     yield { kind: 'call', call };
   }
 
-  *#execute(requests: readonly Request[], span: Span): Script<Answer[]> {
+  *#execute(requests: readonly Request[], span: Span): Script<Response[]> {
     const end = this.#push(encodeFrame(requests.map((request, id) => ({ ...request, id }))));
-    const answers: Answer[] = [];
+    const responses: Response[] = [];
     const call = (): number => this.fiber.exports.execute(end, this.nowMs);
     while (true) {
       this.span = span;
       yield { kind: 'call', call };
       this.span = undefined;
-      this.#drain(answers);
+      this.#drain(responses);
       if (this.fiber.result === DONE) break;
       if (this.fiber.result === WAIT) yield { kind: 'wait' };
     }
-    if (answers.length !== requests.length) {
-      throw new Error(`${requests.length} requests got ${answers.length} answers`);
+    if (responses.length !== requests.length) {
+      throw new Error(`${requests.length} requests got ${responses.length} answers`);
     }
-    return answers.sort((a, b) => a.id - b.id);
+    return responses.sort((a, b) => a.id - b.id);
   }
 
   /** Puts a frame into the inbox, which is empty; returns where it ends. */
@@ -136,7 +136,7 @@ export class Actor {
   }
 
   /** Reads the answers out of the outbox. */
-  #drain(answers: Answer[]): void {
+  #drain(responses: Response[]): void {
     const { words, bytes } = this.#world;
     const end = this.fiber.exports.outboxEnd() >>> 0;
     let at = this.fiber.exports.outboxAt() >>> 0;
@@ -144,7 +144,7 @@ export class Actor {
       const length = words[(at >>> 2) + 1] ?? 0;
       if ((words[(at >>> 2) + 2] ?? 0) !== 0) throw new Error('the core closes the connection');
       const from = at + DESCRIPTOR_BYTES;
-      answers.push(...decodeAnswers(bytes.subarray(from, from + length)));
+      responses.push(...decodeResponses(bytes.subarray(from, from + length)));
       at = from + padded(length);
     }
   }

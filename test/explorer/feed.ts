@@ -54,17 +54,18 @@ export function checkFeeds(world: World, finals: readonly Operation[]): void {
   for (const record of records) {
     if (record.version > (last.get(record.key)?.version ?? cleared)) last.set(record.key, record);
   }
-  for (const { request, answer } of finals) {
+  for (const { request, response } of finals) {
     const key = String(request.key);
     const record = last.get(key);
     const told = record === undefined || record.kind === 'remove' ? undefined : record;
     const same =
       told === undefined
-        ? answer?.value === undefined
-        : told.version === answer?.version && told.value.equals(answer.value ?? Buffer.alloc(0));
+        ? response?.value === undefined
+        : told.version === response?.version &&
+          told.value.equals(response.value ?? Buffer.alloc(0));
     if (same) continue;
     throw new Error(
-      `the feeds tell of "${key}" at version ${told?.version}, it is at ${answer?.version}`,
+      `the feeds tell of "${key}" at version ${told?.version}, it is at ${response?.version}`,
     );
   }
 }

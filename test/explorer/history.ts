@@ -3,7 +3,7 @@
  * access that others can notice and ends with the last. That is as short as a caller could ever see
  * it, so what holds for these intervals holds for all.
  */
-import type { Answer, Request } from '../support/wire.js';
+import type { Request, Response } from '../support/wire.js';
 import { LANES_MAX } from './conflicts.js';
 
 /** The beginning of a call that has not begun. */
@@ -25,7 +25,7 @@ export interface Operation {
   /** The clock of the lane, in Unix milliseconds. */
   readonly nowMs: number;
   readonly span: Span;
-  answer: Answer | undefined;
+  response: Response | undefined;
 }
 
 /** What a whole scan returned: for each key a look at whether it is there. */

@@ -49,12 +49,12 @@ function accessBytes(type: string, operation: string): number {
 }
 
 /** The helper that does one kind of access behind a scheduling point. */
-function helperFor(name: string, type: string, operation: string, verb: string): string {
+function helperFor(name: string, type: string, operation: string, command: string): string {
   const swaps = operation.includes('cmpxchg');
-  const values = verb === 'load' ? 0 : swaps ? 2 : 1;
+  const values = command === 'load' ? 0 : swaps ? 2 : 1;
   const params = ['$a', '$b'].slice(0, values).map((value) => `(param ${value} ${type})`);
-  const kind = verb === 'load' ? READS : WRITES;
-  const result = verb === 'store' ? '' : `(result ${type})`;
+  const kind = command === 'load' ? READS : WRITES;
+  const result = command === 'store' ? '' : `(result ${type})`;
   const operands = ['(local.get $a)', '(local.get $b)'].slice(0, values).join(' ');
   return `(func $explorer.${name} (param $p i32) ${params.join(' ')} (param $o i32) ${result}
     (local.set $p (i32.add (local.get $p) (local.get $o)))
@@ -101,8 +101,8 @@ const IMPORT = '(import "env" "point" (func $explorer.point (param i32 i32 i32))
 function rewriteLine(line: string, helpers: Map<string, string>): string[] {
   const access = ACCESS.exec(line);
   if (access !== null) {
-    const [, name = '', type = '', operation = '', verb = '', rest = ''] = access;
-    helpers.set(name, helperFor(name, type, operation, verb));
+    const [, name = '', type = '', operation = '', command = '', rest = ''] = access;
+    helpers.set(name, helperFor(name, type, operation, command));
     return [`i32.const ${/offset=(\d+)/.exec(rest)?.[1] ?? 0}`, `call $explorer.${name}`];
   }
   const block = COPY.exec(line)?.[1];

@@ -55,14 +55,14 @@ function stepsOf(operations: readonly Operation[], circumstances: Circumstances)
 }
 
 function describe(operation: Operation): string {
-  const { lane, request, answer, span } = operation;
+  const { lane, request, response, span } = operation;
   const op = Object.entries(OP).find(([, code]) => code === request.op)?.[0] ?? request.op;
   const value = textOf(bytesOf(request.value)) ?? '';
   const got =
-    answer === undefined
+    response === undefined
       ? 'nothing'
-      : `status ${answer.status} version ${answer.version} ttl ${answer.ttlMs}` +
-        ` value ${(textOf(answer.value) ?? 'none').slice(0, 24)}`;
+      : `status ${response.status} version ${response.version} ttl ${response.ttlMs}` +
+        ` value ${(textOf(response.value) ?? 'none').slice(0, 24)}`;
   return `lane ${lane} [${span.first}, ${span.last}] ${op} ${value.slice(0, 24)} -> ${got}`;
 }
 

@@ -48,14 +48,14 @@ const maxOf = (a: bigint, b: bigint | undefined): bigint => (b !== undefined && 
 /** One operation against one state. */
 class Judge {
   readonly #request: Request;
-  readonly #answer: Operation['answer'];
+  readonly #response: Operation['response'];
   readonly #nowMs: number;
   readonly #state: KeyState;
   readonly #circumstances: Circumstances;
 
   constructor(operation: Operation, state: KeyState, circumstances: Circumstances) {
     this.#request = operation.request;
-    this.#answer = operation.answer;
+    this.#response = operation.response;
     this.#nowMs = operation.nowMs;
     this.#state = state;
     this.#circumstances = circumstances;
@@ -69,7 +69,7 @@ class Judge {
   }
 
   #answered(status: number): boolean {
-    return this.#answer === undefined || this.#answer.status === status;
+    return this.#response === undefined || this.#response.status === status;
   }
 
   /** The state as it was, if `right`. */
@@ -79,10 +79,10 @@ class Judge {
 
   /** Whether the answer shows the version and the time that are left. */
   #meta(item: Item): boolean {
-    const answer = this.#answer;
-    if (answer === undefined || !has(this.#request, FLAG.WITH_META)) return true;
-    if (item.version !== undefined && answer.version !== item.version) return false;
-    return answer.ttlMs === (item.expiryMs === 0 ? undefined : item.expiryMs - this.#nowMs);
+    const response = this.#response;
+    if (response === undefined || !has(this.#request, FLAG.WITH_META)) return true;
+    if (item.version !== undefined && response.version !== item.version) return false;
+    return response.ttlMs === (item.expiryMs === 0 ? undefined : item.expiryMs - this.#nowMs);
   }
 
   #expiry(): number {
@@ -93,10 +93,10 @@ class Judge {
 
   /** The key with a new item, whose version must be above all it has shown. */
   #written(value: Uint8Array, expiryMs: number): KeyState[] {
-    const version = this.#answer?.version;
+    const version = this.#response?.version;
     const item: Item = { value, version, expiryMs, tombstone: false };
     if (!this.#answered(STATUS.OK) || !this.#meta(item)) return [];
-    if (this.#answer !== undefined) {
+    if (this.#response !== undefined) {
       if (version === undefined || version <= this.#state.last) return [];
       if (version <= this.#state.cleared) return [];
       if (version < BigInt(this.#nowMs) << VERSION_COUNTER_BITS) return [];
@@ -107,7 +107,7 @@ class Judge {
   get(): KeyState[] {
     const item = this.#alive;
     if (item === undefined) return this.#unchanged(this.#answered(STATUS.NOT_FOUND));
-    const shown = this.#answer === undefined || same(item.value, this.#answer.value);
+    const shown = this.#response === undefined || same(item.value, this.#response.value);
     return this.#unchanged(this.#answered(STATUS.OK) && shown && this.#meta(item));
   }
 
@@ -126,8 +126,8 @@ class Judge {
     const refusal = this.#refusal();
     if (refusal !== undefined) return this.#unchanged(this.#answered(refusal));
     const old = this.#alive;
-    if (this.#answer !== undefined && has(this.#request, FLAG.RETURN_OLD)) {
-      const shown = this.#answer.value;
+    if (this.#response !== undefined && has(this.#request, FLAG.RETURN_OLD)) {
+      const shown = this.#response.value;
       if (old === undefined ? shown !== undefined : !same(old.value, shown)) return [];
     }
     return this.#written(bytesOf(this.#request.value), this.#expiry());
@@ -155,7 +155,7 @@ class Judge {
     const start =
       item === undefined ? (this.#request.initial ?? 0n) : BigInt(textOf(item.value) ?? '');
     const value = bytesOf(String(start + (this.#request.delta ?? 1n)));
-    if (this.#answer !== undefined && !same(value, this.#answer.value)) return [];
+    if (this.#response !== undefined && !same(value, this.#response.value)) return [];
     return this.#written(value, item === undefined ? this.#expiry() : item.expiryMs);
   }
 
@@ -214,7 +214,7 @@ export function statesAfter(
   state: KeyState,
   circumstances: Circumstances,
 ): KeyState[] {
-  const { status } = operation.answer ?? {};
+  const { status } = operation.response ?? {};
   if (status === STATUS.BUSY || status === STATUS.NO_SPACE) return [state];
   const before = mayLeave(state, circumstances) ? [state, { ...state, item: undefined }] : [state];
   return before.flatMap((each) =>

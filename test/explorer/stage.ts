@@ -1,5 +1,5 @@
 /** A world with what was done in it before the race began, and what is looked at after. */
-import { type Answer, FLAG, OP, type Request, textOf } from '../support/wire.js';
+import { FLAG, OP, type Request, type Response, textOf } from '../support/wire.js';
 import { Actor, type Script } from './actor.js';
 import { ArenaMap, type Entry } from './arenaMap.js';
 import { History, type Operation } from './history.js';
@@ -55,7 +55,7 @@ export class Stage {
   }
 
   /** Runs requests on a lane, before the race. */
-  run(lane: number, ...requests: Request[]): Answer[] {
+  run(lane: number, ...requests: Request[]): Response[] {
     const actor = this.actor(lane);
     return this.play(actor, actor.run(...requests));
   }
@@ -72,8 +72,8 @@ export class Stage {
   }
 
   /** The item of a key as a reader finds it, or undefined. */
-  get(lane: number, nowMs: number, key: string): Answer | undefined {
-    return this.read(lane, nowMs, [key])[0]?.answer;
+  get(lane: number, nowMs: number, key: string): Response | undefined {
+    return this.read(lane, nowMs, [key])[0]?.response;
   }
 
   /** The text of a key's value, undefined when there is none. */

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { MIB, Rig } from '../support/rig.js';
 import { checkProperty, seed } from '../support/seed.js';
-import { type Answer, FLAG, OP, type Request } from '../support/wire.js';
+import { FLAG, OP, type Request, type Response } from '../support/wire.js';
 import { LastChanges, mergeOf, readChanges } from './support/replay.js';
 import { Attendance, Crew, checkPatience, type ThreadReport } from './support/threads.js';
 
@@ -47,7 +47,7 @@ const KEYS = [
 ];
 
 /** What a reader can know of a key. */
-const shape = ({ status, version, ttlMs, encoding, value }: Answer) => ({
+const shape = ({ status, version, ttlMs, encoding, value }: Response) => ({
   status,
   version,
   ttlMs,

@@ -185,12 +185,12 @@ class Run {
     const nowMs = Math.max(START_MS, this.rigs[0].nowMs + step.stepMs);
     for (const each of this.rigs) each.nowMs = nowMs;
     const requests = step.drafts.map((each) => this.#settle(each, nowMs));
-    const answers = rig.run(requests);
+    const responses = rig.run(requests);
     this.#noteEvictions();
     requests.forEach((request, index) => {
-      const answer = answers[index];
-      if (answer === undefined || rig.disk?.askedAgain.has(index) === true) return;
-      this.oracle.check(request, answer, nowMs);
+      const response = responses[index];
+      if (response === undefined || rig.disk?.askedAgain.has(index) === true) return;
+      this.oracle.check(request, response, nowMs);
     });
     this.#end(step, rig);
     this.#noteEvictions();
@@ -233,7 +233,7 @@ class Run {
   /** Fills the arena with what nobody asks for again. */
   #churn(rig: Rig): void {
     const requests = Array.from({ length: 120 }, () => fillerOf(this.#fill++));
-    for (const answer of rig.run(requests)) expect(answer.status).toBe(0);
+    for (const response of rig.run(requests)) expect(response.status).toBe(0);
     if (rig.disk !== undefined) this.#recall(rig);
   }
 

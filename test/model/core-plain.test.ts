@@ -41,7 +41,7 @@ function draw(random: Random, id: number): Request {
 }
 
 /** What a frame is answered that has waited for two milliseconds. */
-function answersTo(rig: Rig, requests: readonly Request[], grants: number): string {
+function responsesTo(rig: Rig, requests: readonly Request[], grants: number): string {
   rig.lane.push(1, grants, rig.nowMs, encodeFrame(requests));
   rig.nowMs += 2;
   return Buffer.concat(rig.drain().map(({ bytes }) => bytes)).toString('hex');
@@ -56,12 +56,12 @@ describeBuilds('plain requests', (open) => {
       const requests = Array.from({ length: 1 + random.below(90) }, (_, id) => draw(random, id));
       const levelled = requests.map((request) => ({ ...request, level: 1 }));
       const grants = random.below(10) === 0 ? random.below(ALL_GRANTS) : ALL_GRANTS;
-      const expected = answersTo(long, levelled, grants);
-      expect(answersTo(short, requests, grants), replayLine(FILE)).toBe(expected);
+      const expected = responsesTo(long, levelled, grants);
+      expect(responsesTo(short, requests, grants), replayLine(FILE)).toBe(expected);
     }
-    const { verbs, items, itemBytes, expired } = long.store.stats();
-    expect(short.store.stats()).toMatchObject({ verbs, items, itemBytes, expired });
-    expect(verbs.get.ok).toBeGreaterThan(FRAMES);
+    const { commands, items, itemBytes, expired } = long.store.stats();
+    expect(short.store.stats()).toMatchObject({ verbs: commands, items, itemBytes, expired });
+    expect(commands.get.ok).toBeGreaterThan(FRAMES);
   });
 
   test('carry values of every short length', () => {

@@ -9,9 +9,9 @@ import type { Ballot } from '../../src/cluster/consensus/paxos/ballot.js';
 import {
   type Accepted,
   type Acceptor,
-  type Answer,
   hear,
   isMajority,
+  type Response,
   type Round,
   type Rules,
   react,
@@ -37,19 +37,19 @@ interface Place {
 }
 
 /** All answers that ever occurred, each once. */
-class Answers {
-  readonly list: Answer<string>[] = [];
+class Responses {
+  readonly list: Response<string>[] = [];
   readonly #numbers = new Map<string, number>();
 
-  numberOf(answer: Answer<string>): number {
-    const text = JSON.stringify(answer);
-    const number = this.#numbers.get(text) ?? this.list.push(answer) - 1;
+  numberOf(response: Response<string>): number {
+    const text = JSON.stringify(response);
+    const number = this.#numbers.get(text) ?? this.list.push(response) - 1;
     this.#numbers.set(text, number);
     return number;
   }
 }
 
-const ANSWERS = new Answers();
+const RESPONSES = new Responses();
 
 interface World {
   readonly places: readonly Place[];
@@ -79,10 +79,10 @@ function asked(world: World, code: Code, proposer: number, at: number): World[] 
   ];
   return requests.map((request) => {
     const place = world.places[at] as Place;
-    const { acceptor, answer } = code.react(place.acceptor, request);
-    const number = ANSWERS.numberOf(answer);
+    const { acceptor, response } = code.react(place.acceptor, request);
+    const number = RESPONSES.numberOf(response);
     const heard = place.said[proposer] as readonly number[];
-    const news = answer.kind !== 'refused' && !heard.includes(number);
+    const news = response.kind !== 'refused' && !heard.includes(number);
     const more = (): number[] => [...heard, number].sort((a, b) => a - b);
     const said = news ? replaced(place.said, proposer, more()) : place.said;
     return { ...world, places: replaced(world.places, at, { acceptor, said }) };
@@ -97,8 +97,8 @@ function answered(world: World, code: Code, proposer: number, at: number): World
     change: (found) => found ?? `of ${round.ballot.id}`,
   };
   return (world.places[at]?.said[proposer] ?? []).map((number) => {
-    const answer = ANSWERS.list[number] as Answer<string>;
-    const next = code.hear(round, ACCEPTORS[at] as string, answer, rules);
+    const response = RESPONSES.list[number] as Response<string>;
+    const next = code.hear(round, ACCEPTORS[at] as string, response, rules);
     return { ...world, rounds: replaced(world.rounds, proposer, next) };
   });
 }
@@ -123,7 +123,7 @@ function chosenIn(world: World): Set<string> {
   world.rounds.forEach((round, proposer) => {
     const accepted = new Set<string>();
     world.places.forEach(({ said }, at) => {
-      const kinds = (said[proposer] ?? []).map((number) => ANSWERS.list[number]?.kind);
+      const kinds = (said[proposer] ?? []).map((number) => RESPONSES.list[number]?.kind);
       if (kinds.includes('accepted')) accepted.add(ACCEPTORS[at] as string);
     });
     if (isMajority(accepted, ACCEPTORS) && round.value !== undefined) chosen.add(round.value);
@@ -209,8 +209,13 @@ const MUTANTS: Readonly<Record<string, Code>> = {
   },
   'a proposer ignores what was accepted': {
     ...SHIPPED,
-    hear: (round, from, answer, rules) =>
-      hear(round, from, { kind: answer.kind, ballot: answer.ballot } as Answer<string>, rules),
+    hear: (round, from, response, rules) =>
+      hear(
+        round,
+        from,
+        { kind: response.kind, ballot: response.ballot } as Response<string>,
+        rules,
+      ),
   },
   'half is a majority': { ...SHIPPED, quorum: 1 },
 };
@@ -249,8 +254,8 @@ describe('a register', () => {
         isQuorum: (all) => all.size >= 2,
         change: (found) => `${found}!`,
       };
-      order.forEach((answer, at) => {
-        round = hear(round, ACCEPTORS[at] as string, answer, rules);
+      order.forEach((response, at) => {
+        round = hear(round, ACCEPTORS[at] as string, response, rules);
       });
       expect(round).toMatchObject({ phase: 'accepting', value: 'new!' });
     }

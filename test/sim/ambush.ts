@@ -15,7 +15,7 @@ import { GOSSIP_PORT } from './memberNode.js';
 import type { World } from './world.js';
 
 /** What an ambush is laid with. */
-export interface AmbushParts {
+export interface AmbushDeps {
   readonly world: World;
   /** The owners of the key. */
   readonly owners: readonly Host[];
@@ -34,7 +34,7 @@ const READ_MS = 25;
 const READS_MS = 2_500;
 
 /** Lays one, and lets time pass until it is over. */
-export function ambush({ world, owners, nodeOf, set, get, wipe, restart }: AmbushParts): void {
+export function ambush({ world, owners, nodeOf, set, get, wipe, restart }: AmbushDeps): void {
   const first = world.random.below(owners.length);
   const [knower, reader, victim] = [...owners.slice(first), ...owners.slice(0, first)];
   const writer = knower && nodeOf(knower);

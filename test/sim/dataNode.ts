@@ -8,7 +8,7 @@ import type { Timer } from '../../src/base/timers.js';
 import { PartySession } from '../../src/cluster/coordinator/session.js';
 import { Switchboard } from '../../src/cluster/coordinator/switchboard.js';
 import { Peers } from '../../src/cluster/peers.js';
-import { Mover, type MoverParts } from '../../src/cluster/rebalance/mover.js';
+import { Mover, type MoverDeps } from '../../src/cluster/rebalance/mover.js';
 import { encodeDigestRequest } from '../../src/cluster/repair/digestMessage.js';
 import { Reach } from '../../src/cluster/replication/reach.js';
 import type { Configuration } from '../../src/cluster/topology/configuration.js';
@@ -18,9 +18,9 @@ import { LINK_TOPICS } from '../../src/cluster/transport/rpc.js';
 import { NO_PASS } from '../../src/cluster/transport/secret.js';
 import { Board } from '../../src/pipeline/counters.js';
 import { Gather } from '../../src/pipeline/executor.js';
-import { Stopwatch, verbTotals } from '../../src/pipeline/latency.js';
+import { commandTotals, Stopwatch } from '../../src/pipeline/latency.js';
 import { Party } from '../../src/pipeline/session.js';
-import { AnswerReader } from '../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../src/protocol/answerReader.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { FLAG_PEEK, FLAG_WITH_META, OP_GET } from '../../src/protocol/wire.js';
@@ -42,16 +42,16 @@ const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal(
 
 /** Somebody who gets answers. */
 class Guest extends Party {
-  readonly #told: (answers: Uint8Array) => void;
+  readonly #told: (responses: Uint8Array) => void;
 
-  constructor(grants: number, told: (answers: Uint8Array) => void) {
+  constructor(grants: number, told: (responses: Uint8Array) => void) {
     super();
     this.grants = grants;
     this.#told = told;
   }
 
-  override deliver(answers: Uint8Array): boolean {
-    this.#told(new Uint8Array(answers));
+  override deliver(responses: Uint8Array): boolean {
+    this.#told(new Uint8Array(responses));
     return false;
   }
 
@@ -89,7 +89,7 @@ export class DataNode implements Running {
   readonly #switchboard: Switchboard;
   readonly #guests = new Map<string, Guest>();
   readonly #client: Guest;
-  readonly #pending = new Map<number, (answer: AnswerReader) => void>();
+  readonly #pending = new Map<number, (response: ResponseReader) => void>();
   readonly #sweeping: Timer;
   readonly #exchange: Exchange;
   #nextId = 1;
@@ -118,7 +118,7 @@ export class DataNode implements Running {
     this.#reach = reach;
     view.identify(host.id, BOOT);
     const tally = Board.create(2).tally(0);
-    const stopwatch = new Stopwatch(verbTotals(this.store, lane), tally, clock);
+    const stopwatch = new Stopwatch(commandTotals(this.store, lane), tally, clock);
     this.#gather = new Gather({
       lane,
       clock,
@@ -144,7 +144,7 @@ export class DataNode implements Running {
       grants: this.store.constant('GRANTS_PEER'),
       join: (party) => this.#gather.join(party),
       submit: (party, frame) => this.#gather.submit(party, frame),
-      deliver: (party, answers) => this.#gather.answer(party, answers),
+      deliver: (party, responses) => this.#gather.response(party, responses),
     });
     this.#gather.admit = (party, frame) => this.#switchboard.admit(party, frame);
     this.#peers = new Peers({
@@ -168,10 +168,10 @@ export class DataNode implements Running {
     view.learn(configuration);
   }
 
-  #serve(peer: string, frame: Uint8Array, answer: (answers: Uint8Array) => void): void {
+  #serve(peer: string, frame: Uint8Array, response: (responses: Uint8Array) => void): void {
     let guest = this.#guests.get(peer);
     if (guest === undefined) {
-      guest = new Guest(this.store.constant('GRANTS_PEER'), answer);
+      guest = new Guest(this.store.constant('GRANTS_PEER'), response);
       guest.isPeer = true;
       this.#guests.set(peer, guest);
       this.#gather.join(guest);
@@ -179,9 +179,9 @@ export class DataNode implements Running {
     this.#gather.ask(guest, frame);
   }
 
-  #told(answers: Uint8Array): void {
-    const reader = new AnswerReader();
-    reader.reset(answers);
+  #told(responses: Uint8Array): void {
+    const reader = new ResponseReader();
+    reader.reset(responses);
     while (reader.next()) {
       const told = this.#pending.get(reader.id);
       this.#pending.delete(reader.id);
@@ -190,7 +190,7 @@ export class DataNode implements Running {
   }
 
   /** Asks as a client of this node does. */
-  ask(request: Omit<Request, 'id'>, told: (answer: AnswerReader) => void): void {
+  ask(request: Omit<Request, 'id'>, told: (response: ResponseReader) => void): void {
     const id = this.#nextId++;
     this.#pending.set(id, told);
     this.#gather.ask(this.#client, requestFrame({ ...request, id }));
@@ -203,14 +203,14 @@ export class DataNode implements Running {
   askInSession(
     token: SessionToken,
     request: Omit<Request, 'id'>,
-    told: (answer: AnswerReader, token: SessionToken) => void,
+    told: (response: ResponseReader, token: SessionToken) => void,
   ): void {
     const session = new PartySession(1, token);
     const { sessions } = this.#switchboard;
-    const guest = new Guest(this.store.constant('GRANTS_CLIENT'), (answers) => {
+    const guest = new Guest(this.store.constant('GRANTS_CLIENT'), (responses) => {
       this.#gather.leave(guest);
-      const reader = new AnswerReader();
-      reader.reset(sessions.signed(session, answers).slice());
+      const reader = new ResponseReader();
+      reader.reset(sessions.signed(session, responses).slice());
       reader.next();
       told(reader, session.token);
     });
@@ -228,7 +228,7 @@ export class DataNode implements Running {
     if (!lane.push(1, grants, nowMs, frame)) throw new Error('the inbox is full');
     lane.execute(nowMs);
     if (!lane.next()) throw new Error('the core does not answer');
-    const reader = new AnswerReader();
+    const reader = new ResponseReader();
     reader.reset(lane.memory, lane.messageAt, lane.messageLength);
     reader.next();
     const value = Buffer.from(reader.body()).toString('latin1');
@@ -236,10 +236,7 @@ export class DataNode implements Running {
   }
 
   /** What moves partitions to this node, and tells others how far that is. */
-  movedBy(
-    addressOf: (id: string) => string,
-    parts: Pick<MoverParts, 'isSteward' | 'settle'>,
-  ): Mover {
+  movedBy(addressOf: (id: string) => string, deps: Pick<MoverDeps, 'isSteward' | 'settle'>): Mover {
     const { clock, timers } = this.#host;
     const links = this.#exchange.questions(addressOf);
     const clears = encodeDigestRequest({ kind: 'cleared' });
@@ -252,7 +249,7 @@ export class DataNode implements Running {
       },
     });
     return new Mover({
-      ...parts,
+      ...deps,
       view: this.view,
       clock,
       timers,

@@ -29,9 +29,12 @@ class Decisions {
   count(ids: readonly string[], forMs: number): void {
     for (let n = 0; n < forMs / STEP_MS; n++) {
       const request = { opcode: OP_INCR, key: this.counter, level: LEVEL_ONE };
-      this.node(ids[n % ids.length] ?? '').ask({ ...request, deadlineMs: SECOND_MS }, (answer) => {
-        if (answer.status === STATUS.OK) this.acknowledged++;
-      });
+      this.node(ids[n % ids.length] ?? '').ask(
+        { ...request, deadlineMs: SECOND_MS },
+        (response) => {
+          if (response.status === STATUS.OK) this.acknowledged++;
+        },
+      );
       this.scene.world.run(STEP_MS);
     }
   }

@@ -38,9 +38,9 @@ export class Echoes {
     const to = peers[host.random.below(peers.length)];
     if (to === undefined) return;
     const body = this.#body(host.random);
-    gossip.links.request(to, TOPIC, body, TIMEOUT_MS, (answer) => {
-      if (answer === undefined) return;
-      if (Buffer.compare(answer, body) === 0) this.acked++;
+    gossip.links.request(to, TOPIC, body, TIMEOUT_MS, (response) => {
+      if (response === undefined) return;
+      if (Buffer.compare(response, body) === 0) this.acked++;
       else this.violations.push(`an echo from ${to} is not what was sent`);
     });
   }

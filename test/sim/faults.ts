@@ -25,7 +25,7 @@ export type Fault = (typeof FAULTS)[number];
 export type Fired = Partial<Record<Fault, number>>;
 
 /** What a storm is made from. */
-export interface StormParts {
+export interface StormDeps {
   readonly world: World;
   readonly random: Random;
   /** The hosts it may strike. */
@@ -64,15 +64,15 @@ const WEATHER: readonly Fault[] = ['loss', 'duplication', 'clogging'];
 /** A time in which anything may fail. */
 export class Storm {
   readonly fired: Fired = {};
-  readonly #parts: StormParts;
+  readonly #deps: StormDeps;
   readonly #on: readonly Fault[];
   readonly #down = new Set<Host>();
   #over = false;
 
-  constructor(parts: StormParts) {
-    this.#parts = parts;
-    const { random } = parts;
-    const on = (parts.kinds ?? FAULTS).filter(() => random.fraction() < ON);
+  constructor(deps: StormDeps) {
+    this.#deps = deps;
+    const { random } = deps;
+    const on = (deps.kinds ?? FAULTS).filter(() => random.fraction() < ON);
     this.#on = on.length === 0 ? ['loss'] : on;
     for (const fault of this.#on) this.fired[fault] = 0;
   }
@@ -82,12 +82,12 @@ export class Storm {
     this.#makeWeather();
     const strikes = this.#on.filter((fault) => !WEATHER.includes(fault));
     // Each kind strikes once for certain, and then as it comes.
-    for (const fault of strikes) this.#after(this.#parts.random.fraction() * 20_000, fault);
+    for (const fault of strikes) this.#after(this.#deps.random.fraction() * 20_000, fault);
     if (strikes.length > 0) this.#next(strikes);
   }
 
   #makeWeather(): void {
-    const { world, random } = this.#parts;
+    const { world, random } = this.#deps;
     const on = (fault: Fault, most: number): number =>
       this.#on.includes(fault) ? most * (0.05 + 0.95 * random.fraction()) : 0;
     world.network.weather = {
@@ -101,7 +101,7 @@ export class Storm {
   }
 
   #next(strikes: readonly Fault[]): void {
-    const { world, random } = this.#parts;
+    const { world, random } = this.#deps;
     const delayMs = -STRIKE_MS * Math.log(1 - random.fraction());
     world.agenda.at(world.nowMs + delayMs, () => {
       if (this.#over) return;
@@ -111,7 +111,7 @@ export class Storm {
   }
 
   #after(delayMs: number, fault: Fault): void {
-    const { world } = this.#parts;
+    const { world } = this.#deps;
     world.agenda.at(world.nowMs + delayMs, () => {
       if (!this.#over && !this.#strike(fault)) this.#after(AGAIN_MS, fault);
     });
@@ -119,7 +119,7 @@ export class Storm {
 
   /** Strikes a random host; whether that was possible. */
   #strike(fault: Fault): boolean {
-    const { hosts, random } = this.#parts;
+    const { hosts, random } = this.#deps;
     const host = hosts[random.below(hosts.length)] as Host;
     const struck = this.#work(fault, host);
     if (struck) this.fired[fault] = (this.fired[fault] ?? 0) + 1;
@@ -127,7 +127,7 @@ export class Storm {
   }
 
   #work(fault: Fault, host: Host): boolean {
-    const { random } = this.#parts;
+    const { random } = this.#deps;
     switch (fault) {
       case 'oneWay':
         return this.#cut(host, false);
@@ -138,7 +138,7 @@ export class Storm {
         return host.running;
       case 'skew':
         host.skewMs = (2 * random.fraction() - 1) * SKEW_MAX_MS;
-        this.#parts.onSkew?.(host);
+        this.#deps.onSkew?.(host);
         return true;
       case 'crash':
         return this.#crash(host, false);
@@ -150,9 +150,9 @@ export class Storm {
   }
 
   #crash(host: Host, wiped: boolean): boolean {
-    const { world, random, victims, restart, onCrash, downMaxMs = DOWN_MAX_MS } = this.#parts;
+    const { world, random, victims, restart, onCrash, downMaxMs = DOWN_MAX_MS } = this.#deps;
     if (!host.running || this.#down.size >= victims) return false;
-    if (wiped && this.#parts.mayWipe?.() === false) return false;
+    if (wiped && this.#deps.mayWipe?.() === false) return false;
     onCrash(host, wiped);
     host.crash(wiped);
     this.#down.add(host);
@@ -165,7 +165,7 @@ export class Storm {
 
   /** Cuts a random part of the hosts off from the others, in one direction or both. */
   #cut(first: Host, both: boolean): boolean {
-    const { world, hosts, random } = this.#parts;
+    const { world, hosts, random } = this.#deps;
     const inside = hosts.filter((host) => host === first || random.fraction() < 0.3);
     const outside = hosts.filter((host) => !inside.includes(host));
     if (outside.length === 0) return false;
@@ -181,7 +181,7 @@ export class Storm {
 
   /** Ends: everything works from now on, and every host runs. */
   end(): void {
-    const { world, hosts, restart } = this.#parts;
+    const { world, hosts, restart } = this.#deps;
     this.#over = true;
     const { lost, doubled, clogged } = world.network.figures;
     const figures: readonly [Fault, number][] = [

@@ -32,7 +32,7 @@ const UPTIME_MAX_MS = 1e9;
 const AFTER_TIMERS_MS = 0.001;
 
 /** What a host is made from. */
-export interface HostParts {
+export interface HostDeps {
   readonly id: string;
   readonly number: number;
   readonly agenda: Agenda;
@@ -49,20 +49,20 @@ export class Host {
   readonly disk: Disk;
   /** How far its wall clock is off, in milliseconds. */
   skewMs = 0;
-  readonly #parts: HostParts;
+  readonly #deps: HostDeps;
   readonly #uptimeMs: number;
   /** Counts crashes: what was begun before the last one does not happen. */
   #life = 0;
   #heldUntilMs = 0;
   #running: Running | undefined;
 
-  constructor(parts: HostParts) {
-    this.#parts = parts;
-    this.id = parts.id;
-    this.address = `10.0.${parts.number >> 8}.${parts.number & 0xff}`;
-    this.random = seededRandom(parts.seed);
+  constructor(deps: HostDeps) {
+    this.#deps = deps;
+    this.id = deps.id;
+    this.address = `10.0.${deps.number >> 8}.${deps.number & 0xff}`;
+    this.random = seededRandom(deps.seed);
     this.#uptimeMs = this.random.fraction() * UPTIME_MAX_MS;
-    this.disk = new Disk(parts.agenda, seededRandom(parts.seed ^ 0x5bd1e995));
+    this.disk = new Disk(deps.agenda, seededRandom(deps.seed ^ 0x5bd1e995));
   }
 
   /** What its program runs on. */
@@ -76,8 +76,8 @@ export class Host {
   }
 
   readonly clock: Clock = {
-    nowMs: () => Math.floor(EPOCH_MS + this.#parts.agenda.nowMs + this.skewMs),
-    monotonicMs: () => this.#uptimeMs + this.#parts.agenda.nowMs,
+    nowMs: () => Math.floor(EPOCH_MS + this.#deps.agenda.nowMs + this.skewMs),
+    monotonicMs: () => this.#uptimeMs + this.#deps.agenda.nowMs,
   };
 
   readonly timers: Timers = {
@@ -89,7 +89,7 @@ export class Host {
   };
 
   #after(delayMs: number, task: () => void): Timer {
-    const { agenda } = this.#parts;
+    const { agenda } = this.#deps;
     const life = this.#life;
     const entry = agenda.at(agenda.nowMs + delayMs, () => this.#happen(life, timed, 0));
     const timed = (): void => {
@@ -120,14 +120,14 @@ export class Host {
   /** Runs `task` now, or when the host moves again, unless it crashes before. */
   #happen(life: number, task: () => void, afterMs: number): void {
     if (life !== this.#life) return;
-    const { agenda } = this.#parts;
+    const { agenda } = this.#deps;
     if (agenda.nowMs >= this.#heldUntilMs) task();
     else agenda.at(this.#heldUntilMs + afterMs, () => this.#happen(life, task, afterMs));
   }
 
   /** A socket on a port of this host. */
   datagrams(port: number): Datagrams {
-    const { network } = this.#parts;
+    const { network } = this.#deps;
     const own = `${this.address}:${port}`;
     return {
       send: (endpoint, bytes) => network.send(own, endpoint, bytes),
@@ -155,14 +155,14 @@ export class Host {
     this.#running = undefined;
     this.#life++;
     this.#heldUntilMs = 0;
-    for (const endpoint of this.#sockets) this.#parts.network.detach(endpoint);
+    for (const endpoint of this.#sockets) this.#deps.network.detach(endpoint);
     this.#sockets.clear();
     this.disk.crash(bare);
   }
 
   /** Stands still for so long. */
   pause(forMs: number): void {
-    this.#heldUntilMs = Math.max(this.#heldUntilMs, this.#parts.agenda.nowMs + forMs);
+    this.#heldUntilMs = Math.max(this.#heldUntilMs, this.#deps.agenda.nowMs + forMs);
   }
 
   /** Moves on at once. */

@@ -103,11 +103,11 @@ class LeadingRun {
     const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value, level: LEVEL_ONE };
     // What is passed on is made under the epoch of another node.
     if (!leads) return;
-    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (answer) => {
-      if (answer.status !== STATUS.OK) return;
+    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (response) => {
+      if (response.status !== STATUS.OK) return;
       this.#count++;
       const { self } = node.view;
-      const version = answer.version() ?? 0n;
+      const version = response.version() ?? 0n;
       if (this.#isLeaving) this.#keep(key, version);
       else if (!this.#isStanding(self)) this.#faults.alone++;
       if (this.#strategy === 'chain') this.#checkChain(node, key, version);
@@ -130,10 +130,10 @@ class LeadingRun {
     const request = { opcode: OP_GET, flags: FLAG_WITH_META, key, level: LEVEL_ONE };
     // Who is cut off may tell what was so until then.
     if (this.#epochOf(node) !== this.#newest.epoch) return;
-    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (answer) => {
-      if (answer.status !== STATUS.OK && answer.status !== STATUS.NOT_FOUND) return;
+    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (response) => {
+      if (response.status !== STATUS.OK && response.status !== STATUS.NOT_FOUND) return;
       this.#count++;
-      if ((answer.version() ?? 0n) >= least) return;
+      if ((response.version() ?? 0n) >= least) return;
       this.#violations.add('a read in a chain saw something older than was acknowledged');
     });
   }

@@ -9,9 +9,9 @@
  */
 
 import type { Timer } from '../../src/base/timers.js';
-import type { Link, PeerLinkParts } from '../../src/cluster/transport/peerLink.js';
+import type { Link, PeerLinkDeps } from '../../src/cluster/transport/peerLink.js';
 import type { LinkHandler, Links, Settle } from '../../src/cluster/transport/rpc.js';
-import { AnswerReader } from '../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../src/protocol/answerReader.js';
 import { u32At } from '../../src/protocol/bytes.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';
@@ -19,7 +19,7 @@ import { GOSSIP_PORT } from './memberNode.js';
 const HELLO = 1;
 const WELCOME = 2;
 const FRAME = 3;
-const ANSWERS = 4;
+const RESPONSES = 4;
 const QUESTION = 5;
 const REPLY = 6;
 const PING = 7;
@@ -39,7 +39,7 @@ function pooled(length: number): Uint8Array {
 export type Server = (
   peer: string,
   frame: Uint8Array,
-  answer: (answers: Uint8Array) => void,
+  response: (responses: Uint8Array) => void,
 ) => void;
 
 /** The links of one host. */
@@ -76,7 +76,7 @@ export class Exchange {
         if (came === undefined) reply(RESET);
         else if (kind === FRAME && !came.has(serial)) {
           came.add(serial);
-          serve(connection, body, (answers) => reply(ANSWERS, answers));
+          serve(connection, body, (responses) => reply(RESPONSES, responses));
         }
       } else if (kind === QUESTION) this.#handle(from, channel, epoch, body);
       else if (kind === REPLY) this.#settle(channel, body);
@@ -93,15 +93,15 @@ export class Exchange {
     this.#handled.add(name);
     const end = 1 + (bytes[0] ?? 0);
     const id = Buffer.from(bytes.subarray(1, end)).toString();
-    this.#handlers.get(topic)?.(id, bytes.slice(end), (answer) => {
-      this.#tell(from, REPLY, number, topic, answer);
+    this.#handlers.get(topic)?.(id, bytes.slice(end), (response) => {
+      this.#tell(from, REPLY, number, topic, response);
     });
   }
 
-  #settle(number: number, answer: Uint8Array | undefined): void {
+  #settle(number: number, response: Uint8Array | undefined): void {
     const settle = this.#asked.get(number);
     this.#asked.delete(number);
-    settle?.(answer);
+    settle?.(response);
   }
 
   /** Questions to others and answers to theirs; one that is lost is not asked again. */
@@ -130,12 +130,12 @@ export class Exchange {
   }
 
   /** A link of this host. */
-  link(parts: PeerLinkParts): Link {
+  link(deps: PeerLinkDeps): Link {
     const channel = this.#next++;
-    const to = `${parts.host}:${GOSSIP_PORT}`;
+    const to = `${deps.host}:${GOSSIP_PORT}`;
     const tell = (kind: number, epoch: number, body?: Uint8Array): void =>
       this.#tell(to, kind, channel, epoch, body);
-    const link = new SimLink(this.#host, parts, tell);
+    const link = new SimLink(this.#host, deps, tell);
     this.#links.set(channel, link);
     return link;
   }
@@ -145,7 +145,7 @@ class SimLink implements Link {
   up = false;
   failed = false;
   readonly #host: Host;
-  readonly #parts: PeerLinkParts;
+  readonly #deps: PeerLinkDeps;
   readonly #tell: (kind: number, epoch: number, body?: Uint8Array) => void;
   #epoch = 0;
   /** Frames that were sent and not answered, and since when. */
@@ -155,11 +155,11 @@ class SimLink implements Link {
 
   constructor(
     host: Host,
-    parts: PeerLinkParts,
+    deps: PeerLinkDeps,
     tell: (kind: number, epoch: number, body?: Uint8Array) => void,
   ) {
     this.#host = host;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#tell = tell;
   }
 
@@ -193,12 +193,12 @@ class SimLink implements Link {
     else if (kind === WELCOME && !this.up) {
       this.up = true;
       this.failed = false;
-      this.#parts.onUp((frame) => this.#frame(epoch, frame), Buffer.from(body).toString());
-    } else if (kind === ANSWERS && this.up) {
+      this.#deps.onUp((frame) => this.#frame(epoch, frame), Buffer.from(body).toString());
+    } else if (kind === RESPONSES && this.up) {
       this.#owed = Math.max(0, this.#owed - 1);
-      const reader = new AnswerReader();
+      const reader = new ResponseReader();
       reader.reset(body);
-      this.#parts.onAnswers(reader);
+      this.#deps.onResponses(reader);
     }
   }
 
@@ -211,7 +211,7 @@ class SimLink implements Link {
   drop(): void {
     this.up = false;
     this.failed = true;
-    this.#parts.onDown();
+    this.#deps.onDown();
     this.#connect();
   }
 
@@ -219,6 +219,6 @@ class SimLink implements Link {
     this.#timer?.cancel();
     this.#epoch++;
     this.up = false;
-    this.#parts.onDown();
+    this.#deps.onDown();
   }
 }

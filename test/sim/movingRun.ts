@@ -47,7 +47,7 @@ const HEALING_MS = 120_000;
 const WRITE_MS = 25;
 const CHANGE_MS = 12_000;
 const AGAIN_MS = 500;
-const ANSWER_MS = 1_000;
+const RESPONSE_MS = 1_000;
 const KEYS = 300;
 /** Of three founders: when two have lost their memories no step may be able to follow. */
 const MOST_WIPES = 2;
@@ -201,12 +201,12 @@ class MovingRun {
     const { source, goesOn, isWanted, onPage, done } = order;
     const next = (cursor: bigint): void => {
       const ask = bytesOf(['', 0, Number(cursor)]);
-      links.request(source, LINK_TOPICS.replication, ask, ANSWER_MS, (answer) => {
-        if (!goesOn() || answer === undefined) {
+      links.request(source, LINK_TOPICS.replication, ask, RESPONSE_MS, (response) => {
+        if (!goesOn() || response === undefined) {
           done({ complete: false, cursor });
           return;
         }
-        const page = jsonOf<[string, number][]>(answer);
+        const page = jsonOf<[string, number][]>(response);
         const wanted = page.filter(([key]) => isWanted(keyBytes(key)));
         const repaired = wanted.filter(([key, version]) => merge(data, key, version)).length;
         const after = cursor + BigInt(page.length);
@@ -261,15 +261,15 @@ class MovingRun {
     check();
     for (const id of lacking) {
       const body = bytesOf([key, version, number]);
-      node.gossip.links.request(id, LINK_TOPICS.replication, body, ANSWER_MS, (answer) => {
-        if (answer === undefined || !jsonOf<boolean>(answer)) return;
+      node.gossip.links.request(id, LINK_TOPICS.replication, body, RESPONSE_MS, (response) => {
+        if (response === undefined || !jsonOf<boolean>(response)) return;
         known.add(id);
         check();
       });
     }
     const isNew = (data: number | undefined): boolean => (data ?? 0) <= version;
     if (lacking.size === 0 || !isNew(node.data.get(key))) return;
-    node.host.timers.after(AGAIN_MS + ANSWER_MS, () =>
+    node.host.timers.after(AGAIN_MS + RESPONSE_MS, () =>
       this.#copy(node, key, version, known, groups, under),
     );
   }

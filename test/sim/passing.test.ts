@@ -84,8 +84,8 @@ it('a read in a session does not miss what it wrote where only that owner has it
   let token = new SessionToken();
   const ask = (id: string, request: Pick<Request, 'opcode' | 'value'>): void => {
     const asked = { key, deadlineMs: SECOND_MS, ...request };
-    nodes.get(id)?.askInSession(token, asked, (answer, next) => {
-      statuses.push(answer.status);
+    nodes.get(id)?.askInSession(token, asked, (response, next) => {
+      statuses.push(response.status);
       token = next;
     });
     world.run(2 * SECOND_MS);

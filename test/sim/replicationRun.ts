@@ -212,13 +212,13 @@ class ReplicationRun {
     const name = `${this.#sets++}`;
     const value = `${name} ${'v'.repeat(this.#world.random.below(300))}`;
     const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value, level };
-    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (answer) => {
-      if (answer.status !== STATUS.OK) {
-        if (answer.status !== STATUS.UNDECIDED) this.#refuse(name);
+    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (response) => {
+      if (response.status !== STATUS.OK) {
+        if (response.status !== STATUS.UNDECIDED) this.#refuse(name);
         return;
       }
       this.#count++;
-      const version = answer.version() ?? 0n;
+      const version = response.version() ?? 0n;
       this.#note(this.#acked, key, version);
       if (level === LEVEL_QUORUM) this.#checkMajority(key, version);
     });
@@ -231,10 +231,10 @@ class ReplicationRun {
     const flags = FLAG_WITH_META | (isBrief ? FLAG_TTL : 0);
     const brief = isBrief ? { ttlMs: 1 + random.below(BRIEF_MS) } : {};
     const request = { opcode: OP_SET, flags, key, value: 'v', level, ...brief };
-    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (answer) => {
-      if (answer.status !== STATUS.OK) return;
+    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (response) => {
+      if (response.status !== STATUS.OK) return;
       this.#count++;
-      this.#note(this.#acked, key, answer.version() ?? 0n);
+      this.#note(this.#acked, key, response.version() ?? 0n);
     });
   }
 
@@ -263,8 +263,8 @@ class ReplicationRun {
     // An owner that minds its clock may pass the delete on to one that has less.
     const isHere = this.#maxSkewMs === undefined && node.view.holds(Buffer.from(key));
     const outdone = isHere ? node.holds(key).version : 0n;
-    node.ask(request, (answer) => {
-      if (answer.status !== STATUS.OK) return;
+    node.ask(request, (response) => {
+      if (response.status !== STATUS.OK) return;
       this.#count++;
       // The answer has no version, but the tombstone's is above what its owner had.
       this.#note(this.#acked, key, outdone + 1n);
@@ -276,12 +276,12 @@ class ReplicationRun {
   #get(node: DataNode, key: string): void {
     const least = this.#quorum.get(key) ?? 0n;
     const request = { opcode: OP_GET, flags: FLAG_WITH_META, key, level: LEVEL_QUORUM };
-    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (answer) => {
-      const told = answer.status === STATUS.OK || answer.status === STATUS.NOT_FOUND;
+    node.ask({ ...request, deadlineMs: DEADLINE_MS }, (response) => {
+      const told = response.status === STATUS.OK || response.status === STATUS.NOT_FOUND;
       if (!told) return;
       this.#count++;
-      this.#see(Buffer.from(answer.body()).toString('latin1'));
-      if ((answer.version() ?? 0n) >= least || this.#lostTwice) return;
+      this.#see(Buffer.from(response.body()).toString('latin1'));
+      if ((response.version() ?? 0n) >= least || this.#lostTwice) return;
       this.#violations.push('a read at quorum saw something older than what was acknowledged');
     });
   }

@@ -14,8 +14,8 @@ function begin() {
   const token = new SessionToken();
   const ask = (id: string, opcode: number, key: string): number | undefined => {
     let status: number | undefined;
-    scene.nodes.get(id)?.askInSession(token, { opcode, key }, (answer) => {
-      status = answer.status;
+    scene.nodes.get(id)?.askInSession(token, { opcode, key }, (response) => {
+      status = response.status;
     });
     scene.world.run(MOMENT_MS);
     return status;

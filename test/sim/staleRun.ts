@@ -111,12 +111,12 @@ class StaleRun {
       const key = `k${random.below(KEYS)}`;
       if (!node.view.holds(Buffer.from(key))) continue;
       const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value: 'v' };
-      node.ask({ ...request, level: LEVEL_QUORUM, deadlineMs: DEADLINE_MS }, (answer) => {
+      node.ask({ ...request, level: LEVEL_QUORUM, deadlineMs: DEADLINE_MS }, (response) => {
         const isStale = this.#faults.settled > 0 && node.view.self === this.#stale.id;
-        if (isStale && answer.status === STATUS.UNDECIDED) this.#faults.undecided++;
-        if (answer.status !== STATUS.OK) return;
+        if (isStale && response.status === STATUS.UNDECIDED) this.#faults.undecided++;
+        if (response.status !== STATUS.OK) return;
         this.#count++;
-        const version = answer.version() ?? 0n;
+        const version = response.version() ?? 0n;
         if (version > (this.#acked.get(key) ?? 0n)) this.#acked.set(key, version);
         if (this.#faults.settled > 0) this.#check(key, version);
       });
@@ -129,10 +129,10 @@ class StaleRun {
       const key = `k${random.below(KEYS)}`;
       const least = this.#acked.get(key) ?? 0n;
       const request = { opcode: OP_GET, flags: FLAG_WITH_META, key, level: LEVEL_QUORUM };
-      node.ask({ ...request, deadlineMs: DEADLINE_MS }, (answer) => {
-        const isRead = answer.status === STATUS.OK || answer.status === STATUS.NOT_FOUND;
+      node.ask({ ...request, deadlineMs: DEADLINE_MS }, (response) => {
+        const isRead = response.status === STATUS.OK || response.status === STATUS.NOT_FOUND;
         if (!isRead && node.view.self === this.#stale.id) this.#faults.unread++;
-        if (!isRead || (answer.version() ?? 0n) >= least) return;
+        if (!isRead || (response.version() ?? 0n) >= least) return;
         this.#violations.add('a read at quorum missed what was acknowledged');
       });
     }

@@ -34,10 +34,10 @@ export class Traveller {
     const least = this.#own.get(key) ?? 0n;
     const base = { flags: FLAG_WITH_META, key, level: LEVEL_ONE, deadlineMs: DEADLINE_MS };
     const request = isWrite ? { ...base, opcode: OP_SET, value: 'v' } : { ...base, opcode: OP_GET };
-    node.askInSession(SessionToken.decode(this.#token), request, (answer, token) => {
-      if (answer.status !== STATUS.OK && answer.status !== STATUS.NOT_FOUND) return;
+    node.askInSession(SessionToken.decode(this.#token), request, (response, token) => {
+      if (response.status !== STATUS.OK && response.status !== STATUS.NOT_FOUND) return;
       companion.answered();
-      const version = answer.version() ?? 0n;
+      const version = response.version() ?? 0n;
       if (isWrite) this.#wrote(key, version, token, companion);
       else if (version < least) companion.missed();
     });

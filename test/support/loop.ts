@@ -1,17 +1,17 @@
 import { Board, type Tally } from '../../src/pipeline/counters.js';
 import { Gather, type LogLink, type TierLink } from '../../src/pipeline/executor.js';
-import { Stopwatch, verbTotals } from '../../src/pipeline/latency.js';
+import { commandTotals, Stopwatch } from '../../src/pipeline/latency.js';
 import { Party } from '../../src/pipeline/session.js';
 import { Store } from '../../src/store/store.js';
 import type { StoreLane } from '../../src/store/storeLane.js';
-import { answersIn, type SeenAnswer } from '../e2e/support/rawSocket.js';
+import { responsesIn, type SeenResponse } from '../e2e/support/rawSocket.js';
 import { HandTimers } from './handTimers.js';
 
 const MIB = 1024 * 1024;
 
 /** Somebody who notes the answers, and takes no more when the test says so. */
 export class NotingParty extends Party {
-  readonly answers: SeenAnswer[] = [];
+  readonly responses: SeenResponse[] = [];
   readonly closeCodes: number[] = [];
   overflowed = 0;
   eased = 0;
@@ -27,8 +27,8 @@ export class NotingParty extends Party {
     return this.appetite <= 0;
   }
 
-  override deliver(answers: Uint8Array, closeCode: number): boolean {
-    this.answers.push(...answersIn(Uint8Array.from(answers)));
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
+    this.responses.push(...responsesIn(Uint8Array.from(responses)));
     if (closeCode !== 0) this.closeCodes.push(closeCode);
     return --this.appetite <= 0;
   }
@@ -74,7 +74,7 @@ export class Loop {
       maxPipelinedBytes,
       log,
       tier: reader && { reader, grants: this.store.constant('GRANTS_ALL') },
-      stopwatch: new Stopwatch(verbTotals(this.store, lane), tally, timers),
+      stopwatch: new Stopwatch(commandTotals(this.store, lane), tally, timers),
       onFailure: (error) => this.failures.push(error),
     });
   }

@@ -4,13 +4,13 @@ import { Store, type StoreOptions } from '../../src/store/store.js';
 import type { StoreLane } from '../../src/store/storeLane.js';
 import { type Disk, PORTER, wantsOf } from '../model/support/disk.js';
 import {
-  type Answer,
-  decodeAnswers,
   decodeKeys,
+  decodeResponses,
   encodeFrame,
   FLAG,
   OP,
   type Request,
+  type Response,
   textOf,
 } from './wire.js';
 
@@ -122,51 +122,51 @@ export class Rig {
   }
 
   /** The answers to `requests`, sent as one frame, in the order of the requests. */
-  run(requests: readonly Request[]): Answer[] {
+  run(requests: readonly Request[]): Response[] {
     this.disk?.askedAgain.clear();
     const frame = encodeFrame(requests.map((request, id) => ({ ...request, id })));
     const messages = this.send(frame);
     const closed = messages.find((message) => message.closeCode !== 0);
     if (closed !== undefined) throw new Error(`closed with ${closed.closeCode}`);
-    const answers = messages.flatMap((message) => decodeAnswers(message.bytes));
-    const byId = new Map(answers.map((answer) => [answer.id, answer]));
-    if (byId.size !== requests.length || answers.length !== requests.length) {
-      throw new Error(`${requests.length} requests got ${answers.length} answers`);
+    const responses = messages.flatMap((message) => decodeResponses(message.bytes));
+    const byId = new Map(responses.map((response) => [response.id, response]));
+    if (byId.size !== requests.length || responses.length !== requests.length) {
+      throw new Error(`${requests.length} requests got ${responses.length} answers`);
     }
-    const inOrder = requests.map((_, id) => byId.get(id) as Answer);
+    const inOrder = requests.map((_, id) => byId.get(id) as Response);
     this.disk?.write(this);
     this.drain();
     return inOrder;
   }
 
-  one(request: Request): Answer {
-    const [answer] = this.run([request]);
-    if (answer === undefined) throw new Error('no answer');
-    return answer;
+  one(request: Request): Response {
+    const [response] = this.run([request]);
+    if (response === undefined) throw new Error('no answer');
+    return response;
   }
 
   get(key: string | Uint8Array): string | undefined {
     return textOf(this.one({ op: OP.GET, key }).value);
   }
 
-  meta(key: string | Uint8Array): Answer {
+  meta(key: string | Uint8Array): Response {
     return this.one({ op: OP.GET, key, flags: FLAG.WITH_META });
   }
 
-  set(key: string | Uint8Array, value: string | Uint8Array, more: Partial<Request> = {}): Answer {
+  set(key: string | Uint8Array, value: string | Uint8Array, more: Partial<Request> = {}): Response {
     const flags = (more.flags ?? 0) | FLAG.WITH_META;
     return this.one({ op: OP.SET, key, value, encoding: 1, ...more, flags });
   }
 
-  delete(key: string | Uint8Array, more: Partial<Request> = {}): Answer {
+  delete(key: string | Uint8Array, more: Partial<Request> = {}): Response {
     return this.one({ op: OP.DELETE, key, ...more });
   }
 
-  incr(key: string, more: Partial<Request> = {}): Answer {
+  incr(key: string, more: Partial<Request> = {}): Response {
     return this.one({ op: OP.INCR, key, ...more });
   }
 
-  clear(): Answer {
+  clear(): Response {
     return this.one({ op: OP.CLEAR });
   }
 
@@ -178,10 +178,10 @@ export class Rig {
       const request: Request = { op: OP.SCAN, key: prefix };
       if (cursor !== undefined) request.cursor = cursor;
       if (limit !== undefined) request.limit = limit;
-      const answer = this.one(request);
-      if (answer.status !== 0) throw new Error(`scan answered ${answer.status}`);
-      keys.push(...decodeKeys(answer.body).map((key) => textOf(key) ?? ''));
-      cursor = answer.cursor;
+      const response = this.one(request);
+      if (response.status !== 0) throw new Error(`scan answered ${response.status}`);
+      keys.push(...decodeKeys(response.body).map((key) => textOf(key) ?? ''));
+      cursor = response.cursor;
     } while (cursor !== undefined && cursor !== 0n);
     return keys;
   }

@@ -81,7 +81,7 @@ export class Pair {
     this.toListener.push(this.opener.seal(frame(said)));
   }
 
-  answer(said: string): void {
+  response(said: string): void {
     this.toOpener.push(this.listener.seal(frame(said)));
   }
 }

@@ -7,7 +7,7 @@ import { type ComparisonReport, compareWith } from '../../src/cluster/repair/com
 import { DigestHandler } from '../../src/cluster/repair/digestHandler.js';
 import type { LinkHandler, Links } from '../../src/cluster/transport/rpc.js';
 import type { Ask } from '../../src/pipeline/scan.js';
-import { AnswerReader } from '../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../src/protocol/answerReader.js';
 import { MIB, Rig, START_MS } from './rig.js';
 import { FLAG, OP, STATUS } from './wire.js';
 
@@ -62,7 +62,7 @@ export class Side {
   readonly ask: Ask = (request, settle) => {
     systemTimers.soon(() => {
       const [message] = this.rig.send(request);
-      const reader = new AnswerReader();
+      const reader = new ResponseReader();
       reader.reset(message?.bytes ?? new Uint8Array(0));
       reader.next();
       settle(reader);
@@ -101,8 +101,8 @@ export class Side {
           isShared,
           tell: (request, settle) => {
             systemTimers.soon(() => {
-              other.handler?.('a', request, (answer) => {
-                settle(loss > 0 && ++told % loss === 0 ? undefined : answer);
+              other.handler?.('a', request, (response) => {
+                settle(loss > 0 && ++told % loss === 0 ? undefined : response);
               });
             });
           },

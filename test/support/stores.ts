@@ -1,7 +1,7 @@
 /** Stores of several arenas as tests look at them: what lies where, and one call at a time. */
 import { WAIT } from '../../src/store/lane.js';
 import { MIB, messageOf, Rig } from './rig.js';
-import { type Answer, decodeAnswers, encodeFrame, OP, type Request } from './wire.js';
+import { decodeResponses, encodeFrame, OP, type Request, type Response } from './wire.js';
 
 export const ARENAS = 3;
 /** Longer than a request may have to wait for its feed or for memory. */
@@ -45,17 +45,17 @@ export function push(
 /** Executes once; what it returned, and the messages there are. */
 export function execute(rig: Rig) {
   const result = rig.lane.execute(rig.nowMs);
-  const messages: { connection: number; closeCode: number; answers: Answer[] }[] = [];
+  const messages: { connection: number; closeCode: number; responses: Response[] }[] = [];
   while (rig.lane.next()) {
     const { messageConnection: connection, closeCode } = rig.lane;
-    messages.push({ connection, closeCode, answers: decodeAnswers(messageOf(rig.lane)) });
+    messages.push({ connection, closeCode, responses: decodeResponses(messageOf(rig.lane)) });
   }
   return { result, messages };
 }
 
 /** The ids of answers, in the order of numbers. */
-export const idsOf = (answers: readonly Answer[]): number[] =>
-  answers.map(({ id }) => id).sort((a, b) => a - b);
+export const idsOf = (responses: readonly Response[]): number[] =>
+  responses.map(({ id }) => id).sort((a, b) => a - b);
 
 /** A store whose feeds are full for the keys of one arena: nobody reads them. */
 export function choked(arena: number): Rig {

@@ -61,12 +61,12 @@ export const FLAG = {
   PEEK: 1 << 15,
 } as const;
 
-export const ANSWER = { VERSION: 1, TTL: 2, CURSOR: 4, HAS_VALUE: 16 } as const;
+export const RESPONSE = { VERSION: 1, TTL: 2, CURSOR: 4, HAS_VALUE: 16 } as const;
 
 export const ENCODING = { RAW: 0, TEXT: 1, MSGPACK: 2 } as const;
 
 export const REQUEST_HEADER_BYTES = 20;
-export const ANSWER_HEADER_BYTES = 12;
+export const RESPONSE_HEADER_BYTES = 12;
 
 export const CLOSE_MALFORMED = 4400;
 
@@ -96,7 +96,7 @@ export interface Request {
   keyLength?: number;
 }
 
-export interface Answer {
+export interface Response {
   id: number;
   status: number;
   flags: number;
@@ -180,22 +180,22 @@ export function encodeFrame(requests: readonly Request[]): Uint8Array {
   return concat(requests.map(encodeRequest));
 }
 
-const KNOWN_ANSWER_FLAGS = ANSWER.VERSION | ANSWER.TTL | ANSWER.CURSOR | ANSWER.HAS_VALUE;
+const KNOWN_RESPONSE_FLAGS = RESPONSE.VERSION | RESPONSE.TTL | RESPONSE.CURSOR | RESPONSE.HAS_VALUE;
 
-function decodeAnswer(bytes: Uint8Array): Answer {
+function decodeResponse(bytes: Uint8Array): Response {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const flags = view.getUint8(9);
-  if ((flags & ~KNOWN_ANSWER_FLAGS) !== 0) throw new Error(`an answer has flags ${flags}`);
-  let at = ANSWER_HEADER_BYTES;
+  if ((flags & ~KNOWN_RESPONSE_FLAGS) !== 0) throw new Error(`an answer has flags ${flags}`);
+  let at = RESPONSE_HEADER_BYTES;
   const field = (bit: number): bigint | undefined => {
     if ((flags & bit) === 0) return undefined;
     at += 8;
     if (at > bytes.length) throw new Error('an answer is shorter than its fields');
     return view.getBigUint64(at - 8, true);
   };
-  const version = field(ANSWER.VERSION);
-  const ttl = field(ANSWER.TTL);
-  const cursor = field(ANSWER.CURSOR);
+  const version = field(RESPONSE.VERSION);
+  const ttl = field(RESPONSE.TTL);
+  const cursor = field(RESPONSE.CURSOR);
   const body = bytes.slice(at);
   return {
     id: view.getUint32(4, true),
@@ -206,27 +206,27 @@ function decodeAnswer(bytes: Uint8Array): Answer {
     version,
     ttlMs: ttl === undefined ? undefined : Number(ttl),
     cursor,
-    value: (flags & ANSWER.HAS_VALUE) === 0 ? undefined : body,
+    value: (flags & RESPONSE.HAS_VALUE) === 0 ? undefined : body,
     body,
   };
 }
 
 /** The answers of one message; throws when their sizes do not add up to it. */
-export function decodeAnswers(message: Uint8Array): Answer[] {
+export function decodeResponses(message: Uint8Array): Response[] {
   const bytes = Uint8Array.from(message);
   const view = new DataView(bytes.buffer);
-  const answers: Answer[] = [];
+  const responses: Response[] = [];
   let at = 0;
   while (at < bytes.length) {
-    if (at + ANSWER_HEADER_BYTES > bytes.length) throw new Error('an answer header is cut');
+    if (at + RESPONSE_HEADER_BYTES > bytes.length) throw new Error('an answer header is cut');
     const size = view.getUint32(at, true);
-    if (size < ANSWER_HEADER_BYTES || at + size > bytes.length) {
+    if (size < RESPONSE_HEADER_BYTES || at + size > bytes.length) {
       throw new Error(`an answer of size ${size} stands at ${at} of ${bytes.length}`);
     }
-    answers.push(decodeAnswer(bytes.subarray(at, at + size)));
+    responses.push(decodeResponse(bytes.subarray(at, at + size)));
     at += size;
   }
-  return answers;
+  return responses;
 }
 
 /** The keys of a scan's body. */

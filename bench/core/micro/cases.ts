@@ -16,7 +16,7 @@ import {
   OP_SET,
   OP_TOUCH,
 } from '../../../src/protocol/wire.js';
-import type { Verb } from '../../../src/store/stats.js';
+import type { Command } from '../../../src/store/stats.js';
 import { keyText, VALUE_BYTES, writeValue } from '../../lib/workload.js';
 
 const TTL_MS = 3_600_000;
@@ -27,12 +27,14 @@ const PAGE_KEYS = 64;
 export interface Case {
   readonly name: string;
   /** What the core counts for each request, at the place in the frame where it stands. */
-  readonly counted: readonly (readonly [Verb, 'ok' | 'miss'])[];
+  readonly counted: readonly (readonly [Command, 'ok' | 'miss'])[];
   /** The n-th request, about the given key. */
   request(key: number, n: number): Omit<Request, 'id'>;
 }
 
-const one = (verb: Verb, outcome: 'ok' | 'miss' = 'ok'): Case['counted'] => [[verb, outcome]];
+const one = (command: Command, outcome: 'ok' | 'miss' = 'ok'): Case['counted'] => [
+  [command, outcome],
+];
 
 /** All cases over a store of `keys` keys. */
 export function casesOf(keys: number): Case[] {

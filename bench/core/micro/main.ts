@@ -42,7 +42,7 @@ function framesOf(one: Case, keys: number): Uint8Array[] {
 /** Measures one case and checks that the core counted what the case says, and nothing else. */
 function run(one: Case, arena: Arena, lane: BenchLane, keys: number): Benchmark {
   const frames = framesOf(one, keys);
-  const before = arena.stats().verbs;
+  const before = arena.stats().commands;
   let turns = 0;
   const measured = new Benchmark(
     one.name,
@@ -54,14 +54,14 @@ function run(one: Case, arena: Arena, lane: BenchLane, keys: number): Benchmark 
   );
   measured.on('error', () => undefined).run({ async: false });
   if (measured.error) throw measured.error;
-  const after = arena.stats().verbs;
-  for (const [verb, outcome] of one.counted) {
-    const counted = after[verb][outcome] - before[verb][outcome];
+  const after = arena.stats().commands;
+  for (const [command, outcome] of one.counted) {
+    const counted = after[command][outcome] - before[command][outcome];
     const expected = (turns * PER_FRAME) / one.counted.length;
     if (counted !== expected) {
       const evicted = JSON.stringify(arena.stats().evicted);
       throw new Error(
-        `${one.name}: ${counted} of ${expected} ${verb} counted as ${outcome}; evicted ${evicted}`,
+        `${one.name}: ${counted} of ${expected} ${command} counted as ${outcome}; evicted ${evicted}`,
       );
     }
   }

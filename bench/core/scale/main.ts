@@ -116,7 +116,7 @@ async function measureRound(threads: Threads, perFrame: number): Promise<Done[][
 /** The core counted nothing but hits and stored values, and kept every resident key. */
 function checkCounters(resident: Arena, full: Arena): void {
   for (const [name, arena] of Object.entries({ resident, full })) {
-    const { get, set } = arena.stats().verbs;
+    const { get, set } = arena.stats().commands;
     const wrong = get.miss + get.error + set.miss + set.error;
     if (wrong > 0) throw new Error(`${wrong} operations on the ${name} arena missed or failed`);
   }

@@ -49,8 +49,8 @@ export class Threads {
 
 /** Rejects when the thread throws instead of answering. */
 async function tell(worker: Worker, command: Command): Promise<Done> {
-  const answer = once(worker, 'message');
+  const response = once(worker, 'message');
   worker.postMessage(command);
-  const [done] = (await answer) as [Done];
+  const [done] = (await response) as [Done];
   return done;
 }

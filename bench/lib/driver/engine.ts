@@ -49,7 +49,7 @@ export class Engine {
   #start: Mark | undefined;
   #end: Mark | undefined;
   #operations = 0;
-  #answers = 0;
+  #responses = 0;
   readonly #latencies = new LatencyCounts();
   #active = 0;
   #finish: () => void = () => undefined;
@@ -89,7 +89,7 @@ export class Engine {
     this.#loops = false;
     this.#nextPhaseMs = Number.POSITIVE_INFINITY;
     await this.#run(pool, depth);
-    return this.#answers;
+    return this.#responses;
   }
 
   /** Sends the pool round and round: first to warm up, then measured. */
@@ -116,7 +116,7 @@ export class Engine {
   async #run(pool: Pool, depth: number): Promise<void> {
     this.#pool = pool;
     this.#depth = depth;
-    this.#answers = 0;
+    this.#responses = 0;
     this.#active = this.#connections.length;
     const watch = this.#watchForSilence();
     try {
@@ -139,10 +139,10 @@ export class Engine {
   #watchForSilence(): NodeJS.Timeout {
     let before = -1;
     return setInterval(() => {
-      if (this.#answers === before) {
+      if (this.#responses === before) {
         this.#fail(new Error(`the server answered nothing for ${SILENCE_MS / 1000} s`));
       }
-      before = this.#answers;
+      before = this.#responses;
     }, SILENCE_MS);
   }
 
@@ -161,7 +161,7 @@ export class Engine {
     if (fresh === 0) return;
     if (connection.answered > connection.expected) throw new Error('more answers than requests');
     const nowMs = performance.now();
-    this.#answers += fresh;
+    this.#responses += fresh;
     if (nowMs >= this.#nextPhaseMs) this.#advance(nowMs);
     if (this.#measuring) this.#record(nowMs - connection.sentMs, fresh);
     if (connection.answered === connection.expected) this.#sendNext(connection, nowMs);

@@ -6,11 +6,11 @@
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest } from '../../../src/protocol/request.js';
 import {
-  ANSWER_HEADER_BYTES,
-  ANSWER_STATUS_AT,
   ID_AT,
   OP_HELLO,
   PROTOCOL_VERSION,
+  RESPONSE_HEADER_BYTES,
+  RESPONSE_STATUS_AT,
   SOCKET_PATH,
   SUBPROTOCOL,
 } from '../../../src/protocol/wire.js';
@@ -49,9 +49,9 @@ function isWholeMessage(got: Buffer): boolean {
 async function open(connection: Connection): Promise<void> {
   const opening = handshake(SOCKET_PATH, connection.port, SUBPROTOCOL);
   opening.check(await connection.exchange(opening.request, opening.isWhole));
-  const answer = await connection.exchange(hello(), isWholeMessage);
-  if (answer[0] !== BINARY) refuseMessage(answer, 0, answer.length);
-  const status = answer[headBytesAt(answer, 0, answer.length) + ANSWER_STATUS_AT];
+  const response = await connection.exchange(hello(), isWholeMessage);
+  if (response[0] !== BINARY) refuseMessage(response, 0, response.length);
+  const status = response[headBytesAt(response, 0, response.length) + RESPONSE_STATUS_AT];
   if (status !== 0) throw new Error(`hello was answered with status ${status}`);
 }
 
@@ -65,14 +65,19 @@ function word(bytes: Uint8Array, at: number): number {
 }
 
 /** Takes the whole answers of the current message; returns where it stopped. */
-function takeAnswers(connection: Connection, bytes: Uint8Array, from: number, to: number): number {
+function takeResponses(
+  connection: Connection,
+  bytes: Uint8Array,
+  from: number,
+  to: number,
+): number {
   let at = from;
-  while (connection.messageLeft > 0 && to - at >= ANSWER_HEADER_BYTES) {
+  while (connection.messageLeft > 0 && to - at >= RESPONSE_HEADER_BYTES) {
     const size = word(bytes, at);
-    const kind = word(bytes, at + ANSWER_STATUS_AT);
+    const kind = word(bytes, at + RESPONSE_STATUS_AT);
     if (size === HIT_BYTES && kind === HIT_WORD) {
       if (to - at < HIT_BYTES) return at;
-      connection.countHit(bytes, at + ANSWER_HEADER_BYTES, word(bytes, at + ID_AT));
+      connection.countHit(bytes, at + RESPONSE_HEADER_BYTES, word(bytes, at + ID_AT));
     } else if (size === STORED_BYTES && kind === STORED_WORD) connection.countStored();
     else refuse(bytes, at, to);
     at += size;
@@ -105,7 +110,7 @@ function take(connection: Connection, bytes: Uint8Array, from: number, to: numbe
   let at = from;
   for (;;) {
     if (connection.messageLeft > 0) {
-      at = takeAnswers(connection, bytes, at, to);
+      at = takeResponses(connection, bytes, at, to);
       if (connection.messageLeft > 0) return at;
     }
     const head = headBytesAt(bytes, at, to);

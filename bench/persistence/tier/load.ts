@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 import { systemClock } from '../../../src/base/clock.js';
-import { AnswerReader } from '../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
 import { OP_GET, OP_HELLO, OP_SET, SUBPROTOCOL } from '../../../src/protocol/wire.js';
@@ -23,7 +23,7 @@ export type NextKey = () => number;
 /** One socket with one frame under way. */
 class Line {
   readonly #socket: WebSocket;
-  readonly #reader = new AnswerReader();
+  readonly #reader = new ResponseReader();
   #onMessage: (message: Uint8Array) => void = () => {};
 
   private constructor(socket: WebSocket) {
@@ -45,7 +45,7 @@ class Line {
   }
 
   /** Sends a frame; resolves when all of it is answered. */
-  ask(requests: readonly Request[], onAnswer: (reader: AnswerReader) => void): Promise<void> {
+  ask(requests: readonly Request[], onResponse: (reader: ResponseReader) => void): Promise<void> {
     const writer = new FrameWriter();
     for (const request of requests) encodeRequest(writer, request);
     let left = requests.length;
@@ -53,7 +53,7 @@ class Line {
       this.#onMessage = (message) => {
         this.#reader.reset(message);
         while (this.#reader.next()) {
-          onAnswer(this.#reader);
+          onResponse(this.#reader);
           left--;
         }
         if (left === 0) resolve();
@@ -142,7 +142,7 @@ export class TierLoad {
   }
 
   /** Nothing is faster than a wrong answer. */
-  #check(reader: AnswerReader): void {
+  #check(reader: ResponseReader): void {
     const body = reader.body();
     const key = keyText(reader.id);
     const starts = Buffer.from(body.buffer, body.byteOffset, key.length).toString('latin1');

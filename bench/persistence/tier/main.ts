@@ -107,8 +107,8 @@ function rowOf(scenario: string, all: readonly Measured[]): Row {
 
 /** How many reads a node has answered from its tier. */
 async function foundBy({ server }: Target): Promise<number> {
-  const answer = await fetch(`http://127.0.0.1:${server.port}/v1/stats`);
-  return ((await answer.json()) as { tier: { found: number } }).tier.found;
+  const response = await fetch(`http://127.0.0.1:${server.port}/v1/stats`);
+  return ((await response.json()) as { tier: { found: number } }).tier.found;
 }
 
 type Say = (text: string) => void;

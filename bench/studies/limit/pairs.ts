@@ -110,9 +110,9 @@ async function measure(pair: Pair, keys: number, rounds: number): Promise<Measur
 
 /** Rejects when the thread throws instead of answering. */
 async function tell(worker: Worker, command: PairCommand): Promise<number> {
-  const answer = once(worker, 'message');
+  const response = once(worker, 'message');
   worker.postMessage(command);
-  const [rate] = (await answer) as [number];
+  const [rate] = (await response) as [number];
   return rate;
 }
 

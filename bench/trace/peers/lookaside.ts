@@ -6,7 +6,7 @@
  */
 import type { Connection } from '../../lib/driver/connection.js';
 import { refuse } from '../../lib/driver/dialect.js';
-import { type Answer, isValueOf, Requests, type Speech, tagAt } from './speech.js';
+import { isValueOf, Requests, type Response, type Speech, tagAt } from './speech.js';
 
 /** GETs of a batch at most. */
 export const BATCH = 128;
@@ -112,17 +112,17 @@ export class Lookaside {
     const { hit } = this.#speech;
     let at = from;
     while (to - at >= TAG_BYTES) {
-      const answer = this.#answerAt(bytes, at) ?? refuse(bytes, at, to);
-      if (to - at < answer.bytes) break;
-      if (this.#storing > 0) this.#takeStored(answer);
-      else this.#takeRead(answer === hit, bytes, at + hit.valueAt);
-      at += answer.bytes;
+      const response = this.#responseAt(bytes, at) ?? refuse(bytes, at, to);
+      if (to - at < response.bytes) break;
+      if (this.#storing > 0) this.#takeStored(response);
+      else this.#takeRead(response === hit, bytes, at + hit.valueAt);
+      at += response.bytes;
     }
     return at;
   };
 
   /** Which of the answers that may come now it is. */
-  #answerAt(bytes: Uint8Array, at: number): Answer | undefined {
+  #responseAt(bytes: Uint8Array, at: number): Response | undefined {
     const { hit, miss, stored, refused } = this.#speech;
     const tag = tagAt(bytes, at);
     if (this.#storing > 0)
@@ -130,9 +130,9 @@ export class Lookaside {
     return tag === hit.tag ? hit : tag === miss.tag ? miss : undefined;
   }
 
-  #takeStored(answer: Answer): void {
+  #takeStored(response: Response): void {
     this.#storing--;
-    if (answer !== this.#speech.stored) this.refusals++;
+    if (response !== this.#speech.stored) this.refusals++;
   }
 
   #takeRead(isHit: boolean, bytes: Uint8Array, valueAt: number): void {

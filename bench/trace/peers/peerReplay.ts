@@ -102,8 +102,8 @@ function isBulk(text: string): boolean {
 }
 
 async function configure(connection: Connection, name: string, value: string): Promise<void> {
-  const answer = await ask(connection, `CONFIG SET ${name} ${value}`, isLine);
-  if (answer !== '+OK\r\n') throw new Error(`redis refused ${name}: ${answer.trim()}`);
+  const response = await ask(connection, `CONFIG SET ${name} ${value}`, isLine);
+  if (response !== '+OK\r\n') throw new Error(`redis refused ${name}: ${response.trim()}`);
 }
 
 /**
@@ -132,8 +132,8 @@ async function warm(connection: Connection, speech: Speech): Promise<void> {
 }
 
 async function redisItems(connection: Connection): Promise<number> {
-  const answer = await ask(connection, 'DBSIZE', isLine);
-  return Number(answer.slice(1).trim());
+  const response = await ask(connection, 'DBSIZE', isLine);
+  return Number(response.slice(1).trim());
 }
 
 async function memcachedItems(connection: Connection, budget: Budget): Promise<number> {

@@ -29,15 +29,15 @@ function writeKey(view: DataView, at: number, number: number): void {
 export interface Speech {
   readonly get: Template;
   readonly set: Template;
-  readonly hit: Answer;
-  readonly miss: Answer;
-  readonly stored: Answer;
+  readonly hit: Response;
+  readonly miss: Response;
+  readonly stored: Response;
   /** The answer to a SET that found no room, where there is such a thing. */
-  readonly refused: Answer | undefined;
+  readonly refused: Response | undefined;
 }
 
 /** The bytes of an answer: the first two of them tell it from the others. */
-export interface Answer {
+export interface Response {
   readonly tag: number;
   readonly bytes: number;
   /** Where the value starts; 0 where there is none. */
@@ -62,7 +62,7 @@ function template(text: string): Template {
   };
 }
 
-function answer(text: string): Answer {
+function response(text: string): Response {
   const valueAt = Math.max(0, text.indexOf(VALUE));
   return { tag: tagAt(Buffer.from(text, 'latin1'), 0), bytes: text.length, valueAt };
 }
@@ -119,9 +119,9 @@ const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 export const redisSpeech: Speech = {
   get: template(`*2\r\n${bulk('GET')}${bulk(KEY)}`),
   set: template(`*5\r\n${bulk('SET')}${bulk(KEY)}${bulk(VALUE)}${bulk('EX')}${bulk(TTL_SECONDS)}`),
-  hit: answer(bulk(VALUE)),
-  miss: answer('$-1\r\n'),
-  stored: answer('+OK\r\n'),
+  hit: response(bulk(VALUE)),
+  miss: response('$-1\r\n'),
+  stored: response('+OK\r\n'),
   refused: undefined,
 };
 
@@ -129,9 +129,9 @@ export const redisSpeech: Speech = {
 export const memcachedSpeech: Speech = {
   get: template(`get ${KEY}\r\n`),
   set: template(`set ${KEY} 0 ${TTL_SECONDS} ${VALUE_BYTES}\r\n${VALUE}\r\n`),
-  hit: answer(`VALUE ${KEY} 0 ${VALUE_BYTES}\r\n${VALUE}\r\nEND\r\n`),
-  miss: answer('END\r\n'),
-  stored: answer('STORED\r\n'),
+  hit: response(`VALUE ${KEY} 0 ${VALUE_BYTES}\r\n${VALUE}\r\nEND\r\n`),
+  miss: response('END\r\n'),
+  stored: response('STORED\r\n'),
   // Its segments are balanced by a thread that may come too late.
-  refused: answer('SERVER_ERROR out of memory storing object\r\n'),
+  refused: response('SERVER_ERROR out of memory storing object\r\n'),
 };

@@ -16,9 +16,9 @@
 
 import { STATUS } from '../../../src/protocol/status.js';
 import {
-  ANSWER_HEADER_BYTES,
-  ANSWER_STATUS_AT,
   ID_AT,
+  RESPONSE_HEADER_BYTES,
+  RESPONSE_STATUS_AT,
   SIZE_AT,
 } from '../../../src/protocol/wire.js';
 import { DONE, type Lane, WAIT } from '../../../src/store/lane.js';
@@ -184,21 +184,21 @@ export class Replayer {
 
   readonly #takeRead = (at: number): void => {
     const place = this.#word(at + ID_AT);
-    const status = this.#word(at + ANSWER_STATUS_AT) & STATUS_MASK;
+    const status = this.#word(at + RESPONSE_STATUS_AT) & STATUS_MASK;
     if (status === STATUS.NOT_FOUND) this.#missed[this.#missedCount++] = place;
     else if (status !== STATUS.OK) throw new Error(`a GET was answered with status ${status}`);
     else this.#checkValue(at, this.#keys[place] as number);
   };
 
   #checkValue(at: number, key: number): void {
-    const valueBytes = this.#word(at + SIZE_AT) - ANSWER_HEADER_BYTES;
-    const value = this.#word(at + ANSWER_HEADER_BYTES);
+    const valueBytes = this.#word(at + SIZE_AT) - RESPONSE_HEADER_BYTES;
+    const value = this.#word(at + RESPONSE_HEADER_BYTES);
     if (valueBytes === this.#shared.shape.valueBytes && value === key) return;
     throw new Error(`key ${key} was answered ${valueBytes} bytes of the value of ${value}`);
   }
 
   readonly #takeStored = (at: number): void => {
-    const status = this.#word(at + ANSWER_STATUS_AT) & STATUS_MASK;
+    const status = this.#word(at + RESPONSE_STATUS_AT) & STATUS_MASK;
     if (status !== STATUS.OK) throw new Error(`a SET was answered with status ${status}`);
   };
 

@@ -106,9 +106,9 @@ async function runThreads(arena: Arena, shared: Shared, threads: number): Promis
   });
   try {
     await Promise.all(workers.map((worker) => once(worker, 'message')));
-    const answers = workers.map((worker) => once(worker, 'message'));
+    const responses = workers.map((worker) => once(worker, 'message'));
     for (const worker of workers) worker.postMessage('begin');
-    return (await Promise.all(answers)).map(([done]) => done as Replayed);
+    return (await Promise.all(responses)).map(([done]) => done as Replayed);
   } finally {
     await Promise.all(workers.map((worker) => worker.terminate()));
   }

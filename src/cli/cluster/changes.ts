@@ -35,12 +35,12 @@ async function change(
   flags: AccessFlags,
   shell: Shell,
 ): Promise<void> {
-  const answer = await send(path, request, flags, shell);
+  const response = await send(path, request, flags, shell);
   if (flags.json) {
-    say(shell, jsonText(answer));
+    say(shell, jsonText(response));
     return;
   }
-  const { message, number, moving } = answer;
+  const { message, number, moving } = response;
   if (typeof message === 'string') say(shell, message);
   else say(shell, `configuration ${number}${moving === true ? ', and partitions move' : ''}`);
 }
@@ -98,12 +98,12 @@ export async function setPace(
   const threshold =
     percent === undefined ? undefined : parseCount(percent, 'the threshold', MAX_THRESHOLD);
   const request = { method: 'POST', body: { rate, threshold } };
-  const answer = await send('/cache/cluster/rebalance', request, flags, shell);
-  const unheard = Array.isArray(answer.unheard) ? answer.unheard.join(', ') : '';
-  if (flags.json) say(shell, jsonText(answer));
+  const response = await send('/cache/cluster/rebalance', request, flags, shell);
+  const unheard = Array.isArray(response.unheard) ? response.unheard.join(', ') : '';
+  if (flags.json) say(shell, jsonText(response));
   else {
     const missed = unheard === '' ? '' : `; not heard by ${unheard}`;
-    say(shell, `${formatSize(rate)} a second, threshold ${answer.threshold} %${missed}`);
+    say(shell, `${formatSize(rate)} a second, threshold ${response.threshold} %${missed}`);
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Configuration } from '../../cluster/topology/configuration.js';
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import type { Greeting } from '../../protocol/hello.js';
 import type { Call } from '../call.js';
 import { Dispatcher } from '../dispatcher.js';
@@ -14,7 +14,7 @@ export interface PeerOwner {
   /** The node greeted us. */
   peerGreeted(peer: Peer, greeting: Greeting): void;
   /** The node told of a configuration, or that it has none to tell of. */
-  peerTold(peer: Peer, answer: AnswerReader): void;
+  peerTold(peer: Peer, response: ResponseReader): void;
   /** The connection is lost, or did not come about. */
   peerLost(peer: Peer): void;
 }
@@ -65,9 +65,9 @@ export class Peer {
         voice?.begin(greeting.session === true);
         owner.peerGreeted(this, greeting);
       },
-      told: (answer: AnswerReader) => {
-        if (answer.id === SESSION_ID) voice?.hear(answer);
-        else owner.peerTold(this, answer);
+      told: (response: ResponseReader) => {
+        if (response.id === SESSION_ID) voice?.hear(response);
+        else owner.peerTold(this, response);
       },
       lost: () => owner.peerLost(this),
       news: voice?.news,

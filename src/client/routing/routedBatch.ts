@@ -3,7 +3,7 @@
  * each, and put together again. What a node could not take goes on to the next owners of its keys,
  * key by key; what a silent one has not answered is read from another one besides.
  */
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import { errorOfStatus, type OrlopError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import { type Batch, type BatchCall, TURN } from '../batchCall.js';
@@ -84,11 +84,11 @@ class Part implements Call {
     this.#unanswered++;
   }
 
-  settle(at: number, answer: AnswerReader): void {
+  settle(at: number, response: ResponseReader): void {
     this.#unanswered--;
     const place = this.#places[at] as number;
-    if (this.#routedBatch.mustGoOn(answer)) this.#refused.push(place);
-    else this.#routedBatch.accept(place, answer);
+    if (this.#routedBatch.mustGoOn(response)) this.#refused.push(place);
+    else this.#routedBatch.accept(place, response);
     this.#checkEnd();
   }
 
@@ -233,9 +233,9 @@ export class RoutedBatch {
   }
 
   /** Whether an answer is none yet, since another node may answer otherwise. */
-  mustGoOn(answer: AnswerReader): boolean {
-    if (!mayAskElsewhere(answer.status, this.again)) return false;
-    this.#lastError = errorOfStatus(answer.status);
+  mustGoOn(response: ResponseReader): boolean {
+    if (!mayAskElsewhere(response.status, this.again)) return false;
+    this.#lastError = errorOfStatus(response.status);
     return true;
   }
 
@@ -246,10 +246,10 @@ export class RoutedBatch {
   }
 
   /** The answer of a place; only the first one counts. */
-  accept(place: number, answer: AnswerReader): void {
+  accept(place: number, response: ResponseReader): void {
     if (this.#answered[place] !== 0 || this.call.done) return;
     this.#answered[place] = 1;
-    this.call.settle(place, answer);
+    this.call.settle(place, response);
   }
 
   /** Ends the call. */

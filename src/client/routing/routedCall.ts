@@ -5,7 +5,7 @@
  * besides, and the first answer counts. A write that was sent is not, unless the program asked for
  * that: it may have been executed.
  */
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import {
   DisconnectedError,
   errorOfStatus,
@@ -62,9 +62,9 @@ class Attempt implements Call {
     return true;
   }
 
-  settle(_place: number, answer: AnswerReader): void {
+  settle(_place: number, response: ResponseReader): void {
     this.#over = true;
-    this.#routedCall.answered(this, answer);
+    this.#routedCall.answered(this, response);
   }
 
   fail(error: OrlopError): void {
@@ -162,16 +162,16 @@ export class RoutedCall implements Parked {
   }
 
   /** An attempt has its answer. */
-  answered(attempt: Attempt, answer: AnswerReader): void {
+  answered(attempt: Attempt, response: ResponseReader): void {
     this.#open.delete(attempt);
     if (this.call.done) return;
-    const { status } = answer;
+    const { status } = response;
     if (mayAskElsewhere(status, this.call.passage.again)) {
       this.#lastError = errorOfStatus(status);
       this.#unknown ||= this.#lastError.outcome === 'unknown';
       this.go(this.#guide.nowMs());
     } else if (status >= FIRST_ERROR && this.#mayBeDone) this.#end(errorOfStatus(status));
-    else this.call.settle(0, answer);
+    else this.call.settle(0, response);
   }
 
   /** Whether a change may have been made, whatever the attempt says that ended last. */

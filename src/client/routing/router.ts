@@ -10,7 +10,7 @@ import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Configuration, Member } from '../../cluster/topology/configuration.js';
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import {
   ClosedError,
   DisconnectedError,
@@ -228,10 +228,10 @@ export class Router implements Guide, PeerOwner {
     if (this.#retryQueue.length > 0) this.#timers.soon(() => this.#retryQueue.resume(this.nowMs()));
   }
 
-  peerTold(peer: Peer, answer: AnswerReader): void {
-    if (answer.id !== FOLLOW_ID) return;
-    if (answer.status === STATUS.OK) this.#learn(peer, decodeTopology(answer.body()));
-    else if (answer.status === STATUS.NOT_FOUND) peer.foreign = undefined;
+  peerTold(peer: Peer, response: ResponseReader): void {
+    if (response.id !== FOLLOW_ID) return;
+    if (response.status === STATUS.OK) this.#learn(peer, decodeTopology(response.body()));
+    else if (response.status === STATUS.NOT_FOUND) peer.foreign = undefined;
     this.#greeted = true;
     peer.dispatcher.release();
   }

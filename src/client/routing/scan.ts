@@ -115,7 +115,7 @@ class ClusterScan {
 }
 
 /** How a scan asks. */
-export interface ScanParts<K> {
+export interface ScanDeps<K> {
   /** Asks the one node there is. */
   readonly askOne: AskPage<K>;
   /** Asks one of several: it takes the bytes of a key to know its owner. */
@@ -128,7 +128,7 @@ export interface ScanParts<K> {
 /** All keys of the cluster, or of the one node there is. */
 export async function* scanCluster<K>(
   router: Router,
-  { askOne, askAny, keyOf, greeted }: ScanParts<K>,
+  { askOne, askAny, keyOf, greeted }: ScanDeps<K>,
 ): AsyncGenerator<K, void, undefined> {
   if (!router.greeted) await greeted();
   const { single } = router;

@@ -13,7 +13,7 @@ import type { ClusterView } from '../topology/view.js';
 import { LEVELLED, type Traveller, type Way } from './ledWay.js';
 
 /** What a way is found with. */
-export interface AlikeParts {
+export interface AlikeDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   /** Those of some owners that can be asked. */
@@ -24,15 +24,15 @@ const HERE: Way = { kind: LEVELLED };
 const NOWHERE: Way = { kind: 'nowhere' };
 
 /** The way of a request. */
-export function alikeWay(parts: AlikeParts, traveller: Traveller & { flags: number }): Way {
-  const { view, reach } = parts;
+export function alikeWay(deps: AlikeDeps, traveller: Traveller & { flags: number }): Way {
+  const { view, reach } = deps;
   const { party, opcode, flags, key } = traveller;
   // Others do not take the versions of a clock that is off.
   const isLate = isChange(opcode) && reach.isOff;
   if (isLate && party.isPeer) return NOWHERE;
   const mayBe = ({ id }: Member): boolean => !isLate || id !== view.self;
   if (dependsOnPresent(opcode, flags)) {
-    return decidersWay(parts, party.isPeer, view.askedFor('read', key).filter(mayBe));
+    return decidersWay(deps, party.isPeer, view.askedFor('read', key).filter(mayBe));
   }
   if (party.isPeer || (!isLate && view.holds(key))) return HERE;
   const role = opcode === OP_GET ? 'read' : 'write';
@@ -41,7 +41,7 @@ export function alikeWay(parts: AlikeParts, traveller: Traveller & { flags: numb
 
 /** The same for what one of these owners decides. */
 function decidersWay(
-  { view, reach, usable }: AlikeParts,
+  { view, reach, usable }: AlikeDeps,
   isPeer: boolean,
   owners: readonly Member[],
 ): Way {

@@ -25,7 +25,7 @@ import { divided, withStatus } from '../../pipeline/answers.js';
 import type { Party } from '../../pipeline/session.js';
 import type { Level } from '../../protocol/levels.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { ANSWER_STATUS_AT, ID_AT, SIZE_AT } from '../../protocol/wire.js';
+import { ID_AT, RESPONSE_STATUS_AT, SIZE_AT } from '../../protocol/wire.js';
 import type { Reach } from '../replication/reach.js';
 import { isReached, type Owners } from '../replication/tally.js';
 import type { ClusterView } from '../topology/view.js';
@@ -53,7 +53,7 @@ export interface Detour {
 }
 
 /** What claims are seen to with. */
-export interface ClaimsParts {
+export interface ClaimsDeps {
   readonly reach: Reach;
   /** Who this node is, and who belongs to the cluster. */
   readonly view: Pick<ClusterView, 'self' | 'configuration'>;
@@ -64,14 +64,14 @@ export interface ClaimsParts {
   readonly timers: Timers;
   readonly maxWithheldBytes: number;
   /** Hands a message on; true when its party can take no more. */
-  readonly deliver: (party: Party, answers: Uint8Array, closeCode: number) => boolean;
+  readonly deliver: (party: Party, responses: Uint8Array, closeCode: number) => boolean;
   /** A party may be able to go on that could not because of its withheld answers. */
   readonly ease: (party: Party) => void;
 }
 
 interface Withheld {
   readonly party: Party;
-  readonly answers: Uint8Array;
+  readonly responses: Uint8Array;
   readonly closeCode: number;
   readonly claims: Map<number, Claim>;
   readonly heads: readonly number[];
@@ -80,19 +80,19 @@ interface Withheld {
 
 /** One thread's; see the top of this file. */
 export class Claims {
-  readonly #parts: ClaimsParts;
+  readonly #deps: ClaimsDeps;
   #withheld: Withheld[] = [];
   /** Claims that go by their detours, and whether those have led there. */
   readonly #detours = new WeakMap<Claim, 'begun' | 'done'>();
   readonly #lookout: Lookout;
 
-  constructor(parts: ClaimsParts) {
-    this.#parts = parts;
+  constructor(deps: ClaimsDeps) {
+    this.#deps = deps;
     const look = (): boolean => {
       this.#release();
       return !this.idle;
     };
-    this.#lookout = new Lookout({ ...parts, look });
+    this.#lookout = new Lookout({ ...deps, look });
   }
 
   /** Whether no answers wait. */
@@ -101,30 +101,30 @@ export class Claims {
   }
 
   /** Takes care of a message of answers, a view that holds only during the call. */
-  pass(party: Party, answers: Uint8Array, closeCode: number): boolean {
-    const claims = claimsIn(party, answers);
+  pass(party: Party, responses: Uint8Array, closeCode: number): boolean {
+    const claims = claimsIn(party, responses);
     // What ends the connection waits for all that is owed.
     const isLast = closeCode !== 0 && party.owedBytes > 0;
-    if (claims.size === 0 && !isLast) return this.#parts.deliver(party, answers, closeCode);
-    const [owed, free] = divided(answers, (id) => closeCode !== 0 || claims.has(id));
+    if (claims.size === 0 && !isLast) return this.#deps.deliver(party, responses, closeCode);
+    const [owed, free] = divided(responses, (id) => closeCode !== 0 || claims.has(id));
     party.owedBytes += owed.length + 1;
     this.#withheld.push({
       party,
-      answers: owed,
+      responses: owed,
       closeCode,
       claims,
-      heads: this.#parts.heads(),
+      heads: this.#deps.heads(),
       untilMs: Math.max(0, ...[...claims.values()].map(({ untilMs }) => untilMs)),
     });
-    this.#parts.reach.nudge();
+    this.#deps.reach.nudge();
     this.#lookout.begin();
-    const isChoked = free.length > 0 && this.#parts.deliver(party, free, 0);
-    return isChoked || party.owedBytes > this.#parts.maxWithheldBytes;
+    const isChoked = free.length > 0 && this.#deps.deliver(party, free, 0);
+    return isChoked || party.owedBytes > this.#deps.maxWithheldBytes;
   }
 
   /** Delivers what waits no longer; of one party, each behind those before it. */
   #release(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     const blocked = new Set<Party>();
     const left: Withheld[] = [];
     const released: [Withheld, number[]][] = [];
@@ -151,7 +151,7 @@ export class Claims {
     const { owners, level, generations, detour } = claim;
     const state = this.#detours.get(claim);
     if (state !== undefined) return state === 'done';
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const isOutdated = detour !== undefined && view.configuration?.number !== detour.number;
     const named = isOutdated ? [] : owners();
     const has = (id: string): boolean => this.#has(id, heads, generations);
@@ -165,7 +165,7 @@ export class Claims {
   }
 
   #has(id: string, heads: readonly number[], generations: ReadonlyMap<string, number>): boolean {
-    const { reach, view, sources } = this.#parts;
+    const { reach, view, sources } = this.#deps;
     if (id === view.self) return true;
     const row = reach.rowOf(id);
     if (row === undefined) return false;
@@ -176,18 +176,18 @@ export class Claims {
 
   /** Whether nothing was given up on its way to an owner since the change was made. */
   #mayHave(id: string, generations: ReadonlyMap<string, number>): boolean {
-    const { reach, view } = this.#parts;
+    const { reach, view } = this.#deps;
     if (id === view.self) return true;
     const row = reach.rowOf(id);
     return row !== undefined && reach.generation(row) === generations.get(id);
   }
 
-  #deliver({ party, answers, closeCode }: Withheld, unmet: readonly number[]): void {
-    party.owedBytes -= answers.length + 1;
+  #deliver({ party, responses, closeCode }: Withheld, unmet: readonly number[]): void {
+    party.owedBytes -= responses.length + 1;
     if (party.slot < 0) return;
-    const told = unmet.length === 0 ? answers : withStatus(answers, unmet, STATUS.UNDECIDED);
-    if (this.#parts.deliver(party, told, closeCode)) party.pause();
-    else if (party.paused && party.owedBytes === 0) this.#parts.ease(party);
+    const told = unmet.length === 0 ? responses : withStatus(responses, unmet, STATUS.UNDECIDED);
+    if (this.#deps.deliver(party, told, closeCode)) party.pause();
+    else if (party.paused && party.owedBytes === 0) this.#deps.ease(party);
   }
 
   /** Waits for nothing any more. */
@@ -197,17 +197,17 @@ export class Claims {
 }
 
 /** The claims of a party that a message answers with success, which the party then has no more. */
-function claimsIn(party: Party, answers: Uint8Array): Map<number, Claim> {
+function claimsIn(party: Party, responses: Uint8Array): Map<number, Claim> {
   const found = new Map<number, Claim>();
   const { claims } = party;
   if (claims === undefined || claims.size === 0) return found;
-  const view = new DataView(answers.buffer, answers.byteOffset, answers.byteLength);
-  for (let at = 0; at < answers.length; at += view.getUint32(at + SIZE_AT, true)) {
+  const view = new DataView(responses.buffer, responses.byteOffset, responses.byteLength);
+  for (let at = 0; at < responses.length; at += view.getUint32(at + SIZE_AT, true)) {
     const id = view.getUint32(at + ID_AT, true);
     const claim = claims.get(id);
     if (claim === undefined) continue;
     claims.delete(id);
-    if ((answers[at + ANSWER_STATUS_AT] ?? 0) < FIRST_ERROR) found.set(id, claim);
+    if ((responses[at + RESPONSE_STATUS_AT] ?? 0) < FIRST_ERROR) found.set(id, claim);
   }
   return found;
 }

@@ -5,7 +5,7 @@
  */
 
 import type { Party } from '../../pipeline/session.js';
-import { answerMessage } from '../../protocol/answer.js';
+import { responseMessage } from '../../protocol/answer.js';
 import { isRouted } from '../../protocol/commands.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -15,14 +15,14 @@ import { OP_CLEAR } from '../../protocol/wire.js';
 export function tooEarly(
   party: Party,
   frame: Uint8Array,
-  deliver: (party: Party, answers: Uint8Array) => void,
+  deliver: (party: Party, responses: Uint8Array) => void,
 ): Uint8Array | undefined {
   const reader = new RequestReader(frame);
   const rest: Uint8Array[] = [];
   while (reader.next()) {
     const { id, opcode, at, end } = reader;
     if (!isRouted(opcode) && opcode !== OP_CLEAR) rest.push(frame.subarray(at, end));
-    else deliver(party, answerMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
+    else deliver(party, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
   }
   // What makes no sense is for the core to refuse.
   if (reader.malformed) rest.push(frame.subarray(reader.at));

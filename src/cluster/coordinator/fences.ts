@@ -11,7 +11,7 @@
  */
 
 import type { Party } from '../../pipeline/session.js';
-import { answerMessage } from '../../protocol/answer.js';
+import { responseMessage } from '../../protocol/answer.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CLEAR, OP_FENCE, OP_MERGE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
@@ -21,10 +21,10 @@ import type { Configuration } from '../topology/configuration.js';
 import type { ClusterView } from '../topology/view.js';
 
 /** What fences are seen to with. */
-export interface FencesParts {
+export interface FencesDeps {
   readonly view: ClusterView;
   readonly reach: Pick<Reach, 'noteLate'>;
-  readonly deliver: (party: Party, answers: Uint8Array) => void;
+  readonly deliver: (party: Party, responses: Uint8Array) => void;
 }
 
 /** Whether a frame begins with a fence. */
@@ -34,16 +34,16 @@ export function isFenced(frame: Uint8Array): boolean {
 
 /** One thread's; see the top of this file. */
 export class Fences {
-  readonly #parts: FencesParts;
+  readonly #deps: FencesDeps;
 
-  constructor(parts: FencesParts) {
-    this.#parts = parts;
+  constructor(deps: FencesDeps) {
+    this.#deps = deps;
   }
 
   /** Takes a fenced frame of a peer; what of it is to be executed, perhaps nothing. */
   pass(party: Party, frame: Uint8Array): Uint8Array | undefined {
     const fence = fenceOf(frame);
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     if (fence !== undefined && view.configuration !== undefined && !view.isLed) {
       return this.#passAlike(party, frame, fence, view.configuration);
     }
@@ -53,7 +53,7 @@ export class Fences {
       return undefined;
     }
     const { id, end } = fence;
-    this.#parts.deliver(party, answerMessage({ id, opcode: OP_FENCE, status }));
+    this.#deps.deliver(party, responseMessage({ id, opcode: OP_FENCE, status }));
     const rest = frame.subarray(end);
     return rest.length === 0 ? undefined : rest;
   }
@@ -65,16 +65,16 @@ export class Fences {
     known: Configuration,
   ): Uint8Array | undefined {
     // While partitions move it is enough that all compare themselves when that is settled.
-    if (epoch < known.epoch && known.leaving === undefined) this.#parts.reach.noteLate();
+    if (epoch < known.epoch && known.leaving === undefined) this.#deps.reach.noteLate();
     if (epoch < known.number) {
       const status = STATUS.VERSION_MISMATCH;
-      this.#parts.deliver(party, answerMessage({ id, opcode: OP_FENCE, status }));
+      this.#deps.deliver(party, responseMessage({ id, opcode: OP_FENCE, status }));
     }
     return end === frame.length ? undefined : frame.subarray(end);
   }
 
   #judge(fence: Fence | undefined): number {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     if (fence === undefined) return STATUS.BAD_REQUEST;
     const { epoch } = view.configuration ?? {};
     if (epoch === undefined || !view.isLed) return STATUS.UNAVAILABLE;
@@ -86,15 +86,15 @@ export class Fences {
     const reader = new RequestReader(frame);
     while (reader.next()) {
       const { id, opcode } = reader;
-      this.#parts.deliver(party, answerMessage({ id, opcode, status }));
+      this.#deps.deliver(party, responseMessage({ id, opcode, status }));
     }
   }
 
   /** Whether a request behind no fence may be carried out; answers it if not. */
   admits(party: Party, { id, opcode }: RequestReader): boolean {
     const isChange = opcode === OP_MERGE || opcode === OP_CLEAR;
-    if (!party.isPeer || !isChange || !this.#parts.view.isLed) return true;
-    this.#parts.deliver(party, answerMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
+    if (!party.isPeer || !isChange || !this.#deps.view.isLed) return true;
+    this.#deps.deliver(party, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
     return false;
   }
 }

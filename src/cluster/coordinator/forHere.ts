@@ -27,7 +27,7 @@ import type { Reach } from '../replication/reach.js';
 import type { ClusterView } from '../topology/view.js';
 
 /** What is looked at. */
-export interface HereParts {
+export interface HereDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   readonly clock: Clock;
@@ -45,7 +45,7 @@ export function fieldsIn(flags: number): number {
 
 /** See the top of this file; `ownsAll` says that each key is this node's, among others'. */
 export function isForHere(
-  { view, clock, reach }: HereParts,
+  { view, clock, reach }: HereDeps,
   { isPeer, session }: Party,
   frame: Uint8Array,
   ownsAll: boolean,

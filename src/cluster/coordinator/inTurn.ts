@@ -5,7 +5,7 @@
  */
 import type { Timers } from '../../base/timers.js';
 import type { Settle } from '../../pipeline/localClient.js';
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import type { Member } from '../topology/configuration.js';
 
 /** Whom to ask, and how. */
@@ -17,9 +17,9 @@ export interface InTurn {
   /** Asks one; settled once, later, or never when the answer takes another way. */
   readonly ask: (target: Member, settle: Settle) => void;
   /** Whether another one may have a better answer than this, or than none. */
-  readonly goesOn: (answer: AnswerReader | undefined) => boolean;
+  readonly goesOn: (response: ResponseReader | undefined) => boolean;
   /** Called once, with the answer that counts and who gave it. */
-  readonly done: (answer: AnswerReader | undefined, target: Member) => void;
+  readonly done: (response: ResponseReader | undefined, target: Member) => void;
 }
 
 /** Begins with the first. */
@@ -32,12 +32,12 @@ export function askInTurn({ targets, timers, hedgeMs, ask, goesOn, done }: InTur
     open++;
     const isHedged = hedgeMs !== undefined && left.length > 0;
     const hedge = isHedged ? timers.after(hedgeMs, askNext) : undefined;
-    ask(target, (answer) => {
+    ask(target, (response) => {
       hedge?.cancel();
       open--;
       if (isOver) return;
-      isOver = open + left.length === 0 || !goesOn(answer);
-      if (isOver) done(answer, target);
+      isOver = open + left.length === 0 || !goesOn(response);
+      if (isOver) done(response, target);
       else askNext();
     });
   };

@@ -6,7 +6,7 @@ import type { Timer, Timers } from '../../base/timers.js';
 import type { Reach } from '../replication/reach.js';
 
 /** What it looks with. */
-export interface LookoutParts {
+export interface LookoutDeps {
   readonly reach: Pick<Reach, 'moved' | 'whenMoved'>;
   readonly timers: Timers;
   /** Serves whoever has waited for long enough; whether somebody still waits. */
@@ -18,24 +18,24 @@ const LOOK_MS = 20;
 
 /** See the top of this file. */
 export class Lookout {
-  readonly #parts: LookoutParts;
+  readonly #deps: LookoutDeps;
   #watching = false;
   #timer: Timer | undefined;
 
-  constructor(parts: LookoutParts) {
-    this.#parts = parts;
+  constructor(deps: LookoutDeps) {
+    this.#deps = deps;
   }
 
   /** Somebody waits: looks at once, and from then on. */
   begin(): void {
     if (this.#watching) return;
     this.#watching = true;
-    this.#timer = this.#parts.timers.every(LOOK_MS, this.#parts.look);
+    this.#timer = this.#deps.timers.every(LOOK_MS, this.#deps.look);
     this.#watch();
   }
 
   #watch(): void {
-    const { reach, look } = this.#parts;
+    const { reach, look } = this.#deps;
     // Read before looking, so that nothing is missed in between.
     const { moved } = reach;
     if (look()) reach.whenMoved(moved, () => this.#watch());

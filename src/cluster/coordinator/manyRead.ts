@@ -14,17 +14,17 @@
 import type { Timer, Timers } from '../../base/timers.js';
 import { timeOf } from '../../base/versionTime.js';
 import type { Allowance } from '../../pipeline/allowance.js';
-import { answerMessage } from '../../protocol/answer.js';
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import { responseMessage } from '../../protocol/answer.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import { LEVELS, type Level } from '../../protocol/levels.js';
 import { STATUS } from '../../protocol/status.js';
 import {
-  ANSWER_HAS_VALUE,
-  ANSWER_TTL,
-  ANSWER_VERSION,
   FLAG_NO_VALUE,
   FLAG_WITH_META,
   OP_GET,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_TTL,
+  RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 import { resolve } from '../replication/findings.js';
 import { countedQuestion, repairOf, type Said, saidBy } from '../replication/said.js';
@@ -32,7 +32,7 @@ import { type Owners, Tally } from '../replication/tally.js';
 import type { Member } from '../topology/configuration.js';
 
 /** What a read works with. */
-export interface ManyReadParts {
+export interface ManyReadDeps {
   readonly key: Uint8Array;
   /** The flags of the request that asked. */
   readonly flags: number;
@@ -57,12 +57,12 @@ export interface ManyReadParts {
   readonly ask: (
     id: string,
     request: Uint8Array,
-    settle: (answer: AnswerReader | undefined) => void,
+    settle: (response: ResponseReader | undefined) => void,
   ) => void;
   /** Somebody knows a later configuration; may be called more than once. */
   readonly outdated: () => void;
   /** Called once, with the answer under the id 0, and whether as many have answered as have to. */
-  readonly done: (answer: Uint8Array, isReached: boolean) => void;
+  readonly done: (response: Uint8Array, isReached: boolean) => void;
 }
 
 /** So long others are waited for who may know more than a majority. */
@@ -82,12 +82,12 @@ export interface ManyAsked {
 }
 
 /** Begins to read. */
-export function readFromMany(parts: ManyReadParts): void {
-  new ManyRead(parts).start();
+export function readFromMany(deps: ManyReadDeps): void {
+  new ManyRead(deps).start();
 }
 
 class ManyRead {
-  readonly #parts: ManyReadParts;
+  readonly #deps: ManyReadDeps;
   readonly #tally: Tally;
   readonly #said: Said[] = [];
   readonly #required: Set<string>;
@@ -96,26 +96,26 @@ class ManyRead {
   #hearing: Timer | undefined;
   #over = false;
 
-  constructor(parts: ManyReadParts) {
-    this.#parts = parts;
-    this.#tally = new Tally(parts.owners, parts.level);
-    this.#required = new Set(parts.required);
+  constructor(deps: ManyReadDeps) {
+    this.#deps = deps;
+    this.#tally = new Tally(deps.owners, deps.level);
+    this.#required = new Set(deps.required);
   }
 
   start(): void {
-    const { key, owners, level, number, ask, reaches } = this.#parts;
+    const { key, owners, level, number, ask, reaches } = this.#deps;
     const asked = countedQuestion(key, LEVELS.indexOf(level), number);
     for (const id of new Set([...owners.flat(), ...this.#required])) {
       if (reaches(id)) this.#silent.add(id);
-      ask(id, asked, (answer) => this.#heard(id, answer));
+      ask(id, asked, (response) => this.#heard(id, response));
     }
   }
 
-  #heard(id: string, answer: AnswerReader | undefined): void {
+  #heard(id: string, response: ResponseReader | undefined): void {
     this.#silent.delete(id);
-    if (answer?.status === STATUS.VERSION_MISMATCH) this.#parts.outdated();
-    const hasRoom = answer && this.#parts.allowance.covers(answer.bodyEnd - answer.bodyAt);
-    const said = hasRoom ? saidBy(id, answer) : undefined;
+    if (response?.status === STATUS.VERSION_MISMATCH) this.#deps.outdated();
+    const hasRoom = response && this.#deps.allowance.covers(response.bodyEnd - response.bodyAt);
+    const said = hasRoom ? saidBy(id, response) : undefined;
     if (said !== undefined) this.#said.push(said);
     const verdict = said === undefined ? this.#tally.fail(id) : this.#tally.acknowledge(id);
     if (this.#over) {
@@ -127,7 +127,7 @@ class ManyRead {
     if (!refused && (verdict === 'open' || this.#required.size > 0)) return;
     if (verdict !== 'reached' || refused) this.#end(false);
     else if (this.#silent.size === 0 || !this.#mayBeOutdone) this.#end(true);
-    else this.#hearing ??= this.#parts.timers.after(HEARING_MS, () => this.#end(true));
+    else this.#hearing ??= this.#deps.timers.after(HEARING_MS, () => this.#end(true));
   }
 
   /** Whether an owner may have had something newer than what was said. */
@@ -140,10 +140,10 @@ class ManyRead {
   #end(isReached: boolean): void {
     this.#over = true;
     this.#hearing?.cancel();
-    if (isReached) this.#answer();
-    else this.#parts.done(plain(STATUS.UNAVAILABLE), false);
+    if (isReached) this.#response();
+    else this.#deps.done(plain(STATUS.UNAVAILABLE), false);
     const isLong = this.#said.some(({ value }) => value.length > KEPT_BYTES);
-    if (isLong) this.#parts.timers.after(HEARING_MS, () => this.#said.splice(0));
+    if (isLong) this.#deps.timers.after(HEARING_MS, () => this.#said.splice(0));
   }
 
   get #newest(): Said | undefined {
@@ -151,46 +151,46 @@ class ManyRead {
     return this.#said.find((said) => said === newest);
   }
 
-  #answer(): void {
+  #response(): void {
     const newest = this.#newest;
-    this.#parts.done(answerOf(newest, this.#parts.flags), true);
+    this.#deps.done(responseOf(newest, this.#deps.flags), true);
     this.#repair(this.#said);
   }
 
   /** Sends the newest to those who lack it. */
   #repair(heard: readonly Said[]): void {
     const newest = this.#newest;
-    if (newest?.version === undefined || !this.#parts.repairs) return;
-    const { nowMs, maxSkewMs } = this.#parts;
+    if (newest?.version === undefined || !this.#deps.repairs) return;
+    const { nowMs, maxSkewMs } = this.#deps;
     if (timeOf(newest.version) > nowMs() + maxSkewMs) return;
     const { stale } = resolve(this.#said);
-    const owners = this.#parts.owners.flat();
+    const owners = this.#deps.owners.flat();
     const late = heard.filter(({ id }) => stale.includes(id) && owners.includes(id));
     if (late.length === 0) return;
-    const request = repairOf(this.#parts.key, newest, this.#parts.nowMs());
-    for (const { id } of late) this.#parts.ask(id, request, () => {});
+    const request = repairOf(this.#deps.key, newest, this.#deps.nowMs());
+    for (const { id } of late) this.#deps.ask(id, request, () => {});
   }
 }
 
 /** The answer to a read of what somebody has said, under the id 0. */
-function answerOf(said: Said | undefined, flags: number): Uint8Array {
+function responseOf(said: Said | undefined, flags: number): Uint8Array {
   if (said === undefined || said.tombstone) return plain(STATUS.NOT_FOUND);
   const { version = 0n, ttlMs, encoding, value } = said;
   const isBare = (flags & FLAG_NO_VALUE) !== 0;
   const isMeta = isBare || (flags & FLAG_WITH_META) !== 0;
-  const meta = isMeta ? ANSWER_VERSION | (ttlMs === undefined ? 0 : ANSWER_TTL) : 0;
-  return answerMessage({
+  const meta = isMeta ? RESPONSE_VERSION | (ttlMs === undefined ? 0 : RESPONSE_TTL) : 0;
+  return responseMessage({
     id: 0,
     status: STATUS.OK,
     opcode: OP_GET,
     encoding,
     version,
-    flags: meta | (isBare ? 0 : ANSWER_HAS_VALUE),
+    flags: meta | (isBare ? 0 : RESPONSE_HAS_VALUE),
     ...(ttlMs === undefined ? {} : { ttlMs }),
     ...(isBare ? {} : { body: value }),
   });
 }
 
 function plain(status: number): Uint8Array {
-  return answerMessage({ id: 0, status, opcode: OP_GET });
+  return responseMessage({ id: 0, status, opcode: OP_GET });
 }

@@ -15,7 +15,7 @@ import { type ManyAsked, readFromMany } from './manyRead.js';
 import { Patience } from './patience.js';
 
 /** What owners are asked with. */
-export interface OwnersReadParts {
+export interface OwnersReadDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   readonly forwarder: Forwarder;
@@ -27,7 +27,7 @@ export interface OwnersReadParts {
 
 /** Whether a member can be asked, which may be this node. */
 export function canBeAsked(
-  { view, forwarder }: Pick<OwnersReadParts, 'view' | 'forwarder'>,
+  { view, forwarder }: Pick<OwnersReadDeps, 'view' | 'forwarder'>,
   member: Member,
 ): boolean {
   return member.id === view.self || (view.isAlive(member.id) && forwarder.reaches(member));
@@ -38,14 +38,14 @@ export function canBeAsked(
  * 0, or without one when there is another configuration now to read under.
  */
 export function readFromOwners(
-  parts: OwnersReadParts,
+  deps: OwnersReadDeps,
   read: ManyAsked,
   untilMs: number,
-  done: (answer: Uint8Array | undefined) => void,
+  done: (response: Uint8Array | undefined) => void,
 ): void {
-  const { view, reach, forwarder, clock, timers, inquire } = parts;
+  const { view, reach, forwarder, clock, timers, inquire } = deps;
   const members = new Map(membersOf(view.configuration).map((member) => [member.id, member]));
-  const patience = new Patience(parts, untilMs, done);
+  const patience = new Patience(deps, untilMs, done);
   readFromMany({
     ...read,
     owners: countedIn(view, read.groups),
@@ -56,7 +56,7 @@ export function readFromOwners(
     timers,
     reaches: (id) => {
       const member = members.get(id);
-      return member !== undefined && canBeAsked(parts, member);
+      return member !== undefined && canBeAsked(deps, member);
     },
     ask: (owner, request, settle) => {
       const member = members.get(owner);
@@ -68,6 +68,6 @@ export function readFromOwners(
       else timers.soon(() => settle(undefined));
     },
     outdated: () => patience.begin(),
-    done: (answer, isReached) => patience.end(answer, isReached),
+    done: (response, isReached) => patience.end(response, isReached),
   });
 }

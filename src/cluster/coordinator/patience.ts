@@ -7,7 +7,7 @@ import type { Timers } from '../../base/timers.js';
 import type { ClusterView, Unlisten } from '../topology/view.js';
 
 /** What is waited with. */
-export interface PatienceParts {
+export interface PatienceDeps {
   readonly view: ClusterView;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -15,7 +15,7 @@ export interface PatienceParts {
 
 /** For one attempt; see the top of this file. */
 export class Patience<T> {
-  readonly #parts: PatienceParts;
+  readonly #deps: PatienceDeps;
   readonly #untilMs: number;
   readonly #done: (result: T | undefined) => void;
   readonly #number: number | undefined;
@@ -26,17 +26,17 @@ export class Patience<T> {
    * `untilMs` is on the monotonic clock. `done` is called once: with what the attempt has come to,
    * or with nothing when it should begin anew.
    */
-  constructor(parts: PatienceParts, untilMs: number, done: (result: T | undefined) => void) {
-    this.#parts = parts;
+  constructor(deps: PatienceDeps, untilMs: number, done: (result: T | undefined) => void) {
+    this.#deps = deps;
     this.#untilMs = untilMs;
     this.#done = done;
-    this.#number = parts.view.configuration?.number;
+    this.#number = deps.view.configuration?.number;
   }
 
   /** There is a later configuration, and it may be known here already. */
   begin(): void {
     if (this.#over || this.#unlisten !== undefined) return;
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     this.#unlisten = view.onConfiguration(() => this.#settle(undefined));
     if (view.configuration?.number !== this.#number) this.#settle(undefined);
   }
@@ -47,7 +47,7 @@ export class Patience<T> {
       this.#settle(result);
       return;
     }
-    const { clock, timers } = this.#parts;
+    const { clock, timers } = this.#deps;
     const leftMs = Math.max(0, this.#untilMs - clock.monotonicMs());
     timers.after(leftMs, () => this.#settle(result));
   }

@@ -4,7 +4,7 @@
  */
 
 import type { Party } from '../../pipeline/session.js';
-import { answerMessage } from '../../protocol/answer.js';
+import { responseMessage } from '../../protocol/answer.js';
 import { type Form, RequestReader } from '../../protocol/requestReader.js';
 import { readToken } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
@@ -17,7 +17,7 @@ const FORM: Form = { flags: 0, key: 'none', value: true };
 /** Whoever has a session. */
 export interface SessionParty extends Party {
   /** Sends a message of answers. */
-  tell(answers: Uint8Array): void;
+  tell(responses: Uint8Array): void;
 }
 
 /** Whether the first request of a frame is about a session. */
@@ -35,7 +35,7 @@ export function takeSession(party: SessionParty, frame: Uint8Array): Uint8Array 
   while (isAboutSession(rest) && reader.next()) {
     const { id } = reader;
     const status = begun(party, reader, frame);
-    party.tell(answerMessage({ id, opcode: OP_SESSION, status }));
+    party.tell(responseMessage({ id, opcode: OP_SESSION, status }));
     rest = frame.subarray(reader.end);
   }
   return rest;

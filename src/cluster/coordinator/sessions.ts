@@ -21,20 +21,20 @@ import type { Clock } from '../../base/clock.js';
 import type { Timers } from '../../base/timers.js';
 import { mustWait } from '../../pipeline/answers.js';
 import type { Party } from '../../pipeline/session.js';
-import { answerMessage, encodeAnswer } from '../../protocol/answer.js';
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import { encodeResponse, responseMessage } from '../../protocol/answer.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { type Mark, runNameOf, SessionToken } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
-import { ANSWER_HAS_VALUE, OP_SESSION, OP_WITNESS } from '../../protocol/wire.js';
+import { OP_SESSION, OP_WITNESS, RESPONSE_HAS_VALUE } from '../../protocol/wire.js';
 import type { Reach } from '../replication/reach.js';
 import {
   type Question,
   readQuestion,
   readTestimony,
-  witnessAnswer,
   witnessRequest,
+  witnessResponse,
 } from '../replication/witness.js';
 import type { Member } from '../topology/configuration.js';
 import type { ClusterView } from '../topology/view.js';
@@ -43,14 +43,14 @@ import { Lookout } from './lookout.js';
 import type { PartySession } from './session.js';
 
 /** What sessions work with. */
-export interface SessionsParts {
+export interface SessionsDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   readonly forwarder: Forwarder;
   readonly clock: Clock;
   readonly timers: Timers;
   /** Delivers answers to a party. */
-  readonly deliver: (party: Party, answers: Uint8Array) => void;
+  readonly deliver: (party: Party, responses: Uint8Array) => void;
   /** Goes on with a frame that has waited. */
   readonly resume: (party: Party, frame: Uint8Array) => void;
   /** Bytes of frames of one party that may wait. */
@@ -74,7 +74,7 @@ const RUNS_MAX = 1024;
 
 /** One thread's; see the top of this file. */
 export class Sessions {
-  readonly #parts: SessionsParts;
+  readonly #deps: SessionsDeps;
   /** How far this node is known to be with the runs of others. */
   readonly #reached = new Map<string, { readonly run: string; readonly turn: number }>();
   /** Runs that are known to be over, with the id before them. */
@@ -82,10 +82,10 @@ export class Sessions {
   #witnesses: Witness[] = [];
   readonly #lookout: Lookout;
 
-  constructor(parts: SessionsParts) {
-    this.#parts = parts;
-    this.#lookout = new Lookout({ ...parts, look: () => this.#look() });
-    parts.forwarder.onRun = (id, run) => {
+  constructor(deps: SessionsDeps) {
+    this.#deps = deps;
+    this.#lookout = new Lookout({ ...deps, look: () => this.#look() });
+    deps.forwarder.onRun = (id, run) => {
       const known = this.#reached.get(id)?.run ?? run;
       if (known !== run) this.#end({ id, run: known });
     };
@@ -93,7 +93,7 @@ export class Sessions {
 
   /** The mark that covers everything that this node has acknowledged so far. */
   get now(): Mark {
-    const { reach, view } = this.#parts;
+    const { reach, view } = this.#deps;
     return { id: view.self, run: reach.run, turn: reach.turn + 1 };
   }
 
@@ -103,12 +103,12 @@ export class Sessions {
     const reached = this.#reached.get(id);
     if (reached?.run === run && reached.turn >= turn) return 'met';
     if (this.#isOver(mark)) return 'over';
-    return id === this.#parts.view.self ? 'met' : 'open';
+    return id === this.#deps.view.self ? 'met' : 'open';
   }
 
   /** Whether who set a mark can't be asked any more for what it had then. */
   #isOver({ id, run }: Mark): boolean {
-    const { view, reach } = this.#parts;
+    const { view, reach } = this.#deps;
     if (id === view.self) return run !== reach.run;
     const gone = this.#over.has(runNameOf({ id, run })) || !view.isAlive(id);
     return gone || view.memberOf(id) === undefined;
@@ -119,24 +119,24 @@ export class Sessions {
    * not reached, which of another node is not known. `lost` when one can't be asked any more.
    */
   askedBeside({ token, unmet }: PartySession, base: string): { ids: Set<string>; lost: boolean } {
-    const marks = base === this.#parts.view.self ? unmet : this.#marksOf(token);
+    const marks = base === this.#deps.view.self ? unmet : this.#marksOf(token);
     const gone = marks.filter((mark) => this.#isOver(mark));
     const ids = marks.filter((mark) => !gone.includes(mark)).map(({ id }) => id);
     return { ids: new Set(ids), lost: gone.length > 0 };
   }
 
   /** The message with what its party has to know of the writes in it. */
-  signed(session: PartySession, answers: Uint8Array): Uint8Array {
-    if (!mustWait(answers)) return answers;
+  signed(session: PartySession, responses: Uint8Array): Uint8Array {
+    if (!mustWait(responses)) return responses;
     const token = new SessionToken();
     for (const mark of session.news.marks) token.note(mark);
     session.news.clear();
     token.note(this.now);
     session.token.note(this.now);
-    const writer = new FrameWriter(answers.length + 256);
-    writer.data(answers);
-    const answer = { id: session.id, opcode: OP_SESSION, status: STATUS.OK };
-    encodeAnswer(writer, { ...answer, flags: ANSWER_HAS_VALUE, body: token.encode() });
+    const writer = new FrameWriter(responses.length + 256);
+    writer.data(responses);
+    const response = { id: session.id, opcode: OP_SESSION, status: STATUS.OK };
+    encodeResponse(writer, { ...response, flags: RESPONSE_HAS_VALUE, body: token.encode() });
     return writer.frame();
   }
 
@@ -167,7 +167,7 @@ export class Sessions {
   }
 
   #isPresent(mark: Mark): boolean {
-    const { view, reach } = this.#parts;
+    const { view, reach } = this.#deps;
     const row = reach.rowOf(mark.id);
     const isMet = mark.id === view.self || (row !== undefined && reach.runOf(row) === mark.run);
     return isMet && !this.#isOver(mark);
@@ -175,7 +175,7 @@ export class Sessions {
 
   #keep(party: Party, session: PartySession, waiting: Uint8Array[], frame: Uint8Array): void {
     session.waitingBytes += frame.length;
-    if (session.waitingBytes > this.#parts.maxWaitingBytes) party.overflow();
+    if (session.waitingBytes > this.#deps.maxWaitingBytes) party.overflow();
     else waiting.push(frame.slice());
   }
 
@@ -184,16 +184,16 @@ export class Sessions {
     session.waiting = undefined;
     session.waitingBytes = 0;
     session.unmet = this.#unmetOf(session);
-    for (const frame of frames) if (party.slot >= 0) this.#parts.resume(party, frame);
+    for (const frame of frames) if (party.slot >= 0) this.#deps.resume(party, frame);
   }
 
   /** Asks about marks; `done` is called once all have said something, or have not in time. */
   #ask(marks: readonly Mark[], done: () => void): void {
     let left = marks.length;
     for (const mark of marks) {
-      const member = this.#parts.view.memberOf(mark.id);
-      const settle = (answer?: AnswerReader): void => {
-        this.#heard(mark, answer);
+      const member = this.#deps.view.memberOf(mark.id);
+      const settle = (response?: ResponseReader): void => {
+        this.#heard(mark, response);
         if (--left === 0) done();
       };
       if (member === undefined) settle();
@@ -201,18 +201,18 @@ export class Sessions {
     }
   }
 
-  #put(member: Member, mark: Mark | undefined, settle: (answer?: AnswerReader) => void): void {
-    const { forwarder, clock, reach, view } = this.#parts;
+  #put(member: Member, mark: Mark | undefined, settle: (response?: ResponseReader) => void): void {
+    const { forwarder, clock, reach, view } = this.#deps;
     const { number = 0 } = view.configuration ?? {};
     const question = { id: view.self, run: reach.run, mark, number };
     const untilMs = clock.monotonicMs() + WAIT_MS;
     forwarder.ask(member, witnessRequest(question, WAIT_MS), untilMs, settle);
   }
 
-  #heard(mark: Mark, answer: AnswerReader | undefined): void {
-    const { reach } = this.#parts;
-    if (answer?.status === STATUS.NOT_FOUND) this.#end(mark);
-    const testimony = answer && readTestimony(answer);
+  #heard(mark: Mark, response: ResponseReader | undefined): void {
+    const { reach } = this.#deps;
+    if (response?.status === STATUS.NOT_FOUND) this.#end(mark);
+    const testimony = response && readTestimony(response);
     const row = reach.rowOf(mark.id);
     if (testimony === undefined || row === undefined) return;
     // What was given up telling this node, or lost with an earlier run, comes by repair first.
@@ -228,12 +228,12 @@ export class Sessions {
 
   /** Learns which mark covers what a node has just done; nothing when that can't be learned. */
   learn(member: Member, done: (mark: Mark | undefined) => void): void {
-    this.#put(member, undefined, (answer) => done(answer && readTestimony(answer)?.now));
+    this.#put(member, undefined, (response) => done(response && readTestimony(response)?.now));
   }
 
   /** Another node asks whether it has reached a mark of this one. */
   witness(party: Party, reader: RequestReader, frame: Uint8Array): void {
-    const { clock, reach } = this.#parts;
+    const { clock, reach } = this.#deps;
     const { id, deadlineMs } = reader;
     const question = party.isPeer ? readQuestion(reader, frame) : undefined;
     if (question === undefined) {
@@ -247,26 +247,26 @@ export class Sessions {
   }
 
   #refuse(party: Party, id: number, status: number): void {
-    this.#parts.deliver(party, answerMessage({ id, opcode: OP_WITNESS, status }));
+    this.#deps.deliver(party, responseMessage({ id, opcode: OP_WITNESS, status }));
   }
 
   /** Answers whom there is something to say to; whether others still wait. */
   #look(): boolean {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     this.#witnesses = this.#witnesses.filter((witness) => !this.#tell(witness, nowMs));
     return this.#witnesses.length > 0;
   }
 
   /** Answers if there is something to say by now. */
   #tell({ party, id, question, untilMs }: Witness, nowMs: number): boolean {
-    const { reach } = this.#parts;
+    const { reach } = this.#deps;
     const { mark, run } = question;
     if (party.slot < 0) return true;
     if (mark !== undefined && mark.run !== reach.run) {
       this.#refuse(party, id, STATUS.NOT_FOUND);
       return true;
     }
-    if (mark !== undefined && question.number < (this.#parts.view.configuration?.number ?? 0)) {
+    if (mark !== undefined && question.number < (this.#deps.view.configuration?.number ?? 0)) {
       this.#refuse(party, id, STATUS.UNAVAILABLE);
       return true;
     }
@@ -280,8 +280,8 @@ export class Sessions {
     }
     // Read behind `attained`: what was given up before that was attained has to show.
     const generation = known ? reach.generation(row) : -1;
-    const answer = witnessAnswer(id, { generation, attained, now: this.now });
-    this.#parts.deliver(party, answerMessage(answer));
+    const response = witnessResponse(id, { generation, attained, now: this.now });
+    this.#deps.deliver(party, responseMessage(response));
     return true;
   }
 

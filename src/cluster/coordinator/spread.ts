@@ -21,7 +21,7 @@ import {
 } from '../replication/said.js';
 import { Tally } from '../replication/tally.js';
 import { type Member, membersOf } from '../topology/configuration.js';
-import type { OwnersReadParts } from './ownersRead.js';
+import type { OwnersReadDeps } from './ownersRead.js';
 import { Patience } from './patience.js';
 
 /** What is to be with enough owners. */
@@ -33,34 +33,34 @@ export interface Spreading {
 }
 
 /** Begins; `done` is called once enough owners have it, if that comes to pass in time. */
-export function spread(parts: OwnersReadParts, what: Spreading, done: () => void): void {
-  parts.inquire(question(what.key, true), (answer) => {
-    const said = answer && saidBy(parts.view.self, answer);
+export function spread(deps: OwnersReadDeps, what: Spreading, done: () => void): void {
+  deps.inquire(question(what.key, true), (response) => {
+    const said = response && saidBy(deps.view.self, response);
     // What was evicted meanwhile can't be told any more.
-    if (said?.version !== undefined) new Spread(parts, what, said, done).begin();
+    if (said?.version !== undefined) new Spread(deps, what, said, done).begin();
   });
 }
 
 class Spread {
-  readonly #parts: OwnersReadParts;
+  readonly #deps: OwnersReadDeps;
   readonly #what: Spreading;
   readonly #said: Said;
   readonly #done: () => void;
 
-  constructor(parts: OwnersReadParts, what: Spreading, said: Said, done: () => void) {
-    this.#parts = parts;
+  constructor(deps: OwnersReadDeps, what: Spreading, said: Said, done: () => void) {
+    this.#deps = deps;
     this.#what = what;
     this.#said = said;
     this.#done = done;
   }
 
   begin(): void {
-    const { view, clock } = this.#parts;
+    const { view, clock } = this.#deps;
     const { key, level, untilMs } = this.#what;
     if (clock.monotonicMs() >= untilMs) return;
     const groups = view.groupsOf(key).map((group) => group.map(({ id }) => id));
     const tally = new Tally(groups, level);
-    const patience = new Patience<boolean>(this.#parts, untilMs, (isThere) => {
+    const patience = new Patience<boolean>(this.#deps, untilMs, (isThere) => {
       if (isThere === undefined) this.begin();
       else if (isThere) this.#done();
     });
@@ -76,7 +76,7 @@ class Spread {
   }
 
   #tell(member: Member, patience: Patience<boolean>, note: (has: boolean) => void): void {
-    const { forwarder, clock, view } = this.#parts;
+    const { forwarder, clock, view } = this.#deps;
     const { key, untilMs } = this.#what;
     const { number = 0 } = view.configuration ?? {};
     forwarder.ask(member, repairOf(key, this.#said, clock.nowMs()), untilMs, (merged) => {
@@ -85,9 +85,9 @@ class Spread {
         return;
       }
       // Also who lost its memory: what it is told from now on counts.
-      forwarder.ask(member, countedQuestion(key, LEVEL_ALL, number), untilMs, (answer) => {
-        if (answer?.status === STATUS.VERSION_MISMATCH) patience.begin();
-        const has = answer && saidBy(member.id, answer)?.version;
+      forwarder.ask(member, countedQuestion(key, LEVEL_ALL, number), untilMs, (response) => {
+        if (response?.status === STATUS.VERSION_MISMATCH) patience.begin();
+        const has = response && saidBy(member.id, response)?.version;
         note(has !== undefined && has >= (this.#said.version ?? 0n));
       });
     });

@@ -20,9 +20,9 @@ import type { Timers } from '../../base/timers.js';
 import { Allowance } from '../../pipeline/allowance.js';
 import { Inquirer, type Settle } from '../../pipeline/localClient.js';
 import type { Party } from '../../pipeline/session.js';
-import { answerMessage } from '../../protocol/answer.js';
-import type { AnswerReader } from '../../protocol/answerReader.js';
-import { answerUnder, dependsOnPresent, isRouted } from '../../protocol/commands.js';
+import { responseMessage } from '../../protocol/answer.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
+import { dependsOnPresent, isRouted, responseUnder } from '../../protocol/commands.js';
 import { LEVELS, type Level } from '../../protocol/levels.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
@@ -42,12 +42,12 @@ import { isForHere } from './forHere.js';
 import { askInTurn } from './inTurn.js';
 import { countedIn, LEVELLED, ledWay } from './ledWay.js';
 import type { ManyAsked } from './manyRead.js';
-import { canBeAsked, type OwnersReadParts, readFromOwners } from './ownersRead.js';
+import { canBeAsked, type OwnersReadDeps, readFromOwners } from './ownersRead.js';
 import { Sessions } from './sessions.js';
 import { spread } from './spread.js';
 
 /** What a switchboard works with. */
-export interface SwitchboardParts {
+export interface SwitchboardDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   readonly forwarder: Forwarder;
@@ -63,7 +63,7 @@ export interface SwitchboardParts {
   /** Takes a frame of a party to be executed here. */
   readonly submit: (party: Party, frame: Uint8Array) => void;
   /** Delivers answers to a party. */
-  readonly deliver: (party: Party, answers: Uint8Array) => void;
+  readonly deliver: (party: Party, responses: Uint8Array) => void;
 }
 
 /** How long a request is tried whose client has set no deadline. */
@@ -86,8 +86,8 @@ type Asking = Pick<ManyAsked, 'groups' | 'required'>;
 
 /** One thread's; see the top of this file. */
 export class Switchboard {
-  readonly #parts: SwitchboardParts;
-  readonly #readParts: OwnersReadParts;
+  readonly #deps: SwitchboardDeps;
+  readonly #readParts: OwnersReadDeps;
   readonly #inquirer: Inquirer;
   /** What clients have to see of their own writes. */
   readonly sessions: Sessions;
@@ -102,23 +102,23 @@ export class Switchboard {
   /** Each key is this node's, among others'. */
   #ownsAll = false;
 
-  constructor(parts: SwitchboardParts) {
-    this.#parts = parts;
-    this.#readParts = { ...parts, inquire: this.inquire.bind(this) };
-    this.#inquirer = new Inquirer(parts.grants);
-    parts.join(this.#inquirer);
+  constructor(deps: SwitchboardDeps) {
+    this.#deps = deps;
+    this.#readParts = { ...deps, inquire: this.inquire.bind(this) };
+    this.#inquirer = new Inquirer(deps.grants);
+    deps.join(this.#inquirer);
     const resume = (party: Party, frame: Uint8Array): void => {
       const rest = this.#take(party, frame);
-      if (rest !== undefined) parts.submit(party, rest);
+      if (rest !== undefined) deps.submit(party, rest);
     };
-    this.sessions = new Sessions({ ...parts, resume });
-    this.#fences = new Fences(parts);
-    this.#unlisten = parts.view.onConfiguration(() => this.#arrange());
+    this.sessions = new Sessions({ ...deps, resume });
+    this.#fences = new Fences(deps);
+    this.#unlisten = deps.view.onConfiguration(() => this.#arrange());
     this.#arrange();
   }
 
   #arrange(): void {
-    const { view, forwarder, heat } = this.#parts;
+    const { view, forwarder, heat } = this.#deps;
     const { placement, leaving, selfIndex } = view;
     this.#heat = view.configuration?.partitioner === 'range' ? heat : undefined;
     const members = placement?.members ?? [];
@@ -137,9 +137,9 @@ export class Switchboard {
     if (party.isPeer && isFenced(frame)) {
       const rest = this.#fences.pass(party, frame);
       if (rest === undefined || !this.#many) return rest;
-      return this.#parts.view.isLed ? this.#sort(party, rest, true) : this.#take(party, rest);
+      return this.#deps.view.isLed ? this.#sort(party, rest, true) : this.#take(party, rest);
     }
-    const { reach, deliver } = this.#parts;
+    const { reach, deliver } = this.#deps;
     if (!this.#knows && !party.isPeer) return tooEarly(party, frame, deliver);
     // A peer may know the cluster before this thread does.
     if (!this.#many && !(party.isPeer && reach.doubts.isLacking)) return frame;
@@ -150,7 +150,7 @@ export class Switchboard {
   }
 
   #take(party: Party, frame: Uint8Array): Uint8Array | undefined {
-    const isHere = isForHere(this.#parts, party, frame, this.#ownsAll);
+    const isHere = isForHere(this.#deps, party, frame, this.#ownsAll);
     return isHere ? frame : this.#sort(party, frame);
   }
 
@@ -160,7 +160,7 @@ export class Switchboard {
     const here: Uint8Array[] = [];
     while (reader.next()) {
       if (reader.opcode === OP_WITNESS) this.sessions.witness(party, reader, frame);
-      else if (dealtByClock(this.#parts, party, reader, frame)) continue;
+      else if (dealtByClock(this.#deps, party, reader, frame)) continue;
       else if (fenced || this.#isHere(party, frame, reader)) {
         here.push(frame.subarray(reader.at, reader.end));
       }
@@ -178,7 +178,7 @@ export class Switchboard {
 
   /** Deals with a request about a key; true when it is to be executed here. */
   #route(party: Party, frame: Uint8Array, reader: RequestReader): boolean {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const { opcode, flags, id } = reader;
     const level = LEVELS[reader.level];
     // What is not as it should be is refused by the core, and peeking is not for clients.
@@ -194,7 +194,7 @@ export class Switchboard {
 
   /** Says nothing where an answer would count that may lack something. */
   #isPeekHere(asked: Asked, number: bigint | undefined): boolean {
-    const { view, reach } = this.#parts;
+    const { view, reach } = this.#deps;
     if (asked.level === 'one') return true;
     const isOutdated = Number(number ?? 0) < (view.configuration?.number ?? 0);
     if (isOutdated) return this.#refuse(asked, STATUS.VERSION_MISMATCH);
@@ -204,7 +204,7 @@ export class Switchboard {
 
   /** Has a request go where it has to; true when it is to be executed here. */
   #decide(asked: Asked): boolean {
-    const { view, reach } = this.#parts;
+    const { view, reach } = this.#deps;
     if (!view.isLed && asked.opcode === OP_GET && this.#readInSession(asked)) return false;
     const usable = (owners: readonly Member[]): Member[] => this.#usable(owners);
     const way = view.isLed ? ledWay(view, reach, asked) : alikeWay({ view, reach, usable }, asked);
@@ -228,7 +228,7 @@ export class Switchboard {
    * those who carried them out as well.
    */
   #readInSession(asked: Asked): boolean {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const { key, level, party } = asked;
     const { session } = party;
     if (session === undefined) return false;
@@ -248,17 +248,17 @@ export class Switchboard {
 
   /** Those who can be asked, the first to ask first. */
   #usable(targets: readonly Member[]): Member[] {
-    return targets.filter((member) => canBeAsked(this.#parts, member));
+    return targets.filter((member) => canBeAsked(this.#deps, member));
   }
 
   #refuse({ party, id, opcode }: Asked, status: number): boolean {
-    this.#parts.deliver(party, answerMessage({ id, opcode, status }));
+    this.#deps.deliver(party, responseMessage({ id, opcode, status }));
     return false;
   }
 
   /** Has as many owners take part as the level says; true when it is to be executed here. */
   #routeWithLevel(asked: Asked): boolean {
-    const { view, reach } = this.#parts;
+    const { view, reach } = this.#deps;
     const { key, level } = asked;
     if (level === 'one') return true;
     const groups = view.groupsOf(key);
@@ -284,14 +284,14 @@ export class Switchboard {
   /** It is to be executed here, and answered when enough owners have the change. */
   #claim(asked: Asked, level: Level, owners: () => Owners, detour?: Detour): boolean {
     const { party, id, untilMs } = asked;
-    const generations = this.#parts.reach.generations();
+    const generations = this.#deps.reach.generations();
     party.claim(id, { owners, level, untilMs, generations, ...(detour && { detour }) });
     return true;
   }
 
   /** Room for a request that waits for others; if there is none, it is answered. */
   #allow(asked: Asked): Allowance | undefined {
-    const allowance = Allowance.open(asked.party, asked.bytes, this.#parts.maxWaitingBytes);
+    const allowance = Allowance.open(asked.party, asked.bytes, this.#deps.maxWaitingBytes);
     if (allowance === undefined) this.#refuse(asked, STATUS.BUSY);
     return allowance;
   }
@@ -301,19 +301,19 @@ export class Switchboard {
     const { party, id, bytes, untilMs } = asked;
     const allowance = this.#allow(asked);
     if (allowance === undefined) return;
-    readFromOwners(this.#readParts, { ...asked, ...from, allowance }, untilMs, (answer) => {
+    readFromOwners(this.#readParts, { ...asked, ...from, allowance }, untilMs, (response) => {
       allowance.close();
       if (party.slot < 0) return;
-      if (answer !== undefined && isSound()) {
-        new DataView(answer.buffer, answer.byteOffset).setUint32(ID_AT, id, true);
-        this.#parts.deliver(party, answer);
-      } else if (this.#decide(asked)) this.#parts.submit(party, bytes);
+      if (response !== undefined && isSound()) {
+        new DataView(response.buffer, response.byteOffset).setUint32(ID_AT, id, true);
+        this.#deps.deliver(party, response);
+      } else if (this.#decide(asked)) this.#deps.submit(party, bytes);
     });
   }
 
   /** Has the first of some owners answer that can; a read is asked of the next one, too. */
   #forward(asked: Asked, targets: readonly Member[]): void {
-    const { forwarder, clock, timers, view, submit } = this.#parts;
+    const { forwarder, clock, timers, view, submit } = this.#deps;
     const { party, opcode, flags, bytes, untilMs } = asked;
     const isRead = opcode === OP_GET;
     // At `one` only who may not decide refuses: then it is the next one who does, for all.
@@ -330,26 +330,26 @@ export class Switchboard {
         allowance.close();
         if (this.#routeWithLevel(asked)) submit(party, bytes);
       },
-      goesOn: (answer) => {
-        const isRefused = answer?.status === STATUS.UNAVAILABLE && isFree;
-        return (answer ? isRefused : isRead) && clock.monotonicMs() < untilMs;
+      goesOn: (response) => {
+        const isRefused = response?.status === STATUS.UNAVAILABLE && isFree;
+        return (response ? isRefused : isRead) && clock.monotonicMs() < untilMs;
       },
-      done: (answer, target) => {
+      done: (response, target) => {
         allowance.close();
         if (party.slot < 0) return;
-        if (answer === undefined) this.#giveUp(asked);
-        else this.#pass(asked, target, answer);
+        if (response === undefined) this.#giveUp(asked);
+        else this.#pass(asked, target, response);
       },
     });
   }
 
   /** Passes the answer of another node on; in a session, with the mark that covers the change. */
-  #pass(asked: Asked, target: Member, answer: AnswerReader): void {
-    const { deliver } = this.#parts;
+  #pass(asked: Asked, target: Member, response: ResponseReader): void {
+    const { deliver } = this.#deps;
     const { party, id, opcode } = asked;
     const { session } = party;
-    const told = answerUnder(id, answer);
-    if (session === undefined || opcode === OP_GET || answer.status >= FIRST_ERROR) {
+    const told = responseUnder(id, response);
+    if (session === undefined || opcode === OP_GET || response.status >= FIRST_ERROR) {
       deliver(party, told);
       return;
     }
@@ -367,30 +367,30 @@ export class Switchboard {
   /** Nobody has answered: what became of a change is unknown. */
   #giveUp(asked: Asked): void {
     const isRead = asked.opcode === OP_GET;
-    const late = this.#parts.clock.monotonicMs() >= asked.untilMs;
+    const late = this.#deps.clock.monotonicMs() >= asked.untilMs;
     const failed = late ? STATUS.TIMEOUT : STATUS.UNAVAILABLE;
     this.#refuse(asked, isRead ? failed : STATUS.UNDECIDED);
   }
 
   /** What other nodes are asked with. */
   get forwarder(): Forwarder {
-    return this.#parts.forwarder;
+    return this.#deps.forwarder;
   }
 
   /** Has this node's own store asked something; settled once, later. */
   inquire(request: Uint8Array, settle: Settle): void {
-    this.#parts.submit(this.#inquirer, this.#inquirer.expect(request, settle));
+    this.#deps.submit(this.#inquirer, this.#inquirer.expect(request, settle));
   }
 
   /** Whether nobody waits for another node. */
   get idle(): boolean {
-    return this.#parts.forwarder.idle;
+    return this.#deps.forwarder.idle;
   }
 
   /** Ends its links. */
   stop(): void {
     this.#unlisten();
     this.sessions.stop();
-    this.#parts.forwarder.stop();
+    this.#deps.forwarder.stop();
   }
 }

@@ -4,18 +4,18 @@
  * know these requests, so they stand at the beginning of a frame, where looking for them costs a
  * comparison.
  */
-import { type Answer, encodeAnswer } from '../../protocol/answer.js';
+import { encodeResponse, type Response } from '../../protocol/answer.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { type Form, RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
-  ANSWER_HAS_VALUE,
-  ANSWER_VERSION,
   FLAG_VERSION,
   OP_FOLLOW,
   OP_TOPOLOGY,
   REQUEST_HEADER_BYTES,
   REQUEST_OPCODE_AT,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 import { encodeConfiguration } from '../topology/configurationCodec.js';
 import type { ClusterView } from '../topology/view.js';
@@ -26,7 +26,7 @@ const FORM: Form = { flags: FLAG_VERSION, key: 'none', value: false };
 /** Whoever may ask. */
 export interface Follower {
   /** Sends a message of answers, which may change afterwards. */
-  tell(answers: Uint8Array): void;
+  tell(responses: Uint8Array): void;
 }
 
 /** Whether the first request of a frame is one for a `TopologyHandler`. */
@@ -70,7 +70,7 @@ export class TopologyHandler {
       return;
     }
     if (opcode === OP_FOLLOW) this.#followers.set(follower, id);
-    follower.tell(this.#answer(id, opcode, Number(known)));
+    follower.tell(this.#response(id, opcode, Number(known)));
   }
 
   /** Forgets who is gone. */
@@ -78,29 +78,29 @@ export class TopologyHandler {
     this.#followers.delete(follower);
   }
 
-  #answer(id: number, opcode: number, known: number): Uint8Array {
+  #response(id: number, opcode: number, known: number): Uint8Array {
     const { configuration } = this.#view;
     const number = configuration?.number ?? 0;
     if (configuration === undefined || number <= known) {
       const version = BigInt(number);
-      return message({ id, opcode, status: STATUS.NOT_FOUND, flags: ANSWER_VERSION, version });
+      return message({ id, opcode, status: STATUS.NOT_FOUND, flags: RESPONSE_VERSION, version });
     }
     this.#encoded ??= encodeConfiguration(configuration);
-    const flags = ANSWER_HAS_VALUE | ANSWER_VERSION;
-    const answer = { id, opcode, status: STATUS.OK, flags, version: BigInt(number) };
-    return message({ ...answer, body: this.#encoded });
+    const flags = RESPONSE_HAS_VALUE | RESPONSE_VERSION;
+    const response = { id, opcode, status: STATUS.OK, flags, version: BigInt(number) };
+    return message({ ...response, body: this.#encoded });
   }
 
   #push(): void {
     this.#encoded = undefined;
     for (const [follower, id] of [...this.#followers]) {
-      follower.tell(this.#answer(id, OP_FOLLOW, 0));
+      follower.tell(this.#response(id, OP_FOLLOW, 0));
     }
   }
 }
 
-function message(answer: Answer): Uint8Array {
+function message(response: Response): Uint8Array {
   const writer = new FrameWriter(256);
-  encodeAnswer(writer, answer);
+  encodeResponse(writer, response);
   return writer.frame();
 }

@@ -16,11 +16,11 @@ import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { LINK_BODY_MAX, type LinkHandler, type Links, type Settle } from '../transport/rpc.js';
 import {
-  type AnswerPart,
   PART_BYTES,
   PARTS_MAX,
   type Receipt,
   type RequestPart,
+  type ResponsePart,
 } from './message.js';
 import type { Post } from './post.js';
 import { Parcel, SHIPPING_MS, Shipment } from './shipment.js';
@@ -38,7 +38,7 @@ const CALLS_PER_START = 2 ** 16;
 const FLOORS_MAX = 4_096;
 
 /** What a courier works with. */
-export interface CourierParts {
+export interface CourierDeps {
   readonly post: Post;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -60,13 +60,13 @@ interface Call {
 interface Asked {
   readonly parcel: Parcel;
   readonly timer: Timer;
-  answer: Shipment | undefined;
+  response: Shipment | undefined;
   handled: boolean;
 }
 
 /** Carries requests and answers; see the top of this file. */
 export class Courier implements Links {
-  readonly #parts: CourierParts;
+  readonly #deps: CourierDeps;
   readonly #handlers = new Map<number, LinkHandler>();
   readonly #calls = new Map<number, Call>();
   readonly #asked = new Map<string, Asked>();
@@ -76,9 +76,9 @@ export class Courier implements Links {
   #arrivingBytes = 0;
   #stopped = false;
 
-  constructor(parts: CourierParts) {
-    this.#parts = parts;
-    this.#call = parts.random.below(STARTS) * CALLS_PER_START;
+  constructor(deps: CourierDeps) {
+    this.#deps = deps;
+    this.#call = deps.random.below(STARTS) * CALLS_PER_START;
   }
 
   serve(topic: number, handler: LinkHandler): void {
@@ -87,7 +87,7 @@ export class Courier implements Links {
 
   request(to: string, topic: number, body: Uint8Array, timeoutMs: number, settle: Settle): void {
     if (body.length > LINK_BODY_MAX) throw new RangeError(`a body of ${body.length} bytes`);
-    const { timers, self, endpointOf } = this.#parts;
+    const { timers, self, endpointOf } = this.#deps;
     const endpoint = this.#stopped ? undefined : endpointOf(to);
     this.#call++;
     const call = this.#call;
@@ -109,27 +109,27 @@ export class Courier implements Links {
     settle: Settle;
     timer: Timer;
   }): void {
-    const { post, self } = this.#parts;
+    const { post, self } = this.#deps;
     const { call, topic, endpoint, settle, timer } = asked;
-    const shipment = new Shipment(asked.body, this.#parts, (part, parts, bytes) => {
-      post.send(endpoint, { kind: 'request', call, part, parts, topic, from: self, bytes });
+    const shipment = new Shipment(asked.body, this.#deps, (part, deps, bytes) => {
+      post.send(endpoint, { kind: 'request', call, part, parts: deps, topic, from: self, bytes });
     });
     this.#calls.set(call, { settle, shipment, timer, parcel: undefined });
     shipment.start();
   }
 
   #askSelf(call: number, topic: number, body: Uint8Array): void {
-    const answer = (bytes: Uint8Array): void => this.#settle(call, Uint8Array.from(bytes));
-    this.#handlers.get(topic)?.(this.#parts.self, Uint8Array.from(body), answer);
+    const response = (bytes: Uint8Array): void => this.#settle(call, Uint8Array.from(bytes));
+    this.#handlers.get(topic)?.(this.#deps.self, Uint8Array.from(body), response);
   }
 
-  #settle(call: number, answer: Uint8Array | undefined): void {
+  #settle(call: number, response: Uint8Array | undefined): void {
     const open = this.#calls.get(call);
     if (open === undefined) return;
     this.#calls.delete(call);
     open.timer.cancel();
     open.shipment?.stop();
-    open.settle(answer);
+    open.settle(response);
   }
 
   /** A part of another node's request. */
@@ -140,24 +140,24 @@ export class Courier implements Links {
     const asked = this.#asked.get(key) ?? this.#open(key, boot, part);
     if (asked === undefined || !asked.parcel.take(part)) return;
     const { call } = part;
-    this.#parts.post.send(endpoint, { kind: 'receipt', call, part: part.part, of: 'request' });
+    this.#deps.post.send(endpoint, { kind: 'receipt', call, part: part.part, of: 'request' });
     if (!asked.parcel.complete || asked.handled) return;
     asked.handled = true;
     const body = asked.parcel.open();
-    handler(part.from, body, (answer) => this.#answer(asked, endpoint, call, answer));
+    handler(part.from, body, (response) => this.#response(asked, endpoint, call, response));
   }
 
-  #open(key: string, boot: string, { call, parts }: RequestPart): Asked | undefined {
+  #open(key: string, boot: string, { call, parts: deps }: RequestPart): Asked | undefined {
     if (call <= (this.#floors.get(boot) ?? -1)) return undefined;
-    const bytes = parts * PART_BYTES;
+    const bytes = deps * PART_BYTES;
     if (this.#asked.size >= KEPT_MAX || this.#arrivingBytes + bytes > ARRIVING_MAX)
       return undefined;
     this.#arrivingBytes += bytes;
-    const parcel = new Parcel(parts);
-    const timer = this.#parts.timers.after(KEPT_MS, () => {
+    const parcel = new Parcel(deps);
+    const timer = this.#deps.timers.after(KEPT_MS, () => {
       this.#forget(key, boot, call, bytes);
     });
-    const asked: Asked = { parcel, timer, answer: undefined, handled: false };
+    const asked: Asked = { parcel, timer, response: undefined, handled: false };
     this.#asked.set(key, asked);
     return asked;
   }
@@ -165,7 +165,7 @@ export class Courier implements Links {
   /** Calls of one boot are numbered in order: one as old as a forgotten one is not new. */
   #forget(key: string, boot: string, call: number, bytes: number): void {
     this.#arrivingBytes -= bytes;
-    this.#asked.get(key)?.answer?.stop();
+    this.#asked.get(key)?.response?.stop();
     this.#asked.delete(key);
     const floor = Math.max(call, this.#floors.get(boot) ?? 0);
     this.#floors.delete(boot);
@@ -174,19 +174,19 @@ export class Courier implements Links {
     if (this.#floors.size > FLOORS_MAX && oldest !== undefined) this.#floors.delete(oldest);
   }
 
-  #answer(asked: Asked, endpoint: string, call: number, answer: Uint8Array): void {
-    if (this.#stopped || asked.answer !== undefined) return;
+  #response(asked: Asked, endpoint: string, call: number, response: Uint8Array): void {
+    if (this.#stopped || asked.response !== undefined) return;
     // What others said may have made it so long, and must not end this node.
-    if (answer.length > LINK_BODY_MAX) return;
-    const { post } = this.#parts;
-    asked.answer = new Shipment(Uint8Array.from(answer), this.#parts, (part, parts, bytes) => {
-      post.send(endpoint, { kind: 'answer', call, part, parts, bytes });
+    if (response.length > LINK_BODY_MAX) return;
+    const { post } = this.#deps;
+    asked.response = new Shipment(Uint8Array.from(response), this.#deps, (part, deps, bytes) => {
+      post.send(endpoint, { kind: 'answer', call, part, parts: deps, bytes });
     });
-    asked.answer.start();
+    asked.response.start();
   }
 
   /** A part of an answer. A call that is settled thanks for it, too, or it would come again. */
-  answered(endpoint: string, part: AnswerPart): void {
+  answered(endpoint: string, part: ResponsePart): void {
     const { call } = part;
     const open = this.#calls.get(call);
     if (open !== undefined) {
@@ -195,22 +195,22 @@ export class Courier implements Links {
       open.parcel ??= new Parcel(part.parts);
       if (!open.parcel.take(part)) return;
     }
-    this.#parts.post.send(endpoint, { kind: 'receipt', call, part: part.part, of: 'answer' });
+    this.#deps.post.send(endpoint, { kind: 'receipt', call, part: part.part, of: 'answer' });
     if (open?.parcel?.complete) this.#settle(call, open.parcel.open());
   }
 
   /** A part of this node's arrived. */
   received(boot: string, { call, part, of }: Receipt): void {
     if (of === 'request') this.#calls.get(call)?.shipment?.received(part);
-    else this.#asked.get(`${boot}/${call}`)?.answer?.received(part);
+    else this.#asked.get(`${boot}/${call}`)?.response?.received(part);
   }
 
   /** Ends: what is open is settled with nothing. */
   stop(): void {
     this.#stopped = true;
-    for (const { timer, answer } of this.#asked.values()) {
+    for (const { timer, response } of this.#asked.values()) {
       timer.cancel();
-      answer?.stop();
+      response?.stop();
     }
     this.#asked.clear();
     for (const call of [...this.#calls.keys()]) this.#settle(call, undefined);

@@ -20,7 +20,7 @@ const TIMEOUT_MS = 5_000;
 const WELCOMERS = 3;
 
 /** What an exchange works with. */
-export interface ExchangeParts {
+export interface ExchangeDeps {
   readonly roster: Roster;
   readonly heralds: Heralds;
   readonly links: Links;
@@ -33,19 +33,19 @@ export interface ExchangeParts {
 
 /** Exchanges states. */
 export class Exchange {
-  readonly #parts: ExchangeParts;
+  readonly #deps: ExchangeDeps;
   #timer: Timer | undefined;
 
-  constructor(parts: ExchangeParts) {
-    this.#parts = parts;
-    parts.links.serve(LINK_TOPICS.members, (_, body, reply) => {
+  constructor(deps: ExchangeDeps) {
+    this.#deps = deps;
+    deps.links.serve(LINK_TOPICS.members, (_, body, reply) => {
       if (this.learn(body) !== undefined) reply(this.state());
     });
   }
 
   /** Begins. */
   start(): void {
-    this.#timer = this.#parts.timers.every(EXCHANGE_EVERY_MS, () => this.#exchange());
+    this.#timer = this.#deps.timers.every(EXCHANGE_EVERY_MS, () => this.#exchange());
   }
 
   /** Ends. */
@@ -55,7 +55,7 @@ export class Exchange {
 
   /** All that is known here, in bytes. */
   state(): Uint8Array {
-    const { roster, heralds, random } = this.#parts;
+    const { roster, heralds, random } = this.#deps;
     return encodeState(roster.self, roster.all(), heralds.all(), random);
   }
 
@@ -64,7 +64,7 @@ export class Exchange {
    * enough for a death: what it holds to be dead is suspect, and may object.
    */
   learn(body: Uint8Array): Member | undefined {
-    const { roster, learn, learnFact, onMalformed } = this.#parts;
+    const { roster, learn, learnFact, onMalformed } = this.#deps;
     let state: State;
     try {
       state = readState(body);
@@ -85,20 +85,20 @@ export class Exchange {
 
   /** A few of those who know everything tell it to somebody who has just come. */
   welcome(member: Member): void {
-    const { roster, random } = this.#parts;
+    const { roster, random } = this.#deps;
     if (random.below(roster.presentCount) < WELCOMERS) this.#exchangeWith(member);
   }
 
   #exchange(): void {
-    const { roster, random } = this.#parts;
+    const { roster, random } = this.#deps;
     const [member] = someOf(roster.others(), 1, random);
     if (member !== undefined) this.#exchangeWith(member);
   }
 
   #exchangeWith(member: Member): void {
-    const { links } = this.#parts;
-    links.request(member.id, LINK_TOPICS.members, this.state(), TIMEOUT_MS, (answer) => {
-      if (answer !== undefined) this.learn(answer);
+    const { links } = this.#deps;
+    links.request(member.id, LINK_TOPICS.members, this.state(), TIMEOUT_MS, (response) => {
+      if (response !== undefined) this.learn(response);
     });
   }
 }

@@ -59,7 +59,7 @@ const SWEEP_EVERY_MS = 60_000;
 const FAREWELL_MS = 1_000;
 
 /** What membership works with. */
-export interface GossipParts {
+export interface GossipDeps {
   readonly facts: MemberFacts;
   readonly channel: Channel;
   readonly discovery: Discovery;
@@ -74,7 +74,7 @@ export type MemberListener = (member: Member, before: MemberState | undefined) =
 /** The membership of one node; see the top of this file. */
 export class Gossip {
   readonly figures = new Figures();
-  readonly #parts: GossipParts;
+  readonly #deps: GossipDeps;
   readonly #roster: Roster;
   readonly #rumours = new Rumours();
   readonly #awareness = new Awareness();
@@ -90,9 +90,9 @@ export class Gossip {
   #sweeping: Timer | undefined;
   #running = false;
 
-  constructor(parts: GossipParts) {
-    const { facts, channel, discovery, clock, timers, random } = parts;
-    this.#parts = parts;
+  constructor(deps: GossipDeps) {
+    const { facts, channel, discovery, clock, timers, random } = deps;
+    this.#deps = deps;
     this.#roster = new Roster(facts, clock);
     const roster = this.#roster;
     this.#post = new Post(channel, this.#rumours, roster);
@@ -137,7 +137,7 @@ export class Gossip {
 
   /** Takes part from now on. */
   start(): void {
-    const { channel, timers } = this.#parts;
+    const { channel, timers } = this.#deps;
     this.#running = true;
     channel.onBody((boot, endpoint, body) => this.#receive(boot, endpoint, body));
     this.#tell(this.#roster.self);
@@ -166,7 +166,7 @@ export class Gossip {
     for (const other of others)
       this.#post.send(endpointOfMember(other), { kind: 'rumour', record });
     this.#changed(record, 'alive');
-    this.#parts.timers.after(others.length === 0 ? 0 : FAREWELL_MS, () => {
+    this.#deps.timers.after(others.length === 0 ? 0 : FAREWELL_MS, () => {
       this.stop();
       done();
     });
@@ -225,7 +225,7 @@ export class Gossip {
   #endpointOf(to: string): string | undefined {
     const member = this.#roster.get(to);
     if (member !== undefined) return endpointOfMember(member);
-    return to.startsWith('@') ? this.#parts.discovery.endpointAt(to.slice(1)) : undefined;
+    return to.startsWith('@') ? this.#deps.discovery.endpointAt(to.slice(1)) : undefined;
   }
 
   #receive(boot: string, endpoint: string, body: Uint8Array): void {
@@ -369,7 +369,7 @@ export class Gossip {
   /** Rumours are told in rounds as long as there are any. */
   #spreadSoon(): void {
     if (this.#spreading !== undefined || !this.#running) return;
-    this.#spreading = this.#parts.timers.after(SPREAD_EVERY_MS, () => {
+    this.#spreading = this.#deps.timers.after(SPREAD_EVERY_MS, () => {
       this.#spreading = undefined;
       this.#spread();
       if (this.#rumours.size > 0) this.#spreadSoon();
@@ -377,7 +377,7 @@ export class Gossip {
   }
 
   #spread(): void {
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     const nowMs = clock.monotonicMs();
     const listeners = this.#roster.all().filter((member) => {
       if (member === this.self) return false;
@@ -389,7 +389,7 @@ export class Gossip {
   }
 
   #sweep(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     for (const { id, state, sinceMs } of this.#roster.all()) {
       const keptMs = state === 'left' ? KEEP_LEFT_MS : KEEP_DEAD_MS;
       const gone = state === 'left' || state === 'dead';

@@ -22,7 +22,7 @@ const PATIENT_ROUNDS = 10;
 const ATTEMPT_MS = 3_000;
 
 /** What a joiner works with. */
-export interface JoinerParts {
+export interface JoinerDeps {
   readonly discovery: Discovery;
   readonly roster: Roster;
   readonly links: Links;
@@ -43,19 +43,19 @@ interface Attempt {
 
 /** Asks who is on the list, and knocks at the dead. */
 export class Joiner {
-  readonly #parts: JoinerParts;
+  readonly #deps: JoinerDeps;
   readonly #attempts = new Map<string, Attempt>();
   readonly #own = new Set<string>();
   #timer: Timer | undefined;
 
-  constructor(parts: JoinerParts) {
-    this.#parts = parts;
-    this.#own.add(endpointOfMember(parts.roster.self));
+  constructor(deps: JoinerDeps) {
+    this.#deps = deps;
+    this.#own.add(endpointOfMember(deps.roster.self));
   }
 
   /** Begins at once. */
   start(): void {
-    const { timers, discovery } = this.#parts;
+    const { timers, discovery } = this.#deps;
     discovery.start();
     this.#timer = timers.every(JOIN_EVERY_MS, () => this.#round());
     timers.soon(() => this.#round());
@@ -64,14 +64,14 @@ export class Joiner {
   /** Ends. */
   stop(): void {
     this.#timer?.cancel();
-    this.#parts.discovery.stop();
+    this.#deps.discovery.stop();
   }
 
   /** The list to join, and who answered. */
   seeds(): Seed[] {
-    return this.#parts.discovery.places().map(({ address, endpoints }) => {
+    return this.#deps.discovery.places().map(({ address, endpoints }) => {
       const self = this.#isOwn(endpoints);
-      const id = self ? this.#parts.roster.self.id : this.#idAt(endpoints);
+      const id = self ? this.#deps.roster.self.id : this.#idAt(endpoints);
       return { address, id, endpoints, self };
     });
   }
@@ -82,7 +82,7 @@ export class Joiner {
    */
   #isOwn(endpoints: readonly string[]): boolean {
     const isV6 = (endpoint: string): boolean => endpoint.startsWith('[');
-    const family = isV6(endpointOfMember(this.#parts.roster.self));
+    const family = isV6(endpointOfMember(this.#deps.roster.self));
     const reachable = endpoints.filter((endpoint) => isV6(endpoint) === family);
     return reachable.length > 0 && reachable.every((endpoint) => this.#own.has(endpoint));
   }
@@ -96,12 +96,12 @@ export class Joiner {
   }
 
   #memberAt(endpoint: string): Member | undefined {
-    return this.#parts.roster.others().find((member) => endpointOfMember(member) === endpoint);
+    return this.#deps.roster.others().find((member) => endpointOfMember(member) === endpoint);
   }
 
   #round(): void {
     this.#knock();
-    for (const { endpoints } of this.#parts.discovery.places()) {
+    for (const { endpoints } of this.#deps.discovery.places()) {
       for (const endpoint of endpoints) this.#consider(endpoint);
     }
   }
@@ -119,21 +119,21 @@ export class Joiner {
     attempt.rounds++;
     const due = attempt.rounds <= EAGER_ROUNDS || attempt.rounds % PATIENT_ROUNDS === 0;
     if (!due || attempt.open) return;
-    if (this.#parts.isOwn(endpoint)) this.#own.add(endpoint);
+    if (this.#deps.isOwn(endpoint)) this.#own.add(endpoint);
     else this.#ask(endpoint, attempt);
   }
 
   #ask(endpoint: string, attempt: Attempt): void {
-    const { links, exchange } = this.#parts;
+    const { links, exchange } = this.#deps;
     attempt.open = true;
-    links.request(`@${endpoint}`, LINK_TOPICS.members, exchange.state(), ATTEMPT_MS, (answer) => {
+    links.request(`@${endpoint}`, LINK_TOPICS.members, exchange.state(), ATTEMPT_MS, (response) => {
       attempt.open = false;
-      if (answer !== undefined) attempt.id = exchange.learn(answer)?.id;
+      if (response !== undefined) attempt.id = exchange.learn(response)?.id;
     });
   }
 
   #knock(): void {
-    const { roster, random, knock } = this.#parts;
+    const { roster, random, knock } = this.#deps;
     const dead = roster.all().filter(({ state }) => state === 'dead');
     const member = dead[random.below(Math.max(1, dead.length))];
     if (member !== undefined) knock(member);

@@ -99,7 +99,7 @@ export interface RequestPart {
 }
 
 /** A part of an answer. */
-export interface AnswerPart {
+export interface ResponsePart {
   readonly kind: 'answer';
   readonly call: number;
   readonly part: number;
@@ -123,7 +123,7 @@ export type Message =
   | RumourMessage
   | Herald
   | RequestPart
-  | AnswerPart
+  | ResponsePart
   | Receipt;
 
 const ENDPOINT_SHAPE = /^([0-9.]{7,15}|\[[0-9A-Fa-f.:]{2,45}\]):\d{1,5}$/;
@@ -163,7 +163,7 @@ function writePayload(to: FieldWriter, message: Message): void {
   }
 }
 
-function writePart(to: FieldWriter, message: RequestPart | AnswerPart): void {
+function writePart(to: FieldWriter, message: RequestPart | ResponsePart): void {
   to.count(message.call);
   to.u16(message.part);
   to.u16(message.parts);

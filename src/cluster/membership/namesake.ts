@@ -12,7 +12,7 @@ import type { Gossip } from './gossip.js';
 import { endpointOfMember, type MemberRecord } from './member.js';
 
 /** What a name is defended with. */
-export interface NamesakeParts {
+export interface NamesakeDeps {
   readonly gossip: Gossip;
   readonly calls: Calls;
   readonly clock: Clock;
@@ -22,7 +22,7 @@ export interface NamesakeParts {
 }
 
 /** Settles from now on who keeps this node's name; see the top of this file. */
-export function watchNamesakes({ gossip, calls, clock, log, failed }: NamesakeParts): void {
+export function watchNamesakes({ gossip, calls, clock, log, failed }: NamesakeDeps): void {
   const startMs = clock.monotonicMs();
   const ageMs = (): number => clock.monotonicMs() - startMs;
   /** The boot of the one that is being asked, or has answered. */

@@ -35,7 +35,7 @@ const RELAYS_MAX = 1_024;
 const SEQ_LIMIT = 2 ** 32;
 
 /** What a prober works with. */
-export interface ProberParts {
+export interface ProberDeps {
   readonly roster: Roster;
   readonly post: Post;
   readonly awareness: Awareness;
@@ -64,7 +64,7 @@ interface RelayedPing {
 
 /** Probes members, one after the other. */
 export class Prober {
-  readonly #parts: ProberParts;
+  readonly #deps: ProberDeps;
   readonly #probes = new Map<number, Probe>();
   readonly #relays = new Map<number, RelayedPing>();
   #seq: number;
@@ -72,14 +72,14 @@ export class Prober {
   #timer: Timer | undefined;
   #dueMs = 0;
 
-  constructor(parts: ProberParts) {
-    this.#parts = parts;
-    this.#seq = parts.random.below(SEQ_LIMIT);
+  constructor(deps: ProberDeps) {
+    this.#deps = deps;
+    this.#seq = deps.random.below(SEQ_LIMIT);
   }
 
   /** Begins, at a random moment of the first period. */
   start(): void {
-    this.#schedule(this.#parts.random.fraction() * PROBE_EVERY_MS);
+    this.#schedule(this.#deps.random.fraction() * PROBE_EVERY_MS);
   }
 
   /** Ends; nothing is reported any more. */
@@ -91,13 +91,13 @@ export class Prober {
   }
 
   #schedule(delayMs: number): void {
-    const { clock, timers } = this.#parts;
+    const { clock, timers } = this.#deps;
     this.#dueMs = clock.monotonicMs() + delayMs;
     this.#timer = timers.after(delayMs, () => this.#tick());
   }
 
   #tick(): void {
-    const { clock, awareness } = this.#parts;
+    const { clock, awareness } = this.#deps;
     if (clock.monotonicMs() - this.#dueMs > LATE_MS) this.#pardon();
     this.#schedule(awareness.scaled(PROBE_EVERY_MS));
     const target = this.#next();
@@ -106,13 +106,13 @@ export class Prober {
 
   /** This node stood still: what it waited for in that time proves nothing against others. */
   #pardon(): void {
-    this.#parts.awareness.blame(1);
+    this.#deps.awareness.blame(1);
     for (const { timer } of this.#probes.values()) timer.cancel();
     this.#probes.clear();
   }
 
   #next(): Member | undefined {
-    const { roster, random } = this.#parts;
+    const { roster, random } = this.#deps;
     const others = roster.others();
     if (others.length === 0) return undefined;
     // Members that went since the list was made are skipped, those that came wait for the next.
@@ -130,7 +130,7 @@ export class Prober {
   }
 
   #probe(target: Member): void {
-    const { clock, timers, awareness } = this.#parts;
+    const { clock, timers, awareness } = this.#deps;
     const seq = this.#nextSeq();
     const directMs = awareness.scaled(DIRECT_MS);
     const sentMs = clock.monotonicMs();
@@ -140,9 +140,9 @@ export class Prober {
   }
 
   #ping(target: Member, seq: number): void {
-    const { state, incarnation, id } = this.#parts.roster.get(target.id) ?? target;
+    const { state, incarnation, id } = this.#deps.roster.get(target.id) ?? target;
     const ping: Ping = { kind: 'ping', seq, state, incarnation, target: id };
-    this.#parts.post.send(endpointOfMember(target), ping);
+    this.#deps.post.send(endpointOfMember(target), ping);
   }
 
   /** Pings a member without judging the answer, so that it learns what is said of it. */
@@ -152,7 +152,7 @@ export class Prober {
 
   /** The first ping was not answered in time. */
   #insist(seq: number, dueMs: number): void {
-    const { clock, timers, awareness } = this.#parts;
+    const { clock, timers, awareness } = this.#deps;
     const probe = this.#probes.get(seq);
     if (probe === undefined) return;
     const nowMs = clock.monotonicMs();
@@ -168,11 +168,11 @@ export class Prober {
 
   #abandon(seq: number): void {
     this.#probes.delete(seq);
-    this.#parts.awareness.blame(1);
+    this.#deps.awareness.blame(1);
   }
 
   #askOthers(probe: Probe, seq: number): void {
-    const { roster, post, random } = this.#parts;
+    const { roster, post, random } = this.#deps;
     const { id: target } = probe.target;
     const { state, incarnation } = roster.get(target) ?? probe.target;
     const endpoint = endpointOfMember(probe.target);
@@ -186,7 +186,7 @@ export class Prober {
 
   /** Nobody reached the target. */
   #conclude(seq: number, dueMs: number): void {
-    const { clock, awareness, onFailed } = this.#parts;
+    const { clock, awareness, onFailed } = this.#deps;
     const probe = this.#probes.get(seq);
     if (probe === undefined) return;
     if (clock.monotonicMs() - dueMs > LATE_MS) {
@@ -200,7 +200,7 @@ export class Prober {
 
   /** An answer to a ping: for a probe of this node, or for one it relayed. */
   answered({ kind, seq }: Ack): void {
-    const { clock, awareness, post, onAnswered } = this.#parts;
+    const { clock, awareness, post, onAnswered } = this.#deps;
     const relay = this.#relays.get(seq);
     if (relay !== undefined && kind === 'ack') {
       this.#drop(seq, relay);
@@ -221,7 +221,7 @@ export class Prober {
 
   /** Pings on behalf of the node at `endpoint`. */
   relay(endpoint: string, { seq: theirs, state, incarnation, target, endpoint: to }: Relay): void {
-    const { post, timers } = this.#parts;
+    const { post, timers } = this.#deps;
     if (this.#relays.size >= RELAYS_MAX) return;
     const seq = this.#nextSeq();
     const timer = timers.after(RELAYED_MS, () => {

@@ -8,7 +8,7 @@ import { Suspicion, termFor } from './suspicion.js';
 const REMIND_EVERY_MS = 300;
 
 /** What is needed to keep track of suspects. */
-export interface SuspectsParts {
+export interface SuspectsDeps {
   readonly roster: Roster;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -20,21 +20,21 @@ export interface SuspectsParts {
 
 /** The suspicions that run, and whom this node accuses itself. */
 export class Suspects {
-  readonly #parts: SuspectsParts;
+  readonly #deps: SuspectsDeps;
   readonly #suspicions = new Map<string, Suspicion>();
   readonly #reminders = new Map<string, Timer>();
 
-  constructor(parts: SuspectsParts) {
-    this.#parts = parts;
+  constructor(deps: SuspectsDeps) {
+    this.#deps = deps;
   }
 
   /** A member has become suspect. */
   begin(member: Member): void {
-    const { roster, clock, timers, onEnd } = this.#parts;
+    const { roster, clock, timers, onEnd } = this.#deps;
     this.end(member.id);
     const term = termFor(roster.presentCount);
-    const parts = { term, clock, timers, onEnd: () => onEnd(member) };
-    this.#suspicions.set(member.id, new Suspicion(parts, member.accuser));
+    const deps = { term, clock, timers, onEnd: () => onEnd(member) };
+    this.#suspicions.set(member.id, new Suspicion(deps, member.accuser));
   }
 
   /** One more accuser; whether that is news. */
@@ -50,7 +50,7 @@ export class Suspects {
 
   /** As long as this node accuses it, the suspect hears of it from this node directly. */
   remind(id: string, boot: string): void {
-    const { roster, timers, remind } = this.#parts;
+    const { roster, timers, remind } = this.#deps;
     const member = roster.get(id);
     if (member?.state !== 'suspect' || member.boot !== boot || this.#reminders.has(id)) return;
     remind(member);

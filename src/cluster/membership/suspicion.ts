@@ -48,7 +48,7 @@ export function suspicionMs(term: Term, accusers: number): number {
 }
 
 /** What a suspicion is made from. */
-export interface SuspicionParts {
+export interface SuspicionDeps {
   readonly term: Term;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -61,22 +61,22 @@ const GRACE_MS = 50;
 
 /** One running suspicion. */
 export class Suspicion {
-  readonly #parts: SuspicionParts;
+  readonly #deps: SuspicionDeps;
   readonly #startedMs: number;
   readonly #accusers = new Set<string>();
   #endMs = 0;
   #timer: Timer | undefined;
 
-  constructor(parts: SuspicionParts, accuser: string) {
-    this.#parts = parts;
-    this.#startedMs = parts.clock.monotonicMs();
+  constructor(deps: SuspicionDeps, accuser: string) {
+    this.#deps = deps;
+    this.#startedMs = deps.clock.monotonicMs();
     this.#accusers.add(accuser);
-    this.#arm(this.#startedMs + parts.term.longestMs);
+    this.#arm(this.#startedMs + deps.term.longestMs);
   }
 
   /** Counts a further accuser; whether that was news. */
   confirm(accuser: string): boolean {
-    const { term } = this.#parts;
+    const { term } = this.#deps;
     if (this.#accusers.has(accuser) || this.#accusers.size > term.wanted) return false;
     this.#accusers.add(accuser);
     this.#arm(this.#startedMs + suspicionMs(term, this.#accusers.size - 1));
@@ -89,7 +89,7 @@ export class Suspicion {
   }
 
   #arm(endMs: number): void {
-    const { clock, timers } = this.#parts;
+    const { clock, timers } = this.#deps;
     const nowMs = clock.monotonicMs();
     this.#timer?.cancel();
     this.#endMs = Math.max(nowMs, endMs);
@@ -98,7 +98,7 @@ export class Suspicion {
 
   /** A node that stood still hears refutations only after its timers: it grants the time again. */
   #end(): void {
-    const { clock, timers, term, onEnd } = this.#parts;
+    const { clock, timers, term, onEnd } = this.#deps;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#endMs > LATE_MS) this.#arm(nowMs + term.shortestMs);
     else this.#timer = timers.after(GRACE_MS, onEnd);

@@ -183,18 +183,18 @@ class Run {
       : undefined;
   }
 
-  #answered(from: string, { answer, register, member }: Message & { kind: 'answer' }): void {
+  #answered(from: string, { response, register, member }: Message & { kind: 'answer' }): void {
     const { attempt } = this.state;
     if (attempt === undefined || !sameRegister(attempt.register, register)) return;
     if (!attempt.voters.includes(from)) return;
-    const promises = answer.kind === 'promised' && !attempt.round.heard.has(from);
+    const promises = response.kind === 'promised' && !attempt.round.heard.has(from);
     const promisers =
       promises && member !== undefined ? [...attempt.promisers, member] : attempt.promisers;
     const rules: Rules<Value> = {
       isQuorum: (heard) => isMajority(heard, attempt.voters),
       change: (found) => found ?? this.#proposal(promisers),
     };
-    const round = hear(attempt.round, from, answer, rules);
+    const round = hear(attempt.round, from, response, rules);
     const next = { ...attempt, round, promisers };
     this.state = { ...this.state, attempt: next };
     if (round.phase !== attempt.round.phase) this.#turned(next);
@@ -224,9 +224,9 @@ class Run {
     const may = votes || this.#founds(register);
     if (!may) this.#enlighten(from, register);
     else if (isSane(memory, message)) {
-      const { acceptor, answer } = react(this.#acceptorOf(register), request);
+      const { acceptor, response } = react(this.#acceptorOf(register), request);
       this.#remember({ register, acceptor });
-      this.#send(from, { kind: 'answer', register, answer, member: this.state.me });
+      this.#send(from, { kind: 'answer', register, response, member: this.state.me });
     }
   }
 

@@ -33,11 +33,11 @@ export interface RingLinks {
     topic: number,
     body: Uint8Array,
     timeoutMs: number,
-    settle: (answer: Uint8Array | undefined) => void,
+    settle: (response: Uint8Array | undefined) => void,
   ): void;
   serve(
     topic: number,
-    handler: (from: string, body: Uint8Array, reply: (answer: Uint8Array) => void) => void,
+    handler: (from: string, body: Uint8Array, reply: (response: Uint8Array) => void) => void,
   ): void;
 }
 
@@ -55,7 +55,7 @@ export interface MemoryStore {
 }
 
 /** What a council is given. */
-export interface CouncilParts {
+export interface CouncilDeps {
   readonly links: RingLinks;
   readonly topic: number;
   readonly store: MemoryStore;
@@ -71,7 +71,7 @@ export interface CouncilParts {
 }
 
 /** How long an answer is waited for, in milliseconds. */
-const ANSWER_MS = 1000;
+const RESPONSE_MS = 1000;
 /** About how long it takes until what had no result is tried again, in milliseconds. */
 const RETRY_MS = 1000;
 /** Until so many of them have passed, a node that may join others itself takes in nobody new. */
@@ -82,12 +82,12 @@ const COME_AGAIN: readonly Event['kind'][] = ['message', 'retry', 'duties'];
 interface Pending {
   readonly event: Event;
   /** For an event that came as a request: who asks, and how to answer. */
-  readonly asker?: { readonly id: string; readonly reply: (answer: Uint8Array) => void };
+  readonly asker?: { readonly id: string; readonly reply: (response: Uint8Array) => void };
 }
 
 /** A node's part in the agreement on configurations. */
 export class Council {
-  readonly #parts: CouncilParts;
+  readonly #deps: CouncilDeps;
   #state: AgreementState;
   readonly #waiting: Pending[] = [];
   /** What this node itself wants, and there was no room for. */
@@ -103,9 +103,9 @@ export class Council {
    * `me.boot` is this boot; the memory's takes its place when there is one. Throws what the store
    * throws, and `FormatError` when what it has is no memory.
    */
-  constructor(parts: CouncilParts, me: Member, founding: Founding) {
-    this.#parts = parts;
-    const kept = parts.store.load();
+  constructor(deps: CouncilDeps, me: Member, founding: Founding) {
+    this.#deps = deps;
+    const kept = deps.store.load();
     const memory = kept === undefined ? blankMemory(me.boot) : decodeMemory(kept);
     this.wasBlank = memory.current === undefined;
     this.#state = agreementOf(me, memory, founding);
@@ -129,7 +129,7 @@ export class Council {
 
   /** Begins to listen, and to found or join where that is needed. */
   start(): void {
-    const { links, topic } = this.#parts;
+    const { links, topic } = this.#deps;
     links.serve(topic, (id, body, reply) => {
       const message = understood(body);
       if (message === undefined) return;
@@ -208,8 +208,8 @@ export class Council {
 
   #schedule(): void {
     if (this.#stopped) return;
-    const delayMs = RETRY_MS / 2 + this.#parts.random.below(RETRY_MS);
-    this.#timer = this.#parts.timers.after(delayMs, () => {
+    const delayMs = RETRY_MS / 2 + this.#deps.random.below(RETRY_MS);
+    this.#timer = this.#deps.timers.after(delayMs, () => {
       this.#retries++;
       for (const pending of this.#putOff.splice(0)) this.#happen(pending);
       if (this.#hasBusiness()) this.#retry();
@@ -219,7 +219,7 @@ export class Council {
 
   #retry(): void {
     const { id } = this.me;
-    const peers = this.#parts.peers().filter((peer) => peer !== id);
+    const peers = this.#deps.peers().filter((peer) => peer !== id);
     this.#happen({ event: { kind: 'retry', peers } });
   }
 
@@ -248,7 +248,7 @@ export class Council {
 
   #save(effects: Effects, pending: Pending, before: AgreementState): void {
     this.#saving = true;
-    this.#parts.store.save(encodeMemory(effects.state.memory), (error) => {
+    this.#deps.store.save(encodeMemory(effects.state.memory), (error) => {
       this.#saving = false;
       if (this.#stopped) return;
       if (error instanceof MemoryFullError) this.#undo(pending, before);
@@ -265,7 +265,7 @@ export class Council {
 
   #fail(error: Error): void {
     this.stop();
-    this.#parts.failed(error);
+    this.#deps.failed(error);
   }
 
   /** What is to happen once the memory is safe. */
@@ -279,14 +279,14 @@ export class Council {
         this.#ask(to, message);
       }
     }
-    if (learned !== undefined) this.#parts.learned(learned);
-    if (refused !== undefined) this.#parts.refused(refused.change, refused.why);
+    if (learned !== undefined) this.#deps.learned(learned);
+    if (refused !== undefined) this.#deps.refused(refused.change, refused.why);
   }
 
   #ask(to: string, message: Message): void {
-    const { links, topic } = this.#parts;
-    links.request(to, topic, encodeMessage(message), ANSWER_MS, (answer) => {
-      const said = answer === undefined ? undefined : understood(answer);
+    const { links, topic } = this.#deps;
+    links.request(to, topic, encodeMessage(message), RESPONSE_MS, (response) => {
+      const said = response === undefined ? undefined : understood(response);
       if (said !== undefined) this.#happen({ event: { kind: 'message', from: to, message: said } });
     });
   }

@@ -15,7 +15,7 @@ export type Decision =
   | { readonly kind: 'open' };
 
 /** What decisions are made with. */
-export interface DecisionParts {
+export interface DecisionDeps {
   readonly view: ClusterView;
   readonly timers: Timers;
   readonly wish: (change: Change) => void;
@@ -26,15 +26,15 @@ const PATIENCE_MS = 4_000;
 
 /** Brings changes about; see the top of this file. */
 export class Decisions {
-  readonly #parts: DecisionParts;
+  readonly #deps: DecisionDeps;
 
-  constructor(parts: DecisionParts) {
-    this.#parts = parts;
+  constructor(deps: DecisionDeps) {
+    this.#deps = deps;
   }
 
   /** Brings a change about, and waits for what comes of it. */
   decide(change: Change): Promise<Decision> {
-    const { view, timers, wish } = this.#parts;
+    const { view, timers, wish } = this.#deps;
     const known = this.#look(change);
     if (known !== undefined) return Promise.resolve(known);
     return new Promise((resolve) => {
@@ -54,7 +54,7 @@ export class Decisions {
 
   /** Whether a change is made already, or can't be. */
   #look(change: Change): Decision | undefined {
-    const { configuration } = this.#parts.view;
+    const { configuration } = this.#deps.view;
     if (configuration === undefined) return { kind: 'refused', why: 'there is no cluster yet' };
     try {
       return applied(configuration, change) === configuration

@@ -20,7 +20,7 @@ const LOOK_MS = 500;
 const LINGER_MS = 3_000;
 
 /** What a node leaves with. */
-export interface DepartureParts {
+export interface DepartureDeps {
   readonly view: ClusterView;
   readonly seat: Pick<SeatedCouncil, 'depart' | 'stay'> & {
     readonly council: Pick<Council, 'wish'>;
@@ -34,13 +34,13 @@ export interface DepartureParts {
 export class Departure {
   /** Settles when nothing depends on this node any more. */
   readonly done: Promise<void>;
-  readonly #parts: DepartureParts;
+  readonly #deps: DepartureDeps;
   /** Runs while it is leaving. */
   #timer: Timer | undefined;
   #finish: () => void = () => {};
 
-  constructor(parts: DepartureParts) {
-    this.#parts = parts;
+  constructor(deps: DepartureDeps) {
+    this.#deps = deps;
     this.done = new Promise((resolve) => {
       this.#finish = resolve;
     });
@@ -55,7 +55,7 @@ export class Departure {
   begin(): string | undefined {
     const objection = this.#objection;
     if (objection !== undefined || this.begun) return objection;
-    const { seat, timers } = this.#parts;
+    const { seat, timers } = this.#deps;
     this.#timer = timers.every(LOOK_MS, () => this.#look());
     seat.depart();
     this.#look();
@@ -63,13 +63,13 @@ export class Departure {
   }
 
   get #objection(): string | undefined {
-    const { configuration, self } = this.#parts.view;
+    const { configuration, self } = this.#deps.view;
     const why = configuration && objectionTo(configuration, { kind: 'remove', id: self });
     return why && `it can't leave: ${why}`;
   }
 
   #look(): void {
-    const { view, seat, timers } = this.#parts;
+    const { view, seat, timers } = this.#deps;
     const { configuration, self } = view;
     if (configuration === undefined) return;
     if (this.#objection !== undefined) {
@@ -87,7 +87,7 @@ export class Departure {
 
   /** The step to wish for now, if there is one. */
   #next({ layout, leaving, number }: Configuration): Change | undefined {
-    const id = this.#parts.view.self;
+    const id = this.#deps.view.self;
     const member = memberOf(layout, id);
     if (member === undefined) return undefined;
     if (member.weight > 0) return { kind: 'weigh', id, weight: 0 };
@@ -96,7 +96,7 @@ export class Departure {
 
   /** Whether all who are there know what was changed here: later nobody would take it any more. */
   #isHeard(number: number): boolean {
-    const { view, hasDelivered } = this.#parts;
+    const { view, hasDelivered } = this.#deps;
     const others = view.standing.filter(({ id }) => id !== view.self && view.isAlive(id));
     return others.every(({ id }) => hasDelivered(id, number));
   }

@@ -12,7 +12,7 @@ import type { Council } from './council.js';
 import { MAX_HOSTS } from './memory.js';
 
 /** What invitations work with. */
-export interface InvitationParts {
+export interface InvitationDeps {
   readonly calls: Calls;
   readonly view: ClusterView;
   readonly council: Council;
@@ -38,11 +38,11 @@ function hostsIn(question: unknown): string[] {
 
 /** Sends invitations, and takes them. */
 export class Invitations {
-  readonly #parts: InvitationParts;
+  readonly #deps: InvitationDeps;
 
-  constructor(parts: InvitationParts) {
-    this.#parts = parts;
-    parts.calls.serve('join', (_, question) => ({ refusal: this.#invited(question) }));
+  constructor(deps: InvitationDeps) {
+    this.#deps = deps;
+    deps.calls.serve('join', (_, question) => ({ refusal: this.#invited(question) }));
   }
 
   /**
@@ -50,7 +50,7 @@ export class Invitations {
    * why it does not, which is empty when it does.
    */
   async send(address: string): Promise<string | undefined> {
-    const { calls, discovery, view, own } = this.#parts;
+    const { calls, discovery, view, own } = this.#deps;
     const plain = plainAddress(address);
     if (plain === own) return 'that is the address of this node';
     discovery.add([plain]);
@@ -61,19 +61,19 @@ export class Invitations {
       `@${endpointOf(host, gossipPort)}`,
     ]);
     const hosts = [...new Set([`@${own}`, ...others])].slice(0, MAX_HOSTS);
-    const answer = await calls.ask(`@${plain}`, 'join', { hosts, cluster: this.#cluster });
-    const { refusal } = (answer ?? {}) as { refusal?: unknown };
+    const response = await calls.ask(`@${plain}`, 'join', { hosts, cluster: this.#cluster });
+    const { refusal } = (response ?? {}) as { refusal?: unknown };
     // Or whoever is started there one day would be drawn into this cluster's gossip.
     if (refusal !== '') discovery.remove(plain);
     return typeof refusal === 'string' ? refusal : undefined;
   }
 
   get #cluster(): string {
-    return this.#parts.view.configuration?.cluster ?? '';
+    return this.#deps.view.configuration?.cluster ?? '';
   }
 
   #invited(question: unknown): string {
-    const { council, discovery, view } = this.#parts;
+    const { council, discovery, view } = this.#deps;
     const { cluster } = (question ?? {}) as { cluster?: unknown };
     const hosts = hostsIn(question);
     if (hosts.length === 0) return 'the invitation says not where to';

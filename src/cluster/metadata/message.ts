@@ -12,7 +12,7 @@
  */
 import { FieldReader, FieldWriter, FormatError, isHex64 } from '../../base/fields.js';
 import { readBallot, writeBallot } from '../consensus/paxos/ballot.js';
-import type { Answer, Request } from '../consensus/paxos/register.js';
+import type { Request, Response } from '../consensus/paxos/register.js';
 import { type Configuration, isMemberId, type Member } from '../topology/configuration.js';
 import {
   decodeConfiguration,
@@ -29,7 +29,7 @@ export type Message =
   | {
       readonly kind: 'answer';
       readonly register: RegisterName;
-      readonly answer: Answer<Value>;
+      readonly response: Response<Value>;
       /** With a promise: who promises, so that a founder knows whom it founds with. */
       readonly member?: Member | undefined;
     }
@@ -51,20 +51,20 @@ function writeRegister(writer: FieldWriter, { group, number }: RegisterName): vo
   writer.count(number);
 }
 
-function writeAnswer(writer: FieldWriter, answer: Answer<Value>, member?: Member): void {
-  if (answer.kind === 'refused') writeBallot(writer, answer.promised);
-  if (answer.kind !== 'promised') return;
+function writeResponse(writer: FieldWriter, response: Response<Value>, member?: Member): void {
+  if (response.kind === 'refused') writeBallot(writer, response.promised);
+  if (response.kind !== 'promised') return;
   if (member === undefined) throw new FormatError('a promise names nobody');
   writeMember(writer, member);
-  writer.u8(answer.accepted === undefined ? 0 : 1);
-  if (answer.accepted === undefined) return;
-  writeBallot(writer, answer.accepted.ballot);
-  writer.block(answer.accepted.value);
+  writer.u8(response.accepted === undefined ? 0 : 1);
+  if (response.accepted === undefined) return;
+  writeBallot(writer, response.accepted.ballot);
+  writer.block(response.accepted.value);
 }
 
 function kindOf(message: Message): string {
   if (message.kind === 'request') return message.request.kind;
-  return message.kind === 'answer' ? message.answer.kind : message.kind;
+  return message.kind === 'answer' ? message.response.kind : message.kind;
 }
 
 function writeBody(writer: FieldWriter, message: Message): void {
@@ -76,8 +76,8 @@ function writeBody(writer: FieldWriter, message: Message): void {
       return;
     case 'answer':
       writeRegister(writer, message.register);
-      writeBallot(writer, message.answer.ballot);
-      writeAnswer(writer, message.answer, message.member);
+      writeBallot(writer, message.response.ballot);
+      writeResponse(writer, message.response, message.member);
       return;
     case 'learned':
       writer.block(encodeConfiguration(message.configuration));
@@ -121,17 +121,17 @@ function readRequest(reader: FieldReader, kind: 'prepare' | 'accept'): Message {
   return { kind: 'request', register, request: { kind, ballot, value } };
 }
 
-function readAnswer(reader: FieldReader, kind: 'promised' | 'accepted' | 'refused'): Message {
+function readResponse(reader: FieldReader, kind: 'promised' | 'accepted' | 'refused'): Message {
   const register = { group: reader.hex64(), number: reader.count() };
   const ballot = readBallot(reader);
-  if (kind === 'accepted') return { kind: 'answer', register, answer: { kind, ballot } };
+  if (kind === 'accepted') return { kind: 'answer', register, response: { kind, ballot } };
   if (kind === 'refused') {
-    return { kind: 'answer', register, answer: { kind, ballot, promised: readBallot(reader) } };
+    return { kind: 'answer', register, response: { kind, ballot, promised: readBallot(reader) } };
   }
   const member = readSender(reader);
-  if (!readFlag(reader)) return { kind: 'answer', register, member, answer: { kind, ballot } };
+  if (!readFlag(reader)) return { kind: 'answer', register, member, response: { kind, ballot } };
   const accepted = { ballot: readBallot(reader), value: reader.block(MAX_CONFIGURATION_BYTES) };
-  return { kind: 'answer', register, member, answer: { kind, ballot, accepted } };
+  return { kind: 'answer', register, member, response: { kind, ballot, accepted } };
 }
 
 function readJoin(reader: FieldReader): Message {
@@ -148,7 +148,7 @@ function readBody(reader: FieldReader, kind: string | undefined): Message {
     case 'promised':
     case 'accepted':
     case 'refused':
-      return readAnswer(reader, kind);
+      return readResponse(reader, kind);
     case 'learned': {
       const configuration = decodeConfiguration(reader.block(MAX_CONFIGURATION_BYTES));
       return { kind, configuration };

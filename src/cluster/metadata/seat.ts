@@ -24,7 +24,7 @@ import { MemoryDamagedError, memoryFile, noMemoryFile } from './memoryFile.js';
 import { vainTerms } from './vainTerms.js';
 
 /** What a seat is made from. */
-export interface SeatParts {
+export interface SeatDeps {
   readonly gossip: Gossip;
   readonly config: Config;
   /** What the file of nodes to join lists. */
@@ -40,7 +40,7 @@ export interface SeatParts {
 }
 
 /** The founding as settings have it: with all that are listed to be joined, or else alone. */
-function foundingOf({ gossip, listed, config }: SeatParts): Founding {
+function foundingOf({ gossip, listed, config }: SeatDeps): Founding {
   const { cluster: name, join, joinFile, strategy, partitioner, replicas } = config.cluster;
   const others = [...join, ...listed];
   const isAlone = others.length === 0 && joinFile === undefined;
@@ -111,8 +111,8 @@ export function rememberedName(config: Config): string | undefined {
 }
 
 /** Seats a node whose gossip is about to start. Throws `InputError` when its memory is damaged. */
-export function seatCouncil(parts: SeatParts): SeatedCouncil {
-  const { gossip, config, log, view } = parts;
+export function seatCouncil(deps: SeatDeps): SeatedCouncil {
+  const { gossip, config, log, view } = deps;
   watchLiveness(gossip, view);
   const { replaceAfterMs } = config.cluster;
   const tellVain = vainTeller(config, log);
@@ -122,10 +122,10 @@ export function seatCouncil(parts: SeatParts): SeatedCouncil {
       clock: systemClock,
       timers: systemTimers,
       random: systemRandom,
-      founding: foundingOf(parts),
+      founding: foundingOf(deps),
       store: storeFor(config),
-      custody: { replaceAfterMs, hasCaughtUp: parts.hasCaughtUp },
-      blank: parts.blank,
+      custody: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp },
+      blank: deps.blank,
       learned: (configuration) => {
         logLearned(configuration, gossip.self.id, log);
         tellVain(configuration);
@@ -135,7 +135,7 @@ export function seatCouncil(parts: SeatParts): SeatedCouncil {
       waiting: (why) => log.warn({ why }, 'this node has no cluster yet'),
       failed: (error) => {
         log.error({ reason: error.message }, 'this node votes no more');
-        parts.failed(error);
+        deps.failed(error);
       },
     }),
   );

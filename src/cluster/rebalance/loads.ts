@@ -130,8 +130,8 @@ function keyIn(value: unknown): Uint8Array | undefined {
 }
 
 /** What another node has told; nothing when it makes no sense. */
-export function loadsIn(answer: unknown): NodeLoads | undefined {
-  const { number, ranges } = (answer ?? {}) as { number?: unknown; ranges?: unknown };
+export function loadsIn(response: unknown): NodeLoads | undefined {
+  const { number, ranges } = (response ?? {}) as { number?: unknown; ranges?: unknown };
   if (!isCount(number) || !Array.isArray(ranges)) return undefined;
   const loads = ranges.map((one: unknown): RangeLoad | undefined => {
     if (!Array.isArray(one)) return undefined;

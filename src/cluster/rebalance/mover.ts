@@ -28,7 +28,7 @@ import { Meter } from './meter.js';
 import { isWithin, type Move, movesBetween, type Stretch } from './moves.js';
 
 /** What moving works with. */
-export interface MoverParts {
+export interface MoverDeps {
   readonly view: ClusterView;
   /** The lowest number of the configurations that the threads of this node go by. */
   readonly known?: () => number;
@@ -59,7 +59,7 @@ const LOOK_MS = 500;
 /** How long to wait after a haul that was interrupted, in milliseconds. */
 const PAUSE_MS = 2_000;
 /** How long an answer is waited for, in milliseconds. */
-const ANSWER_MS = 2_000;
+const RESPONSE_MS = 2_000;
 const ARRIVED = 1 << 0;
 const LACKING = 1 << 1;
 
@@ -114,7 +114,7 @@ export function movesOf(configuration: Configuration): readonly Move[] {
 
 /** One node's part in moving; see the top of this file. */
 export class Mover {
-  readonly #parts: MoverParts;
+  readonly #deps: MoverDeps;
   readonly #meter: Meter;
   #hauls = new Hauls([]);
   /** What the layout that is being left says of owners: hauls hold as long as it does. */
@@ -135,10 +135,10 @@ export class Mover {
   #items = 0;
   #bytes = 0;
 
-  constructor(parts: MoverParts) {
-    this.#parts = parts;
-    this.#meter = new Meter(parts.bytesPerSecond, parts.clock);
-    const { links, topic, view } = parts;
+  constructor(deps: MoverDeps) {
+    this.#deps = deps;
+    this.#meter = new Meter(deps.bytesPerSecond, deps.clock);
+    const { links, topic, view } = deps;
     links.serve(topic, (_, __, reply) => reply(encodeReport(this.report())));
     view.onConfiguration(() => this.#arrange());
     this.#arrange();
@@ -146,7 +146,7 @@ export class Mover {
 
   /** Begins to look. */
   start(): void {
-    this.#timer = this.#parts.timers.every(LOOK_MS, () => this.#look());
+    this.#timer = this.#deps.timers.every(LOOK_MS, () => this.#look());
   }
 
   /** Ends at once. */
@@ -167,8 +167,8 @@ export class Mover {
 
   /** How far this node is. */
   report(): MoveReport {
-    const { cluster = '0'.repeat(16), number: own = 0 } = this.#parts.view.configuration ?? {};
-    const { boot, isLacking, known } = this.#parts;
+    const { cluster = '0'.repeat(16), number: own = 0 } = this.#deps.view.configuration ?? {};
+    const { boot, isLacking, known } = this.#deps;
     const number = Math.min(own, known?.() ?? own);
     const progress = this.#hauls.progress((source) => this.#stateOf(source));
     const arrived = progress.done === progress.total;
@@ -182,7 +182,7 @@ export class Mover {
 
   /** How far all are, as far as this node has heard; nothing while nothing moves. */
   overall(): Progress | undefined {
-    const { configuration, self } = this.#parts.view;
+    const { configuration, self } = this.#deps.view;
     if (configuration?.leaving === undefined) return undefined;
     const all = this.#targets.map((id) => (id === self ? this.report() : this.#reportOf(id)));
     const sum = (name: keyof Progress): number =>
@@ -193,7 +193,7 @@ export class Mover {
   }
 
   #arrange(): void {
-    const { configuration, self } = this.#parts.view;
+    const { configuration, self } = this.#deps.view;
     const { number = 0 } = configuration ?? {};
     // In a step that was missed, partitions may have been elsewhere, and changed there.
     const follows = number === this.#number + 1;
@@ -217,7 +217,7 @@ export class Mover {
   }
 
   #look(): void {
-    const { view, isSteward } = this.#parts;
+    const { view, isSteward } = this.#deps;
     const { configuration, self } = view;
     if (configuration?.leaving === undefined) return;
     const asked = new Set(isSteward() ? this.#targets : []);
@@ -231,28 +231,28 @@ export class Mover {
       else this.#reports.delete(id);
     }
     this.#haul();
-    if (this.report().arrived) this.#parts.onArrived?.();
+    if (this.report().arrived) this.#deps.onArrived?.();
     if (isSteward()) this.#settle(configuration);
   }
 
   #ask(id: string): void {
-    const { links, topic } = this.#parts;
-    links.request(id, topic, new Uint8Array(0), ANSWER_MS, (answer) => {
-      const report = answer && decodeReport(answer);
+    const { links, topic } = this.#deps;
+    links.request(id, topic, new Uint8Array(0), RESPONSE_MS, (response) => {
+      const report = response && decodeReport(response);
       if (report !== undefined) this.#reports.set(id, report);
     });
   }
 
   /** What another node said of this configuration, if it knows it. */
   #reportOf(id: string): MoveReport | undefined {
-    const { configuration } = this.#parts.view;
+    const { configuration } = this.#deps.view;
     const report = this.#reports.get(id);
     const knows = report?.cluster === configuration?.cluster;
     return knows && report?.number === configuration?.number ? report : undefined;
   }
 
   #stateOf(source: string): SourceState {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const { configuration, leaving } = view;
     const isMember = configuration && memberOf(configuration.layout, source) !== undefined;
     if (view.isLed && !view.isInGoodStanding(source)) {
@@ -266,10 +266,10 @@ export class Mover {
 
   #haul(): void {
     if (this.#current !== undefined) return;
-    if (this.#parts.clock.monotonicMs() < this.#pausedMs) return;
+    if (this.#deps.clock.monotonicMs() < this.#pausedMs) return;
     const haul = this.#hauls.next((source) => this.#stateOf(source));
     if (haul === undefined) return;
-    const { view, told } = this.#parts;
+    const { view, told } = this.#deps;
     const hauls = this.#hauls;
     const boot = this.#reportOf(haul.source)?.boot;
     const place = `${haul.source} ${boot}`;
@@ -277,7 +277,7 @@ export class Mover {
       view.isAlive(haul.source) && this.#reports.get(haul.source)?.boot === boot;
     this.#current = haul;
     told('begun', haul);
-    this.#parts.haul({
+    this.#deps.haul({
       source: haul.source,
       cursor: this.#cursors.get(place) ?? 0n,
       isWanted: wantedBy(haul.stretches, (key) => view.partitionOf(key)),
@@ -298,19 +298,19 @@ export class Mover {
     if (this.#stopped || this.#hauls !== hauls) return;
     if (complete) hauls.completed(haul);
     else {
-      this.#pausedMs = this.#parts.clock.monotonicMs() + PAUSE_MS;
+      this.#pausedMs = this.#deps.clock.monotonicMs() + PAUSE_MS;
       this.#reports.delete(haul.source);
     }
-    this.#parts.told(complete ? 'hauled' : 'interrupted', haul);
+    this.#deps.told(complete ? 'hauled' : 'interrupted', haul);
   }
 
   #settle(configuration: Configuration): void {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const arrived = this.#targets.every((id) => {
       const report = id === view.self ? this.report() : this.#reportOf(id);
       return report?.arrived === true && view.isAlive(id);
     });
-    if (arrived) this.#parts.settle(configuration.number);
+    if (arrived) this.#deps.settle(configuration.number);
   }
 }
 

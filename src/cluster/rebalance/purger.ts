@@ -25,7 +25,7 @@ import type { Member } from '../topology/configuration.js';
 import type { ClusterView } from '../topology/view.js';
 
 /** What purging works with. */
-export interface PurgerParts {
+export interface PurgerDeps {
   readonly view: ClusterView;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -61,7 +61,7 @@ type Fate = 'purged' | 'handedOver' | 'kept' | 'gone';
 
 /** See the top of this file. */
 export class Purger {
-  readonly #parts: PurgerParts;
+  readonly #deps: PurgerDeps;
   readonly #afterMs: number;
   #figures = { purged: 0, handedOver: 0, kept: 0 };
   /** The configuration that was purged under, or waits for that. */
@@ -70,9 +70,9 @@ export class Purger {
   #running = false;
   #stopped = false;
 
-  constructor(parts: PurgerParts) {
-    this.#parts = parts;
-    this.#afterMs = parts.afterMs ?? AFTER_MS;
+  constructor(deps: PurgerDeps) {
+    this.#deps = deps;
+    this.#afterMs = deps.afterMs ?? AFTER_MS;
   }
 
   /** What purging has come to. */
@@ -82,7 +82,7 @@ export class Purger {
 
   /** Begins when it is time. */
   tick(nowMs: number): void {
-    const { configuration } = this.#parts.view;
+    const { configuration } = this.#deps.view;
     if (this.#running || this.#stopped || configuration === undefined) return;
     if (configuration.number !== this.#number) {
       this.#number = configuration.number;
@@ -95,13 +95,13 @@ export class Purger {
 
   /** Whether the same holds as when it began, this node is a member, and nothing moves. */
   #mayPurge(): boolean {
-    const { configuration, selfIndex } = this.#parts.view;
+    const { configuration, selfIndex } = this.#deps.view;
     const settled = configuration?.number === this.#number && configuration.leaving === undefined;
     return settled && selfIndex >= 0 && !this.#stopped;
   }
 
   #purge(): void {
-    const { timers, askOwn, clock, log } = this.#parts;
+    const { timers, askOwn, clock, log } = this.#deps;
     const before = this.#figures;
     const isMine = this.#ownership();
     if (isMine === undefined) return;
@@ -127,7 +127,7 @@ export class Purger {
 
   /** Whether a key is this node's; nothing when all are. */
   #ownership(): ((key: Uint8Array) => boolean) | undefined {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     if (view.configuration?.partitioner === 'range') return (key) => view.owns(key);
     const mine = slotsWhere((slot) =>
       view.groupsOfSlot(slot).some((group) => group.some(({ id }) => id === view.self)),
@@ -158,12 +158,12 @@ export class Purger {
   }
 
   #settle({ key, version }: Versioned, settle: (fate: Fate) => void): void {
-    const { view, ask } = this.#parts;
+    const { view, ask } = this.#deps;
     const [owner] = view.askedFor('write', key);
     if (owner === undefined || owner.id === view.self || !view.isAlive(owner.id)) settle('kept');
     else {
-      ask(owner, question(key, false), (answer) => {
-        const said = answer && saidBy('', answer);
+      ask(owner, question(key, false), (response) => {
+        const said = response && saidBy('', response);
         if (said === undefined) settle('kept');
         else if (lacks(said, version, false)) this.#handOver(owner, { key, version }, settle);
         else this.#drop({ key, version }, 'purged', settle);
@@ -172,9 +172,9 @@ export class Purger {
   }
 
   #handOver(owner: Member, listed: Versioned, settle: (fate: Fate) => void): void {
-    const { view, ask, tell, askOwn, clock } = this.#parts;
-    askOwn(question(listed.key, true), (answer) => {
-      const said = answer && saidBy('', answer);
+    const { view, ask, tell, askOwn, clock } = this.#deps;
+    askOwn(question(listed.key, true), (response) => {
+      const said = response && saidBy('', response);
       if (said?.version === undefined) {
         settle('gone');
         return;
@@ -199,7 +199,7 @@ export class Purger {
       settle('gone');
       return;
     }
-    this.#parts.askOwn(purgeOf(key, version), (dropped) => {
+    this.#deps.askOwn(purgeOf(key, version), (dropped) => {
       settle(dropped?.status === STATUS.OK ? fate : 'gone');
     });
   }

@@ -17,7 +17,7 @@ import { loadsFrom, type NodeLoads } from './loads.js';
 import type { Weighed } from './middle.js';
 
 /** What a reporter works with. */
-export interface RangeReporterParts {
+export interface RangeReporterDeps {
   readonly view: ClusterView;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -39,7 +39,7 @@ const PAGE_PAUSE_MS = 5;
 
 /** One node's; see the top of this file. */
 export class RangeReporter {
-  readonly #parts: RangeReporterParts;
+  readonly #deps: RangeReporterDeps;
   #timer: Timer | undefined;
   /** The configuration of the window, and when that began in monotonic milliseconds. */
   #number = -1;
@@ -53,13 +53,13 @@ export class RangeReporter {
   #walking = false;
   #stopped = false;
 
-  constructor(parts: RangeReporterParts) {
-    this.#parts = parts;
+  constructor(deps: RangeReporterDeps) {
+    this.#deps = deps;
   }
 
   /** Begins to look. */
   start(): void {
-    this.#timer = this.#parts.timers.every(LOOK_MS, () => this.#look()).unref();
+    this.#timer = this.#deps.timers.every(LOOK_MS, () => this.#look()).unref();
   }
 
   /** Ends at once. */
@@ -70,11 +70,11 @@ export class RangeReporter {
 
   /** What it knows under the newest configuration; nothing while that is too new. */
   get loads(): NodeLoads | undefined {
-    return this.#loads?.number === this.#parts.view.configuration?.number ? this.#loads : undefined;
+    return this.#loads?.number === this.#deps.view.configuration?.number ? this.#loads : undefined;
   }
 
   #look(): void {
-    const { view, clock, heat, items } = this.#parts;
+    const { view, clock, heat, items } = this.#deps;
     const { configuration } = view;
     if (configuration?.partitioner !== 'range') return;
     const requests = heat.take();
@@ -102,7 +102,7 @@ export class RangeReporter {
 
   /** Samples the keys of the store. */
   #walk(): void {
-    const { timers, askOwn } = this.#parts;
+    const { timers, askOwn } = this.#deps;
     const keys: Uint8Array[] = [];
     const values: Weighed[] = [];
     let pages = 0;
@@ -131,13 +131,13 @@ export class RangeReporter {
 
   /** How long the value of one key of a page is; the tombstone of a key has none. */
   #weigh(page: Page, settle: (value: Weighed | undefined) => void): void {
-    const { random, askOwn } = this.#parts;
+    const { random, askOwn } = this.#deps;
     const entries = entriesOf(page);
     const key = entries[random.below(Math.max(1, entries.length))]?.key;
     if (key === undefined) settle(undefined);
     else {
-      askOwn(question(key, true), (answer) => {
-        settle(answer && { key, weight: answer.bodyEnd - answer.bodyAt });
+      askOwn(question(key, true), (response) => {
+        settle(response && { key, weight: response.bodyEnd - response.bodyAt });
       });
     }
   }

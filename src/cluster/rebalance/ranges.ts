@@ -13,7 +13,7 @@ import { RangeReporter } from './rangeReporter.js';
 import { Splitting } from './splitting.js';
 
 /** What it is made from. */
-export interface RangesParts {
+export interface RangesDeps {
   readonly calls: Calls;
   readonly seat: SeatedCouncil;
   readonly config: Config;
@@ -34,8 +34,8 @@ export interface Ranges {
 }
 
 /** Tells how large and how hot ranges are, and divides them where this node is the steward. */
-export function rangesFor(parts: RangesParts): Ranges {
-  const { calls, seat, log, view, askOwn, items, config, heat = heatMemory(1) } = parts;
+export function rangesFor(deps: RangesDeps): Ranges {
+  const { calls, seat, log, view, askOwn, items, config, heat = heatMemory(1) } = deps;
   const { splitBytes, splitRequestsPerSecond, rebalancePercent } = config.cluster;
   const shared = { view, clock: systemClock, timers: systemTimers };
   const sources = { random: systemRandom, heat: new HeatReader(heat), askOwn, items };

@@ -16,7 +16,7 @@ import { loadsIn, type NodeLoads, reportsOf, toldLoads } from './loads.js';
 import { type RangeReport, type Split, type SplitLimits, splitOf } from './splits.js';
 
 /** What dividing works with. */
-export interface SplittingParts {
+export interface SplittingDeps {
   readonly view: ClusterView;
   readonly calls: Pick<Calls, 'ask' | 'serve'>;
   readonly clock: Clock;
@@ -86,7 +86,7 @@ function ownersIn({ layout }: Configuration): number {
 export class Splitting {
   /** How far above its share a node may be, in percent; changed while it runs. */
   thresholdPercent: number;
-  readonly #parts: SplittingParts;
+  readonly #deps: SplittingDeps;
   readonly #decisions: Decisions;
   readonly #figures = { size: 0, heat: 0 };
   #timer: Timer | undefined;
@@ -97,20 +97,20 @@ export class Splitting {
   #open: Uint8Array | undefined;
   #openSinceMs = 0;
 
-  constructor(parts: SplittingParts) {
-    this.#parts = parts;
-    this.thresholdPercent = parts.thresholdPercent;
-    const { view, timers, wish } = parts;
+  constructor(deps: SplittingDeps) {
+    this.#deps = deps;
+    this.thresholdPercent = deps.thresholdPercent;
+    const { view, timers, wish } = deps;
     this.#decisions = new Decisions({ view, timers, wish });
-    parts.calls.serve('ranges', () => {
-      const { loads } = parts.reporter;
+    deps.calls.serve('ranges', () => {
+      const { loads } = deps.reporter;
       return loads === undefined ? null : toldLoads(loads);
     });
   }
 
   /** Begins to look. */
   start(): void {
-    this.#timer = this.#parts.timers.every(LOOK_MS, () => void this.#look()).unref();
+    this.#timer = this.#deps.timers.every(LOOK_MS, () => void this.#look()).unref();
   }
 
   /** Ends at once. */
@@ -126,21 +126,21 @@ export class Splitting {
 
   /** What is known of all ranges, in their order; nothing where there are none. */
   async reports(): Promise<readonly RangeReport[] | undefined> {
-    const { view, calls, reporter } = this.#parts;
+    const { view, calls, reporter } = this.#deps;
     const { configuration } = view;
     if (configuration?.partitioner !== 'range') return undefined;
     const others = configuration.layout.members.filter(
       ({ id }) => id !== view.self && view.isAlive(id),
     );
-    const answers = await Promise.all(others.map(({ id }) => calls.ask(id, 'ranges', null)));
-    const all = [reporter.loads, ...answers.map(loadsIn)].filter((loads) => loads !== undefined);
+    const responses = await Promise.all(others.map(({ id }) => calls.ask(id, 'ranges', null)));
+    const all = [reporter.loads, ...responses.map(loadsIn)].filter((loads) => loads !== undefined);
     const fresh = all.filter(({ number }) => number === configuration.number);
     return reportsOf(configuration.layout.ranges, fresh);
   }
 
   /** What is known of them together. */
   documentOf(reports: readonly RangeReport[]): SplittingDocument {
-    const { maxBytes, hotRequestsPerSecond } = this.#parts;
+    const { maxBytes, hotRequestsPerSecond } = this.#deps;
     return {
       limits: { bytes: maxBytes, requests_per_second: hotRequestsPerSecond },
       ranges: reports.length,
@@ -152,7 +152,7 @@ export class Splitting {
 
   /** Where something may be divided now; nothing while it may not. */
   get #ready(): Configuration | undefined {
-    const { view, clock, isSteward } = this.#parts;
+    const { view, clock, isSteward } = this.#deps;
     const { configuration } = view;
     if (configuration?.partitioner !== 'range' || configuration.leaving !== undefined) {
       return undefined;
@@ -166,14 +166,14 @@ export class Splitting {
     const open = this.#open;
     if (open === undefined) return false;
     const isMade = layout.ranges.some(({ from }) => compareKeys(from, open) === 0);
-    const isLate = this.#parts.clock.monotonicMs() - this.#openSinceMs > GIVE_UP_MS;
+    const isLate = this.#deps.clock.monotonicMs() - this.#openSinceMs > GIVE_UP_MS;
     if (isMade || isLate) this.#open = undefined;
     return !isMade && !isLate;
   }
 
   /** Where everybody owns everything alike, a hot range can't be shared out any further. */
   #limitsIn(configuration: Configuration): SplitLimits {
-    const { view, maxBytes, hotRequestsPerSecond } = this.#parts;
+    const { view, maxBytes, hotRequestsPerSecond } = this.#deps;
     const spreads = view.isLed || configuration.layout.replicas < ownersIn(configuration);
     return {
       maxBytes: orNever(maxBytes),
@@ -194,7 +194,7 @@ export class Splitting {
   }
 
   async #divide({ from, why }: Split): Promise<void> {
-    const { clock, log } = this.#parts;
+    const { clock, log } = this.#deps;
     const decision = await this.#decisions.decide({ kind: 'split', from });
     const nowMs = clock.monotonicMs();
     this.#pausedUntilMs = nowMs + PAUSE_MS;

@@ -27,7 +27,7 @@ import type { ClusterView } from '../topology/view.js';
 import type { Links } from '../transport/rpc.js';
 
 /** What standing works with. */
-export interface StandingParts {
+export interface StandingDeps {
   readonly view: ClusterView;
   readonly links: Links;
   readonly topic: number;
@@ -65,7 +65,7 @@ const LOOK_MS = 50;
 /** Every so many times the steward asks those who are passed over. */
 const ASK_EVERY = 10;
 /** How long an answer is waited for, in milliseconds. */
-const ANSWER_MS = 500;
+const RESPONSE_MS = 500;
 /** How long to wait after a return that did not succeed, in looks. */
 const PAUSE_LOOKS = 20;
 const NO_CLUSTER = '0'.repeat(16);
@@ -105,7 +105,7 @@ function holdsOver(before: Configuration | undefined, after: Configuration | und
 
 /** One node's; see the top of this file. */
 export class Standing {
-  readonly #parts: StandingParts;
+  readonly #deps: StandingDeps;
   /** Who has agreed to the newest configuration, and has delivered. */
   readonly #agreed = new Set<string>();
   readonly #asking = new Set<string>();
@@ -123,15 +123,15 @@ export class Standing {
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(parts: StandingParts) {
-    this.#parts = parts;
-    parts.links.serve(parts.topic, (from, body, reply) => {
+  constructor(deps: StandingDeps) {
+    this.#deps = deps;
+    deps.links.serve(deps.topic, (from, body, reply) => {
       const question = decode(body);
-      if (question !== undefined) reply(encode(this.#answer(from, question)));
+      if (question !== undefined) reply(encode(this.#response(from, question)));
     });
-    let before = parts.view.configuration;
-    parts.view.onConfiguration(() => {
-      const { configuration } = parts.view;
+    let before = deps.view.configuration;
+    deps.view.onConfiguration(() => {
+      const { configuration } = deps.view;
       this.#agreed.clear();
       if (!holdsOver(before, configuration)) {
         this.#caughtUp = false;
@@ -143,7 +143,7 @@ export class Standing {
 
   /** Begins to look. */
   start(): void {
-    this.#timer = this.#parts.timers.every(LOOK_MS, () => this.#look());
+    this.#timer = this.#deps.timers.every(LOOK_MS, () => this.#look());
   }
 
   /** Ends at once. */
@@ -154,14 +154,14 @@ export class Standing {
 
   /** Whether a member that is passed over has all that its successors have, and no more. */
   hasCaughtUp(id: string): boolean {
-    const { configuration } = this.#parts.view;
-    if (id === this.#parts.view.self) return this.#caughtUp;
+    const { configuration } = this.#deps.view;
+    if (id === this.#deps.view.self) return this.#caughtUp;
     const said = this.#statements.get(id);
     return said?.cluster === configuration?.cluster && said?.caughtUp === configuration?.epoch;
   }
 
-  #answer(from: string, { cluster, number }: Statement): Statement {
-    const { view, known, hasDelivered } = this.#parts;
+  #response(from: string, { cluster, number }: Statement): Statement {
+    const { view, known, hasDelivered } = this.#deps;
     const ours = view.configuration?.cluster ?? NO_CLUSTER;
     const all = Math.min(known(), view.configuration?.number ?? 0);
     const asks = ours === cluster && number > 0 && all >= number;
@@ -171,7 +171,7 @@ export class Standing {
   }
 
   #look(): void {
-    const { view, isSteward } = this.#parts;
+    const { view, isSteward } = this.#deps;
     const { configuration } = view;
     this.#looks++;
     if (configuration === undefined || !view.isLed) return;
@@ -181,7 +181,7 @@ export class Standing {
   }
 
   #confirm({ number }: Configuration): void {
-    const { view, known, isMember, mayLackFrom, told } = this.#parts;
+    const { view, known, isMember, mayLackFrom, told } = this.#deps;
     if (!isMember() || known() < number) return;
     const others = view.standing.filter(({ id }) => id !== view.self);
     const open = others.filter(({ id }) => !this.#agreed.has(id));
@@ -197,21 +197,21 @@ export class Standing {
   #ask(id: string, number: number): void {
     if (this.#asking.has(id)) return;
     this.#asking.add(id);
-    const { links, topic, view } = this.#parts;
+    const { links, topic, view } = this.#deps;
     const cluster = view.configuration?.cluster ?? NO_CLUSTER;
     const question = encode({ cluster, number, delivered: false, caughtUp: 0 });
-    links.request(id, topic, question, ANSWER_MS, (answer) => {
+    links.request(id, topic, question, RESPONSE_MS, (response) => {
       this.#asking.delete(id);
-      const said = answer && decode(answer);
+      const said = response && decode(response);
       if (said?.cluster !== cluster) return;
       this.#statements.set(id, said);
-      const { configuration } = this.#parts.view;
+      const { configuration } = this.#deps.view;
       if (said.delivered && said.number === configuration?.number) this.#agreed.add(id);
     });
   }
 
   #askPassedOver(configuration: Configuration): void {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     for (const { id, passedOver } of configuration.layout.members) {
       if (passedOver && id !== view.self && view.isAlive(id)) this.#ask(id, 0);
     }
@@ -221,17 +221,17 @@ export class Standing {
   #return({ number }: Configuration): void {
     if (this.#returning || this.#caughtUp || this.#looks < this.#pause) return;
     // A thread that does not know the step yet may take changes behind the one who sheds.
-    if (!this.#parts.isMember() || this.#parts.known() < number) return;
+    if (!this.#deps.isMember() || this.#deps.known() < number) return;
     const sources = this.#sources();
     if (sources === undefined) return;
     this.#returning = true;
-    this.#parts.told('returning', number, 0);
+    this.#deps.told('returning', number, 0);
     this.#haulFrom(sources, this.#returns);
   }
 
   /** From whom to get what is missing; nothing while it can't be got. */
   #sources(): Member[] | undefined {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const isSelf = ({ id }: Member): boolean => id === view.self;
     const sources = new Map(view.standing.map((one) => [one.id, one]));
     for (const owners of view.holders()) {
@@ -258,7 +258,7 @@ export class Standing {
       this.#shed(turn);
       return;
     }
-    const { view, haul } = this.#parts;
+    const { view, haul } = this.#deps;
     haul({
       source: source.id,
       cursor: 0n,
@@ -273,7 +273,7 @@ export class Standing {
   }
 
   #shed(turn: number): void {
-    const { view, shed, told } = this.#parts;
+    const { view, shed, told } = this.#deps;
     shed({
       // Whoever is still getting a key has no say about it.
       successorsOf: (key) => inGoodStanding(view.groupsOf(key)[0] ?? []).map(({ id }) => id),

@@ -18,24 +18,24 @@ import { slotOf } from '../../base/slot.js';
 import { entriesOf, type Listed } from '../../pipeline/scan.js';
 import { LISTED_MAX } from './digestHandler.js';
 import {
-  type DigestAnswer,
   type DigestRequest,
-  decodeDigestAnswer,
+  type DigestResponse,
+  decodeDigestResponse,
   encodeDigestRequest,
   LIST_LEAVES_MAX,
   wordsOfBytes,
 } from './digestMessage.js';
 import { countIn, type Depth, DIGEST_WORDS, Digests, differing, widthOf } from './digests.js';
 import { takeMissedClear } from './missedClear.js';
-import { type Fetched, fetchLacking, haulFrom, type RepairParts } from './repair.js';
+import { type Fetched, fetchLacking, haulFrom, type RepairDeps } from './repair.js';
 import { type Shared, surveyDigests, surveyKeys } from './survey.js';
 
 /** What a comparison works with. */
-export interface ComparisonParts extends RepairParts {
+export interface ComparisonDeps extends RepairDeps {
   readonly clock: Clock;
   readonly random: Random;
   /** Asks the other node's `DigestHandler`; settled once, later. */
-  readonly tell: (request: Uint8Array, settle: (answer: Uint8Array | undefined) => void) => void;
+  readonly tell: (request: Uint8Array, settle: (response: Uint8Array | undefined) => void) => void;
   /** The configuration that says what is shared. */
   readonly cluster: string;
   readonly number: number;
@@ -68,18 +68,15 @@ const HAUL_PAUSE_MS = 4;
 
 const nameOf = ({ key }: Listed): string => Buffer.from(key).toString('latin1');
 
-type Then = (answer: DigestAnswer) => void;
+type Then = (response: DigestResponse) => void;
 
 /** Compares this node with another, and gets what is newer there; never throws. */
-export function compareWith(
-  parts: ComparisonParts,
-  done: (report: ComparisonReport) => void,
-): void {
-  new Comparison(parts, done).begin();
+export function compareWith(deps: ComparisonDeps, done: (report: ComparisonReport) => void): void {
+  new Comparison(deps, done).begin();
 }
 
 class Comparison {
-  readonly #parts: ComparisonParts;
+  readonly #deps: ComparisonDeps;
   readonly #done: (report: ComparisonReport) => void;
   readonly #digests: Digests;
   readonly #seed: number;
@@ -94,20 +91,20 @@ class Comparison {
   #repaired = 0;
   #bytes = 0;
 
-  constructor(parts: ComparisonParts, done: (report: ComparisonReport) => void) {
-    this.#parts = parts;
+  constructor(deps: ComparisonDeps, done: (report: ComparisonReport) => void) {
+    this.#deps = deps;
     this.#done = done;
-    this.#seed = parts.random.below(2 ** 32);
+    this.#seed = deps.random.below(2 ** 32);
     this.#digests = new Digests(this.#seed);
   }
 
   begin(): void {
-    const { cluster, number } = this.#parts;
+    const { cluster, number } = this.#deps;
     this.#ask({ kind: 'begin', cluster, number, seed: this.#seed }, ({ body }) => {
       const [survey = 0, lacking = 1] = wordsOfBytes(body);
       this.#survey = survey;
       this.#sound = lacking === 0;
-      takeMissedClear(this.#parts, ({ missed, aheadMs }) => {
+      takeMissedClear(this.#deps, ({ missed, aheadMs }) => {
         this.#aheadMs = aheadMs;
         if (missed) this.#end(false);
         else this.#surveyOwn();
@@ -116,7 +113,7 @@ class Comparison {
   }
 
   #surveyOwn(): void {
-    surveyDigests({ ...this.#parts, ask: this.#parts.askOwn }, this.#digests, (complete) => {
+    surveyDigests({ ...this.#deps, ask: this.#deps.askOwn }, this.#digests, (complete) => {
       if (complete) this.#lookAtGroups();
       else this.#end(false);
     });
@@ -139,7 +136,7 @@ class Comparison {
   /** Asks until there is something to go on with, or ends it all. */
   #ask(request: DigestRequest, then: Then): void {
     const bytes = encodeDigestRequest(request);
-    const { tell, timers, wanted } = this.#parts;
+    const { tell, timers, wanted } = this.#deps;
     const step = (tries: number): void => {
       if (tries === TRIES || !wanted()) {
         this.#end(false);
@@ -148,11 +145,11 @@ class Comparison {
       this.#toldBytes += bytes.length;
       tell(bytes, (answered) => {
         this.#toldBytes += answered?.length ?? 0;
-        const answer = decodeDigestAnswer(answered);
-        if (answer === undefined) step(tries + 1);
-        else if (answer.kind === 'wait') timers.after(WAIT_MS, () => step(0));
-        else if (answer.kind === 'no') this.#end(false);
-        else then(answer);
+        const response = decodeDigestResponse(answered);
+        if (response === undefined) step(tries + 1);
+        else if (response.kind === 'wait') timers.after(WAIT_MS, () => step(0));
+        else if (response.kind === 'no') this.#end(false);
+        else then(response);
       });
     };
     step(0);
@@ -210,9 +207,9 @@ class Comparison {
 
   /** What this node has in some leaves, so that ties are seen: other contents, the same version. */
   #listOwn(leaves: readonly number[]): void {
-    const parts = { ...this.#parts, ask: this.#parts.askOwn };
+    const deps = { ...this.#deps, ask: this.#deps.askOwn };
     const wanted = { digests: this.#digests, leaves: new Set(leaves), most: LISTED_MAX };
-    surveyKeys(parts, wanted, (keys) => {
+    surveyKeys(deps, wanted, (keys) => {
       for (const one of keys ?? []) this.#own.set(nameOf(one), one);
       this.#getPage(0);
     });
@@ -221,7 +218,7 @@ class Comparison {
   #getPage(from: number): void {
     this.#ask({ kind: 'page', survey: this.#survey, from }, ({ body }) => {
       const listed = entriesOf({ cursor: 0n, body });
-      const { wanted } = this.#parts;
+      const { wanted } = this.#deps;
       if (listed.length === 0) {
         this.#end(true);
         return;
@@ -230,7 +227,7 @@ class Comparison {
         const own = this.#own.get(nameOf(one));
         return own !== undefined && own.version === one.version && own.mark !== one.mark;
       };
-      fetchLacking(this.#parts, { listed, anew: false, isTie, wanted }, (fetched) => {
+      fetchLacking(this.#deps, { listed, anew: false, isTie, wanted }, (fetched) => {
         this.#count(listed.length, fetched);
         this.#getPage(from + listed.length);
       });
@@ -246,7 +243,7 @@ class Comparison {
   }
 
   #haul(leaves: readonly number[]): void {
-    const { isShared, wanted } = this.#parts;
+    const { isShared, wanted } = this.#deps;
     const known = new Set(leaves);
     const isWanted = (key: Uint8Array): boolean => {
       const slot = slotOf(key);
@@ -257,7 +254,7 @@ class Comparison {
       this.#count(page.keys, page);
       return HAUL_PAUSE_MS;
     };
-    haulFrom(this.#parts, {
+    haulFrom(this.#deps, {
       cursor: 0n,
       isWanted,
       onPage,

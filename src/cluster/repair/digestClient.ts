@@ -1,38 +1,42 @@
 import type { Timers } from '../../base/timers.js';
 import { LINK_TOPICS, type Links } from '../transport/rpc.js';
-import { decodeDigestAnswer, encodeDigestRequest, numberOfBytes } from './digestMessage.js';
+import { decodeDigestResponse, encodeDigestRequest, numberOfBytes } from './digestMessage.js';
 
 /** What handlers are asked with. */
-export interface DigestClientParts {
+export interface DigestClientDeps {
   readonly timers: Timers;
   /** Whether there is a connection to a peer. */
   readonly isConnected: (id: string) => boolean;
 }
 
 /** How long an answer is waited for. */
-const ANSWER_MS = 2_000;
+const RESPONSE_MS = 2_000;
 
 /** Asks the `DigestHandler` of other nodes; whatever is asked is settled once, later. */
 export class DigestClient {
-  readonly #parts: DigestClientParts;
+  readonly #deps: DigestClientDeps;
   /** Over which nodes are asked, once there are any. */
   links: Links | undefined;
 
-  constructor(parts: DigestClientParts) {
-    this.#parts = parts;
+  constructor(deps: DigestClientDeps) {
+    this.#deps = deps;
   }
 
   /** Sends a request; nothing is told when nobody answers. */
-  request(id: string, request: Uint8Array, settle: (answer: Uint8Array | undefined) => void): void {
+  request(
+    id: string,
+    request: Uint8Array,
+    settle: (response: Uint8Array | undefined) => void,
+  ): void {
     const { links } = this;
-    if (links === undefined) this.#parts.timers.soon(() => settle(undefined));
-    else links.request(id, LINK_TOPICS.replication, request, ANSWER_MS, settle);
+    if (links === undefined) this.#deps.timers.soon(() => settle(undefined));
+    else links.request(id, LINK_TOPICS.replication, request, RESPONSE_MS, settle);
   }
 
   /** Has a peer compare itself with this node; `settle` is told whether it has heard that. */
   askAgain(id: string, settle: (heard: boolean) => void): void {
-    this.request(id, encodeDigestRequest({ kind: 'again' }), (answer) =>
-      settle(answer !== undefined),
+    this.request(id, encodeDigestRequest({ kind: 'again' }), (response) =>
+      settle(response !== undefined),
     );
   }
 
@@ -56,13 +60,13 @@ export class DigestClient {
     kind: 'known' | 'cleared' | 'doubts',
     settle: (value: bigint | undefined) => void,
   ): void {
-    const { timers, isConnected } = this.#parts;
+    const { timers, isConnected } = this.#deps;
     if (kind !== 'doubts' && !isConnected(id)) {
       timers.soon(() => settle(undefined));
       return;
     }
-    this.request(id, encodeDigestRequest({ kind }), (answer) => {
-      const said = decodeDigestAnswer(answer);
+    this.request(id, encodeDigestRequest({ kind }), (response) => {
+      const said = decodeDigestResponse(response);
       settle(said?.kind === 'yes' ? numberOfBytes(said.body) : undefined);
     });
   }

@@ -12,13 +12,13 @@ import {
   bytesOfWords,
   type DigestRequest,
   decodeDigestRequest,
-  encodeDigestAnswer,
+  encodeDigestResponse,
 } from './digestMessage.js';
 import { type Depth, Digests, GROUPS, LEAVES, widthOf } from './digests.js';
-import { type Shared, type SurveyParts, surveyDigests, surveyKeys } from './survey.js';
+import { type Shared, type SurveyDeps, surveyDigests, surveyKeys } from './survey.js';
 
 /** What the handler works with. */
-export interface DigestHandlerParts extends Pick<SurveyParts, 'timers' | 'ask'> {
+export interface DigestHandlerDeps extends Pick<SurveyDeps, 'timers' | 'ask'> {
   readonly clock: Clock;
   /** What this node shares with a peer under a configuration; nothing if it knows another one. */
   readonly sharedWith: (peer: string, cluster: string, number: number) => Shared | undefined;
@@ -57,22 +57,22 @@ function sharesOf(depth: Depth): number {
 
 /** See the top of this file. */
 export class DigestHandler {
-  readonly #parts: DigestHandlerParts;
+  readonly #deps: DigestHandlerDeps;
   readonly #surveys = new Map<string, Survey>();
   readonly #waiting: (() => void)[] = [];
   #busy = false;
   #nextId = 1;
   #stopped = false;
 
-  constructor(parts: DigestHandlerParts) {
-    this.#parts = parts;
+  constructor(deps: DigestHandlerDeps) {
+    this.#deps = deps;
   }
 
   /** Answers what comes over these links. */
   serve(links: Links): void {
     links.serve(LINK_TOPICS.replication, (from, body, reply) => {
       const request = decodeDigestRequest(body);
-      if (request !== undefined && !this.#stopped) reply(this.#answer(from, request));
+      if (request !== undefined && !this.#stopped) reply(this.#response(from, request));
     });
   }
 
@@ -82,48 +82,49 @@ export class DigestHandler {
     this.#surveys.clear();
   }
 
-  #answer(from: string, request: DigestRequest): Uint8Array {
+  #response(from: string, request: DigestRequest): Uint8Array {
     if (request.kind === 'again') {
-      this.#parts.onAgain(from);
-      return encodeDigestAnswer('yes');
+      this.#deps.onAgain(from);
+      return encodeDigestResponse('yes');
     }
     if (request.kind === 'known') {
-      return encodeDigestAnswer('yes', bytesOfNumber(BigInt(Math.floor(this.#parts.knownMs()))));
+      return encodeDigestResponse('yes', bytesOfNumber(BigInt(Math.floor(this.#deps.knownMs()))));
     }
     if (request.kind === 'cleared') {
-      return encodeDigestAnswer('yes', bytesOfNumber(this.#parts.cleared()));
+      return encodeDigestResponse('yes', bytesOfNumber(this.#deps.cleared()));
     }
     if (request.kind === 'doubts') {
-      return encodeDigestAnswer('yes', bytesOfNumber(BigInt(this.#parts.doubts())));
+      return encodeDigestResponse('yes', bytesOfNumber(BigInt(this.#deps.doubts())));
     }
     this.#forgetOld();
     if (request.kind === 'begin') return this.#begin(from, request);
     const survey = this.#surveys.get(from);
-    if (survey?.id !== request.survey || survey.state === 'failed') return encodeDigestAnswer('no');
-    survey.usedMs = this.#parts.clock.monotonicMs();
-    if (survey.state === 'open') return encodeDigestAnswer('wait');
+    if (survey?.id !== request.survey || survey.state === 'failed')
+      return encodeDigestResponse('no');
+    survey.usedMs = this.#deps.clock.monotonicMs();
+    if (survey.state === 'open') return encodeDigestResponse('wait');
     if (request.kind === 'look') return this.#look(survey, request);
     if (request.kind === 'list') return this.#list(from, survey, request.leaves);
     return this.#page(survey, request.from);
   }
 
   #forgetOld(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     for (const [id, { usedMs }] of this.#surveys) {
       if (nowMs - usedMs > KEPT_MS) this.#surveys.delete(id);
     }
   }
 
   #begin(from: string, { cluster, number, seed }: DigestRequest & { kind: 'begin' }): Uint8Array {
-    const isShared = this.#parts.sharedWith(from, cluster, number);
-    if (isShared === undefined) return encodeDigestAnswer('no');
+    const isShared = this.#deps.sharedWith(from, cluster, number);
+    if (isShared === undefined) return encodeDigestResponse('no');
     const survey: Survey = {
       id: this.#nextId++,
       digests: new Digests(seed),
       isShared,
       state: 'open',
       keys: undefined,
-      usedMs: this.#parts.clock.monotonicMs(),
+      usedMs: this.#deps.clock.monotonicMs(),
     };
     this.#surveys.set(from, survey);
     this.#enqueue((next) => {
@@ -132,12 +133,12 @@ export class DigestHandler {
         next();
       });
     });
-    const lacking = isLackingBy(this.#parts.doubts()) ? 1 : 0;
-    return encodeDigestAnswer('yes', bytesOfWords([Uint32Array.of(survey.id, lacking)]));
+    const lacking = isLackingBy(this.#deps.doubts()) ? 1 : 0;
+    return encodeDigestResponse('yes', bytesOfWords([Uint32Array.of(survey.id, lacking)]));
   }
 
-  #surveyParts(from: string, survey: Survey): SurveyParts {
-    const { timers, clock, ask } = this.#parts;
+  #surveyParts(from: string, survey: Survey): SurveyDeps {
+    const { timers, clock, ask } = this.#deps;
     const wanted = (): boolean => !this.#stopped && this.#surveys.get(from) === survey;
     return { timers, clock, ask, isShared: survey.isShared, wanted };
   }
@@ -164,34 +165,34 @@ export class DigestHandler {
   #look({ digests }: Survey, { depth, shares }: DigestRequest & { kind: 'look' }): Uint8Array {
     const known = sharesOf(depth);
     if (shares.length * widthOf(depth) > SLOTS || shares.some((share) => share >= known)) {
-      return encodeDigestAnswer('no');
+      return encodeDigestResponse('no');
     }
     const words = shares.map((share) => digests.below(depth, share));
-    return encodeDigestAnswer('yes', bytesOfWords(words));
+    return encodeDigestResponse('yes', bytesOfWords(words));
   }
 
   /** Begins to find the keys of some leaves, or says how far that is. */
   #list(from: string, survey: Survey, leaves: readonly number[]): Uint8Array {
-    if (survey.keys === 'finding') return encodeDigestAnswer('wait');
+    if (survey.keys === 'finding') return encodeDigestResponse('wait');
     if (survey.keys !== undefined) {
-      return encodeDigestAnswer(survey.keys.length > LISTED_MAX ? 'many' : 'yes');
+      return encodeDigestResponse(survey.keys.length > LISTED_MAX ? 'many' : 'yes');
     }
     survey.keys = 'finding';
     const { digests } = survey;
     const wanted = { digests, leaves: new Set(leaves.filter((leaf) => leaf < LEAVES)) };
     this.#enqueue((next) => {
-      const parts = this.#surveyParts(from, survey);
-      surveyKeys(parts, { ...wanted, most: LISTED_MAX }, (keys) => {
+      const deps = this.#surveyParts(from, survey);
+      surveyKeys(deps, { ...wanted, most: LISTED_MAX }, (keys) => {
         survey.keys = keys;
         if (keys === undefined) survey.state = 'failed';
         next();
       });
     });
-    return encodeDigestAnswer('wait');
+    return encodeDigestResponse('wait');
   }
 
   #page({ keys }: Survey, from: number): Uint8Array {
-    if (keys === undefined || keys === 'finding') return encodeDigestAnswer('no');
+    if (keys === undefined || keys === 'finding') return encodeDigestResponse('no');
     let bytes = 0;
     let end = from;
     for (let key = keys[end]; key !== undefined && bytes < PAGE_BYTES; key = keys[++end]) {
@@ -207,6 +208,6 @@ export class DigestHandler {
       view.setUint32(at + 10 + key.length, mark, true);
       at += ENTRY_BYTES + key.length;
     }
-    return encodeDigestAnswer('yes', body);
+    return encodeDigestResponse('yes', body);
   }
 }

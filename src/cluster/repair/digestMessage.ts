@@ -44,7 +44,7 @@ export type DigestRequest =
   | { readonly kind: 'doubts' };
 
 /** What is answered: `body` belongs to `yes`. */
-export interface DigestAnswer {
+export interface DigestResponse {
   readonly kind: 'no' | 'wait' | 'yes' | 'many';
   readonly body: Uint8Array;
 }
@@ -54,7 +54,7 @@ const LOOK_SHARES_MAX = 1024;
 export const LIST_LEAVES_MAX = 16_384;
 
 const KINDS = ['begin', 'look', 'list', 'page', 'again', 'known', 'cleared', 'doubts'] as const;
-const ANSWERS = ['no', 'wait', 'yes', 'many'] as const;
+const RESPONSES = ['no', 'wait', 'yes', 'many'] as const;
 const DEPTHS: readonly Depth[] = ['groups', 'slots', 'leaves'];
 const NOTHING = new Uint8Array(0);
 
@@ -137,19 +137,19 @@ export function decodeDigestRequest(bytes: Uint8Array): DigestRequest | undefine
 }
 
 /** The bytes of an answer. */
-export function encodeDigestAnswer(
-  kind: DigestAnswer['kind'],
+export function encodeDigestResponse(
+  kind: DigestResponse['kind'],
   body: Uint8Array = NOTHING,
 ): Uint8Array {
   const bytes = new Uint8Array(1 + body.length);
-  bytes[0] = ANSWERS.indexOf(kind);
+  bytes[0] = RESPONSES.indexOf(kind);
   bytes.set(body, 1);
   return bytes;
 }
 
 /** The answer in bytes from another node; nothing when they are none. */
-export function decodeDigestAnswer(bytes: Uint8Array | undefined): DigestAnswer | undefined {
-  const kind = ANSWERS[bytes?.[0] ?? ANSWERS.length];
+export function decodeDigestResponse(bytes: Uint8Array | undefined): DigestResponse | undefined {
+  const kind = RESPONSES[bytes?.[0] ?? RESPONSES.length];
   return kind === undefined || bytes === undefined ? undefined : { kind, body: bytes.slice(1) };
 }
 

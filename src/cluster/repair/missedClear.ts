@@ -7,7 +7,7 @@ import { timeOf } from '../../base/versionTime.js';
 import { requestFrame } from '../../protocol/request.js';
 import { FLAG_VERSION, OP_CLEAR } from '../../protocol/wire.js';
 import { isMerged } from '../replication/said.js';
-import type { Fetched, RepairParts } from './repair.js';
+import type { Fetched, RepairDeps } from './repair.js';
 
 /** What came of it. */
 export type ClearEnd = Pick<Fetched, 'missed' | 'aheadMs'>;
@@ -17,8 +17,8 @@ function clearUpTo(version: bigint): Uint8Array {
 }
 
 /** Clears this node up to where another one knows the cluster to be cleared; never throws. */
-export function takeMissedClear(parts: RepairParts, done: (end: ClearEnd) => void): void {
-  const { askCleared, askOwn, nowMs, maxSkewMs = Number.POSITIVE_INFINITY } = parts;
+export function takeMissedClear(deps: RepairDeps, done: (end: ClearEnd) => void): void {
+  const { askCleared, askOwn, nowMs, maxSkewMs = Number.POSITIVE_INFINITY } = deps;
   const end = (missed: boolean, aheadMs = Number.POSITIVE_INFINITY): void =>
     done({ missed, aheadMs });
   askCleared((version) => {
@@ -26,6 +26,6 @@ export function takeMissedClear(parts: RepairParts, done: (end: ClearEnd) => voi
     if (version === undefined) end(true);
     else if (version === 0n) end(false);
     else if (dueMs > nowMs()) end(false, dueMs);
-    else askOwn(clearUpTo(version), (answer) => end(!isMerged(answer)));
+    else askOwn(clearUpTo(version), (response) => end(!isMerged(response)));
   });
 }

@@ -21,7 +21,7 @@ import type { HaulOrder, HaulPage } from './hauling.js';
 import { takeMissedClear } from './missedClear.js';
 
 /** What a repair works with. */
-export interface RepairParts {
+export interface RepairDeps {
   readonly timers: Timers;
   /** Unix milliseconds. */
   readonly nowMs: () => number;
@@ -62,26 +62,26 @@ const FETCH_KEYS = 64;
 const FETCH_BYTES = 1024 * 1024;
 
 /** Gets what is lacking; never throws. */
-export function haulFrom(parts: RepairParts, haul: Haul): void {
-  takeMissedClear(parts, ({ missed }) => {
+export function haulFrom(deps: RepairDeps, haul: Haul): void {
+  takeMissedClear(deps, ({ missed }) => {
     if (missed) haul.done({ complete: false, cursor: haul.cursor });
-    else haulKeys(parts, haul);
+    else haulKeys(deps, haul);
   });
 }
 
-function haulKeys(parts: RepairParts, haul: Haul): void {
+function haulKeys(deps: RepairDeps, haul: Haul): void {
   const { goesOn: wanted, isWanted, onPage, done, anew = false } = haul;
   let at = haul.cursor;
   walk({
-    timers: parts.timers,
-    ask: parts.askPeer,
+    timers: deps.timers,
+    ask: deps.askPeer,
     cursor: haul.cursor,
     pageKeys: PAGE_KEYS,
     wanted,
     onPage: (page, next) => {
       const entries = entriesOf(page);
       const mine = entries.filter(({ key }) => isWanted(key));
-      fetchLacking(parts, { listed: mine, anew, wanted }, (fetched) => {
+      fetchLacking(deps, { listed: mine, anew, wanted }, (fetched) => {
         if (!wanted() || fetched.missed) {
           done({ complete: false, cursor: at });
           return;
@@ -105,14 +105,14 @@ export interface Lack {
 
 /** Gets those of some keys that this node has not, or only older. */
 export function fetchLacking(
-  parts: RepairParts,
+  deps: RepairDeps,
   { listed, anew, isTie = () => false, wanted }: Lack,
   done: (fetched: Fetched) => void,
 ): void {
-  gather(listed, askedOwn(parts), (said) => {
+  gather(listed, askedOwn(deps), (said) => {
     const lacking = listed.filter((one, at) => lacks(said[at], one.version, anew) || isTie(one));
     const missed = said.includes(undefined);
-    fetchAll(parts, lacking, wanted, (fetched) => done(missed ? { ...fetched, missed } : fetched));
+    fetchAll(deps, lacking, wanted, (fetched) => done(missed ? { ...fetched, missed } : fetched));
   });
 }
 
@@ -133,9 +133,9 @@ export function gather<T, R>(
   }
 }
 
-function askedOwn({ askOwn }: RepairParts) {
+function askedOwn({ askOwn }: RepairDeps) {
   return ({ key }: Listed, settle: (said: Said | undefined) => void): void => {
-    askOwn(question(key, false), (answer) => settle(answer && saidBy('', answer)));
+    askOwn(question(key, false), (response) => settle(response && saidBy('', response)));
   };
 }
 
@@ -150,7 +150,7 @@ export function lacks(said: Said | undefined, version: bigint, anew: boolean): b
 
 /** Gets items and tombstones, a few at a time, large and missed ones by themselves. */
 function fetchAll(
-  parts: RepairParts,
+  deps: RepairDeps,
   lacking: readonly Listed[],
   wanted: () => boolean,
   done: (fetched: Fetched) => void,
@@ -163,7 +163,7 @@ function fetchAll(
     }
     const some = left.slice(0, count);
     const fetch = ({ key }: Listed, settle: (got: Got | undefined) => void): void =>
-      fetchOne(parts, key, wanted, settle);
+      fetchOne(deps, key, wanted, settle);
     gather(some, fetch, (got) => {
       let bytes = 0;
       for (const one of got) {
@@ -195,13 +195,13 @@ const SETTLED: readonly number[] = [STATUS.EXISTS, STATUS.TOO_LARGE, STATUS.NO_S
 
 /** Gets one item or tombstone; nothing is told when somebody did not answer, or too late. */
 function fetchOne(
-  { askPeer, askOwn, nowMs, maxSkewMs = Number.POSITIVE_INFINITY }: RepairParts,
+  { askPeer, askOwn, nowMs, maxSkewMs = Number.POSITIVE_INFINITY }: RepairDeps,
   key: Uint8Array,
   wanted: () => boolean,
   settle: (got: Got | undefined) => void,
 ): void {
-  askPeer(question(key, true), (answer) => {
-    const said = answer && wanted() ? saidBy('', answer) : undefined;
+  askPeer(question(key, true), (response) => {
+    const said = response && wanted() ? saidBy('', response) : undefined;
     if (said?.version === undefined) {
       settle(said && {});
       return;

@@ -27,11 +27,11 @@ import { Absence, type TouchPlace } from './rejoin/absence.js';
 import { Backlog } from './rejoin/backlog.js';
 import { shedOwn } from './rejoin/shed.js';
 import { type GapPlace, Soundness } from './rejoin/soundness.js';
-import { haulFrom, type RepairParts } from './repair.js';
+import { haulFrom, type RepairDeps } from './repair.js';
 import type { Shared } from './survey.js';
 
 /** What repairs are made with. */
-export interface RepairsParts {
+export interface RepairsDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   readonly clock: Clock;
@@ -91,7 +91,7 @@ const QUESTION_MS = 5_000;
 
 /** Compares this node with its peers; see the top of this file. */
 export class Repairs {
-  readonly #parts: RepairsParts;
+  readonly #deps: RepairsDeps;
   readonly #handler: DigestHandler;
   /** Asks the handlers of others. */
   readonly client: DigestClient;
@@ -111,15 +111,15 @@ export class Repairs {
   #epoch = 0;
   #stopped = false;
 
-  constructor(parts: RepairsParts) {
-    this.#parts = parts;
-    const { timers, clock, askOwn, view } = parts;
-    const isConnected = (id: string): boolean => parts.connected(id) !== undefined;
+  constructor(deps: RepairsDeps) {
+    this.#deps = deps;
+    const { timers, clock, askOwn, view } = deps;
+    const isConnected = (id: string): boolean => deps.connected(id) !== undefined;
     this.client = new DigestClient({ timers, isConnected });
     this.absence = new Absence({
-      ...parts,
-      doubts: parts.reach.doubts,
-      place: parts.touched,
+      ...deps,
+      doubts: deps.reach.doubts,
+      place: deps.touched,
       isConnected,
       askKnown: (id, settle) => this.client.askKnown(id, settle),
       ask: (id, request, settle) => this.ask(id, request, settle),
@@ -133,20 +133,20 @@ export class Repairs {
       },
       onAgain: (peer) => this.soon(peer),
       // Who began with nothing has to get everything first.
-      knownMs: () => (parts.isEmpty && parts.reach.doubts.hasLost ? 0 : this.absence.knownMs),
+      knownMs: () => (deps.isEmpty && deps.reach.doubts.hasLost ? 0 : this.absence.knownMs),
       // Where owners have roles, who leads no more may have cleared, and it does not count.
-      cleared: () => (view.isLed ? 0n : parts.cleared()),
-      doubts: () => parts.reach.doubts.bits,
+      cleared: () => (view.isLed ? 0n : deps.cleared()),
+      doubts: () => deps.reach.doubts.bits,
     });
-    this.#backlog = new Backlog(parts);
-    this.soundness = new Soundness({ ...parts, compareAgain: () => this.allSoon() });
+    this.#backlog = new Backlog(deps);
+    this.soundness = new Soundness({ ...deps, compareAgain: () => this.allSoon() });
     this.#followLiveness();
     view.onLiveness(() => this.#followLiveness());
   }
 
   /** Who has gone may have told only some; who is back may tell only those that were owners. */
   #followLiveness(): void {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const { epoch = 0 } = view.configuration ?? {};
     const before = this.#away;
     this.#away = new Map([...view.away].map((id) => [id, before.get(id) ?? epoch]));
@@ -159,8 +159,7 @@ export class Repairs {
   /** There is cause to compare with all; the more there are the later, lest all are at once. */
   allSoon(): void {
     const withinMs = PAUSE_MS * this.#dueMs.size;
-    for (const id of this.#dueMs.keys())
-      this.#by(id, PAUSE_MS + this.#parts.random.below(withinMs));
+    for (const id of this.#dueMs.keys()) this.#by(id, PAUSE_MS + this.#deps.random.below(withinMs));
   }
 
   /** Nodes are asked over these links, and answered. */
@@ -176,7 +175,7 @@ export class Repairs {
 
   /** Whether this node does not count as an owner yet. */
   get isLacking(): boolean {
-    return this.#parts.reach.doubts.isLacking;
+    return this.#deps.reach.doubts.isLacking;
   }
 
   /** How the last comparison with a peer ended, if there was one. */
@@ -187,7 +186,7 @@ export class Repairs {
   /** The members that there are, without this node. */
   keep(ids: ReadonlySet<string>): void {
     for (const id of [...this.#dueMs.keys()]) if (!ids.has(id)) this.#dueMs.delete(id);
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const isMoving = view.leaving !== undefined;
     const { epoch = 0 } = view.configuration ?? {};
     // Who led may have told one and not the other.
@@ -199,12 +198,12 @@ export class Repairs {
 
   /** There is cause to compare with a peer. */
   soon(id: string): void {
-    this.#by(id, this.#parts.reach.doubts.isLacking ? LACKING_PAUSE_MS : PAUSE_MS);
+    this.#by(id, this.#deps.reach.doubts.isLacking ? LACKING_PAUSE_MS : PAUSE_MS);
   }
 
   /** A peer is to be compared with in so many milliseconds, or before. */
   #by(id: string, inMs: number): void {
-    const dueMs = this.#parts.clock.monotonicMs() + inMs;
+    const dueMs = this.#deps.clock.monotonicMs() + inMs;
     this.#dueMs.set(id, Math.min(this.#dueMs.get(id) ?? dueMs, dueMs));
   }
 
@@ -214,12 +213,12 @@ export class Repairs {
     this.soundness.tick(nowMs);
     this.#backlog.tick(nowMs);
     if (this.#running || this.client.links === undefined || this.#stopped) return;
-    if (this.#parts.isRefusing()) return;
+    if (this.#deps.isRefusing()) return;
     for (const [id, dueMs] of this.#dueMs) {
       this.#takeWish(id);
       if (this.#backlog.wants(id)) this.soon(id);
-      if (nowMs < dueMs || this.#parts.connected(id) === undefined) continue;
-      if (!this.#parts.view.mayTakeFrom(id)) continue;
+      if (nowMs < dueMs || this.#deps.connected(id) === undefined) continue;
+      if (!this.#deps.view.mayTakeFrom(id)) continue;
       this.#dueMs.set(id, nowMs + EVERY_MS);
       this.#compare(id);
       return;
@@ -228,14 +227,14 @@ export class Repairs {
 
   /** A session waits for what a peer gave up telling this node. */
   #takeWish(id: string): void {
-    const { reach } = this.#parts;
+    const { reach } = this.#deps;
     const row = reach.rowOf(id);
     if (row !== undefined && !this.#moving && reach.takeWanted(row)) this.soon(id);
   }
 
   /** Compares, and notes from which generation at the peer on nothing is lacking here. */
   #compare(id: string): void {
-    const { reach, view } = this.#parts;
+    const { reach, view } = this.#deps;
     const row = reach.rowOf(id);
     if (row === undefined) return;
     this.#running = true;
@@ -257,7 +256,7 @@ export class Repairs {
 
   /** Whether a comparison has begun. */
   #begin(id: string, done: () => void): boolean {
-    const { view, clock, random } = this.#parts;
+    const { view, clock, random } = this.#deps;
     const { cluster = '', number = 0 } = view.configuration ?? {};
     const isShared = this.#sharedWith(id, cluster, number);
     if (isShared === undefined) return false;
@@ -266,7 +265,7 @@ export class Repairs {
     compareWith(
       {
         ...this.#repairParts(id),
-        maxSkewMs: this.#parts.reach.maxSkewMs,
+        maxSkewMs: this.#deps.reach.maxSkewMs,
         clock,
         random,
         cluster,
@@ -294,7 +293,7 @@ export class Repairs {
 
   /** Whether what a peer says still counts: it may have been passed over meanwhile. */
   #mayGoOn(id: string): boolean {
-    const { connected, view } = this.#parts;
+    const { connected, view } = this.#deps;
     return !this.#stopped && connected(id) !== undefined && view.mayTakeFrom(id);
   }
 
@@ -310,7 +309,7 @@ export class Repairs {
       itemBytes: figures.itemBytes + bytes,
       toldBytes: figures.toldBytes + toldBytes,
     };
-    const { clock, log } = this.#parts;
+    const { clock, log } = this.#deps;
     this.#last.set(id, { endedMs: clock.monotonicMs(), complete, slots, items: repaired });
     if (!complete && !this.#stopped) this.soon(id);
     // Else nobody would look for what was left before the next turn, ten minutes later.
@@ -321,7 +320,7 @@ export class Repairs {
 
   /** What this node and a peer both own; nothing when this is not the configuration known here. */
   #sharedWith(peer: string, cluster: string, number: number): Shared | undefined {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const { configuration, self } = view;
     if (configuration?.cluster !== cluster || configuration.number !== number) return undefined;
     // Owners to be are hauled to: who has the data already are those of the layout that is left.
@@ -333,16 +332,16 @@ export class Repairs {
     return (_, bytes, start, end) => isShared(partitionOf(leaving, partitioner, bytes, start, end));
   }
 
-  #repairParts(id: string): RepairParts {
-    const { timers, clock, askOwn } = this.#parts;
+  #repairParts(id: string): RepairDeps {
+    const { timers, clock, askOwn } = this.#deps;
     const askPeer: Ask = (request, settle) => this.ask(id, request, settle);
-    const askCleared: RepairParts['askCleared'] = (settle) => this.client.askCleared(id, settle);
+    const askCleared: RepairDeps['askCleared'] = (settle) => this.client.askCleared(id, settle);
     return { timers, askOwn, askPeer, askCleared, nowMs: () => clock.nowMs() };
   }
 
   /** Asks the store of a peer; settled once, later, with nothing if there is no connection. */
   ask(id: string, request: Uint8Array, settle: Settle): void {
-    const { timers, clock, forwarder, connected } = this.#parts;
+    const { timers, clock, forwarder, connected } = this.#deps;
     const [roads, member] = [forwarder(), connected(id)];
     if (roads === undefined || member === undefined) timers.soon(() => settle(undefined));
     else roads.ask(member, request, clock.monotonicMs() + QUESTION_MS, settle);
@@ -355,13 +354,13 @@ export class Repairs {
   haul(order: HaulOrder): void {
     const { source } = order;
     const goesOn = (): boolean =>
-      !this.#stopped && this.#parts.connected(source) !== undefined && order.goesOn();
+      !this.#stopped && this.#deps.connected(source) !== undefined && order.goesOn();
     haulFrom(this.#repairParts(source), { ...order, goesOn, anew: true });
   }
 
   /** Outdoes what this node has and who leads the key has not; never throws. */
   shed(order: ShedOrder): void {
-    const { timers, clock, askOwn, reach } = this.#parts;
+    const { timers, clock, askOwn, reach } = this.#deps;
     const isLacking = (id: string): boolean => reach.isPeerLacking(id);
     const askPeer = (id: string): Ask => this.#repairParts(id).askPeer;
     const goesOn = (): boolean => !this.#stopped && order.goesOn();

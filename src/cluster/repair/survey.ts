@@ -14,7 +14,7 @@ import type { Digests } from './digests.js';
 export type Shared = (slot: number, bytes: Uint8Array, start: number, end: number) => boolean;
 
 /** What a survey works with. */
-export interface SurveyParts {
+export interface SurveyDeps {
   readonly timers: Timers;
   readonly clock: Clock;
   readonly ask: Ask;
@@ -31,11 +31,11 @@ const PAUSE_MAX_MS = 20;
 type SharedVisitor = (slot: number, ...told: Parameters<Visitor>) => void;
 
 function goThrough(
-  parts: SurveyParts,
+  deps: SurveyDeps,
   visitor: SharedVisitor,
   done: (complete: boolean) => void,
 ): void {
-  const { timers, clock, ask, isShared, wanted } = parts;
+  const { timers, clock, ask, isShared, wanted } = deps;
   walk({
     timers,
     ask,
@@ -57,28 +57,28 @@ function goThrough(
 
 /** Adds all shared keys to digests; `done` is told whether it has seen them all. */
 export function surveyDigests(
-  parts: SurveyParts,
+  deps: SurveyDeps,
   digests: Digests,
   done: (complete: boolean) => void,
 ): void {
   const visitor: SharedVisitor = (slot, bytes, start, end, low, high, mark) =>
     digests.add(slot, bytes, start, end, low, high, mark);
-  goThrough(parts, visitor, done);
+  goThrough(deps, visitor, done);
 }
 
 /** The keys in some leaves with their versions; of more than `most` not all, but more than that. */
 export function surveyKeys(
-  parts: SurveyParts,
+  deps: SurveyDeps,
   { digests, leaves, most }: { digests: Digests; leaves: ReadonlySet<number>; most: number },
   done: (keys: readonly Listed[] | undefined) => void,
 ): void {
   const keys: Listed[] = [];
-  const wanted = (): boolean => keys.length <= most && parts.wanted();
+  const wanted = (): boolean => keys.length <= most && deps.wanted();
   const visitor: SharedVisitor = (slot, bytes, start, end, low, high, mark) => {
     if (keys.length > most || !leaves.has(digests.leafOf(slot, bytes, start, end))) return;
     keys.push({ key: bytes.slice(start, end), version: u64Of(low, high), mark });
   };
-  goThrough({ ...parts, wanted }, visitor, (complete) => {
+  goThrough({ ...deps, wanted }, visitor, (complete) => {
     done(complete || keys.length > most ? keys : undefined);
   });
 }

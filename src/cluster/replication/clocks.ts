@@ -10,13 +10,11 @@
 import type { Clock } from '../../base/clock.js';
 import type { Log } from '../../base/logger.js';
 import { firstVersionOf, VERSION_COUNTER_BITS } from '../../base/versionTime.js';
-import { answerMessage } from '../../protocol/answer.js';
+import { responseMessage } from '../../protocol/answer.js';
 import { u32At } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
 import { STATUS } from '../../protocol/status.js';
 import {
-  ANSWER_CURSOR,
-  ANSWER_VERSION,
   FIELD_BYTES,
   FLAG_VERSION,
   OP_CLEAR,
@@ -25,6 +23,8 @@ import {
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_OPCODE_AT,
+  RESPONSE_CURSOR,
+  RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 import type { DigestClient } from '../repair/digestClient.js';
 import type { Member } from '../topology/configuration.js';
@@ -33,7 +33,7 @@ import type { Reach } from './reach.js';
 import { Skew } from './skew.js';
 
 /** What clocks are watched with. */
-export interface ClocksParts {
+export interface ClocksDeps {
   readonly clock: Clock;
   readonly reach: Reach;
   readonly log: Log;
@@ -54,18 +54,18 @@ const UPPER_MS = 1024;
 
 /** The watch over this node's clock; see the top of this file. */
 export class Clocks {
-  readonly #parts: ClocksParts;
+  readonly #deps: ClocksDeps;
   readonly #skew = new Skew();
   #askMs = 0;
   #isOff = false;
 
-  constructor(parts: ClocksParts) {
-    this.#parts = parts;
+  constructor(deps: ClocksDeps) {
+    this.#deps = deps;
   }
 
   /** The lowest version that peers do not take yet. */
   get tooNew(): bigint {
-    const { clock, reach } = this.#parts;
+    const { clock, reach } = this.#deps;
     return firstAfter(clock.nowMs() + reach.maxSkewMs);
   }
 
@@ -74,7 +74,7 @@ export class Clocks {
    * connected, and those that only live.
    */
   tick(peers: Iterable<Member>, others: Iterable<Member>): void {
-    const monotonicMs = this.#parts.clock.monotonicMs();
+    const monotonicMs = this.#deps.clock.monotonicMs();
     this.#judge(monotonicMs);
     if (monotonicMs < this.#askMs) return;
     this.#askMs = monotonicMs + EVERY_MS;
@@ -82,12 +82,12 @@ export class Clocks {
     this.#skew.keep(new Set(members.map(({ id }) => id)));
     for (const member of members) this.ask(member);
     for (const { id } of others) {
-      this.#parts.askDoubts(id, (doubts) => this.#note(id, doubts));
+      this.#deps.askDoubts(id, (doubts) => this.#note(id, doubts));
     }
   }
 
   #judge(monotonicMs: number): void {
-    const { clock, reach, log, onRight } = this.#parts;
+    const { clock, reach, log, onRight } = this.#deps;
     const nowMs = clock.nowMs();
     const skewMs = Math.round(this.#skew.ofMs(nowMs, monotonicMs));
     reach.setRightTime(nowMs - skewMs, monotonicMs);
@@ -102,34 +102,34 @@ export class Clocks {
   }
 
   #note(id: string, doubts: number | undefined): void {
-    const row = this.#parts.reach.rowOf(id);
+    const row = this.#deps.reach.rowOf(id);
     if (row !== undefined && doubts !== undefined) {
-      this.#parts.reach.setPeerDoubts(row, doubts);
+      this.#deps.reach.setPeerDoubts(row, doubts);
     }
   }
 
   /** Asks a peer for its time, and whether it is behind. */
   ask(member: Member): void {
-    const { clock, forwarder } = this.#parts;
+    const { clock, forwarder } = this.#deps;
     const question = requestFrame({ id: 0, opcode: OP_CLOCK });
     const askedMs = clock.monotonicMs();
-    forwarder()?.ask(member, question, askedMs + LATE_MS, (answer) => {
-      const theirMs = answer?.status === STATUS.OK ? answer.version() : undefined;
+    forwarder()?.ask(member, question, askedMs + LATE_MS, (response) => {
+      const theirMs = response?.status === STATUS.OK ? response.version() : undefined;
       if (theirMs === undefined) return;
-      this.#note(member.id, Number(answer?.cursor() ?? 0n));
+      this.#note(member.id, Number(response?.cursor() ?? 0n));
       this.#skew.note(member.id, Number(theirMs), askedMs, clock.monotonicMs());
     });
   }
 }
 
 /** What this node's clock shows, and the bits of its doubts, as the answer to another node. */
-export function clockAnswer(id: number, nowMs: number, doubts: number): Uint8Array {
+export function clockResponse(id: number, nowMs: number, doubts: number): Uint8Array {
   const version = BigInt(Math.floor(nowMs));
-  return answerMessage({
+  return responseMessage({
     id,
     opcode: OP_CLOCK,
     status: STATUS.OK,
-    flags: ANSWER_VERSION | ANSWER_CURSOR,
+    flags: RESPONSE_VERSION | RESPONSE_CURSOR,
     version,
     cursor: BigInt(doubts),
   });

@@ -18,7 +18,7 @@ import type { Reach } from './reach.js';
 import type { Sender } from './sender.js';
 
 /** What a distributor works with. */
-export interface DistributorParts {
+export interface DistributorDeps {
   /** The feeds, lane by lane, and within a lane arena by arena. */
   readonly feeds: readonly FeedReader[];
   readonly view: ClusterView;
@@ -37,7 +37,7 @@ const BEHIND_MAX_BYTES = 2 ** 30;
 
 /** See the top of this file. */
 export class Distributor {
-  readonly #parts: DistributorParts;
+  readonly #deps: DistributorDeps;
   /** The senders for each partition; made when first asked for. */
   readonly #routes = new Array<readonly Sender[] | undefined>(SLOTS);
   /** The few that differ, by the ids of their owners: these stay in the processor's cache. */
@@ -53,8 +53,8 @@ export class Distributor {
   #cleared = 0n;
   #cluster: string | undefined;
 
-  constructor(parts: DistributorParts) {
-    this.#parts = parts;
+  constructor(deps: DistributorDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -67,14 +67,14 @@ export class Distributor {
 
   /** There are peers from now on, or other ones: what was before is none of their business. */
   begin(): void {
-    for (const feed of this.#parts.feeds) feed.skip();
+    for (const feed of this.#deps.feeds) feed.skip();
     this.#cleared = 0n;
-    this.#cluster = this.#parts.view.configuration?.cluster;
+    this.#cluster = this.#deps.view.configuration?.cluster;
   }
 
   /** The configuration or the senders have changed. */
   forget(): void {
-    if (this.#parts.view.configuration?.cluster !== this.#cluster) this.begin();
+    if (this.#deps.view.configuration?.cluster !== this.#cluster) this.begin();
     this.#routes.fill(undefined);
     this.#distinct.clear();
     this.#awaited.clear();
@@ -82,13 +82,13 @@ export class Distributor {
 
   /** Carries on what has been published; true when some of it was left for the next turn. */
   pump(): boolean {
-    const { feeds } = this.#parts;
+    const { feeds } = this.#deps;
     this.#turn ??= {
-      number: this.#parts.reach.beginTurn(),
+      number: this.#deps.reach.beginTurn(),
       heads: feeds.map(({ head }) => head),
     };
     let more = false;
-    for (const [source, feed] of this.#parts.feeds.entries()) {
+    for (const [source, feed] of this.#deps.feeds.entries()) {
       if (this.#drain(source, feed)) more = true;
     }
     const { number, heads } = this.#turn;
@@ -96,8 +96,8 @@ export class Distributor {
       this.#over = number;
       this.#turn = undefined;
     }
-    const nowMs = this.#parts.clock.monotonicMs();
-    for (const [id, sender] of this.#parts.senders()) {
+    const nowMs = this.#deps.clock.monotonicMs();
+    for (const [id, sender] of this.#deps.senders()) {
       this.#await(id, sender);
       if (sender.idle) this.#settle(id);
       sender.flush();
@@ -108,7 +108,7 @@ export class Distributor {
 
   /** Notes which turn a peer has attained, once it has applied what was put for it so far. */
   #await(id: string, sender: Sender): void {
-    const { reach } = this.#parts;
+    const { reach } = this.#deps;
     const row = reach.rowOf(id);
     const turn = this.#over;
     if (row === undefined || reach.attained(row) >= turn) return;
@@ -123,7 +123,7 @@ export class Distributor {
   }
 
   #drain(source: number, feed: FeedReader): boolean {
-    const { clock, view } = this.#parts;
+    const { clock, view } = this.#deps;
     const nowMs = clock.nowMs();
     let bytes = 0;
     let isWithheld = false;
@@ -146,7 +146,7 @@ export class Distributor {
 
   #carry(feed: FeedReader, nowMs: number): void {
     if (feed.kind === 'clear') {
-      for (const [, sender] of this.#parts.senders()) sender.put(feed, nowMs);
+      for (const [, sender] of this.#deps.senders()) sender.put(feed, nowMs);
       return;
     }
     for (const sender of this.#routeOf(feed)) sender.put(feed, nowMs);
@@ -154,7 +154,7 @@ export class Distributor {
 
   /** Somebody may count on peers for a change that they are not told: their positions say less. */
   #giveUp(): void {
-    const { reach, senders } = this.#parts;
+    const { reach, senders } = this.#deps;
     for (const [id] of senders()) {
       const row = reach.rowOf(id);
       if (row !== undefined) reach.giveUp(row);
@@ -162,7 +162,7 @@ export class Distributor {
   }
 
   #routeOf(feed: FeedReader): readonly Sender[] {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const isHash = view.configuration?.partitioner === 'hash';
     if (!isHash || view.leaving !== undefined) return this.#sendersFor(view.groupsOf(feed.key()));
     const slot = slotOf(feed.memory, feed.keyAt, feed.valueAt);
@@ -177,14 +177,14 @@ export class Distributor {
   #sendersFor(groups: readonly (readonly { readonly id: string }[])[]): readonly Sender[] {
     const ids = [...new Set(groups.flatMap((group) => group.map(({ id }) => id)))];
     const name = ids.join();
-    const route = this.#distinct.get(name) ?? ids.flatMap((id) => this.#parts.senderOf(id) ?? []);
+    const route = this.#distinct.get(name) ?? ids.flatMap((id) => this.#deps.senderOf(id) ?? []);
     this.#distinct.set(name, route);
     return route;
   }
 
   /** Has each peer's account brought up to date once it has what was read so far. */
   #note(source: number, position: number): void {
-    const { reach, senders } = this.#parts;
+    const { reach, senders } = this.#deps;
     for (const [id, sender] of senders()) {
       const row = reach.rowOf(id);
       if (row === undefined) continue;
@@ -201,7 +201,7 @@ export class Distributor {
    * may count on positions for what was changed until now: it is another generation.
    */
   #leap(row: number, sender: Sender): void {
-    const { reach, feeds } = this.#parts;
+    const { reach, feeds } = this.#deps;
     reach.giveUp(row);
     this.#leaps.set(sender, reach.generation(row));
     for (const [source, { position }] of feeds.entries()) reach.advance(row, source, position);
@@ -212,7 +212,7 @@ export class Distributor {
    * told so of a feed may have been given up, too, and perhaps that feed has nothing more to tell.
    */
   #settle(id: string): void {
-    const { reach, feeds } = this.#parts;
+    const { reach, feeds } = this.#deps;
     const row = reach.rowOf(id);
     if (row === undefined) return;
     for (const [source, { position }] of feeds.entries()) {

@@ -24,7 +24,7 @@ export interface Led {
 }
 
 /** What this works with. */
-export interface LeadershipParts {
+export interface LeadershipDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   readonly hints: Hints;
@@ -45,16 +45,16 @@ interface Passage {
 
 /** One node's; see the top of this file. */
 export class Leadership {
-  readonly #parts: LeadershipParts;
+  readonly #deps: LeadershipDeps;
   readonly #passages = new Map<string, Passage>();
 
-  constructor(parts: LeadershipParts) {
-    this.#parts = parts;
+  constructor(deps: LeadershipDeps) {
+    this.#deps = deps;
   }
 
   /** What stands in front of a frame that was begun under a configuration's number. */
   fence(id: number, number: number): FrontFence {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const { epoch = 0 } = view.configuration ?? {};
     const bytes = encodeFence(id, view.self, view.isLed ? epoch : number);
     return { bytes, isAnswered: view.isLed };
@@ -62,7 +62,7 @@ export class Leadership {
 
   /** Another configuration holds. */
   turn(): void {
-    const { view, peers, hints, reach } = this.#parts;
+    const { view, peers, hints, reach } = this.#deps;
     if (!view.isDeposed) return;
     for (const [id, { sender, delivery, row }] of peers) {
       sender.discard();
@@ -84,7 +84,7 @@ export class Leadership {
    * is not waited for: that might take as long as a clock was wrong.
    */
   hasDelivered(id: string, number: number): boolean {
-    const { view, peers, hints } = this.#parts;
+    const { view, peers, hints } = this.#deps;
     const peer = peers.get(id);
     const known = view.configuration?.number ?? 0;
     if (peer === undefined || known < number) return false;
@@ -96,13 +96,13 @@ export class Leadership {
   #passageOf(id: string, number: number): Passage {
     const known = this.#passages.get(id);
     if (known?.number === number) return known;
-    const passage = { number, end: this.#parts.clocks.tooNew, done: undefined };
+    const passage = { number, end: this.#deps.clocks.tooNew, done: undefined };
     this.#passages.set(id, passage);
     return passage;
   }
 
   #begin(passage: Passage, { sender }: Led): void {
-    while (this.#parts.pump());
+    while (this.#deps.pump());
     passage.done = false;
     sender.whenApplied(() => {
       passage.done = true;

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.js';
 import type { Log } from '../../base/logger.js';
 import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import type { Repairs } from '../repair/repairs.js';
 import type { Member } from '../topology/configuration.js';
 import type { ClusterView } from '../topology/view.js';
@@ -17,7 +17,7 @@ import type { Reach } from './reach.js';
 import { Sender } from './sender.js';
 
 /** What each peer is seen to with. */
-export interface PeerParts {
+export interface PeerDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   /** What this node proves itself with. */
@@ -52,7 +52,7 @@ export class Peer {
   readonly row: number;
   readonly sender: Sender;
   readonly delivery: HintDelivery;
-  readonly #parts: PeerParts;
+  readonly #deps: PeerDeps;
   readonly #link: Link;
   /** When it answered last, or had nothing to answer. */
   #heardMs: number;
@@ -60,9 +60,9 @@ export class Peer {
   #upMs: number;
   #stopped = false;
 
-  constructor(parts: PeerParts, member: Member, row: number) {
-    const { clock, keeper, clocks, repairs } = parts;
-    this.#parts = parts;
+  constructor(deps: PeerDeps, member: Member, row: number) {
+    const { clock, keeper, clocks, repairs } = deps;
+    this.#deps = deps;
     this.member = member;
     this.row = row;
     this.#heardMs = clock.monotonicMs();
@@ -80,7 +80,7 @@ export class Peer {
   }
 
   #makeSender(): Sender {
-    const { reach, log, leadership, known, limits = LIMITS } = this.#parts;
+    const { reach, log, leadership, known, limits = LIMITS } = this.#deps;
     const { row } = this;
     return new Sender({
       limits,
@@ -97,7 +97,7 @@ export class Peer {
   }
 
   #makeLink(): Link {
-    const { reach, pass, timers, random, view, log, makeLink = overWebSocket } = this.#parts;
+    const { reach, pass, timers, random, view, log, makeLink = overWebSocket } = this.#deps;
     const { id, host, port } = this.member;
     return makeLink({
       host,
@@ -117,37 +117,37 @@ export class Peer {
         this.sender.connect(send, maxFrameBytes);
         reach.setConnected(this.row, true);
         // Either of the two may have been away, or have lost its memory.
-        this.#parts.repairs.soon(id);
-        this.#parts.clocks.ask(this.member);
+        this.#deps.repairs.soon(id);
+        this.#deps.clocks.ask(this.member);
       },
       onDown: () => {
         this.sender.disconnect();
         reach.setConnected(this.row, false);
       },
-      onAnswers: (answers) => this.#answered(answers),
+      onResponses: (responses) => this.#answered(responses),
     });
   }
 
   #meet(run: string | undefined): void {
-    const { reach } = this.#parts;
+    const { reach } = this.#deps;
     if (run === undefined) return;
     // What another run had applied may be lost.
     if (run !== reach.runOf(this.row)) this.delivery.restart();
     reach.meet(this.row, run);
   }
 
-  #answered(answers: AnswerReader): void {
+  #answered(responses: ResponseReader): void {
     if (this.#stopped) return;
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     this.#heardMs = nowMs;
-    while (answers.next()) {
-      this.sender.answered(answers.id, answers.status, nowMs, answers.version());
+    while (responses.next()) {
+      this.sender.answered(responses.id, responses.status, nowMs, responses.version());
     }
   }
 
   /** The peer's clock is behind what a frame has from a version on: that is tried again later. */
   #putOff(frame: Uint8Array, tooNew: bigint): void {
-    const { clock, reach, keeper } = this.#parts;
+    const { clock, reach, keeper } = this.#deps;
     const nowMs = clock.monotonicMs();
     reach.giveUp(this.row);
     keeper.keep(this.member.id, [frame], nowMs, tooNew);
@@ -156,7 +156,7 @@ export class Peer {
 
   /** Keeps changes that were given up as hints. */
   #keep(frames: readonly Uint8Array[]): void {
-    const { clock, reach, keeper, leadership } = this.#parts;
+    const { clock, reach, keeper, leadership } = this.#deps;
     const { id } = this.member;
     this.delivery.restart();
     reach.giveUp(this.row);
@@ -179,7 +179,7 @@ export class Peer {
     const { sender, up } = this;
     if (up) this.#upMs = nowMs;
     // What outlives this run must not wait in memory alone.
-    else if (this.#parts.keeper.isKept && nowMs - this.#upMs > AWAY_MS) sender.giveUp();
+    else if (this.#deps.keeper.isKept && nowMs - this.#upMs > AWAY_MS) sender.giveUp();
     if (sender.idle || !up) this.#heardMs = nowMs;
     else if (nowMs - this.#heardMs > SILENT_MS) this.#link.drop();
   }

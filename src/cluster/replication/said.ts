@@ -1,5 +1,5 @@
 /** What a node says of a key when another one asks, and how somebody gets it, or lets go. */
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import { requestFrame } from '../../protocol/request.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -45,18 +45,18 @@ export function countedQuestion(
 }
 
 /** What an answer to that says; nothing when it says nothing of the key. */
-export function saidBy(id: string, answer: AnswerReader): Said | undefined {
-  const found = answer.status === STATUS.OK;
-  if (!found && answer.status !== STATUS.NOT_FOUND) return undefined;
-  const version = answer.version();
+export function saidBy(id: string, response: ResponseReader): Said | undefined {
+  const found = response.status === STATUS.OK;
+  if (!found && response.status !== STATUS.NOT_FOUND) return undefined;
+  const version = response.version();
   return {
     id,
     version,
     tombstone: !found && version !== undefined,
-    forgotten: answer.cursor() ?? 0n,
-    encoding: answer.encoding,
-    ttlMs: answer.ttlMs(),
-    value: answer.bytes.slice(answer.bodyAt, answer.bodyEnd),
+    forgotten: response.cursor() ?? 0n,
+    encoding: response.encoding,
+    ttlMs: response.ttlMs(),
+    value: response.bytes.slice(response.bodyAt, response.bodyEnd),
   };
 }
 
@@ -76,8 +76,8 @@ export function repairOf(key: Uint8Array, said: Said, nowMs: number): Uint8Array
 }
 
 /** Whether who was told that has it now, or has something newer. */
-export function isMerged(answer: AnswerReader | undefined): boolean {
-  return answer?.status === STATUS.OK || answer?.status === STATUS.EXISTS;
+export function isMerged(response: ResponseReader | undefined): boolean {
+  return response?.status === STATUS.OK || response?.status === STATUS.EXISTS;
 }
 
 /** What makes a node let go of a version of a key without saying that it was deleted. */

@@ -19,7 +19,7 @@ import { type FeedRecord, renumber, writeChange } from './change.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
 
 /** What a sender needs from outside. */
-export interface SenderParts {
+export interface SenderDeps {
   readonly limits: OutboxLimits;
   /** Frames that the peer will not get from here any more. */
   readonly givenUp: (frames: readonly Uint8Array[]) => void;
@@ -88,7 +88,7 @@ const idOf = (frame: number): number => frame >>> 0;
 
 /** Sends changes to one peer; see the top of this file. */
 export class Sender {
-  readonly #parts: SenderParts;
+  readonly #deps: SenderDeps;
   readonly #outbox: Outbox;
   readonly #open = new FrameWriter(2 * FRAME_BYTES);
   #openCount = 0;
@@ -102,9 +102,9 @@ export class Sender {
   #send: ((frame: Uint8Array) => void) | undefined;
   #maxFrameBytes = Number.POSITIVE_INFINITY;
 
-  constructor(parts: SenderParts) {
-    this.#parts = parts;
-    this.#outbox = new Outbox(parts.limits);
+  constructor(deps: SenderDeps) {
+    this.#deps = deps;
+    this.#outbox = new Outbox(deps.limits);
   }
 
   /** Whether the peer has applied everything. */
@@ -159,11 +159,11 @@ export class Sender {
   #part(bytes: number): void {
     if (bytes >= FRAME_BYTES) this.#seal();
     // A frame that stays open must not take changes under a configuration that is over.
-    else if (!this.connected && this.#openNumber !== (this.#parts.number?.() ?? 0)) this.#seal();
+    else if (!this.connected && this.#openNumber !== (this.#deps.number?.() ?? 0)) this.#seal();
   }
 
   #added(): void {
-    if (this.#openCount++ === 0) this.#openNumber = this.#parts.number?.() ?? 0;
+    if (this.#openCount++ === 0) this.#openNumber = this.#deps.number?.() ?? 0;
     if (this.#open.at >= FRAME_BYTES) this.#seal();
   }
 
@@ -187,7 +187,7 @@ export class Sender {
     }
     const kept = this.#marks.findIndex(({ frame }) => frame >= base);
     this.#marks.splice(0, kept < 0 ? this.#marks.length : kept);
-    this.#parts.givenUp(givenUp);
+    this.#deps.givenUp(givenUp);
   }
 
   /**
@@ -251,11 +251,11 @@ export class Sender {
   #transmit(frame: number, bytes: Uint8Array, send: (frame: Uint8Array) => void): void {
     const held = this.#held.get(frame);
     if (held === undefined || held.isDone) return;
-    const fence = this.#parts.fence?.(idOf(frame), held.number);
+    const fence = this.#deps.fence?.(idOf(frame), held.number);
     if (bytes.length + (fence?.bytes.length ?? 0) > this.#maxFrameBytes) {
       // The peer would end the connection for it, each time anew.
       held.isDone = true;
-      this.#parts.refused(STATUS.TOO_LARGE);
+      this.#deps.refused(STATUS.TOO_LARGE);
       return;
     }
     held.left = held.count + (fence?.isAnswered === true ? 1 : 0);
@@ -300,18 +300,18 @@ export class Sender {
     const held = this.#held.get(frame);
     if (held === undefined || held.left === 0) return;
     if (status === STATUS.VERSION_MISMATCH) {
-      this.#parts.outdated?.();
+      this.#deps.outdated?.();
       return;
     }
     const pauseMs = PASSING.get(status);
     if (status === STATUS.AHEAD) held.tooNew = version < held.tooNew ? version : held.tooNew;
     else if (pauseMs !== undefined) held.pauseMs = Math.max(held.pauseMs, pauseMs);
-    else if (status >= FIRST_ERROR) this.#parts.refused(status);
+    else if (status >= FIRST_ERROR) this.#deps.refused(status);
     if (--held.left > 0) return;
     if (held.pauseMs > 0) this.#again.set(frame, nowMs + held.pauseMs);
     else {
       // It must not hold up what comes behind it, so it is kept elsewhere.
-      if (held.tooNew < NEVER) this.#parts.ahead(this.#outbox.at(frame), held.tooNew);
+      if (held.tooNew < NEVER) this.#deps.ahead(this.#outbox.at(frame), held.tooNew);
       held.isDone = true;
       this.#acknowledge();
     }

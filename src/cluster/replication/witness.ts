@@ -10,20 +10,20 @@
  */
 
 import type { Settle } from '../../pipeline/localClient.js';
-import type { Answer } from '../../protocol/answer.js';
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import type { Response } from '../../protocol/answer.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import { requestFrame } from '../../protocol/request.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { type Mark, readToken, SessionToken } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
 import {
-  ANSWER_CURSOR,
-  ANSWER_HAS_VALUE,
-  ANSWER_VERSION,
   FLAG_CURSOR,
   FLAG_VERSION,
   MAX_DEADLINE_MS,
   OP_WITNESS,
+  RESPONSE_CURSOR,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 
 /** Who asks, and for what. */
@@ -80,12 +80,12 @@ export function readQuestion(reader: RequestReader, frame: Uint8Array): Question
 }
 
 /** The answer to a request. */
-export function witnessAnswer(id: number, { generation, attained, now }: Testimony): Answer {
+export function witnessResponse(id: number, { generation, attained, now }: Testimony): Response {
   return {
     id,
     opcode: OP_WITNESS,
     status: STATUS.OK,
-    flags: ANSWER_VERSION | ANSWER_CURSOR | ANSWER_HAS_VALUE,
+    flags: RESPONSE_VERSION | RESPONSE_CURSOR | RESPONSE_HAS_VALUE,
     version: BigInt(generation),
     cursor: BigInt(attained),
     body: tokenOf(now),
@@ -93,11 +93,11 @@ export function witnessAnswer(id: number, { generation, attained, now }: Testimo
 }
 
 /** What an answer says; nothing when it says nothing. */
-export function readTestimony(answer: AnswerReader): Testimony | undefined {
-  const [version, cursor] = [answer.version(), answer.cursor()];
-  if (answer.status !== STATUS.OK || version === undefined || cursor === undefined)
+export function readTestimony(response: ResponseReader): Testimony | undefined {
+  const [version, cursor] = [response.version(), response.cursor()];
+  if (response.status !== STATUS.OK || version === undefined || cursor === undefined)
     return undefined;
-  const [now] = readToken(answer.body())?.marks ?? [];
+  const [now] = readToken(response.body())?.marks ?? [];
   return now && { generation: Number(version), attained: Number(cursor), now };
 }
 
@@ -108,7 +108,7 @@ export function askGeneration(
   ask: (request: Uint8Array, settle: Settle) => void,
   done: (generation: number | undefined) => void,
 ): void {
-  ask(witnessRequest(question, deadlineMs), (answer) =>
-    done(answer && readTestimony(answer)?.generation),
+  ask(witnessRequest(question, deadlineMs), (response) =>
+    done(response && readTestimony(response)?.generation),
   );
 }

@@ -67,8 +67,8 @@ export class Calls {
   ask(to: string, name: CallName, question: unknown): Promise<unknown> {
     const body = encode({ name, question });
     return new Promise((resolve) => {
-      this.#links.request(to, LINK_TOPICS.nodes, body, PATIENCE_MS, (answer) => {
-        resolve(answer === undefined ? undefined : decode(answer));
+      this.#links.request(to, LINK_TOPICS.nodes, body, PATIENCE_MS, (response) => {
+        resolve(response === undefined ? undefined : decode(response));
       });
     });
   }

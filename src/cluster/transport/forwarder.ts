@@ -9,8 +9,8 @@ import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Settle } from '../../pipeline/localClient.js';
-import { answerMessage } from '../../protocol/answer.js';
-import { AnswerReader } from '../../protocol/answerReader.js';
+import { responseMessage } from '../../protocol/answer.js';
+import { ResponseReader } from '../../protocol/answerReader.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { ID_AT, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
@@ -19,7 +19,7 @@ import { type Link, type LinkMaker, overWebSocket } from './peerLink.js';
 import type { PeerPass } from './secret.js';
 
 /** What a forwarder works with. */
-export interface ForwarderParts {
+export interface ForwarderDeps {
   readonly self: () => string;
   /** What this node proves itself with. */
   readonly pass: PeerPass;
@@ -63,13 +63,13 @@ const UNSENT_MAX = 64 * 1024 * 1024;
 export class Forwarder {
   /** Told in which run a member is that is connected, before anything that it answers. */
   onRun: (id: string, run: string) => void = () => {};
-  readonly #parts: ForwarderParts;
+  readonly #deps: ForwarderDeps;
   readonly #roads = new Map<string, Road>();
   #timer: Timer | undefined;
   #scheduled = false;
 
-  constructor(parts: ForwarderParts) {
-    this.#parts = parts;
+  constructor(deps: ForwarderDeps) {
+    this.#deps = deps;
   }
 
   /** Whether nobody waits for an answer. */
@@ -91,7 +91,7 @@ export class Forwarder {
     const heldBytes = road.waitingBytes + frame.at;
     const refusal = refusalOf(road, request);
     if (refusal !== undefined || (heldBytes > 0 && heldBytes + request.length > WAITING_MAX)) {
-      this.#parts.timers.soon(() => settle(refusal));
+      this.#deps.timers.soon(() => settle(refusal));
       return;
     }
     const { at } = frame;
@@ -101,7 +101,7 @@ export class Forwarder {
     frame.view.setUint32(at + ID_AT, id, true);
     road.asked.set(id, { settle, untilMs });
     this.#schedule();
-    this.#timer ??= this.#parts.timers.every(LOOK_MS, () => this.#look());
+    this.#timer ??= this.#deps.timers.every(LOOK_MS, () => this.#look());
   }
 
   #roadTo(member: Member): Road {
@@ -111,7 +111,7 @@ export class Forwarder {
       return known;
     }
     if (known !== undefined) this.#end(known);
-    const { self, pass, timers, random, makeLink = overWebSocket } = this.#parts;
+    const { self, pass, timers, random, makeLink = overWebSocket } = this.#deps;
     const road: Road = {
       member,
       link: makeLink({
@@ -129,7 +129,7 @@ export class Forwarder {
           this.#flush(road);
         },
         onDown: () => this.#lost(road),
-        onAnswers: (answers) => this.#answered(road, answers),
+        onResponses: (responses) => this.#answered(road, responses),
       }),
       frame: new FrameWriter(),
       waiting: [],
@@ -147,7 +147,7 @@ export class Forwarder {
   #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    this.#parts.timers.soon(() => {
+    this.#deps.timers.soon(() => {
       this.#scheduled = false;
       for (const road of this.#roads.values()) this.#flush(road);
     });
@@ -177,11 +177,11 @@ export class Forwarder {
     road.waitingBytes = 0;
   }
 
-  #answered({ asked }: Road, answers: AnswerReader): void {
-    while (answers.next()) {
-      const one = asked.get(answers.id);
-      asked.delete(answers.id);
-      one?.settle(answers);
+  #answered({ asked }: Road, responses: ResponseReader): void {
+    while (responses.next()) {
+      const one = asked.get(responses.id);
+      asked.delete(responses.id);
+      one?.settle(responses);
     }
   }
 
@@ -197,11 +197,11 @@ export class Forwarder {
   /** Who waits is told: a link that is between two attempts to connect says nothing any more. */
   #end(road: Road): void {
     road.link.stop();
-    this.#parts.timers.soon(() => this.#lost(road));
+    this.#deps.timers.soon(() => this.#lost(road));
   }
 
   #look(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     for (const { asked } of this.#roads.values()) {
       for (const [id, { settle, untilMs }] of asked) {
         if (nowMs < untilMs) continue;
@@ -231,15 +231,15 @@ export class Forwarder {
 }
 
 /** The answer to a request that is not sent: the other side would hang up, or is far behind. */
-function refusalOf({ maxFrameBytes, link }: Road, request: Uint8Array): AnswerReader | undefined {
-  if (request.length > maxFrameBytes) return answerTo(request, STATUS.TOO_LARGE);
-  return (link.unsentBytes ?? 0) > UNSENT_MAX ? answerTo(request, STATUS.BUSY) : undefined;
+function refusalOf({ maxFrameBytes, link }: Road, request: Uint8Array): ResponseReader | undefined {
+  if (request.length > maxFrameBytes) return responseTo(request, STATUS.TOO_LARGE);
+  return (link.unsentBytes ?? 0) > UNSENT_MAX ? responseTo(request, STATUS.BUSY) : undefined;
 }
 
-function answerTo(request: Uint8Array, status: number): AnswerReader {
+function responseTo(request: Uint8Array, status: number): ResponseReader {
   const opcode = request[REQUEST_OPCODE_AT] ?? 0;
-  const reader = new AnswerReader();
-  reader.reset(answerMessage({ id: 0, opcode, status }));
+  const reader = new ResponseReader();
+  reader.reset(responseMessage({ id: 0, opcode, status }));
   reader.next();
   return reader;
 }

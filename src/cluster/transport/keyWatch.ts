@@ -8,7 +8,7 @@ import { readSecretFile } from '../../config/readFile.js';
 const EVERY_MS = 2_000;
 
 /** What a file of keys is watched with. */
-export interface KeyWatchParts {
+export interface KeyWatchDeps {
   readonly log: Pick<Log, 'info' | 'warn'>;
   readonly timers: Timers;
   readonly changed: (keys: readonly Uint8Array[]) => void;
@@ -23,7 +23,7 @@ function read(file: string): { readonly text?: string; readonly problem?: string
 }
 
 /** Reads a file of cluster keys again and again, so that a key is changed without a restart. */
-export function watchKeys(file: string, { log, timers, changed }: KeyWatchParts): Timer {
+export function watchKeys(file: string, { log, timers, changed }: KeyWatchDeps): Timer {
   let last = read(file);
   const look = (): void => {
     const now = read(file);

@@ -23,7 +23,7 @@ export interface LinkKey {
 /** The keys of one connection, for each direction. */
 export interface WayKeys {
   readonly asks: Uint8Array;
-  readonly answers: Uint8Array;
+  readonly responses: Uint8Array;
 }
 
 function derive(key: Uint8Array, salt: Uint8Array, info: string, bytes: number): Uint8Array {
@@ -85,6 +85,6 @@ export class LinkKeys {
     const salt = Buffer.concat([asking, answering]);
     const way = (name: string): Uint8Array =>
       derive(key, salt, `orlop peer link 1 ${name} ${this.cluster}`, KEY_BYTES);
-    return { asks: way('asks'), answers: way('answers') };
+    return { asks: way('asks'), responses: way('answers') };
   }
 }

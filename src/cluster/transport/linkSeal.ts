@@ -39,7 +39,7 @@ import {
 export const NO_FRAME = new Uint8Array();
 
 /** What a seal works with. */
-export interface SealParts {
+export interface SealDeps {
   readonly keys: LinkKeys;
   readonly random: Random;
   /** Sends a message as it is. */
@@ -48,7 +48,7 @@ export interface SealParts {
 
 /** The seal of whoever connects; see the top of this file. */
 export class OpenerSeal {
-  readonly #parts: SealParts;
+  readonly #deps: SealDeps;
   readonly #sealed: () => void;
   #asked: { readonly key: LinkKey; readonly nonce: Uint8Array } | undefined;
   #key: LinkKey | undefined;
@@ -56,14 +56,14 @@ export class OpenerSeal {
   #in: Unsealer | undefined;
 
   /** `sealed` is called once, when frames can be sealed. */
-  constructor(parts: SealParts, sealed: () => void) {
-    this.#parts = parts;
+  constructor(deps: SealDeps, sealed: () => void) {
+    this.#deps = deps;
     this.#sealed = sealed;
   }
 
   /** Asks for keys. */
   open(): void {
-    const { keys, random, tell } = this.#parts;
+    const { keys, random, tell } = this.#deps;
     const [key, nonce] = [keys.first, random.bytes(NONCE_BYTES)];
     this.#asked = { key, nonce };
     const opening = encodeOpening({ keyId: key.id, nonce });
@@ -73,13 +73,13 @@ export class OpenerSeal {
   /** Whether what it is sealed with is a key of the cluster still. */
   get current(): boolean {
     const key = this.#key ?? this.#asked?.key;
-    return key !== undefined && this.#parts.keys.find(key.id) !== undefined;
+    return key !== undefined && this.#deps.keys.find(key.id) !== undefined;
   }
 
   /** Changes over to the first key, if that is another one; at once, or when it can. */
   renew(): void {
     if (this.#key === undefined || this.#asked !== undefined) return;
-    if (!Buffer.from(this.#key.id).equals(this.#parts.keys.first.id)) this.open();
+    if (!Buffer.from(this.#key.id).equals(this.#deps.keys.first.id)) this.open();
   }
 
   /** A frame as a message. Throws before keys are agreed on. */
@@ -97,14 +97,14 @@ export class OpenerSeal {
   }
 
   #replied(bytes: Uint8Array): boolean {
-    const { keys, tell } = this.#parts;
+    const { keys, tell } = this.#deps;
     const [asked, nonce] = [this.#asked, readReply(bytes)];
     if (asked === undefined || nonce === undefined) return false;
     const ways = keys.waysOf(asked.key, asked.nonce, nonce);
     const before = this.#out;
     if (before !== undefined) tell(before.seal(encodeTurn()));
     this.#out = new Sealer(ways.asks);
-    this.#in = new Unsealer(ways.answers);
+    this.#in = new Unsealer(ways.responses);
     this.#key = asked.key;
     this.#asked = undefined;
     if (!this.current) return false;
@@ -116,26 +116,26 @@ export class OpenerSeal {
 
 /** The seal of who listens; see the top of this file. */
 export class ListenerSeal {
-  readonly #parts: SealParts;
+  readonly #deps: SealDeps;
   #key: LinkKey | undefined;
   #out: Sealer | undefined;
   #in: Unsealer | undefined;
   /** What opens messages from the turn on. */
   #next: Unsealer | undefined;
 
-  constructor(parts: SealParts) {
-    this.#parts = parts;
+  constructor(deps: SealDeps) {
+    this.#deps = deps;
   }
 
   /** Whether what it is sealed with is a key of the cluster still. */
   get current(): boolean {
-    return this.#key !== undefined && this.#parts.keys.find(this.#key.id) !== undefined;
+    return this.#key !== undefined && this.#deps.keys.find(this.#key.id) !== undefined;
   }
 
   /** A message of answers, sealed. Throws before there was an opening. */
-  seal(answers: Uint8Array): Uint8Array {
+  seal(responses: Uint8Array): Uint8Array {
     if (this.#out === undefined) throw new Error('a conversation was used before it was sealed');
-    return this.#out.seal(answers);
+    return this.#out.seal(responses);
   }
 
   /** The frame in a message, or `NO_FRAME`; nothing when the conversation has to end. */
@@ -154,7 +154,7 @@ export class ListenerSeal {
   }
 
   #opened(bytes: Uint8Array): boolean {
-    const { keys, random, tell } = this.#parts;
+    const { keys, random, tell } = this.#deps;
     const opening = this.#next === undefined ? readOpening(bytes) : undefined;
     const key = opening && keys.find(opening.keyId);
     if (opening === undefined || key === undefined) return false;
@@ -162,7 +162,7 @@ export class ListenerSeal {
     const ways = keys.waysOf(key, opening.nonce, nonce);
     const reply = encodeReply(nonce);
     tell(this.#out === undefined ? reply : this.#out.seal(reply));
-    this.#out = new Sealer(ways.answers);
+    this.#out = new Sealer(ways.responses);
     if (this.#in === undefined) this.#in = new Unsealer(ways.asks);
     else this.#next = new Unsealer(ways.asks);
     this.#key = key;

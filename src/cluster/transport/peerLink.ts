@@ -15,7 +15,7 @@ import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import { AnswerReader } from '../../protocol/answerReader.js';
+import { ResponseReader } from '../../protocol/answerReader.js';
 import { ProtocolError } from '../../protocol/errors.js';
 import { decodeGreeting, encodeHello, type Greeting } from '../../protocol/hello.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -48,10 +48,10 @@ export interface Link {
 }
 
 /** Makes a link. */
-export type LinkMaker = (parts: PeerLinkParts) => Link;
+export type LinkMaker = (deps: PeerLinkDeps) => Link;
 
 /** What a link needs. */
-export interface PeerLinkParts {
+export interface PeerLinkDeps {
   readonly host: string;
   readonly port: number;
   /** What this side calls itself. */
@@ -75,7 +75,7 @@ export interface PeerLinkParts {
   /** The connection is lost, or did not come about. */
   readonly onDown: () => void;
   /** A message of answers; the reader holds during the call. */
-  readonly onAnswers: (answers: AnswerReader) => void;
+  readonly onResponses: (responses: ResponseReader) => void;
 }
 
 const FIRST_WAIT_MS = 50;
@@ -93,8 +93,8 @@ const REFUSALS = [CLOSE_UNAUTHENTICATED, CLOSE_MALFORMED];
 
 /** One connection; see the top of this file. */
 export class PeerLink implements Link {
-  readonly #parts: PeerLinkParts;
-  readonly #reader = new AnswerReader();
+  readonly #deps: PeerLinkDeps;
+  readonly #reader = new ResponseReader();
   readonly #unlisten: (() => void) | undefined;
   #socket: WebSocket | undefined;
   /** What is below it, once there is a connection. */
@@ -107,9 +107,9 @@ export class PeerLink implements Link {
   #waitMs = FIRST_WAIT_MS;
   #timer: Timer | undefined;
 
-  constructor(parts: PeerLinkParts) {
-    this.#parts = parts;
-    this.#unlisten = parts.pass.keys?.onChange(() => this.#rekey());
+  constructor(deps: PeerLinkDeps) {
+    this.#deps = deps;
+    this.#unlisten = deps.pass.keys?.onChange(() => this.#rekey());
   }
 
   /** Whether the other side has let us in. */
@@ -129,7 +129,7 @@ export class PeerLink implements Link {
 
   /** Begins to connect. */
   start(): void {
-    const { host, port } = this.#parts;
+    const { host, port } = this.#deps;
     const address = host.includes(':') ? `[${host}]` : host;
     const url = `ws://${address}:${port}${SOCKET_PATH}`;
     if (!URL.canParse(url)) {
@@ -164,7 +164,7 @@ export class PeerLink implements Link {
     this.#stream = stream;
     let [heardBytes, silentMs] = [0, 0];
     // Looks are counted, so that time for which this process itself was stopped is not.
-    const timer = this.#parts.timers.every(LOOK_EVERY_MS, () => {
+    const timer = this.#deps.timers.every(LOOK_EVERY_MS, () => {
       silentMs = stream.bytesRead > heardBytes ? 0 : silentMs + LOOK_EVERY_MS;
       heardBytes = stream.bytesRead;
       if (silentMs > SILENT_MS + socket.bufferedAmount / SENT_PER_MS) stream.resetAndDestroy();
@@ -175,7 +175,7 @@ export class PeerLink implements Link {
   }
 
   #opened(socket: WebSocket): void {
-    const { pass, random } = this.#parts;
+    const { pass, random } = this.#deps;
     const { keys } = pass;
     if (socket !== this.#socket) return;
     if (keys === undefined) {
@@ -188,7 +188,7 @@ export class PeerLink implements Link {
   }
 
   #greet(socket: WebSocket): void {
-    const { name, pass } = this.#parts;
+    const { name, pass } = this.#deps;
     const value = encodeHello(pass.token);
     this.#send(socket, requestFrame({ id: 0, opcode: OP_HELLO, key: name, value }));
   }
@@ -215,18 +215,18 @@ export class PeerLink implements Link {
   #answered(socket: WebSocket, frame: Uint8Array): void {
     const reader = this.#reader;
     reader.reset(frame);
-    if (this.#up) this.#parts.onAnswers(reader);
+    if (this.#up) this.#deps.onResponses(reader);
     else if (reader.next() && reader.status === STATUS.OK) this.#greeted(socket, reader);
     else socket.terminate();
     reader.release();
   }
 
-  #greeted(socket: WebSocket, { bytes, bodyAt, bodyEnd }: AnswerReader): void {
+  #greeted(socket: WebSocket, { bytes, bodyAt, bodyEnd }: ResponseReader): void {
     const greeting = greetingIn(readText(bytes, bodyAt, bodyEnd));
-    const expected = this.#parts.expected();
+    const expected = this.#deps.expected();
     const isMeant = greeting?.node === expected?.id && greeting?.boot === expected?.boot;
     if (greeting === undefined || expected === undefined || !isMeant) {
-      if (greeting !== undefined) this.#parts.onStranger?.(greeting);
+      if (greeting !== undefined) this.#deps.onStranger?.(greeting);
       socket.terminate();
       return;
     }
@@ -235,7 +235,7 @@ export class PeerLink implements Link {
     this.#refused = false;
     this.#waitMs = FIRST_WAIT_MS;
     const { run, maxFrame } = greeting;
-    this.#parts.onUp((bytes) => this.#send(socket, bytes), run, maxFrame);
+    this.#deps.onUp((bytes) => this.#send(socket, bytes), run, maxFrame);
   }
 
   #closed(socket: WebSocket, code: number): void {
@@ -245,18 +245,18 @@ export class PeerLink implements Link {
     this.#seal = undefined;
     this.#failed = true;
     this.#up = false;
-    this.#parts.onDown();
+    this.#deps.onDown();
     if (this.#ended) return;
-    const waitMs = this.#waitMs * (0.5 + this.#parts.random.fraction());
+    const waitMs = this.#waitMs * (0.5 + this.#deps.random.fraction());
     this.#waitMs = Math.min(MAX_WAIT_MS, this.#waitMs * 2);
-    this.#timer = this.#parts.timers.after(waitMs, () => this.start());
+    this.#timer = this.#deps.timers.after(waitMs, () => this.start());
     this.#timer.unref();
   }
 
   #noteRefusal(code: number): void {
     if (this.#refused || this.#seal === undefined || !REFUSALS.includes(code)) return;
     this.#refused = true;
-    this.#parts.onRefused?.();
+    this.#deps.onRefused?.();
   }
 
   /** Gives the present connection up, to make another. */
@@ -283,4 +283,4 @@ function greetingIn(text: string): Greeting | undefined {
 }
 
 /** Makes a link over a WebSocket. */
-export const overWebSocket: LinkMaker = (parts) => new PeerLink(parts);
+export const overWebSocket: LinkMaker = (deps) => new PeerLink(deps);

@@ -20,7 +20,7 @@ export const LINK_TOPICS = {
 export const LINK_BODY_MAX = 256 * 1024;
 
 /** Gets the answer, or nothing when there was none in time. */
-export type Settle = (answer: Uint8Array | undefined) => void;
+export type Settle = (response: Uint8Array | undefined) => void;
 
 /**
  * Answers requests on a topic: `from` is the id of the node that asks. `reply` is called at most
@@ -29,7 +29,7 @@ export type Settle = (answer: Uint8Array | undefined) => void;
 export type LinkHandler = (
   from: string,
   body: Uint8Array,
-  reply: (answer: Uint8Array) => void,
+  reply: (response: Uint8Array) => void,
 ) => void;
 
 /** Whole messages between nodes; a request reaches its handler at most once, in no set order. */

@@ -63,7 +63,7 @@ const WAIT_MS = 1_000;
 const GREET_EVERY_MS = 150;
 
 /** What a sealed channel works with. */
-export interface SealedParts {
+export interface SealedDeps {
   readonly datagrams: Datagrams;
   readonly gossipKeys: GossipKeys;
   readonly cluster: string;
@@ -88,7 +88,7 @@ interface Opened {
 /** Sealed datagrams; see the top of this file. */
 export class SealedChannel implements Channel {
   readonly figures: ChannelFigures = noFigures();
-  readonly #parts: SealedParts;
+  readonly #deps: SealedDeps;
   readonly #cluster: number;
   readonly #cookies: Cookies;
   /** The boots that are believed, the least recently heard first. */
@@ -99,11 +99,11 @@ export class SealedChannel implements Channel {
   #counter = 0;
   #onBody: BodyHandler = () => {};
 
-  constructor(parts: SealedParts) {
-    this.#parts = parts;
-    this.#cluster = clusterTag(parts.cluster);
-    this.#cookies = new Cookies(parts.clock, parts.random);
-    parts.datagrams.onDatagram((from, bytes) => this.#receive(from, bytes));
+  constructor(deps: SealedDeps) {
+    this.#deps = deps;
+    this.#cluster = clusterTag(deps.cluster);
+    this.#cookies = new Cookies(deps.clock, deps.random);
+    deps.datagrams.onDatagram((from, bytes) => this.#receive(from, bytes));
   }
 
   onBody(handler: BodyHandler): void {
@@ -111,7 +111,7 @@ export class SealedChannel implements Channel {
   }
 
   isOwn(endpoint: string): boolean {
-    return this.#parts.datagrams.isOwn(endpoint);
+    return this.#deps.datagrams.isOwn(endpoint);
   }
 
   send(endpoint: string, body: Uint8Array): void {
@@ -123,7 +123,7 @@ export class SealedChannel implements Channel {
 
   /** A body for a stranger waits until the stranger is believed. */
   #wait(endpoint: string, body: Uint8Array): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     const waiting = this.#waiting.get(endpoint) ?? { greetedMs: -GREET_EVERY_MS, bodies: [] };
     if (!this.#waiting.has(endpoint) && this.#waiting.size >= WAITING_MAX) this.#expire(nowMs);
     if (this.#waiting.size >= WAITING_MAX) return;
@@ -151,7 +151,7 @@ export class SealedChannel implements Channel {
   }
 
   #seal(endpoint: string, form: number, to: string, body: Uint8Array): void {
-    const { boot, gossipKeys, datagrams } = this.#parts;
+    const { boot, gossipKeys, datagrams } = this.#deps;
     const datagram = Buffer.allocUnsafe(SEALED_HEADER_BYTES + body.length + SEAL_BYTES);
     this.#counter++;
     writeEnvelope(datagram, form, this.#cluster, boot);
@@ -179,7 +179,7 @@ export class SealedChannel implements Channel {
     }
     const opened = form === FORMS.plain ? undefined : this.#open(datagram);
     if (opened === undefined) this.figures.forged++;
-    else if (opened.from === this.#parts.boot) this.#returned(endpoint);
+    else if (opened.from === this.#deps.boot) this.#returned(endpoint);
     else if (form === FORMS.greeting) this.#greeted(endpoint, opened);
     else this.#sealed(endpoint, opened);
   }
@@ -193,7 +193,7 @@ export class SealedChannel implements Channel {
     const from = senderOf(datagram);
     const to = datagram.toString('hex', ENVELOPE.to, ENVELOPE.to + 8);
     const counter = datagram.readUIntLE(ENVELOPE.counter, 6);
-    const keys = this.#parts.gossipKeys.keysFor(from, datagram.readUInt16LE(ENVELOPE.keyTag));
+    const keys = this.#deps.gossipKeys.keysFor(from, datagram.readUInt16LE(ENVELOPE.keyTag));
     for (const key of keys) {
       const body = unseal(datagram, key, counter);
       if (body !== undefined) return { from, to, counter, body };
@@ -203,7 +203,7 @@ export class SealedChannel implements Channel {
 
   #sealed(endpoint: string, { from, to, counter, body }: Opened): void {
     const session = this.#sessions.get(from);
-    if (session === undefined || to !== this.#parts.boot) {
+    if (session === undefined || to !== this.#deps.boot) {
       // Not believed, or meant for an earlier start of this node.
       this.#greet(endpoint, from, NOTHING, from);
       return;
@@ -219,7 +219,7 @@ export class SealedChannel implements Channel {
   }
 
   #greeted(endpoint: string, { from, to, counter, body }: Opened): void {
-    const mine = to === this.#parts.boot;
+    const mine = to === this.#deps.boot;
     if (body.length !== GREETING_BYTES || (!mine && to !== NOBODY)) {
       this.figures.malformed++;
       return;
@@ -247,7 +247,7 @@ export class SealedChannel implements Channel {
   #sendWaiting(endpoint: string): void {
     const waiting = this.#waiting.get(endpoint);
     this.#waiting.delete(endpoint);
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     for (const { body, sinceMs } of waiting?.bodies ?? []) {
       if (nowMs - sinceMs < WAIT_MS) this.send(endpoint, body);
     }

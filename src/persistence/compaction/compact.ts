@@ -20,15 +20,15 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { STATUS } from '../../protocol/status.js';
 import {
-  ANSWER_FLAGS_AT,
-  ANSWER_HEADER_BYTES,
-  ANSWER_STATUS_AT,
-  ANSWER_VERSION,
   FLAG_NO_VALUE,
   FLAG_PEEK,
   FLAG_WITH_META,
   ID_AT,
   OP_GET,
+  RESPONSE_FLAGS_AT,
+  RESPONSE_HEADER_BYTES,
+  RESPONSE_STATUS_AT,
+  RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 import { DONE } from '../../store/lane.js';
 import { Store, type StoreHandle } from '../../store/store.js';
@@ -79,7 +79,7 @@ export interface CompactResult {
 }
 
 /** What compaction needs from outside. */
-export interface CompactParts {
+export interface CompactDeps {
   readonly device: Device;
   readonly clock: Clock;
   /** Blocks the thread. */
@@ -87,11 +87,11 @@ export interface CompactParts {
 }
 
 /** Copies what counts; the new file is on disk when it returns, but not part of the log. */
-export function compactFiles(task: CompactTask, parts: CompactParts): CompactResult {
+export function compactFiles(task: CompactTask, deps: CompactDeps): CompactResult {
   try {
-    const file = LogFile.create(parts.device, task.folder, task.header);
+    const file = LogFile.create(deps.device, task.folder, task.header);
     try {
-      return new Compaction(task, parts, file).run();
+      return new Compaction(task, deps, file).run();
     } finally {
       file.close();
     }
@@ -104,23 +104,23 @@ export function compactFiles(task: CompactTask, parts: CompactParts): CompactRes
 
 class Compaction {
   readonly #task: CompactTask;
-  readonly #parts: CompactParts;
+  readonly #deps: CompactDeps;
   readonly #file: LogFile;
   readonly #stop: Int32Array;
   readonly #living: Living;
   readonly #throttle: Throttle;
   #unsynced = 0;
 
-  constructor(task: CompactTask, parts: CompactParts, file: LogFile) {
+  constructor(task: CompactTask, deps: CompactDeps, file: LogFile) {
     this.#task = task;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#file = file;
     this.#stop = new Int32Array(task.stop);
     const store = Store.attach(task.store);
     const grants = store.constant('GRANTS_ALL');
     const lane = store.openLane(task.lane);
-    this.#living = new Living(lane, grants, parts);
-    this.#throttle = new Throttle(parts.clock, parts.pause, task.bytesPerSecond);
+    this.#living = new Living(lane, grants, deps);
+    this.#throttle = new Throttle(deps.clock, deps.pause, task.bytesPerSecond);
   }
 
   run(): CompactResult {
@@ -151,7 +151,7 @@ class Compaction {
 
   #copy({ number, end }: LoadFile): DamagePlace | undefined {
     const { folder } = this.#task;
-    const scan = new FileScan(this.#parts.device, logPath(folder, number), end);
+    const scan = new FileScan(this.#deps.device, logPath(folder, number), end);
     try {
       scanBlocks(scan, (walk) => {
         this.#copyBlock(scan, walk);
@@ -194,15 +194,15 @@ interface Place {
 class Living {
   readonly #lane: StoreLane;
   readonly #grants: number;
-  readonly #parts: CompactParts;
+  readonly #deps: CompactDeps;
   readonly #frame = new FrameWriter(1 << 16);
   #places: Place[] = [];
   #found: Place[] = [];
 
-  constructor(lane: StoreLane, grants: number, parts: CompactParts) {
+  constructor(lane: StoreLane, grants: number, deps: CompactDeps) {
     this.#lane = lane;
     this.#grants = grants;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Those of the records that `walk` comes by which the store has. */
@@ -210,7 +210,7 @@ class Living {
     this.#places = [];
     this.#found = [];
     this.#frame.clear();
-    const nowMs = this.#parts.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     while (walk.next()) {
       const { kind, expiryMs } = walk;
       if (kind === 'put') this.#ask(bytes, walk, STATUS.OK);
@@ -232,25 +232,25 @@ class Living {
   }
 
   #execute(): void {
-    const nowMs = this.#parts.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     if (!this.#lane.push(0, this.#grants, nowMs, this.#frame.frame())) {
       throw new Error('a block of the log has more keys than a frame takes');
     }
     for (let result = -1; result !== DONE; ) {
-      result = this.#lane.execute(this.#parts.clock.nowMs());
-      while (this.#lane.next()) this.#readAnswers();
+      result = this.#lane.execute(this.#deps.clock.nowMs());
+      while (this.#lane.next()) this.#readResponses();
     }
   }
 
-  #readAnswers(): void {
+  #readResponses(): void {
     const { memory, messageAt, messageLength } = this.#lane;
     const view = new DataView(memory.buffer, messageAt, messageLength);
     for (let at = 0; at < messageLength; at += view.getUint32(at, true)) {
       const place = this.#places[view.getUint32(at + ID_AT, true)];
-      if (place?.status !== view.getUint8(at + ANSWER_STATUS_AT)) continue;
-      if ((view.getUint8(at + ANSWER_FLAGS_AT) & ANSWER_VERSION) === 0) continue;
-      const low = view.getUint32(at + ANSWER_HEADER_BYTES, true);
-      const high = view.getUint32(at + ANSWER_HEADER_BYTES + 4, true);
+      if (place?.status !== view.getUint8(at + RESPONSE_STATUS_AT)) continue;
+      if ((view.getUint8(at + RESPONSE_FLAGS_AT) & RESPONSE_VERSION) === 0) continue;
+      const low = view.getUint32(at + RESPONSE_HEADER_BYTES, true);
+      const high = view.getUint32(at + RESPONSE_HEADER_BYTES + 4, true);
       if (place.low === low && place.high === high) this.#found.push(place);
     }
   }

@@ -79,7 +79,7 @@ export interface LogThreadLink {
 }
 
 /** What the compactor works with. */
-export interface CompactorParts {
+export interface CompactorDeps {
   readonly folder: string;
   readonly fileBytes: number;
   readonly device: Device;
@@ -120,7 +120,7 @@ interface Figures {
 
 /** See the top of this file. */
 export class Compactor {
-  readonly #parts: CompactorParts;
+  readonly #deps: CompactorDeps;
   readonly #stop = new SharedArrayBuffer(4);
   #timer: Timer | undefined;
   #work: Promise<void> = Promise.resolve();
@@ -135,14 +135,14 @@ export class Compactor {
   #restUntilMs = 0;
   #staleUpTo: number;
 
-  constructor(parts: CompactorParts) {
-    this.#parts = parts;
-    this.#staleUpTo = parts.staleUpTo;
+  constructor(deps: CompactorDeps) {
+    this.#deps = deps;
+    this.#staleUpTo = deps.staleUpTo;
   }
 
   /** Looks every second whether there is something to do. */
   start(): void {
-    this.#timer = this.#parts.timers.every(PERIOD_MS, () => this.look()).unref();
+    this.#timer = this.#deps.timers.every(PERIOD_MS, () => this.look()).unref();
   }
 
   /** Gives up what it is at, and does no more. */
@@ -170,39 +170,39 @@ export class Compactor {
         }
         // What was damaged stays so: it is not tried again until the node is started anew.
         this.#timer?.cancel();
-        this.#parts.news.error({ reason: messageOf(error) }, 'the log is not compacted any more');
+        this.#deps.news.error({ reason: messageOf(error) }, 'the log is not compacted any more');
       },
     );
   }
 
   #rest(): void {
-    this.#restUntilMs = this.#parts.clock.monotonicMs() + REST_MS;
+    this.#restUntilMs = this.#deps.clock.monotonicMs() + REST_MS;
   }
 
   /** Whether the log is too large, in too many files, or partly written with another key. */
   #isDue(): boolean {
-    if (this.#parts.clock.monotonicMs() < this.#restUntilMs) return false;
+    if (this.#deps.clock.monotonicMs() < this.#restUntilMs) return false;
     if (this.#staleUpTo > 0) return true;
-    const few = this.#parts.signals.figure('logBytes') < this.#enoughBytes;
+    const few = this.#deps.signals.figure('logBytes') < this.#enoughBytes;
     if (few && this.#aliveBytes() >= this.#vainAliveBytes) return false;
     return this.#excess() > 1 || this.#hasManyFiles();
   }
 
   #aliveBytes(): number {
-    const { itemBytes, tier } = this.#parts.store.stats();
+    const { itemBytes, tier } = this.#deps.store.stats();
     return itemBytes + tier.bytes;
   }
 
   /** Whether the log has far more files than its bytes need; a start opens each of them. */
   #hasManyFiles(): boolean {
-    const { signals, fileBytes } = this.#parts;
+    const { signals, fileBytes } = this.#deps;
     const filled = signals.figure('logBytes') / fileBytes;
     return signals.figure('files') > SPARE_FILES + SPARE_SHARE * filled;
   }
 
   /** The size of the log, as a share of what it may have; above 1 it is to be compacted. */
   #excess(): number {
-    return this.#parts.signals.figure('logBytes') / this.#mayBytes();
+    return this.#deps.signals.figure('logBytes') / this.#mayBytes();
   }
 
   /**
@@ -210,7 +210,7 @@ export class Compactor {
    * before changes are refused, unless there is little to gain.
    */
   #mayBytes(): number {
-    const { store, fileBytes, tierBytes = 0, signals, device, folder } = this.#parts;
+    const { store, fileBytes, tierBytes = 0, signals, device, folder } = this.#deps;
     const { items, itemBytes, tier } = store.stats();
     const aliveBytes = itemBytes + items * RECORD_EXTRA_BYTES;
     const cheap = Math.max(aliveBytes * GROWTH, LEAST_FILES * fileBytes) + tierBytes * TIER_SHARE;
@@ -222,7 +222,7 @@ export class Compactor {
 
   /** Compacts the oldest files once; whether that was possible. Throws when one is damaged. */
   async compact(): Promise<boolean> {
-    const divided = await this.#parts.log.divide();
+    const divided = await this.#deps.log.divide();
     if (divided === undefined) return false;
     const manifest = decodeManifest(divided.manifest);
     if (typeof manifest === 'string') throw new Error(manifest);
@@ -237,15 +237,15 @@ export class Compactor {
     const left = files.filter((file) => !batch.files.includes(file));
     if (this.#staleUpTo === 0 || left.some(({ number }) => number <= this.#staleUpTo)) return;
     this.#staleUpTo = 0;
-    const key = this.#parts.device.keys?.writingName;
-    this.#parts.news.info({ key }, 'all files of the log are written with the first key');
+    const key = this.#deps.device.keys?.writingName;
+    this.#deps.news.info({ key }, 'all files of the log are written with the first key');
   }
 
   /** The oldest files, as many as make a batch. */
   #choose(manifest: Manifest, before: number): Batch {
-    const { device, folder } = this.#parts;
+    const { device, folder } = this.#deps;
     const files: ManifestFile[] = [];
-    const enough = batchBytes(this.#mayBytes(), this.#parts.fileBytes);
+    const enough = batchBytes(this.#mayBytes(), this.#deps.fileBytes);
     const most = Math.min(2 * enough, BATCH_BYTES_MAX, device.freeBytes(folder));
     let [bytes, cleared, highest] = [0, 0n, 0n];
     for (const file of manifest.files) {
@@ -263,7 +263,7 @@ export class Compactor {
   }
 
   async #replace(batch: Batch, manifest: Manifest, divided: Divided): Promise<boolean> {
-    const { folder, jobs, log, store, lane, clock, signals } = this.#parts;
+    const { folder, jobs, log, store, lane, clock, signals } = this.#deps;
     const { number, before } = divided;
     const { files, cleared, highest } = batch;
     const startMs = clock.monotonicMs();
@@ -284,7 +284,7 @@ export class Compactor {
       damage === undefined &&
       !stopped &&
       (await log.install({ dropped, added, before, floor: highest, ...sizes }));
-    const moved = done && added !== undefined && this.#parts.tierBytes !== undefined;
+    const moved = done && added !== undefined && this.#deps.tierBytes !== undefined;
     if (moved) await jobs.relocate({ ...shared, file: number });
     const gone = [...(done ? dropped : []), ...(this.#mayBeListed(number) ? [] : [number])];
     await jobs.remove(gone.map((each) => logPath(folder, each)));
@@ -299,7 +299,7 @@ export class Compactor {
   }
 
   #noteDone(figures: Figures): void {
-    const { signals, news } = this.#parts;
+    const { signals, news } = this.#deps;
     const { bytesAdded, bytesDropped } = figures;
     const logBytes = signals.figure('logBytes');
     // Behind old files that are all alive there may be others that are not. Only when the whole log
@@ -320,7 +320,7 @@ export class Compactor {
    * if only the sync of the folder failed, the new manifest is there, and needs the new file.
    */
   #mayBeListed(number: number): boolean {
-    const { device, folder } = this.#parts;
+    const { device, folder } = this.#deps;
     try {
       const manifest = readManifest(device, folder);
       return manifest === undefined || manifest.files.some((file) => file.number === number);
@@ -331,7 +331,7 @@ export class Compactor {
   }
 
   #header(number: number, node: Uint8Array): NewFileHeader {
-    const { random, clock } = this.#parts;
+    const { random, clock } = this.#deps;
     const salt = random.bytes(SALT_BYTES);
     return { purpose: 'compacted', number, node, salt, madeMs: clock.nowMs() };
   }

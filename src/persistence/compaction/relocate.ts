@@ -14,7 +14,7 @@ import { FileScan } from '../format/fileScan.js';
 import { scanBlocks } from '../format/survey.js';
 import { judge } from '../format/tail.js';
 import { Locator } from '../tier/locator.js';
-import type { CompactParts, CompactTask } from './compact.js';
+import type { CompactDeps, CompactTask } from './compact.js';
 
 /** Which values have moved. */
 export interface RelocateTask
@@ -27,27 +27,27 @@ export interface RelocateTask
 const AGAIN_MS = 100;
 
 /** Opens a file; nothing if it is stopped while the process may open no more. */
-function openSoon(path: string, parts: CompactParts, stopped: () => boolean): FileScan | undefined {
+function openSoon(path: string, deps: CompactDeps, stopped: () => boolean): FileScan | undefined {
   while (!stopped()) {
     try {
-      return new FileScan(parts.device, path);
+      return new FileScan(deps.device, path);
     } catch (error) {
       if (!isShortage(error)) throw error;
-      parts.pause(AGAIN_MS);
+      deps.pause(AGAIN_MS);
     }
   }
   return undefined;
 }
 
 /** Tells of all values of a file, or of some if it is stopped. Throws if it can't be read. */
-export function relocate(task: RelocateTask, parts: CompactParts): void {
+export function relocate(task: RelocateTask, deps: CompactDeps): void {
   const { folder, file, bytesPerSecond } = task;
-  const { clock, pause } = parts;
+  const { clock, pause } = deps;
   const stop = new Int32Array(task.stop);
   const stopped = (): boolean => Atomics.load(stop, 0) !== 0;
   const locator = Locator.open(Store.attach(task.store), task.lane, clock);
   const throttle = new Throttle(clock, pause, bytesPerSecond);
-  const scan = openSoon(logPath(folder, file), parts, stopped);
+  const scan = openSoon(logPath(folder, file), deps, stopped);
   if (scan === undefined) return;
   try {
     scanBlocks(scan, (walk) => {

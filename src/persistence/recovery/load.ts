@@ -68,16 +68,16 @@ export interface LoadResult {
 }
 
 /** What loading needs from outside. */
-export interface LoadParts {
+export interface LoadDeps {
   readonly device: Device;
   /** Blocks the thread. */
   readonly pause: (ms: number) => void;
 }
 
 /** Loads files that nobody else has taken, until there are none left. */
-export function loadFiles(task: LoadTask, parts: LoadParts): LoadResult {
+export function loadFiles(task: LoadTask, deps: LoadDeps): LoadResult {
   const board = new LoadBoard(task.board);
-  const loader = new Loader(task, parts, board);
+  const loader = new Loader(task, deps, board);
   while (!board.stopped) {
     const file = task.files[board.take()];
     if (file === undefined) break;
@@ -91,7 +91,7 @@ export function loadFiles(task: LoadTask, parts: LoadParts): LoadResult {
 
 class Loader {
   readonly #task: LoadTask;
-  readonly #parts: LoadParts;
+  readonly #deps: LoadDeps;
   readonly #board: LoadBoard;
   readonly #merger: Merger;
   readonly #clearedHigh: number;
@@ -102,16 +102,16 @@ class Loader {
   /** The file in work. */
   #file: OrderedFile = { number: 0, place: 0, end: 0 };
 
-  constructor(task: LoadTask, parts: LoadParts, board: LoadBoard) {
+  constructor(task: LoadTask, deps: LoadDeps, board: LoadBoard) {
     this.#task = task;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#board = board;
     const store = Store.attach(task.store);
     this.#merger = new Merger({
       lane: store.openLane(task.lane),
       grants: store.constant('GRANTS_ALL'),
       nowMs: task.nowMs,
-      pause: parts.pause,
+      pause: deps.pause,
     });
     this.#clearedHigh = Number(task.cleared >> 32n);
     this.#clearedLow = Number(task.cleared & 0xffff_ffffn);
@@ -125,7 +125,7 @@ class Loader {
     const { folder } = this.#task;
     const { number, end } = file;
     this.#file = file;
-    const scan = new FileScan(this.#parts.device, logPath(folder, number), end);
+    const scan = new FileScan(this.#deps.device, logPath(folder, number), end);
     try {
       scanBlocks(scan, (walk) => this.#loadBlock(scan, walk));
       this.#merger.flush();

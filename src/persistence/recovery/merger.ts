@@ -8,7 +8,6 @@ import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import {
-  ANSWER_STATUS_AT,
   FLAG_EXPIRY,
   FLAG_LOCATION,
   FLAG_NO_VALUE,
@@ -17,6 +16,7 @@ import {
   ID_AT,
   OP_MERGE,
   REQUEST_HEADER_BYTES,
+  RESPONSE_STATUS_AT,
 } from '../../protocol/wire.js';
 import { DONE, WAIT } from '../../store/lane.js';
 import type { StoreLane } from '../../store/storeLane.js';
@@ -36,7 +36,7 @@ const REFUSALS: readonly number[] = [STATUS.TOO_LARGE, STATUS.NO_SPACE, STATUS.B
 const TWO_32 = 2 ** 32;
 
 /** What a merger works with. */
-export interface MergerParts {
+export interface MergerDeps {
   readonly lane: StoreLane;
   /** Grants that include merging. */
   readonly grants: number;
@@ -52,15 +52,15 @@ export class Merger {
   taken = 0;
   /** Records that the store can't hold: larger than its settings allow. */
   refused = 0;
-  readonly #parts: MergerParts;
+  readonly #deps: MergerDeps;
   readonly #tombstoneMs: number;
   #frame = new Uint8Array(2 * FRAME_BYTES);
   #view = new DataView(this.#frame.buffer);
   #end = 0;
 
-  constructor(parts: MergerParts) {
-    this.#parts = parts;
-    this.#tombstoneMs = parts.nowMs + TOMBSTONE_MS;
+  constructor(deps: MergerDeps) {
+    this.#deps = deps;
+    this.#tombstoneMs = deps.nowMs + TOMBSTONE_MS;
   }
 
   /** Merges the put that `walk` is at in `bytes`, whose value lies at `place` if that is said. */
@@ -181,13 +181,13 @@ export class Merger {
 
   /** Executes a frame; the ids of the requests that were refused. */
   #execute(frame: Uint8Array): number[] {
-    const { lane, grants, nowMs, pause } = this.#parts;
+    const { lane, grants, nowMs, pause } = this.#deps;
     if (!lane.push(0, grants, nowMs, frame)) throw new Error('records do not fit into a frame');
     const refused: number[] = [];
     let waitedMs = 0;
     for (;;) {
       const result = lane.execute(nowMs);
-      while (lane.next()) this.#readAnswers(refused);
+      while (lane.next()) this.#readResponses(refused);
       if (result === DONE) return refused;
       if (result !== WAIT) continue;
       if (waitedMs >= PATIENCE_MS) throw new Error('the store has no memory free for so long');
@@ -196,11 +196,11 @@ export class Merger {
     }
   }
 
-  #readAnswers(refused: number[]): void {
-    const { memory, messageAt, messageLength } = this.#parts.lane;
+  #readResponses(refused: number[]): void {
+    const { memory, messageAt, messageLength } = this.#deps.lane;
     const view = new DataView(memory.buffer, messageAt, messageLength);
     for (let at = 0; at < messageLength; at += view.getUint32(at, true)) {
-      const status = view.getUint8(at + ANSWER_STATUS_AT);
+      const status = view.getUint8(at + RESPONSE_STATUS_AT);
       if (status === STATUS.OK) this.taken++;
       else if (REFUSALS.includes(status)) refused.push(view.getUint32(at + ID_AT, true));
       else if (status !== STATUS.EXISTS) throw new Error(`a merge ended ${statusName(status)}`);

@@ -49,7 +49,7 @@ export interface OpenedLog {
 }
 
 /** What opening needs from outside. */
-export interface OpeningParts {
+export interface OpeningDeps {
   readonly device: Device;
   readonly random: Random;
 }
@@ -58,11 +58,11 @@ export interface OpeningParts {
  * Opens a folder, which is made if it is not there. Throws `InputError` when it can't be used, and
  * `LogDamage` when something in it is not as it was written.
  */
-export function openFolder(parts: OpeningParts, folder: string): OpenedLog {
-  makeFolder(parts.device, folder);
+export function openFolder(deps: OpeningDeps, folder: string): OpenedLog {
+  makeFolder(deps.device, folder);
   const lock = lockFolder(folder);
   try {
-    return { folder, lock, ...lookInto(parts, folder) };
+    return { folder, lock, ...lookInto(deps, folder) };
   } catch (error) {
     lock.release();
     throw explained(error, folder);
@@ -85,7 +85,7 @@ function makeFolder(device: Device, folder: string): void {
 
 /** Looks into a folder that is locked, and puts it in order; see `openFolder`. */
 export function lookInto(
-  { device, random }: OpeningParts,
+  { device, random }: OpeningDeps,
   folder: string,
 ): Omit<OpenedLog, 'folder' | 'lock'> {
   let manifest = readManifest(device, folder) ?? firstManifest(device, random, folder);

@@ -104,7 +104,7 @@ export interface Recovered {
 }
 
 /** What recovery works with. */
-export interface RecoveryParts {
+export interface RecoveryDeps {
   readonly opened: OpenedLog;
   /** A store that is empty and that nobody uses. */
   readonly makeStore: () => Store;
@@ -120,17 +120,17 @@ export interface RecoveryParts {
 }
 
 /** Loads a log into a fresh store. Throws `LogDamage`. */
-export async function recover(parts: RecoveryParts): Promise<Recovered> {
-  const startMs = parts.clock.monotonicMs();
-  const totals = totalsOf(parts.opened.files.map(({ summary }) => summary));
+export async function recover(deps: RecoveryDeps): Promise<Recovered> {
+  const startMs = deps.clock.monotonicMs();
+  const totals = totalsOf(deps.opened.files.map(({ summary }) => summary));
   const purges = totals.purges > 0 ? Purges.create(totals.purges) : undefined;
   for (let [tries, fill] = [0, FILL]; tries < TRIES_MAX; tries++, fill *= RETREAT) {
-    const attempt = new Attempt(parts, totals, fill, purges);
+    const attempt = new Attempt(deps, totals, fill, purges);
     if (!(await attempt.run(tries === 0))) continue;
-    const { floor } = parts.opened.manifest;
+    const { floor } = deps.opened.manifest;
     const highest = totals.highest > floor ? totals.highest : floor;
     attempt.store.restoreVersions(highest, totals.cleared, attempt.forgotten(highest));
-    return { ...attempt.result(), tookMs: parts.clock.monotonicMs() - startMs };
+    return { ...attempt.result(), tookMs: deps.clock.monotonicMs() - startMs };
   }
   throw new Error('the log could not be loaded without evicting a part of it');
 }
@@ -173,7 +173,7 @@ const NOBODY: Kept = { survivors: undefined, bytes: 0 };
 /** One try, which takes a share of what looks free for free. */
 class Attempt {
   readonly store: Store;
-  readonly #parts: RecoveryParts;
+  readonly #deps: RecoveryDeps;
   readonly #totals: Totals;
   readonly #fill: number;
   /** Where the log says that keys became somebody else's; the first attempt finds them for all. */
@@ -188,13 +188,13 @@ class Attempt {
   #taken = 0;
   #refused = 0;
 
-  constructor(parts: RecoveryParts, totals: Totals, fill: number, purges: Purges | undefined) {
-    this.#parts = parts;
+  constructor(deps: RecoveryDeps, totals: Totals, fill: number, purges: Purges | undefined) {
+    this.#deps = deps;
     this.#totals = totals;
     this.#fill = fill;
     this.#purges = purges;
-    this.store = parts.makeStore();
-    this.#nowMs = parts.clock.nowMs();
+    this.store = deps.makeStore();
+    this.#nowMs = deps.clock.nowMs();
   }
 
   /**
@@ -204,12 +204,12 @@ class Attempt {
   async run(isFirst: boolean): Promise<boolean> {
     const { bytes, recency } = this.#totals;
     const roomBytes = roomIn(this.store, this.#fill);
-    const wholeBytes = this.#parts.tier && bytes > roomBytes ? roomBytes * VALUES_SHARE : roomBytes;
+    const wholeBytes = this.#deps.tier && bytes > roomBytes ? roomBytes * VALUES_SHARE : roomBytes;
     const reservedBytes = roomBytes - wholeBytes;
     if (isFirst && this.#purges) await this.#load({ ...ALWAYS, values: 'purges' });
     const kept = isFirst && bytes > roomBytes ? await this.#findSurvivors(roomBytes) : NOBODY;
     const graves = isFirst && bytes > roomBytes ? this.#countGraves(roomBytes) : 0;
-    const graveBytes = this.#parts.tier ? 0 : graves * STUB_BYTES;
+    const graveBytes = this.#deps.tier ? 0 : graves * STUB_BYTES;
     let freeBytes = wholeBytes - kept.bytes * SURVIVORS_AGAIN - graveBytes;
     let beforeMs = Number.POSITIVE_INFINITY;
     for (let round = 0; round < ROUNDS_MAX; round++) {
@@ -218,10 +218,10 @@ class Attempt {
       if (sinceMs >= beforeMs) {
         // One span of time has more than what certainly fits, but most of it may be outdated.
         if (freeBytes < wholeBytes * DARING) break;
-        if (!isFirst || this.#parts.tier) return this.#loadByFiles(beforeMs, reservedBytes, graves);
+        if (!isFirst || this.#deps.tier) return this.#loadByFiles(beforeMs, reservedBytes, graves);
         sinceMs = 0;
       }
-      const values = this.#parts.tier ? 'placed' : 'all';
+      const values = this.#deps.tier ? 'placed' : 'all';
       const range = { sinceMs, beforeMs, values, graves: round === 0 && graveBytes > 0 } as const;
       await this.#load(range, round === 0 ? kept.survivors : undefined);
       if (this.#evicted()) return false;
@@ -231,13 +231,13 @@ class Attempt {
       freeBytes = roomIn(this.store, this.#fill) - reservedBytes;
       if (beforeMs === 0 || freeBytes < wholeBytes * WORTH) break;
     }
-    if (this.#parts.tier && beforeMs > 0) await this.#leave(beforeMs, graves);
+    if (this.#deps.tier && beforeMs > 0) await this.#leave(beforeMs, graves);
     return !this.#evicted();
   }
 
   /** Fills the store with the keys of the newest files; false when something was evicted. */
   async #loadByFiles(beforeMs: number, reservedBytes: number, graves: number): Promise<boolean> {
-    const { opened, tier } = this.#parts;
+    const { opened, tier } = this.#deps;
     const older = { sinceMs: 0, beforeMs, values: 'all' } as const;
     const all = opened.files.toSorted((a, b) => a.place - b.place);
     const files = all.filter((file) => hasAny(file, older));
@@ -283,7 +283,7 @@ class Attempt {
 
   /** The keys that compaction found in memory, and the bytes of their records there. */
   async #findSurvivors(roomBytes: number): Promise<Kept> {
-    const { opened, tier } = this.#parts;
+    const { opened, tier } = this.#deps;
     const compacted = opened.files.filter((file) => file.compacted);
     return tier ? NOBODY : this.#gather(compacted, roomBytes * SURVIVORS_SHARE);
   }
@@ -319,12 +319,8 @@ class Attempt {
   }
 
   /** Loads what is of a time, and all of the survivors. */
-  async #load(
-    range: Range,
-    survivors?: Survivors,
-    among = this.#parts.opened.files,
-  ): Promise<void> {
-    const { opened, lanes, load, timers, onProgress } = this.#parts;
+  async #load(range: Range, survivors?: Survivors, among = this.#deps.opened.files): Promise<void> {
+    const { opened, lanes, load, timers, onProgress } = this.#deps;
     const wanted = survivors ? { ...range, ...ALWAYS } : range;
     const files = among.filter((file) => hasAny(file, wanted));
     if (files.length === 0) return;
@@ -354,7 +350,7 @@ class Attempt {
   }
 
   result(): Omit<Recovered, 'tookMs'> {
-    const { opened } = this.#parts;
+    const { opened } = this.#deps;
     return {
       store: this.store,
       files: opened.files.length,

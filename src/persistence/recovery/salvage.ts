@@ -51,15 +51,15 @@ export interface SalvageReport {
 }
 
 /** What salvaging needs from outside. */
-export interface SalvageParts {
+export interface SalvageDeps {
   readonly device: Device;
   readonly clock: Clock;
   readonly random: Random;
 }
 
 /** Repairs the log in a folder that the caller has locked. Throws `InputError` without its key. */
-export function salvageFolder(parts: SalvageParts, folder: string): SalvageReport {
-  const { device } = parts;
+export function salvageFolder(deps: SalvageDeps, folder: string): SalvageReport {
+  const { device } = deps;
   const found = findManifest(device, folder);
   let { manifest } = found;
   const surveys = manifest.files.map((file) => surveyListed(device, folder, file, found.manifest));
@@ -72,7 +72,7 @@ export function salvageFolder(parts: SalvageParts, folder: string): SalvageRepor
   manifest = { ...manifest, files: manifest.files.map((file, n) => endOf(file, surveys[n])) };
   for (const survey of damaged) {
     const { name, ours } = survey;
-    const kept = ours ? rewrite(parts, folder, survey, manifest) : NOTHING_KEPT;
+    const kept = ours ? rewrite(deps, folder, survey, manifest) : NOTHING_KEPT;
     manifest = replaceIn(manifest, survey);
     replaceManifest(device, folder, manifest);
     const problem = survey.problem || 'its end is missing';
@@ -126,12 +126,12 @@ function endOf(file: ManifestFile, survey: Survey | undefined): ManifestFile {
 
 /** Copies what is whole of a damaged file into a new one. */
 function rewrite(
-  parts: SalvageParts,
+  deps: SalvageDeps,
   folder: string,
   survey: Survey,
   { next: number, node, files }: Manifest,
 ): Kept {
-  const { device, clock, random } = parts;
+  const { device, clock, random } = deps;
   const salt = random.bytes(SALT_BYTES);
   const purpose = survey.purpose ?? 'feed';
   const madeMs = clock.nowMs();

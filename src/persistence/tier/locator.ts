@@ -15,7 +15,7 @@ import { PlaceFrame } from './placeFrame.js';
 const FRAME_BYTES = 128 * 1024;
 
 /** What a locator works with. */
-export interface LocatorParts {
+export interface LocatorDeps {
   readonly lane: Pick<StoreLane, 'push' | 'execute' | 'next'>;
   /** Grants that include merging. */
   readonly grants: number;
@@ -24,11 +24,11 @@ export interface LocatorParts {
 
 /** Takes notes of places and tells them; see the top of this file. */
 export class Locator {
-  readonly #parts: LocatorParts;
+  readonly #deps: LocatorDeps;
   #frames: PlaceFrame[] = [];
 
-  constructor(parts: LocatorParts) {
-    this.#parts = parts;
+  constructor(deps: LocatorDeps) {
+    this.#deps = deps;
   }
 
   /** A locator that tells a store by a lane which nobody else uses. */
@@ -57,7 +57,7 @@ export class Locator {
   }
 
   #execute(frame: Uint8Array): void {
-    const { lane, grants, nowMs } = this.#parts;
+    const { lane, grants, nowMs } = this.#deps;
     // What has no room is not known, and such values are lost when memory evicts them.
     if (!lane.push(0, grants, nowMs(), frame)) return;
     for (let result = -1; result !== DONE; ) {

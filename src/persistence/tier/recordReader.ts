@@ -32,7 +32,7 @@ export interface Sought extends Place {
 }
 
 /** What a reader works with. */
-export interface RecordReaderParts {
+export interface RecordReaderDeps {
   readonly device: AsyncDevice;
   readonly folder: string;
   /** The keys of a log that is encrypted. */
@@ -55,7 +55,7 @@ interface Entry {
 
 /** See the top of this file. */
 export class RecordReader {
-  readonly #parts: RecordReaderParts;
+  readonly #deps: RecordReaderDeps;
   readonly #files = new Map<number, Entry>();
   readonly #walk = new RecordWalk();
   #buffers: Uint8Array<ArrayBuffer>[] = [];
@@ -63,8 +63,8 @@ export class RecordReader {
   /** So many reads there were when `tidy` looked last. */
   #tidiedReads = 0;
 
-  constructor(parts: RecordReaderParts) {
-    this.#parts = parts;
+  constructor(deps: RecordReaderDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -110,7 +110,7 @@ export class RecordReader {
 
   /** Opens a file; nothing when it is not the log file of that number. */
   async #open(number: number): Promise<OpenFile | undefined> {
-    const { device, folder, keys } = this.#parts;
+    const { device, folder, keys } = this.#deps;
     const path = logPath(folder, number);
     const file = await device.openToRead(path);
     try {

@@ -20,7 +20,7 @@ export type StandingNews =
   | { readonly kind: 'failed'; readonly reason: string };
 
 /** Who is told. */
-export interface StandingParts {
+export interface StandingDeps {
   readonly signals: Signals;
   /** Has changes refused with a status, or taken with 0; without it they are always taken. */
   readonly refuse?: (status: number) => void;
@@ -29,11 +29,11 @@ export interface StandingParts {
 
 /** See the top of this file. */
 export class Standing {
-  readonly #parts: StandingParts;
+  readonly #deps: StandingDeps;
   #state: LogState = RUNNING;
 
-  constructor(parts: StandingParts) {
-    this.#parts = parts;
+  constructor(deps: StandingDeps) {
+    this.#deps = deps;
   }
 
   /** There is no room for more changes. */
@@ -56,20 +56,20 @@ export class Standing {
     const state = stuck ? FULL : SHORT;
     if (state === this.#state) return;
     const isNews = !this.full;
-    if (isNews) this.#parts.signals.add('fulls', 1);
+    if (isNews) this.#deps.signals.add('fulls', 1);
     this.#become(state);
-    if (isNews) this.#parts.tell({ kind: 'full', reason });
+    if (isNews) this.#deps.tell({ kind: 'full', reason });
   }
 
   noteRoom(): void {
     if (!this.full) return;
     this.#become(RUNNING);
-    this.#parts.tell({ kind: 'room' });
+    this.#deps.tell({ kind: 'room' });
   }
 
   noteFailure(reason: string): void {
     this.#become(FAILED);
-    this.#parts.tell({ kind: 'failed', reason });
+    this.#deps.tell({ kind: 'failed', reason });
   }
 
   noteEnd(): void {
@@ -78,7 +78,7 @@ export class Standing {
 
   #become(state: LogState): void {
     this.#state = state;
-    this.#parts.refuse?.(refusalIn(state));
-    this.#parts.signals.state = state;
+    this.#deps.refuse?.(refusalIn(state));
+    this.#deps.signals.state = state;
   }
 }

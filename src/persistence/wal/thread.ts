@@ -59,7 +59,7 @@ export type ToLog =
   | { readonly kind: 'close' };
 
 /** What the thread needs from outside. */
-export interface LogThreadParts {
+export interface LogThreadDeps {
   readonly device: Device;
   readonly clock: Clock;
   readonly random: Random;
@@ -96,12 +96,12 @@ const LOOK_MS = 0.2;
 const bed = new Mark(new Int32Array(new SharedArrayBuffer(4)), 0);
 
 /** Writes the log until it is told to close. */
-export function runLog(start: LogThreadStart, parts: LogThreadParts): void {
-  new LogThread(start, parts).run();
+export function runLog(start: LogThreadStart, deps: LogThreadDeps): void {
+  new LogThread(start, deps).run();
 }
 
 class LogThread {
-  readonly #parts: LogThreadParts;
+  readonly #deps: LogThreadDeps;
   readonly #signals: Signals;
   readonly #writer: Writer;
   readonly #pending: () => number;
@@ -114,15 +114,15 @@ class LogThread {
   #beganMs = 0;
   #lookMs = LOOK_MS;
 
-  constructor(start: LogThreadStart, parts: LogThreadParts) {
+  constructor(start: LogThreadStart, deps: LogThreadDeps) {
     const { folder, fsync, fileBytes, earlierBytes, tierLane } = start;
-    const { device, clock, random, tell } = parts;
+    const { device, clock, random, tell } = deps;
     const store = Store.attach(start.store);
     const feeds = Array.from({ length: store.lanes }, (_, lane) => store.openFeeds(lane)).flat();
     const signals = new Signals(start.signals);
     const manifest = decodeManifest(start.manifest);
     if (typeof manifest === 'string') throw new Error(manifest);
-    this.#parts = parts;
+    this.#deps = deps;
     this.#signals = signals;
     this.#always = fsync === 'always';
     this.#pending = () => feeds.reduce((sum, feed) => sum + feed.pendingBytes, 0);
@@ -133,7 +133,7 @@ class LogThread {
   }
 
   run(): void {
-    const { tell, receive } = this.#parts;
+    const { tell, receive } = this.#deps;
     tell({ kind: 'ready' });
     for (;;) {
       const { work } = this.#signals;
@@ -152,7 +152,7 @@ class LogThread {
 
   #obey(command: Exclude<ToLog, { readonly kind: 'close' }>): void {
     const { id } = command;
-    const { tell } = this.#parts;
+    const { tell } = this.#deps;
     if (command.kind === 'install') {
       tell({ kind: 'installed', id, done: this.#writer.install(command.change) });
       return;
@@ -169,7 +169,7 @@ class LogThread {
 
   /** One round; how long to sleep after it, in milliseconds. */
   #round(): number {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     this.#beganMs = clock.monotonicMs();
     const before = this.#signals.figure('records');
     const taken = this.#writer.round();
@@ -187,7 +187,7 @@ class LogThread {
 
   /** Sleeps until the next round may begin; whether there is anything for it. */
   #keepPace(): boolean {
-    const paceMs = PACE_MS - (this.#parts.clock.monotonicMs() - this.#beganMs);
+    const paceMs = PACE_MS - (this.#deps.clock.monotonicMs() - this.#beganMs);
     const early = this.#awaitCompany(Math.max(paceMs, this.#patienceMs()));
     this.#lookMs = early ? LOOK_MS : Math.min(PACE_MS, 2 * this.#lookMs);
     return this.#pending() > 0;
@@ -199,7 +199,7 @@ class LogThread {
 
   /** Sleeps so long, or until about as much is there as usually; whether that was so. */
   #awaitCompany(limitMs: number): boolean {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const enough = this.#usualBytes * COMPANY_SHARE;
     const endMs = clock.monotonicMs() + limitMs;
     for (let leftMs = limitMs; this.#pending() < enough; ) {

@@ -30,7 +30,7 @@ import { replaceManifest } from '../format/folder.js';
 import { LogFile } from '../format/logFile.js';
 import type { Manifest } from '../format/manifest.js';
 import type { Locator } from '../tier/locator.js';
-import { Standing, type StandingNews, type StandingParts } from './health.js';
+import { Standing, type StandingDeps, type StandingNews } from './health.js';
 import { Overlap } from './overlap.js';
 import { type Replacement, replaceFiles } from './replacement.js';
 import { reserveBytes } from './reserve.js';
@@ -47,7 +47,7 @@ const SETTLE_TRIES = 100;
 export type WriterNews = StandingNews | { readonly kind: 'rotated'; readonly number: number };
 
 /** What a writer works with. */
-export interface WriterParts extends StandingParts {
+export interface WriterDeps extends StandingDeps {
   readonly device: Device;
   readonly clock: Clock;
   readonly random: Random;
@@ -66,7 +66,7 @@ export interface WriterParts extends StandingParts {
 
 /** Writes the log of a node; see the top of this file. */
 export class Writer {
-  readonly #parts: WriterParts;
+  readonly #deps: WriterDeps;
   #manifest: Manifest;
   #file: LogFile;
   /** Made, but not part of the log yet. */
@@ -85,13 +85,13 @@ export class Writer {
   #overlap: Overlap | undefined;
 
   /** Begins a new file. Throws what the device throws. */
-  constructor(parts: WriterParts, manifest: Manifest) {
-    this.#parts = parts;
-    this.#standing = new Standing(parts);
+  constructor(deps: WriterDeps, manifest: Manifest) {
+    this.#deps = deps;
+    this.#standing = new Standing(deps);
     this.#manifest = manifest;
-    this.#endedBytes = parts.earlierBytes;
+    this.#endedBytes = deps.earlierBytes;
     this.#file = this.#nextFile();
-    this.#syncedMs = parts.clock.monotonicMs();
+    this.#syncedMs = deps.clock.monotonicMs();
     this.#count();
   }
 
@@ -101,7 +101,7 @@ export class Writer {
   }
 
   #nextFile(): LogFile {
-    const { device, folder, locator } = this.#parts;
+    const { device, folder, locator } = this.#deps;
     // The manifest may list it though it could not be replaced in order: it is not made again.
     this.#next ??= this.#makeFile();
     const file = this.#next;
@@ -117,7 +117,7 @@ export class Writer {
   }
 
   #makeFile(): LogFile {
-    const { device, folder, random, clock, fsync, fileBytes } = this.#parts;
+    const { device, folder, random, clock, fsync, fileBytes } = this.#deps;
     const { node, next } = this.#manifest;
     const named = { purpose: 'feed', number: next, node } as const;
     const header = { ...named, salt: random.bytes(SALT_BYTES), madeMs: clock.nowMs() };
@@ -160,14 +160,14 @@ export class Writer {
 
   /** Takes what every feed has, and ends the file behind it if it is full or is to be `last`. */
   #takeRound(last = false): number {
-    const { signals, feeds } = this.#parts;
+    const { signals, feeds } = this.#deps;
     // What an earlier round could not write comes before anything new.
     this.#makeProgress();
     const round = signals.begin();
     signals.add('rounds', 1);
     this.#settled = true;
     for (const feed of feeds) if (!feed.mark()) this.#settled = false;
-    const ends = last || this.#file.length + this.#publishedBytes() >= this.#parts.fileBytes;
+    const ends = last || this.#file.length + this.#publishedBytes() >= this.#deps.fileBytes;
     // A file that can't be ended yet is longer by a round.
     this.#overlap = ends && this.#settled ? Overlap.among(feeds) : undefined;
     let taken = 0;
@@ -188,7 +188,7 @@ export class Writer {
   /** Memory can let go of a value only once it knows where the record lies: so it is told now. */
   #flush(): void {
     this.#file.flush();
-    this.#parts.locator?.settle();
+    this.#deps.locator?.settle();
   }
 
   /** Packs everything that was noticed of a feed, and gives its room back. */
@@ -207,19 +207,19 @@ export class Writer {
       this.#lookForRoom();
     }
     feed.release();
-    this.#parts.signals.add('bytes', taken);
+    this.#deps.signals.add('bytes', taken);
     return taken;
   }
 
   #syncIfDue(): void {
-    const { fsync, clock } = this.#parts;
+    const { fsync, clock } = this.#deps;
     if (fsync === 'never') return;
     if (fsync === 'everysec' && clock.monotonicMs() - this.#syncedMs < SYNC_PERIOD_MS) return;
     this.#sync();
   }
 
   #sync(): void {
-    const { signals, clock } = this.#parts;
+    const { signals, clock } = this.#deps;
     const startMs = clock.monotonicMs();
     this.#syncedMs = startMs;
     if (this.#file.synced !== this.#file.length) {
@@ -235,7 +235,7 @@ export class Writer {
   /** What was counted is there before anybody is told: who is, may ask for the figures at once. */
   #confirm(): void {
     this.#count();
-    this.#parts.signals.finish(this.#written);
+    this.#deps.signals.finish(this.#written);
   }
 
   /** Ends the file and begins the next; called again where it stopped if the device is full. */
@@ -249,7 +249,7 @@ export class Writer {
     this.#endedBytes += ended.length;
     this.#endedRecords += ended.summary.records;
     this.#confirm();
-    this.#parts.tell({ kind: 'rotated', number: this.#file.number });
+    this.#deps.tell({ kind: 'rotated', number: this.#file.number });
     ended.close();
   }
 
@@ -282,7 +282,7 @@ export class Writer {
       }
       if (!this.#settled) return false;
       this.#sync();
-      const { device, folder } = this.#parts;
+      const { device, folder } = this.#deps;
       const manifest = replaceFiles(this.#manifest, change);
       replaceManifest(device, folder, manifest);
       this.#manifest = manifest;
@@ -315,7 +315,7 @@ export class Writer {
    * it is compacted, and that needs some for what it copies.
    */
   #lookForRoom(): void {
-    const { device, folder, fileBytes } = this.#parts;
+    const { device, folder, fileBytes } = this.#deps;
     const room = device.freeBytes(folder) - this.#publishedBytes();
     const reserve = reserveBytes(this.#endedBytes + this.#file.length, fileBytes);
     if (room >= reserve) {
@@ -328,11 +328,11 @@ export class Writer {
 
   /** What the feeds have and no round has taken. */
   #publishedBytes(): number {
-    return this.#parts.feeds.reduce((sum, feed) => sum + feed.pendingBytes, 0);
+    return this.#deps.feeds.reduce((sum, feed) => sum + feed.pendingBytes, 0);
   }
 
   #count(): void {
-    const { signals } = this.#parts;
+    const { signals } = this.#deps;
     signals.set('pendingBytes', this.#file.pendingBytes + this.#publishedBytes());
     signals.set('files', this.#manifest.files.length);
     signals.set('logBytes', this.#endedBytes + this.#file.length);
@@ -344,7 +344,7 @@ export class Writer {
    * it is damage. Where that can't be written, the next start finds the end by reading the file.
    */
   #noteEnd(): void {
-    const { device, folder } = this.#parts;
+    const { device, folder } = this.#deps;
     const { number, length: end, summary } = this.#file;
     const files = [...this.#manifest.files.slice(0, -1), { number, end, summary }];
     try {

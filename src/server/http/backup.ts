@@ -16,7 +16,7 @@ import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { DataKeys } from '../../persistence/disk/dataKeys.js';
 import type { Gather } from '../../pipeline/executor.js';
 import { Party } from '../../pipeline/session.js';
-import { AnswerReader } from '../../protocol/answerReader.js';
+import { ResponseReader } from '../../protocol/answerReader.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { decodeRawScanPage } from '../../protocol/scanPage.js';
@@ -39,7 +39,7 @@ const MOST_PAUSE_MS = 600_000;
 const WAIT_MS = 4_000;
 
 /** What a backup works with. */
-export interface BackupParts {
+export interface BackupDeps {
   readonly gather: Gather;
   /** Grants that include peeking. */
   readonly grants: number;
@@ -55,10 +55,10 @@ export interface BackupParts {
 
 /** One backup on its way; see the top of this file. */
 export class Backup extends Party {
-  readonly #parts: BackupParts;
+  readonly #deps: BackupDeps;
   readonly #writer: BackupWriter;
   readonly #frame = new FrameWriter();
-  readonly #reader = new AnswerReader();
+  readonly #reader = new ResponseReader();
   /** Those of the page; a get has the place of its key as its id. */
   #keys: readonly Uint8Array[] = [];
   #cursor = 0n;
@@ -71,19 +71,19 @@ export class Backup extends Party {
   #over = false;
   #patience: Timer | undefined;
 
-  constructor(parts: BackupParts) {
+  constructor(deps: BackupDeps) {
     super();
-    this.grants = parts.grants;
-    this.#parts = parts;
+    this.grants = deps.grants;
+    this.#deps = deps;
     const send = (bytes: Uint8Array): void => {
-      if (!parts.stream.write(bytes)) this.#choke();
+      if (!deps.stream.write(bytes)) this.#choke();
     };
-    this.#writer = new BackupWriter(parts.salt, parts.clock.nowMs(), send, parts.keys);
+    this.#writer = new BackupWriter(deps.salt, deps.clock.nowMs(), send, deps.keys);
   }
 
   /** Begins. */
   start(): void {
-    this.#parts.gather.join(this);
+    this.#deps.gather.join(this);
     this.#scan();
   }
 
@@ -91,9 +91,9 @@ export class Backup extends Party {
     if (this.#choked) return;
     this.#choked = true;
     let pausedMs = 0;
-    this.#patience = this.#parts.timers.every(WAIT_MS, () => {
+    this.#patience = this.#deps.timers.every(WAIT_MS, () => {
       pausedMs += WAIT_MS;
-      if (pausedMs < MOST_PAUSE_MS) this.#parts.stream.wait();
+      if (pausedMs < MOST_PAUSE_MS) this.#deps.stream.wait();
       else this.#end(new Error('the client does not read'));
     });
   }
@@ -103,7 +103,7 @@ export class Backup extends Party {
     if (!this.#choked || this.#over) return;
     this.#choked = false;
     this.#patience?.cancel();
-    this.#parts.gather.resume(this);
+    this.#deps.gather.resume(this);
     if (this.#owed === 0) this.#soon();
   }
 
@@ -116,8 +116,8 @@ export class Backup extends Party {
     if (this.#over) return;
     this.#over = true;
     this.#patience?.cancel();
-    this.#parts.gather.leave(this);
-    this.#parts.done(failure);
+    this.#deps.gather.leave(this);
+    this.#deps.done(failure);
   }
 
   #scan(): void {
@@ -141,8 +141,8 @@ export class Backup extends Party {
 
   #submit(requests: number): void {
     this.#owed = requests;
-    this.#parts.gather.submit(this, this.#frame.frame());
-    this.#parts.gather.run();
+    this.#deps.gather.submit(this, this.#frame.frame());
+    this.#deps.gather.run();
   }
 
   override get choked(): boolean {
@@ -157,11 +157,11 @@ export class Backup extends Party {
     this.#end(new Error('a page of keys is longer than what a connection may have waiting'));
   }
 
-  override deliver(answers: Uint8Array, closeCode: number): boolean {
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
     if (this.#over) return false;
     try {
       if (closeCode !== 0) throw new Error(`the core closed a backup with ${closeCode}`);
-      this.#reader.reset(answers);
+      this.#reader.reset(responses);
       while (this.#reader.next()) this.#take(this.#reader);
       this.#reader.release();
       if (this.#owed === 0 && !this.#choked) this.#soon();
@@ -171,29 +171,29 @@ export class Backup extends Party {
     return this.#choked;
   }
 
-  #take(answer: AnswerReader): void {
+  #take(response: ResponseReader): void {
     this.#owed--;
-    if (answer.opcode === OP_SCAN) {
-      if (answer.status !== STATUS.OK) throw new Error(`a scan ended with ${answer.status}`);
-      this.#cursor = answer.cursor() ?? 0n;
-      this.#keys = decodeRawScanPage(answer.bytes, answer.bodyAt, answer.bodyEnd);
+    if (response.opcode === OP_SCAN) {
+      if (response.status !== STATUS.OK) throw new Error(`a scan ended with ${response.status}`);
+      this.#cursor = response.cursor() ?? 0n;
+      this.#keys = decodeRawScanPage(response.bytes, response.bodyAt, response.bodyEnd);
       return;
     }
-    const key = this.#keys[answer.id];
+    const key = this.#keys[response.id];
     // What is gone by now is no item any more.
-    if (key === undefined || answer.status === STATUS.NOT_FOUND) return;
-    if (answer.status !== STATUS.OK) throw new Error(`a read ended with ${answer.status}`);
-    const ttlMs = answer.ttlMs();
-    const expiryMs = ttlMs === undefined ? 0 : this.#parts.gather.nowMs + ttlMs;
-    const version = answer.version() ?? 0n;
-    const fields = { kind: 'put', encoding: answer.encoding, version, expiryMs } as const;
-    const value = answer.bytes.subarray(answer.bodyAt, answer.bodyEnd);
+    if (key === undefined || response.status === STATUS.NOT_FOUND) return;
+    if (response.status !== STATUS.OK) throw new Error(`a read ended with ${response.status}`);
+    const ttlMs = response.ttlMs();
+    const expiryMs = ttlMs === undefined ? 0 : this.#deps.gather.nowMs + ttlMs;
+    const version = response.version() ?? 0n;
+    const fields = { kind: 'put', encoding: response.encoding, version, expiryMs } as const;
+    const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
     this.#writer.put(fields, key, value);
   }
 
   /** Goes on in the next turn of the event loop. */
   #soon(): void {
-    this.#parts.timers.soon(() => {
+    this.#deps.timers.soon(() => {
       if (!this.#over) this.#step();
     });
   }
@@ -204,7 +204,7 @@ export class Backup extends Party {
     else if (this.#cursor !== 0n) this.#scan();
     else {
       this.#writer.finish();
-      this.#parts.stream.end();
+      this.#deps.stream.end();
       this.#end(undefined);
     }
   }

@@ -26,7 +26,7 @@ export const CACHE_PATH = '/cache/';
 const LONE_SKEW_MS = 60_000;
 
 /** What the door to the whole cache works with. */
-export interface CacheDoorParts {
+export interface CacheDoorDeps {
   readonly gather: Gather;
   readonly limits: Limits;
   /** The verbs that HTTP requests may use, and those of the node itself. */
@@ -48,15 +48,15 @@ export interface CacheDoorParts {
 
 /** Serves backups and takes them back. */
 export class CacheDoor {
-  readonly #parts: CacheDoorParts;
+  readonly #deps: CacheDoorDeps;
   /** What is under way on this thread. */
   readonly #busy = new Set<string>();
   readonly #keys: DataKeys;
   readonly #room = new RestoreRoom();
 
-  constructor(parts: CacheDoorParts) {
-    this.#parts = parts;
-    this.#keys = new DataKeys(parts.log?.secrets ?? []);
+  constructor(deps: CacheDoorDeps) {
+    this.#deps = deps;
+    this.#keys = new DataKeys(deps.log?.secrets ?? []);
   }
 
   /** Answers a request whose path is one of these; false when there is no such path. */
@@ -65,12 +65,12 @@ export class CacheDoor {
     const name = path.slice(CACHE_PATH.length);
     if (name !== 'backup' && name !== 'restore') return false;
     const wish = name === 'restore' ? 'merge' : 'plain';
-    if (method !== 'POST') this.#parts.reply(exchange, methodReply('POST'));
+    if (method !== 'POST') this.#deps.reply(exchange, methodReply('POST'));
     else if (query !== '' && query !== wish) {
       const hint = `no such parameter; there is ${wish}`;
-      this.#parts.reply(exchange, statusReply('BAD_REQUEST', hint));
+      this.#deps.reply(exchange, statusReply('BAD_REQUEST', hint));
     } else if (this.#busy.has(name)) {
-      this.#parts.reply(exchange, statusReply('BUSY', `a ${name} is under way`));
+      this.#deps.reply(exchange, statusReply('BUSY', `a ${name} is under way`));
     } else {
       this.#busy.add(name);
       if (name === 'backup') this.#backup(exchange, query === 'plain' ? NO_KEYS : this.#keys);
@@ -80,7 +80,7 @@ export class CacheDoor {
   }
 
   #backup(exchange: Exchange, keys: DataKeys): void {
-    const { count } = this.#parts;
+    const { count } = this.#deps;
     let backup: Backup | undefined;
     exchange.onGone(() => {
       this.#busy.delete('backup');
@@ -99,7 +99,7 @@ export class CacheDoor {
   }
 
   #makeBackup(stream: ReplyStream, keys: DataKeys): Backup {
-    const { gather, ownGrants: grants, clock, timers, random } = this.#parts;
+    const { gather, ownGrants: grants, clock, timers, random } = this.#deps;
     const salt = random.bytes(SALT_BYTES);
     const done = (failure: Error | undefined): void => {
       this.#busy.delete('backup');
@@ -109,8 +109,8 @@ export class CacheDoor {
   }
 
   #restore(exchange: Exchange, merge: boolean): void {
-    const { gather, limits, grants, ownGrants, clock, timers, reply } = this.#parts;
-    const { reach, cluster } = this.#parts;
+    const { gather, limits, grants, ownGrants, clock, timers, reply } = this.#deps;
+    const { reach, cluster } = this.#deps;
     const restore = new Restore({
       gather,
       grants: merge ? ownGrants : grants,

@@ -42,7 +42,7 @@ const BODY_MAX_BYTES = 16 * 1024;
 const JSON_TYPE = /^application\/json\b/i;
 
 /** What the door works with. */
-export interface ClusterDoorParts {
+export interface ClusterDoorDeps {
   /** Sends a reply and counts it. */
   readonly reply: (exchange: Exchange, reply: Reply) => void;
   /** Has the main thread answer. */
@@ -61,10 +61,10 @@ function parse(body: Uint8Array): { readonly value: unknown } | undefined {
 
 /** Takes requests about the cluster. */
 export class ClusterDoor {
-  readonly #parts: ClusterDoorParts;
+  readonly #deps: ClusterDoorDeps;
 
-  constructor(parts: ClusterDoorParts) {
-    this.#parts = parts;
+  constructor(deps: ClusterDoorDeps) {
+    this.#deps = deps;
   }
 
   /** Answers a request whose path is one of these; false when there is no such path. */
@@ -74,12 +74,12 @@ export class ClusterDoor {
     const row = isNode ? NODE_ROW : ROWS.find((one) => one.path === path);
     if (row === undefined) return false;
     const { about, methods } = row;
-    const verb = method === 'HEAD' ? 'GET' : method;
-    if (!methods.includes(verb)) {
+    const command = method === 'HEAD' ? 'GET' : method;
+    if (!methods.includes(command)) {
       const allowed = methods.includes('GET') ? ['GET', 'HEAD', ...methods.slice(1)] : methods;
-      this.#parts.reply(exchange, methodReply(allowed.join(', ')));
-    } else if (verb === 'POST') this.#post(exchange, about);
-    else this.#ask(exchange, verb, about, isNode ? path.slice(NODE_PATH.length) : undefined);
+      this.#deps.reply(exchange, methodReply(allowed.join(', ')));
+    } else if (command === 'POST') this.#post(exchange, about);
+    else this.#ask(exchange, command, about, isNode ? path.slice(NODE_PATH.length) : undefined);
     return true;
   }
 
@@ -87,7 +87,7 @@ export class ClusterDoor {
     const bytes = encoded === undefined ? undefined : percentDecode(encoded);
     const node = bytes && new TextDecoder().decode(bytes);
     if (encoded !== undefined && node === undefined) this.#refuse(exchange, 'no name of a node');
-    else this.#parts.ask(exchange, { method, about, node, body: undefined });
+    else this.#deps.ask(exchange, { method, about, node, body: undefined });
   }
 
   #post(exchange: Exchange, about: string): void {
@@ -99,12 +99,12 @@ export class ClusterDoor {
       const body = bytes && parse(bytes);
       if (body === undefined) this.#refuse(exchange, 'the body is no JSON, or is too long');
       else {
-        this.#parts.ask(exchange, { method: 'POST', about, node: undefined, body: body.value });
+        this.#deps.ask(exchange, { method: 'POST', about, node: undefined, body: body.value });
       }
     });
   }
 
   #refuse(exchange: Exchange, message: string): void {
-    this.#parts.reply(exchange, statusReply('BAD_REQUEST', message));
+    this.#deps.reply(exchange, statusReply('BAD_REQUEST', message));
   }
 }

@@ -50,7 +50,7 @@ export type Inquiry =
 export type Reporter = (inquiry: Inquiry) => Promise<Report>;
 
 /** What the door works with. */
-export interface DoorParts {
+export interface DoorDeps {
   readonly gather: Gather;
   readonly limits: Limits;
   readonly grants: number;
@@ -87,16 +87,16 @@ const PATHS: readonly string[] = [
 
 /** Answers HTTP requests on one thread. */
 export class Door {
-  readonly #parts: DoorParts;
+  readonly #deps: DoorDeps;
   readonly #keys: KeyDoor;
   readonly #cache: CacheDoor;
   readonly #cluster: ClusterDoor;
 
-  constructor(parts: DoorParts) {
-    this.#parts = parts;
+  constructor(deps: DoorDeps) {
+    this.#deps = deps;
     const reply = (exchange: Exchange, reply: Reply): void => this.#reply(exchange, reply);
-    this.#keys = new KeyDoor({ ...parts, reply });
-    this.#cache = new CacheDoor({ ...parts, reply, count: (status) => this.#count(status) });
+    this.#keys = new KeyDoor({ ...deps, reply });
+    this.#cache = new CacheDoor({ ...deps, reply, count: (status) => this.#count(status) });
     const ask = (exchange: Exchange, request: ClusterRequest): void =>
       this.#inquire(exchange, { name: 'cluster', request });
     this.#cluster = new ClusterDoor({ reply, ask });
@@ -105,7 +105,7 @@ export class Door {
   /** Answers a request, at once or later. */
   handle(exchange: Exchange): void {
     const { path, headers } = exchange;
-    const refusal = this.#parts.gate.closed ? undefined : refusalOf(headers);
+    const refusal = this.#deps.gate.closed ? undefined : refusalOf(headers);
     if (OPEN_PATHS.includes(path)) this.#health(exchange);
     else if (refusal !== undefined) this.#reply(exchange, refusal);
     else if (!this.#admits(exchange)) this.#reply(exchange, statusReply('UNAUTHENTICATED'));
@@ -127,7 +127,7 @@ export class Door {
 
   /** Why this node is not ready, if that is so. */
   #obstacle(): Reply | undefined {
-    const { board, log, reach, cluster } = this.#parts;
+    const { board, log, reach, cluster } = this.#deps;
     if (board.state === DRAINING) return statusReply('SHUTTING_DOWN');
     if (board.state !== SERVING) return errorReply(503, 'STARTING', 'the node is not ready yet');
     if (log?.signals.state === FAILED) {
@@ -139,14 +139,14 @@ export class Door {
   }
 
   #admits(exchange: Exchange): boolean {
-    const { gate } = this.#parts;
+    const { gate } = this.#deps;
     if (!gate.closed) return true;
     const token = BEARER.exec(exchange.headers.authorization)?.[1];
     return token !== undefined && gate.admits(token);
   }
 
   #work(exchange: Exchange, work: () => void): void {
-    if (this.#parts.board.state === DRAINING) {
+    if (this.#deps.board.state === DRAINING) {
       this.#reply(exchange, statusReply('SHUTTING_DOWN'));
     } else work();
   }
@@ -169,7 +169,7 @@ export class Door {
     exchange.onGone(() => {
       gone = true;
     });
-    this.#parts.report(inquiry).then(
+    this.#deps.report(inquiry).then(
       ({ contentType, body, status = 200 }) => {
         const headers = [['content-type', contentType]] as const;
         if (!gone) this.#reply(exchange, { status, headers, body });
@@ -187,7 +187,7 @@ export class Door {
 
   #count(status: number): void {
     const figure = FIGURE.http2xx + Math.min(3, Math.max(0, Math.floor(status / 100) - 2));
-    addTo(this.#parts.tally, figure);
+    addTo(this.#deps.tally, figure);
   }
 }
 

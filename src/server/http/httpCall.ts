@@ -1,20 +1,20 @@
 import { Party } from '../../pipeline/session.js';
-import { AnswerReader } from '../../protocol/answerReader.js';
+import { ResponseReader } from '../../protocol/answerReader.js';
 
 /** One HTTP request on its way through the core: a party with one request and one answer. */
 export class HttpCall extends Party {
-  readonly #done: (answer: AnswerReader) => void;
+  readonly #done: (response: ResponseReader) => void;
 
   /** `done` is called with the answer, a view that holds only during the call. */
-  constructor(grants: number, done: (answer: AnswerReader) => void) {
+  constructor(grants: number, done: (response: ResponseReader) => void) {
     super();
     this.grants = grants;
     this.#done = done;
   }
 
-  override deliver(answers: Uint8Array): boolean {
-    const reader = new AnswerReader();
-    reader.reset(answers);
+  override deliver(responses: Uint8Array): boolean {
+    const reader = new ResponseReader();
+    reader.reset(responses);
     if (reader.next()) this.#done(reader);
     return false;
   }

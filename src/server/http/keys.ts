@@ -10,7 +10,7 @@ import { PartySession } from '../../cluster/coordinator/session.js';
 import type { Sessions } from '../../cluster/coordinator/sessions.js';
 import type { Gather } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
-import type { AnswerReader } from '../../protocol/answerReader.js';
+import type { ResponseReader } from '../../protocol/answerReader.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { LEVELS, type Level } from '../../protocol/levels.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
@@ -56,7 +56,7 @@ const CONTENT_TYPES: Readonly<Record<number, string>> = {
 const NO_SNIFFING = ['x-content-type-options', 'nosniff'] as const;
 
 /** What the door to the keys works with. */
-export interface KeyDoorParts {
+export interface KeyDoorDeps {
   readonly gather: Gather;
   readonly limits: Limits;
   /** The verbs that HTTP requests may use. */
@@ -77,12 +77,12 @@ interface Call {
 
 /** Serves the keys over HTTP. */
 export class KeyDoor {
-  readonly #parts: KeyDoorParts;
+  readonly #deps: KeyDoorDeps;
   readonly #writer = new FrameWriter(KEEP_BYTES);
   #bodyBytes = 0;
 
-  constructor(parts: KeyDoorParts) {
-    this.#parts = parts;
+  constructor(deps: KeyDoorDeps) {
+    this.#deps = deps;
   }
 
   /** Answers a request whose path starts with `KEYS_PATH`. */
@@ -108,7 +108,7 @@ export class KeyDoor {
     if (method === 'GET' || method === 'HEAD') this.#get(call);
     else if (method === 'PUT') this.#put(call);
     else if (method === 'DELETE') this.#delete(call);
-    else this.#parts.reply(exchange, methodReply(METHODS));
+    else this.#deps.reply(exchange, methodReply(METHODS));
   }
 
   #get(call: Call): void {
@@ -122,7 +122,7 @@ export class KeyDoor {
     }
     if (!this.#queryIsGood(exchange, [])) return;
     const request = { id: 0, opcode: OP_GET, flags: FLAG_WITH_META, key };
-    this.#execute(call, request, (answer) => readReply(exchange, answer));
+    this.#execute(call, request, (response) => readReply(exchange, response));
   }
 
   #put(call: Call): void {
@@ -146,7 +146,7 @@ export class KeyDoor {
         return this.#refuse(exchange, bad('text/plain has to be UTF-8'));
       }
       const request = { ...base, value, encoding: text ? ENCODING_UTF8 : ENCODING_RAW };
-      this.#execute(call, request, (answer) => writeReply(answer, condition.flags));
+      this.#execute(call, request, (response) => writeReply(response, condition.flags));
     });
   }
 
@@ -161,12 +161,12 @@ export class KeyDoor {
     // A removal has no "if present": it is what it does anyway.
     const flags = condition.version === undefined ? 0 : condition.flags;
     const request = { ...condition, id: 0, opcode: OP_DELETE, flags, key };
-    this.#execute(call, request, (answer) => writeReply(answer, condition.flags));
+    this.#execute(call, request, (response) => writeReply(response, condition.flags));
   }
 
   /** Reads a body of at most one value; what all bodies in work take is bounded as well. */
   #collect(exchange: Exchange, done: (value: Uint8Array) => void): void {
-    const { limits } = this.#parts;
+    const { limits } = this.#deps;
     const { contentLength } = exchange.headers;
     if (!/^\d*$/.test(contentLength)) {
       // Not every listener looks at it, and what is no number would spoil the sum of all bodies.
@@ -197,13 +197,13 @@ export class KeyDoor {
     });
   }
 
-  #execute(call: Call, request: Request, translate: (answer: AnswerReader) => Reply): void {
-    const { gather, grants, reply } = this.#parts;
+  #execute(call: Call, request: Request, translate: (response: ResponseReader) => Reply): void {
+    const { gather, grants, reply } = this.#deps;
     const { exchange, level, session } = call;
-    const httpCall = new HttpCall(grants, (answer) => {
+    const httpCall = new HttpCall(grants, (response) => {
       gather.leave(httpCall);
-      const told = translate(answer);
-      reply(exchange, session === undefined ? told : this.#inSession(session, answer, told));
+      const told = translate(response);
+      reply(exchange, session === undefined ? told : this.#inSession(session, response, told));
     });
     httpCall.session = session;
     exchange.onGone(() => gather.leave(httpCall));
@@ -216,8 +216,8 @@ export class KeyDoor {
   }
 
   /** The reply with the token of its session, in which a change that was made has its mark. */
-  #inSession({ token }: PartySession, { opcode, status }: AnswerReader, reply: Reply): Reply {
-    const { sessions } = this.#parts;
+  #inSession({ token }: PartySession, { opcode, status }: ResponseReader, reply: Reply): Reply {
+    const { sessions } = this.#deps;
     const isChange = opcode !== OP_GET && status < FIRST_ERROR;
     if (isChange && sessions !== undefined) token.note(sessions.now);
     const text = Buffer.from(token.encode()).toString('base64url');
@@ -236,7 +236,7 @@ export class KeyDoor {
   }
 
   #refuse(exchange: Exchange, refusal: Refusal): void {
-    this.#parts.reply(exchange, statusReply(refusal.status, refusal.message));
+    this.#deps.reply(exchange, statusReply(refusal.status, refusal.message));
   }
 }
 
@@ -278,42 +278,43 @@ function ttlOf(query: string): number | undefined | string {
   }
 }
 
-function metaHeaders(answer: AnswerReader): [string, string][] {
+function metaHeaders(response: ResponseReader): [string, string][] {
   const headers: [string, string][] = [];
-  const version = answer.version();
+  const version = response.version();
   if (version !== undefined) headers.push(['etag', etagOf(version)]);
-  const ttlMs = answer.ttlMs();
+  const ttlMs = response.ttlMs();
   if (ttlMs !== undefined) headers.push(['orlop-ttl-ms', String(ttlMs)]);
   return headers;
 }
 
 /** The reply to GET and HEAD, after their conditions. */
-function readReply(exchange: Exchange, answer: AnswerReader): Reply {
+function readReply(exchange: Exchange, response: ResponseReader): Reply {
   const { ifMatch, ifNoneMatch } = exchange.headers;
-  if (answer.status !== STATUS.OK) {
-    const conditional = ifMatch !== '' && answer.status === STATUS.NOT_FOUND;
-    const reply = codeReply(answer.status);
+  if (response.status !== STATUS.OK) {
+    const conditional = ifMatch !== '' && response.status === STATUS.NOT_FOUND;
+    const reply = codeReply(response.status);
     return conditional ? { ...reply, status: 412 } : reply;
   }
-  const version = answer.version() ?? 0n;
+  const version = response.version() ?? 0n;
   const required = ifMatch === '' ? undefined : parseEtags(ifMatch);
   if (required !== undefined && !matchesStrongly(required, version)) {
     return statusReply('VERSION_MISMATCH');
   }
-  const headers = metaHeaders(answer);
+  const headers = metaHeaders(response);
   const known = ifNoneMatch === '' ? undefined : parseEtags(ifNoneMatch);
   if (known !== undefined && matchesWeakly(known, version)) {
     return { status: 304, headers, body: '' };
   }
-  const type = CONTENT_TYPES[answer.encoding & ENCODING_MASK] ?? 'application/octet-stream';
-  const body = answer.bytes.subarray(answer.bodyAt, answer.bodyEnd);
+  const type = CONTENT_TYPES[response.encoding & ENCODING_MASK] ?? 'application/octet-stream';
+  const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
   return { status: 200, headers: [['content-type', type], NO_SNIFFING, ...headers], body };
 }
 
 /** The reply to PUT and DELETE; a condition on a key that is absent has failed. */
-function writeReply(answer: AnswerReader, conditionFlags: number): Reply {
-  if (answer.status === STATUS.OK) return { status: 204, headers: metaHeaders(answer), body: '' };
-  const failed = conditionFlags !== 0 && answer.status === STATUS.NOT_FOUND;
-  const reply = codeReply(answer.status);
+function writeReply(response: ResponseReader, conditionFlags: number): Reply {
+  if (response.status === STATUS.OK)
+    return { status: 204, headers: metaHeaders(response), body: '' };
+  const failed = conditionFlags !== 0 && response.status === STATUS.NOT_FOUND;
+  const reply = codeReply(response.status);
   return failed ? { ...reply, status: 412 } : reply;
 }

@@ -22,7 +22,7 @@ import type { DataKeys } from '../../persistence/disk/dataKeys.js';
 import type { RecordWalk } from '../../persistence/format/record.js';
 import type { Gather } from '../../pipeline/executor.js';
 import { Party } from '../../pipeline/session.js';
-import { AnswerReader } from '../../protocol/answerReader.js';
+import { ResponseReader } from '../../protocol/answerReader.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -68,7 +68,7 @@ export interface RestoreFailure {
 }
 
 /** What restoring works with. */
-export interface RestoreParts {
+export interface RestoreDeps {
   readonly gather: Gather;
   readonly grants: number;
   readonly merge: boolean;
@@ -89,9 +89,9 @@ export interface RestoreParts {
 
 /** One backup on its way back; see the top of this file. */
 export class Restore extends Party {
-  readonly #parts: RestoreParts;
+  readonly #deps: RestoreDeps;
   readonly #backup: BackupReader;
-  readonly #reader = new AnswerReader();
+  readonly #reader = new ResponseReader();
   #flow: BodyFlow | undefined;
   #writer: FrameWriter;
   /** Requests in the writer. */
@@ -118,16 +118,16 @@ export class Restore extends Party {
   /** The same since the first request that is asked for again. */
   readonly #outcomes = new Map<number, number>();
 
-  constructor(parts: RestoreParts) {
+  constructor(deps: RestoreDeps) {
     super();
-    this.grants = parts.grants;
-    this.#parts = parts;
-    this.#writer = parts.room.take();
+    this.grants = deps.grants;
+    this.#deps = deps;
+    this.#writer = deps.room.take();
     this.#backup = new BackupReader(
-      parts.maxFrameBytes,
+      deps.maxFrameBytes,
       (walk, bytes) => this.#add(walk, bytes),
-      parts.keys,
-      parts.room.bytes,
+      deps.keys,
+      deps.room.bytes,
     );
   }
 
@@ -147,9 +147,9 @@ export class Restore extends Party {
     this.#over = true;
     this.#spool?.close();
     const frames = [this.#frame, ...this.#ready].map((batch) => batch?.writer);
-    for (const writer of [this.#writer, ...frames]) this.#parts.room.give(writer);
-    if (this.slot >= 0) this.#parts.gather.leave(this);
-    this.#parts.done(result);
+    for (const writer of [this.#writer, ...frames]) this.#deps.room.give(writer);
+    if (this.slot >= 0) this.#deps.gather.leave(this);
+    this.#deps.done(result);
   }
 
   #fail(status: StatusName, reason: string): void {
@@ -160,7 +160,7 @@ export class Restore extends Party {
   /** Takes a piece of the body. */
   take(piece: Uint8Array, isLast: boolean): void {
     if (this.#over || this.#damage !== undefined) return;
-    if (this.slot < 0) this.#parts.gather.join(this);
+    if (this.slot < 0) this.#deps.gather.join(this);
     this.#whole = isLast;
     const isEarly = this.#isSpooled || (this.#ready.length >= READY_MAX && piece.length > 0);
     if (!isEarly) this.#read(piece);
@@ -204,11 +204,11 @@ export class Restore extends Party {
 
   #add(walk: RecordWalk, bytes: Uint8Array): void {
     const { expiryMs, encoding } = walk;
-    if (expiryMs !== 0 && expiryMs <= this.#parts.clock.nowMs()) {
+    if (expiryMs !== 0 && expiryMs <= this.#deps.clock.nowMs()) {
       this.#expired++;
       return;
     }
-    const { merge } = this.#parts;
+    const { merge } = this.#deps;
     if (merge && this.#isAhead(walk)) {
       this.#refused++;
       return;
@@ -219,7 +219,7 @@ export class Restore extends Party {
     const fields = { id: this.#written, opcode, flags, encoding, expiryMs, key: walk.key(), value };
     const at = this.#writer.at;
     encodeRequest(this.#writer, merge ? { ...fields, version: walk.version() } : fields);
-    if (this.#writer.at - at > this.#parts.maxFrameBytes) {
+    if (this.#writer.at - at > this.#deps.maxFrameBytes) {
       this.#writer.at = at;
       this.#refused++;
       return;
@@ -233,7 +233,7 @@ export class Restore extends Party {
    * of such an item would be from there as well, and no other node would take it.
    */
   #isAhead(walk: RecordWalk): boolean {
-    const { clock, maxSkewMs } = this.#parts;
+    const { clock, maxSkewMs } = this.#deps;
     return timeOf(walk.version()) > clock.nowMs() + maxSkewMs;
   }
 
@@ -241,7 +241,7 @@ export class Restore extends Party {
   #close(): void {
     if (this.#written === 0) return;
     this.#ready.push({ writer: this.#writer, requests: this.#written });
-    this.#writer = this.#parts.room.take();
+    this.#writer = this.#deps.room.take();
     this.#written = 0;
   }
 
@@ -255,12 +255,12 @@ export class Restore extends Party {
   #submit(): void {
     const isDue = this.#ready.length === 0 && this.#isSpooled && this.#damage === undefined;
     if (isDue && !this.#withSpool((spool) => this.#read(spool.take()))) return;
-    this.#parts.room.give(this.#frame?.writer);
+    this.#deps.room.give(this.#frame?.writer);
     this.#frame = this.#ready.shift();
     this.#tries = 0;
     if (this.#frame !== undefined) this.#execute(this.#frame, 0);
     else if (this.#damage !== undefined) this.#fail('BAD_REQUEST', this.#damage);
-    else if (this.#isSpooled) this.#parts.timers.soon(() => this.#goOn());
+    else if (this.#isSpooled) this.#deps.timers.soon(() => this.#goOn());
     else if (this.#whole) this.#finish();
     else this.#balance();
   }
@@ -278,7 +278,7 @@ export class Restore extends Party {
 
   /** Has a frame executed from one of its requests on. */
   #execute({ writer, requests }: Batch, first: number): void {
-    const { gather, merge, mergeObstacle } = this.#parts;
+    const { gather, merge, mergeObstacle } = this.#deps;
     const obstacle = merge ? mergeObstacle() : undefined;
     if (obstacle !== undefined) {
       this.#fail('UNAVAILABLE', obstacle);
@@ -289,13 +289,13 @@ export class Restore extends Party {
     gather.ask(this, from(writer.frame(), first));
   }
 
-  override deliver(answers: Uint8Array, closeCode: number): boolean {
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
     if (this.#over) return false;
     if (closeCode !== 0) {
       this.#fail('INTERNAL', `the core refused a frame with ${closeCode}`);
       return false;
     }
-    this.#reader.reset(answers);
+    this.#reader.reset(responses);
     while (!this.#over && this.#reader.next()) this.#note(this.#reader.id, this.#reader.status);
     this.#reader.release();
     if (!this.#over && this.#owed === 0) this.#settle();
@@ -316,7 +316,7 @@ export class Restore extends Party {
     const again = this.#again;
     for (const [id, status] of this.#outcomes) if (id < again) this.#count(status);
     this.#outcomes.clear();
-    const { timers } = this.#parts;
+    const { timers } = this.#deps;
     const frame = this.#frame;
     if (frame === undefined || again === Number.POSITIVE_INFINITY) {
       timers.soon(() => {

@@ -37,7 +37,7 @@ import type { Greeter } from './greeting.js';
 import type { Wire } from './wire.js';
 
 /** What all conversations of a thread share. */
-export interface ConversationParts {
+export interface ConversationDeps {
   readonly gather: Gather;
   readonly greeter: Greeter;
   readonly topology: TopologyHandler;
@@ -68,14 +68,14 @@ export class Conversation extends Party {
   pinged = false;
   /** Unread bytes when the reaper last looked. */
   unreadBytes = 0;
-  readonly #parts: ConversationParts;
+  readonly #deps: ConversationDeps;
   #wire: Wire | undefined;
   /** What all is sealed with, if another node speaks. */
   #seal: ListenerSeal | undefined;
 
-  constructor(parts: ConversationParts, wire: Wire, nowMs: number) {
+  constructor(deps: ConversationDeps, wire: Wire, nowMs: number) {
     super();
-    this.#parts = parts;
+    this.#deps = deps;
     this.#wire = wire;
     this.heardMs = nowMs;
   }
@@ -92,7 +92,7 @@ export class Conversation extends Party {
 
   /** A binary message came; `bytes` is not kept. */
   receive(bytes: Uint8Array): void {
-    const { tally, limits } = this.#parts;
+    const { tally, limits } = this.#deps;
     if (this.#wire === undefined) return;
     const length = bytes.length;
     this.heard = true;
@@ -113,7 +113,7 @@ export class Conversation extends Party {
 
   /** The frame in a message, or `NO_FRAME`; nothing when it was not sealed by who speaks here. */
   #unsealed(bytes: Uint8Array): Uint8Array | undefined {
-    const { makeSeal } = this.#parts;
+    const { makeSeal } = this.#deps;
     const isOpening = makeSeal !== undefined && this.grants === 0 && isAboutSeal(bytes);
     if (this.#seal === undefined && isOpening) {
       // What is said about the seal is sealed by itself.
@@ -129,7 +129,7 @@ export class Conversation extends Party {
 
   /** What is about the cluster the core knows nothing of; it stands at the beginning of frames. */
   #submit(bytes: Uint8Array): void {
-    const { gather, topology, sessions } = this.#parts;
+    const { gather, topology, sessions } = this.#deps;
     let rest = bytes;
     for (let left = -1; left !== rest.length; ) {
       left = rest.length;
@@ -140,8 +140,8 @@ export class Conversation extends Party {
   }
 
   /** Sends what is no answer to what is being executed. */
-  tell(answers: Uint8Array): void {
-    if (this.#send(answers)) this.pause();
+  tell(responses: Uint8Array): void {
+    if (this.#send(responses)) this.pause();
   }
 
   /** A text message came. */
@@ -151,20 +151,20 @@ export class Conversation extends Party {
 
   /** Ends because of a message that makes no sense, after answering those before it. */
   #refuse(closeCode: number): void {
-    this.#parts.gather.run();
+    this.#deps.gather.run();
     this.end(closeCode);
   }
 
   #greet(bytes: Uint8Array): void {
-    const { greeter, grants, peerGrants } = this.#parts;
+    const { greeter, grants, peerGrants } = this.#deps;
     const reception = greeter.greet(bytes, this.#seal !== undefined);
-    const { answers, rest, isPeer, closeCode, reason } = reception;
+    const { responses, rest, isPeer, closeCode, reason } = reception;
     const unreadBytes = this.#wire?.getBufferedAmount() ?? 0;
-    if (unreadBytes + answers.length > MAX_STRANGE_UNREAD_BYTES) {
+    if (unreadBytes + responses.length > MAX_STRANGE_UNREAD_BYTES) {
       this.end(CLOSE_SLOW_READER);
       return;
     }
-    if (answers.length > 0) this.#send(answers);
+    if (responses.length > 0) this.#send(responses);
     if (closeCode !== 0) {
       this.end(closeCode, reason);
       return;
@@ -176,15 +176,15 @@ export class Conversation extends Party {
   }
 
   /** Sends, and tells whether so much is unread that nothing more should be. */
-  #send(answers: Uint8Array): boolean {
+  #send(responses: Uint8Array): boolean {
     if (this.#wire === undefined) return false;
-    return this.#transmit(this.#seal === undefined ? answers : this.#seal.seal(answers));
+    return this.#transmit(this.#seal === undefined ? responses : this.#seal.seal(responses));
   }
 
   #transmit(message: Uint8Array): boolean {
     const wire = this.#wire;
     if (wire === undefined) return false;
-    const { tally, limits } = this.#parts;
+    const { tally, limits } = this.#deps;
     const sent = wire.send(message, true);
     addTo(tally, FIGURE.messagesOut);
     addTo(tally, FIGURE.bytesOut, message.length);
@@ -194,10 +194,10 @@ export class Conversation extends Party {
     return sent !== DROPPED && wire.getBufferedAmount() >= limits.maxBackpressureBytes;
   }
 
-  override deliver(answers: Uint8Array, closeCode: number): boolean {
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
     const { session } = this;
-    const signed = session && this.#parts.sessions?.signed(session, answers);
-    const choked = answers.length > 0 && this.#send(signed ?? answers);
+    const signed = session && this.#deps.sessions?.signed(session, responses);
+    const choked = responses.length > 0 && this.#send(signed ?? responses);
     if (closeCode === 0) return choked;
     this.end(closeCode);
     return false;
@@ -213,12 +213,12 @@ export class Conversation extends Party {
 
   /** The socket took some of what was unread. */
   drained(): void {
-    if (this.paused && this.#wire !== undefined && !this.choked) this.#parts.gather.resume(this);
+    if (this.paused && this.#wire !== undefined && !this.choked) this.#deps.gather.resume(this);
   }
 
   override get choked(): boolean {
     const unreadBytes = this.#wire?.getBufferedAmount() ?? 0;
-    return unreadBytes >= this.#parts.limits.maxBackpressureBytes / 2;
+    return unreadBytes >= this.#deps.limits.maxBackpressureBytes / 2;
   }
 
   /**
@@ -241,17 +241,17 @@ export class Conversation extends Party {
     const wire = this.#wire;
     if (wire === undefined) return undefined;
     const figure = figureOf(closeCode);
-    if (figure !== undefined) addTo(this.#parts.tally, FIGURE[figure]);
+    if (figure !== undefined) addTo(this.#deps.tally, FIGURE[figure]);
     this.#wire = undefined;
-    this.#parts.gather.leave(this);
-    this.#parts.topology.leave(this);
+    this.#deps.gather.leave(this);
+    this.#deps.topology.leave(this);
     return wire;
   }
 
   /** The socket is closed, by whichever side. */
   closed(): void {
     this.#wire = undefined;
-    this.#parts.gather.leave(this);
-    this.#parts.topology.leave(this);
+    this.#deps.gather.leave(this);
+    this.#deps.topology.leave(this);
   }
 }

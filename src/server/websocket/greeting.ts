@@ -8,13 +8,12 @@ import { VERSION } from '../../base/version.js';
 import type { ClusterView } from '../../cluster/topology/view.js';
 import type { PeerGate } from '../../cluster/transport/secret.js';
 import { type Limits, MAX_STRANGE_UNREAD_BYTES } from '../../pipeline/limits.js';
-import { encodeAnswer } from '../../protocol/answer.js';
+import { encodeResponse } from '../../protocol/answer.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeGreeting, flawOfHello, tokenOf } from '../../protocol/hello.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
-  ANSWER_HAS_VALUE,
   CLOSE_MALFORMED,
   CLOSE_UNAUTHENTICATED,
   ENCODING_MASK,
@@ -25,13 +24,14 @@ import {
   OP_PING,
   PROTOCOL_VERSION,
   REQUEST_OPCODE_AT,
+  RESPONSE_HAS_VALUE,
 } from '../../protocol/wire.js';
 import type { TokenGate } from '../../security/token.js';
 
 /** What came of a frame before the greeting. */
 export interface Reception {
   /** Answers to send first; perhaps none. */
-  readonly answers: Uint8Array;
+  readonly responses: Uint8Array;
   /** Set when the hello succeeded: the rest of the frame, perhaps empty, belongs to the core. */
   readonly rest?: Uint8Array;
   /** Whether another node of the cluster says hello. */
@@ -92,21 +92,21 @@ export class Greeter {
     const reader = new RequestReader(frame);
     // Whoever leaves more unread than this is let go, so more need not be answered either.
     while (writer.at <= MAX_STRANGE_UNREAD_BYTES && reader.next()) {
-      const { status, isPeer } = this.#answer(reader, frame, writer, isSealed);
+      const { status, isPeer } = this.#response(reader, frame, writer, isSealed);
       if (reader.opcode !== OP_HELLO) continue;
       if (status === STATUS.OK) {
         const rest = frame.subarray(reader.end);
-        return { answers: writer.frame(), rest, isPeer, closeCode: 0 };
+        return { responses: writer.frame(), rest, isPeer, closeCode: 0 };
       }
       const end = endAfter(status);
-      if (end !== undefined) return { answers: writer.frame(), ...end };
+      if (end !== undefined) return { responses: writer.frame(), ...end };
     }
     const malformed = reader.malformed || frame.length === 0;
     if (malformed && reader.hasId) refuse(reader, frame, writer);
-    return { answers: writer.frame(), closeCode: malformed ? CLOSE_MALFORMED : 0 };
+    return { responses: writer.frame(), closeCode: malformed ? CLOSE_MALFORMED : 0 };
   }
 
-  #answer(
+  #response(
     reader: RequestReader,
     frame: Uint8Array,
     writer: FrameWriter,
@@ -115,15 +115,20 @@ export class Greeter {
     const { id, opcode } = reader;
     const verdict = this.#judge(reader, frame, isSealed);
     const { status } = verdict;
-    const answer = { id, opcode, status };
-    if (status !== STATUS.OK) encodeAnswer(writer, answer);
+    const response = { id, opcode, status };
+    if (status !== STATUS.OK) encodeResponse(writer, response);
     else if (opcode === OP_PING) {
       const encoding = reader.encoding & ENCODING_MASK;
       const body = frame.subarray(reader.valueAt, reader.end);
-      encodeAnswer(writer, { ...answer, flags: ANSWER_HAS_VALUE, encoding, body });
+      encodeResponse(writer, { ...response, flags: RESPONSE_HAS_VALUE, encoding, body });
     } else {
       const encoding = ENCODING_UTF8;
-      encodeAnswer(writer, { ...answer, flags: ANSWER_HAS_VALUE, encoding, body: this.#welcome });
+      encodeResponse(writer, {
+        ...response,
+        flags: RESPONSE_HAS_VALUE,
+        encoding,
+        body: this.#welcome,
+      });
     }
     return verdict;
   }
@@ -172,5 +177,5 @@ function endAfter(status: number): Pick<Reception, 'closeCode' | 'reason'> | und
 /** Answers the request at which the frame stops making sense. */
 function refuse(reader: RequestReader, frame: Uint8Array, writer: FrameWriter): void {
   const opcode = frame[reader.at + REQUEST_OPCODE_AT] ?? 0;
-  encodeAnswer(writer, { id: reader.id, opcode, status: STATUS.BAD_REQUEST });
+  encodeResponse(writer, { id: reader.id, opcode, status: STATUS.BAD_REQUEST });
 }

@@ -25,13 +25,13 @@
  */
 import type { Lane } from '../lane.js';
 import {
-  ANSWER_FIELDS_AT,
-  ANSWER_FLAGS_AT,
-  ANSWER_STATUS_AT,
   type Asked,
   ask,
   isOk,
   type LoneCodes,
+  RESPONSE_FIELDS_AT,
+  RESPONSE_FLAGS_AT,
+  RESPONSE_STATUS_AT,
   type Reply,
   viewOf,
 } from './loneRequest.js';
@@ -42,15 +42,15 @@ const AHEAD_MS = 4n;
 
 /** The last version that a clock of an arena allows. */
 function clockOf({ bytes }: Reply): bigint {
-  return viewOf(bytes).getBigUint64(ANSWER_FIELDS_AT, true);
+  return viewOf(bytes).getBigUint64(RESPONSE_FIELDS_AT, true);
 }
 
 /** The answer to a clear, which tells no version, from that to one with a version. */
 function plainReply({ bytes, closeCode }: Reply): Reply {
-  const plain = bytes.slice(0, ANSWER_FIELDS_AT);
+  const plain = bytes.slice(0, RESPONSE_FIELDS_AT);
   viewOf(plain).setUint32(SIZE_AT, plain.length, true);
-  plain[ANSWER_FLAGS_AT] = 0;
-  plain[ANSWER_STATUS_AT] = 0;
+  plain[RESPONSE_FLAGS_AT] = 0;
+  plain[RESPONSE_STATUS_AT] = 0;
   return { bytes: plain, closeCode };
 }
 
@@ -129,22 +129,22 @@ export class ClearAcross {
 
   /** Whether an arena has cleared, now or before. */
   #isCleared(reply: Reply): boolean {
-    return isOk(reply) || reply.bytes[ANSWER_STATUS_AT] === this.#codes.exists;
+    return isOk(reply) || reply.bytes[RESPONSE_STATUS_AT] === this.#codes.exists;
   }
 
   /** What is answered when an arena refuses: nobody knows, unless it is the first. */
   #refused(told: Reply): Reply {
     if (this.#reply === undefined) return told;
     const reply = plainReply(this.#reply);
-    reply.bytes[ANSWER_STATUS_AT] = this.#codes.internal;
+    reply.bytes[RESPONSE_STATUS_AT] = this.#codes.internal;
     return reply;
   }
 
   /** Takes in what an arena told: how far its clocks are, and that it has applied a record. */
   #join(reply: Reply, told: Reply): void {
     const clock = clockOf(told);
-    if (isOk(told)) reply.bytes[ANSWER_STATUS_AT] = 0;
-    if (clock > clockOf(reply)) viewOf(reply.bytes).setBigUint64(ANSWER_FIELDS_AT, clock, true);
+    if (isOk(told)) reply.bytes[RESPONSE_STATUS_AT] = 0;
+    if (clock > clockOf(reply)) viewOf(reply.bytes).setBigUint64(RESPONSE_FIELDS_AT, clock, true);
     if (!this.#isOwn || clock < this.#version) return;
     this.#rise(clock >> BigInt(this.#codes.counterBits));
     this.#cleared = -1;

@@ -20,9 +20,9 @@ export interface Reply {
 }
 
 /* Where the parts of an answer are, as `docs/protocol.md` draws it; a test compares them. */
-export const ANSWER_STATUS_AT = 8;
-export const ANSWER_FLAGS_AT = 9;
-export const ANSWER_FIELDS_AT = 12;
+export const RESPONSE_STATUS_AT = 8;
+export const RESPONSE_FLAGS_AT = 9;
+export const RESPONSE_FIELDS_AT = 12;
 
 /** The numbers of the core that lone requests are about. */
 export interface LoneCodes {
@@ -30,7 +30,7 @@ export interface LoneCodes {
   readonly scan: number;
   readonly flagVersion: number;
   readonly flagCursor: number;
-  readonly answerCursor: number;
+  readonly responseCursor: number;
   readonly exists: number;
   readonly internal: number;
   readonly grantsAll: number;
@@ -46,7 +46,7 @@ export function loneCodesOf(arena: Arena): LoneCodes {
     scan: arena.constant('OP_SCAN'),
     flagVersion: arena.constant('FLAG_VERSION'),
     flagCursor: arena.constant('FLAG_CURSOR'),
-    answerCursor: arena.constant('ANSWER_CURSOR'),
+    responseCursor: arena.constant('ANSWER_CURSOR'),
     exists: arena.constant('STATUS_EXISTS'),
     internal: arena.constant('STATUS_INTERNAL'),
     grantsAll: arena.constant('GRANTS_ALL'),
@@ -62,7 +62,7 @@ export function viewOf(bytes: Uint8Array): DataView {
 
 /** Whether a reply says that the request was carried out. */
 export function isOk({ bytes }: Reply): boolean {
-  return bytes[ANSWER_STATUS_AT] === 0;
+  return bytes[RESPONSE_STATUS_AT] === 0;
 }
 
 /** Runs one request on an idle lane; nothing, and it is as if it never came, when it must wait. */

@@ -10,12 +10,12 @@
  */
 import type { Lane } from '../lane.js';
 import {
-  ANSWER_FIELDS_AT,
-  ANSWER_FLAGS_AT,
   type Asked,
   ask,
   isOk,
   type LoneCodes,
+  RESPONSE_FIELDS_AT,
+  RESPONSE_FLAGS_AT,
   type Reply,
   viewOf,
 } from './loneRequest.js';
@@ -31,9 +31,9 @@ function fieldAt(headerBytes: number, flags: number, flag: number): number {
 
 /** Rewrites the cursor of an arena's page to one of the whole store. */
 function tellArena(reply: Reply, arena: number, arenas: number, cursorFlag: number): void {
-  const flags = reply.bytes[ANSWER_FLAGS_AT] ?? 0;
+  const flags = reply.bytes[RESPONSE_FLAGS_AT] ?? 0;
   if ((flags & cursorFlag) === 0) return;
-  const at = fieldAt(ANSWER_FIELDS_AT, flags, cursorFlag);
+  const at = fieldAt(RESPONSE_FIELDS_AT, flags, cursorFlag);
   const view = viewOf(reply.bytes);
   const own = view.getBigUint64(at, true);
   const next = arena + 1 < arenas ? BigInt(arena + 1) << ARENA_SHIFT : 0n;
@@ -61,7 +61,7 @@ export function scanAcross(
   }
   const reply = ask(lanes[arena] as Lane, { ...asked, bytes }, nowMs);
   if (reply !== undefined && isOk(reply)) {
-    tellArena(reply, arena, lanes.length, codes.answerCursor);
+    tellArena(reply, arena, lanes.length, codes.responseCursor);
   }
   return reply;
 }

@@ -41,7 +41,7 @@ export class SplitLane implements StoreLane {
   readonly #joiner: Joiner;
   readonly #codes: LoneCodes;
   readonly #keyed: KeyedOpcodes;
-  readonly #answerBytesMax: number;
+  readonly #responseBytesMax: number;
   #alone: Alone | undefined;
   /** The arena that executes first, so that those with many answers do not go before others. */
   #first = 0;
@@ -54,8 +54,8 @@ export class SplitLane implements StoreLane {
     this.parts = arenas.map((arena) => arena.openLane(index));
     const { module } = first.handle;
     this.#splitter = new Splitter(module, arenas.length, first.geometry.inboxBytes);
-    this.#answerBytesMax = first.constant('MESSAGE_BYTES_MAX');
-    this.#joiner = new Joiner(this.#answerBytesMax);
+    this.#responseBytesMax = first.constant('MESSAGE_BYTES_MAX');
+    this.#joiner = new Joiner(this.#responseBytesMax);
     this.#codes = loneCodesOf(first);
     this.#keyed = { first: first.constant('OP_GET'), last: first.constant('OP_MERGE') };
   }
@@ -165,13 +165,13 @@ export class SplitLane implements StoreLane {
       const arena = (first + n) % length;
       const lane = parts[arena] as Lane;
       if (lane.queuedBytes === 0) continue;
-      if (bytes >= this.#answerBytesMax) {
+      if (bytes >= this.#responseBytesMax) {
         this.#first = arena;
         return MORE;
       }
       const one = lane.execute(nowMs);
       if (one === MORE || result === DONE) result = one;
-      bytes += lane.answerBytes;
+      bytes += lane.responseBytes;
       this.#joiner.add(lane);
     }
     return result;

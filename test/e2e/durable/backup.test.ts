@@ -281,8 +281,8 @@ async function growths(hasTier: boolean): Promise<{ saving: number; restoring: n
     expect(back.stdout).toBe(`${items} of ${items} items restored\n`);
     // In one piece, and faster than it is restored.
     const request = { method: 'POST', body: readFileSync(file) };
-    const answer = await fetch(`${server.httpUrl}/cache/restore`, request);
-    expect(await answer.json()).toMatchObject({ restored: items });
+    const response = await fetch(`${server.httpUrl}/cache/restore`, request);
+    expect(await response.json()).toMatchObject({ restored: items });
   });
   await server.stop();
   // With a tier, a merge grows the heap by its reads; without one, both fit into one bound.

@@ -129,7 +129,7 @@ describe('a slow disk', () => {
       await reader.ask({ id: n, opcode: OP_GET, key: 'none' });
       waits.push(performance.now() - askedMs);
     }
-    for (const answer of await Promise.all(slow)) expect(answer.status).toBe(0);
+    for (const response of await Promise.all(slow)) expect(response.status).toBe(0);
     expect(performance.now() - startMs).toBeGreaterThan(400);
     expect(waits.sort((a, b) => a - b)[10]).toBeLessThan(200);
     for (const socket of sockets) socket.socket.terminate();

@@ -15,8 +15,8 @@ afterEach(endTrios);
 
 /** Who owns a key, by number. */
 async function ownersOf(trio: Trio, key: string): Promise<number[]> {
-  const answer = await fetch(`${trio.at(0).httpUrl}/cache/partitioning`);
-  const { owners } = (await answer.json()) as {
+  const response = await fetch(`${trio.at(0).httpUrl}/cache/partitioning`);
+  const { owners } = (await response.json()) as {
     owners: { from: number; to: number; owners: string[] }[];
   };
   const slot = slotOf(Buffer.from(key));

@@ -11,7 +11,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { connect } from '../../../src/client/index.js';
-import { AnswerReader } from '../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { decodeGreeting, encodeHello, type Greeting } from '../../../src/protocol/hello.js';
 import { encodeRequest } from '../../../src/protocol/request.js';
@@ -78,7 +78,7 @@ function greetingOf({ url }: TestServer): Promise<Greeting> {
       socket.send(writer.frame());
     });
     socket.on('message', (data: Buffer) => {
-      const reader = new AnswerReader();
+      const reader = new ResponseReader();
       reader.reset(new Uint8Array(data));
       reader.next();
       resolve(decodeGreeting(Buffer.from(reader.body()).toString()));

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import { AnswerReader } from '../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
 import {
@@ -14,7 +14,7 @@ import {
 } from '../../../src/protocol/wire.js';
 
 /** An answer as tests look at it. */
-export interface SeenAnswer {
+export interface SeenResponse {
   readonly id: number;
   readonly status: number;
   readonly opcode: number;
@@ -72,12 +72,12 @@ export function set(id: number, key: string | Uint8Array, value: string | Uint8A
 }
 
 /** The answers in the bytes of a message. */
-export function answersIn(message: Uint8Array): SeenAnswer[] {
-  const reader = new AnswerReader();
+export function responsesIn(message: Uint8Array): SeenResponse[] {
+  const reader = new ResponseReader();
   reader.reset(message);
-  const answers: SeenAnswer[] = [];
+  const responses: SeenResponse[] = [];
   while (reader.next()) {
-    answers.push({
+    responses.push({
       id: reader.id,
       status: reader.status,
       opcode: reader.opcode,
@@ -89,14 +89,14 @@ export function answersIn(message: Uint8Array): SeenAnswer[] {
       body: reader.body(),
     });
   }
-  return answers;
+  return responses;
 }
 
 /** A WebSocket on which a test sends frames and sees answers. */
 export class RawSocket {
   readonly socket: WebSocket;
   /** Answers not yet taken, in the order in which they came. */
-  readonly answers: SeenAnswer[] = [];
+  readonly responses: SeenResponse[] = [];
   readonly closed: Promise<Closed>;
   #wake: () => void = () => {};
   #over = false;
@@ -106,7 +106,7 @@ export class RawSocket {
     this.socket.binaryType = 'nodebuffer';
     this.socket.on('error', () => {});
     this.socket.on('message', (data: Buffer) => {
-      this.answers.push(...answersIn(data));
+      this.responses.push(...responsesIn(data));
       this.#wake();
     });
     this.closed = new Promise((resolve) => {
@@ -152,22 +152,22 @@ export class RawSocket {
   }
 
   /** Waits for the next `count` answers; throws when the connection ends before they are there. */
-  async take(count: number): Promise<SeenAnswer[]> {
-    while (this.answers.length < count) {
-      if (this.#over) throw new Error(`closed after ${this.answers.length} of ${count} answers`);
+  async take(count: number): Promise<SeenResponse[]> {
+    while (this.responses.length < count) {
+      if (this.#over) throw new Error(`closed after ${this.responses.length} of ${count} answers`);
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
     }
-    return this.answers.splice(0, count);
+    return this.responses.splice(0, count);
   }
 
   /** Sends one request and waits for its answer. */
-  async ask(request: Request): Promise<SeenAnswer> {
+  async ask(request: Request): Promise<SeenResponse> {
     this.send(request);
-    const [answer] = await this.take(1);
-    if (answer === undefined) throw new Error('no answer');
-    return answer;
+    const [response] = await this.take(1);
+    if (response === undefined) throw new Error('no answer');
+    return response;
   }
 
   /** Closes in an orderly way. */

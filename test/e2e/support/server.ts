@@ -89,7 +89,7 @@ function portIn(output: string): number | undefined {
   return port === undefined ? undefined : Number(port);
 }
 
-async function answers(httpUrl: string, path: string, excuse?: string): Promise<boolean> {
+async function responses(httpUrl: string, path: string, excuse?: string): Promise<boolean> {
   try {
     const reply = await fetch(`${httpUrl}${path}`);
     const text = await reply.text();
@@ -167,7 +167,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const host = options.host ?? '127.0.0.1';
   const httpUrl = `http://${host}:${port}`;
   const path = options.alone === true ? '/livez' : '/readyz';
-  await until(child, output, async () => (await answers(httpUrl, path, excuse)) || undefined);
+  await until(child, output, async () => (await responses(httpUrl, path, excuse)) || undefined);
   const stop = (signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> => {
     child.kill(signal);
     return exited;

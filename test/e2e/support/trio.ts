@@ -49,8 +49,8 @@ export class Trio {
 
   /** Whether a node counts as an owner, as it says itself. */
   async counts(n: number): Promise<boolean> {
-    const answer = await fetch(`${this.at(n).httpUrl}/cache/replication`);
-    const { lacking } = (await answer.json()) as { lacking?: boolean };
+    const response = await fetch(`${this.at(n).httpUrl}/cache/replication`);
+    const { lacking } = (await response.json()) as { lacking?: boolean };
     return lacking === false;
   }
 

@@ -22,7 +22,7 @@ import type { Stage } from '../stage.js';
 
 /** How many operations of the race were answered with a status. */
 const answered = (run: Run, status: number): number =>
-  run.history.operations.filter(({ answer }) => answer?.status === status).length;
+  run.history.operations.filter(({ response }) => response?.status === status).length;
 
 const preset =
   (key: string, value: string) =>

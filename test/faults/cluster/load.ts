@@ -25,7 +25,7 @@ export interface Failure {
 }
 
 /** What a load is made from. */
-export interface LoadParts {
+export interface LoadDeps {
   readonly client: Client;
   readonly level: Level;
   readonly callers: number;
@@ -40,16 +40,16 @@ export class Load {
   readonly perSecond: number[] = [];
   readonly failures: Failure[] = [];
   calls = 0;
-  readonly #parts: LoadParts;
+  readonly #deps: LoadDeps;
   readonly #startMs = performance.now();
   readonly #keys: string[] = [];
   #fresh = 0;
   #over = false;
   readonly #callers: Promise<unknown>;
 
-  constructor(parts: LoadParts) {
-    this.#parts = parts;
-    const callers = Array.from({ length: parts.callers }, () => this.#work());
+  constructor(deps: LoadDeps) {
+    this.#deps = deps;
+    const callers = Array.from({ length: deps.callers }, () => this.#work());
     this.#callers = Promise.all(callers);
   }
 
@@ -69,7 +69,7 @@ export class Load {
   }
 
   async #work(): Promise<void> {
-    const { random } = this.#parts;
+    const { random } = this.#deps;
     const own: string[] = [];
     while (!this.#over) {
       const writes = own.length === 0 || random.fraction() < WRITES;
@@ -79,7 +79,7 @@ export class Load {
   }
 
   #keyOf(own: string[]): string {
-    const { random, level } = this.#parts;
+    const { random, level } = this.#deps;
     if (own.length > 0 && random.fraction() >= FRESH) return own[random.below(own.length)] ?? '';
     const key = `${level}/${this.#fresh++}`;
     own.push(key);
@@ -87,7 +87,7 @@ export class Load {
   }
 
   async #write(own: string[]): Promise<void> {
-    const { client, level, histories, tally } = this.#parts;
+    const { client, level, histories, tally } = this.#deps;
     const key = this.#keyOf(own);
     const history = histories.of(key);
     const value = `${key} ${this.calls} ${BODY}`;
@@ -108,7 +108,7 @@ export class Load {
   }
 
   async #read(): Promise<void> {
-    const { client, level, histories, random } = this.#parts;
+    const { client, level, histories, random } = this.#deps;
     const key = this.#keys[random.below(Math.max(1, this.#keys.length))];
     if (key === undefined) return;
     const history = histories.of(key);
@@ -120,7 +120,7 @@ export class Load {
   }
 
   #judge(history: History, version: bigint, value: string | undefined, least: bigint): void {
-    const { tally, level } = this.#parts;
+    const { tally, level } = this.#deps;
     const verdict = history.judgeRead({ version, value }, least);
     if (verdict === 'right') return;
     if (verdict === 'stale') tally.stale++;
@@ -138,7 +138,7 @@ export class Load {
       const { code, message, outcome } = error as OrlopError;
       const why = `${code}, ${outcome}: ${message}`;
       const atMs = this.#nowMs;
-      this.failures.push({ what: `${what} at ${this.#parts.level}`, atMs, why });
+      this.failures.push({ what: `${what} at ${this.#deps.level}`, atMs, why });
     }
   }
 }

@@ -158,8 +158,8 @@ export class Nodes {
   async ask(n: number, path: string, init: RequestInit = {}): Promise<Response> {
     const headers = { authorization: `Bearer ${TOKEN}`, ...init.headers };
     const signal = AbortSignal.timeout(ASK_MS);
-    const answer = await fetch(`${this.at(n).httpUrl}${path}`, { signal, ...init, headers });
-    return answer;
+    const response = await fetch(`${this.at(n).httpUrl}${path}`, { signal, ...init, headers });
+    return response;
   }
 
   /** What a node knows of the cluster. */
@@ -175,9 +175,9 @@ export class Nodes {
 
   /** Whether a node says that it can be used. */
   async isReady(n: number): Promise<boolean> {
-    const answer = await this.ask(n, '/readyz').catch(() => undefined);
-    await answer?.arrayBuffer();
-    return answer?.status === 200;
+    const response = await this.ask(n, '/readyz').catch(() => undefined);
+    await response?.arrayBuffer();
+    return response?.status === 200;
   }
 
   /** For how long a node believes to run, by its own clock, in milliseconds. */
@@ -221,18 +221,21 @@ export class Nodes {
   async put(n: number, key: string, body: string, level: string): Promise<bigint | undefined> {
     const headers = { 'orlop-level': level, 'content-type': 'text/plain' };
     const path = `/v1/keys/${encodeURIComponent(key)}`;
-    const answer = await this.ask(n, path, { method: 'PUT', body, headers }).catch(() => undefined);
-    await answer?.arrayBuffer();
-    return answer?.status === 204 ? versionIn(answer) : undefined;
+    const response = await this.ask(n, path, { method: 'PUT', body, headers }).catch(
+      () => undefined,
+    );
+    await response?.arrayBuffer();
+    return response?.status === 204 ? versionIn(response) : undefined;
   }
 
   /** What a node itself has of a key that it owns. Throws when it does not answer. */
   async holds(n: number, key: string): Promise<Found> {
-    const answer = await this.ask(n, `/v1/keys/${encodeURIComponent(key)}`);
-    const text = await answer.text();
-    if (answer.status === 404) return NOTHING;
-    if (answer.status !== 200) throw new Error(`${nameOf(n)} answers ${answer.status} to a read`);
-    return { version: versionIn(answer), value: text };
+    const response = await this.ask(n, `/v1/keys/${encodeURIComponent(key)}`);
+    const text = await response.text();
+    if (response.status === 404) return NOTHING;
+    if (response.status !== 200)
+      throw new Error(`${nameOf(n)} answers ${response.status} to a read`);
+    return { version: versionIn(response), value: text };
   }
 }
 

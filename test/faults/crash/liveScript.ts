@@ -119,8 +119,8 @@ class Player {
     });
     for (const request of requests) this.#socket.send(request);
     for (let left = count; left > 0; left--) {
-      const [answer] = await this.#socket.take(1);
-      const { id = 0, status = STATUS.INTERNAL } = answer ?? {};
+      const [response] = await this.#socket.take(1);
+      const { id = 0, status = STATUS.INTERNAL } = response ?? {};
       if (status === STATUS.BUSY) waiting.get(id)?.withdraw();
       else if (status === STATUS.OK || status === STATUS.NOT_FOUND) {
         waiting.get(id)?.confirm();

@@ -3,7 +3,7 @@ import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { FLAG_IF_ABSENT, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../../src/protocol/wire.js';
-import { RawSocket, type SeenAnswer } from '../../e2e/support/rawSocket.js';
+import { RawSocket, type SeenResponse } from '../../e2e/support/rawSocket.js';
 import { bookFailure, KeyOracle, type Sent, type State, type Tally } from './oracle.js';
 
 /** Keys of each writer; the first of them are counters. */
@@ -28,7 +28,7 @@ export interface WriterOptions {
 /** What is to be asked, but for the number of the question. */
 type Question = Omit<Request, 'id'>;
 /** Looks at the answer to a question; what is wrong with it, if anything. */
-type Settle = (answer: SeenAnswer) => string | undefined;
+type Settle = (response: SeenResponse) => string | undefined;
 
 const textOf = (body: Uint8Array): string => Buffer.from(body).toString();
 
@@ -51,14 +51,14 @@ class Line {
   }
 
   /** Takes answers until the connection ends, which throws. */
-  async listen(onAnswer: () => void): Promise<never> {
+  async listen(onResponse: () => void): Promise<never> {
     for (;;) {
-      for (const answer of await this.socket.take(1)) {
-        const problem = this.#waiting.get(answer.id)?.(answer);
-        this.#waiting.delete(answer.id);
+      for (const response of await this.socket.take(1)) {
+        const problem = this.#waiting.get(response.id)?.(response);
+        this.#waiting.delete(response.id);
         if (problem !== undefined) bookFailure(this.#tally, problem);
       }
-      onAnswer();
+      onResponse();
     }
   }
 }
@@ -120,19 +120,19 @@ export class Writer {
   /** Asks something of a key; `sent` is what it leads to. */
   #ask(line: Line, key: KeyOracle, question: Question, sent: Sent, settle: Settle): void {
     this.#busy.set(key, (this.#busy.get(key) ?? 0) + 1);
-    line.ask(question, (answer) => {
+    line.ask(question, (response) => {
       const missing = (this.#busy.get(key) ?? 0) - 1;
       if (missing > 0) this.#busy.set(key, missing);
       else this.#busy.delete(key);
       // Busy means that it was certainly not done.
-      if (answer.status === STATUS.BUSY) {
+      if (response.status === STATUS.BUSY) {
         sent.withdraw();
         return undefined;
       }
-      if (this.#options.diskFails === true && answer.status === STATUS.DISK_FAILED)
+      if (this.#options.diskFails === true && response.status === STATUS.DISK_FAILED)
         return undefined;
       this.#options.tally.acked++;
-      return settle(answer);
+      return settle(response);
     });
   }
 
@@ -155,10 +155,10 @@ export class Writer {
     const state = String(Number(key.state ?? 0) + 1);
     const sent = key.send(state);
     const settle = confirmed(key, sent);
-    this.#ask(line, key, { opcode: OP_INCR, key: key.key }, sent, (answer) => {
-      const counted = textOf(answer.body);
+    this.#ask(line, key, { opcode: OP_INCR, key: key.key }, sent, (response) => {
+      const counted = textOf(response.body);
       const wrong = counted === state ? undefined : `${key.key}: ${counted} instead of ${state}`;
-      return settle(answer) ?? wrong;
+      return settle(response) ?? wrong;
     });
   }
 
@@ -181,7 +181,10 @@ export class Writer {
 }
 
 /** The answer has to be OK, and then confirms what was sent. */
-function confirmed(key: KeyOracle, sent: Sent): (answer: { status: number }) => string | undefined {
+function confirmed(
+  key: KeyOracle,
+  sent: Sent,
+): (response: { status: number }) => string | undefined {
   return ({ status }) => {
     if (status !== STATUS.OK) return `${key.key}: answered ${status}`;
     sent.confirm();
@@ -193,10 +196,10 @@ function confirmed(key: KeyOracle, sent: Sent): (answer: { status: number }) => 
 export async function readBack(url: string, keys: readonly KeyOracle[]): Promise<State[]> {
   const socket = await RawSocket.greeted(url);
   socket.send(...keys.map(({ key }, n): Request => ({ id: n + 1, opcode: OP_GET, key })));
-  const answers = await socket.take(keys.length);
+  const responses = await socket.take(keys.length);
   await socket.close();
   const states: State[] = [];
-  for (const { id, status, body } of answers) {
+  for (const { id, status, body } of responses) {
     if (status !== STATUS.OK && status !== STATUS.NOT_FOUND) throw new Error(`a get: ${status}`);
     states[id - 1] = status === STATUS.OK ? textOf(body) : undefined;
   }

@@ -8,7 +8,7 @@ import { Arena } from '../../../src/store/arena.js';
 import { DONE, type Lane, WAIT } from '../../../src/store/lane.js';
 import type { Store, StoreOptions } from '../../../src/store/store.js';
 import { ALL_GRANTS, MIB, Rig } from '../../support/rig.js';
-import { decodeAnswers, encodeFrame, OP, type Request, STATUS } from '../../support/wire.js';
+import { decodeResponses, encodeFrame, OP, type Request, STATUS } from '../../support/wire.js';
 import { LastChanges } from './replay.js';
 import { ABSENCE_MS_MAX, Attendance, Crew, type Thread, type ThreadReport } from './threads.js';
 
@@ -62,7 +62,7 @@ function run(lane: Lane, requests: readonly Request[]): { statuses: number[]; wa
   for (;;) {
     const result = lane.execute(Date.now());
     while (lane.next()) {
-      statuses.push(...decodeAnswers(lane.message()).map((answer) => answer.status));
+      statuses.push(...decodeResponses(lane.message()).map((response) => response.status));
     }
     if (result === DONE) return { statuses, waits };
     if (result === WAIT) waits++;

@@ -3,7 +3,7 @@ import { takeWants, type Want } from '../../../src/store/pendingReads.js';
 import type { StoreLane } from '../../../src/store/storeLane.js';
 import type { Message, Rig } from '../../support/rig.js';
 import { ALL_GRANTS } from '../../support/rig.js';
-import { ANSWER, FLAG, OP } from '../../support/wire.js';
+import { FLAG, OP, RESPONSE } from '../../support/wire.js';
 
 /** The connection under which values are put back; its answers are nobody's. */
 export const PORTER = 0x7fff;
@@ -105,7 +105,7 @@ export class Disk {
       }
       this.found++;
       frame.promote(kept, want, kept.value);
-      if (!want.held) messages.push(answerTo(want, kept.value, rig.nowMs));
+      if (!want.held) messages.push(responseTo(want, kept.value, rig.nowMs));
     }
     this.#push(rig, frame);
     const parts = [
@@ -140,19 +140,19 @@ function keyOf(request: Uint8Array): Uint8Array {
   return request.subarray(20 + fields * 8, 20 + fields * 8 + view.getUint16(14, true));
 }
 
-function answerTo(want: Want, value: Uint8Array, nowMs: number): Message {
+function responseTo(want: Want, value: Uint8Array, nowMs: number): Message {
   const view = new DataView(want.request.buffer);
   const meta = (view.getUint16(12, true) & FLAG.WITH_META) !== 0;
   const timed = meta && want.expiryMs !== 0;
   const fields = (meta ? 8 : 0) + (timed ? 8 : 0);
   const bytes = new Uint8Array(12 + fields + value.length);
-  const answer = new DataView(bytes.buffer);
-  const flags = ANSWER.HAS_VALUE | (meta ? ANSWER.VERSION : 0) | (timed ? ANSWER.TTL : 0);
-  answer.setUint32(0, bytes.length, true);
-  answer.setUint32(4, view.getUint32(4, true), true);
-  answer.setUint32(8, (flags << 8) | (want.kind << 16) | (OP.GET << 24), true);
-  if (meta) answer.setBigUint64(12, want.version, true);
-  if (timed) answer.setBigUint64(20, BigInt(want.expiryMs - nowMs), true);
+  const response = new DataView(bytes.buffer);
+  const flags = RESPONSE.HAS_VALUE | (meta ? RESPONSE.VERSION : 0) | (timed ? RESPONSE.TTL : 0);
+  response.setUint32(0, bytes.length, true);
+  response.setUint32(4, view.getUint32(4, true), true);
+  response.setUint32(8, (flags << 8) | (want.kind << 16) | (OP.GET << 24), true);
+  if (meta) response.setBigUint64(12, want.version, true);
+  if (timed) response.setBigUint64(20, BigInt(want.expiryMs - nowMs), true);
   bytes.set(value, 12 + fields);
   return { connection: want.connection, closeCode: 0, bytes };
 }

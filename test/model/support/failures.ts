@@ -70,11 +70,11 @@ class Run {
       this.#rig.nowMs += random.below(9);
       const requests = Array.from({ length: FRAME_REQUESTS }, () => anyRequest(random));
       const { nowMs } = this.#rig;
-      const answers = this.#rig.run(requests);
+      const responses = this.#rig.run(requests);
       if (evictions(this.#rig.arena) > 0) this.#oracle.mayMiss = true;
-      for (const [index, answer] of answers.entries()) {
-        if (REFUSALS.has(answer.status)) this.refused++;
-        else this.#oracle.check(requests[index] as Request, answer, nowMs);
+      for (const [index, response] of responses.entries()) {
+        if (REFUSALS.has(response.status)) this.refused++;
+        else this.#oracle.check(requests[index] as Request, response, nowMs);
       }
     }
   }

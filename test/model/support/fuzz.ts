@@ -9,16 +9,16 @@
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import { ALL_GRANTS, type Message, MIB, Rig, START_MS } from '../../support/rig.js';
 import {
-  type Answer,
   CLOSE_MALFORMED,
   concat,
-  decodeAnswers,
+  decodeResponses,
   encodeFrame,
   encodeRequest,
   FLAG,
   OP,
   REQUEST_HEADER_BYTES,
   type Request,
+  type Response,
   STATUS,
 } from '../../support/wire.js';
 
@@ -163,7 +163,7 @@ class Mutator {
 const SENTINEL = encodeFrame([{ op: OP.PING, id: 4242, value: 'still here' }]);
 
 /** Sends a strange frame and, in the same turn, a good one of another connection. */
-function send(rig: Rig, frame: Uint8Array): { answers: Answer[]; closeCode: number } {
+function send(rig: Rig, frame: Uint8Array): { responses: Response[]; closeCode: number } {
   const arrivalMs = rig.nowMs;
   if (!rig.lane.push(1, ALL_GRANTS, arrivalMs, frame)) throw new Error('no room for the frame');
   const messages: Message[] = [];
@@ -175,14 +175,14 @@ function send(rig: Rig, frame: Uint8Array): { answers: Answer[]; closeCode: numb
   }
   messages.push(...rig.drain());
   const other = messages.filter((message) => message.connection === 2);
-  const [pong] = other.flatMap((message) => decodeAnswers(message.bytes));
+  const [pong] = other.flatMap((message) => decodeResponses(message.bytes));
   if (pong?.id !== 4242 || pong.status !== STATUS.OK || other.some((m) => m.closeCode !== 0)) {
     throw new Error('the next connection is not served');
   }
   const own = messages.filter((message) => message.connection === 1);
   if (own.length + other.length !== messages.length) throw new Error('a message for nobody');
   return {
-    answers: own.flatMap((message) => decodeAnswers(message.bytes)),
+    responses: own.flatMap((message) => decodeResponses(message.bytes)),
     closeCode: own.reduce((code, message) => code || message.closeCode, 0),
   };
 }
@@ -196,21 +196,21 @@ function isSameSet(a: readonly number[], b: readonly number[]): boolean {
 /** Judges one strange frame; returns what kind of answers it got. */
 function judge(rig: Rig, frame: Uint8Array): string {
   const expected = readFrame(frame);
-  const { answers, closeCode } = send(rig, frame);
+  const { responses, closeCode } = send(rig, frame);
   if (closeCode !== expected.closeCode) {
     throw new Error(`closed with ${closeCode} instead of ${expected.closeCode}`);
   }
-  const ids = answers.map((answer) => answer.id);
+  const ids = responses.map((response) => response.id);
   // Arenas answer in an order of their own.
   const isOne = rig.store.arenas.length === 1;
   if (isOne ? ids.join() !== expected.ids.join() : !isSameSet(ids, expected.ids)) {
     throw new Error(`answers to ${ids.join()} instead of ${expected.ids.join()}`);
   }
-  for (const answer of answers) {
-    if (!KNOWN_STATUSES.has(answer.status)) throw new Error(`unknown status ${answer.status}`);
-    if (answer.status === STATUS.INTERNAL) throw new Error('an internal error');
+  for (const response of responses) {
+    if (!KNOWN_STATUSES.has(response.status)) throw new Error(`unknown status ${response.status}`);
+    if (response.status === STATUS.INTERNAL) throw new Error('an internal error');
   }
-  return answers.map((a) => `${a.op}/${a.status}/${a.flags}`).join() + closeCode;
+  return responses.map((a) => `${a.op}/${a.status}/${a.flags}`).join() + closeCode;
 }
 
 export interface FuzzResult {

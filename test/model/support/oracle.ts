@@ -8,11 +8,11 @@
  * version that goes back or a condition that is judged wrong is found either way.
  */
 import {
-  type Answer,
   bytesOf,
   FLAG,
   OP,
   type Request,
+  type Response,
   STATUS,
   textOf,
 } from '../../support/wire.js';
@@ -91,19 +91,19 @@ export class Oracle {
   }
 
   /** Judges an answer; throws what is wrong with it. */
-  check(request: Request, answer: Answer, nowMs: number): void {
+  check(request: Request, response: Response, nowMs: number): void {
     this.#latestMs = Math.max(this.#latestMs, nowMs);
-    if (request.op === OP.CLEAR) this.#clear(answer, nowMs);
-    else this.#checkKey(request, answer, nowMs, textOf(bytesOf(request.key)) ?? '');
+    if (request.op === OP.CLEAR) this.#clear(response, nowMs);
+    else this.#checkKey(request, response, nowMs, textOf(bytesOf(request.key)) ?? '');
   }
 
-  #checkKey(request: Request, answer: Answer, nowMs: number, key: string): void {
+  #checkKey(request: Request, response: Response, nowMs: number, key: string): void {
     const stored = this.#items.get(key);
     const candidates = this.#mayBeGone(stored) ? [stored, undefined] : [stored];
-    const verdicts = candidates.map((item) => this.#judge(request, answer, nowMs, key, item));
+    const verdicts = candidates.map((item) => this.#judge(request, response, nowMs, key, item));
     const fitting = verdicts.find((verdict) => verdict.mismatch === undefined);
     if (fitting !== undefined) this.#apply(key, fitting.after);
-    else this.#complain(verdicts[0]?.mismatch, request, answer, nowMs, stored);
+    else this.#complain(verdicts[0]?.mismatch, request, response, nowMs, stored);
   }
 
   /** Evicted, or found expired before the clock went back. */
@@ -115,12 +115,12 @@ export class Oracle {
   #complain(
     mismatch: string | undefined,
     request: Request,
-    answer: Answer,
+    response: Response,
     nowMs: number,
     stored: Item | undefined,
   ): never {
     const shown = { ...request, value: hex(bytesOf(request.value)), now: nowMs };
-    const got = { ...answer, value: hex(answer.value), body: undefined };
+    const got = { ...response, value: hex(response.value), body: undefined };
     const print = (data: unknown) =>
       JSON.stringify(data, (_, value) => (typeof value === 'bigint' ? `${value}` : value));
     throw new Error(
@@ -131,8 +131,8 @@ export class Oracle {
   /**
    * What is merged below a clear stays dead; the clear lies a little above every clock and version.
    */
-  #clear(answer: Answer, nowMs: number): void {
-    if (answer.status !== STATUS.OK) throw new Error(`clear answered ${answer.status}`);
+  #clear(response: Response, nowMs: number): void {
+    if (response.status !== STATUS.OK) throw new Error(`clear answered ${response.status}`);
     this.#items.clear();
     const topMs = this.#top >> VERSION_COUNTER_BITS;
     const latestMs = BigInt(Math.max(nowMs, this.#latestMs));
@@ -151,14 +151,14 @@ export class Oracle {
 
   #judge(
     request: Request,
-    answer: Answer,
+    response: Response,
     nowMs: number,
     key: string,
     stored: Item | undefined,
   ): Verdict {
     const expired = stored !== undefined && stored.expiryMs !== 0 && stored.expiryMs <= nowMs;
     const item = stored === undefined || stored.tombstone || expired ? undefined : stored;
-    const judge = new Judge(request, answer, nowMs, this.#last.get(key) ?? 0n);
+    const judge = new Judge(request, response, nowMs, this.#last.get(key) ?? 0n);
     switch (request.op) {
       case OP.GET:
         return judge.get(item, stored);
@@ -180,28 +180,28 @@ export class Oracle {
 
 class Judge {
   readonly #request: Request;
-  readonly #answer: Answer;
+  readonly #response: Response;
   readonly #nowMs: number;
   readonly #last: bigint;
 
-  constructor(request: Request, answer: Answer, nowMs: number, last: bigint) {
+  constructor(request: Request, response: Response, nowMs: number, last: bigint) {
     this.#request = request;
-    this.#answer = answer;
+    this.#response = response;
     this.#nowMs = nowMs;
     this.#last = last;
   }
 
   #status(status: number): string | undefined {
-    if (this.#answer.status === status) return undefined;
-    return `status ${this.#answer.status} instead of ${status}`;
+    if (this.#response.status === status) return undefined;
+    return `status ${this.#response.status} instead of ${status}`;
   }
 
   #noValue(): string | undefined {
-    return this.#answer.value === undefined ? undefined : 'a value where none belongs';
+    return this.#response.value === undefined ? undefined : 'a value where none belongs';
   }
 
   #shows(item: Item): string | undefined {
-    const { value, encoding } = this.#answer;
+    const { value, encoding } = this.#response;
     if (value === undefined) return `no value instead of ${hex(item.value)}`;
     if (!same(value, item.value)) return `value ${hex(value)} instead of ${hex(item.value)}`;
     return encoding === item.encoding ? undefined : `encoding ${encoding}, not ${item.encoding}`;
@@ -214,14 +214,14 @@ class Judge {
 
   #ttl(expiryMs: number): string | undefined {
     const wanted = expiryMs === 0 ? undefined : expiryMs - this.#nowMs;
-    const { ttlMs } = this.#answer;
+    const { ttlMs } = this.#response;
     if (ttlMs === wanted) return undefined;
     return `time to live ${ttlMs} instead of ${wanted}`;
   }
 
   /** The version of something new: above all of this key before, and not below the clock. */
   #newVersion(): string | undefined {
-    const { version } = this.#answer;
+    const { version } = this.#response;
     if (version === undefined) return 'no version';
     if (version <= this.#last) return `version ${version} is not above ${this.#last}`;
     if (version < BigInt(this.#nowMs) << VERSION_COUNTER_BITS) return `${version} is in the past`;
@@ -229,8 +229,8 @@ class Judge {
   }
 
   #current(item: Item): string | undefined {
-    if (this.#answer.version === item.version) return undefined;
-    return `version ${this.#answer.version} instead of ${item.version}`;
+    if (this.#response.version === item.version) return undefined;
+    return `version ${this.#response.version} instead of ${item.version}`;
   }
 
   /** The expiry that was asked for; far ones are rounded up, so the answer may tell a later one. */
@@ -239,7 +239,7 @@ class Judge {
     if (ttlMs === undefined && expiryMs === undefined) return 0;
     const exact = ttlMs === undefined ? Number(expiryMs) : this.#nowMs + Number(ttlMs);
     if (exact - this.#nowMs < EXACT_MS) return exact;
-    const told = this.#nowMs + (this.#answer.ttlMs ?? 0);
+    const told = this.#nowMs + (this.#response.ttlMs ?? 0);
     return told >= exact && told < exact + 1000 ? told : exact;
   }
 
@@ -247,13 +247,13 @@ class Judge {
    * The expiry as the new version keeps it. It is counted from the version's millisecond, where no
    * distance means no expiry: one in that very millisecond comes a millisecond later.
    */
-  #kept(expiryMs: number, version = this.#answer.version ?? 0n): number {
+  #kept(expiryMs: number, version = this.#response.version ?? 0n): number {
     const versionMs = Number(version >> VERSION_COUNTER_BITS);
     return expiryMs !== 0 && expiryMs === versionMs ? expiryMs + 1 : expiryMs;
   }
 
   #made(value: Uint8Array, encoding: number, expiryMs: number): Item {
-    const version = this.#answer.version ?? 0n;
+    const version = this.#response.version ?? 0n;
     return { value, encoding, version, expiryMs, tombstone: false };
   }
 
@@ -348,7 +348,7 @@ class Judge {
       expiryMs: this.#kept(Number(this.#request.expiryMs ?? 0), version),
       tombstone: has(this.#request, FLAG.TOMBSTONE),
     };
-    const { status } = this.#answer;
+    const { status } = this.#response;
     const taken = { mismatch: this.#status(STATUS.OK), after: made };
     const refused = { mismatch: this.#status(STATUS.EXISTS), after: stored };
     if (standing !== undefined) return version > standing.version ? taken : refused;

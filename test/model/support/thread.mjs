@@ -19,10 +19,10 @@ import { Store } from '../../../dist/src/store/store.js';
 const OP = { GET: 0x10, SET: 0x11, DELETE: 0x12, TOUCH: 0x13, INCR: 0x14, MERGE: 0x15, SCAN: 0x16 };
 const CLEAR = 0x17;
 const FLAG = { TTL: 1, VERSION: 2, IF_ABSENT: 256, RETURN_OLD: 2048, WITH_META: 4096 };
-const ANSWER_VERSION = 1;
-const ANSWER_TTL = 2;
-const ANSWER_CURSOR = 4;
-const ANSWER_HAS_VALUE = 16;
+const RESPONSE_VERSION = 1;
+const RESPONSE_TTL = 2;
+const RESPONSE_CURSOR = 4;
+const RESPONSE_HAS_VALUE = 16;
 const HEADER = 16;
 const ALL_GRANTS = 0x1ff;
 /** For how many operations a thread goes on after its clear, even when it is asked to stop. */
@@ -271,59 +271,60 @@ function noteRead(key, high, low) {
 }
 
 /** The words of the current answer. */
-const answer = { status: 0, flags: 0, op: 0, high: 0, low: 0, bodyAt: 0, bodyEnd: 0 };
+const response = { status: 0, flags: 0, op: 0, high: 0, low: 0, bodyAt: 0, bodyEnd: 0 };
 
-function readAnswer(at) {
-  answer.status = memory[at + 8];
-  answer.flags = memory[at + 9];
-  answer.op = memory[at + 11];
+function readResponse(at) {
+  response.status = memory[at + 8];
+  response.flags = memory[at + 9];
+  response.op = memory[at + 11];
   let place = at + 12;
-  if (answer.flags & ANSWER_VERSION) {
-    answer.low = view.getUint32(place, true);
-    answer.high = view.getUint32(place + 4, true);
+  if (response.flags & RESPONSE_VERSION) {
+    response.low = view.getUint32(place, true);
+    response.high = view.getUint32(place + 4, true);
     place += 8;
   }
-  if (answer.flags & ANSWER_TTL) place += 8;
-  if (answer.flags & ANSWER_CURSOR) place += 8;
-  answer.bodyAt = place;
-  answer.bodyEnd = at + view.getUint32(at, true);
+  if (response.flags & RESPONSE_TTL) place += 8;
+  if (response.flags & RESPONSE_CURSOR) place += 8;
+  response.bodyAt = place;
+  response.bodyEnd = at + view.getUint32(at, true);
 }
 
 const isPlain = (key) => key < PLAIN;
 
 function checkGet(key) {
-  if (answer.status === 1) {
+  if (response.status === 1) {
     done.misses++;
     return;
   }
-  if (answer.status !== 0) fail('a get is refused', { key, status: answer.status });
+  if (response.status !== 0) fail('a get is refused', { key, status: response.status });
   done.hits++;
-  readValue(answer.bodyAt, answer.bodyEnd, key);
-  if (isPlain(key)) noteRead(key, answer.high, answer.low);
+  readValue(response.bodyAt, response.bodyEnd, key);
+  if (isPlain(key)) noteRead(key, response.high, response.low);
 }
 
 function checkSet(id, key) {
   const swapped = wantedHigh[id] !== 0 || wantedLow[id] !== 0;
-  if (answer.status === 0) {
+  if (response.status === 0) {
     if (swapped) log.swaps.push(key, wantedHigh[id], wantedLow[id]);
-    noteNew(key, answer.high, answer.low, sequenceOf[id]);
-    if (answer.flags & ANSWER_HAS_VALUE) readValue(answer.bodyAt, answer.bodyEnd, key);
+    noteNew(key, response.high, response.low, sequenceOf[id]);
+    if (response.flags & RESPONSE_HAS_VALUE) readValue(response.bodyAt, response.bodyEnd, key);
     return;
   }
-  if (answer.status > 3) fail('a set is refused', { key, status: answer.status });
+  if (response.status > 3) fail('a set is refused', { key, status: response.status });
 }
 
 function checkCount(key) {
   let text = '';
-  for (let at = answer.bodyAt; at < answer.bodyEnd; at++) text += String.fromCharCode(memory[at]);
-  noteNew(key, answer.high, answer.low, 0);
+  for (let at = response.bodyAt; at < response.bodyEnd; at++)
+    text += String.fromCharCode(memory[at]);
+  noteNew(key, response.high, response.low, 0);
   if (!/^[1-9][0-9]*$/.test(text)) fail('a counter is no number', { key, text });
-  log.counts.push(key, answer.high, answer.low, Number(text));
+  log.counts.push(key, response.high, response.low, Number(text));
 }
 
 function checkScan() {
-  let at = answer.bodyAt;
-  while (at < answer.bodyEnd) {
+  let at = response.bodyAt;
+  while (at < response.bodyEnd) {
     const length = memory[at] | (memory[at + 1] << 8);
     const colon = memory.indexOf(0x3a, at + 2);
     let digits = '';
@@ -334,31 +335,31 @@ function checkScan() {
       fail('a scan lists a key that nobody made', { digits });
     at += 2 + length;
   }
-  if (at !== answer.bodyEnd) fail('a scan ends within a key', {});
+  if (at !== response.bodyEnd) fail('a scan ends within a key', {});
 }
 
-function checkAnswer(id) {
+function checkResponse(id) {
   const key = keyOf[id];
-  const { status } = answer;
-  if (answer.op !== kinds[id])
-    fail('an answer to another question', { op: answer.op, asked: kinds[id] });
+  const { status } = response;
+  if (response.op !== kinds[id])
+    fail('an answer to another question', { op: response.op, asked: kinds[id] });
   if (status === 21) {
     done.busy++;
     return;
   }
-  if (status >= 16) fail('an error', { op: answer.op, key, status });
-  if (answer.op === OP.GET) checkGet(key);
-  else if (answer.op === OP.SET) checkSet(id, key);
-  else if (answer.op === OP.TOUCH && status === 0) noteNew(key, answer.high, answer.low, 0);
-  else if (answer.op === OP.INCR) checkCount(key);
-  else if (answer.op === OP.SCAN) checkScan();
+  if (status >= 16) fail('an error', { op: response.op, key, status });
+  if (response.op === OP.GET) checkGet(key);
+  else if (response.op === OP.SET) checkSet(id, key);
+  else if (response.op === OP.TOUCH && status === 0) noteNew(key, response.high, response.low, 0);
+  else if (response.op === OP.INCR) checkCount(key);
+  else if (response.op === OP.SCAN) checkScan();
 }
 
 /**
  * A touch keeps the value but makes a version of its own, which others may read under any writer.
  */
 function forgetWriter(id) {
-  if (kinds[id] !== OP.TOUCH || answer.status !== 0) return;
+  if (kinds[id] !== OP.TOUCH || response.status !== 0) return;
   seenWriter[keyOf[id]] = 0;
 }
 
@@ -397,13 +398,13 @@ function drain(count) {
         view = new DataView(lane.buffer);
       }
       for (let at = lane.messageAt; at < limit; at += view.getUint32(at, true)) {
-        readAnswer(at);
+        readResponse(at);
         const id = view.getUint32(at + 4, true);
         // Several arenas answer each in its order.
         const expected = store.arenas.length === 1 ? answered : nextOf(id, count);
         if (id !== expected) fail('answers out of order', { id, expected });
         answered++;
-        checkAnswer(id);
+        checkResponse(id);
         forgetWriter(id);
       }
     }

@@ -42,14 +42,14 @@ async function listen(server: Server): Promise<number> {
 }
 
 /** A server of lines: `answer` turns the text of whole requests into that of the answers. */
-function textServer(answer: (requests: string) => string, pieceBytes: number): Promise<number> {
+function textServer(response: (requests: string) => string, pieceBytes: number): Promise<number> {
   const server = createServer((socket) => {
     let got = '';
     socket.on('error', () => undefined);
     socket.on('data', (chunk) => {
       got += chunk.toString('latin1');
       const end = got.lastIndexOf('\r\n') + 2;
-      writeInPieces(socket, answer(got.slice(0, end)), pieceBytes);
+      writeInPieces(socket, response(got.slice(0, end)), pieceBytes);
       got = got.slice(end);
     });
   });
@@ -59,12 +59,12 @@ function textServer(answer: (requests: string) => string, pieceBytes: number): P
 const RESP_GET = /\*2\r\n\$3\r\nGET\r\n\$16\r\n(key:\d{12})\r\n/g;
 const META_GET = /mg (key:\d{12}) v\r\n/g;
 
-const respAnswers = (requests: string): string =>
+const respResponses = (requests: string): string =>
   [...requests.matchAll(RESP_GET)]
     .map(([, key = '']) => `$${VALUE_BYTES}\r\n${valueText(key)}\r\n`)
     .join('');
 
-const metaAnswers = (requests: string): string =>
+const metaResponses = (requests: string): string =>
   [...requests.matchAll(META_GET)]
     .map(([, key = '']) => `VA ${VALUE_BYTES}\r\n${valueText(key)}\r\n`)
     .join('');
@@ -79,16 +79,16 @@ const gets = (dialect: Dialect, perUnit = 1) =>
   encodePool(draw(KEYS, 'uniform', 0, 1), perUnit, dialect.encoder);
 
 describe.each([
-  ['resp', resp, respAnswers],
-  ['memcached', memcached, metaAnswers],
-] as const)('%s', (_name, dialect, answers) => {
+  ['resp', resp, respResponses],
+  ['memcached', memcached, metaResponses],
+] as const)('%s', (_name, dialect, responses) => {
   test.each([7, 64, 100_000])('counts every answer, cut into pieces of %i bytes', async (bytes) => {
-    const engine = await engineOn(await textServer(answers, bytes), dialect);
+    const engine = await engineOn(await textServer(responses, bytes), dialect);
     expect(await engine.pass(gets(dialect), 16)).toBe(KEYS);
   });
 
   test('measures operations, time and processor time', async () => {
-    const engine = await engineOn(await textServer(answers, 100_000), dialect);
+    const engine = await engineOn(await textServer(responses, 100_000), dialect);
     const timing = { depth: 4, warmMs: 20, measuredMs: 200 };
     const measured = await engine.measure(gets(dialect), timing);
     expect(measured.operations).toBeGreaterThan(100);
@@ -98,7 +98,7 @@ describe.each([
   });
 
   test('fails when a value is not the one of its key', async () => {
-    const wrong = (requests: string): string => answers(requests).replaceAll('key:0', 'key:1');
+    const wrong = (requests: string): string => responses(requests).replaceAll('key:0', 'key:1');
     const engine = await engineOn(await textServer(wrong, 100_000), dialect);
     await expect(engine.pass(gets(dialect), 16)).rejects.toThrow('answered another value');
   });
@@ -113,7 +113,7 @@ describe('failures', () => {
   });
 
   test('more answers than requests fail', async () => {
-    const twice = (requests: string): string => respAnswers(requests).repeat(2);
+    const twice = (requests: string): string => respResponses(requests).repeat(2);
     const engine = await engineOn(await textServer(twice, 100_000), resp);
     await expect(engine.pass(gets(resp), 1)).rejects.toThrow('more answers than requests');
   });
@@ -150,7 +150,7 @@ interface SocketServer {
 
 /** Answers GETs and SETs; `merge` puts the answers to what comes together into one message. */
 async function orlopServer(
-  change: (answer: Buffer) => Buffer = (answer) => answer,
+  change: (response: Buffer) => Buffer = (response) => response,
 ): Promise<SocketServer> {
   const frames: number[] = [];
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0, path: '/v1' });
@@ -167,26 +167,26 @@ async function orlopServer(
           waiting = [];
         });
       }
-      waiting.push(...answersTo(message).map(change));
+      waiting.push(...responsesTo(message).map(change));
     });
     socket.ping();
   });
   return { port: (server.address() as AddressInfo).port, frames };
 }
 
-function answersTo(message: Buffer): Buffer[] {
-  const answers: Buffer[] = [];
+function responsesTo(message: Buffer): Buffer[] {
+  const responses: Buffer[] = [];
   for (let at = 0; at < message.length; at += message.readUInt32LE(at)) {
     const opcode = message[at + 8] ?? 0;
     const key = message.toString('latin1', at + 20, at + 36);
-    answers.push(
-      answer(message.readUInt32LE(at + 4), opcode, opcode === 0x10 ? valueText(key) : ''),
+    responses.push(
+      response(message.readUInt32LE(at + 4), opcode, opcode === 0x10 ? valueText(key) : ''),
     );
   }
-  return answers;
+  return responses;
 }
 
-function answer(id: number, opcode: number, body: string): Buffer {
+function response(id: number, opcode: number, body: string): Buffer {
   const bytes = Buffer.alloc(12 + body.length);
   bytes.writeUInt32LE(bytes.length, 0);
   bytes.writeUInt32LE(id, 4);

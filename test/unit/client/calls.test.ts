@@ -14,7 +14,7 @@ describe('calls of one tick', () => {
     expect(world.socket.frames.length).toBe(2);
     const requests = requestsIn(world.socket.frames[1] as Uint8Array);
     expect(requests.map((request) => request.key)).toEqual(['a', 'b', 'c']);
-    world.socket.answerTo([...requests].reverse());
+    world.socket.responseTo([...requests].reverse());
     await world.tick();
     expect(fates.map((fate) => fate.value)).toEqual(['a', 'b', 'c']);
   });
@@ -66,7 +66,7 @@ describe('a deadline', () => {
     const [first, second] = world.socket.requests();
     expect(second?.id).not.toBe(first?.id);
     if (first === undefined || second === undefined) throw new Error('two requests');
-    world.socket.answerTo([first, second]);
+    world.socket.responseTo([first, second]);
     await world.tick();
     expect(next.value).toBe('next');
     expect(client.connected).toBe(true);
@@ -94,7 +94,7 @@ describe('a deadline', () => {
     const [answered, lost] = [fateOf(client.get('answered')), fateOf(client.get('lost'))];
     await world.tick();
     const [request] = world.socket.requests();
-    await world.standStill(150, () => world.socket.answerTo(request ? [request] : []));
+    await world.standStill(150, () => world.socket.responseTo(request ? [request] : []));
     expect(answered.value).toBe('answered');
     expect(lost.error).toBeInstanceOf(TimeoutError);
   });
@@ -132,14 +132,14 @@ describe('answers', () => {
     const client = world.greeted();
     const fate = fateOf(client.incr('k'));
     await world.tick();
-    world.socket.answer({ id: world.socket.requests()[0]?.id ?? 0, opcode: 0x14, status: 4 });
+    world.socket.response({ id: world.socket.requests()[0]?.id ?? 0, opcode: 0x14, status: 4 });
     await world.tick();
     expect(fate.error).toMatchObject({ name: 'NotANumberError', code: 'NOT_A_NUMBER', status: 4 });
   });
 
   test.each<[string, (socket: FakeSocket) => void]>([
     ['malformed', (socket) => socket.events.received(Uint8Array.of(1, 2, 3))],
-    ['to nobody', (socket) => socket.answer({ id: 4711, opcode: OP_GET, status: STATUS.OK })],
+    ['to nobody', (socket) => socket.response({ id: 4711, opcode: OP_GET, status: STATUS.OK })],
     ['text', (socket) => socket.events.violated('a text message')],
   ])('that are %s cost the connection, and nothing else', async (_, misbehave) => {
     const world = new World();
@@ -155,7 +155,7 @@ describe('answers', () => {
     world.socket.greet();
     const again = fateOf(client.get('k'));
     await world.tick();
-    world.socket.answerTo(world.socket.requests());
+    world.socket.responseTo(world.socket.requests());
     await world.tick();
     expect(again.value).toBe('k');
   });
@@ -173,7 +173,7 @@ describe('what the node accepts', () => {
     expect(large.error).toMatchObject({ code: 'TOO_LARGE', outcome: 'none' });
     expect(long.error).toMatchObject({ code: 'INVALID_ARGUMENT' });
     expect(world.socket.requests().length).toBe(1);
-    world.socket.answerTo(world.socket.requests());
+    world.socket.responseTo(world.socket.requests());
     await world.tick();
     expect(fits.value).toBe(true);
   });
@@ -214,7 +214,7 @@ describe('a connection that looks open but is dead', () => {
     const client = world.greeted({ keepAliveMs: 1000, stallMs: 1000, timeoutMs: 500 });
     await world.pass(1200);
     expect(world.socket.requests().map((request) => request.opcode)).toEqual([OP_PING]);
-    world.socket.answerTo(world.socket.requests());
+    world.socket.responseTo(world.socket.requests());
     await world.pass(900);
     expect(client.connected).toBe(true);
     await world.pass(3000);

@@ -35,7 +35,7 @@ test('a read that lingers is not asked of a node that would have to be connected
   const closing = fateOf(client.close());
   await passAlone(world, 1000);
   expect(fates.map(({ state }) => state)).toEqual(['open', 'open']);
-  nodes.socket('a').answerTo(nodes.asked('a'));
+  nodes.socket('a').responseTo(nodes.asked('a'));
   await passAlone(world, 60_000);
   expect(fates.map(({ value }) => value)).toEqual([key, [key]]);
   expect(closing.state).toBe('kept');
@@ -48,7 +48,7 @@ test('what a node refuses ends there', async () => {
   await world.tick();
   const closing = fateOf(client.close());
   const status = STATUS.SHUTTING_DOWN;
-  nodes.socket('a').answer(...nodes.asked('a').map(({ id, opcode }) => ({ id, opcode, status })));
+  nodes.socket('a').response(...nodes.asked('a').map(({ id, opcode }) => ({ id, opcode, status })));
   await passAlone(world, 10);
   for (const { error } of fates) expect(error).toMatchObject({ code: 'CLOSED' });
   expect(closing.state).toBe('kept');
@@ -66,7 +66,7 @@ test('a read is not given up because its second node takes nothing more', async 
   const closing = fateOf(client.close());
   await world.pass(1000);
   expect(fates.map(({ state }) => state)).toEqual(['open', 'open']);
-  for (const id of ['a', second]) nodes.socket(id).answerTo(nodes.asked(id).slice(-1));
+  for (const id of ['a', second]) nodes.socket(id).responseTo(nodes.asked(id).slice(-1));
   await world.tick();
   expect(fates.map(({ value }) => value)).toEqual([key, other]);
   expect(closing.state).toBe('kept');
@@ -79,7 +79,7 @@ test('what goes to nodes that are being connected to arrives there', async () =>
   await world.tick();
   const closing = fateOf(client.close());
   for (const id of ['b', 'c']) nodes.greet(id);
-  for (const id of ['a', 'b', 'c']) nodes.socket(id).answerTo(nodes.asked(id));
+  for (const id of ['a', 'b', 'c']) nodes.socket(id).responseTo(nodes.asked(id));
   await world.tick();
   expect(fates.map(({ value }) => value)).toEqual([true, true, true]);
   expect(closing.state).toBe('kept');
@@ -93,7 +93,7 @@ test('a client that has not met its cluster yet leaves everything to the first n
   const closing = fateOf(client.close());
   nodes.greet('a');
   await world.tick();
-  nodes.socket('a').answerTo(nodes.asked('a'));
+  nodes.socket('a').responseTo(nodes.asked('a'));
   await passAlone(world, 10);
   expect(fates.map(({ value }) => value)).toEqual([true, true, true]);
   expect(closing.state).toBe('kept');

@@ -6,7 +6,7 @@ import type { Member } from '../../../src/cluster/topology/configuration.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeScanPage } from '../../../src/protocol/scanPage.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { ANSWER_CURSOR, OP_GET, OP_SCAN, OP_SET } from '../../../src/protocol/wire.js';
+import { OP_GET, OP_SCAN, OP_SET, RESPONSE_CURSOR } from '../../../src/protocol/wire.js';
 import { founding } from '../cluster/support/clusters.js';
 import { members, Nodes } from './support/nodes.js';
 import { type FakeSocket, fateOf, World } from './support/world.js';
@@ -33,7 +33,7 @@ async function stage(options: ClientOptions = {}): Promise<Stage> {
     nodes.greet(id);
     await world.tick();
     const asked = nodes.asked(id);
-    nodes.socket(id).answerTo(asked);
+    nodes.socket(id).responseTo(asked);
     expect(await opening).toBe(key);
   }
   for (const id of ['a', 'b', 'c']) nodes.socket(id).frames.length = 1;
@@ -55,7 +55,7 @@ describe('a call in a cluster', () => {
       [OP_GET, 0],
     ]);
     expect(nodes.asked(second)).toEqual([]);
-    nodes.socket(first).answerTo(asked, () => 'v');
+    nodes.socket(first).responseTo(asked, () => 'v');
     await world.tick();
     expect(fates.map(({ value }) => value)).toEqual([true, 'v']);
     await expect(client.get(key, { level: 'most' as 'all' })).rejects.toThrow(/level/);
@@ -69,10 +69,10 @@ describe('a call in a cluster', () => {
     await world.pass(100);
     const [again] = nodes.asked(second);
     expect(again).toMatchObject({ opcode: OP_GET, key });
-    nodes.socket(second).answerTo(again ? [again] : []);
+    nodes.socket(second).responseTo(again ? [again] : []);
     await world.tick();
     expect(fate).toEqual({ state: 'kept', value: key });
-    nodes.socket(first).answerTo(nodes.asked(first), () => 'late');
+    nodes.socket(first).responseTo(nodes.asked(first), () => 'late');
     await world.tick();
     expect(fate.value).toBe(key);
   });
@@ -86,7 +86,7 @@ describe('a call in a cluster', () => {
     const later = fateOf(client.set(key, 2));
     await world.tick();
     expect(nodes.asked(second).map(({ opcode }) => opcode)).toEqual([OP_SET]);
-    nodes.socket(second).answerTo(nodes.asked(second));
+    nodes.socket(second).responseTo(nodes.asked(second));
     await world.pass(200);
     expect(later.value).toBe(true);
     for (const { error } of fates)
@@ -95,7 +95,7 @@ describe('a call in a cluster', () => {
     const asking = await stage({ retryWrites: true });
     const fate = fateOf(asking.client.set(asking.key, 1));
     await asking.world.pass(300);
-    asking.nodes.socket(asking.second).answerTo(asking.nodes.asked(asking.second));
+    asking.nodes.socket(asking.second).responseTo(asking.nodes.asked(asking.second));
     await asking.world.tick();
     expect(fate.value).toBe(true);
   });
@@ -112,7 +112,7 @@ describe('a call in a cluster', () => {
     await world.tick();
     const [request] = nodes.asked(second);
     if (request === undefined) throw new Error('no second attempt');
-    nodes.socket(second).answer({ id: request.id, opcode: OP_SET, status: STATUS.TIMEOUT });
+    nodes.socket(second).response({ id: request.id, opcode: OP_SET, status: STATUS.TIMEOUT });
     await world.tick();
     expect(fate.error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
   });
@@ -127,7 +127,7 @@ describe('a call in a cluster', () => {
     const next = fateOf(client.set(key, 2));
     await world.tick();
     expect(nodes.asked(second).map(({ opcode }) => opcode)).toEqual([OP_GET, OP_SET]);
-    nodes.socket(second).answerTo(nodes.asked(second));
+    nodes.socket(second).responseTo(nodes.asked(second));
     await world.tick();
     expect([read.value, next.value]).toEqual([key, true]);
   });
@@ -138,7 +138,7 @@ describe('a call in a cluster', () => {
     const refuse = (id: string, status: number): void => {
       const requests = nodes.asked(id);
       nodes.socket(id).frames.length = 1;
-      nodes.socket(id).answer(...requests.map((one) => ({ id: one.id, opcode: OP_SET, status })));
+      nodes.socket(id).response(...requests.map((one) => ({ id: one.id, opcode: OP_SET, status })));
     };
     await world.tick();
     refuse(first, SHUTTING_DOWN);
@@ -204,13 +204,13 @@ describe('calls about many keys', () => {
     const keys = ['a', 'b', 'c'].flatMap((id) => nodes.keysOf(id, 5));
     const fate = fateOf(client.getMany(keys));
     await world.tick();
-    for (const id of ['a', 'c']) nodes.socket(id).answerTo(nodes.asked(id));
+    for (const id of ['a', 'c']) nodes.socket(id).responseTo(nodes.asked(id));
     expect(nodes.asked('b').map(({ key }) => key)).toEqual(nodes.keysOf('b', 5));
     for (const id of ['a', 'c']) nodes.socket(id).frames.length = 1;
     await world.pass(300);
     const moved = ['a', 'c'].flatMap((id) => nodes.asked(id).map(({ key }) => key));
     expect(moved.sort()).toEqual(nodes.keysOf('b', 5).sort());
-    for (const id of ['a', 'c']) nodes.socket(id).answerTo(nodes.asked(id));
+    for (const id of ['a', 'c']) nodes.socket(id).responseTo(nodes.asked(id));
     await world.tick();
     expect(fate.value).toEqual(keys);
   });
@@ -227,7 +227,7 @@ describe('calls about many keys', () => {
     expect(fate.error).toMatchObject({ code: 'DISCONNECTED', outcome: 'unknown' });
     const next = fateOf(client.setMany(entries));
     await world.tick();
-    for (const id of ['a', 'b']) nodes.socket(id).answerTo(nodes.asked(id));
+    for (const id of ['a', 'b']) nodes.socket(id).responseTo(nodes.asked(id));
     await world.tick();
     expect(next.value).toBe(entries.length);
   });
@@ -245,7 +245,7 @@ describe('the configuration', () => {
     expect(world.events.at(-1)).toMatchObject({ type: 'topology', number: 9, nodes: ['a', 'b'] });
     const fates = Array.from({ length: 20 }, (_, n) => fateOf(client.get(`key:${n}`)));
     await world.tick();
-    for (const id of ['a', 'b']) nodes.socket(id).answerTo(nodes.asked(id));
+    for (const id of ['a', 'b']) nodes.socket(id).responseTo(nodes.asked(id));
     await world.tick();
     expect(fates.every(({ state }) => state === 'kept')).toBe(true);
   });
@@ -263,7 +263,7 @@ describe('the configuration', () => {
     expect(fate.state).toBe('open');
     const next = fateOf(client.get(key));
     await world.tick();
-    nodes.socket(first).answerTo(nodes.asked(first));
+    nodes.socket(first).responseTo(nodes.asked(first));
     await world.tick();
     expect(next.value).toBe(key);
   });
@@ -274,7 +274,7 @@ describe('the configuration', () => {
     const client = await nodes.connect();
     const alone = fateOf(client.get('k'));
     await world.tick();
-    nodes.socket('a').answerTo(nodes.asked('a'));
+    nodes.socket('a').responseTo(nodes.asked('a'));
     await world.tick();
     expect(alone.value).toBe('k');
     expect(world.events.filter(({ type }) => type === 'topology')).toEqual([]);
@@ -289,18 +289,18 @@ describe('the configuration', () => {
 
 describe('a scan', () => {
   /** Answers all scans on a connection with one page. */
-  function answer(socket: FakeSocket, keys: readonly string[], cursor = 0n): void {
+  function response(socket: FakeSocket, keys: readonly string[], cursor = 0n): void {
     const scans = socket.requests().filter(({ opcode }) => opcode === OP_SCAN);
     socket.frames.length = 1;
     const writer = new FrameWriter();
     encodeScanPage(writer, keys);
     const body = writer.frame();
-    const found = { opcode: OP_SCAN, status: OK, flags: ANSWER_CURSOR, cursor, body };
-    if (scans.length > 0) socket.answer(...scans.map(({ id }) => ({ id, ...found })));
+    const found = { opcode: OP_SCAN, status: OK, flags: RESPONSE_CURSOR, cursor, body };
+    if (scans.length > 0) socket.response(...scans.map(({ id }) => ({ id, ...found })));
   }
 
   function page(nodes: Nodes, id: string, keys: readonly string[]): void {
-    answer(nodes.socket(id), keys);
+    response(nodes.socket(id), keys);
   }
 
   test('takes each key from its first owner, and from the next when that one is lost', async () => {
@@ -350,7 +350,7 @@ describe('a scan', () => {
     const scan = client.scan();
     const first = scan.next();
     await world.tick();
-    answer(world.socket, ['a'], 7n);
+    response(world.socket, ['a'], 7n);
     expect(await first).toEqual({ value: 'a', done: false });
     world.socket.events.closed(1006, '', undefined);
     const fate = fateOf(rest(scan));
@@ -358,7 +358,7 @@ describe('a scan', () => {
     world.socket.greet(1024, { run: '2' });
     for (const keys of [['b'], ['a', 'b']]) {
       await world.tick();
-      answer(world.socket, keys);
+      response(world.socket, keys);
     }
     await world.tick();
     expect(fate.value).toEqual(['b', 'a', 'b']);

@@ -29,7 +29,7 @@ describe('connecting', () => {
     world.socket.greet();
     const requests = world.socket.requests();
     expect(requests).toMatchObject([{ key: 'a', value: 'AB' }, { key: 'b' }]);
-    world.socket.answerTo(requests);
+    world.socket.responseTo(requests);
     await world.tick();
     expect(fates.map((fate) => fate.state)).toEqual(['kept', 'kept']);
     expect(world.events).toMatchObject([{ type: 'connected', server: 'fake/1' }]);
@@ -119,7 +119,7 @@ describe('connecting', () => {
     const world = new World();
     world.connect();
     world.socket.events.opened();
-    world.socket.answer({ id: 0, opcode: OP_HELLO, status: STATUS.SHUTTING_DOWN });
+    world.socket.response({ id: 0, opcode: OP_HELLO, status: STATUS.SHUTTING_DOWN });
     expect(world.events.at(-1)).toMatchObject({ type: 'disconnected' });
     await world.pass(100);
     expect(world.sockets.length).toBe(2);
@@ -148,7 +148,7 @@ describe('a connection that is lost', () => {
     expect(sent.error).toBeInstanceOf(DisconnectedError);
     expect(sent.error).toMatchObject({ code: 'DISCONNECTED', outcome: 'unknown' });
     expect(requests).toMatchObject([{ key: 'b', value: 'AB' }]);
-    world.socket.answerTo(requests);
+    world.socket.responseTo(requests);
     await world.tick();
     expect(unsent.value).toBe(true);
   });
@@ -159,10 +159,10 @@ describe('a connection that is lost', () => {
     const fates = [fateOf<unknown>(client.get('a')), fateOf(client.getMany(['b', 'c', 'd', 'e']))];
     const last = fateOf(client.get('f', { timeoutMs: 50 }));
     await world.tick();
-    world.socket.answerTo(world.socket.requests().slice(1, 3));
+    world.socket.responseTo(world.socket.requests().slice(1, 3));
     const requests = await askedNext(world);
     expect(requests.map(({ key }) => key)).toEqual(['a', 'd', 'e']);
-    world.socket.answerTo(requests);
+    world.socket.responseTo(requests);
     await world.tick();
     expect(fates.map(({ value }) => value)).toEqual(['a', ['b', 'c', 'd', 'e']]);
     expect(last.error).toMatchObject({ code: 'TIMEOUT' });
@@ -173,7 +173,7 @@ describe('a connection that is lost', () => {
     const client = world.greeted();
     const fates = [fateOf<unknown>(client.incr('n')), fateOf(client.delMany(['a', 'b']))];
     await world.tick();
-    world.socket.answerTo(world.socket.requests().slice(1, 2));
+    world.socket.responseTo(world.socket.requests().slice(1, 2));
     world.socket.events.closed(4503, '', undefined);
     await world.pass(100);
     world.socket.greet();
@@ -202,7 +202,7 @@ describe('a connection that is lost', () => {
     expect(world.socket.requests()).toEqual([]);
     const requests = await askedNext(world);
     expect(requests.map(({ key }) => key)).toEqual(['first', 'second']);
-    world.socket.answerTo(requests);
+    world.socket.responseTo(requests);
     await world.tick();
     expect([first.value, second.value]).toEqual([true, true]);
   });
@@ -219,7 +219,7 @@ describe('a connection that is lost', () => {
     world.socket.greet();
     await world.tick();
     expect(world.socket.requests().map((request) => request.key)).toEqual(['patient']);
-    world.socket.answerTo(world.socket.requests());
+    world.socket.responseTo(world.socket.requests());
     await world.tick();
     expect(patient.value).toBe('patient');
   });
@@ -249,7 +249,7 @@ describe('a token that is refused', () => {
       const client = world.connect();
       const waiting = fateOf(client.get('k'));
       world.socket.events.opened();
-      if (status !== undefined) world.socket.answer({ id: 0, opcode: OP_HELLO, status });
+      if (status !== undefined) world.socket.response({ id: 0, opcode: OP_HELLO, status });
       if (code !== undefined) world.socket.events.closed(code, 'no', undefined);
       await world.pass(60_000);
       const later = fateOf(client.get('k'));
@@ -285,7 +285,7 @@ describe('close', () => {
     await world.tick();
     expect(after.error).toBeInstanceOf(ClosedError);
     expect(closing.state).toBe('open');
-    world.socket.answerTo(world.socket.requests());
+    world.socket.responseTo(world.socket.requests());
     await world.tick();
     expect(before.value).toBe('before');
     expect(closing.state).toBe('kept');
@@ -317,7 +317,7 @@ describe('close', () => {
     const closing = fateOf(client.close({ drainMs: Number.POSITIVE_INFINITY }));
     await world.pass(50_000);
     expect([fate.state, closing.state]).toEqual(['open', 'open']);
-    world.socket.answerTo(world.socket.requests().slice(0, 1));
+    world.socket.responseTo(world.socket.requests().slice(0, 1));
     await world.tick();
     expect(fate.value).toBe('k');
   });
@@ -342,7 +342,7 @@ describe('close', () => {
     await world.pass(100);
     expect([fate.state, closing.state]).toEqual(['open', 'open']);
     world.socket.greet();
-    world.socket.answerTo(world.socket.requests());
+    world.socket.responseTo(world.socket.requests());
     await world.tick();
     expect([fate.value, closing.state]).toEqual([true, 'kept']);
     expect(world.awake).toBe(false);
@@ -385,7 +385,7 @@ test.each<[string, () => void]>([
   const client = world.greeted({ onEvent });
   const fate = fateOf(client.get('k'));
   await world.tick();
-  world.socket.answerTo(world.socket.requests());
+  world.socket.responseTo(world.socket.requests());
   await world.tick();
   expect(fate.value).toBe('k');
   world.socket.events.closed(1006, '', undefined);

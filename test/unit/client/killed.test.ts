@@ -30,8 +30,8 @@ async function refuse({ world, nodes }: Stage, spanMs: number): Promise<SeenRequ
     for (const id of ['a', 'b', 'a']) {
       const requests = nodes.asked(id);
       nodes.socket(id).frames.length = 0;
-      const answers = requests.map((one) => ({ ...one, status: STATUS.UNAVAILABLE }));
-      if (answers.length > 0) nodes.socket(id).answer(...answers);
+      const responses = requests.map((one) => ({ ...one, status: STATUS.UNAVAILABLE }));
+      if (responses.length > 0) nodes.socket(id).response(...responses);
       asked.push(...requests);
       await world.tick();
     }
@@ -66,7 +66,7 @@ test('calls go to another node as soon as theirs refuses the connection', async 
   await world.tick();
   nodes.socket('b').events.closed(1006, '', undefined);
   await world.tick();
-  nodes.socket('a').answerTo(nodes.asked('a'));
+  nodes.socket('a').responseTo(nodes.asked('a'));
   await world.tick();
   expect(fates.map(({ value }) => value)).toEqual([key, [key]]);
 });

@@ -28,7 +28,7 @@ describe('the queue', () => {
     await world.tick();
     expect(third.state).toBe('open');
     expect(keysOf(world)).toEqual(['c']);
-    world.socket.answerTo(world.socket.requests());
+    world.socket.responseTo(world.socket.requests());
     world.socket.events.closed(4503, '', undefined);
     const fourth = fateOf(client.set('d', value));
     await world.tick();
@@ -41,13 +41,13 @@ describe('the queue', () => {
     const fates = ['a', 'b', 'c', 'd', 'e'].map((key) => fateOf(client.get(key)));
     await world.tick();
     expect(keysOf(world)).toEqual(['a', 'b']);
-    world.socket.answerTo(world.socket.requests().slice(0, 1));
+    world.socket.responseTo(world.socket.requests().slice(0, 1));
     await world.tick();
     expect(keysOf(world)).toEqual(['a', 'b', 'c']);
-    world.socket.answerTo(world.socket.requests().slice(1, 3));
+    world.socket.responseTo(world.socket.requests().slice(1, 3));
     await world.tick();
     expect(keysOf(world)).toEqual(['a', 'b', 'c', 'd', 'e']);
-    world.socket.answerTo(world.socket.requests().slice(3));
+    world.socket.responseTo(world.socket.requests().slice(3));
     await world.tick();
     expect(fates.map((fate) => fate.value)).toEqual(['a', 'b', 'c', 'd', 'e']);
   });
@@ -59,7 +59,7 @@ describe('the queue', () => {
     fateOf(client.set('b', 'x'));
     await world.tick();
     expect(keysOf(world)).toEqual(['a']);
-    world.socket.answerTo(world.socket.requests());
+    world.socket.responseTo(world.socket.requests());
     await world.tick();
     expect(keysOf(world)).toEqual(['a', 'b']);
   });
@@ -77,7 +77,7 @@ describe('a batch', () => {
       const open = world.socket.requests().slice(answered);
       expect(open.length).toBeLessThanOrEqual(10);
       answered += open.length;
-      world.socket.answerTo(open.reverse());
+      world.socket.responseTo(open.reverse());
     }
     await world.tick();
     expect(fate.value).toEqual(keys);
@@ -94,7 +94,7 @@ describe('a batch', () => {
     const requests = world.socket.requests();
     expect(requests.length).toBe(20_001);
     expect(requests.findIndex((request) => request.key === 'single')).toBeLessThan(10_000);
-    world.socket.answerTo(requests);
+    world.socket.responseTo(requests);
     await world.tick();
     expect(single.value).toBe('single');
     expect(batch.value).toEqual(keys);
@@ -112,8 +112,8 @@ describe('a batch', () => {
     );
     await world.tick();
     const [a, b, c] = world.socket.requests();
-    world.socket.answer({ id: b?.id ?? 0, opcode: 0x11, status: 23 });
-    world.socket.answer(
+    world.socket.response({ id: b?.id ?? 0, opcode: 0x11, status: 23 });
+    world.socket.response(
       { id: c?.id ?? 0, opcode: 0x11, status: 23 },
       { id: a?.id ?? 0, opcode: 0x11, status: 0 },
     );
@@ -137,12 +137,12 @@ describe('a batch', () => {
     const removed = fateOf(client.delMany(['a', 'b', 'c']));
     await world.tick();
     const statuses = [0, 2, 0, 1, 0];
-    const answers = world.socket.requests().map(({ id, opcode }, i) => ({
+    const responses = world.socket.requests().map(({ id, opcode }, i) => ({
       id,
       opcode,
       status: statuses[i] ?? 99,
     }));
-    world.socket.answer(...answers);
+    world.socket.response(...responses);
     await world.tick();
     expect([stored.value, removed.value]).toEqual([1, 2]);
   });

@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import type { Answer } from '../../../src/protocol/answer.js';
+import type { Response } from '../../../src/protocol/answer.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import {
-  ANSWER_HAS_VALUE,
   ENCODING_UTF8,
   OP_CLEAR,
   OP_DELETE,
   OP_GET,
   OP_SET,
+  RESPONSE_HAS_VALUE,
 } from '../../../src/protocol/wire.js';
 import { fateOf, type SeenRequest, World } from './support/world.js';
 
@@ -18,16 +18,17 @@ const KEY = 'user:7';
 class Shelf {
   readonly items = new Map<string, string>();
 
-  answer({ id, opcode, key, value }: SeenRequest): Answer {
-    const answer = { id, opcode, status: STATUS.OK };
+  response({ id, opcode, key, value }: SeenRequest): Response {
+    const response = { id, opcode, status: STATUS.OK };
     const body = this.items.get(key);
     if (opcode === OP_CLEAR) this.items.clear();
     else if (opcode === OP_DELETE) this.items.delete(key);
     else if (opcode === OP_SET && body === undefined) this.items.set(key, value);
-    else if (opcode === OP_SET) answer.status = STATUS.EXISTS;
-    else if (opcode === OP_GET && body === undefined) answer.status = STATUS.NOT_FOUND;
-    else return { ...answer, flags: ANSWER_HAS_VALUE, encoding: ENCODING_UTF8, body: body ?? '' };
-    return answer;
+    else if (opcode === OP_SET) response.status = STATUS.EXISTS;
+    else if (opcode === OP_GET && body === undefined) response.status = STATUS.NOT_FOUND;
+    else
+      return { ...response, flags: RESPONSE_HAS_VALUE, encoding: ENCODING_UTF8, body: body ?? '' };
+    return response;
   }
 }
 
@@ -41,7 +42,7 @@ async function stage() {
       await world.tick();
       const requests = world.socket.requests();
       world.socket.frames.length = 0;
-      if (requests.length > 0) world.socket.answer(...requests.map((one) => shelf.answer(one)));
+      if (requests.length > 0) world.socket.response(...requests.map((one) => shelf.response(one)));
     }
   };
   await settle();

@@ -25,11 +25,11 @@ test.each([
   await world.tick();
   const socket = nodes.socket('b');
   socket.events.opened();
-  if (status !== undefined) socket.answer({ id: 0, opcode: OP_HELLO, status });
+  if (status !== undefined) socket.response({ id: 0, opcode: OP_HELLO, status });
   if (code !== undefined) socket.events.closed(code, 'no', undefined);
   await world.tick();
   // The other node passes on what it does not own.
-  nodes.socket('a').answerTo(nodes.asked('a'));
+  nodes.socket('a').responseTo(nodes.asked('a'));
   await world.tick();
   expect(fate.value).toBe(key);
   expect(world.events.at(-1)).toMatchObject({ type: 'disconnected', retryInMs: 2500 });
@@ -42,7 +42,7 @@ test.each([
   await world.tick();
   const later = fateOf(client.get(key));
   await world.tick();
-  nodes.socket('b').answerTo(nodes.asked('b'));
+  nodes.socket('b').responseTo(nodes.asked('b'));
   await world.tick();
   expect(later.value).toBe(key);
 });
@@ -65,12 +65,12 @@ test('one of several addresses that refuses is not the end, but all of them are'
   const client = connectThrough(world.runtime, ['ws://one:1', 'ws://two:1'], {});
   const early = fateOf(client.get('k'));
   world.socket.events.opened();
-  world.socket.answer({ id: 0, opcode: OP_HELLO, status: STATUS.UNAUTHENTICATED });
+  world.socket.response({ id: 0, opcode: OP_HELLO, status: STATUS.UNAUTHENTICATED });
   await world.pass(50);
   expect(world.socket.url).toBe('ws://two:1/v1');
   world.socket.greet();
   await world.tick();
-  world.socket.answerTo(world.socket.requests());
+  world.socket.responseTo(world.socket.requests());
   await world.tick();
   expect(early.value).toBe('k');
 

@@ -19,7 +19,7 @@ test('go to other owners where nothing was sent, and only there', async () => {
       await world.tick();
       const requests = nodes.asked('a');
       nodes.socket('a').frames.length = 0;
-      if (requests.length > 0) nodes.socket('a').answerTo(requests);
+      if (requests.length > 0) nodes.socket('a').responseTo(requests);
       asked.push(...requests.map(({ key }) => key));
     }
   };

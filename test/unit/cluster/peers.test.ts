@@ -6,17 +6,17 @@ import { Peers } from '../../../src/cluster/peers.js';
 import {
   bytesOfNumber,
   decodeDigestRequest,
-  encodeDigestAnswer,
+  encodeDigestResponse,
 } from '../../../src/cluster/repair/digestMessage.js';
 import { Reach } from '../../../src/cluster/replication/reach.js';
 import type { Configuration } from '../../../src/cluster/topology/configuration.js';
 import { ClusterView } from '../../../src/cluster/topology/view.js';
 import { Forwarder } from '../../../src/cluster/transport/forwarder.js';
-import type { Link, PeerLinkParts } from '../../../src/cluster/transport/peerLink.js';
+import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
 import { NO_PASS } from '../../../src/cluster/transport/secret.js';
 import type { Party } from '../../../src/pipeline/session.js';
-import { answerMessage } from '../../../src/protocol/answer.js';
-import { AnswerReader } from '../../../src/protocol/answerReader.js';
+import { responseMessage } from '../../../src/protocol/answer.js';
+import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { HandTimers } from '../../support/handTimers.js';
@@ -29,19 +29,19 @@ const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal(
 const MAX_SKEW_MS = 500;
 
 /** What a node answers to a frame of changes whose clock is `behindMs` behind that of who asks. */
-function answersOf(frame: Uint8Array, timers: HandTimers, behindMs: number): Uint8Array[] {
-  const answers: Uint8Array[] = [];
+function responsesOf(frame: Uint8Array, timers: HandTimers, behindMs: number): Uint8Array[] {
+  const responses: Uint8Array[] = [];
   const nowMs = (): number => timers.nowMs() - behindMs;
   const clock = { nowMs, monotonicMs: nowMs };
   const reach = Reach.create(1, undefined, MAX_SKEW_MS);
-  const deliver = (_: Party, answer: Uint8Array): void => void answers.push(answer);
+  const deliver = (_: Party, response: Uint8Array): void => void responses.push(response);
   const party = Object.assign(new NotingParty(0), { isPeer: true });
   const reader = new RequestReader(frame);
   while (reader.next()) {
     if (dealtByClock({ clock, reach, deliver }, party, reader, frame)) continue;
-    answers.push(answerMessage({ id: reader.id, opcode: reader.opcode, status: STATUS.OK }));
+    responses.push(responseMessage({ id: reader.id, opcode: reader.opcode, status: STATUS.OK }));
   }
-  return answers;
+  return responses;
 }
 
 /** Node a with its peer b, whose link is up; it answers nothing unless its clock is told. */
@@ -52,20 +52,20 @@ function open(behindMs?: number) {
   const view = new ClusterView();
   view.identify('a');
   let drop = (): void => {};
-  const makeLink = (parts: PeerLinkParts): Link => {
+  const makeLink = (deps: PeerLinkDeps): Link => {
     const link = { up: false, failed: false, drop() {}, stop() {} };
     const start = (): void => {
       link.up = true;
       drop = () => {
         link.up = false;
-        parts.onDown();
+        deps.onDown();
       };
-      parts.onUp((frame) => {
+      deps.onUp((frame) => {
         if (behindMs === undefined) return;
-        const reader = new AnswerReader();
-        for (const answer of answersOf(frame, timers, behindMs)) {
-          reader.reset(answer);
-          parts.onAnswers(reader);
+        const reader = new ResponseReader();
+        for (const response of responsesOf(frame, timers, behindMs)) {
+          reader.reset(response);
+          deps.onResponses(reader);
         }
       }, undefined);
     };
@@ -123,7 +123,7 @@ test('who lives and can not be connected to says over gossip whether it is behin
     serve: () => {},
     request: (_id, _topic, body, _timeoutMs, settle) => {
       if (decodeDigestRequest(body)?.kind !== 'doubts') return;
-      settle(encodeDigestAnswer('yes', bytesOfNumber(isBehind ? 1n : 0n)));
+      settle(encodeDigestResponse('yes', bytesOfNumber(isBehind ? 1n : 0n)));
     },
   });
   timers.pass(2_000);

@@ -25,14 +25,14 @@ describeStores('clear', (open) => {
 
   test('in a frame divides what is before it from what is after it', () => {
     const rig = open();
-    const answers = rig.run([
+    const responses = rig.run([
       { op: OP.SET, key: 'a', value: '1' },
       { op: OP.CLEAR },
       { op: OP.GET, key: 'a' },
       { op: OP.SET, key: 'a', value: '2', flags: FLAG.IF_ABSENT },
       { op: OP.GET, key: 'a' },
     ]);
-    expect(answers.map((answer) => answer.status)).toEqual([0, 0, STATUS.NOT_FOUND, 0, 0]);
+    expect(responses.map((response) => response.status)).toEqual([0, 0, STATUS.NOT_FOUND, 0, 0]);
     expect(rig.get('a')).toBe('2');
   });
 

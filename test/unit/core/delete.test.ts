@@ -22,9 +22,9 @@ describeBuilds('delete', (open) => {
   test('returns the old value when asked', () => {
     const rig = open();
     rig.set('key', 'value', { encoding: 2 });
-    const answer = rig.delete('key', { flags: FLAG.RETURN_OLD });
-    expect(answer).toMatchObject({ status: STATUS.OK, encoding: 2 });
-    expect(textOf(answer.value)).toBe('value');
+    const response = rig.delete('key', { flags: FLAG.RETURN_OLD });
+    expect(response).toMatchObject({ status: STATUS.OK, encoding: 2 });
+    expect(textOf(response.value)).toBe('value');
     expect(rig.delete('key', { flags: FLAG.RETURN_OLD }).value).toBeUndefined();
   });
 

@@ -83,8 +83,8 @@ describeBuilds('an arena that has long been full', (open) => {
       pour(rig, first, first + 200, 100);
       // What is read fills the main pool.
       const keys = Array.from({ length: 200 }, (_, n) => `${first + n}`.padStart(16, '.'));
-      const answers = rig.run(keys.map((key) => ({ op: OP.GET, key })));
-      lost += answers.filter(({ status }) => status !== STATUS.OK).length;
+      const responses = rig.run(keys.map((key) => ({ op: OP.GET, key })));
+      lost += responses.filter(({ status }) => status !== STATUS.OK).length;
     }
     expect(rig.arena.stats().evicted.chain).toBeGreaterThan(100);
     expect(lost).toBe(0);
@@ -111,8 +111,8 @@ describeBuilds('a full arena', (open) => {
       const random = seededRandom(11);
       for (let index = 0; index < 30_000; index++) {
         const length = random.below(random.below(20) === 0 ? 20_000 : 300);
-        const answer = rig.one({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(length) });
-        expect(answer.status).toBe(STATUS.OK);
+        const response = rig.one({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(length) });
+        expect(response.status).toBe(STATUS.OK);
       }
       expect(evictions(rig.arena)).toBeGreaterThan(10_000);
       expect(rig.get('key 29999')).toBeDefined();

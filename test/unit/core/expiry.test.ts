@@ -58,9 +58,9 @@ describeBuilds('expiry', (open) => {
   test('an expiry in the past is an item that has expired', () => {
     const rig = open();
     rig.set('key', 'old');
-    const answer = rig.set('key', 'v', { expiryMs: rig.nowMs - 1 });
-    expect([STATUS.OK, STATUS.BAD_REQUEST]).toContain(answer.status);
-    expect(rig.get('key')).toBe(answer.status === STATUS.OK ? undefined : 'old');
+    const response = rig.set('key', 'v', { expiryMs: rig.nowMs - 1 });
+    expect([STATUS.OK, STATUS.BAD_REQUEST]).toContain(response.status);
+    expect(rig.get('key')).toBe(response.status === STATUS.OK ? undefined : 'old');
   });
 
   test('expired items make room before living ones are evicted', () => {

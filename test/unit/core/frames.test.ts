@@ -3,12 +3,12 @@ import { DONE, MORE } from '../../../src/store/lane.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, messageOf, type Rig } from '../../support/rig.js';
 import {
-  type Answer,
   concat,
-  decodeAnswers,
+  decodeResponses,
   encodeFrame,
   OP,
   type Request,
+  type Response,
   STATUS,
   textOf,
 } from '../../support/wire.js';
@@ -29,8 +29,8 @@ function step(rig: Rig) {
   return { result, messages };
 }
 
-const answersOf = (messages: { bytes: Uint8Array }[]): Answer[] =>
-  messages.flatMap((message) => decodeAnswers(message.bytes));
+const responsesOf = (messages: { bytes: Uint8Array }[]): Response[] =>
+  messages.flatMap((message) => decodeResponses(message.bytes));
 
 describeBuilds('frames', (open) => {
   test('of several connections are answered each to its own, in one message', () => {
@@ -49,7 +49,7 @@ describeBuilds('frames', (open) => {
       Array.from({ length: 20 }, (_, index) => index + 1),
     );
     for (const message of messages) {
-      const ids = decodeAnswers(message.bytes).map((answer) => answer.id);
+      const ids = decodeResponses(message.bytes).map((response) => response.id);
       expect(ids.sort()).toEqual([0, 1, 2, 3, 4].map((n) => message.connection * 100 + n));
     }
   });
@@ -61,7 +61,7 @@ describeBuilds('frames', (open) => {
     }
     const messages = rig.drain();
     expect(messages).toHaveLength(1);
-    expect(answersOf(messages)).toHaveLength(10);
+    expect(responsesOf(messages)).toHaveLength(10);
   });
 
   test('may hold any number of requests, groups of 64 or not', () => {
@@ -73,9 +73,9 @@ describeBuilds('frames', (open) => {
         value: `value ${index} of ${count}`,
       }));
       rig.run(requests);
-      const answers = rig.run(requests.map(({ key }) => ({ op: OP.GET, key })));
-      answers.forEach((answer, index) => {
-        expect(textOf(answer.value)).toBe(`value ${index} of ${count}`);
+      const responses = rig.run(requests.map(({ key }) => ({ op: OP.GET, key })));
+      responses.forEach((response, index) => {
+        expect(textOf(response.value)).toBe(`value ${index} of ${count}`);
       });
     }
   });
@@ -88,12 +88,12 @@ describeBuilds('frames', (open) => {
       if (index % 10 === 0)
         requests.push({ op: OP.DELETE, key: 'key' }, { op: OP.GET, key: 'key' });
     }
-    const answers = rig.run(requests);
+    const responses = rig.run(requests);
     let expected: string | undefined;
     requests.forEach((request, index) => {
       if (request.op === OP.SET) expected = request.value as string;
       if (request.op === OP.DELETE) expected = undefined;
-      if (request.op === OP.GET) expect(textOf(answers[index]?.value)).toBe(expected);
+      if (request.op === OP.GET) expect(textOf(responses[index]?.value)).toBe(expected);
     });
   });
 
@@ -101,16 +101,16 @@ describeBuilds('frames', (open) => {
     const rig = open({ maxValueBytes: MIB });
     rig.set('large', 'x'.repeat(300_000));
     rig.lane.push(1, rig.grants, rig.nowMs, encodeFrame(gets(50, 'large')));
-    const answers: Answer[] = [];
+    const responses: Response[] = [];
     let calls = 0;
     for (;;) {
       const { result, messages } = step(rig);
       const bytes = messages.reduce((sum, message) => sum + message.bytes.length, 0);
       expect(bytes).toBeLessThanOrEqual(rig.arena.geometry.outboxBytes);
       for (const message of messages) {
-        const held = decodeAnswers(message.bytes);
+        const held = decodeResponses(message.bytes);
         expect(message.bytes.length <= MIB || held.length === 1).toBe(true);
-        answers.push(...held);
+        responses.push(...held);
       }
       calls++;
       if (result === DONE) break;
@@ -118,8 +118,10 @@ describeBuilds('frames', (open) => {
       expect(messages.length).toBeGreaterThan(0);
     }
     expect(calls).toBeGreaterThan(5);
-    expect(answers.map((answer) => answer.id)).toEqual(Array.from({ length: 50 }, (_, id) => id));
-    for (const answer of answers) expect(answer.value).toHaveLength(300_000);
+    expect(responses.map((response) => response.id)).toEqual(
+      Array.from({ length: 50 }, (_, id) => id),
+    );
+    for (const response of responses) expect(response.value).toHaveLength(300_000);
   });
 
   test('may be appended while others are in work', () => {
@@ -132,7 +134,7 @@ describeBuilds('frames', (open) => {
     rig.lane.push(2, rig.grants, rig.nowMs, encodeFrame(gets(3, 'large')));
     const messages = [...first.messages, ...rig.drain()];
     const idsOf = (connection: number) =>
-      answersOf(messages.filter((message) => message.connection === connection)).map((a) => a.id);
+      responsesOf(messages.filter((message) => message.connection === connection)).map((a) => a.id);
     expect(idsOf(1)).toEqual([0, 1, 2, 3, 4, 5]);
     expect(idsOf(2)).toEqual([0, 1, 2]);
     expect(rig.lane.queuedBytes).toBe(0);
@@ -150,7 +152,7 @@ describeBuilds('frames', (open) => {
     const second = rig.drain();
     expect(second.map((message) => message.connection)).toEqual([2]);
     const third = rig.send(rest?.bytes ?? new Uint8Array(0));
-    const ids = answersOf([...first.messages, ...third]).map((answer) => answer.id);
+    const ids = responsesOf([...first.messages, ...third]).map((response) => response.id);
     expect(ids).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
   });
 
@@ -161,8 +163,8 @@ describeBuilds('frames', (open) => {
     while (rig.lane.push(pushed, rig.grants, rig.nowMs, frame)) pushed++;
     expect(pushed).toBe(Math.floor(rig.arena.geometry.inboxBytes / (16 + frame.length)));
     const messages = rig.drain();
-    expect(answersOf(messages).every((answer) => answer.status === STATUS.OK)).toBe(true);
-    expect(answersOf(messages)).toHaveLength(pushed);
+    expect(responsesOf(messages).every((response) => response.status === STATUS.OK)).toBe(true);
+    expect(responsesOf(messages)).toHaveLength(pushed);
     expect(rig.lane.queuedBytes).toBe(0);
     expect(rig.lane.push(1, rig.grants, rig.nowMs, frame)).toBe(true);
   });
@@ -176,6 +178,6 @@ describeBuilds('frames', (open) => {
     const value = new Uint8Array(maxFrameBytes - small.length - 20);
     const frame = concat([small, encodeFrame([{ op: OP.PING, value }])]);
     expect(frame.length).toBe(maxFrameBytes);
-    expect(answersOf(rig.send(frame))).toHaveLength(1001);
+    expect(responsesOf(rig.send(frame))).toHaveLength(1001);
   });
 });

@@ -6,27 +6,27 @@ import { FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 describeBuilds('get', (open) => {
   test('answers NOT_FOUND without a body for a key that was never set', () => {
     const rig = open();
-    const answer = rig.one({ op: OP.GET, key: 'nothing' });
-    expect(answer).toMatchObject({ status: STATUS.NOT_FOUND, op: OP.GET, value: undefined });
-    expect(answer.body).toHaveLength(0);
+    const response = rig.one({ op: OP.GET, key: 'nothing' });
+    expect(response).toMatchObject({ status: STATUS.NOT_FOUND, op: OP.GET, value: undefined });
+    expect(response.body).toHaveLength(0);
   });
 
   test('answers the value with its encoding', () => {
     const rig = open();
     for (const encoding of [0, 1, 2]) {
       rig.set('key', `value ${encoding}`, { encoding });
-      const answer = rig.one({ op: OP.GET, key: 'key' });
-      expect(answer).toMatchObject({ status: STATUS.OK, encoding, version: undefined });
-      expect(textOf(answer.value)).toBe(`value ${encoding}`);
+      const response = rig.one({ op: OP.GET, key: 'key' });
+      expect(response).toMatchObject({ status: STATUS.OK, encoding, version: undefined });
+      expect(textOf(response.value)).toBe(`value ${encoding}`);
     }
   });
 
   test('tells an empty value from no value', () => {
     const rig = open();
     rig.set('empty', '');
-    const answer = rig.one({ op: OP.GET, key: 'empty' });
-    expect(answer.status).toBe(STATUS.OK);
-    expect(answer.value).toHaveLength(0);
+    const response = rig.one({ op: OP.GET, key: 'empty' });
+    expect(response.status).toBe(STATUS.OK);
+    expect(response.value).toHaveLength(0);
   });
 
   test('answers version and remaining time with WITH_META', () => {
@@ -41,10 +41,10 @@ describeBuilds('get', (open) => {
   test('leaves the body out with NO_VALUE', () => {
     const rig = open();
     rig.set('key', 'value');
-    const answer = rig.one({ op: OP.GET, key: 'key', flags: FLAG.NO_VALUE | FLAG.WITH_META });
-    expect(answer.status).toBe(STATUS.OK);
-    expect(answer.version).toBeDefined();
-    expect(answer.body).toHaveLength(0);
+    const response = rig.one({ op: OP.GET, key: 'key', flags: FLAG.NO_VALUE | FLAG.WITH_META });
+    expect(response.status).toBe(STATUS.OK);
+    expect(response.version).toBeDefined();
+    expect(response.body).toHaveLength(0);
   });
 
   test('keeps keys of every length apart', () => {

@@ -9,9 +9,9 @@ describeBuilds('incr', (open) => {
   test('counts from nothing by one', () => {
     const rig = open();
     expect(textOf(rig.incr('n').value)).toBe('1');
-    const answer = rig.incr('n');
-    expect(answer).toMatchObject({ status: STATUS.OK, encoding: 1 });
-    expect(textOf(answer.value)).toBe('2');
+    const response = rig.incr('n');
+    expect(response).toMatchObject({ status: STATUS.OK, encoding: 1 });
+    expect(textOf(response.value)).toBe('2');
     expect(rig.get('n')).toBe('2');
     expect(rig.meta('n').encoding).toBe(1);
   });
@@ -121,8 +121,8 @@ describeBuilds('incr', (open) => {
 
   test('counts right within one frame', () => {
     const rig = open();
-    const answers = rig.run(Array.from({ length: 200 }, () => ({ op: 0x14, key: 'n' })));
-    expect(answers.map((answer) => Number(textOf(answer.value)))).toEqual(
+    const responses = rig.run(Array.from({ length: 200 }, () => ({ op: 0x14, key: 'n' })));
+    expect(responses.map((response) => Number(textOf(response.value)))).toEqual(
       Array.from({ length: 200 }, (_, index) => index + 1),
     );
   });

@@ -56,10 +56,10 @@ describeStores('lanes', (open) => {
     const two = one.beside(1);
     for (let index = 0; index < 10; index++) two.set(`key ${index}`, 'v');
     one.lane.takeOver(1, one.nowMs);
-    expect(one.store.stats().verbs.set.ok).toBe(10);
+    expect(one.store.stats().commands.set.ok).toBe(10);
     const again = one.beside(1);
     for (let index = 0; index < 10; index++) again.get(`key ${index}`);
     expect(one.store.stats()).toMatchObject({ hits: 10, items: 10 });
-    expect(one.store.stats().verbs.set.ok).toBe(10);
+    expect(one.store.stats().commands.set.ok).toBe(10);
   });
 });

@@ -8,7 +8,7 @@ import { instantiateCore } from '../../../src/store/core.js';
 import { createMemory, loadCore } from '../../../src/store/wasm.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB } from '../../support/rig.js';
-import { ANSWER, ENCODING, FLAG, OP, STATUS } from '../../support/wire.js';
+import { ENCODING, FLAG, OP, RESPONSE, STATUS } from '../../support/wire.js';
 
 /** The core and nothing else: its constants, without an arena. */
 const constants = (build: 'debug' | 'release') => {
@@ -32,7 +32,7 @@ describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
     expect(startingWith(all, 'OP_')).toEqual(OP);
     expect(startingWith(all, 'STATUS_')).toEqual(STATUS);
     expect(startingWith(all, 'FLAG_')).toEqual(FLAG);
-    expect(startingWith(all, 'ANSWER_')).toMatchObject(ANSWER);
+    expect(startingWith(all, 'ANSWER_')).toMatchObject(RESPONSE);
     expect({ ...encodings, TEXT: UTF8 }).toEqual(ENCODING);
     expect(all.get('REQUEST_HEADER_BYTES')).toBe(20);
     expect(all.get('ANSWER_HEADER_BYTES')).toBe(12);

@@ -20,11 +20,11 @@ const REQUESTS: Request[] = [
 
 describeBuilds('permit', (open) => {
   test('is asked for every verb: a missing grant forbids that verb and no other', () => {
-    for (const verb of REQUESTS.keys()) {
+    for (const command of REQUESTS.keys()) {
       const rig = open();
-      rig.grants = ALL_GRANTS & ~(1 << verb);
-      const forbidden = rig.run(REQUESTS).map((answer) => answer.status === STATUS.FORBIDDEN);
-      expect(forbidden).toEqual(REQUESTS.map((_, other) => other === verb));
+      rig.grants = ALL_GRANTS & ~(1 << command);
+      const forbidden = rig.run(REQUESTS).map((response) => response.status === STATUS.FORBIDDEN);
+      expect(forbidden).toEqual(REQUESTS.map((_, other) => other === command));
     }
   });
 
@@ -32,8 +32,8 @@ describeBuilds('permit', (open) => {
     const rig = open();
     rig.set('key', 'before');
     rig.grants = 0;
-    for (const answer of rig.run(REQUESTS)) {
-      expect(answer).toMatchObject({ status: STATUS.FORBIDDEN, value: undefined });
+    for (const response of rig.run(REQUESTS)) {
+      expect(response).toMatchObject({ status: STATUS.FORBIDDEN, value: undefined });
     }
     rig.grants = ALL_GRANTS;
     expect(rig.get('key')).toBe('before');

@@ -4,7 +4,7 @@ import type { Rig } from '../../support/rig.js';
 import {
   CLOSE_MALFORMED,
   concat,
-  decodeAnswers,
+  decodeResponses,
   encodeRequest,
   FLAG,
   OP,
@@ -41,9 +41,9 @@ const ROOM = new Uint8Array(100);
 /** The answers to raw bytes and the code the connection is closed with. */
 function raw(rig: Rig, bytes: Uint8Array) {
   const messages = rig.send(bytes);
-  const answers = messages.flatMap((message) => decodeAnswers(message.bytes));
+  const responses = messages.flatMap((message) => decodeResponses(message.bytes));
   const closeCode = messages.reduce((code, message) => code || message.closeCode, 0);
-  return { answers, closeCode, statuses: answers.map((answer) => answer.status) };
+  return { answers: responses, closeCode, statuses: responses.map((response) => response.status) };
 }
 
 function status(rig: Rig, request: Request): number {
@@ -56,8 +56,8 @@ describeBuilds('a request', (open) => {
     for (const [op, known] of KNOWN) {
       for (let bit = 0; bit < 16; bit++) {
         if ((known & (1 << bit)) !== 0) continue;
-        const answer = rig.one({ op, flags: 1 << bit, key: 'k', value: ROOM });
-        expect([op, bit, answer.status]).toEqual([op, bit, STATUS.BAD_REQUEST]);
+        const response = rig.one({ op, flags: 1 << bit, key: 'k', value: ROOM });
+        expect([op, bit, response.status]).toEqual([op, bit, STATUS.BAD_REQUEST]);
       }
     }
   });
@@ -86,8 +86,8 @@ describeBuilds('a request', (open) => {
     const known = new Set<number>(Object.values(OP));
     for (let op = 0; op < 256; op++) {
       if (known.has(op)) continue;
-      const answer = rig.one({ op, key: 'k' });
-      expect([op, answer.status, answer.op]).toEqual([op, STATUS.UNSUPPORTED, op]);
+      const response = rig.one({ op, key: 'k' });
+      expect([op, response.status, response.op]).toEqual([op, STATUS.UNSUPPORTED, op]);
     }
   });
 
@@ -116,9 +116,9 @@ describeBuilds('a request', (open) => {
   test('that pings is answered with its value', () => {
     const rig = open();
     for (const value of ['', 'x', 'hello', 'y'.repeat(100_000)]) {
-      const answer = rig.one({ op: OP.PING, value, encoding: 1 });
-      expect(answer).toMatchObject({ status: STATUS.OK, op: OP.PING });
-      expect(textOf(answer.value)).toBe(value);
+      const response = rig.one({ op: OP.PING, value, encoding: 1 });
+      expect(response).toMatchObject({ status: STATUS.OK, op: OP.PING });
+      expect(textOf(response.value)).toBe(value);
     }
   });
 
@@ -135,14 +135,14 @@ describeBuilds('a request', (open) => {
     const frame = (deadlineMs: number) =>
       encodeRequest({ op: OP.SET, id: 7, key: 'k', value: 'v', deadlineMs });
     rig.lane.push(1, rig.grants, rig.nowMs - 101, frame(100));
-    expect(decodeAnswers(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([
       { id: 7, status: STATUS.TIMEOUT, op: OP.SET },
     ]);
     expect(rig.get('k')).toBeUndefined();
     rig.lane.push(1, rig.grants, rig.nowMs - 99, frame(100));
-    expect(decodeAnswers(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
     rig.lane.push(1, rig.grants, rig.nowMs - 1_000_000, frame(0));
-    expect(decodeAnswers(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
   });
 
   test('is measured against its arrival across a wrap of the 32-bit clock', () => {
@@ -150,9 +150,9 @@ describeBuilds('a request', (open) => {
     rig.nowMs = Math.ceil(rig.nowMs / 2 ** 32) * 2 ** 32 + 20;
     const frame = encodeRequest({ op: OP.SET, key: 'k', value: 'v', deadlineMs: 100 });
     rig.lane.push(1, rig.grants, rig.nowMs - 50, frame);
-    expect(decodeAnswers(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
     rig.lane.push(1, rig.grants, rig.nowMs - 200, frame);
-    expect(decodeAnswers(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([
       { status: STATUS.TIMEOUT },
     ]);
   });
@@ -161,7 +161,7 @@ describeBuilds('a request', (open) => {
     const rig = open();
     const frame = encodeRequest({ op: OP.SET, key: 'k', value: 'v', deadlineMs: 100 });
     rig.lane.push(1, rig.grants, rig.nowMs + 5_000, frame);
-    expect(decodeAnswers(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
   });
 
   test('cut off at any byte closes the connection, and those before it are answered', () => {
@@ -169,11 +169,11 @@ describeBuilds('a request', (open) => {
     const whole = encodeRequest({ op: OP.SET, id: 1, key: 'first', value: 'v' });
     const next = encodeRequest({ op: OP.SET, id: 2, key: 'second', value: 'v', ttlMs: 5 });
     for (let cut = 1; cut < next.length; cut++) {
-      const { answers, closeCode } = raw(rig, concat([whole, next.subarray(0, cut)]));
+      const { answers: responses, closeCode } = raw(rig, concat([whole, next.subarray(0, cut)]));
       expect(closeCode).toBe(CLOSE_MALFORMED);
-      expect(answers[0]).toMatchObject({ id: 1, status: STATUS.OK });
-      expect(answers.length).toBe(cut >= 8 ? 2 : 1);
-      if (cut >= 8) expect(answers[1]).toMatchObject({ id: 2, status: STATUS.BAD_REQUEST });
+      expect(responses[0]).toMatchObject({ id: 1, status: STATUS.OK });
+      expect(responses.length).toBe(cut >= 8 ? 2 : 1);
+      if (cut >= 8) expect(responses[1]).toMatchObject({ id: 2, status: STATUS.BAD_REQUEST });
     }
     expect(rig.get('first')).toBe('v');
     expect(rig.get('second')).toBeUndefined();
@@ -192,9 +192,9 @@ describeBuilds('a request', (open) => {
     const rig = open();
     const lie = encodeRequest({ op: OP.GET, id: 5, key: 'abc', keyLength: 4 });
     const after = encodeRequest({ op: OP.SET, id: 6, key: 'abc', value: 'v' });
-    const { closeCode, answers } = raw(rig, concat([lie, after]));
+    const { closeCode, answers: responses } = raw(rig, concat([lie, after]));
     expect(closeCode).toBe(CLOSE_MALFORMED);
-    expect(answers).toMatchObject([{ id: 5, status: STATUS.BAD_REQUEST }]);
+    expect(responses).toMatchObject([{ id: 5, status: STATUS.BAD_REQUEST }]);
     expect(rig.get('abc')).toBeUndefined();
   });
 
@@ -210,7 +210,7 @@ describeBuilds('a request', (open) => {
     rig.lane.push(2, rig.grants, rig.nowMs, encodeRequest({ op: OP.PING, id: 9, value: 'x' }));
     const messages = rig.drain();
     expect(messages.filter((m) => m.connection === 1).map((m) => m.closeCode)).toEqual([4400]);
-    const [answer] = messages.filter((message) => message.connection === 2);
-    expect(decodeAnswers(answer?.bytes ?? ROOM)).toMatchObject([{ id: 9, status: STATUS.OK }]);
+    const [response] = messages.filter((message) => message.connection === 2);
+    expect(decodeResponses(response?.bytes ?? ROOM)).toMatchObject([{ id: 9, status: STATUS.OK }]);
   });
 });

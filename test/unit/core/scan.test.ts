@@ -8,10 +8,10 @@ const names = (count: number, prefix = 'key '): string[] =>
 describeStores('scan', (open) => {
   test('of nothing comes to an end and has found nothing', () => {
     const rig = open();
-    const answer = rig.one({ op: OP.SCAN });
-    expect(answer).toMatchObject({ status: STATUS.OK, value: undefined });
-    expect(answer.cursor).toBeDefined();
-    expect(decodeKeys(answer.body)).toEqual([]);
+    const response = rig.one({ op: OP.SCAN });
+    expect(response).toMatchObject({ status: STATUS.OK, value: undefined });
+    expect(response.cursor).toBeDefined();
+    expect(decodeKeys(response.body)).toEqual([]);
     expect(rig.scan()).toEqual([]);
   });
 
@@ -50,11 +50,11 @@ describeStores('scan', (open) => {
     const rig = open();
     for (const key of names(12_000)) rig.set(key, 'v');
     for (const limit of [0n, 10_001n, 2n ** 32n, 2n ** 64n - 1n]) {
-      const answer = rig.one({ op: OP.SCAN, limit });
-      if (answer.status === STATUS.OK) {
-        expect(decodeKeys(answer.body).length).toBeLessThan(10_100);
+      const response = rig.one({ op: OP.SCAN, limit });
+      if (response.status === STATUS.OK) {
+        expect(decodeKeys(response.body).length).toBeLessThan(10_100);
       } else {
-        expect(answer.status).toBe(STATUS.BAD_REQUEST);
+        expect(response.status).toBe(STATUS.BAD_REQUEST);
       }
     }
   });
@@ -66,13 +66,13 @@ describeStores('scan', (open) => {
     const seen = new Set<string>();
     let cursor: bigint | undefined;
     for (let turn = 0; cursor !== 0n; turn++) {
-      const answer = rig.one({
+      const response = rig.one({
         op: OP.SCAN,
         limit: 50,
         ...(cursor === undefined ? {} : { cursor }),
       });
-      for (const key of decodeKeys(answer.body)) seen.add(textOf(key) ?? '');
-      cursor = answer.cursor;
+      for (const key of decodeKeys(response.body)) seen.add(textOf(key) ?? '');
+      cursor = response.cursor;
       for (const key of names(40, `turn ${turn} `)) rig.set(key, 'v');
       for (const key of names(40, `turn ${turn - 1} `)) rig.delete(key);
       for (const key of staying.slice(turn * 10, turn * 10 + 20)) rig.set(key, `again ${turn}`);
@@ -95,8 +95,8 @@ describeStores('scan', (open) => {
     const rig = open();
     for (const key of names(1000)) rig.set(key, 'v');
     for (const cursor of [1n, 12_345n, 2n ** 31n, 2n ** 32n, 2n ** 63n, 2n ** 64n - 1n]) {
-      const answer = rig.one({ op: OP.SCAN, cursor });
-      expect([STATUS.OK, STATUS.BAD_REQUEST]).toContain(answer.status);
+      const response = rig.one({ op: OP.SCAN, cursor });
+      expect([STATUS.OK, STATUS.BAD_REQUEST]).toContain(response.status);
       expect(rig.get('key 7')).toBe('v');
     }
   });

@@ -31,9 +31,9 @@ describeBuilds('set', (open) => {
 
   test('says nothing about version and time unless asked', () => {
     const rig = open();
-    const answer = rig.one({ op: OP.SET, key: 'key', value: 'v', ttlMs: 1000 });
-    expect(answer).toMatchObject({ status: STATUS.OK, version: undefined, ttlMs: undefined });
-    expect(answer.body).toHaveLength(0);
+    const response = rig.one({ op: OP.SET, key: 'key', value: 'v', ttlMs: 1000 });
+    expect(response).toMatchObject({ status: STATUS.OK, version: undefined, ttlMs: undefined });
+    expect(response.body).toHaveLength(0);
     expect(rig.set('key', 'v', { ttlMs: 1000 })).toMatchObject({ ttlMs: 1000 });
   });
 
@@ -123,9 +123,9 @@ describeBuilds('set', (open) => {
   test('with RETURN_OLD answers what was there, with its encoding', () => {
     const rig = open();
     expect(rig.set('key', 'one', { flags: FLAG.RETURN_OLD, encoding: 2 }).value).toBeUndefined();
-    const answer = rig.set('key', 'two', { flags: FLAG.RETURN_OLD, encoding: 0 });
-    expect(answer).toMatchObject({ status: STATUS.OK, encoding: 2 });
-    expect(textOf(answer.value)).toBe('one');
+    const response = rig.set('key', 'two', { flags: FLAG.RETURN_OLD, encoding: 0 });
+    expect(response).toMatchObject({ status: STATUS.OK, encoding: 2 });
+    expect(textOf(response.value)).toBe('one');
     rig.set('brief', 'gone', { ttlMs: 5 });
     rig.nowMs += 5;
     expect(rig.set('brief', 'new', { flags: FLAG.RETURN_OLD }).value).toBeUndefined();
@@ -139,7 +139,7 @@ describeBuilds('set', (open) => {
       rig.set('key', 'v', { ttlMs: 1, flags: FLAG.KEEP_TTL }),
       rig.set('key', 'v', { expiryMs, flags: FLAG.KEEP_TTL }),
     ];
-    expect(refused.map((answer) => answer.status)).toEqual([16, 16, 16]);
+    expect(refused.map((response) => response.status)).toEqual([16, 16, 16]);
     expect(rig.get('key')).toBeUndefined();
   });
 

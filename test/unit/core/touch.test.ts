@@ -27,8 +27,8 @@ describeBuilds('touch', (open) => {
   test('without a time lets the item live for ever', () => {
     const rig = open();
     rig.set('key', 'value', { ttlMs: 100 });
-    const answer = rig.one({ op: OP.TOUCH, key: 'key', flags: FLAG.WITH_META });
-    expect(answer).toMatchObject({ status: STATUS.OK, ttlMs: undefined });
+    const response = rig.one({ op: OP.TOUCH, key: 'key', flags: FLAG.WITH_META });
+    expect(response).toMatchObject({ status: STATUS.OK, ttlMs: undefined });
     rig.nowMs += YEAR_MS;
     expect(rig.get('key')).toBe('value');
   });

@@ -19,7 +19,7 @@ describeBuilds('versions', (open) => {
       value: 'v',
       flags: FLAG.WITH_META,
     }));
-    const versions = rig.run(frame).map((answer) => answer.version ?? 0n);
+    const versions = rig.run(frame).map((response) => response.version ?? 0n);
     versions.forEach((version, index) => {
       if (index > 0) expect(version).toBeGreaterThan(versions[index - 1] ?? 0n);
     });

@@ -3,7 +3,7 @@ import { mustWait, withoutChanges } from '../../../src/pipeline/answers.js';
 import { describeBuilds } from '../../support/builds.js';
 import {
   concat,
-  decodeAnswers,
+  decodeResponses,
   encodeFrame,
   FLAG,
   OP,
@@ -53,8 +53,8 @@ describeBuilds('messages of answers', (open) => {
       { op: OP.SET, key: 'k', value: 'b', level: 9 },
       { op: OP.GET, key: 'absent' },
     ];
-    const before = decodeAnswers(ask(requests));
-    const after = decodeAnswers(withoutChanges(ask(requests), 28));
+    const before = decodeResponses(ask(requests));
+    const after = decodeResponses(withoutChanges(ask(requests), 28));
     expect(after.map(({ id, op }) => [id, op])).toEqual(before.map(({ id, op }) => [id, op]));
     const statuses = after.map(({ status }) => status);
     expect(statuses).toEqual([0, 28, 0, 28, STATUS.UNSUPPORTED, STATUS.NOT_FOUND]);

@@ -31,7 +31,7 @@ function open(fsync: 'always' | 'everysec' = 'always', maxPipelinedBytes = 64 * 
 }
 
 const seen = (party: NotingParty): [number, number][] =>
-  party.answers.map(({ id, status }) => [id, status]);
+  party.responses.map(({ id, status }) => [id, status]);
 /** The promises of who waits for the log are settled. */
 const tick = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 5));
 
@@ -105,7 +105,7 @@ test('many rounds may be owed at once', async () => {
   for (const [n, round] of rounds.entries()) {
     signals.finish(round);
     await tick();
-    expect(parties.map((party) => party.answers.length)).toEqual(
+    expect(parties.map((party) => party.responses.length)).toEqual(
       parties.map((_, other) => (other <= n ? 1 : 0)),
     );
   }
@@ -157,7 +157,7 @@ test('when the log fails, who waits is told so, writes are refused, and reads go
     [2, 29],
     [3, 0],
   ]);
-  expect(Buffer.from(party.answers[3]?.body ?? []).toString()).toBe('v');
+  expect(Buffer.from(party.responses[3]?.body ?? []).toString()).toBe('v');
 });
 
 test('what was taken before room became short is answered when it is on disk', async () => {

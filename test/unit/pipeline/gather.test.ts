@@ -7,7 +7,7 @@ import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { Loop, type NotingParty } from '../../support/loop.js';
 
 const MIB = 1024 * 1024;
-const ids = (party: NotingParty): number[] => party.answers.map(({ id }) => id);
+const ids = (party: NotingParty): number[] => party.responses.map(({ id }) => id);
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, id) => id);
 
 describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
@@ -17,10 +17,10 @@ describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
     loop.gather.submit(a, frameOf(set(0, 'a', '1'), get(1, 'a')));
     loop.gather.submit(b, frameOf(get(0, 'a'), get(1, 'b')));
     loop.gather.submit(a, frameOf(get(2, 'b')));
-    expect(a.answers).toEqual([]);
+    expect(a.responses).toEqual([]);
     expect(loop.timers.turn()).toBe(1);
-    expect(a.answers.map(({ status }) => status)).toEqual([0, 0, 1]);
-    expect(b.answers.map(({ status }) => status)).toEqual([0, 1]);
+    expect(a.responses.map(({ status }) => status)).toEqual([0, 0, 1]);
+    expect(b.responses.map(({ status }) => status)).toEqual([0, 1]);
     expect(loop.tally[FIGURE.turns]).toBe(1);
     expect(loop.gather.idle).toBe(true);
     expect(loop.timers.turn()).toBe(0);
@@ -33,7 +33,7 @@ describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
     loop.gather.submit(party, frame);
     frame.fill(0xff);
     loop.timers.settle();
-    expect(party.answers.map(({ status }) => status)).toEqual([0]);
+    expect(party.responses.map(({ status }) => status)).toEqual([0]);
     expect(party.closeCodes).toEqual([]);
   });
 
@@ -43,11 +43,11 @@ describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
     const other = loop.party();
     loop.gather.submit(party, frameOf(set(0, 'big', Buffer.alloc(MIB, 1))));
     loop.timers.settle();
-    party.answers.length = 0;
+    party.responses.length = 0;
     loop.gather.submit(party, frameOf(...upTo(20).map((id) => get(id, 'big'))));
     loop.gather.submit(other, frameOf(get(0, 'none')));
     loop.timers.turn();
-    const early = party.answers.length;
+    const early = party.responses.length;
     expect(early).toBeGreaterThan(0);
     expect(early).toBeLessThan(20);
     loop.timers.settle();
@@ -64,16 +64,16 @@ describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
     loop.timers.turn();
     loop.gather.submit(other, frameOf(get(0, 'k')));
     for (let turns = 0; turns < 4; turns++) loop.timers.turn();
-    expect(other.answers.length).toBe(1);
-    for (const { answers } of [greedy, second]) {
-      expect(answers.length).toBeGreaterThan(0);
-      expect(answers.length).toBeLessThan(60);
+    expect(other.responses.length).toBe(1);
+    for (const { responses } of [greedy, second]) {
+      expect(responses.length).toBeGreaterThan(0);
+      expect(responses.length).toBeLessThan(60);
     }
     loop.timers.pass(501);
     loop.timers.settle();
     expect(ids(greedy)).toEqual(upTo(61));
     expect(ids(second)).toEqual(upTo(60));
-    expect(greedy.answers.at(-1)?.status).toBe(STATUS.TIMEOUT);
+    expect(greedy.responses.at(-1)?.status).toBe(STATUS.TIMEOUT);
   });
 
   test('executes at once when the inbox is full', () => {
@@ -81,9 +81,9 @@ describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
     const party = loop.party();
     const frame = frameOf(set(0, 'k', Buffer.alloc(MIB)));
     for (let n = 0; n < 8; n++) loop.gather.submit(party, frame);
-    expect(party.answers.length).toBeGreaterThan(0);
+    expect(party.responses.length).toBeGreaterThan(0);
     loop.timers.settle();
-    expect(party.answers.length).toBe(8);
+    expect(party.responses.length).toBe(8);
   });
 
   test('holds back a party that takes no answers, and serves the others', () => {
@@ -91,7 +91,7 @@ describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
     const [deaf, other] = [loop.party(), loop.party()];
     loop.gather.submit(other, frameOf(set(0, 'big', Buffer.alloc(MIB, 1))));
     loop.timers.settle();
-    other.answers.length = 0;
+    other.responses.length = 0;
     deaf.appetite = 1;
     for (const id of upTo(10)) {
       loop.gather.submit(deaf, frameOf(get(id, 'big')));
@@ -99,7 +99,7 @@ describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
     }
     loop.timers.settle();
     expect(ids(other)).toEqual(upTo(10));
-    expect(deaf.answers.length).toBe(1);
+    expect(deaf.responses.length).toBe(1);
     expect(loop.gather.idle).toBe(true);
     deaf.appetite = Number.POSITIVE_INFINITY;
     loop.gather.resume(deaf);
@@ -144,13 +144,13 @@ describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
     expect(next.slot).not.toBe(slot);
     loop.gather.submit(next, frameOf(get(7, 'nothing')));
     loop.timers.settle();
-    expect(gone.answers).toEqual([]);
+    expect(gone.responses).toEqual([]);
     expect(ids(next)).toEqual([7]);
     const third = loop.party();
     expect(third.slot).toBe(slot);
     loop.gather.submit(third, frameOf(get(0, 'last')));
     loop.timers.settle();
-    expect(third.answers[0]?.status).toBe(0);
+    expect(third.responses[0]?.status).toBe(0);
   });
 
   test('passes the close code of a malformed frame on', () => {
@@ -183,7 +183,7 @@ describe.each([1, 3])('the gather loop over %i arenas', (arenas) => {
     loop.gather.submit(party, frameOf(get(1, 'k')));
     loop.timers.settle();
     expect(loop.failures.length).toBe(1);
-    expect(party.answers).toEqual([]);
+    expect(party.responses).toEqual([]);
   });
 });
 

@@ -20,7 +20,7 @@ const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 
 interface Asked {
   readonly sought: Sought;
-  readonly answer: (value: Uint8Array | undefined) => void;
+  readonly response: (value: Uint8Array | undefined) => void;
   readonly fail: (error: Error) => void;
 }
 
@@ -33,9 +33,9 @@ class Handler {
   constructor(arenas = 1) {
     const read: TierLink['reader']['read'] = (sought, use) =>
       new Promise((resolve, fail) => {
-        const answer = (value: Uint8Array | undefined): void =>
+        const response = (value: Uint8Array | undefined): void =>
           resolve(value === undefined ? undefined : use(value));
-        this.asked.push({ sought, answer, fail });
+        this.asked.push({ sought, response, fail });
       });
     this.loop = new Loop(arenas, 64 * MIB, MIB, undefined, { read });
     this.#node = this.loop.party();
@@ -56,7 +56,7 @@ class Handler {
     });
     this.loop.gather.submit(this.#node, frame.bytes());
     this.loop.timers.settle();
-    expect(this.#node.answers.map(({ status }) => status)).toEqual(keys.map(() => 0));
+    expect(this.#node.responses.map(({ status }) => status)).toEqual(keys.map(() => 0));
   }
 
   ask(party: NotingParty, ...requests: Request[]): void {
@@ -66,7 +66,7 @@ class Handler {
 
   /** Answers everything that was asked so far. */
   async serve(value: (sought: Sought) => Uint8Array | undefined = honest): Promise<void> {
-    for (const { sought, answer } of this.asked.splice(0)) answer(value(sought));
+    for (const { sought, response } of this.asked.splice(0)) response(value(sought));
     await this.#settle();
   }
 
@@ -84,7 +84,7 @@ class Handler {
 
 const honest = ({ key }: Sought): Uint8Array => valueFor(Buffer.from(key).toString());
 const seen = (party: NotingParty): unknown[] =>
-  party.answers.map(({ id, status, hasValue, body }) => {
+  party.responses.map(({ id, status, hasValue, body }) => {
     return [id, status, hasValue ? Buffer.from(body).toString() : undefined];
   });
 /** Arenas answer in an order of their own. */
@@ -257,14 +257,14 @@ test('who wants much is held up until it has most, and who left is forgotten', a
   handler.ask(leaver, get(0, 'key 0'));
   handler.loop.gather.leave(leaver);
   expect(greedy.paused).toBe(true);
-  for (let turn = 0; turn < 200 && greedy.answers.length < 700; turn++) {
+  for (let turn = 0; turn < 200 && greedy.responses.length < 700; turn++) {
     expect(handler.asked.length).toBeLessThanOrEqual(16);
     await handler.serve();
   }
-  expect(greedy.answers).toHaveLength(700);
-  expect(leaver.answers).toEqual([]);
+  expect(greedy.responses).toHaveLength(700);
+  expect(leaver.responses).toEqual([]);
   expect(greedy.paused).toBe(false);
-  for (const { id, body } of greedy.answers) {
+  for (const { id, body } of greedy.responses) {
     expect(Buffer.from(body).equals(valueFor(`key ${id}`))).toBe(true);
   }
   expect(handler.loop.gather.done).toBe(true);
@@ -281,13 +281,13 @@ test('who does not read has no more values got than it may leave unread', async 
   handler.ask(party, ...keys.map((key, n) => get(n, key)));
   const value = Buffer.alloc(MIB, 'x');
   for (let turn = 0; turn < 50; turn++) await handler.serve(() => value);
-  expect(party.answers.length).toBeGreaterThan(4);
-  expect(party.answers.length).toBeLessThan(10);
+  expect(party.responses.length).toBeGreaterThan(4);
+  expect(party.responses.length).toBeLessThan(10);
   party.appetite = Number.POSITIVE_INFINITY;
   loop.gather.resume(party);
   loop.timers.settle();
   for (let turn = 0; turn < 50; turn++) await handler.serve(() => value);
-  expect(party.answers.map(({ id }) => id).sort((a, b) => a - b)).toEqual(keys.map((_, n) => n));
+  expect(party.responses.map(({ id }) => id).sort((a, b) => a - b)).toEqual(keys.map((_, n) => n));
 });
 
 test('version and time to live come with the value when they were asked for', async () => {
@@ -296,6 +296,6 @@ test('version and time to live come with the value when they were asked for', as
   const party = handler.loop.party();
   handler.ask(party, get(1, 'a'), { ...get(2, 'a'), flags: 0 });
   await handler.serve();
-  expect(party.answers[0]).toMatchObject({ id: 1, status: 0, version: VERSION, encoding: 1 });
-  expect(party.answers[1]).toMatchObject({ id: 2, status: 0, version: undefined, encoding: 1 });
+  expect(party.responses[0]).toMatchObject({ id: 1, status: 0, version: VERSION, encoding: 1 });
+  expect(party.responses[1]).toMatchObject({ id: 2, status: 0, version: undefined, encoding: 1 });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { encodeAnswer } from '../../../src/protocol/answer.js';
-import { AnswerReader } from '../../../src/protocol/answerReader.js';
+import { encodeResponse } from '../../../src/protocol/answer.js';
+import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { InvalidArgumentError } from '../../../src/protocol/errors.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import {
@@ -158,10 +158,10 @@ describe('arguments that make no sense are refused with words', () => {
   });
 });
 
-function answered(status: number, parts: Partial<Parameters<typeof encodeAnswer>[1]> = {}) {
+function answered(status: number, parts: Partial<Parameters<typeof encodeResponse>[1]> = {}) {
   const writer = new FrameWriter();
-  encodeAnswer(writer, { id: 1, opcode: 0x10, status, ...parts });
-  const reader = new AnswerReader();
+  encodeResponse(writer, { id: 1, opcode: 0x10, status, ...parts });
+  const reader = new ResponseReader();
   reader.reset(writer.frame());
   reader.next();
   return reader;

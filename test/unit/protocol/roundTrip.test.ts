@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { encodeAnswer } from '../../../src/protocol/answer.js';
-import { AnswerReader } from '../../../src/protocol/answerReader.js';
+import { encodeResponse } from '../../../src/protocol/answer.js';
+import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
@@ -92,7 +92,7 @@ describe('requests', () => {
   });
 });
 
-const answer = fc.record({
+const response = fc.record({
   id: fc.nat(0xffff_ffff),
   status: fc.nat(255),
   opcode: fc.nat(255),
@@ -108,18 +108,18 @@ describe('answers', () => {
   test('come back as they were written, wherever the message lies', () => {
     fc.assert(
       fc.property(
-        fc.array(answer, { maxLength: 8 }),
+        fc.array(response, { maxLength: 8 }),
         fc.nat(40),
         fc.boolean(),
         (all, at, shared) => {
           const writer = new FrameWriter();
-          for (const wanted of all) encodeAnswer(writer, wanted);
+          for (const wanted of all) encodeResponse(writer, wanted);
           const length = at + writer.at + 8;
           const memory = new Uint8Array(
             shared ? new SharedArrayBuffer(length) : new ArrayBuffer(length),
           );
           memory.set(writer.frame(), at);
-          const reader = new AnswerReader();
+          const reader = new ResponseReader();
           reader.reset(memory, at, writer.at);
           for (const wanted of all) {
             expect(reader.next()).toBe(true);
@@ -138,7 +138,7 @@ describe('answers', () => {
   });
 
   test('a decoder takes any bytes, or throws a ProtocolError', () => {
-    const reader = new AnswerReader();
+    const reader = new ResponseReader();
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (message) => {
         reader.reset(message);

@@ -90,7 +90,7 @@ describe('the page draws the wire as it is', () => {
 
   test('no field is larger than the drawing has room for', () => {
     expect(wire.REQUEST_RESERVED_AT + 1).toBe(wire.REQUEST_HEADER_BYTES);
-    expect(wire.ANSWER_OPCODE_AT + 1).toBe(wire.ANSWER_HEADER_BYTES);
+    expect(wire.RESPONSE_OPCODE_AT + 1).toBe(wire.RESPONSE_HEADER_BYTES);
     expect(wire.MAX_KEY_BYTES).toBe(0xffff);
     expect(wire.MAX_DEADLINE_MS).toBe(0xffff);
     expect(page).toContain('1 073 741 823 000');

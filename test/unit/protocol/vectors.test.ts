@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { encodeAnswer } from '../../../src/protocol/answer.js';
-import { AnswerReader } from '../../../src/protocol/answerReader.js';
+import { encodeResponse } from '../../../src/protocol/answer.js';
+import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
@@ -76,7 +76,7 @@ describe('a request of the page', () => {
 describe('an answer of the page', () => {
   test.each(vectorsOf('answer').map((v) => [v.name, v] as const))('is encoded: %s', (_, v) => {
     const writer = new FrameWriter(1);
-    encodeAnswer(writer, {
+    encodeResponse(writer, {
       id: numberOf(v, 'id'),
       status: numberOf(v, 'status'),
       opcode: numberOf(v, 'opcode'),
@@ -91,7 +91,7 @@ describe('an answer of the page', () => {
   });
 
   test.each(vectorsOf('answer').map((v) => [v.name, v] as const))('is decoded: %s', (_, v) => {
-    const reader = new AnswerReader();
+    const reader = new ResponseReader();
     reader.reset(bytesOf(v));
     expect(reader.next()).toBe(true);
     for (const name of ['id', 'status', 'opcode', 'flags', 'encoding'] as const) {
@@ -126,7 +126,7 @@ describe('what the page calls wrong', () => {
   test.each(vectorsOf('malformed-answer').map((v) => [v.name, v] as const))(
     'is no answer: %s',
     (_, v) => {
-      const reader = new AnswerReader();
+      const reader = new ResponseReader();
       reader.reset(bytesOf(v));
       expect(() => reader.next()).toThrow(ProtocolError);
       expect(reader.next()).toBe(false);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { VERBS } from '../../../src/store/stats.js';
+import { COMMANDS } from '../../../src/store/stats.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB } from '../../support/rig.js';
 import { FLAG, OP } from '../../support/wire.js';
@@ -7,7 +7,8 @@ import { FLAG, OP } from '../../support/wire.js';
 describeBuilds('statistics', (open) => {
   test('of a fresh arena are all nothing, but for its memory', () => {
     const stats = open().arena.stats();
-    for (const verb of VERBS) expect(stats.verbs[verb]).toEqual({ ok: 0, miss: 0, error: 0 });
+    for (const command of COMMANDS)
+      expect(stats.commands[command]).toEqual({ ok: 0, miss: 0, error: 0 });
     expect(stats).toMatchObject({ items: 0, itemBytes: 0, hits: 0, misses: 0, expired: 0 });
     expect(stats.segments).toMatchObject({ free: stats.segments.total, small: 0, main: 0 });
     expect(stats.memory.storeBytes).toBe(16 * MIB);
@@ -32,8 +33,8 @@ describeBuilds('statistics', (open) => {
     rig.one({ op: OP.MERGE, key: 'm', value: 'v', version: 8n });
     rig.one({ op: OP.PING, value: 'p' });
     rig.delete('key');
-    const { verbs } = rig.arena.stats();
-    expect(verbs).toMatchObject({
+    const { commands } = rig.arena.stats();
+    expect(commands).toMatchObject({
       set: { ok: 2, miss: 1, error: 1 },
       get: { ok: 1, miss: 1, error: 0 },
       delete: { ok: 1, miss: 1, error: 0 },
@@ -44,7 +45,7 @@ describeBuilds('statistics', (open) => {
     });
     rig.scan();
     rig.clear();
-    const after = rig.arena.stats().verbs;
+    const after = rig.arena.stats().commands;
     expect(after.clear.ok).toBe(1);
     expect(after.scan.ok).toBeGreaterThan(0);
   });
@@ -83,6 +84,6 @@ describeBuilds('statistics', (open) => {
       for (let index = 0; index < 10; index++) rig.set(`key ${index}`, 'v');
     }
     expect(one.arena.stats()).toMatchObject({ items: 10, itemsAdded: 30, itemsRemoved: 20 });
-    expect(one.arena.stats().verbs.set.ok).toBe(30);
+    expect(one.arena.stats().commands.set.ok).toBe(30);
   });
 });

@@ -15,7 +15,7 @@ import {
 } from '../../support/stores.js';
 import {
   concat,
-  decodeAnswers,
+  decodeResponses,
   encodeFrame,
   encodeRequest,
   OP,
@@ -44,9 +44,9 @@ describe('a store of several arenas', () => {
     for (let n = 0; n < 200; n++) rig.get(`key ${n}`);
     rig.clear();
     const stats = rig.store.stats();
-    expect(stats.verbs.set).toEqual({ ok: 100, miss: 0, error: 0 });
+    expect(stats.commands.set).toEqual({ ok: 100, miss: 0, error: 0 });
     expect([stats.hits, stats.misses]).toEqual([100, 100]);
-    expect(stats.verbs.clear.ok).toBe(1);
+    expect(stats.commands.clear.ok).toBe(1);
     expect(stats.memory.storeBytes).toBe(24 * MIB);
     const [first] = rig.store.arenaStats();
     expect(stats.segments.bytes).toBe(first?.segments.bytes);
@@ -109,9 +109,9 @@ describe('a frame for several arenas', () => {
     const { result, messages } = execute(rig);
     expect(result).toBe(DONE);
     expect(messages.length).toBe(1);
-    const answers = messages.flatMap((message) => message.answers);
-    expect(idsOf(answers)).toEqual(upTo(100));
-    for (const { id, value } of answers) expect(textOf(value)).toBe(`value ${id}`);
+    const responses = messages.flatMap((message) => message.responses);
+    expect(idsOf(responses)).toEqual(upTo(100));
+    for (const { id, value } of responses) expect(textOf(value)).toBe(`value ${id}`);
   });
 
   test('shares a turn with those of other connections, which get a message each', () => {
@@ -125,8 +125,8 @@ describe('a frame for several arenas', () => {
     }
     const { messages } = execute(rig);
     expect(messages.map(({ connection }) => connection)).toEqual(connections);
-    for (const { connection, answers } of messages) {
-      expect(idsOf(answers)).toEqual(upTo(random[connection % random.length] ?? 1));
+    for (const { connection, responses } of messages) {
+      expect(idsOf(responses)).toEqual(upTo(random[connection % random.length] ?? 1));
     }
   });
 
@@ -134,8 +134,8 @@ describe('a frame for several arenas', () => {
     const rig = open();
     const keys = oneOfEach(rig);
     const requests = upTo(300).map((n) => ({ op: OP.INCR, key: keys[n % ARENAS] ?? '' }));
-    const answers = rig.run(requests);
-    for (const [id, { value }] of answers.entries()) {
+    const responses = rig.run(requests);
+    for (const [id, { value }] of responses.entries()) {
       expect(textOf(value)).toBe(String(Math.floor(id / ARENAS) + 1));
     }
   });
@@ -158,7 +158,7 @@ describe('a frame for several arenas', () => {
       while (rig.lane.next()) {
         largest = Math.max(largest, rig.lane.messageLength);
         bytes += rig.lane.messageLength;
-        ids.push(...idsOf(decodeAnswers(messageOf(rig.lane))));
+        ids.push(...idsOf(decodeResponses(messageOf(rig.lane))));
       }
       expect(bytes).toBeLessThan(3 * MIB);
     }
@@ -204,9 +204,9 @@ describe('a frame for several arenas', () => {
     rig.lane.push(1, rig.grants, rig.nowMs, concat([good, bad]));
     const messages = rig.drain();
     expect(messages.map(({ closeCode }) => closeCode)).toEqual([0, 4400]);
-    const answers = messages.flatMap((message) => decodeAnswers(message.bytes));
-    expect(idsOf(answers)).toEqual([...upTo(50), 99]);
-    expect(answers.at(-1)).toMatchObject({ id: 99, status: STATUS.BAD_REQUEST });
+    const responses = messages.flatMap((message) => decodeResponses(message.bytes));
+    expect(idsOf(responses)).toEqual([...upTo(50), 99]);
+    expect(responses.at(-1)).toMatchObject({ id: 99, status: STATUS.BAD_REQUEST });
     expect(rig.store.stats().items).toBe(50);
   });
 });

@@ -12,7 +12,7 @@ import {
   push,
   upTo,
 } from '../../support/stores.js';
-import { decodeAnswers, decodeKeys, FLAG, OP, STATUS, textOf } from '../../support/wire.js';
+import { decodeKeys, decodeResponses, FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 /** The version at which each arena was cleared last, as its feed tells. */
 const clearsOf = (rig: Rig): (bigint | undefined)[] =>
@@ -54,8 +54,8 @@ describe('a clear of several arenas', () => {
     other.nowMs = rig.nowMs + 500;
     const late = oneOfEach(rig).map((key) => other.set(key, 'late').version ?? 0n);
     for (const feed of rig.store.openFeeds(0)) readChanges(feed);
-    const answers = rig.drain().flatMap(({ bytes }) => decodeAnswers(bytes));
-    expect(answers).toMatchObject([{ id: 7, status: STATUS.OK, version: undefined }]);
+    const responses = rig.drain().flatMap(({ bytes }) => decodeResponses(bytes));
+    expect(responses).toMatchObject([{ id: 7, status: STATUS.OK, version: undefined }]);
     const versions = clearsOf(rig);
     expect(new Set(versions).size).toBe(1);
     expect(versions[0]).toBeGreaterThan(first ?? 0n);
@@ -150,9 +150,9 @@ describe('a scan of several arenas', () => {
     let cursor: bigint | undefined;
     for (let page = 0; cursor !== 0n; page++) {
       const fields = cursor === undefined ? {} : { cursor };
-      const answer = rig.one({ op: OP.SCAN, limit: 10, ...fields });
-      for (const key of decodeKeys(answer.body)) seen.add(textOf(key) ?? '');
-      cursor = answer.cursor ?? 0n;
+      const response = rig.one({ op: OP.SCAN, limit: 10, ...fields });
+      for (const key of decodeKeys(response.body)) seen.add(textOf(key) ?? '');
+      cursor = response.cursor ?? 0n;
       for (let n = 0; n < 30; n++) {
         rig.set(`comes ${page} ${n}`, 'v');
         rig.delete(`comes ${page - 5} ${n}`);
@@ -170,9 +170,9 @@ describe('a scan of several arenas', () => {
     let cursor: bigint | undefined;
     for (let page = 0; cursor !== 0n; page++) {
       const fields = cursor === undefined ? {} : { cursor };
-      const answer = (page % 2 === 0 ? rig : other).one({ op: OP.SCAN, limit: 9, ...fields });
-      seen.push(...decodeKeys(answer.body).map((key) => textOf(key) ?? ''));
-      cursor = answer.cursor ?? 0n;
+      const response = (page % 2 === 0 ? rig : other).one({ op: OP.SCAN, limit: 9, ...fields });
+      seen.push(...decodeKeys(response.body).map((key) => textOf(key) ?? ''));
+      cursor = response.cursor ?? 0n;
     }
     expect(seen.sort()).toEqual(
       upTo(500)
@@ -193,7 +193,7 @@ describe('a scan of several arenas', () => {
   test('sees what was sent before it and not what is sent behind it', () => {
     const rig = open();
     const [a = '', b = '', c = ''] = oneOfEach(rig);
-    const answers = rig.run([
+    const responses = rig.run([
       { op: OP.SET, key: c, value: 'v' },
       { op: OP.SCAN, cursor: 2n << 56n },
       { op: OP.DELETE, key: c },
@@ -202,7 +202,7 @@ describe('a scan of several arenas', () => {
       { op: OP.SET, key: b, value: 'v' },
       { op: OP.SCAN, cursor: 2n << 56n },
     ]);
-    const pages = answers.filter(({ op }) => op === OP.SCAN);
+    const pages = responses.filter(({ op }) => op === OP.SCAN);
     const keys = pages.map(({ body }) => decodeKeys(body).map((key) => textOf(key)));
     expect(keys).toEqual([[c], [a], []]);
     expect(rig.meta(b)).toMatchObject({ status: STATUS.OK });

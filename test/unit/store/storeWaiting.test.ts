@@ -3,7 +3,7 @@ import { DONE, WAIT } from '../../../src/store/lane.js';
 import { readChanges } from '../../model/support/replay.js';
 import { ALL_GRANTS } from '../../support/rig.js';
 import { BUSY_MS, choked, execute, idsOf, oneOfEach, push } from '../../support/stores.js';
-import { decodeAnswers, encodeRequest, OP, STATUS } from '../../support/wire.js';
+import { decodeResponses, encodeRequest, OP, STATUS } from '../../support/wire.js';
 
 describe('an arena that has to wait', () => {
   test('does not keep the others from executing', () => {
@@ -16,9 +16,9 @@ describe('an arena that has to wait', () => {
     ]);
     const { result, messages } = execute(rig);
     expect(result).toBe(WAIT);
-    expect(messages.flatMap(({ answers }) => idsOf(answers))).toEqual([1, 2]);
+    expect(messages.flatMap(({ responses }) => idsOf(responses))).toEqual([1, 2]);
     for (const feed of rig.store.openFeeds(0)) readChanges(feed);
-    expect(idsOf(rig.drain().flatMap(({ bytes }) => decodeAnswers(bytes)))).toContain(0);
+    expect(idsOf(rig.drain().flatMap(({ bytes }) => decodeResponses(bytes)))).toContain(0);
     expect(rig.get(stuck)).toBe('late');
   });
 
@@ -33,8 +33,8 @@ describe('an arena that has to wait', () => {
     rig.nowMs += BUSY_MS;
     const { result, messages } = execute(rig);
     expect(result).toBe(DONE);
-    const [answer] = messages.find(({ connection }) => connection === 2)?.answers ?? [];
-    expect(answer).toMatchObject({ id: 0, status: STATUS.BUSY });
+    const [response] = messages.find(({ connection }) => connection === 2)?.responses ?? [];
+    expect(response).toMatchObject({ id: 0, status: STATUS.BUSY });
   });
 
   test('is waited for by a clear, which leaves nobody behind it in front', () => {
@@ -63,7 +63,7 @@ describe('an arena that has to wait', () => {
     rig.nowMs += BUSY_MS;
     const { result, messages } = execute(rig);
     expect(result).toBe(DONE);
-    expect(messages.flatMap(({ answers }) => answers)).toMatchObject([
+    expect(messages.flatMap(({ responses }) => responses)).toMatchObject([
       { id: 7, status: STATUS.INTERNAL, op: OP.CLEAR },
     ]);
     expect(rig.get(free)).toBeUndefined();
@@ -78,8 +78,8 @@ describe('an arena that has to wait', () => {
     push(rig, 2, [{ op: OP.CLEAR }], 7);
     expect(execute(rig).result).toBe(WAIT);
     rig.nowMs += BUSY_MS;
-    const answers = execute(rig).messages.flatMap((message) => message.answers);
-    expect(answers).toMatchObject([{ id: 7, status: STATUS.BUSY }]);
+    const responses = execute(rig).messages.flatMap((message) => message.responses);
+    expect(responses).toMatchObject([{ id: 7, status: STATUS.BUSY }]);
     expect(rig.get(other)).toBe('value');
   });
 });
@@ -108,8 +108,8 @@ describe('what is taken back', () => {
     const ids = new Map<number, number[]>();
     for (const { connection, bytes } of rest) {
       expect(rig.lane.push(connection, ALL_GRANTS, rig.nowMs, bytes)).toBe(true);
-      const answers = rig.drain().flatMap((message) => decodeAnswers(message.bytes));
-      ids.set(connection, [...(ids.get(connection) ?? []), ...answers.map(({ id }) => id)]);
+      const responses = rig.drain().flatMap((message) => decodeResponses(message.bytes));
+      ids.set(connection, [...(ids.get(connection) ?? []), ...responses.map(({ id }) => id)]);
     }
     expect(ids.get(3)).toEqual([0, 1, 2]);
     expect(ids.get(2)).toContain(1);

@@ -36,7 +36,7 @@ export type Request<V> =
   | { readonly kind: 'accept'; readonly ballot: Ballot; readonly value: V };
 
 /** What an acceptor answers; `ballot` is that of the request. */
-export type Answer<V> =
+export type Response<V> =
   | { readonly kind: 'promised'; readonly ballot: Ballot; readonly accepted?: Accepted<V> }
   | { readonly kind: 'accepted'; readonly ballot: Ballot }
   | { readonly kind: 'refused'; readonly ballot: Ballot; readonly promised: Ballot };
@@ -44,7 +44,7 @@ export type Answer<V> =
 /** What an acceptor is and says after a request. */
 export interface Reaction<V> {
   readonly acceptor: Acceptor<V>;
-  readonly answer: Answer<V>;
+  readonly response: Response<V>;
 }
 
 /** What an acceptor does with a request: the state it returns has to be kept before it answers. */
@@ -52,16 +52,19 @@ export function react<V>(acceptor: Acceptor<V>, request: Request<V>): Reaction<V
   const { ballot } = request;
   const { promised, accepted } = acceptor;
   if (promised !== undefined && compareBallots(ballot, promised) < 0) {
-    return { acceptor, answer: { kind: 'refused', ballot, promised } };
+    return { acceptor, response: { kind: 'refused', ballot, promised } };
   }
   if (request.kind === 'accept') {
     const { value } = request;
     const next = { promised: ballot, accepted: { ballot, value } };
-    return { acceptor: next, answer: { kind: 'accepted', ballot } };
+    return { acceptor: next, response: { kind: 'accepted', ballot } };
   }
   const next = accepted === undefined ? { promised: ballot } : { promised: ballot, accepted };
-  const answer = { kind: 'promised', ballot } as const;
-  return { acceptor: next, answer: accepted === undefined ? answer : { ...answer, accepted } };
+  const response = { kind: 'promised', ballot } as const;
+  return {
+    acceptor: next,
+    response: accepted === undefined ? response : { ...response, accepted },
+  };
 }
 
 /** A proposer's attempt under one ballot. */
@@ -113,20 +116,20 @@ function prepared<V>(round: Round<V>, rules: Rules<V>): Round<V> {
 export function hear<V>(
   round: Round<V>,
   from: string,
-  answer: Answer<V>,
+  response: Response<V>,
   rules: Rules<V>,
 ): Round<V> {
-  if (compareBallots(answer.ballot, round.ballot) !== 0) return round;
+  if (compareBallots(response.ballot, round.ballot) !== 0) return round;
   const heard = new Set([...round.heard, from]);
-  if (answer.kind === 'refused') {
+  if (response.kind === 'refused') {
     if (round.phase === 'chosen') return round;
-    return { ...round, phase: 'lost', above: higherBallot(round.above, answer.promised) };
+    return { ...round, phase: 'lost', above: higherBallot(round.above, response.promised) };
   }
-  if (answer.kind === 'promised' && round.phase === 'preparing') {
-    const found = higherAccepted(round.found, answer.accepted);
+  if (response.kind === 'promised' && round.phase === 'preparing') {
+    const found = higherAccepted(round.found, response.accepted);
     return prepared({ ...round, heard, found }, rules);
   }
-  if (answer.kind === 'accepted' && round.phase === 'accepting') {
+  if (response.kind === 'accepted' && round.phase === 'accepting') {
     return rules.isQuorum(heard) ? { ...round, heard, phase: 'chosen' } : { ...round, heard };
   }
   return round;

@@ -49,7 +49,7 @@ export interface TouchPlace {
 }
 
 /** What absences are seen to with. */
-export interface AbsenceParts {
+export interface AbsenceDeps {
   readonly view: ClusterView;
   /** Where all threads learn whether this node is unsure. */
   readonly doubts: Doubts;
@@ -82,7 +82,7 @@ type Fate = 'kept' | 'dropped' | 'open';
 
 /** See the top of this file. */
 export class Absence {
-  readonly #parts: AbsenceParts;
+  readonly #deps: AbsenceDeps;
   /** When this node was in touch last and had missed nothing, Unix ms. */
   #touchedMs: number;
   /** When it came back from its last long absence, or started. */
@@ -96,16 +96,16 @@ export class Absence {
   #stopped = false;
   #complained = false;
 
-  constructor(parts: AbsenceParts) {
-    this.#parts = parts;
-    const nowMs = parts.clock.nowMs();
-    const saved = parts.place?.load();
+  constructor(deps: AbsenceDeps) {
+    this.#deps = deps;
+    const nowMs = deps.clock.nowMs();
+    const saved = deps.place?.load();
     this.#savedMs = saved?.touchedMs ?? 0;
-    this.#touchedMs = parts.isEmpty || saved === undefined ? nowMs : saved.touchedMs;
+    this.#touchedMs = deps.isEmpty || saved === undefined ? nowMs : saved.touchedMs;
     this.#backMs = nowMs;
-    this.#earlierMs = parts.isEmpty ? 0 : (saved?.knownMs ?? 0);
-    parts.doubts.setUnsure(this.#isLate);
-    parts.view.onConfiguration(() => this.#arrange());
+    this.#earlierMs = deps.isEmpty ? 0 : (saved?.knownMs ?? 0);
+    deps.doubts.setUnsure(this.#isLate);
+    deps.view.onConfiguration(() => this.#arrange());
     this.#arrange();
   }
 
@@ -121,7 +121,7 @@ export class Absence {
 
   /** Whether this node may have what was deleted while it was away. */
   get isUnsure(): boolean {
-    return this.#parts.doubts.isUnsure;
+    return this.#deps.doubts.isUnsure;
   }
 
   /** Looks whether this node is in touch, once a second; `nowMs` is monotonic. */
@@ -130,7 +130,7 @@ export class Absence {
     this.#dueMs = nowMs + LOOK_EVERY_MS;
     const isLate = this.#isLate;
     // Before anybody is reached: whoever is first must not take this node at its word.
-    if (isLate) this.#parts.doubts.setUnsure(true);
+    if (isLate) this.#deps.doubts.setUnsure(true);
     if (!this.#isInTouch()) return;
     if (isLate) this.#ask();
     else this.#touch();
@@ -145,17 +145,17 @@ export class Absence {
   /** Looks before others join as well: nobody has this node look while it is alone. */
   #arrange(): void {
     const wasAlone = this.#alone;
-    this.#alone = this.#parts.view.selfIndex >= 0 && this.#others().length === 0;
+    this.#alone = this.#deps.view.selfIndex >= 0 && this.#others().length === 0;
     if ((wasAlone || this.#alone) && !this.#stopped) this.#touch();
   }
 
   /** Whether tombstones may be gone that were made since this node was in touch. */
   get #isLate(): boolean {
-    return this.#parts.clock.nowMs() - this.#touchedMs > TOMBSTONE_MS;
+    return this.#deps.clock.nowMs() - this.#touchedMs > TOMBSTONE_MS;
   }
 
   #others(): string[] {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     return membersOf(view.configuration).flatMap(({ id }) => (id === view.self ? [] : [id]));
   }
 
@@ -165,7 +165,7 @@ export class Absence {
   }
 
   #isInTouch(): boolean {
-    const { view, isConnected } = this.#parts;
+    const { view, isConnected } = this.#deps;
     const others = this.#others();
     const reached = others.filter(isConnected).length;
     // Of two nodes, one goes on alone: the other one has missed what was deleted, and not both.
@@ -174,14 +174,14 @@ export class Absence {
 
   /** Nothing was missed up to now. */
   #touch(): void {
-    this.#parts.doubts.setUnsure(false);
-    this.#touchedMs = this.#parts.clock.nowMs();
+    this.#deps.doubts.setUnsure(false);
+    this.#touchedMs = this.#deps.clock.nowMs();
     // Also when a clock went back.
     if (Math.abs(this.#touchedMs - this.#savedMs) >= SAVE_EVERY_MS) this.#save();
   }
 
   #save(): void {
-    const { place, log } = this.#parts;
+    const { place, log } = this.#deps;
     this.#savedMs = this.#touchedMs;
     try {
       place?.save({ touchedMs: this.#touchedMs, knownMs: this.knownMs });
@@ -196,7 +196,7 @@ export class Absence {
   #ask(): void {
     this.#busy = true;
     const others = this.#others();
-    gather(others, this.#parts.askKnown, (times) => {
+    gather(others, this.#deps.askKnown, (times) => {
       const heard = times.filter((time) => time !== undefined).length;
       const later = others.filter((_, n) => (times[n] ?? 0) - this.#touchedMs > TOMBSTONE_MS);
       if (this.#stopped || !this.#isMajority(heard)) this.#end(false);
@@ -209,17 +209,17 @@ export class Absence {
     this.#busy = false;
     if (this.#stopped) return;
     if (!complete) {
-      this.#dueMs = this.#parts.clock.monotonicMs() + AGAIN_MS;
+      this.#dueMs = this.#deps.clock.monotonicMs() + AGAIN_MS;
       return;
     }
     this.#earlierMs = this.knownMs;
-    this.#backMs = this.#parts.clock.nowMs();
+    this.#backMs = this.#deps.clock.nowMs();
     this.#touch();
   }
 
   /** Drops what may have been deleted while others were in touch. */
   #discard(others: ReadonlySet<string>): void {
-    const { timers, askOwn, clock, log } = this.#parts;
+    const { timers, askOwn, clock, log } = this.#deps;
     const beforeMs = clock.nowMs() - TOMBSTONE_MS;
     let [open, dropped] = [0, 0];
     const sinceMs = this.#touchedMs;
@@ -253,7 +253,7 @@ export class Absence {
     others: ReadonlySet<string>,
     settle: (fate: Fate) => void,
   ): void {
-    const { view, ask } = this.#parts;
+    const { view, ask } = this.#deps;
     // An owner to be may not have got it yet.
     const [owners = []] = view.groupsOf(key);
     const asked = owners.map(({ id }) => id).filter((id) => others.has(id));
@@ -264,8 +264,8 @@ export class Absence {
     const { number = 0 } = view.configuration ?? {};
     const question = countedQuestion(key, LEVEL_ALL, number, false);
     const askOne = (id: string, heard: (has: boolean | undefined) => void): void =>
-      ask(id, question, (answer) => {
-        const said = answer && saidBy(id, answer);
+      ask(id, question, (response) => {
+        const said = response && saidBy(id, response);
         heard(said && said.version !== undefined);
       });
     gather(asked, askOne, (have) => {
@@ -277,7 +277,7 @@ export class Absence {
 
   /** As what is not owned is dropped: it is not known that it was deleted. */
   #drop(key: Uint8Array, version: bigint, settle: (fate: Fate) => void): void {
-    this.#parts.askOwn(purgeOf(key, version), (dropped) => {
+    this.#deps.askOwn(purgeOf(key, version), (dropped) => {
       if (dropped?.status === STATUS.OK) settle('dropped');
       // It is newer by now, or gone.
       else settle(dropped?.status === STATUS.NOT_FOUND ? 'kept' : 'open');

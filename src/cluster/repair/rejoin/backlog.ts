@@ -17,7 +17,7 @@ import type { ClusterView } from '../../topology/view.js';
 import { MEETING_MS } from './soundness.js';
 
 /** What this works with. */
-export interface BacklogParts {
+export interface BacklogDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   readonly clock: Clock;
@@ -28,7 +28,7 @@ const NEW_MS = 3_000;
 
 /** One node's; see the top of this file. */
 export class Backlog {
-  readonly #parts: BacklogParts;
+  readonly #deps: BacklogDeps;
   readonly #doubts: Doubts;
   /** Whom it has compared itself with since it fell behind. */
   readonly #met = new Set<string>();
@@ -36,26 +36,26 @@ export class Backlog {
   #sinceMs: number;
   #tickMs = Number.POSITIVE_INFINITY;
 
-  constructor(parts: BacklogParts) {
-    this.#parts = parts;
-    this.#doubts = parts.reach.doubts;
-    this.#startMs = parts.clock.monotonicMs();
+  constructor(deps: BacklogDeps) {
+    this.#deps = deps;
+    this.#doubts = deps.reach.doubts;
+    this.#startMs = deps.clock.monotonicMs();
     this.#sinceMs = this.#startMs;
     this.#doubts.start();
-    parts.view.onConfiguration(() => this.#lookAlone());
+    deps.view.onConfiguration(() => this.#lookAlone());
     this.#lookAlone();
   }
 
   /** Nobody goes on without a node that is alone. */
   #lookAlone(): void {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const members = membersOf(view.configuration);
     if (members.length === 1 && members[0]?.id === view.self) this.#doubts.setBehind(false);
   }
 
   /** Whether a comparison with a peer is missing. */
   wants(id: string): boolean {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     return this.#doubts.isBehind && !view.isCutOff && !this.#met.has(id);
   }
 
@@ -66,7 +66,7 @@ export class Backlog {
 
   /** Looks how it stands; to be called all the time, with the monotonic one. */
   tick(nowMs: number): void {
-    const { view, clock } = this.#parts;
+    const { view, clock } = this.#deps;
     // A machine that was suspended shows it only by its other clock.
     const stoodStill = this.#doubts.heed(clock.nowMs()) || nowMs - this.#tickMs > STILL_MS;
     this.#tickMs = nowMs;
@@ -80,7 +80,7 @@ export class Backlog {
   }
 
   #look(nowMs: number): void {
-    const { view } = this.#parts;
+    const { view } = this.#deps;
     const others = membersOf(view.configuration).filter(({ id }) => id !== view.self);
     const hasMet = others.some(({ id }) => view.isAlive(id));
     if (hasMet || nowMs - this.#startMs > NEW_MS) this.#doubts.settle();

@@ -14,7 +14,7 @@ import type { ShedOrder } from '../hauling.js';
 import { gather } from '../repair.js';
 
 /** What shedding works with. */
-export interface ShedParts {
+export interface ShedDeps {
   readonly timers: Timers;
   /** Unix milliseconds. */
   readonly nowMs: () => number;
@@ -31,18 +31,18 @@ const PAGE_KEYS = 64;
 const PAUSE_MS = 1;
 
 /** Goes through all keys of this node; never throws. */
-export function shedOwn(parts: ShedParts, order: ShedOrder): void {
+export function shedOwn(deps: ShedDeps, order: ShedOrder): void {
   const { successorsOf, goesOn, done } = order;
   let shed = 0;
   walk({
-    timers: parts.timers,
-    ask: parts.askOwn,
+    timers: deps.timers,
+    ask: deps.askOwn,
     cursor: 0n,
     pageKeys: PAGE_KEYS,
     wanted: goesOn,
     onPage: (page, next) => {
       const each = (one: Versioned, settle: (outcome: Outcome) => void): void =>
-        shedOne(parts, successorsOf(one.key), one, settle);
+        shedOne(deps, successorsOf(one.key), one, settle);
       gather(entriesOf(page), each, (outcomes) => {
         shed += outcomes.filter((outcome) => outcome === 'outdone').length;
         if (outcomes.includes(undefined)) done({ complete: false, shed });
@@ -54,7 +54,7 @@ export function shedOwn(parts: ShedParts, order: ShedOrder): void {
 }
 
 function shedOne(
-  parts: ShedParts,
+  deps: ShedDeps,
   successors: readonly string[],
   one: Versioned,
   settle: (outcome: Outcome) => void,
@@ -65,20 +65,20 @@ function shedOne(
     return;
   }
   // What this node has was read before: if they have less, it was none of theirs.
-  isWithOneOf(parts, successors, one, (isThere) => {
+  isWithOneOf(deps, successors, one, (isThere) => {
     if (isThere !== false) settle(isThere && 'kept');
     // With one that has lost its memory, this node may have been the majority.
-    else if (successors.some(parts.isLacking)) settle('kept');
+    else if (successors.some(deps.isLacking)) settle('kept');
     else
-      parts.askPeer(leader)(question(one.key, true), (answer) =>
-        outdo(parts, one, answer && saidBy(leader, answer), settle),
+      deps.askPeer(leader)(question(one.key, true), (response) =>
+        outdo(deps, one, response && saidBy(leader, response), settle),
       );
   });
 }
 
 /** Asks one after the other who has a key as new as this; nothing when somebody says nothing. */
 function isWithOneOf(
-  parts: ShedParts,
+  deps: ShedDeps,
   [id, ...others]: readonly string[],
   one: Versioned,
   settle: (isThere: boolean | undefined) => void,
@@ -87,16 +87,16 @@ function isWithOneOf(
     settle(false);
     return;
   }
-  parts.askPeer(id)(question(one.key, false), (answer) => {
-    const said = answer && saidBy(id, answer);
+  deps.askPeer(id)(question(one.key, false), (response) => {
+    const said = response && saidBy(id, response);
     if (said === undefined) settle(undefined);
     else if ((said.version ?? 0n) >= one.version) settle(true);
-    else isWithOneOf(parts, others, one, settle);
+    else isWithOneOf(deps, others, one, settle);
   });
 }
 
 function outdo(
-  { askOwn, nowMs }: ShedParts,
+  { askOwn, nowMs }: ShedDeps,
   { key, version }: Versioned,
   said: Said | undefined,
   settle: (outcome: Outcome) => void,

@@ -27,7 +27,7 @@ export interface GapPlace {
 }
 
 /** What this works with. */
-export interface SoundnessParts {
+export interface SoundnessDeps {
   readonly view: ClusterView;
   readonly reach: Reach;
   readonly clock: Clock;
@@ -44,7 +44,7 @@ export const MEETING_MS = 15_000;
 
 /** One node's; see the top of this file. */
 export class Soundness {
-  readonly #parts: SoundnessParts;
+  readonly #deps: SoundnessDeps;
   #recovery = new Recovery();
   /** Peers from which it has all, but for what comes from ahead and may take hours. */
   readonly #givers = new Set<string>();
@@ -58,23 +58,23 @@ export class Soundness {
   #dueMs = 0;
   #round = 0;
 
-  constructor(parts: SoundnessParts) {
-    this.#parts = parts;
-    this.#startMs = parts.clock.monotonicMs();
-    this.#hadGap = parts.gap?.load() ?? false;
+  constructor(deps: SoundnessDeps) {
+    this.#deps = deps;
+    this.#startMs = deps.clock.monotonicMs();
+    this.#hadGap = deps.gap?.load() ?? false;
     this.#mayLackMoved = this.#hadGap;
-    if (this.#hadGap) parts.reach.doubts.setLost(true);
-    if (parts.gap?.isLate === true) this.#save(true);
+    if (this.#hadGap) deps.reach.doubts.setLost(true);
+    if (deps.gap?.isLate === true) this.#save(true);
     const look = (): void => this.#look();
-    parts.view.onConfiguration(look);
-    parts.view.onLiveness(look);
+    deps.view.onConfiguration(look);
+    deps.view.onLiveness(look);
   }
 
   /** This node has no memory of any cluster, or has gone over to another one. */
   lose(): void {
     this.#doubt();
     // Before it was in a cluster, nothing was decided in its place.
-    this.#parts.reach.doubts.setBehind(false);
+    this.#deps.reach.doubts.setBehind(false);
   }
 
   /** A comparison counts only if this is the same at its end as when it began. */
@@ -87,35 +87,35 @@ export class Soundness {
     this.#round++;
     this.#recovery = new Recovery();
     this.#givers.clear();
-    this.#parts.reach.doubts.setLost(true);
+    this.#deps.reach.doubts.setLost(true);
     this.#save(true);
-    this.#parts.compareAgain();
+    this.#deps.compareAgain();
   }
 
   /** Everything that was changed here is on disk, and nothing will be any more. */
   end(): void {
-    if (!this.#parts.reach.doubts.hasLost && !this.#mayLackMoved) this.#save(false);
+    if (!this.#deps.reach.doubts.hasLost && !this.#mayLackMoved) this.#save(false);
   }
 
   #save(mayLack: boolean): void {
     try {
-      this.#parts.gap?.save(mayLack);
+      this.#deps.gap?.save(mayLack);
     } catch (error) {
       const reason = messageOf(error);
-      this.#parts.log.warn({ reason }, 'it is not kept whether this node lacks anything');
+      this.#deps.log.warn({ reason }, 'it is not kept whether this node lacks anything');
     }
   }
 
   /** A comparison was completed with a peer that was sound when it began, or was not. */
   compared(id: string, sound: boolean): void {
-    if (!this.#parts.reach.doubts.hasLost) return;
+    if (!this.#deps.reach.doubts.hasLost) return;
     this.#recovery.compared(id, sound);
     this.#look();
   }
 
   /** All that a peer has and that can be taken yet is here. */
   tookFrom(id: string): void {
-    if (this.#parts.reach.doubts.hasLost) this.#givers.add(id);
+    if (this.#deps.reach.doubts.hasLost) this.#givers.add(id);
   }
 
   /** All that moves to this node has come in this run. */
@@ -134,7 +134,7 @@ export class Soundness {
 
   /** Whether a peer may have what this node has lost. */
   mayLackFrom(id: string): boolean {
-    return this.#parts.reach.doubts.hasLost && !this.#givers.has(id);
+    return this.#deps.reach.doubts.hasLost && !this.#givers.has(id);
   }
 
   /** Looks once in a while: somebody may be gone by now. */
@@ -145,7 +145,7 @@ export class Soundness {
   }
 
   #look(): void {
-    const { view, reach, log } = this.#parts;
+    const { view, reach, log } = this.#deps;
     const { configuration } = view;
     if (configuration === undefined) return;
     if (this.#mayLackMoved) this.#followMoves(configuration);
@@ -153,17 +153,17 @@ export class Soundness {
     const hasFounded = configuration.number === FOUNDED && !this.#hadGap;
     if (!hasFounded && !this.#hasRecovered(configuration)) return;
     reach.doubts.setLost(false);
-    if (this.#parts.gap?.isLate !== true) this.#save(false);
+    if (this.#deps.gap?.isLate !== true) this.#save(false);
     log.info({ number: configuration.number }, 'this node counts as an owner');
   }
 
   #belongs(configuration: Configuration): boolean {
-    const { self, boot } = this.#parts.view;
+    const { self, boot } = this.#deps.view;
     return membersOf(configuration).some((member) => member.id === self && member.boot === boot);
   }
 
   #hasRecovered({ layout }: Configuration): boolean {
-    const { view, clock } = this.#parts;
+    const { view, clock } = this.#deps;
     const hasMet = clock.monotonicMs() - this.#startMs > MEETING_MS;
     const isGone = (id: string): boolean =>
       hasMet && memberOf(layout, id) === undefined && !view.isAlive(id);
@@ -171,6 +171,6 @@ export class Soundness {
   }
 
   *#groups(): Iterable<readonly string[]> {
-    for (const owners of this.#parts.view.holders()) yield owners.map(({ id }) => id);
+    for (const owners of this.#deps.view.holders()) yield owners.map(({ id }) => id);
   }
 }

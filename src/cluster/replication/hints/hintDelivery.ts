@@ -11,7 +11,7 @@ import type { Hint } from './hintEntry.js';
 import type { Hints } from './hints.js';
 
 /** What hints are handed over with. */
-export interface HintDeliveryParts {
+export interface HintDeliveryDeps {
   /** The peer. */
   readonly id: string;
   readonly hints: Hints;
@@ -29,14 +29,14 @@ const AHEAD_MS = 1_000;
 
 /** That of one peer; see the top of this file. */
 export class HintDelivery {
-  readonly #parts: HintDeliveryParts;
+  readonly #deps: HintDeliveryDeps;
   /** Hints on their way, none as long as the peer is asked to compare itself. */
   #underWay: { hints: readonly Hint[] } | undefined;
   /** Before that nothing is handed over, on the monotonic clock. */
   #afterMs = 0;
 
-  constructor(parts: HintDeliveryParts) {
-    this.#parts = parts;
+  constructor(deps: HintDeliveryDeps) {
+    this.#deps = deps;
   }
 
   /** What was under way has been given up. */
@@ -55,7 +55,7 @@ export class HintDelivery {
 
   /** Hands the next batch over, if it is time. */
   tick(nowMs: number): void {
-    const { id, hints, sender, windowBytes, clocks } = this.#parts;
+    const { id, hints, sender, windowBytes, clocks } = this.#deps;
     if (this.#underWay !== undefined || nowMs < this.#afterMs) return;
     if (!sender.connected || sender.bytes > windowBytes) return;
     const next = hints.next(id, BATCH_BYTES, nowMs, clocks.tooNew);
@@ -68,7 +68,7 @@ export class HintDelivery {
   }
 
   #handOver(next: readonly Hint[]): void {
-    const { id, hints, sender } = this.#parts;
+    const { id, hints, sender } = this.#deps;
     const batch = { hints: next };
     this.#underWay = batch;
     for (const { record } of next) sender.putRequest(record);
@@ -85,7 +85,7 @@ export class HintDelivery {
 
   /** Asks the peer to compare itself, if something had to be let go. */
   #makeUp(): void {
-    const { id, hints, askAgain } = this.#parts;
+    const { id, hints, askAgain } = this.#deps;
     if (!hints.isIncomplete(id)) return;
     const asked = { hints: [] };
     this.#underWay = asked;

@@ -88,7 +88,7 @@ export function readHints(device: Device, folder: string, clock: Clock): FoundHi
 }
 
 /** What a file of hints is made from. */
-export interface HintFileParts {
+export interface HintFileDeps {
   /** Its keys are those that the file is encrypted with. */
   readonly device: Device;
   readonly folder: string;
@@ -100,7 +100,7 @@ export interface HintFileParts {
 
 /** The journal; see the top of this file. */
 export class HintFile implements HintJournal {
-  readonly #parts: HintFileParts;
+  readonly #deps: HintFileDeps;
   #file: DeviceFile | undefined;
   #cipher: FileCipher | undefined;
   /** Entries that are not written yet. */
@@ -110,12 +110,12 @@ export class HintFile implements HintJournal {
   #blocks = 0;
   #end = 0;
 
-  constructor(parts: HintFileParts) {
-    this.#parts = parts;
+  constructor(deps: HintFileDeps) {
+    this.#deps = deps;
   }
 
   #add(kind: number, id: string, hint: Hint, sinceMs: number): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const agoMs = clock.monotonicMs() - sinceMs;
     const bytes = encodeEntry({ kind, id, hint, sinceMs: clock.nowMs() - agoMs });
     this.#waiting.push(bytes);
@@ -128,13 +128,13 @@ export class HintFile implements HintJournal {
 
   drop(id: string, hint: Hint): void {
     if (this.#file === undefined) return;
-    this.#add(DROP, id, { ...hint, record: NOTHING }, this.#parts.clock.monotonicMs());
+    this.#add(DROP, id, { ...hint, record: NOTHING }, this.#deps.clock.monotonicMs());
   }
 
   /** Writes the file anew, with these hints; begins it if there was none. */
   rewrite(hints: Iterable<readonly [id: string, kept: KeptHint]>): void {
     this.#attempt(() => {
-      const { device, folder, random } = this.#parts;
+      const { device, folder, random } = this.#deps;
       this.close();
       this.#forget();
       const path = join(folder, HINT_FILE);
@@ -151,7 +151,7 @@ export class HintFile implements HintJournal {
   }
 
   #begin(file: DeviceFile, random: Random): void {
-    const { head, cipher } = beginFile(HINT_MAGIC, this.#parts.device.keys ?? NO_KEYS, random);
+    const { head, cipher } = beginFile(HINT_MAGIC, this.#deps.device.keys ?? NO_KEYS, random);
     this.#cipher = cipher;
     this.#blocks = 0;
     this.#end = FILE_HEAD_BYTES;
@@ -197,7 +197,7 @@ export class HintFile implements HintJournal {
     try {
       work();
     } catch (error) {
-      this.#parts.failed(error);
+      this.#deps.failed(error);
       this.#forget();
       this.#abandon();
     }

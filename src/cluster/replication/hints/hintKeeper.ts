@@ -28,7 +28,7 @@ export function hintPlaceOf({ dataDir, dataKeys = [] }: Config): HintPlace | und
 }
 
 /** What hints are kept with. */
-export interface HintKeeperParts {
+export interface HintKeeperDeps {
   readonly limits: HintLimits;
   /** Nowhere by default. */
   readonly place: HintPlace | undefined;
@@ -44,7 +44,7 @@ export class HintKeeper {
   readonly damagedBytes: number;
   readonly #file: HintFile | undefined;
 
-  constructor({ limits, place, clock, random, log }: HintKeeperParts) {
+  constructor({ limits, place, clock, random, log }: HintKeeperDeps) {
     if (place === undefined) {
       this.hints = new Hints(limits);
       this.damagedBytes = 0;

@@ -94,10 +94,10 @@ export async function joinAndLeave(scene: Scene): Promise<void> {
     fault: () => addFourth(scene, REPLICAS),
     heal: async () => {
       const leaver = random.below(3);
-      const answer = await nodes.ask(leaver, `/cache/cluster/nodes/${nameOf(leaver)}`, {
+      const response = await nodes.ask(leaver, `/cache/cluster/nodes/${nameOf(leaver)}`, {
         method: 'DELETE',
       });
-      await answer.arrayBuffer();
+      await response.arrayBuffer();
       const code = await nodes.ended(leaver);
       if (code !== 0) tally.problems.push(`the node that left ended with ${code}`);
       await nodes.settled(3);

@@ -86,9 +86,9 @@ async function askMinority(nodes: Nodes, lone: number): Promise<string[]> {
   const body = JSON.stringify({ id: nameOf(lone), weight: 2 });
   const headers = { 'content-type': 'application/json' };
   const step = { method: 'POST', body, headers };
-  const answer = await nodes.ask(lone, '/cache/cluster/nodes', step);
-  await answer.arrayBuffer();
-  if (answer.status === 200) problems.push('a minority agrees on a step');
+  const response = await nodes.ask(lone, '/cache/cluster/nodes', step);
+  await response.arrayBuffer();
+  if (response.status === 200) problems.push('a minority agrees on a step');
   const after = (await nodes.seenBy(lone)).configuration?.number;
   if (after !== before) problems.push(`a minority goes from configuration ${before} to ${after}`);
   return problems;

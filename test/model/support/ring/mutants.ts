@@ -19,7 +19,7 @@ function nameless(message: Message, state: AgreementState): Message {
   const { id, boot } = state.me;
   return {
     ...message,
-    answer: { ...message.answer, ballot: { ...message.answer.ballot, id, boot } },
+    response: { ...message.response, ballot: { ...message.response.ballot, id, boot } },
   };
 }
 
@@ -37,8 +37,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'a proposer ignores what was accepted': {
     arriving: (message) =>
-      message.kind === 'answer' && message.answer.kind === 'promised'
-        ? { ...message, answer: { kind: 'promised', ballot: message.answer.ballot } }
+      message.kind === 'answer' && message.response.kind === 'promised'
+        ? { ...message, response: { kind: 'promised', ballot: message.response.ballot } }
         : message,
   },
   'two proposers use one ballot': { arriving: nameless },

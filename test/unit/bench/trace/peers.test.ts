@@ -52,7 +52,7 @@ class Peer {
 }
 
 /** Takes the first command off `text`: what to answer, and its length; nothing when partial. */
-type Serve = (text: string, peer: Peer) => { answer: string; length: number } | undefined;
+type Serve = (text: string, peer: Peer) => { response: string; length: number } | undefined;
 
 const serveRedis: Serve = (text, peer) => {
   const head = /^\*(\d)\r\n/.exec(text);
@@ -71,12 +71,12 @@ const serveRedis: Serve = (text, peer) => {
   if (command === 'GET') {
     const found = peer.get(key);
     return {
-      answer: found === undefined ? '$-1\r\n' : `$${found.length}\r\n${found}\r\n`,
+      response: found === undefined ? '$-1\r\n' : `$${found.length}\r\n${found}\r\n`,
       length: at,
     };
   }
   if (command !== 'SET' || option !== 'EX' || !(Number(seconds) > 0)) throw new Error(text);
-  return { answer: peer.set(key, value) ? '+OK\r\n' : '-OOM no\r\n', length: at };
+  return { response: peer.set(key, value) ? '+OK\r\n' : '-OOM no\r\n', length: at };
 };
 
 const serveMemcached: Serve = (text, peer) => {
@@ -86,14 +86,14 @@ const serveMemcached: Serve = (text, peer) => {
   if (command === 'get') {
     const value = peer.get(key);
     const found = value === undefined ? '' : `VALUE ${key} 0 ${value.length}\r\n${value}\r\n`;
-    return { answer: `${found}END\r\n`, length: end + 2 };
+    return { response: `${found}END\r\n`, length: end + 2 };
   }
   const length = end + 2 + Number(bytes) + 2;
   if (command !== 'set' || flags !== '0' || !(Number(seconds) > 0)) throw new Error(text);
   if (text.length < length) return undefined;
   const isStored = peer.set(key, text.slice(end + 2, length - 2));
   const refusal = 'SERVER_ERROR out of memory storing object\r\n';
-  return { answer: isStored ? 'STORED\r\n' : refusal, length };
+  return { response: isStored ? 'STORED\r\n' : refusal, length };
 };
 
 const closers: (() => void)[] = [];
@@ -102,7 +102,7 @@ afterEach(() => {
 });
 
 /** Answers in small pieces, so that none of them comes whole. */
-function answerInPieces(socket: Socket, text: string): void {
+function responseInPieces(socket: Socket, text: string): void {
   const middle = Math.floor(text.length / 2);
   socket.write(text.slice(0, middle), 'latin1');
   setImmediate(() => socket.write(text.slice(middle), 'latin1'));
@@ -114,12 +114,12 @@ async function listen(peer: Peer, serve: Serve): Promise<number> {
     socket.setNoDelay(true);
     socket.on('data', (chunk) => {
       text += chunk.toString('latin1');
-      let answers = '';
+      let responses = '';
       for (let one = serve(text, peer); one !== undefined; one = serve(text, peer)) {
-        answers += one.answer;
+        responses += one.response;
         text = text.slice(one.length);
       }
-      if (answers !== '') answerInPieces(socket, answers);
+      if (responses !== '') responseInPieces(socket, responses);
     });
     closers.push(() => socket.destroy());
   });

@@ -51,8 +51,8 @@ describe('a replay', () => {
     const keys = [1, 1, 1, 2, 1, 2, 2, 3, 3, 3, 3];
     const { replayed, stats } = replay(keys);
     expect(replayed).toEqual({ requests: keys.length, misses: 3, waits: 0 });
-    expect(stats.verbs.get.ok + stats.verbs.get.miss).toBe(keys.length);
-    expect(stats.verbs.set.ok).toBe(3);
+    expect(stats.commands.get.ok + stats.commands.get.miss).toBe(keys.length);
+    expect(stats.commands.set.ok).toBe(3);
   });
 
   test('lets keys expire by the clock of the stream', () => {

@@ -8,7 +8,7 @@ import { encodeConfiguration } from '../../../../src/cluster/topology/configurat
 import { partitionOf } from '../../../../src/cluster/topology/partition.js';
 import { ownersOf, placementOf } from '../../../../src/cluster/topology/placement.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { ANSWER_HAS_VALUE, OP_FOLLOW } from '../../../../src/protocol/wire.js';
+import { OP_FOLLOW, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
 import { founding, member } from '../../cluster/support/clusters.js';
 import { type FakeSocket, fateOf, type SeenRequest, type World } from './world.js';
 
@@ -62,8 +62,8 @@ export class Nodes {
   /** A node tells of a configuration. */
   push(id: string, configuration: Configuration): void {
     const body = encodeConfiguration(configuration);
-    const answer = { id: FOLLOW_ID, opcode: OP_FOLLOW, status: STATUS.OK };
-    this.socket(id).answer({ ...answer, flags: ANSWER_HAS_VALUE, body });
+    const response = { id: FOLLOW_ID, opcode: OP_FOLLOW, status: STATUS.OK };
+    this.socket(id).response({ ...response, flags: RESPONSE_HAS_VALUE, body });
   }
 
   /** What a client reads of a key for which it has to connect to a node first. */
@@ -71,7 +71,7 @@ export class Nodes {
     const fate = fateOf(client.get(key));
     await this.#world.tick();
     this.greet(id);
-    this.socket(id).answerTo(this.asked(id));
+    this.socket(id).responseTo(this.asked(id));
     await this.#world.tick();
     return fate.value;
   }

@@ -9,12 +9,12 @@ import type { ClientEvent } from '../../../../src/client/events.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
 import type { Runtime } from '../../../../src/client/runtime.js';
 import type { Socket, SocketEvents } from '../../../../src/client/socket.js';
-import { type Answer, encodeAnswer } from '../../../../src/protocol/answer.js';
+import { encodeResponse, type Response } from '../../../../src/protocol/answer.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { readText } from '../../../../src/protocol/text.js';
-import { ANSWER_HAS_VALUE, ENCODING_UTF8, OP_HELLO } from '../../../../src/protocol/wire.js';
+import { ENCODING_UTF8, OP_HELLO, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
 
 interface Task {
   readonly atMs: number;
@@ -69,25 +69,25 @@ export class FakeSocket implements Socket {
   greet(maxValueBytes = 1024, facts: object = {}): void {
     this.events.opened();
     const body = JSON.stringify({ server: 'fake/1', maxValue: maxValueBytes, ...facts });
-    const flags = ANSWER_HAS_VALUE;
-    this.answer({ id: 0, opcode: OP_HELLO, status: 0, flags, encoding: ENCODING_UTF8, body });
+    const flags = RESPONSE_HAS_VALUE;
+    this.response({ id: 0, opcode: OP_HELLO, status: 0, flags, encoding: ENCODING_UTF8, body });
   }
 
   /** Answers in one message. */
-  answer(...answers: Answer[]): void {
+  response(...responses: Response[]): void {
     const writer = new FrameWriter();
-    for (const answer of answers) encodeAnswer(writer, answer);
+    for (const response of responses) encodeResponse(writer, response);
     this.events.received(writer.frame());
   }
 
   /** Answers requests with text, by default their own key. */
-  answerTo(requests: readonly SeenRequest[], text = (request: SeenRequest) => request.key): void {
-    this.answer(
+  responseTo(requests: readonly SeenRequest[], text = (request: SeenRequest) => request.key): void {
+    this.response(
       ...requests.map((request) => ({
         id: request.id,
         opcode: request.opcode,
         status: STATUS.OK,
-        flags: ANSWER_HAS_VALUE,
+        flags: RESPONSE_HAS_VALUE,
         encoding: ENCODING_UTF8,
         body: text(request),
       })),

@@ -16,7 +16,7 @@ function configurationOf(...ids: string[]): Configuration {
 }
 
 /** What a node answers to some requests, as one message. */
-function answersTo(...requests: Parameters<typeof encodeFrame>[0]): Uint8Array {
+function responsesTo(...requests: Parameters<typeof encodeFrame>[0]): Uint8Array {
   return new Rig().send(encodeFrame(requests))[0]?.bytes ?? new Uint8Array(0);
 }
 
@@ -36,10 +36,10 @@ function open() {
     clock: timers,
     timers,
     maxWithheldBytes: 1_000,
-    deliver: (to, answers, code) => to.deliver(answers, code),
+    deliver: (to, responses, code) => to.deliver(responses, code),
     ease: (to) => to.ease(),
   });
-  const answers = answersTo({ op: OP.SET, key: 'k', value: 'v', id: 7 });
+  const responses = responsesTo({ op: OP.SET, key: 'k', value: 'v', id: 7 });
   /** `meanwhile` happens between the request and its answer: peers are told by another thread. */
   const ask = (
     owners: readonly (readonly string[])[],
@@ -52,10 +52,10 @@ function open() {
     const claim = { ...base, ...(detour && { detour }) };
     party.claims = new Map([[7, claim]]);
     meanwhile();
-    claims.pass(party, answers, 0);
+    claims.pass(party, responses, 0);
     timers.pass(100);
   };
-  const told = (): number[] => party.answers.map(({ status }) => status);
+  const told = (): number[] => party.responses.map(({ status }) => status);
   return { timers, reach, view, party, claims, ask, told, b, c };
 }
 
@@ -75,9 +75,9 @@ test('a change is told of when a majority of each group has it', () => {
 
 test('what needs nobody else is answered at once, out of a message and behind it', () => {
   const { reach, timers, party, claims, ask, b } = open();
-  const told = (): number[] => party.answers.map(({ id }) => id);
+  const told = (): number[] => party.responses.map(({ id }) => id);
   ask([['a', 'b', 'c']]);
-  claims.pass(party, answersTo({ op: OP.PING, id: 8 }), 0);
+  claims.pass(party, responsesTo({ op: OP.PING, id: 8 }), 0);
   expect(told()).toEqual([8]);
   party.claims = new Map(party.claims).set(9, {
     owners: () => [['a', 'b', 'c']],
@@ -86,7 +86,7 @@ test('what needs nobody else is answered at once, out of a message and behind it
     generations: reach.generations(),
   });
   const set = { op: OP.SET, key: 'k', value: 'v', id: 9 };
-  claims.pass(party, answersTo({ op: OP.PING, id: 10 }, set, { op: OP.PING, id: 11 }), 0);
+  claims.pass(party, responsesTo({ op: OP.PING, id: 10 }, set, { op: OP.PING, id: 11 }), 0);
   expect(told()).toEqual([8, 10, 11]);
   reach.advance(b, 0, 100);
   timers.pass(100);

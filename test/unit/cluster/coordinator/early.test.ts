@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { tooEarly } from '../../../../src/cluster/coordinator/early.js';
 import { Party } from '../../../../src/pipeline/session.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { encodeRequest } from '../../../../src/protocol/request.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
@@ -26,9 +26,9 @@ test('what is about keys is refused, and the rest is for the core', () => {
   encodeRequest(writer, { id: 4, opcode: OP_INCR, key });
   encodeRequest(writer, { id: 5, opcode: OP_CLEAR });
   const told: string[] = [];
-  const rest = tooEarly(new Nobody(), writer.frame(), (_, answers) => {
-    const reader = new AnswerReader();
-    reader.reset(answers);
+  const rest = tooEarly(new Nobody(), writer.frame(), (_, responses) => {
+    const reader = new ResponseReader();
+    reader.reset(responses);
     while (reader.next()) told.push(`${reader.id} ${reader.status}`);
   });
   const { UNAVAILABLE } = STATUS;

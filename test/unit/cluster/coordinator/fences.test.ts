@@ -10,7 +10,7 @@ import {
 } from '../../../../src/cluster/topology/configuration.js';
 import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { Party } from '../../../../src/pipeline/session.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 
 const ID = 7;
@@ -58,9 +58,9 @@ function passed(
   view.identify('b');
   if (strategy !== undefined) view.learn(configurationOf(strategy));
   const said: number[] = [];
-  const reader = new AnswerReader();
-  const deliver = (_: Party, answers: Uint8Array): void => {
-    reader.reset(answers);
+  const reader = new ResponseReader();
+  const deliver = (_: Party, responses: Uint8Array): void => {
+    reader.reset(responses);
     while (reader.next()) {
       expect(reader.id).toBe(ID);
       said.push(reader.status);

@@ -1,41 +1,41 @@
 /** Whom a read at `quorum` hears before it answers. */
 import { expect, test } from 'vitest';
 import { readFromMany } from '../../../../src/cluster/coordinator/manyRead.js';
-import { type Answer, answerMessage } from '../../../../src/protocol/answer.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { type Response, responseMessage } from '../../../../src/protocol/answer.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import {
-  ANSWER_CURSOR,
-  ANSWER_HAS_VALUE,
-  ANSWER_VERSION,
   FLAG_WITH_META,
   OP_GET,
+  RESPONSE_CURSOR,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_VERSION,
 } from '../../../../src/protocol/wire.js';
 import { HandTimers } from '../../../support/handTimers.js';
 
 const [OLD, NEW] = [1n, 2n];
 
-function readerOf(answer: Omit<Answer, 'id' | 'opcode'>): AnswerReader {
-  const reader = new AnswerReader();
-  reader.reset(answerMessage({ id: 0, opcode: OP_GET, ...answer }));
+function readerOf(response: Omit<Response, 'id' | 'opcode'>): ResponseReader {
+  const reader = new ResponseReader();
+  reader.reset(responseMessage({ id: 0, opcode: OP_GET, ...response }));
   reader.next();
   return reader;
 }
 
-function has(version: bigint): AnswerReader {
-  const flags = ANSWER_VERSION | ANSWER_HAS_VALUE;
+function has(version: bigint): ResponseReader {
+  const flags = RESPONSE_VERSION | RESPONSE_HAS_VALUE;
   return readerOf({ status: STATUS.OK, flags, version, body: Buffer.from('v') });
 }
 
 /** It has nothing, and has let go of such keys up to a version. */
-function hasForgotten(cursor: bigint): AnswerReader {
-  return readerOf({ status: STATUS.NOT_FOUND, flags: ANSWER_CURSOR, cursor });
+function hasForgotten(cursor: bigint): ResponseReader {
+  return readerOf({ status: STATUS.NOT_FOUND, flags: RESPONSE_CURSOR, cursor });
 }
 
 /** A read of a key that `a`, `b` and `c` own; those away can't be reached. */
 function read(away = '', roomBytes = 100) {
   const timers = new HandTimers();
-  const settles = new Map<string, (answer: AnswerReader | undefined) => void>();
+  const settles = new Map<string, (response: ResponseReader | undefined) => void>();
   const versions: (bigint | undefined)[] = [];
   readFromMany({
     key: Buffer.from('key'),
@@ -51,14 +51,15 @@ function read(away = '', roomBytes = 100) {
     reaches: (id) => !away.includes(id),
     ask: (id, _, settle) => settles.set(id, settle),
     outdated: () => {},
-    done: (answer) => {
-      const reader = new AnswerReader();
-      reader.reset(answer);
+    done: (response) => {
+      const reader = new ResponseReader();
+      reader.reset(response);
       reader.next();
       versions.push(reader.version());
     },
   });
-  const hear = (id: string, answer: AnswerReader | undefined): void => settles.get(id)?.(answer);
+  const hear = (id: string, response: ResponseReader | undefined): void =>
+    settles.get(id)?.(response);
   return { timers, versions, hear };
 }
 

@@ -8,16 +8,16 @@ import { Sessions } from '../../../../src/cluster/coordinator/sessions.js';
 import { Reach } from '../../../../src/cluster/replication/reach.js';
 import {
   readQuestion,
-  witnessAnswer,
   witnessRequest,
+  witnessResponse,
 } from '../../../../src/cluster/replication/witness.js';
 import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import type { LinkMaker } from '../../../../src/cluster/transport/peerLink.js';
 import { NO_PASS } from '../../../../src/cluster/transport/secret.js';
 import { Party } from '../../../../src/pipeline/session.js';
-import { answerMessage } from '../../../../src/protocol/answer.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { responseMessage } from '../../../../src/protocol/answer.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { readToken, SessionToken } from '../../../../src/protocol/sessionToken.js';
 import { STATUS } from '../../../../src/protocol/status.js';
@@ -31,12 +31,12 @@ const RUN_B = '00000000000000ff';
 class Client extends Party {
   readonly told: Uint8Array[] = [];
 
-  tell(answers: Uint8Array): void {
-    this.told.push(answers.slice());
+  tell(responses: Uint8Array): void {
+    this.told.push(responses.slice());
   }
 
-  override deliver(answers: Uint8Array): boolean {
-    this.tell(answers);
+  override deliver(responses: Uint8Array): boolean {
+    this.tell(responses);
     return false;
   }
 
@@ -72,7 +72,7 @@ function site(id: string, run: string, makeLink: LinkMaker): Site {
     clock,
     timers,
     maxWaitingBytes: 100,
-    deliver: (party, answers) => void party.deliver(answers, 0),
+    deliver: (party, responses) => void party.deliver(responses, 0),
     resume: (_, frame) => void resumed.push(frame),
   });
   return { reach, view, sessions, resumed, forwarder };
@@ -87,10 +87,10 @@ function pair(): { a: Site; b: Site; rowOfA: number; rowOfB: number } {
     const peer = new Client();
     peer.slot = 1;
     peer.isPeer = true;
-    peer.deliver = (answers) => {
-      const reader = new AnswerReader();
-      reader.reset(answers.slice());
-      parts.onAnswers(reader);
+    peer.deliver = (responses) => {
+      const reader = new ResponseReader();
+      reader.reset(responses.slice());
+      parts.onResponses(reader);
       return false;
     };
     const send = (frame: Uint8Array): void => {
@@ -170,8 +170,8 @@ describe('answers of a session', () => {
     (_, v) => {
       const { a, session, token } = rig();
       for (let turn = 1; turn <= 6; turn++) expect(a.reach.beginTurn()).toBe(turn);
-      const answer = answerMessage({ id: 3, opcode: OP_SET, status: STATUS.OK });
-      expect(hex(a.sessions.signed(session, answer))).toBe(hex(bytesOf(v, 'message')));
+      const response = responseMessage({ id: 3, opcode: OP_SET, status: STATUS.OK });
+      expect(hex(a.sessions.signed(session, response))).toBe(hex(bytesOf(v, 'message')));
       expect(token.marks).toEqual([markOfA(7)]);
     },
   );
@@ -182,8 +182,8 @@ describe('answers of a session', () => {
       [OP_GET, STATUS.OK],
       [OP_SET, STATUS.UNAVAILABLE],
     ] as const) {
-      const answer = answerMessage({ id: 3, opcode, status });
-      expect(a.sessions.signed(session, answer)).toBe(answer);
+      const response = responseMessage({ id: 3, opcode, status });
+      expect(a.sessions.signed(session, response)).toBe(response);
     }
   });
 });
@@ -198,7 +198,7 @@ describe('witnesses', () => {
       const reader = new RequestReader(request);
       expect(reader.next() && readQuestion(reader, request)).toEqual(question);
       const testimony = { generation: 0, attained: 8, now: markOfA(9) };
-      expect(hex(answerMessage(witnessAnswer(0, testimony)))).toBe(hex(bytesOf(v, 'answer')));
+      expect(hex(responseMessage(witnessResponse(0, testimony)))).toBe(hex(bytesOf(v, 'answer')));
     },
   );
 

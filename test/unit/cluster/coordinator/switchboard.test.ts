@@ -4,18 +4,18 @@ import { seededRandom } from '../../../../src/base/random.js';
 import { PartySession } from '../../../../src/cluster/coordinator/session.js';
 import { Switchboard } from '../../../../src/cluster/coordinator/switchboard.js';
 import { Reach } from '../../../../src/cluster/replication/reach.js';
-import { readQuestion, witnessAnswer } from '../../../../src/cluster/replication/witness.js';
+import { readQuestion, witnessResponse } from '../../../../src/cluster/replication/witness.js';
 import type { Strategy } from '../../../../src/cluster/topology/configuration.js';
 import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
-import type { Link, PeerLinkParts } from '../../../../src/cluster/transport/peerLink.js';
+import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { NO_PASS } from '../../../../src/cluster/transport/secret.js';
-import { type Answer, answerMessage } from '../../../../src/protocol/answer.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { type Response, responseMessage } from '../../../../src/protocol/answer.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { SessionToken } from '../../../../src/protocol/sessionToken.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { ANSWER_VERSION, OP_WITNESS } from '../../../../src/protocol/wire.js';
+import { OP_WITNESS, RESPONSE_VERSION } from '../../../../src/protocol/wire.js';
 import { HandTimers } from '../../../support/handTimers.js';
 import { NotingParty } from '../../../support/loop.js';
 import { encodeRequest, FLAG, OP } from '../../../support/wire.js';
@@ -27,43 +27,43 @@ const [RUN, NEXT_RUN] = ['0000000000000001', '0000000000000002'];
 class Owner implements Link {
   up = false;
   readonly failed = false;
-  readonly #parts: PeerLinkParts;
+  readonly #deps: PeerLinkDeps;
 
-  constructor(parts: PeerLinkParts) {
-    this.#parts = parts;
+  constructor(deps: PeerLinkDeps) {
+    this.#deps = deps;
   }
 
   start(run = RUN): void {
     this.up = true;
-    this.#parts.onUp((frame) => {
+    this.#deps.onUp((frame) => {
       const requests = new RequestReader(frame);
       while (requests.next()) {
-        const answer = this.#answerTo(requests, frame, run);
-        this.#parts.timers.soon(() => this.#answer(answer));
+        const response = this.#responseTo(requests, frame, run);
+        this.#deps.timers.soon(() => this.#response(response));
       }
     }, run);
   }
 
-  #answerTo(request: RequestReader, frame: Uint8Array, run: string): Answer {
+  #responseTo(request: RequestReader, frame: Uint8Array, run: string): Response {
     const { id, opcode } = request;
     const mark = opcode === OP_WITNESS ? readQuestion(request, frame)?.mark : undefined;
     if (run !== RUN) return { id, opcode, status: STATUS.NOT_FOUND };
     if (mark === undefined) {
-      return { id, opcode, status: STATUS.OK, flags: ANSWER_VERSION, version: 1n };
+      return { id, opcode, status: STATUS.OK, flags: RESPONSE_VERSION, version: 1n };
     }
     const now = { id: 'a', run, turn: mark.turn };
-    return witnessAnswer(id, { generation: 0, attained: mark.turn, now });
+    return witnessResponse(id, { generation: 0, attained: mark.turn, now });
   }
 
-  #answer(answer: Answer): void {
-    const reader = new AnswerReader();
-    reader.reset(answerMessage(answer));
-    this.#parts.onAnswers(reader);
+  #response(response: Response): void {
+    const reader = new ResponseReader();
+    reader.reset(responseMessage(response));
+    this.#deps.onResponses(reader);
   }
 
   drop(): void {
     this.up = false;
-    this.#parts.onDown();
+    this.#deps.onDown();
   }
 
   stop(): void {}
@@ -85,8 +85,8 @@ function rig(strategy: Strategy = 'multi-master') {
     random: seededRandom(1),
     pass: NO_PASS,
     self: () => 'd',
-    makeLink: (parts) => {
-      const link = new Owner(parts);
+    makeLink: (deps) => {
+      const link = new Owner(deps);
       links.push(link);
       return link;
     },
@@ -101,7 +101,7 @@ function rig(strategy: Strategy = 'multi-master') {
     grants: 0,
     join: () => {},
     submit: () => expect.fail('it owns nothing'),
-    deliver: (to, answers) => void to.deliver(answers, 0),
+    deliver: (to, responses) => void to.deliver(responses, 0),
   });
   const client = new NotingParty(0);
   client.slot = 1;
@@ -142,7 +142,7 @@ test.each(['before', 'while'])('all owners are asked when one is new %s it is as
   read();
   if (when === 'while') owner.start(NEXT_RUN);
   timers.settle();
-  expect(client.answers.map(({ status }) => status)).toEqual([OK, OK]);
+  expect(client.responses.map(({ status }) => status)).toEqual([OK, OK]);
 });
 
 test('no replica is asked while the primary that has the write is slow', () => {
@@ -152,10 +152,10 @@ test('no replica is asked while the primary that has the write is slow', () => {
   read();
   timers.pass(1000);
   timers.settle();
-  expect(client.answers.map(({ status }) => status)).toEqual([OK]);
+  expect(client.responses.map(({ status }) => status)).toEqual([OK]);
   owner.start();
   timers.settle();
-  expect(client.answers.map(({ status }) => status)).toEqual([OK, OK]);
+  expect(client.responses.map(({ status }) => status)).toEqual([OK, OK]);
 });
 
 test.each(['multi-master', 'primary-replica'] as const)('few reads wait for others: %s', (how) => {
@@ -166,15 +166,15 @@ test.each(['multi-master', 'primary-replica'] as const)('few reads wait for othe
   owner.start();
   timers.settle();
   const { BUSY } = STATUS;
-  expect(client.answers.map(({ status }) => status)).toEqual([OK, BUSY, BUSY, OK, OK, OK]);
+  expect(client.responses.map(({ status }) => status)).toEqual([OK, BUSY, BUSY, OK, OK, OK]);
   expect(client.relayedBytes).toBe(0);
 });
 
 test('a change that another node leads by now waits for nobody here', () => {
   const { owner, writeAnew } = rig('primary-replica');
   owner.start();
-  const { answers, claims } = writeAnew();
-  expect(answers.map(({ id, status }) => [id, status])).toEqual([[7, OK]]);
+  const { responses, claims } = writeAnew();
+  expect(responses.map(({ id, status }) => [id, status])).toEqual([[7, OK]]);
   expect(claims?.size).toBe(0);
 });
 
@@ -187,7 +187,7 @@ describe('a node that can not reach the first owner of a counter', () => {
     view.learn(founding(['a', 'b', 'c'].map((id) => member(id, { host: id }))));
     const shared = { clock: timers, timers, pass: NO_PASS, random: seededRandom(1) };
     const links = { start() {}, drop() {}, stop() {} };
-    const makeLink = ({ host }: PeerLinkParts): Link => {
+    const makeLink = ({ host }: PeerLinkDeps): Link => {
       const failed = host === 'a';
       return { ...links, up: !failed, failed };
     };
@@ -201,7 +201,7 @@ describe('a node that can not reach the first owner of a counter', () => {
       grants: 0,
       join: () => {},
       submit: () => {},
-      deliver: (to, answers) => void to.deliver(answers, 0),
+      deliver: (to, responses) => void to.deliver(responses, 0),
     });
     const client = new NotingParty(0);
     client.slot = 1;
@@ -223,7 +223,7 @@ describe('a node that can not reach the first owner of a counter', () => {
     ask({ op: OP.SET, value: 'v', flags: FLAG.IF_ABSENT });
     ask({ op: OP.SET, value: 'v' });
     const refused = [STATUS.UNAVAILABLE, STATUS.UNAVAILABLE];
-    expect(client.answers.map(({ status }) => status)).toEqual(refused);
+    expect(client.responses.map(({ status }) => status)).toEqual(refused);
     expect(executed).toEqual([OP.SET]);
   });
 
@@ -231,6 +231,6 @@ describe('a node that can not reach the first owner of a counter', () => {
     const { view, client, executed, ask } = cutOff();
     view.setAway(['a']);
     ask({ op: OP.INCR });
-    expect([client.answers, executed]).toEqual([[], [OP.INCR]]);
+    expect([client.responses, executed]).toEqual([[], [OP.INCR]]);
   });
 });

@@ -7,7 +7,7 @@ import { applied } from '../../../../src/cluster/topology/change.js';
 import type { Configuration } from '../../../../src/cluster/topology/configuration.js';
 import { decodeConfiguration } from '../../../../src/cluster/topology/configurationCodec.js';
 import { ClusterView } from '../../../../src/cluster/topology/view.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { encodeRequest } from '../../../../src/protocol/request.js';
 import { STATUS } from '../../../../src/protocol/status.js';
@@ -37,14 +37,14 @@ const two: Configuration = {
 class Client {
   readonly told: Uint8Array[] = [];
 
-  tell(answers: Uint8Array): void {
-    this.told.push(answers.slice());
+  tell(responses: Uint8Array): void {
+    this.told.push(responses.slice());
   }
 
   /** Status, number and configuration of all that was told. */
   read(): [status: number, number: bigint | undefined, configuration: Configuration | undefined][] {
     return this.told.splice(0).map((bytes) => {
-      const reader = new AnswerReader();
+      const reader = new ResponseReader();
       reader.reset(bytes);
       expect(reader.next()).toBe(true);
       const body = reader.body();

@@ -23,7 +23,7 @@ afterEach(() => {
 });
 
 /** Answers to a DNS query of type A: the header, the question again, and the addresses. */
-function answerTo(query: Buffer, hosts: readonly string[]): Buffer {
+function responseTo(query: Buffer, hosts: readonly string[]): Buffer {
   let end = 12;
   while (query[end] !== 0) end += (query[end] ?? 0) + 1;
   const question = query.subarray(12, end + 5);
@@ -34,14 +34,14 @@ function answerTo(query: Buffer, hosts: readonly string[]): Buffer {
   header.writeUInt16BE(1, 4);
   header.writeUInt16BE(records.length, 6);
   header.writeUInt32BE(0, 8);
-  const answers = records.map((host) => {
+  const responses = records.map((host) => {
     const record = Buffer.from([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0]);
     host.split('.').forEach((byte, at) => {
       record[12 + at] = Number(byte);
     });
     return record;
   });
-  return Buffer.concat([header, question, ...answers]);
+  return Buffer.concat([header, question, ...responses]);
 }
 
 /** A small DNS server that answers every question about an IPv4 address with `hosts`. */
@@ -50,7 +50,7 @@ async function dnsServer(hosts: { now: readonly string[] }) {
   let asked = 0;
   socket.on('message', (query, from) => {
     asked++;
-    socket.send(answerTo(query, hosts.now), from.port, from.address);
+    socket.send(responseTo(query, hosts.now), from.port, from.address);
   });
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve));
   closers.push(() => socket.close());

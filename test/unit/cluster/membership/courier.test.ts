@@ -22,13 +22,13 @@ function pair(seed = 1) {
 }
 
 function ask(world: World, from: MemberNode, to: string, body: Uint8Array, timeoutMs = 5_000) {
-  const answers: (string | undefined)[] = [];
-  from.gossip.links.request(to, TOPIC, body, timeoutMs, (answer) => {
-    answers.push(answer && Buffer.from(answer).toString('latin1'));
+  const responses: (string | undefined)[] = [];
+  from.gossip.links.request(to, TOPIC, body, timeoutMs, (response) => {
+    responses.push(response && Buffer.from(response).toString('latin1'));
   });
-  expect(answers).toEqual([]);
+  expect(responses).toEqual([]);
   world.run(timeoutMs + 1_000);
-  return answers;
+  return responses;
 }
 
 describe('a request', () => {
@@ -98,10 +98,12 @@ describe('a request', () => {
 
   it('that is open when the node stops is settled with nothing', () => {
     const { world, a } = pair();
-    const answers: (Uint8Array | undefined)[] = [];
-    a.gossip.links.request('n2', TOPIC, new Uint8Array(1), 5_000, (answer) => answers.push(answer));
+    const responses: (Uint8Array | undefined)[] = [];
+    a.gossip.links.request('n2', TOPIC, new Uint8Array(1), 5_000, (response) =>
+      responses.push(response),
+    );
     a.gossip.stop();
     world.run(10_000);
-    expect(answers).toEqual([undefined]);
+    expect(responses).toEqual([undefined]);
   });
 });

@@ -76,8 +76,8 @@ class Town {
         const apart = (): boolean => this.cutOff.has(host) || this.cutOff.has(id);
         this.#put(1, () => {
           if (apart()) return;
-          this.services.get(host)?.(id, body, (answer) => {
-            this.#put(1, () => apart() || settle(answer));
+          this.services.get(host)?.(id, body, (response) => {
+            this.#put(1, () => apart() || settle(response));
           });
         });
       },

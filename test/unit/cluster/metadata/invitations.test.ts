@@ -13,9 +13,9 @@ async function pass(world: World, ms: number): Promise<void> {
 }
 
 async function invited(world: World, by: SeatedNode, host: Host): Promise<string | undefined> {
-  const answer = by.invitations.send(addressOf(host));
+  const response = by.invitations.send(addressOf(host));
   await pass(world, 4_000);
-  return answer;
+  return response;
 }
 
 test('a node at the address of a member that is gone can be invited', async () => {

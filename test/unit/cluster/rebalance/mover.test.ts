@@ -24,7 +24,7 @@ function rig(strategy: Strategy, replicas = 2, haul = atOnce) {
     const links: Links = {
       serve: (_, handler) => void handlers.set(id, handler),
       request: (to, _, body, __, settle) =>
-        timers.soon(() => handlers.get(to)?.(id, body, (answer) => settle(answer))),
+        timers.soon(() => handlers.get(to)?.(id, body, (response) => settle(response))),
     };
     const mover = new Mover({
       view,

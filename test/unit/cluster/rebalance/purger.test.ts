@@ -7,7 +7,7 @@ import { Purger } from '../../../../src/cluster/rebalance/purger.js';
 import type { Configuration } from '../../../../src/cluster/topology/configuration.js';
 import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import type { Ask } from '../../../../src/pipeline/scan.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { FLAG, OP } from '../../../support/wire.js';
@@ -34,7 +34,7 @@ function askOf(rig: Rig): Ask {
   return (request, settle) => {
     systemTimers.soon(() => {
       const [message] = rig.send(request);
-      const reader = new AnswerReader();
+      const reader = new ResponseReader();
       reader.reset(message?.bytes ?? new Uint8Array(0));
       reader.next();
       settle(reader);

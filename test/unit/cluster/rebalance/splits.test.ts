@@ -198,7 +198,7 @@ describe('loads', () => {
     { number: 1, ranges: [{}] },
     { number: 1, ranges: [[1, 2]] },
     { number: 1, ranges: [[1, 'x', 3, null, null]] },
-  ])('that make no sense are none: %j', (answer) => {
-    expect(loadsIn(answer)).toBeUndefined();
+  ])('that make no sense are none: %j', (response) => {
+    expect(loadsIn(response)).toBeUndefined();
   });
 });

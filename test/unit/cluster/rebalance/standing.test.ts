@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Standing, type StandingParts } from '../../../../src/cluster/rebalance/standing.js';
+import { Standing, type StandingDeps } from '../../../../src/cluster/rebalance/standing.js';
 import type { ShedOrder } from '../../../../src/cluster/repair/hauling.js';
 import { applied, type Change } from '../../../../src/cluster/topology/change.js';
 import type { Configuration } from '../../../../src/cluster/topology/configuration.js';
@@ -15,7 +15,7 @@ const alone: Links = { serve: () => undefined, request: () => undefined };
 function start(
   changes: readonly Change[],
   known: (number: number) => number,
-  more: Partial<StandingParts> = {},
+  more: Partial<StandingDeps> = {},
 ) {
   const two = founding([member('a'), member('b')], 2);
   const first: Configuration = { ...two, strategy: 'primary-replica' };
@@ -104,14 +104,14 @@ test('it waits for those who own with it what nobody leads, and for nobody else'
 });
 
 test('who may have lost the end of its log takes up no role before it has made up for it', () => {
-  let answer: LinkHandler | undefined;
+  let response: LinkHandler | undefined;
   let mayLack = true;
   // The other one says just what this one would.
   const links: Links = {
     serve: (_, handler) => {
-      answer = handler;
+      response = handler;
     },
-    request: (to, _, body, __, settle) => answer?.(to, body, settle),
+    request: (to, _, body, __, settle) => response?.(to, body, settle),
   };
   const { timers, view } = start([], (number) => number, { links, mayLackFrom: () => mayLack });
   const isConfirmedSoon = (): boolean => {

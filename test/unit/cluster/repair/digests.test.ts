@@ -3,10 +3,10 @@ import { seededRandom } from '../../../../src/base/random.js';
 import { slotOf } from '../../../../src/base/slot.js';
 import {
   type DigestRequest,
-  decodeDigestAnswer,
   decodeDigestRequest,
-  encodeDigestAnswer,
+  decodeDigestResponse,
   encodeDigestRequest,
+  encodeDigestResponse,
 } from '../../../../src/cluster/repair/digestMessage.js';
 import {
   countIn,
@@ -106,9 +106,12 @@ describe('what nodes say about digests', () => {
       expect(decodeDigestRequest(Uint8Array.of(...bytes, 0))).toBeUndefined();
     }
     expect(decodeDigestRequest(Uint8Array.of(9))).toBeUndefined();
-    expect(decodeDigestAnswer(Uint8Array.of(4))).toBeUndefined();
-    expect(decodeDigestAnswer(undefined)).toBeUndefined();
+    expect(decodeDigestResponse(Uint8Array.of(4))).toBeUndefined();
+    expect(decodeDigestResponse(undefined)).toBeUndefined();
     const body = Uint8Array.of(1, 2);
-    expect(decodeDigestAnswer(encodeDigestAnswer('many', body))).toEqual({ kind: 'many', body });
+    expect(decodeDigestResponse(encodeDigestResponse('many', body))).toEqual({
+      kind: 'many',
+      body,
+    });
   });
 });

@@ -4,12 +4,12 @@ import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import { Repairs } from '../../../../src/cluster/repair/repairs.js';
 import { Reach } from '../../../../src/cluster/replication/reach.js';
-import { witnessAnswer } from '../../../../src/cluster/replication/witness.js';
+import { witnessResponse } from '../../../../src/cluster/replication/witness.js';
 import { type Configuration, NO_DIGEST } from '../../../../src/cluster/topology/configuration.js';
 import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import type { Links } from '../../../../src/cluster/transport/rpc.js';
-import { answerMessage } from '../../../../src/protocol/answer.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { responseMessage } from '../../../../src/protocol/answer.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { OP_WITNESS, REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
 import { CLUSTER, FIRST, Side, seed } from '../../../support/side.js';
 
@@ -90,15 +90,15 @@ class Scene {
     };
   }
 
-  #askPeer(request: Uint8Array, settle: (answer: AnswerReader | undefined) => void): void {
+  #askPeer(request: Uint8Array, settle: (response: ResponseReader | undefined) => void): void {
     if (request[REQUEST_OPCODE_AT] !== OP_WITNESS) {
       this.b.askFromAfar(request, settle);
       return;
     }
     const now = { id: 'b', run: '0'.repeat(16), turn: 0 };
     const testimony = { generation: GENERATION, attained: 0, now };
-    const reader = new AnswerReader();
-    reader.reset(answerMessage(witnessAnswer(0, testimony)));
+    const reader = new ResponseReader();
+    reader.reset(responseMessage(witnessResponse(0, testimony)));
     reader.next();
     systemTimers.soon(() => settle(reader));
   }

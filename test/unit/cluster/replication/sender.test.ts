@@ -33,7 +33,7 @@ describe('a sender and a distributor', () => {
     expect([pair.sender.idle, pair.refused]).toEqual([true, []]);
     pair.node.set('a', '2');
     pair.distributor.pump();
-    for (const frame of sent) pair.answer(frame);
+    for (const frame of sent) pair.response(frame);
     expect(pair.sender.idle).toBe(true);
     expect(pair.peer.get('a')).toBe('2');
     expect(pair.peer.get('b')).toBeUndefined();
@@ -84,7 +84,7 @@ describe('a sender and a distributor', () => {
 
   test('carry every change, and tell what the peer has', () => {
     const pair = new Pair();
-    pair.sender.connect((frame) => pair.answer(frame));
+    pair.sender.connect((frame) => pair.response(frame));
     pair.node.set('a', '1');
     pair.beside.set('b', '2', { ttlMs: 5000, encoding: 2 });
     pair.node.delete('a');
@@ -167,9 +167,9 @@ describe('a sender and a distributor', () => {
     pair.sender.connect((frame) => again.push(frame));
     expect(again).toHaveLength(2);
     // The later frame alone is not everything up to a point.
-    pair.answer(again[1] as Uint8Array);
+    pair.response(again[1] as Uint8Array);
     expect(pair.told).toBe(false);
-    pair.answer(again[0] as Uint8Array);
+    pair.response(again[0] as Uint8Array);
     expect(pair.told).toBe(true);
   });
 
@@ -201,7 +201,7 @@ describe('a sender and a distributor', () => {
     const lengths: number[] = [];
     const send = (frame: Uint8Array): void => {
       lengths.push(frame.length);
-      pair.answer(frame);
+      pair.response(frame);
     };
     pair.node.set('small', 'v');
     pair.node.set('large', 'x'.repeat(300_000));
@@ -233,7 +233,7 @@ describe('a sender and a distributor', () => {
       pair.nowMs += 100;
     }
     pair.distributor.pump();
-    for (const frame of sent) pair.answer(frame);
+    for (const frame of sent) pair.response(frame);
     expect([pair.peer.get('k'), pair.sender.idle]).toEqual(['v', true]);
   });
 
@@ -246,7 +246,7 @@ describe('a sender and a distributor', () => {
       pair.sender.whenApplied(() => told.push(n), 8 + (n % 2));
     }
     expect([pair.sender.lag, pair.sender.lagMs(pair.nowMs)]).toEqual([100, 1_000]);
-    pair.sender.connect((frame) => pair.answer(frame));
+    pair.sender.connect((frame) => pair.response(frame));
     expect(told).toEqual([98, 99]);
   });
 
@@ -268,7 +268,7 @@ describe('a sender and a distributor', () => {
     const reader = new RequestReader(pair.givenUp[0] ?? new Uint8Array());
     reader.next();
     expect(Buffer.from(reader.key()).toString()).toBe('first');
-    pair.sender.connect((frame) => pair.answer(frame));
+    pair.sender.connect((frame) => pair.response(frame));
     expect(pair.sender.idle).toBe(true);
     expect(applied).toBe(0);
     expect(pair.peer.get('key 399')).toBe(value);
@@ -290,7 +290,7 @@ describe('a sender and a distributor', () => {
     }
     expect(pair.reach.generation(pair.row)).toBeGreaterThan(before);
     pair.sender.disconnect();
-    pair.sender.connect((frame) => pair.answer(frame));
+    pair.sender.connect((frame) => pair.response(frame));
     pair.node.set('k', 'last');
     pair.distributor.pump();
     expect([pair.told, pair.peer.get('k')]).toEqual([true, 'last']);
@@ -311,10 +311,10 @@ describe('a sender and a distributor', () => {
     // Nobody who has waited until now may take the positions that follow for its own.
     expect([pair.told, pair.reach.generation(pair.row)]).toEqual([false, before + 1]);
     while (sent.length > 1) {
-      pair.answer(sent.shift() as Uint8Array);
+      pair.response(sent.shift() as Uint8Array);
       expect(pair.told).toBe(false);
     }
-    for (const frame of sent) pair.answer(frame);
+    for (const frame of sent) pair.response(frame);
     expect([pair.told, pair.peer.get('silent')]).toEqual([true, 'v']);
   });
 
@@ -324,7 +324,7 @@ describe('a sender and a distributor', () => {
     pair.beside.set('b', '1');
     pair.distributor.pump();
     pair.sender.giveUp();
-    pair.sender.connect((frame) => pair.answer(frame));
+    pair.sender.connect((frame) => pair.response(frame));
     pair.node.set('a', '2');
     pair.distributor.pump();
     pair.distributor.pump();
@@ -346,7 +346,7 @@ describe('a sender and a distributor', () => {
       if (wires.length > 0 && random.below(2) === 0) {
         const [frame] = wires.splice(random.below(wires.length), 1);
         if (frame === undefined) continue;
-        if (random.below(5) > 0) pair.answer(frame);
+        if (random.below(5) > 0) pair.response(frame);
         else {
           const reader = new RequestReader(frame);
           while (reader.next()) pair.sender.answered(reader.id, STATUS.BUSY, pair.nowMs);
@@ -360,7 +360,7 @@ describe('a sender and a distributor', () => {
     for (let round = 0; round < 100; round++) {
       pair.nowMs += 200;
       pair.distributor.pump();
-      for (const frame of wires.splice(0)) pair.answer(frame);
+      for (const frame of wires.splice(0)) pair.response(frame);
     }
     expect(pair.told).toBe(true);
     for (let n = 0; n < 200; n++) {

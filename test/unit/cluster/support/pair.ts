@@ -2,7 +2,7 @@ import { Distributor } from '../../../../src/cluster/replication/distributor.js'
 import { Reach } from '../../../../src/cluster/replication/reach.js';
 import { Sender } from '../../../../src/cluster/replication/sender.js';
 import { ClusterView } from '../../../../src/cluster/topology/view.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { founding, member } from './clusters.js';
 
@@ -62,10 +62,10 @@ export class Pair {
   }
 
   /** Has the peer carry a frame out, and its answers come back. */
-  answer(frame: Uint8Array): void {
+  response(frame: Uint8Array): void {
     this.peer.nowMs = this.node.nowMs;
     for (const { bytes } of this.peer.send(frame)) {
-      const reader = new AnswerReader();
+      const reader = new ResponseReader();
       reader.reset(bytes);
       while (reader.next()) this.sender.answered(reader.id, reader.status, this.nowMs);
     }

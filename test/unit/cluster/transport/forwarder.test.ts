@@ -68,8 +68,8 @@ function connecting(maxFrameBytes = 64 * MIB) {
   });
   const settled: (number | undefined)[] = [];
   const ask = (bytes: number): void => {
-    by.ask(memberAt(7700), change(bytes), PATIENCE_MS + timers.monotonicMs(), (answer) =>
-      settled.push(answer?.status),
+    by.ask(memberAt(7700), change(bytes), PATIENCE_MS + timers.monotonicMs(), (response) =>
+      settled.push(response?.status),
     );
     timers.settle();
   };

@@ -52,7 +52,7 @@ describe('the vectors of the page', () => {
       bytesOf(v, 'answering'),
     );
     expect(hex(ways.asks)).toBe(hex(bytesOf(v, 'asks')));
-    expect(hex(ways.answers)).toBe(hex(bytesOf(v, 'answers')));
+    expect(hex(ways.responses)).toBe(hex(bytesOf(v, 'answers')));
     pair.opener.open();
     expect(pair.toListener.map(hex)).toEqual([hex(bytesOf(v, 'opening'))]);
     expect(pair.listener.take(bytesOf(v, 'opening'))).toBe(NO_FRAME);
@@ -64,8 +64,8 @@ describe('the vectors of the page', () => {
       expect(hex(pair.opener.seal(plain))).toBe(hex(sealed));
       expect(hex(pair.listener.take(sealed) ?? new Uint8Array())).toBe(hex(plain));
     }
-    const answer = bytesOf(v, 'answer');
-    expect(hex(pair.listener.seal(answer))).toBe(hex(bytesOf(v, 'answerSealed')));
+    const response = bytesOf(v, 'answer');
+    expect(hex(pair.listener.seal(response))).toBe(hex(bytesOf(v, 'answerSealed')));
     expect(hex(encodeTurn())).toBe(fieldOf(v, 'turn'));
   });
 
@@ -116,7 +116,7 @@ describe('two sides with the same key', () => {
   it('understand each other, and nobody else does', () => {
     const pair = new Pair().open();
     pair.ask('a secret value');
-    pair.answer('an answer');
+    pair.response('an answer');
     const wire = Buffer.concat([...pair.toListener, ...pair.toOpener]);
     expect(wire.includes('secret')).toBe(false);
     expect(wire.length).toBe('a secret value'.length + 'an answer'.length + 2 * SEAL_BYTES);
@@ -265,7 +265,7 @@ describe('the keys of links', () => {
       ['c', 'd'].flatMap((cluster) => {
         const keys = new LinkKeys([key], cluster);
         const both = [keys.waysOf(keys.first, a, b), keys.waysOf(keys.first, b, a)];
-        return both.flatMap(({ asks, answers }) => [hex(asks), hex(answers)]);
+        return both.flatMap(({ asks, responses }) => [hex(asks), hex(responses)]);
       }),
     );
     expect(new Set(all).size).toBe(16);

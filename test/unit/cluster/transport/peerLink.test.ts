@@ -9,20 +9,20 @@ import { ListenerSeal, NO_FRAME } from '../../../../src/cluster/transport/linkSe
 import { PeerLink } from '../../../../src/cluster/transport/peerLink.js';
 import { encodeReply } from '../../../../src/cluster/transport/sealWire.js';
 import { NO_PASS } from '../../../../src/cluster/transport/secret.js';
-import { answerMessage } from '../../../../src/protocol/answer.js';
+import { responseMessage } from '../../../../src/protocol/answer.js';
 import type { Greeting } from '../../../../src/protocol/hello.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { ANSWER_HAS_VALUE, ENCODING_UTF8, OP_HELLO } from '../../../../src/protocol/wire.js';
+import { ENCODING_UTF8, OP_HELLO, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
 import { HandTimers } from '../../../support/handTimers.js';
 
 const BOOT = '00000000000000b0';
 const RUN = '00000000000000c0';
 
-const GREETING = answerMessage({
+const GREETING = responseMessage({
   id: 0,
   opcode: OP_HELLO,
   status: STATUS.OK,
-  flags: ANSWER_HAS_VALUE,
+  flags: RESPONSE_HAS_VALUE,
   encoding: ENCODING_UTF8,
   body: JSON.stringify({ node: 'b', boot: BOOT }),
 });
@@ -39,8 +39,8 @@ async function listener(said: () => string): Promise<number> {
   server.on('connection', (socket) => {
     closing.push(() => socket.terminate());
     socket.on('message', () => {
-      const answer = { id: 0, opcode: OP_HELLO, status: STATUS.OK, flags: ANSWER_HAS_VALUE };
-      socket.send(answerMessage({ ...answer, encoding: ENCODING_UTF8, body: said() }));
+      const response = { id: 0, opcode: OP_HELLO, status: STATUS.OK, flags: RESPONSE_HAS_VALUE };
+      socket.send(responseMessage({ ...response, encoding: ENCODING_UTF8, body: said() }));
     });
   });
   await once(server, 'listening');
@@ -68,7 +68,7 @@ test.each([
     onStranger: (greeting) => strangers.push(greeting),
     onUp: (_send, run) => runs.push(run),
     onDown: () => {},
-    onAnswers: () => {},
+    onResponses: () => {},
   });
   closing.push(() => link.stop());
   link.start();
@@ -97,7 +97,7 @@ test('a link to somebody who makes no sense is not up', async () => {
     expected: () => ({ id: 'b', boot: BOOT }),
     onUp: () => {},
     onDown: () => {},
-    onAnswers: () => {},
+    onResponses: () => {},
   });
   closing.push(() => link.stop());
   link.start();
@@ -129,7 +129,7 @@ test('a link on which nothing comes any more is given up, with what was sent ove
     expected: () => ({ id: 'b', boot: BOOT }),
     onUp: () => {},
     onDown: () => downs++,
-    onAnswers: () => {},
+    onResponses: () => {},
   });
   closing.push(() => link.stop());
   link.start();
@@ -174,7 +174,7 @@ async function sealedLink(hears: (socket: WebSocket, message: Uint8Array) => voi
     expected: () => ({ id: 'b', boot: BOOT }),
     onUp: () => {},
     onDown: () => {},
-    onAnswers: () => {},
+    onResponses: () => {},
     onRefused: () => refused++,
   });
   closing.push(() => link.stop());
@@ -224,7 +224,7 @@ test('a link to an address that there can’t be has failed, and ends nobody', (
     expected: () => undefined,
     onUp: () => {},
     onDown: () => {},
-    onAnswers: () => {},
+    onResponses: () => {},
   });
   link.start();
   expect([link.up, link.failed]).toEqual([false, true]);

@@ -17,10 +17,10 @@ describe('a key that changes', () => {
     pair.askingKeys.replace([OTHER, KEY]);
     pair.opener.renew();
     pair.ask('two');
-    pair.answer('three');
+    pair.response('three');
     expect(pair.handOver().sort()).toEqual(['listener: one', 'listener: two', 'opener: three']);
     pair.ask('four');
-    pair.answer('five');
+    pair.response('five');
     pair.askingKeys.replace([OTHER]);
     pair.answeringKeys.replace([OTHER]);
     expect([pair.opener.current, pair.listener.current]).toEqual([true, true]);
@@ -71,7 +71,14 @@ describe('a key that changes', () => {
   });
 
   it('loses nothing, in whatever order things happen', () => {
-    const act = fc.constantFrom('ask', 'answer', 'there', 'back', 'asking step', 'answering step');
+    const act = fc.constantFrom(
+      'ask',
+      'response',
+      'there',
+      'back',
+      'asking step',
+      'answering step',
+    );
     fc.assert(
       fc.property(fc.array(act, { maxLength: 80 }), (acts) => {
         const pair = new Pair().open();
@@ -84,7 +91,7 @@ describe('a key that changes', () => {
           pair[`${side}Keys`].replace(STEPS[steps[side]] ?? []);
           pair.opener.renew();
         };
-        const say = (side: 'ask' | 'answer'): void => {
+        const say = (side: 'ask' | 'response'): void => {
           const said = `${sent.length}`;
           sent.push(`${side === 'ask' ? 'listener' : 'opener'}: ${said}`);
           pair[side](said);
@@ -97,7 +104,7 @@ describe('a key that changes', () => {
           if (taken !== NO_FRAME) came.push(`${side}: ${text(taken)}`);
         };
         for (const one of acts) {
-          if (one === 'ask' || one === 'answer') say(one);
+          if (one === 'ask' || one === 'response') say(one);
           else if (one === 'there') hand(pair.toListener, 'listener');
           else if (one === 'back') hand(pair.toOpener, 'opener');
           else if (one === 'asking step') step('asking', 'answering');

@@ -14,7 +14,7 @@ import { TokenGate } from '../../../../src/security/token.js';
 import { Conversation } from '../../../../src/server/websocket/conversation.js';
 import { Greeter } from '../../../../src/server/websocket/greeting.js';
 import type { Wire } from '../../../../src/server/websocket/wire.js';
-import { answersIn, frameOf, get, hello, set } from '../../../e2e/support/rawSocket.js';
+import { frameOf, get, hello, responsesIn, set } from '../../../e2e/support/rawSocket.js';
 import { Loop } from '../../../support/loop.js';
 
 const [KEY, OTHER] = [1, 2].map((seed) => seededRandom(seed).bytes(32)) as [Uint8Array, Uint8Array];
@@ -117,7 +117,7 @@ class Peer extends Meeting {
   /** The statuses of the answers to a frame. */
   ask(frame: Uint8Array): number[] {
     this.say(this.seal.seal(frame));
-    return this.#taken().flatMap((answers) => answersIn(answers).map(({ status }) => status));
+    return this.#taken().flatMap((responses) => responsesIn(responses).map(({ status }) => status));
   }
 }
 
@@ -151,7 +151,9 @@ describe('a node with a key', () => {
     const client = new Meeting();
     client.say(frameOf(hello(0, TOKEN)));
     client.say(frameOf(merge('k')));
-    const statuses = client.wire.flatMap((answers) => answersIn(answers)).map((one) => one.status);
+    const statuses = client.wire
+      .flatMap((responses) => responsesIn(responses))
+      .map((one) => one.status);
     expect(statuses).toEqual([STATUS.OK, STATUS.FORBIDDEN]);
     expect(client.conversation.isPeer).toBe(false);
   });
@@ -166,7 +168,9 @@ describe('a node with a key', () => {
     const stranger = new Meeting();
     const value = encodeHello(token);
     stranger.say(frameOf({ id: 0, opcode: OP_HELLO, key: 'peer b', value }));
-    expect(answersIn(stranger.wire[0] ?? new Uint8Array())[0]?.status).toBe(STATUS.UNAUTHENTICATED);
+    expect(responsesIn(stranger.wire[0] ?? new Uint8Array())[0]?.status).toBe(
+      STATUS.UNAUTHENTICATED,
+    );
     expect([stranger.ended, stranger.conversation.isPeer]).toEqual([4401, false]);
   });
 

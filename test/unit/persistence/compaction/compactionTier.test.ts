@@ -1,9 +1,6 @@
 /** Compaction with a tier: values that only the disk has move from file to file. */
 import { expect, test } from 'vitest';
-import type {
-  Compactor,
-  CompactorParts,
-} from '../../../../src/persistence/compaction/compactor.js';
+import type { Compactor, CompactorDeps } from '../../../../src/persistence/compaction/compactor.js';
 import { systemAsyncDevice } from '../../../../src/persistence/disk/asyncDevice.js';
 import { NO_KEYS } from '../../../../src/persistence/disk/dataKeys.js';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
@@ -13,7 +10,7 @@ import { Locator } from '../../../../src/persistence/tier/locator.js';
 import { RecordReader } from '../../../../src/persistence/tier/recordReader.js';
 import { wantsOf } from '../../../model/support/disk.js';
 import { ALL_GRANTS, MIB, Rig } from '../../../support/rig.js';
-import { decodeAnswers, encodeFrame, OP, STATUS } from '../../../support/wire.js';
+import { decodeResponses, encodeFrame, OP, STATUS } from '../../../support/wire.js';
 import { compactorOver } from '../support/compacting.js';
 import { FaultyDevice } from '../support/faultyDevice.js';
 import { headerOf } from '../support/files.js';
@@ -50,7 +47,7 @@ async function countReadable({ rig, folder }: LogRig): Promise<number> {
     const [want] = wantsOf(rig.lane);
     const use = (value: Uint8Array): boolean => Buffer.from(value).toString() === longValue(n);
     if (want && (await reader.read({ ...want, key }, use).catch(() => false))) found++;
-    else if (message && decodeAnswers(message.bytes)[0]?.status === STATUS.OK) found++;
+    else if (message && decodeResponses(message.bytes)[0]?.status === STATUS.OK) found++;
   }
   reader.close();
   return found;
@@ -100,7 +97,7 @@ test('a file that others are compacted into is never longer than places can say'
   });
   const manifest = encodeManifest({ node, next: 102, floor: 0n, files });
   const asked: number[] = [];
-  const compact: CompactorParts['jobs']['compact'] = async (task) => {
+  const compact: CompactorDeps['jobs']['compact'] = async (task) => {
     asked.push(task.files.length);
     return { damage: undefined, stopped: true, records: 0, bytes: 0 };
   };

@@ -9,8 +9,8 @@ const VALUES = 12_000;
 
 /** What a peer is told of a key that is not there. */
 function saidOf(rig: Rig, key: string): { grave: bigint | undefined; forgotten: bigint } {
-  const answer = rig.one({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META });
-  return { grave: answer.version, forgotten: answer.cursor ?? 0n };
+  const response = rig.one({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META });
+  return { grave: response.version, forgotten: response.cursor ?? 0n };
 }
 
 /** Deletes so many keys among peers, and then writes more than the memory holds. */

@@ -1,9 +1,6 @@
 /** A log that is compacted on the thread of the test. */
 import { cpSync } from 'node:fs';
-import type {
-  Compactor,
-  CompactorParts,
-} from '../../../../src/persistence/compaction/compactor.js';
+import type { Compactor, CompactorDeps } from '../../../../src/persistence/compaction/compactor.js';
 import { systemDevice } from '../../../../src/persistence/disk/device.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { compactorOver } from './compacting.js';
@@ -20,7 +17,7 @@ export function openCompacted(options: LogRigOptions = {}): {
   const { device = systemDevice, fileBytes = 50_000 } = options;
   const log = new LogRig({ lanes: 2, fsync: 'never', ...options, fileBytes });
   const told: string[] = [];
-  const news: CompactorParts['news'] = {
+  const news: CompactorDeps['news'] = {
     info: (_, message) => told.push(message),
     error: (fields) => told.push(JSON.stringify(fields)),
   };

@@ -5,7 +5,7 @@ import { systemTimers } from '../../../../src/base/timers.js';
 import { compactFiles } from '../../../../src/persistence/compaction/compact.js';
 import {
   Compactor,
-  type CompactorParts,
+  type CompactorDeps,
   type LogThreadLink,
 } from '../../../../src/persistence/compaction/compactor.js';
 import { relocate } from '../../../../src/persistence/compaction/relocate.js';
@@ -15,11 +15,11 @@ import type { Writer } from '../../../../src/persistence/wal/writer.js';
 import type { LogRig } from './logRig.js';
 
 /** Jobs that are done at once. */
-export function jobsOver(device: Device, clock: Clock): CompactorParts['jobs'] {
-  const parts = { device, clock, pause: () => undefined };
+export function jobsOver(device: Device, clock: Clock): CompactorDeps['jobs'] {
+  const deps = { device, clock, pause: () => undefined };
   return {
-    compact: async (task) => compactFiles(task, parts),
-    relocate: async (task) => relocate(task, parts),
+    compact: async (task) => compactFiles(task, deps),
+    relocate: async (task) => relocate(task, deps),
     remove: async (paths) => removeFiles(device, paths),
   };
 }
@@ -38,9 +38,9 @@ export function linkTo(writer: Writer): LogThreadLink {
 }
 
 /** A compactor for a log; the last lane is that of its jobs. */
-export function compactorOver(log: LogRig, parts: Partial<CompactorParts>): Compactor {
+export function compactorOver(log: LogRig, deps: Partial<CompactorDeps>): Compactor {
   const { folder, clock, signals, writer, rig, rigs } = log;
-  const { device = systemDevice } = parts;
+  const { device = systemDevice } = deps;
   return new Compactor({
     folder,
     clock,
@@ -55,6 +55,6 @@ export function compactorOver(log: LogRig, parts: Partial<CompactorParts>): Comp
     jobs: jobsOver(device, clock),
     log: linkTo(writer),
     news: { info: () => undefined, error: () => undefined },
-    ...parts,
+    ...deps,
   });
 }

@@ -22,7 +22,7 @@ import {
   OP_PING,
 } from '../../../../src/protocol/wire.js';
 import { Rig } from '../../../support/rig.js';
-import { decodeAnswers } from '../../../support/wire.js';
+import { decodeResponses } from '../../../support/wire.js';
 import { hex, unhex, vectorsOf } from './vectors.js';
 
 /** Every frame of the page that a client could send. */
@@ -99,17 +99,17 @@ function agrees(judgement: Judgement, status: number): boolean {
 function put(rig: Rig, frame: Uint8Array): void {
   const { judgements, malformed } = judge(frame);
   const messages = rig.send(frame);
-  const answers = messages.flatMap((message) => decodeAnswers(message.bytes));
+  const responses = messages.flatMap((message) => decodeResponses(message.bytes));
   const closed = messages.some((message) => message.closeCode === CLOSE_MALFORMED);
   const same =
     closed === malformed &&
-    answers.length === judgements.length &&
+    responses.length === judgements.length &&
     judgements.every((judgement, i) => {
-      const answer = answers[i];
-      return answer?.id === judgement.id && agrees(judgement, answer.status);
+      const response = responses[i];
+      return response?.id === judgement.id && agrees(judgement, response.status);
     });
   if (same) return;
-  const got = answers.map((answer) => [answer.id, answer.status]);
+  const got = responses.map((response) => [response.id, response.status]);
   expect.fail(`${hex(frame)}\n${JSON.stringify({ judgements, malformed, got, closed })}`);
 }
 

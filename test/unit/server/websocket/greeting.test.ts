@@ -3,7 +3,7 @@ import { readGreeting } from '../../../../src/client/handshake.js';
 import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { PeerGate } from '../../../../src/cluster/transport/secret.js';
 import { MAX_STRANGE_UNREAD_BYTES } from '../../../../src/pipeline/limits.js';
-import { AnswerReader } from '../../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../../src/protocol/answerReader.js';
 import { OP_PING } from '../../../../src/protocol/wire.js';
 import { TokenGate } from '../../../../src/security/token.js';
 import { Greeter } from '../../../../src/server/websocket/greeting.js';
@@ -22,8 +22,8 @@ const LIMITS = {
 test('a node that keeps to itself tells its run, for whoever scans it', () => {
   const gates = [new TokenGate(undefined), new PeerGate()] as const;
   const greeter = new Greeter(...gates, LIMITS, new ClusterView(), '00c0ffee00c0ffee');
-  const reader = new AnswerReader();
-  reader.reset(greeter.greet(frameOf(hello())).answers);
+  const reader = new ResponseReader();
+  reader.reset(greeter.greet(frameOf(hello())).responses);
   expect(reader.next()).toBe(true);
   const { node, session, run } = readGreeting(reader);
   expect({ node, session, run }).toEqual({ run: '00c0ffee00c0ffee' });
@@ -32,8 +32,8 @@ test('a node that keeps to itself tells its run, for whoever scans it', () => {
 test('a stranger is answered no more than it may leave unread, however much it asks', () => {
   const greeter = new Greeter(new TokenGate(undefined), new PeerGate(), LIMITS, new ClusterView());
   const pings = Array.from({ length: 20_000 }, (_, id) => ({ id, opcode: OP_PING }));
-  const { answers, closeCode } = greeter.greet(frameOf(...pings));
-  expect(answers.length).toBeGreaterThan(MAX_STRANGE_UNREAD_BYTES);
-  expect(answers.length).toBeLessThan(MAX_STRANGE_UNREAD_BYTES + 100);
+  const { responses, closeCode } = greeter.greet(frameOf(...pings));
+  expect(responses.length).toBeGreaterThan(MAX_STRANGE_UNREAD_BYTES);
+  expect(responses.length).toBeLessThan(MAX_STRANGE_UNREAD_BYTES + 100);
   expect(closeCode).toBe(0);
 });

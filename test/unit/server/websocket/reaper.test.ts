@@ -21,11 +21,11 @@ describe('the reaper', () => {
   test('pings who is silent, and leaves alone who answers', () => {
     const watch = new Watch();
     let answered = 0;
-    const answer = (): void => {
+    const response = (): void => {
       if (watch.wire.pings > answered) watch.conversation.heard = true;
       answered = watch.wire.pings;
     };
-    expect(watch.pass(20_000, answer)).toBe(true);
+    expect(watch.pass(20_000, response)).toBe(true);
     expect(watch.wire.pings).toBeGreaterThan(10);
     expect(watch.wire.pings).toBeLessThan(45);
   });

@@ -18,7 +18,7 @@ import {
 import { ClusterView } from '../../../../../src/cluster/topology/view.js';
 import { systemDevice } from '../../../../../src/persistence/disk/device.js';
 import type { Ask } from '../../../../../src/pipeline/scan.js';
-import { AnswerReader } from '../../../../../src/protocol/answerReader.js';
+import { ResponseReader } from '../../../../../src/protocol/answerReader.js';
 import { MIB, Rig, START_MS } from '../../../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../../../support/wire.js';
 
@@ -54,7 +54,7 @@ function askOf(rig: Rig): Ask {
   return (request, settle) => {
     systemTimers.soon(() => {
       const [message] = rig.send(request);
-      const reader = new AnswerReader();
+      const reader = new ResponseReader();
       reader.reset(message?.bytes ?? new Uint8Array(0));
       reader.next();
       settle(reader);
