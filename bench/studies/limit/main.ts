@@ -1,6 +1,6 @@
 /**
  * The core beside the limit of this machine: the same random accesses over as much memory in plain
- * WebAssembly, without parsing, hashing, comparing, policy and atomics (`assembly/limit/walk.ts`).
+ * WebAssembly, without parsing, hashing, comparing, policy and atomics (`assembly/walk.ts`).
  * Both take turns on one thread, and processor time counts, so that others do not disturb.
  */
 

@@ -1,6 +1,6 @@
 /**
  * How far two threads can scale on this machine: the accesses of the core's operations in plain
- * WebAssembly (`assembly/limit/walk.ts`), on one thread and on two over the same memory. They share
+ * WebAssembly (`assembly/walk.ts`), on one thread and on two over the same memory. They share
  * no word that one of them writes and the other reads, and no instruction of theirs is atomic, so
  * what two threads do not do twice as fast is the memory's. The same again with as much computing
  * beside each operation as makes one thread about as fast as the core.

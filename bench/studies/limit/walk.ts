@@ -1,4 +1,4 @@
-/** Runs the plain accesses of `assembly/limit/walk.ts` over a memory as large as an arena. */
+/** Runs the plain accesses of `assembly/walk.ts` over a memory as large as an arena. */
 import { askForHugePages } from '../../../src/store/hugePages.js';
 import {
   createMemory,

@@ -1,0 +1,22 @@
+/** Identifiers of the eviction policies, and the traits that lower layers depend on. */
+import { policy } from "./layout";
+
+export const POLICY_FIFO: u32 = 0;
+export const POLICY_S3FIFO: u32 = 1;
+export const POLICY_LRU: u32 = 2;
+export const POLICY_LFU: u32 = 3;
+export const POLICY_SIEVE: u32 = 4;
+export const POLICY_TINYLFU: u32 = 5;
+export const POLICIES: u32 = 6;
+
+/** Whether items leave by their ranks, wherever they lie. */
+@inline
+export function ordersByRank(): bool {
+  return policy == POLICY_LRU || policy == POLICY_LFU || policy == POLICY_TINYLFU;
+}
+
+/** Whether ranks say in which region an item is, and regions are counted (`regions.ts`). */
+@inline
+export function hasRegions(): bool {
+  return policy == POLICY_TINYLFU;
+}
