@@ -1,22 +1,30 @@
 /**
- * The benches' command line: `npm run bench` and `npm run bench:peers`. Rows go to
- * `bench/results/latest.json` or `peers.json`, the circumstances beside them, tables to the
- * terminal.
+ * Entry point of `npm run bench` and `npm run bench:peers`. Prints tables, and writes the rows and
+ * run metadata to `bench/results/latest.json` or `peers.json`.
  */
 import { Command } from 'commander';
 import { benchArenas } from './core/arenas.js';
 import { benchScale } from './core/scale/main.js';
-import { begin, namedOr, oneOf, positive, runBench, sayBeside, whole } from './lib/commandLine.js';
+import { ORLOP, type PeerFlags, withPeerOptions } from './lib/binaries.js';
+import {
+  createPrinter,
+  oneOf,
+  positiveInteger,
+  positiveNumber,
+  runBench,
+  selectedOr,
+  startRun,
+} from './lib/commandLine.js';
 import { type Row, rowsJson, writeReport } from './lib/report.js';
 import type { Settings } from './lib/settings.js';
 import { benchLoad } from './server/load.js';
 import { type Target, withTargets } from './server/loadTest.js';
 import { benchFloor, benchPeers } from './server/peers.js';
+import { benchEncryption } from './studies/encryption.js';
 import { benchLimit } from './studies/limit/main.js';
 import { benchPairs } from './studies/limit/pairs.js';
 import { benchParts } from './studies/limit/parts.js';
 import { benchRepair } from './studies/repair.js';
-import { benchSeal } from './studies/seal.js';
 
 const BENCHES = [
   'micro',
@@ -24,17 +32,17 @@ const BENCHES = [
   'limit',
   'arenas',
   'repair',
-  'seal',
+  'encryption',
   'load',
   'http',
   'peers',
   'floor',
 ] as const;
 type Bench = (typeof BENCHES)[number];
-/** What runs when nothing is named. */
 const DEFAULT_BENCHES: readonly Bench[] = ['micro', 'scale', 'load', 'http'];
 
-interface Flags {
+interface Flags extends PeerFlags {
+  readonly baseline: readonly string[];
   readonly json: boolean;
   readonly keys: number;
   readonly threads: number;
@@ -47,28 +55,40 @@ interface Flags {
 
 function commandLine(): Command {
   return new Command('bench')
-    .description('Measures Orlop on this machine, and beside its peers.')
+    .description('Benchmarks Orlop on this machine and compares it with other servers.')
     .argument(
       '[benches...]',
-      `which: ${BENCHES.join(', ')}; without any: ${DEFAULT_BENCHES.join(', ')}`,
+      `any of ${BENCHES.join(', ')} (default: ${DEFAULT_BENCHES.join(', ')})`,
       oneOf('benches', BENCHES),
     )
-    .option('--json', 'print only the rows, as JSON; tables go to standard error', false)
-    .option('--keys <number>', 'keys in the store', whole, 1_000_000)
-    .option('--threads <number>', 'I/O threads of the node under load', whole, 1)
-    .option('--scale-threads <number>', 'threads of the scale bench at most', whole, 2)
-    .option('--arenas <number>', 'arenas of the arenas bench at most', whole, 3)
-    .option('--connections <number>', 'connections of the load', whole, 50)
-    .option('--rounds <number>', 'rounds, of which the median counts', whole, 3)
-    .option('--seconds <number>', 'measured part of a round of load', positive, 3)
+    .option('--json', 'print the rows as JSON; tables go to stderr', false)
+    .option('--keys <number>', 'number of keys', positiveInteger, 1_000_000)
+    .option('--threads <number>', 'I/O threads of each server under load', positiveInteger, 1)
+    .option(
+      '--scale-threads <number>',
+      'maximum threads in the scale benchmark',
+      positiveInteger,
+      2,
+    )
+    .option('--arenas <number>', 'maximum arenas in the arenas benchmark', positiveInteger, 3)
+    .option('--connections <number>', 'client connections', positiveInteger, 50)
+    .option('--rounds <number>', 'rounds; the median is reported', positiveInteger, 3)
+    .option('--seconds <number>', 'measured time per round and scenario', positiveNumber, 3)
+    .option(
+      '--baseline <dir>',
+      'another built Orlop checkout for `peers` to compare with; repeatable',
+      (directory: string, previous: string[]) => [...previous, directory],
+      [],
+    )
     .addHelpText(
       'after',
       `
 Examples:
-  npm run bench                         micro, scale, load and http: about three minutes
-  npm run bench -- scale --rounds 5     only the scaling of the arena over threads
-  npm run bench -- limit                the core beside this machine's limit: 5 GB of memory
-  npm run bench:peers                   the load beside redis-server and memcached
+  npm run bench                         micro, scale, load and http (about three minutes)
+  npm run bench -- scale --rounds 5     only the thread scaling benchmark
+  npm run bench -- limit                the core versus raw memory accesses (needs 5 GB)
+  npm run bench:peers                   compare with Redis, Valkey and memcached
+  npm run bench:peers -- --baseline ../old   also compare with another build
   npm run bench -- load --json >rows.json`,
     );
 }
@@ -77,7 +97,7 @@ function settingsOf(flags: Flags): Settings {
   return {
     ...flags,
     measuredMs: flags.seconds * 1000,
-    say: sayBeside(flags.json),
+    print: createPrinter(flags.json),
   };
 }
 
@@ -85,18 +105,18 @@ function needsServer(bench: Bench): boolean {
   return bench === 'load' || bench === 'http';
 }
 
-/** The drivers of micro and http are not there where the package is only used; load needs none. */
+/** `micro` and `http` are imported lazily because they need development dependencies. */
 async function runOne(bench: Bench, settings: Settings, target?: Target): Promise<Row[]> {
-  settings.say(`\n${bench}`);
+  settings.print(`\n${bench}`);
   if (bench === 'micro') return (await import('./core/micro/main.js')).benchMicro(settings);
   if (bench === 'scale') return benchScale(settings);
   if (bench === 'limit') return benchAllLimits(settings);
   if (bench === 'arenas') return benchArenas(settings);
   if (bench === 'repair') return benchRepair(settings);
-  if (bench === 'seal') return benchSeal(settings);
+  if (bench === 'encryption') return benchEncryption(settings);
   if (bench === 'peers') return benchPeers(settings);
   if (bench === 'floor') return benchFloor(settings);
-  if (target === undefined) throw new Error(`${bench} needs a node`);
+  if (target === undefined) throw new Error(`${bench} needs a running node`);
   if (bench === 'load') return benchLoad(target, settings);
   return (await import('./server/http.js')).benchHttp(target, settings);
 }
@@ -108,27 +128,27 @@ async function benchAllLimits(settings: Settings): Promise<Row[]> {
 
 async function runAll(benches: readonly Bench[], settings: Settings): Promise<Row[]> {
   const rows: Row[] = [];
-  for (const bench of benches.filter((one) => !needsServer(one))) {
+  for (const bench of benches.filter((bench) => !needsServer(bench))) {
     rows.push(...(await runOne(bench, settings)));
   }
   const onServer = benches.filter(needsServer);
   if (onServer.length === 0) return rows;
-  return withTargets(['orlop'], settings, async ([target]) => {
+  return withTargets([ORLOP], settings, async ([target]) => {
     for (const bench of onServer) rows.push(...(await runOne(bench, settings, target)));
     return rows;
   });
 }
 
 async function main(): Promise<void> {
-  const program = commandLine().parse();
+  const program = withPeerOptions(commandLine()).parse();
   const flags = program.opts<Flags>();
-  const benches = namedOr(program, DEFAULT_BENCHES);
+  const benches = selectedOr(program, DEFAULT_BENCHES);
   const settings = settingsOf(flags);
-  const { about, seconds } = begin(settings.say);
+  const { about, seconds } = startRun(settings.print);
   const rows = await runAll(benches, settings);
   const name = benches.includes('peers') ? 'peers' : 'latest';
   writeReport(name, rows, about);
-  settings.say(`\n${rows.length} rows in bench/results/${name}.json after ${seconds()} s`);
+  settings.print(`\nwrote ${rows.length} rows to bench/results/${name}.json in ${seconds()} s`);
   if (flags.json) process.stdout.write(rowsJson(rows));
 }
 

@@ -1,25 +1,25 @@
-# A node for development: small, chatty, on this machine only.
+# Development settings: small, verbose, reachable only from this machine.
 #
 #   npx orlop serve --config config/dev.yaml
 #
-# Every key is also a flag (--memory) and a variable (ORLOP_MEMORY). Flags win over variables,
-# variables over this file, this file over the defaults. `orlop config --config config/dev.yaml`
-# shows what is in force and where it came from. Unknown keys are refused.
+# Every key is also a flag (--memory) and an environment variable (ORLOP_MEMORY). Precedence: flags,
+# then variables, then this file, then defaults. `orlop config --config config/dev.yaml` shows the
+# effective values and their origins. Unknown keys are rejected.
 
-# Loopback needs no token.
+# No auth token is required on loopback.
 host: 127.0.0.1
 port: 7700
 
-# 0 serves on the main thread: one thread to debug and to profile.
+# 0 serves on the main thread, which simplifies debugging and profiling.
 threads: 0
 
-# Sizes count in 1024: kb, mb, gb.
+# kb, mb and gb are powers of 1024.
 memory: 64mb
 max-value: 4mb
 
-# What survives when memory is full: s3fifo, lru, lfu, tinylfu, sieve or fifo.
+# Eviction policy: s3fifo, lru, lfu, tinylfu, sieve or fifo.
 policy: s3fifo
 
-# Readable lines instead of JSON, and all of them.
+# Verbose, human-readable logs.
 log-level: debug
 log-format: text

@@ -1,125 +1,125 @@
-# A node for production.
+# Production settings.
 #
 #   npx orlop serve --config config/prod.yaml
 #
-# npx does not pass SIGTERM on: a supervisor starts node_modules/.bin/orlop instead.
+# npx does not forward SIGTERM, so a supervisor should run node_modules/.bin/orlop directly.
 #
-# Keys that are commented out show their defaults. Flags win over variables (ORLOP_MEMORY),
-# variables over this file, this file over the defaults. `orlop config --config config/prod.yaml`
-# shows what is in force and where it came from. Unknown keys are refused.
+# Commented-out keys show defaults or examples. Precedence: flags, then environment variables
+# (ORLOP_MEMORY), then this file, then defaults. `orlop config --config config/prod.yaml` shows the
+# effective values and their origins. Unknown keys are rejected.
 
 # ---- Network ------------------------------------------------------------------------------------
-# 0.0.0.0 takes connections from other machines, and is refused unless there is a token. Give the
-# token as the variable ORLOP_AUTH_TOKEN or as a file that only the node may read, never here:
+# 0.0.0.0 accepts connections from other machines and requires an auth token. Pass the token in
+# ORLOP_AUTH_TOKEN or in a file that only the node can read, never in this file:
 #   ORLOP_AUTH_TOKEN="$(cat /run/secrets/orlop)" npx orlop serve --config config/prod.yaml
 # auth-token-file: /run/secrets/orlop
 host: 127.0.0.1
 port: 7700
 
-# Threads that own sockets. By default one less than the processors, but at least one.
+# I/O threads. Default: the number of CPUs minus one, at least one.
 # threads: 3
 
-# auto takes uWebSockets.js where it loads, and Node's own sockets elsewhere; native insists on it.
+# auto uses uWebSockets.js if it loads and Node's sockets otherwise; native requires it.
 listener: auto
 
 # ---- Memory -------------------------------------------------------------------------------------
-# The budget for items and their table, fixed from the start. By default a quarter of the machine
-# (or of the container's limit), at most 1gb. The process needs about a quarter more than this.
+# Memory for items and the hash table, fixed at startup. Default: a quarter of the machine's memory
+# (or the container limit), at most 1gb. The process needs about 25% more than this.
 memory: 1gb
 
-# More than about 4gb is divided into several arenas, as few as will do unless a number is given.
-# Keys with the same hash tag (`{user:7}:cart`) are in the same one.
+# Memory above about 4gb is divided into several arenas; 0 uses as few as possible. Keys with the
+# same hash tag (`{user:7}:cart`) share an arena.
 # arenas: 0
 
-# What survives when memory is full. s3fifo keeps what is read again and lets scans pass by.
+# Eviction policy. s3fifo keeps items that are read repeatedly and resists scans.
 policy: s3fifo
 
-# Reads after which s3fifo keeps an item in its main pool: 1 to 3.
+# Reads after which s3fifo promotes an item to its main pool: 1 to 3.
 # promotion: 1
 
-# The longest value. Each thread holds room for two of them.
+# Maximum value size. Each thread reserves buffers for two such values.
 max-value: 16mb
 
 # ---- Persistence --------------------------------------------------------------------------------
-# With a folder every change is written to a log there, and read back at the next start.
+# With a data directory, every write is appended to a data log and replayed at startup.
 # data-dir: /var/lib/orlop
 
-# always: confirmed changes are on disk. everysec: at most about a second is lost with the power.
-# never: the system writes when it sees fit.
+# always: writes are on disk before they are acknowledged. everysec: a power failure loses about one
+# second at most. never: the operating system decides when to flush.
 fsync: everysec
 
-# Size at which a file of the log is ended.
+# Size at which a data log file is rotated.
 # data-file-size: 64mb
 
-# File of keys that the log is encrypted with (openssl rand -base64 32), the first to write with.
+# Key file for encrypting the data log (openssl rand -base64 32). The first key encrypts new data.
 # data-key-file: /run/secrets/orlop-data
 
-# Values of 256 bytes and more that memory evicts stay readable in the log, up to a size.
+# Keep evicted values of 256 bytes or more readable on disk, up to this size.
 # tier: ssd:100gb
 
 # ---- Cluster ------------------------------------------------------------------------------------
-# Nodes to join, by their gossip ports; the own address may be among them. A file, or names in DNS,
-# are looked at again and again.
+# Seed nodes, by gossip port; the list may include this node. The file and DNS names are re-read
+# periodically.
 # cluster: orlop
 # join: 10.0.0.1:7701,10.0.0.2:7701,10.0.0.3:7701
 # join-file: /etc/orlop/nodes
 # join-dns: 10.0.0.53
 
-# The name has to be the node's own and the same after a restart: by default machine and port.
+# The name must be unique and stable across restarts. Default: host name and port.
 # name: node-1
 # gossip-port: 7701
 # advertise: 10.0.0.1
 
-# What fails together with this node, and its share of the data; with 0 it holds none.
+# Failure domain, and relative share of the data (0 stores none).
 # zone: rack-1
 # weight: 1
 
-# What a cluster is created with: the node that founds it decides, and the others take it over. Each
-# key has that many owners, as far as there are nodes.
+# Bootstrap settings: the node that bootstraps the cluster sets them, and joining nodes adopt them.
+# replicas is the replication factor: copies of each key in total, limited by the number of nodes.
 # replicas: 3
 # strategy: multi-master
 # partitioner: hash
 
-# A node that is away keeps its share for so long; then others take it over. And the percentage by
-# which a node may exceed its share before the cluster counts as out of balance.
+# How long a node may be down before its data is reassigned, and the percentage above its fair
+# share at which a node makes the cluster unbalanced.
 # replace-after: 10m
 # rebalance-threshold: 10
 
-# What a node takes over in a second at most when partitions move to it.
+# Maximum bytes per second that this node receives during migration.
 # rebalance-rate: 32mb
 
-# What a range has in keys and values before it is divided by itself; 0 for any size.
+# Size of keys and values at which a range is split automatically; 0 disables.
 # split-size: 64mb
 
-# Requests a second at which a range with more than its share is divided; 0 for never.
+# Requests per second at which a hot range is split automatically; 0 disables.
 # split-rate: 1000
 
-# A node whose clock is further than this from those of the others takes no changes.
+# Maximum clock skew. A node whose clock differs more from the others rejects writes.
 # max-skew: 500ms
 
-# Beyond loopback there has to be a key, which keeps all others out. The file is read again when it
-# changes, and may hold two keys while one takes the place of the other. Instead of a file there is
-# ORLOP_CLUSTER_KEY; never write the key here:
+# A cluster key is required unless the node listens on loopback. The file is reloaded when it
+# changes and may hold two keys during rotation. Alternatively set ORLOP_CLUSTER_KEY; never put the
+# key in this file:
 #   openssl rand -base64 32 > /run/secrets/orlop-cluster
 # cluster-key-file: /run/secrets/orlop-cluster
 
 # ---- Limits -------------------------------------------------------------------------------------
-# Connections beyond this are turned away. Each needs a file descriptor: see `ulimit -n`.
+# Further connections are rejected. Each needs a file descriptor: see `ulimit -n`.
 max-connections: 16384
 
-# What one connection may have waiting: requests, and answers that it does not read. By default
-# 32mb, or twice max-value if that is more.
+# Per-connection limits on queued requests and unread responses. Default: 32mb or twice max-value,
+# whichever is larger.
 # max-pipelined: 32mb
 # max-backpressure: 32mb
 
-# A frame that has started has to be complete within this time.
+# How long a partially received frame may take to complete.
 frame-timeout: 30s
 
-# On SIGTERM requests in work are finished within this time; keep it well below the time that your
-# supervisor waits before it kills (10 s for Docker, 30 s for Kubernetes).
+# How long SIGTERM waits for in-flight requests. Keep it well below your supervisor's kill timeout
+# (10 s for Docker, 30 s for Kubernetes).
 drain-timeout: 5s
 
-# ---- Log ----------------------------------------------------------------------------------------
+# ---- Logging ------------------------------------------------------------------------------------
 # JSON lines. Keys and values are never logged.
 log-level: info
 log-format: json

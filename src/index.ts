@@ -1,4 +1,4 @@
-/** What programs use most: the client and the cache in process. A node is in `orlop/server`. */
+/** The main entry point: the client and the embedded cache. The server is in `orlop/server`. */
 export { InputError } from './base/errors.js';
 export { VERSION } from './base/version.js';
 export * from './client/index.js';

@@ -1,19 +1,19 @@
 #!/usr/bin/env node
-/** The command `orlop`: hands the world to the command line, and ends the process. */
+/** Entry point of the `orlop` command: builds the CLI context, runs the command and exits. */
 import { codeOf, messageOf } from './base/errors.js';
 import type { Context } from './cli/context.js';
-import { setEngineFlags } from './cli/engineFlags.js';
 import { EXIT } from './cli/exitCodes.js';
 import { run } from './cli/run.js';
-import { leaveClosedTerminals } from './cli/terminals.js';
+import { detachClosedTerminals } from './cli/shutdown.js';
+import { setV8Flags } from './cli/v8Flags.js';
 
-// `orlop scan | head -1` closes the pipe early; that is no fault. A full disk is one of the user's.
+// A closed pipe (`orlop scan | head -1`) is not an error. Others, like a full disk, are.
 process.stdout.on('error', (error) => {
   if (codeOf(error) === 'EPIPE') process.exit(EXIT.ok);
-  process.stderr.write(`orlop: the output can't be written: ${messageOf(error)}\n`);
+  process.stderr.write(`orlop: cannot write output: ${messageOf(error)}\n`);
   process.exit(EXIT.usage);
 });
-// What nobody reads is no reason to end: a node that is told to stop has requests to finish.
+// Ignore stderr errors: a node that is shutting down still has requests to finish.
 process.stderr.on('error', () => {});
 
 const context: Context = {
@@ -21,19 +21,19 @@ const context: Context = {
   stdout: process.stdout,
   stderr: process.stderr,
   environment: process.env,
-  // Loaded late: `orlop get` has no use for a server.
+  // Imported lazily, because client commands do not need the server.
   startNode: async (config) => {
-    setEngineFlags();
+    setV8Flags();
     return (await import('./node/node.js')).startNode(config);
   },
   exit: (code) => process.exit(code),
 };
 const exitCode = await run(process.argv.slice(2), context);
-/** A pipe takes what its reader reads: to end before that would lose the rest without a word. */
-const taken = (output: NodeJS.WriteStream): Promise<void> =>
+/** Pipe writes are asynchronous, so exiting before they complete would truncate the output. */
+const flush = (output: NodeJS.WriteStream): Promise<void> =>
   new Promise((resolve) => {
     output.write('', () => resolve());
   });
-await Promise.all([taken(process.stdout), taken(process.stderr)]);
-leaveClosedTerminals(context);
+await Promise.all([flush(process.stdout), flush(process.stderr)]);
+detachClosedTerminals(context);
 process.exit(exitCode);

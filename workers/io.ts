@@ -1,9 +1,9 @@
-/** The entry of an I/O thread: everything it does is in `src/node/ioThread.ts`. */
+/** Entry point of an I/O thread; see `src/node/ioThread.ts`. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { IoThread } from '../src/node/ioThread.js';
-import type { IoThreadStart } from '../src/node/messages.js';
+import type { IoThreadData } from '../src/node/threadMessages.js';
 
-if (parentPort === null) throw new Error('this file is the entry of a worker thread');
-const thread = await IoThread.start(parentPort, workerData as IoThreadStart);
+if (parentPort === null) throw new Error('this file must be run as a worker thread');
+const thread = await IoThread.start(parentPort, workerData as IoThreadData);
 process.on('uncaughtException', (error) => thread.fail(error));
 process.on('unhandledRejection', (error) => thread.fail(error));

@@ -1,4 +1,4 @@
-/** The tasks of the job pool; each is found by its name. */
+/** Entry point of the job pool's threads. Piscina selects a task by its export name. */
 import { workerData } from 'node:worker_threads';
 import { systemClock } from '../src/base/clock.js';
 import {
@@ -10,36 +10,32 @@ import {
   type RelocateTask,
   relocate as relocateValues,
 } from '../src/persistence/compaction/relocate.js';
-import { DataKeys } from '../src/persistence/disk/dataKeys.js';
 import { encryptedDevice, removeFiles } from '../src/persistence/disk/device.js';
-import type { JobStart } from '../src/persistence/jobs.js';
+import { DataKeys } from '../src/persistence/disk/encryption.js';
+import type { JobWorkerData } from '../src/persistence/jobs.js';
 import { type LoadResult, type LoadTask, loadFiles } from '../src/persistence/recovery/load.js';
 
-const device = encryptedDevice(new DataKeys((workerData as JobStart).secrets));
+const device = encryptedDevice(new DataKeys((workerData as JobWorkerData).secrets));
 const pauseWords = new Int32Array(new SharedArrayBuffer(4));
 
 function pause(ms: number): void {
   Atomics.wait(pauseWords, 0, 0, ms);
 }
 
-const parts = { device, clock: systemClock, pause };
+const deps = { device, clock: systemClock, pause };
 
-/** Loads files of a log into a store. */
 export function load(task: LoadTask): LoadResult {
-  return loadFiles(task, parts);
+  return loadFiles(task, deps);
 }
 
-/** Copies what counts of old files of a log into a new one. */
 export function compact(task: CompactTask): CompactResult {
-  return compactFiles(task, parts);
+  return compactFiles(task, deps);
 }
 
-/** Tells the store where values lie that were copied. */
 export function relocate(task: RelocateTask): void {
-  relocateValues(task, parts);
+  relocateValues(task, deps);
 }
 
-/** Removes those of the files that are there. */
 export function remove(paths: readonly string[]): void {
   removeFiles(device, paths);
 }

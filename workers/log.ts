@@ -1,35 +1,39 @@
-/** The entry of the log's thread: everything it does is in `src/persistence/wal/thread.ts`. */
+/** Entry point of the write-ahead log thread; see `src/persistence/wal/groupCommit.ts`. */
 import { setPriority } from 'node:os';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../src/base/clock.js';
 import { systemRandom } from '../src/base/random.js';
-import { DataKeys } from '../src/persistence/disk/dataKeys.js';
 import { encryptedDevice } from '../src/persistence/disk/device.js';
-import { type LogThreadStart, runLog, type ToLog } from '../src/persistence/wal/thread.js';
+import { DataKeys } from '../src/persistence/disk/encryption.js';
+import {
+  runGroupCommitLoop,
+  type WalThreadCommand,
+  type WalThreadOptions,
+} from '../src/persistence/wal/groupCommit.js';
 
-/** Of threads that want a processor at once this one gets it; 0 is usual, and less is sooner. */
+/** Nice value of this thread. The default is 0, and lower values are scheduled first. */
 const PRIORITY = -10;
 
-/** Has this thread go first, where the system allows it, as to root. */
-function goFirst(): void {
-  // Elsewhere it would be all threads of the process, and none would go before another.
+/** Best effort: needs root or CAP_SYS_NICE. */
+function raisePriority(): void {
+  // Only Linux has per-thread nice values. Elsewhere the call affects the whole process.
   if (process.platform !== 'linux') return;
   try {
     setPriority(PRIORITY);
   } catch {
-    // It takes its turn like the others.
+    // Not permitted: keep the default priority.
   }
 }
 
-if (parentPort === null) throw new Error('this file is the entry of a worker thread');
+if (parentPort === null) throw new Error('this module must run in a worker thread');
 const port = parentPort;
-const start = workerData as LogThreadStart;
-// Everybody who writes waits for it then.
-if (start.fsync === 'always') goFirst();
-runLog(start, {
-  device: encryptedDevice(new DataKeys(start.secrets)),
+const options = workerData as WalThreadOptions;
+// Every write waits for this thread in that mode.
+if (options.fsync === 'always') raisePriority();
+runGroupCommitLoop(options, {
+  device: encryptedDevice(new DataKeys(options.secrets)),
   clock: systemClock,
   random: systemRandom,
-  tell: (message) => port.postMessage(message),
-  receive: () => receiveMessageOnPort(start.commands)?.message as ToLog | undefined,
+  notify: (message) => port.postMessage(message),
+  receive: () => receiveMessageOnPort(options.commands)?.message as WalThreadCommand | undefined,
 });

@@ -1,7 +1,7 @@
 /**
- * Copying and comparing a few bytes. `memory.copy` is a call out of WebAssembly, which costs more
- * than a short copy itself. So short runs are taken as a head and a tail that overlap, without a
- * loop, and without touching a byte beside them.
+ * Copies and compares short byte ranges. `memory.copy` calls out of WebAssembly, which costs more
+ * than a short copy. Short ranges are therefore handled as an overlapping head and tail, without a
+ * loop and without accessing any byte outside the range.
  */
 
 @inline
@@ -17,7 +17,7 @@ function copy64(to: u32, from: u32): void {
   v128.store(to, v128.load(from, 48), 48);
 }
 
-/** Copies `length` bytes to a place that does not overlap them. */
+/** Copies `length` bytes. The ranges must not overlap. */
 @inline
 export function copyBytes(to: u32, from: u32, length: u32): void {
   if (length - 64 <= 64) {
@@ -34,16 +34,15 @@ export function copyBytes(to: u32, from: u32, length: u32): void {
   }
 }
 
-/** Whether `length` bytes at `a` and at `b` are the same. */
 @inline
 export function sameBytes(a: u32, b: u32, length: u32): bool {
   return difference(a, b, length) == 0;
 }
 
-/** 0 if they are. To branch on, this is fewer instructions than a truth. */
+/** Returns 0 if the ranges are equal. Branching on this takes fewer instructions than on a bool. */
 @inline
 export function difference(a: u32, b: u32, length: u32): u64 {
-  if (length - 8 <= 8) return unlike8(a, b, 0) | unlike8(a, b, length - 8);
+  if (length - 8 <= 8) return difference8(a, b, 0) | difference8(a, b, length - 8);
   if (length - 16 > 16) return differenceOfWords(a, b, length);
   const tail = length - 16;
   const heads = v128.xor(v128.load(a), v128.load(b));
@@ -51,16 +50,16 @@ export function difference(a: u32, b: u32, length: u32): u64 {
 }
 
 @inline
-function unlike8(a: u32, b: u32, at: u32): u64 {
+function difference8(a: u32, b: u32, at: u32): u64 {
   return load<u64>(a + at) ^ load<u64>(b + at);
 }
 
 function differenceOfWords(a: u32, b: u32, length: u32): u64 {
-  let unlike: u64 = 0;
+  let diff: u64 = 0;
   if (length < 8) {
-    for (let i: u32 = 0; i < length; i++) unlike |= load<u8>(a + i) ^ load<u8>(b + i);
-    return unlike;
+    for (let i: u32 = 0; i < length; i++) diff |= load<u8>(a + i) ^ load<u8>(b + i);
+    return diff;
   }
-  for (let i: u32 = 0; unlike == 0 && i < length - 8; i += 8) unlike = unlike8(a, b, i);
-  return unlike | unlike8(a, b, length - 8);
+  for (let i: u32 = 0; diff == 0 && i < length - 8; i += 8) diff = difference8(a, b, i);
+  return diff | difference8(a, b, length - 8);
 }

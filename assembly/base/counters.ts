@@ -1,10 +1,10 @@
 /**
- * Counters: each lane adds to its own with plain stores and anybody sums them, so that counting
- * never contends.
+ * Statistics counters. Each lane updates its own with plain stores and readers sum over all lanes,
+ * so counting never contends.
  */
 import { L_COUNTERS, laneAt, laneBlock, lanes } from "./layout";
 
-/** A verb has three: done, absent, failed. The verbs are in the order of `permit.ts`. */
+/** Three counters per command (ok, miss, error), in the order of `permissions.ts`. */
 export const COUNTER_GET_OK: u32 = 0;
 export const COUNTER_GET_MISS: u32 = 1;
 export const COUNTER_GET_ERROR: u32 = 2;
@@ -44,26 +44,26 @@ export const COUNTER_BYTES_ADDED: u32 = 35;
 export const COUNTER_BYTES_REMOVED: u32 = 36;
 export const COUNTER_BUSY: u32 = 37;
 export const COUNTER_SEGMENTS_RECLAIMED: u32 = 38;
-export const COUNTER_MOVED: u32 = 39;
+export const COUNTER_RELOCATED: u32 = 39;
 export const COUNTER_COMPACTED: u32 = 40;
 export const COUNTER_FEED_RECORDS: u32 = 41;
 export const COUNTER_FEED_DEFERRED: u32 = 42;
 export const COUNTER_DEFERRED: u32 = 43;
-/** Stubs there were (`stub.ts`), with the bytes of their records on disk. */
+/** Stubs (`stub.ts`), and the bytes of their records on disk. */
 export const COUNTER_STUBS_ADDED: u32 = 44;
 export const COUNTER_STUBS_REMOVED: u32 = 45;
 export const COUNTER_STUB_BYTES_ADDED: u32 = 46;
 export const COUNTER_STUB_BYTES_REMOVED: u32 = 47;
-/** Evictions that left a stub; reads and other requests that wanted its value; what came of it. */
-export const COUNTER_TIER_LEFT: u32 = 48;
-export const COUNTER_TIER_ASKED: u32 = 49;
-export const COUNTER_TIER_HELD: u32 = 50;
+/** Evictions that left a stub; reads and other requests that needed its value; their outcomes. */
+export const COUNTER_TIER_DEMOTED: u32 = 48;
+export const COUNTER_TIER_READS: u32 = 49;
+export const COUNTER_TIER_BLOCKED: u32 = 50;
 export const COUNTER_TIER_PROMOTED: u32 = 51;
 export const COUNTER_TIER_DROPPED: u32 = 52;
-/** Tombstones, which are counted as items, too. */
+/** Tombstones. They also count as items. */
 export const COUNTER_TOMBSTONES_ADDED: u32 = 53;
 export const COUNTER_TOMBSTONES_REMOVED: u32 = 54;
-/** Those of them that are of deletes, and not of expired items. */
+/** The subset of tombstones left by deletes rather than by expiry. */
 export const COUNTER_DELETED_ADDED: u32 = 55;
 export const COUNTER_DELETED_REMOVED: u32 = 56;
 export const COUNTERS: u32 = 57;
@@ -80,25 +80,25 @@ export function countBy(counter: u32, n: u64): void {
   store<u64>(at, load<u64>(at, L_COUNTERS) + n, L_COUNTERS);
 }
 
-/** About how much there is: what all lanes counted under `added` less that under `removed`. */
-export function countLeft(added: u32, removed: u32): u64 {
-  let left: i64 = 0;
+/** The sum of `added` minus `removed` over all lanes; approximate under concurrent updates. */
+export function countNet(added: u32, removed: u32): u64 {
+  let net: i64 = 0;
   for (let n: u32 = 0; n < lanes; n++) {
     const block = laneBlock(n) + L_COUNTERS;
-    left += i64(atomic.load<u64>(block + (added << 3)));
-    left -= i64(atomic.load<u64>(block + (removed << 3)));
+    net += i64(atomic.load<u64>(block + (added << 3)));
+    net -= i64(atomic.load<u64>(block + (removed << 3)));
   }
-  return u64(max<i64>(left, 0));
+  return u64(max<i64>(net, 0));
 }
 
-/** About how many items there are that are no tombstones. */
-export function countLiving(): u64 {
+/** The approximate number of items, excluding tombstones. */
+export function countNonTombstones(): u64 {
   const items = countItems();
-  const buried = countLeft(COUNTER_TOMBSTONES_ADDED, COUNTER_TOMBSTONES_REMOVED);
-  return items > buried ? items - buried : 0;
+  const tombstones = countNet(COUNTER_TOMBSTONES_ADDED, COUNTER_TOMBSTONES_REMOVED);
+  return items > tombstones ? items - tombstones : 0;
 }
 
-/** About how many items there are, tombstones included. */
+/** The approximate number of items, including tombstones. */
 export function countItems(): u64 {
-  return countLeft(COUNTER_ITEMS_ADDED, COUNTER_ITEMS_REMOVED);
+  return countNet(COUNTER_ITEMS_ADDED, COUNTER_ITEMS_REMOVED);
 }

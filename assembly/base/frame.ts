@@ -1,12 +1,12 @@
 /**
- * A frame: the requests of one message, behind what the host says of it.
+ * An inbox frame: the requests of one message, preceded by a header written by the host.
  *
- *   inbox    frames, padded to 8:  0 connection u32 | 4 length u32 | 8 grants u32
+ *   inbox    frames, padded to 8:  0 connection u32 | 4 length u32 | 8 permissions u32
  *                                  12 arrival u32, ms | requests
  */
 export const FRAME_HEADER_BYTES: u32 = 16;
 const FRAME_LENGTH: u32 = 4;
-export const FRAME_GRANTS: u32 = 8;
+export const FRAME_PERMISSIONS: u32 = 8;
 export const FRAME_ARRIVAL: u32 = 12;
 
 @inline

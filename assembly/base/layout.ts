@@ -1,5 +1,5 @@
 /**
- * The arena: one shared memory, laid out once by `format` and never moved.
+ * The layout of the arena: one shared memory, laid out once by `format` and never moved.
  *
  *   0          header            HEADER_BYTES: geometry, then the shared words, one cache line each
  *   lanesAt    lanes             LANE_BYTES each: one per thread
@@ -10,11 +10,11 @@
  *   pagesAt    page words        PAGES_PER_SEGMENT x 8 per segment
  *   deadAt     dead bytes        4 per segment and lane
  *   storeAt    segments          segmentBytes each
- *   boxesAt    inbox, outbox and feed ring of each lane
- *   forgotten  8 per slot, where there are feeds: see `forgotten.ts`
+ *   buffersAt  inbox, outbox and feed ring of each lane
+ *   watermarks 8 per key slot, if there are feeds: see `evictionWatermark.ts`
  *
- * Nothing here is static data: every instance of this module would write it again over the shared
- * memory. Each instance reads the geometry into its own globals when it attaches.
+ * The module has no static data, because every new instance would rewrite it in the shared memory.
+ * Each instance copies the geometry into its own globals when it attaches.
  */
 
 export const HEADER_BYTES: u32 = 4096;
@@ -27,29 +27,31 @@ export const FLOORS: u32 = 4096;
 export const SEGMENT_HEADER_BYTES: u32 = 64;
 export const PAGES_PER_SEGMENT: u32 = 16;
 export const PAGES_PER_SEGMENT_SHIFT: u32 = 4;
-export const BOX_ALIGN: u32 = 64;
+export const BUFFER_ALIGN: u32 = 64;
 
+/** The low bits of a version: see `version.ts`. */
 export const VERSION_COUNTER_BITS: u64 = 22;
 
+/** The header of a feed record: see `feed.ts`. */
 export const RECORD_HEADER_BYTES: u32 = 32;
 
-/** The consumers, as bits of `feedOn`. */
+/** Feed consumers, as bits for `setFeedConsumers`. */
 export const FEED_LOG: u32 = 1;
 export const FEED_PEERS: u32 = 2;
 
-/** Segments are between these sizes; the smallest holds the longest key. */
+/** Segment size limits. The smallest automatic size holds the longest key. */
 export const SEGMENT_BYTES_MIN: u32 = 4096;
 export const SEGMENT_BYTES_AUTO_MIN: u32 = 128 << 10;
 export const SEGMENT_BYTES_AUTO_MAX: u32 = 4 << 20;
 export const SEGMENTS_MIN: u32 = 32;
-/** `format` picks the segment so that an arena has at most this many, which cleaners look over. */
-export const SEGMENTS_AIM: u32 = 1024;
-/** The base table has a bucket of 15 entries for each 14 items of this size. */
-export const ITEM_BYTES_AIM: u32 = 208;
-export const ITEMS_PER_BUCKET_AIM: u32 = 14;
-/** The ghost begins with room for as many items as memory of this item size would hold... */
-export const GHOST_ITEM_BYTES_AIM: u32 = 252;
-/** ...and grows by segments while items are smaller, up to these. */
+/** `format` sizes segments for at most this many, since cleaners scan all their headers. */
+export const SEGMENTS_TARGET: u32 = 1024;
+/** The base table has one bucket of 15 entries per 14 items of this size. */
+export const ITEM_BYTES_TARGET: u32 = 208;
+export const ITEMS_PER_BUCKET_TARGET: u32 = 14;
+/** The ghost is initially sized for an arena full of items of this size. */
+export const GHOST_ITEM_BYTES_TARGET: u32 = 252;
+/** With smaller items, the ghost grows by up to this many segments. */
 export const GHOST_SEGMENTS_MAX: u32 = 128;
 
 /* Geometry, written by `format` and constant from then on. */
@@ -66,7 +68,7 @@ export const H_GHOST_BUCKETS: u32 = 100;
 export const H_TABLE_AT: u32 = 104;
 export const H_TABLE_BUCKETS: u32 = 108;
 export const H_STORE_AT: u32 = 112;
-export const H_BOXES_AT: u32 = 116;
+export const H_BUFFERS_AT: u32 = 116;
 export const H_INBOX_BYTES: u32 = 120;
 export const H_OUTBOX_BYTES: u32 = 124;
 export const H_FEED_BYTES: u32 = 128;
@@ -79,26 +81,26 @@ export const H_KEY0: u32 = 152;
 export const H_KEY1: u32 = 160;
 export const H_DEAD_AT: u32 = 168;
 export const H_ITEMS_MAX: u32 = 172;
-export const H_TIER_LEAST: u32 = 176;
+export const H_TIER_MIN_BYTES: u32 = 176;
 export const H_TIER_MIB: u32 = 180;
-/** Where `forgotten.ts` has its table, 0 = nowhere; written by the host. */
-export const H_FORGOTTEN_AT: u32 = 184;
+/** The offset of the eviction watermarks, 0 = none. Written by the host. */
+export const H_WATERMARKS_AT: u32 = 184;
 
-/* Shared words, each with a cache line of its own; `docs/concurrency.md` says who writes which. */
+/** Shared words, grouped by cache line. `docs/internals/concurrency.md` lists their writers. */
 export const H_EPOCH: u32 = 256;
 export const H_CLEAR_VERSION: u32 = 320;
 export const H_OVERFLOW_BUMP: u32 = 384;
 export const H_SEGMENT_SEQUENCE: u32 = 448;
 export const H_FREE_HINT: u32 = 512;
-/** Segments to keep free beyond the least, because threads have waited for some lately. */
-export const H_FREE_MORE: u32 = 516;
+/** Extra segments to keep free, because threads recently had to wait for memory. */
+export const H_FREE_EXTRA: u32 = 516;
 export const H_GHOST_CLOCK: u32 = 576;
 export const H_GHOST_HAND: u32 = 584;
 export const H_GHOST_SHAPE: u32 = 640;
 export const H_SWEEP_CURSOR: u32 = 704;
-export const H_FEED_ON: u32 = 768;
-/** The status that changes are refused with, 0 = none; read as seldom as the word before it. */
-export const H_REFUSAL: u32 = 772;
+export const H_FEED_CONSUMERS: u32 = 768;
+/** The status that writes are rejected with, 0 = none. Read once per batch. */
+export const H_READ_ONLY_STATUS: u32 = 772;
 export const H_PAGE_BYTES_SMALL: u32 = 832;
 export const H_PAGE_BYTES_MAIN: u32 = 840;
 export const H_LANES_ATTACHED: u32 = 896;
@@ -110,43 +112,43 @@ export const H_RECENCY_QUANTUM: u32 = 1472;
 /** The hands of `lfu.ts` and `sieve.ts`. */
 export const H_LFU_HAND: u32 = 1536;
 export const H_SIEVE_HAND: u32 = 1600;
-/** Whether the hand has come to what is being written. */
+/** Whether the SIEVE hand has reached the active segments. */
 export const H_SIEVE_HEAD: u32 = 1608;
-/** Of `tinylfu`: increments of the sketch, blocks to halve, two regions' clocks, the climber. */
+/** W-TinyLFU: sketch increments, blocks left to halve, two region clocks, the hill climber. */
 export const H_SKETCH_COUNT: u32 = 1664;
-export const H_SKETCH_LEFT: u32 = 1728;
+export const H_SKETCH_UNHALVED: u32 = 1728;
 export const H_PROBATION_CLOCK: u32 = 1792;
 export const H_PROTECTED_CLOCK: u32 = 1856;
 export const H_CLIMB: u32 = 1920;
-/** Which of the next allocations fails, 0 = none, and how many there were: see `failing.ts`. */
-export const H_FAILING: u32 = 1992;
+/** Fault injection: allocations until one fails (0 = none), and allocations so far. */
+export const H_FAULT_COUNTDOWN: u32 = 1992;
 export const H_ALLOCATIONS: u32 = 1996;
-/** How many segments the ghost has, and where they lie, a u32 each. */
+/** The number of segments the ghost has taken, and their offsets (u32 each). */
 export const H_GHOST_GROWN: u32 = 1984;
 export const H_GHOST_SEGMENTS: u32 = 2048;
-/** Where `census` writes its block of u64 gauges. */
+/** The block of u64 gauges written by `collectGauges`. */
 export const H_GAUGES: u32 = 1024;
 
 export const MAGIC: u32 = 0x4f524c01;
 
-/* A lane: what one thread announces to the others, its counters, and its scratch. */
+/** A lane: the state one thread publishes to the others, its counters and its scratch space. */
 export const L_EPOCH: u32 = 0;
 export const L_NOW: u32 = 8;
 export const L_VERSION_MAX: u32 = 16;
 export const L_ATTACHED: u32 = 24;
-/** An overflow bucket that lost the race to be linked, kept for the next. */
+/** An overflow bucket that lost the race to be linked, kept for reuse. */
 export const L_SPARE_BUCKET: u32 = 28;
-/** What the cleaner is at: see `cleaner.ts`. */
+/** The cleaner's state: see `cleaner.ts`. */
 export const L_CLEANING: u32 = 32;
 /** The item whose pages this lane is about to retire, 0 = none: see `entry.ts`. */
-export const L_LEAVING: u32 = 48;
+export const L_REMOVING: u32 = 48;
 export const L_FEED_HEAD: u32 = 64;
 export const L_FEED_PREPARED: u32 = 68;
-/** How far the two consumers are: the log, and what carries changes to peers. */
+/** The tails of the two feed consumers: the data log and replication. */
 export const L_FEED_TAIL: u32 = 128;
 export const L_FEED_PEERS_TAIL: u32 = 160;
 export const L_COUNTERS: u32 = 192;
-/** How many items the lane brought into each region (`regions.ts`), and what it asked for. */
+/** W-TinyLFU: the lane's net item count per region (`regionCounts.ts`), hits and misses. */
 export const L_REGIONS: u32 = 704;
 export const L_HITS: u32 = 736;
 export const L_MISSES: u32 = 744;
@@ -154,20 +156,20 @@ export const L_MISSES: u32 = 744;
 export const L_FILLED: u32 = 752;
 /** Bump cursors of the lane's active segments: see `allocator.ts`. */
 export const L_CURSORS: u32 = 768;
-/** The group in work: 64 x GROUP_SLOT_BYTES, see `group.ts`. */
-export const L_GROUP: u32 = 1024;
-/** Scratch of whoever works through many items: `group.ts`, `cleaner.ts`, `sample.ts`. */
-export const L_BATCH: u32 = 4096;
-/** Hashes of what was evicted, until the ghost is told: see `ghost.ts`. */
+/** The current batch: 64 request slots, see `slot.ts`. */
+export const L_BATCH: u32 = 1024;
+/** Scratch space for `cleanerBatch.ts` and `sample.ts`. */
+export const L_SCRATCH: u32 = 4096;
+/** Hashes of evicted keys not yet written to the ghost: see `ghost.ts`. */
 export const L_EVICTED: u32 = 5632;
 /** Scratch for decimal text. */
 export const L_TEXT: u32 = 6144;
-/** What the lane's cleaner will take next: see `victims.ts`. */
+/** The segments the lane will clean next: see `victimSelection.ts`. */
 export const L_VICTIMS: u32 = 6400;
-/** What the lane would evict next by rank: see `candidates.ts`. */
+/** The lane's eviction candidates: see `candidates.ts`. */
 export const L_CANDIDATES: u32 = 6784;
-/** What requests of the last `execute` want from the disk: see `wants.ts`. */
-export const L_WANTS: u32 = 7360;
+/** Disk reads needed by the last `execute`: see `pendingReads.ts`. */
+export const L_PENDING_READS: u32 = 7360;
 
 /* This instance's copy of the geometry. */
 export let lane: u32 = 0;
@@ -192,11 +194,11 @@ export let storeAt: u32 = 0;
 export let valueBytesMax: u32 = 0;
 export let policy: u32 = 0;
 export let promotion: u32 = 0;
-/** Items there may be at most, 0 = as many as fit. */
+/** The item limit, 0 = none. */
 export let itemsMax: u32 = 0;
-/** Values of so many bytes stay readable on disk when they are evicted; 0 = there is no tier. */
-export let tierLeast: u32 = 0;
-/** Mebibytes on disk that stubs may stand for, 0 = as many as there are stubs. */
+/** Values of at least this size stay readable on disk after eviction; 0 = no disk tier. */
+export let tierMinBytes: u32 = 0;
+/** The limit on disk data referenced by stubs, in MiB; 0 = none. */
 export let tierMib: u32 = 0;
 export let inboxBytes_: u32 = 0;
 export let outboxBytes_: u32 = 0;
@@ -212,7 +214,7 @@ export function alignUp(n: u32, to: u32): u32 {
   return (n + to - 1) & ~(to - 1);
 }
 
-/** Where lane `n` announces itself. */
+/** The offset of lane `n`'s block. */
 @inline
 export function laneBlock(n: u32): u32 {
   return lanesAt + n * LANE_BYTES;
@@ -243,25 +245,25 @@ export function readGeometry(n: u32): void {
   policy = load<u32>(H_POLICY);
   promotion = load<u32>(H_PROMOTION);
   itemsMax = load<u32>(H_ITEMS_MAX);
-  tierLeast = load<u32>(H_TIER_LEAST);
+  tierMinBytes = load<u32>(H_TIER_MIN_BYTES);
   tierMib = load<u32>(H_TIER_MIB);
   key0 = load<u64>(H_KEY0);
   key1 = load<u64>(H_KEY1);
-  readBoxes(n);
+  readBuffers(n);
 }
 
-/** Where lane `n` finds its inbox, outbox and feed ring. */
-function readBoxes(n: u32): void {
+/** Reads the offsets of lane `n`'s inbox, outbox and feed ring. */
+function readBuffers(n: u32): void {
   inboxBytes_ = load<u32>(H_INBOX_BYTES);
   outboxBytes_ = load<u32>(H_OUTBOX_BYTES);
   feedBytes_ = load<u32>(H_FEED_BYTES);
-  inboxAt_ = load<u32>(H_BOXES_AT) + n * (inboxBytes_ + outboxBytes_ + feedBytes_);
+  inboxAt_ = load<u32>(H_BUFFERS_AT) + n * (inboxBytes_ + outboxBytes_ + feedBytes_);
   outboxAt_ = inboxAt_ + inboxBytes_;
   feedAt_ = outboxAt_ + outboxBytes_;
 }
 
-/** Where lane `n` keeps its feed ring. */
+/** The offset of lane `n`'s feed ring. */
 export function feedRing(n: u32): u32 {
-  return load<u32>(H_BOXES_AT) + n * (inboxBytes_ + outboxBytes_ + feedBytes_)
+  return load<u32>(H_BUFFERS_AT) + n * (inboxBytes_ + outboxBytes_ + feedBytes_)
     + inboxBytes_ + outboxBytes_;
 }

@@ -9,13 +9,13 @@ export const POLICY_SIEVE: u32 = 4;
 export const POLICY_TINYLFU: u32 = 5;
 export const POLICIES: u32 = 6;
 
-/** Whether items leave by their ranks, wherever they lie. */
+/** Whether victims are chosen by sampling rather than by segment order. */
 @inline
-export function ordersByRank(): bool {
+export function usesSampling(): bool {
   return policy == POLICY_LRU || policy == POLICY_LFU || policy == POLICY_TINYLFU;
 }
 
-/** Whether ranks say in which region an item is, and regions are counted (`regions.ts`). */
+/** Whether the policy state holds a region, and region sizes are counted (`regions.ts`). */
 @inline
 export function hasRegions(): bool {
   return policy == POLICY_TINYLFU;

@@ -1,6 +1,6 @@
 /**
- * SipHash-1-3 (Aumasson and Bernstein, "SipHash: a fast short-input PRF", 2012) with a 128-bit key
- * that is drawn anew for each arena, so that nobody can choose keys that meet in one line.
+ * SipHash-1-3 (Aumasson and Bernstein, "SipHash: a fast short-input PRF", 2012). Each arena has a
+ * random 128-bit key, which prevents hash flooding.
  */
 
 const C0: u64 = 0x736f6d6570736575;
@@ -25,7 +25,7 @@ function shortWord(at: u32, n: u32): u64 {
   return word;
 }
 
-/** The same of what is beyond the whole words of a longer one. Lengths are chance: no branch. */
+/** The bytes after the last full word of a longer input. Branchless, since lengths vary. */
 @inline
 function restWord(at: u32, length: u32): u64 {
   return load<u64>(at + length - 8) >> 1 >> u64(63 - ((length & 7) << 3));
@@ -39,7 +39,7 @@ export function sipHash13(at: u32, length: u32, k0: u64, k1: u64): u64 {
   let v2 = C2 ^ k0;
   let v3 = C3 ^ k1;
   const last = (u64(length) << 56) | (length < 8 ? shortWord(at, length) : restWord(at, length));
-  for (const whole = at + (length & ~7); at != whole; at += 8) {
+  for (const wordsEnd = at + (length & ~7); at != wordsEnd; at += 8) {
     const word = load<u64>(at);
     v3 ^= word;
     v0 += v1; v1 = rotl<u64>(v1, 13) ^ v0; v0 = rotl<u64>(v0, 32);
@@ -55,7 +55,7 @@ export function sipHash13(at: u32, length: u32, k0: u64, k1: u64): u64 {
   v2 += v1; v1 = rotl<u64>(v1, 17) ^ v2; v2 = rotl<u64>(v2, 32);
   v0 ^= last;
   v2 ^= 0xff;
-  // Three rounds, written out: each turn of a loop has V8 look whether it is to stop.
+  // Three rounds, unrolled: V8 checks for interrupts on every loop iteration.
   v0 += v1; v1 = rotl<u64>(v1, 13) ^ v0; v0 = rotl<u64>(v0, 32);
   v2 += v3; v3 = rotl<u64>(v3, 16) ^ v2;
   v0 += v3; v3 = rotl<u64>(v3, 21) ^ v0;

@@ -1,15 +1,15 @@
 /**
- * The wire's numbers, as `docs/protocol.md` draws them. `src/protocol` holds the same table for the
- * outside; a test compares the two.
+ * Wire protocol constants, as specified in `docs/internals/protocol.md`. `src/protocol` has the host's copy;
+ * a test compares the two.
  *
  *   request  0 size u32 | 4 id u32 | 8 opcode u8 | 9 level u8 | 10 namespace u16 | 12 flags u16
  *            14 key length u16 | 16 deadline u16 | 18 encoding u8 | 19 zero u8
  *            20 fields, 8 bytes each in flag order | key | value
- *   answer   0 size u32 | 4 id u32 | 8 status u8 | 9 flags u8 | 10 encoding u8 | 11 opcode u8
+ *   response 0 size u32 | 4 id u32 | 8 status u8 | 9 flags u8 | 10 encoding u8 | 11 opcode u8
  *            12 fields, 8 bytes each in flag order | body
  */
 export const REQUEST_HEADER_BYTES: u32 = 20;
-export const ANSWER_HEADER_BYTES: u32 = 12;
+export const RESPONSE_HEADER_BYTES: u32 = 12;
 export const FIELD_BYTES: u32 = 8;
 
 export const OP_HELLO: u32 = 0x01;
@@ -30,7 +30,7 @@ export const FLAG_INITIAL: u32 = 1 << 3;
 export const FLAG_CURSOR: u32 = 1 << 4;
 export const FLAG_LIMIT: u32 = 1 << 5;
 export const FLAG_EXPIRY: u32 = 1 << 6;
-/** Inside the node alone: where the log has a value. */
+/** Internal to a node: the location of a value in the data log. */
 export const FLAG_LOCATION: u32 = 1 << 7;
 export const FLAG_IF_ABSENT: u32 = 1 << 8;
 export const FLAG_IF_PRESENT: u32 = 1 << 9;
@@ -40,13 +40,13 @@ export const FLAG_WITH_META: u32 = 1 << 12;
 export const FLAG_TOMBSTONE: u32 = 1 << 13;
 export const FLAG_NO_VALUE: u32 = 1 << 14;
 export const FLAG_PEEK: u32 = 1 << 15;
-/** The flags that announce an eight-byte field. */
+/** The flags that each add an eight-byte field. */
 export const FIELD_FLAGS: u32 = 0xff;
 
-export const ANSWER_VERSION: u32 = 1 << 0;
-export const ANSWER_TTL: u32 = 1 << 1;
-export const ANSWER_CURSOR: u32 = 1 << 2;
-export const ANSWER_HAS_VALUE: u32 = 1 << 4;
+export const RESPONSE_VERSION: u32 = 1 << 0;
+export const RESPONSE_TTL: u32 = 1 << 1;
+export const RESPONSE_CURSOR: u32 = 1 << 2;
+export const RESPONSE_HAS_VALUE: u32 = 1 << 4;
 
 export const ENCODING_RAW: u32 = 0;
 export const ENCODING_UTF8: u32 = 1;
@@ -73,15 +73,15 @@ export const STATUS_INTERNAL: u32 = 27;
 export const STATUS_DISK_FULL: u32 = 28;
 export const STATUS_DISK_FAILED: u32 = 29;
 export const STATUS_UNAVAILABLE: u32 = 30;
-export const STATUS_UNDECIDED: u32 = 31;
-export const STATUS_AHEAD: u32 = 32;
+export const STATUS_OUTCOME_UNKNOWN: u32 = 31;
+export const STATUS_FUTURE_TIMESTAMP: u32 = 32;
 
-/** The close code for a frame whose requests cannot be told apart. */
+/** The close code for a frame that cannot be split into requests. */
 export const CLOSE_MALFORMED: u32 = 4400;
-/** Keys a scan returns when it names no limit, and at most. */
+/** The default and maximum number of keys per SCAN. */
 export const SCAN_LIMIT_DEFAULT: u32 = 100;
 export const SCAN_LIMIT_MAX: u32 = 10000;
-/** A message of answers is at most this long, unless one answer alone is longer. */
+/** The maximum size of a response message, unless a single response is larger. */
 export const MESSAGE_BYTES_MAX: u32 = 1 << 20;
-/** A request that finds no memory for this long is answered BUSY. */
+/** A request that finds no memory for this long gets BUSY. */
 export const BUSY_AFTER_MS: u32 = 1000;

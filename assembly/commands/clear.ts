@@ -1,21 +1,20 @@
 /**
- * Clear: whatever is not above the clear's version is dead from now on.
+ * CLEAR: invalidates every item at or below the clear's version.
  *
- * With a version it is the record of a clear, from the log, a peer or the arena next door, and is
- * merged: nothing happens if it is not above the last clear. Its answer tells the last version that
- * the clock of a thread allows. As long as that is below the record's, no thread can be about to
- * write above it what it read below it.
+ * With a version, the request replays a clear from the data log, a peer or another arena, and has
+ * no effect unless it is newer than the last clear. The response then carries the highest version
+ * that any lane's clock allows. While that is below the clear's version, no thread can be about to
+ * overwrite a cleared item with a version above the clear.
  */
 import { COUNTER_CLEAR_MISS, COUNTER_CLEAR_OK, count } from "../base/counters";
 import { H_CLEAR_VERSION } from "../base/layout";
-import { ANSWER_VERSION, FLAG_VERSION, STATUS_EXISTS, STATUS_OK } from "../base/wire";
+import { FLAG_VERSION, RESPONSE_VERSION, STATUS_EXISTS, STATUS_OK } from "../base/wire";
 import { clearUpTo, latestClock, versionOfClear } from "../memory/version";
 import { dropRecord, prepareClear, publishRecord, writeClear } from "../table/feed";
-import { answer, answerStatus } from "./answer";
 import { DEFERRED, DONE } from "./outcome";
 import { field, has } from "./request";
+import { respond, respondStatus } from "./response";
 
-/** Removes everything at once. */
 export function clear(): u32 {
   if (!prepareClear()) return DEFERRED;
   if (has(FLAG_VERSION)) return mergeClear(field(FLAG_VERSION));
@@ -26,7 +25,7 @@ export function clear(): u32 {
   }
   publishRecord();
   count(COUNTER_CLEAR_OK);
-  answerStatus(STATUS_OK);
+  respondStatus(STATUS_OK);
   return DONE;
 }
 
@@ -34,16 +33,16 @@ function mergeClear(version: u64): u32 {
   if (version <= atomic.load<u64>(H_CLEAR_VERSION)) {
     dropRecord();
     count(COUNTER_CLEAR_MISS);
-    return answerClock(STATUS_EXISTS);
+    return respondClock(STATUS_EXISTS);
   }
   writeClear(version);
   clearUpTo(version);
   publishRecord();
   count(COUNTER_CLEAR_OK);
-  return answerClock(STATUS_OK);
+  return respondClock(STATUS_OK);
 }
 
-function answerClock(status: u32): u32 {
-  store<u64>(answer(status, ANSWER_VERSION, 0, 0), latestClock());
+function respondClock(status: u32): u32 {
+  store<u64>(respond(status, RESPONSE_VERSION, 0, 0), latestClock());
   return DONE;
 }

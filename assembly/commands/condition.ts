@@ -1,4 +1,4 @@
-/** The conditions a write may carry, in one place for every verb. */
+/** Evaluates the preconditions of a write: IF_ABSENT, IF_PRESENT and an expected version. */
 import {
   FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_VERSION, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK,
   STATUS_VERSION_MISMATCH,
@@ -6,7 +6,7 @@ import {
 import { itemVersion } from "../memory/item";
 import { field, has } from "./request";
 
-/** Whether the request's conditions hold over `current`, the live item of its key or 0. */
+/** Returns STATUS_OK if the conditions hold for `current`, the key's live item or 0. */
 @inline
 export function checkConditions(current: u32): u32 {
   if (!has(FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_VERSION)) return STATUS_OK;

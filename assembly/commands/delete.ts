@@ -1,59 +1,62 @@
+/** DELETE: removes a key's entry or, with replication, replaces it with a tombstone. */
 import { COUNTER_DELETE_MISS, COUNTER_DELETE_OK, count } from "../base/counters";
 import {
   FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
-import { ITEM_TOMBSTONE, itemFlags, markGone } from "../memory/item";
-import { TOMBSTONE_MS } from "../memory/status";
+import { ITEM_TOMBSTONE, itemFlags, markUnlinked } from "../memory/item";
+import { TOMBSTONE_GRACE_MS } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { nowMs, raiseFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { removeEntry } from "../table/entry";
-import { dropRecord, isFeeding, isPeering, prepareRemoval, publishRecord } from "../table/feed";
-import { answerStatus, answerWrite } from "./answer";
-import { awaitValue } from "./await";
+import {
+  dropRecord, isFeedEnabled, isReplicating, prepareRemoval, publishRecord,
+} from "../table/feed";
 import { checkConditions } from "./condition";
 import { abortInserts } from "./insert";
 import { DEFERRED, DONE } from "./outcome";
+import { awaitValue } from "./pendingReads";
 import { has, keyAt, keyLength } from "./request";
+import { respondStatus, respondWrite } from "./response";
 import {
-  NO_MEMORY, WROTE, beginWrite, current, entryAt, entryWord, lookUp, nextVersion, present, write,
+  NO_MEMORY, WRITTEN, beginWrite, current, entryAt, entryWord, lookUp, nextVersion, present, write,
 } from "./write";
 
-/** Somebody else changed the key in between: look again. */
+/** Another thread changed the key concurrently: retry. */
 const CHANGED: u32 = 2;
 
 /**
- * Removes a key. The removal has a version of its own, which the floor remembers; where there are
- * peers, a tombstone does, so that what a peer tells of the key later is known to be older.
+ * Deletes a key. The delete has its own version, which is kept in the version floor or, with
+ * replication, in a tombstone, so that older writes arriving from peers lose.
  */
 export function remove(hash: u64): u32 {
-  if (isPeering()) return removeAmongPeers(hash);
+  if (isReplicating()) return removeWithTombstone(hash);
   while (true) {
     lookUp(hash, keyAt, keyLength);
     const old = current;
     if (old == 0) {
-      const told = isFeeding() ? tellOfAbsence(hash) : DONE;
-      if (told == DEFERRED) return DEFERRED;
-      if (told == CHANGED) continue;
+      const outcome = isFeedEnabled() ? publishAbsentDelete(hash) : DONE;
+      if (outcome == DEFERRED) return DEFERRED;
+      if (outcome == CHANGED) continue;
       count(COUNTER_DELETE_MISS);
-      answerStatus(STATUS_NOT_FOUND);
+      respondStatus(STATUS_NOT_FOUND);
       return DONE;
     }
     if (has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
     if (checkConditions(old) != STATUS_OK) {
       count(COUNTER_DELETE_MISS);
-      answerWrite(STATUS_VERSION_MISMATCH, old, true, has(FLAG_RETURN_OLD) ? old : 0);
+      respondWrite(STATUS_VERSION_MISMATCH, old, true, has(FLAG_RETURN_OLD) ? old : 0);
       return DONE;
     }
     const removed = removePresent(hash);
     if (removed == DEFERRED) return DEFERRED;
     if (removed == CHANGED) continue;
     count(COUNTER_DELETE_OK);
-    answerWrite(STATUS_OK, old, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
+    respondWrite(STATUS_OK, old, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
     return DONE;
   }
 }
 
-/** Removes the entry of the key looked up, and tells the feed. */
+/** Removes the entry found by `lookUp` and publishes the removal to the feed. */
 function removePresent(hash: u64): u32 {
   const old = present;
   const version = versionAfter(old);
@@ -62,13 +65,13 @@ function removePresent(hash: u64): u32 {
     dropRecord();
     return CHANGED;
   }
-  markGone(old);
+  markUnlinked(old);
   publishRecord();
   return DONE;
 }
 
-/** Puts a tombstone in the place of the key, also of one that is not there: a peer may have it. */
-function removeAmongPeers(hash: u64): u32 {
+/** Writes a tombstone, even for an absent key, since a peer may still have it. */
+function removeWithTombstone(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
@@ -77,31 +80,30 @@ function removeAmongPeers(hash: u64): u32 {
     const status = checkConditions(old);
     if (status != STATUS_OK) {
       count(COUNTER_DELETE_MISS);
-      if (old == 0) answerStatus(status);
-      else answerWrite(status, old, true, has(FLAG_RETURN_OLD) ? old : 0);
+      if (old == 0) respondStatus(status);
+      else respondWrite(status, old, true, has(FLAG_RETURN_OLD) ? old : 0);
       return DONE;
     }
-    const until = nowMs + TOMBSTONE_MS;
-    const wrote = write(
-      hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, nextVersion(hash), until,
+    const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
+    const result = write(
+      hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, nextVersion(hash), expiryMs,
     );
-    if (wrote == NO_MEMORY) return DEFERRED;
-    if (wrote != WROTE) continue;
+    if (result == NO_MEMORY) return DEFERRED;
+    if (result != WRITTEN) continue;
     count(old == 0 ? COUNTER_DELETE_MISS : COUNTER_DELETE_OK);
-    if (old == 0) answerStatus(STATUS_NOT_FOUND);
-    else answerWrite(STATUS_OK, old, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
+    if (old == 0) respondStatus(STATUS_NOT_FOUND);
+    else respondWrite(STATUS_OK, old, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
     return DONE;
   }
 }
 
 /**
- * Tells the feed that a key is gone which is not there. It may have been evicted, or a start may
- * have left a tombstone for a value without room: the log and others still have it, and would bring
- * back what somebody was told is gone. Without an entry the floor is raised first, so that whoever
- * inserts the key from now on comes after the removal. Whoever was faster is found by looking
- * again, and whoever is in the middle of it has to begin anew.
+ * Publishes the delete of an absent key. The key may have been evicted, or recovery may have left a
+ * tombstone for a value that did not fit. The data log still has the value and would resurrect it.
+ * Without an entry the floor is raised first, so that later inserts are ordered after the delete.
+ * Inserts in progress are aborted, and a second lookup detects completed ones.
  */
-function tellOfAbsence(hash: u64): u32 {
+function publishAbsentDelete(hash: u64): u32 {
   if (present != 0) {
     return (itemFlags(present) & ITEM_TOMBSTONE) != 0 ? removePresent(hash) : DONE;
   }

@@ -1,61 +1,62 @@
+/** GET, including the PEEK form that peers use for quorum reads and repair. */
 import { COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
 import {
-  ANSWER_CURSOR, ANSWER_VERSION, FIELD_BYTES, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION,
-  FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK,
+  FIELD_BYTES, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
+  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK,
 } from "../base/wire";
-import { isAlive, toldVersion } from "../memory/status";
+import { isAlive, replicatedVersion } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { clearVersion } from "../memory/version";
-import { forgottenVersion } from "../table/forgotten";
-import { entryItem, find, findSeen, foundEntry } from "../table/table";
+import { evictionWatermark } from "../table/evictionWatermark";
+import { entryItem, find, findAtHint, foundEntry } from "../table/table";
 import { onHit } from "../policy/policy";
-import { answer, answerMeta, answerStatus, answerValue } from "./answer";
 import { DONE } from "./outcome";
+import { queueRead } from "./pendingReads";
 import { has, keyAt, keyLength } from "./request";
-import { wantAnswer } from "./wants";
+import { respond, respondMeta, respondStatus, respondValue } from "./response";
 
 /**
- * Answers with the value of a key. Writes nothing but the item's rank, and with PEEK not even that,
- * unless a client reads through another node. Only what clients ask here is counted.
+ * Responds with a key's value. Writes only the policy state. A PEEK is not counted in the
+ * statistics, and counts as a policy hit only when made on behalf of a client.
  */
 export function get(hash: u64): u32 {
-  if (!findSeen(keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
+  if (!findAtHint(keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
   const item = entryItem(foundEntry);
   if (!isAlive(item)) return miss(hash, item);
   const isPeek = has(FLAG_PEEK);
-  // A value that has to be read is new to the policy, once it is in memory again.
+  // A value read from disk is new to the policy once it is promoted.
   if ((!isPeek || isForClient()) && !isStub(item)) onHit(hash, item);
   if (!isPeek) count(COUNTER_GET_OK);
-  if (has(FLAG_NO_VALUE)) answerMeta(STATUS_OK, item);
-  else if (isStub(item)) wantAnswer(item);
-  else answerValue(STATUS_OK, item, has(FLAG_WITH_META));
+  if (has(FLAG_NO_VALUE)) respondMeta(STATUS_OK, item);
+  else if (isStub(item)) queueRead(item);
+  else respondValue(STATUS_OK, item, has(FLAG_WITH_META));
   return DONE;
 }
 
-/** Whether a peek is one of the answers to a client's read that asks several owners. */
+/** Whether this PEEK is part of a client's quorum read. */
 function isForClient(): bool {
   return has(FLAG_VERSION) && !has(FLAG_NO_VALUE);
 }
 
-/** Answers that the key is not there; `item` is what is left of it, or 0. */
+/** Responds with NOT_FOUND. `item` is the key's dead item or tombstone, or 0. */
 function miss(hash: u64, item: u32): u32 {
   if (!has(FLAG_PEEK)) count(COUNTER_GET_MISS);
-  else if (has(FLAG_WITH_META)) return tellOfAbsence(hash, item);
-  answerStatus(STATUS_NOT_FOUND);
+  else if (has(FLAG_WITH_META)) return respondAbsent(hash, item);
+  respondStatus(STATUS_NOT_FOUND);
   return DONE;
 }
 
 /**
- * Tells a peer what is known of a key that is not there: the version up to which it is gone, if
- * that is still remembered, and up to which version such keys are forgotten here.
+ * Responds to a peer's lookup of an absent key with the version of its tombstone or dead item, if
+ * any, and the higher of its eviction watermark and the clear version.
  */
-function tellOfAbsence(hash: u64, item: u32): u32 {
-  const flags = item == 0 ? ANSWER_CURSOR : ANSWER_VERSION | ANSWER_CURSOR;
-  let at = answer(STATUS_NOT_FOUND, flags, 0, 0);
+function respondAbsent(hash: u64, item: u32): u32 {
+  const flags = item == 0 ? RESPONSE_CURSOR : RESPONSE_VERSION | RESPONSE_CURSOR;
+  let at = respond(STATUS_NOT_FOUND, flags, 0, 0);
   if (item != 0) {
-    store<u64>(at, toldVersion(item));
+    store<u64>(at, replicatedVersion(item));
     at += FIELD_BYTES;
   }
-  store<u64>(at, max<u64>(forgottenVersion(hash, keyAt, keyLength), clearVersion));
+  store<u64>(at, max<u64>(evictionWatermark(hash, keyAt, keyLength), clearVersion));
   return DONE;
 }

@@ -1,7 +1,7 @@
 /**
- * Merge: applies a record that carries its version, from the log, a peer or a backup. Idempotent
- * and free of order: the highest version of a key stays, and equal versions have a total order, so
- * that all who see the same records end with the same item, until it expires (`lapse.ts`).
+ * MERGE: applies a versioned record from the data log, a peer or a backup. It is idempotent and
+ * commutative (last writer wins): the highest version wins and ties have a total order, so all
+ * replicas that see the same records converge, until the item expires (`itemStatus.ts`).
  */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
 import { H_CLEAR_VERSION } from "../base/layout";
@@ -13,23 +13,27 @@ import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, expiryFrom, itemExpiryMs, itemFlags, itemKind,
   itemVersion, lifetimeFor,
 } from "../memory/item";
-import { compareValue, isBuriedEarly, isOver, valueLength as lengthOf } from "../memory/status";
+import {
+  compareValue, isExpiredForPeers, isPrematureTombstone, valueLength as lengthOf,
+} from "../memory/itemStatus";
 import { isStub, setLocation, stubLength } from "../memory/stub";
-import { noteMerged } from "../memory/version";
-import { answerStatus } from "./answer";
-import { awaitValue } from "./await";
+import { recordMerged } from "../memory/version";
 import { DEFERRED, DONE } from "./outcome";
+import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { mergePlace, writeStub } from "./tier";
-import { NO_MEMORY, WROTE, beginWrite, fits, lookUp, present, write, written } from "./write";
+import { respondStatus } from "./response";
+import { mergeLocation, writeStub } from "./tier";
+import {
+  NO_MEMORY, WRITTEN, beginWrite, checkFits, lookUp, present, write, written,
+} from "./write";
 
-/** Applies the request's record unless something newer is there. */
+/** Applies the request's record unless the stored item is at least as new. */
 export function merge(hash: u64): u32 {
-  if (has(FLAG_IF_PRESENT)) return mergePlace(hash);
-  const fit = fits(keyLength, valueLength);
+  if (has(FLAG_IF_PRESENT)) return mergeLocation(hash);
+  const fit = checkFits(keyLength, valueLength);
   if (fit != STATUS_OK) {
     count(COUNTER_MERGE_ERROR);
-    answerStatus(fit);
+    respondStatus(fit);
     return DONE;
   }
   const version = field(FLAG_VERSION);
@@ -37,64 +41,68 @@ export function merge(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
-    if (version <= atomic.load<u64>(H_CLEAR_VERSION)) return older();
+    if (version <= atomic.load<u64>(H_CLEAR_VERSION)) return respondSuperseded();
     if (present != 0 && isTieWithStub(version, tombstone, present)) {
-      // What lies on disk at the same place is the same.
-      return has(FLAG_LOCATION) ? older() : awaitValue(present);
+      // A record with a disk location is the one that the stub already points at.
+      return has(FLAG_LOCATION) ? respondSuperseded() : awaitValue(present);
     }
-    if (present != 0 && !isNewer(version, tombstone, present)) return older();
-    noteMerged(version);
-    const wrote = writeMerged(hash, version, tombstone);
-    if (wrote == NO_MEMORY) return DEFERRED;
-    if (wrote != WROTE) continue;
+    if (present != 0 && !isNewer(version, tombstone, present)) return respondSuperseded();
+    recordMerged(version);
+    const result = writeMerged(hash, version, tombstone);
+    if (result == NO_MEMORY) return DEFERRED;
+    if (result != WRITTEN) continue;
     count(COUNTER_MERGE_OK);
-    answerStatus(STATUS_OK);
+    respondStatus(STATUS_OK);
     return DONE;
   }
 }
 
 /**
- * Publishes the request's record. One that takes the place of another with the same version has no
- * location: the log has two of that version, and nothing could tell which one is meant.
+ * Publishes the request's record. If it replaces an item of the same version it gets no disk
+ * location, because the data log then has two indistinguishable records of that version.
  */
 function writeMerged(hash: u64, version: u64, tombstone: u32): u32 {
   if (has(FLAG_NO_VALUE)) return writeStub(hash, version);
   const unique = present == 0 || itemVersion(present) != version;
   const flags = tombstone | ITEM_MERGED | (unique ? ITEM_LOCATED : 0);
-  const wrote = write(
+  const result = write(
     hash, keyAt, keyLength, valueAt, valueLength, kind(), flags, version, expiryMs(),
   );
-  if (wrote == WROTE && has(FLAG_LOCATION) && itemFlags(written) & ITEM_LOCATED) {
+  if (result == WRITTEN && has(FLAG_LOCATION) && itemFlags(written) & ITEM_LOCATED) {
     setLocation(written, field(FLAG_LOCATION));
   }
-  return wrote;
+  return result;
 }
 
-/** Whether only the value could tell the order of the record and a stub of the same version. */
+/** Whether the record and a stub tie on everything but the value's bytes. */
 function isTieWithStub(version: u64, tombstone: u32, item: u32): bool {
-  if (tombstone != 0 || !isStub(item) || itemVersion(item) != version || isOver(item)) return false;
+  if (tombstone != 0 || !isStub(item) || itemVersion(item) != version || isExpiredForPeers(item)) {
+    return false;
+  }
   const expiry = expiryFrom(version, lifetimeFor(version, expiryMs()));
   return expiry == itemExpiryMs(item) && kind() == itemKind(item)
     && valueLength == stubLength(item);
 }
 
-function older(): u32 {
+function respondSuperseded(): u32 {
   count(COUNTER_MERGE_MISS);
-  answerStatus(STATUS_EXISTS);
+  respondStatus(STATUS_EXISTS);
   return DONE;
 }
 
-/** Whether the request's record comes after `item`. */
+/** Whether the request's record wins over `item`. */
 function isNewer(version: u64, tombstone: u32, item: u32): bool {
-  const there = itemVersion(item);
-  if (version != there) return version > there;
-  // A peer whose clock is behind may still have what is over here.
-  if (isOver(item)) return tombstone != 0 || expiryMs() == 0 || isBuriedEarly(item);
-  const buried = itemFlags(item) & ITEM_TOMBSTONE;
-  if (tombstone != buried) return tombstone != 0;
+  const storedVersion = itemVersion(item);
+  if (version != storedVersion) return version > storedVersion;
+  // A peer whose clock is behind may still send a value that has expired here.
+  if (isExpiredForPeers(item)) {
+    return tombstone != 0 || expiryMs() == 0 || isPrematureTombstone(item);
+  }
+  const storedTombstone = itemFlags(item) & ITEM_TOMBSTONE;
+  if (tombstone != storedTombstone) return tombstone != 0;
   const expiry = expiryFrom(version, lifetimeFor(version, expiryMs()));
-  const expiryThere = itemExpiryMs(item);
-  if (expiry != expiryThere) return expiry > expiryThere;
+  const storedExpiry = itemExpiryMs(item);
+  if (expiry != storedExpiry) return expiry > storedExpiry;
   if (kind() != itemKind(item)) return kind() > itemKind(item);
   const length = isStub(item) ? stubLength(item) : lengthOf(item);
   if (valueLength != length) return valueLength > length;

@@ -1,8 +1,8 @@
-/** How a verb ended. */
+/** The outcomes of running a command. */
 
-/** It ran and was answered. */
+/** The command ran and wrote its response. */
 export const DONE: u32 = 0;
-/** It found no memory, or no room in the feed, and changed nothing: run it again later. */
+/** No memory or no space in the feed. Nothing was changed; retry later. */
 export const DEFERRED: u32 = 1;
-/** It needs the value of a stub, said so (`wants.ts`) and changed nothing: run it again later. */
+/** Needs a stub's value and queued a read (`pendingReads.ts`). Nothing was changed; retry later. */
 export const ON_DISK: u32 = 2;

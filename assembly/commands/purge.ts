@@ -1,24 +1,25 @@
+/** Purge: the DELETE with PEEK by which cleanup drops a key that this node no longer owns. */
 import { FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK } from "../base/wire";
-import { itemVersion, markGone } from "../memory/item";
-import { toldVersion } from "../memory/status";
+import { itemVersion, markUnlinked } from "../memory/item";
+import { replicatedVersion } from "../memory/itemStatus";
 import { dropEntry } from "../table/entry";
 import { RECORD_PURGE, dropRecord, prepareRemoval, publishRecord } from "../table/feed";
-import { answerStatus } from "./answer";
 import { DEFERRED, DONE } from "./outcome";
 import { field, keyAt, keyLength } from "./request";
+import { respondStatus } from "./response";
 import { entryAt, entryWord, lookUp, present } from "./write";
 
 /**
- * Drops what there is of a key up to a version because it is somebody else's: without a tombstone,
- * for it is not deleted, and without being forgotten, for it may come to this node again. The log
- * is told, and peers are not.
+ * Drops the key if its version is at most the request's. Leaves no tombstone, since the key is not
+ * deleted, and does not raise the eviction watermark, since the key may return to this node. The
+ * removal is logged but not replicated.
  */
 export function purge(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     const item = present;
-    if (item == 0 || toldVersion(item) > field(FLAG_VERSION)) {
-      answerStatus(STATUS_NOT_FOUND);
+    if (item == 0 || replicatedVersion(item) > field(FLAG_VERSION)) {
+      respondStatus(STATUS_NOT_FOUND);
       return DONE;
     }
     const version = itemVersion(item);
@@ -27,9 +28,9 @@ export function purge(hash: u64): u32 {
       dropRecord();
       continue;
     }
-    markGone(item);
+    markUnlinked(item);
     publishRecord();
-    answerStatus(STATUS_OK);
+    respondStatus(STATUS_OK);
     return DONE;
   }
 }

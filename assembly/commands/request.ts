@@ -1,4 +1,4 @@
-/** The request in work, taken apart. `execute` has checked that its parts lie inside it. */
+/** Accessors for the current request. `execute` has already checked its framing. */
 import {
   FIELD_BYTES, FIELD_FLAGS, FLAG_EXPIRY, FLAG_TTL, REQUEST_HEADER_BYTES,
 } from "../base/wire";
@@ -13,7 +13,7 @@ const REQUEST_KEY_LENGTH: u32 = 14;
 const REQUEST_DEADLINE: u32 = 16;
 const REQUEST_ENCODING: u32 = 18;
 const REQUEST_ZERO: u32 = 19;
-/** The longest a TTL may be: what an item's lifetime can hold, about 34 years. */
+/** The longest TTL that an item's lifetime field can hold: about 34 years. */
 export const TTL_MS_MAX: u64 = 1000 * ((1 << 30) - 1);
 
 export let requestAt: u32 = 0;
@@ -59,24 +59,24 @@ export function keyLengthOf(at: u32): u32 {
   return u32(load<u16>(at, REQUEST_KEY_LENGTH));
 }
 
-/** Whether a request begins at `at` whose parts lie inside the `left` bytes there are. */
+/** Whether a complete, consistently sized request lies in the `remaining` bytes at `at`. */
 @inline
-export function isWellFramed(at: u32, left: u32): bool {
-  if (left < REQUEST_HEADER_BYTES) return false;
+export function isWellFramed(at: u32, remaining: u32): bool {
+  if (remaining < REQUEST_HEADER_BYTES) return false;
   const size = requestSize(at);
-  return (u32(size > left) | u32(keyAtOf(at) - at + keyLengthOf(at) > size)) == 0;
+  return (u32(size > remaining) | u32(keyAtOf(at) - at + keyLengthOf(at) > size)) == 0;
 }
 
 /**
- * The opcode of a request that has no level, no namespace and no flags but these; no opcode if it
- * has.
+ * The opcode of a request with no level, no namespace and only `allowed` flags. For any other
+ * request the result is not a valid opcode.
  */
 @inline
-export function plainOpcodeAt(at: u32, allowed: u32): u32 {
+export function simpleOpcodeAt(at: u32, allowed: u32): u32 {
   return load<u32>(at, REQUEST_OPCODE) | ((flagsAt(at) & ~allowed) << 8);
 }
 
-/** The kind of a request's value, and above it the byte that has to be 0. */
+/** The kind of the request's value, with the reserved zero byte above it. */
 @inline
 export function kindAt(at: u32): u32 {
   return u32(load<u16>(at, REQUEST_ENCODING));
@@ -92,7 +92,7 @@ export function deadlineAt(at: u32): u32 {
   return u32(load<u16>(at, REQUEST_DEADLINE));
 }
 
-/** Takes the request at `at` apart. */
+/** Parses the request at `at` and makes it the current request. */
 @inline
 export function readRequest(at: u32): void {
   requestAt = at;
@@ -143,27 +143,26 @@ export function has(flag: u32): bool {
   return (flags & flag) != 0;
 }
 
-/** The eight-byte field that `flag` announces; only when `has(flag)`. */
+/** The eight-byte field selected by `flag`. Valid only if `has(flag)`. */
 @inline
 export function field(flag: u32): u64 {
   return load<u64>(requestAt + REQUEST_HEADER_BYTES + fieldBytes(flags & (flag - 1)));
 }
 
-/** Whether a TTL is one an item can have. */
 @inline
-export function isTtl(ttlMs: u64): bool {
+export function isValidTtl(ttlMs: u64): bool {
   return ttlMs - 1 < TTL_MS_MAX;
 }
 
-/** Whether the request's TTL or expiry is one an item can have. */
+/** Whether the request's TTL or expiry, if any, is in range. */
 export function isExpiryValid(): bool {
   if (!has(FLAG_TTL | FLAG_EXPIRY)) return true;
-  if (has(FLAG_TTL)) return !has(FLAG_EXPIRY) && isTtl(field(FLAG_TTL));
+  if (has(FLAG_TTL)) return !has(FLAG_EXPIRY) && isValidTtl(field(FLAG_TTL));
   const expiryMs = field(FLAG_EXPIRY);
   return expiryMs != 0 && expiryMs <= nowMs + TTL_MS_MAX;
 }
 
-/** When the request wants its item to expire, Unix ms; 0 = never. */
+/** The requested expiry in Unix ms; 0 = never. */
 @inline
 export function expiryMs(): u64 {
   if (has(FLAG_TTL)) return nowMs + field(FLAG_TTL);

@@ -1,14 +1,14 @@
 /**
- * What the host asks of an item whose value lies on disk: merges with a location, and only if the
- * item of that key and version is there. None of them changes what readers are told of the key, so
- * none has a record.
+ * Disk tier operations, which the host sends as merges with a location. Each applies only if the
+ * item with that key and version is present. None changes the key's logical state, so none writes a
+ * feed record.
  *
- *   locate     IF_PRESENT NO_VALUE     the value of this version lies there
- *   promote    IF_PRESENT, a value     what was read there, to be back in memory
- *   drop       IF_PRESENT TOMBSTONE    nothing can be read there any more
+ *   locate     IF_PRESENT NO_VALUE     records where this version's value is on disk
+ *   promote    IF_PRESENT, a value     replaces the stub with the value read from disk
+ *   drop       IF_PRESENT TOMBSTONE    removes a stub whose record is no longer readable
  *
- * And without IF_PRESENT, with NO_VALUE and the length in the place of the value, what recovery
- * knows of a key whose value it leaves on disk.
+ * Recovery creates stubs with NO_VALUE and without IF_PRESENT, passing the value's length in place
+ * of the value.
  */
 import {
   COUNTER_MERGE_MISS, COUNTER_MERGE_OK, COUNTER_TIER_DROPPED, COUNTER_TIER_PROMOTED, count,
@@ -16,106 +16,105 @@ import {
 import {
   FLAG_LOCATION, FLAG_NO_VALUE, FLAG_TOMBSTONE, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK,
 } from "../base/wire";
-import { CURSOR_STUB, takeBack } from "../memory/allocator";
-import { discardDraft, draftItem } from "../memory/draft";
+import { CURSOR_STUB, undoAllocation } from "../memory/allocator";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKind, itemVersion,
   lifetimeFor,
 } from "../memory/item";
-import { draftStub, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
+import { buildItem, discardPending } from "../memory/pendingItem";
+import { buildStub, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
 import { removeEntry, replaceEntry } from "../table/entry";
 import { loadEntry } from "../table/table";
-import { onWritten, poolForNew, rankOfNew } from "../policy/policy";
-import { answerStatus } from "./answer";
+import { initialPolicyState, onWritten, poolForNew } from "../policy/policy";
 import { insertItem } from "./insert";
 import { DEFERRED, DONE } from "./outcome";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
+import { respondStatus } from "./response";
 import {
-  LOST, NO_MEMORY, WROTE, current, entryAt, entryWord, fits, lookUp, present,
+  CONFLICT, NO_MEMORY, WRITTEN, checkFits, current, entryAt, entryWord, lookUp, present,
 } from "./write";
 
 /** Runs a merge with a location and IF_PRESENT. */
-export function mergePlace(hash: u64): u32 {
+export function mergeLocation(hash: u64): u32 {
   if (has(FLAG_NO_VALUE)) return locate(hash);
   return has(FLAG_TOMBSTONE) ? drop(hash) : promote(hash);
 }
 
-function ended(ok: bool): u32 {
+function finish(ok: bool): u32 {
   count(ok ? COUNTER_MERGE_OK : COUNTER_MERGE_MISS);
-  answerStatus(ok ? STATUS_OK : STATUS_NOT_FOUND);
+  respondStatus(ok ? STATUS_OK : STATUS_NOT_FOUND);
   return DONE;
 }
 
-/** Whether the item of the key has the request's version, and room for a location. */
+/** Whether the item has the request's version and a location field. */
 @inline
-function isMeant(item: u32): bool {
+function matchesVersion(item: u32): bool {
   return item != 0 && itemVersion(item) == field(FLAG_VERSION)
     && (itemFlags(item) & (ITEM_LOCATED | ITEM_TOMBSTONE)) == ITEM_LOCATED;
 }
 
-/** Whether it is a stub that leads where the request says. */
+/** Whether the item is also a stub with the request's location. */
 @inline
-function isStubMeant(item: u32): bool {
-  return isMeant(item) && isStub(item) && itemLocation(item) == field(FLAG_LOCATION);
+function matchesStub(item: u32): bool {
+  return matchesVersion(item) && isStub(item) && itemLocation(item) == field(FLAG_LOCATION);
 }
 
-/** Notes where a value lies; a copy that a cleaner makes meanwhile is sought again. */
+/** Sets an item's location, retrying if a cleaner relocated the item meanwhile. */
 function locate(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
-    if (!isMeant(present)) return ended(false);
+    if (!matchesVersion(present)) return finish(false);
     setLocation(present, field(FLAG_LOCATION));
-    if (loadEntry(entryAt()) == entryWord()) return ended(true);
+    if (loadEntry(entryAt()) == entryWord()) return finish(true);
   }
 }
 
-/** Brings a value back; its item is new to the policy, as that of a key that was evicted. */
+/** Brings a value back into memory. The policy treats it as a new insert. */
 function promote(hash: u64): u32 {
-  if (fits(keyLength, valueLength) != STATUS_OK) return ended(false);
+  if (checkFits(keyLength, valueLength) != STATUS_OK) return finish(false);
   const pool = poolForNew(hash);
   while (true) {
     lookUp(hash, keyAt, keyLength);
     const stub = current;
-    if (!isStubMeant(stub) || stubLength(stub) != valueLength) return ended(false);
+    if (!matchesStub(stub) || stubLength(stub) != valueLength) return finish(false);
     const flags = ITEM_LOCATED | (itemFlags(stub) & ITEM_MERGED);
-    const item = draftItem(
+    const item = buildItem(
       pool, itemVersion(stub), itemExpiryMs(stub), flags, false, keyAt, keyLength, valueAt,
-      valueLength, itemKind(stub), rankOfNew(),
+      valueLength, itemKind(stub), initialPolicyState(),
     );
     if (item == 0) return DEFERRED;
     setLocation(item, field(FLAG_LOCATION));
     if (!replaceEntry(entryAt(), entryWord(), hash, item, false)) {
-      discardDraft(item, true);
+      discardPending(item, true);
       continue;
     }
     onWritten(hash, true);
     count(COUNTER_TIER_PROMOTED);
-    return ended(true);
+    return finish(true);
   }
 }
 
-/** Removes a stub that leads nowhere. */
 function drop(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
-    if (!isStubMeant(present)) return ended(false);
+    if (!matchesStub(present)) return finish(false);
     if (!removeEntry(entryAt(), entryWord(), hash, itemVersion(present))) continue;
     count(COUNTER_TIER_DROPPED);
-    return ended(true);
+    return finish(true);
   }
 }
 
-/** Publishes a stub for the key looked up; as `write`, and without a record. */
+/** Like `write`, but publishes a stub and writes no feed record. */
 export function writeStub(hash: u64, version: u64): u32 {
   const pending = present == 0;
   const lifetime = lifetimeFor(version, expiryMs());
-  const stub = draftStub(
+  const stub = buildStub(
     version, lifetime, ITEM_MERGED, pending, keyAt, keyLength, kind(), load<u32>(valueAt),
     field(FLAG_LOCATION),
   );
   if (stub == 0) return NO_MEMORY;
-  if (pending) return insertItem(hash, stub) ? WROTE : LOST;
-  if (replaceEntry(entryAt(), entryWord(), hash, stub, false)) return WROTE;
-  takeBack(CURSOR_STUB, stub);
-  return LOST;
+  if (pending) return insertItem(hash, stub) ? WRITTEN : CONFLICT;
+  if (replaceEntry(entryAt(), entryWord(), hash, stub, false)) return WRITTEN;
+  undoAllocation(CURSOR_STUB, stub);
+  return CONFLICT;
 }

@@ -1,36 +1,36 @@
+/** TOUCH: changes or removes a key's expiry. */
 import { COUNTER_TOUCH_MISS, COUNTER_TOUCH_OK, count } from "../base/counters";
 import { FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH } from "../base/wire";
 import { isStub } from "../memory/stub";
-import { answerStatus, answerWrite } from "./answer";
-import { awaitValue } from "./await";
 import { checkConditions } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
+import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength } from "./request";
+import { respondStatus, respondWrite } from "./response";
 import {
-  NO_MEMORY, WROTE, beginWrite, current, lookUp, nextVersion, rewrite, written,
+  NO_MEMORY, WRITTEN, beginWrite, current, lookUp, nextVersion, rewrite, written,
 } from "./write";
 
-/** Gives a key another expiry, or none. */
 export function touch(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (current == 0) {
       count(COUNTER_TOUCH_MISS);
-      answerStatus(STATUS_NOT_FOUND);
+      respondStatus(STATUS_NOT_FOUND);
       return DONE;
     }
     if (checkConditions(current) != STATUS_OK) {
       count(COUNTER_TOUCH_MISS);
-      answerWrite(STATUS_VERSION_MISMATCH, current, true, 0);
+      respondWrite(STATUS_VERSION_MISMATCH, current, true, 0);
       return DONE;
     }
     if (isStub(current)) return awaitValue(current);
-    const wrote = rewrite(hash, nextVersion(hash), expiryMs());
-    if (wrote == NO_MEMORY) return DEFERRED;
-    if (wrote != WROTE) continue;
+    const result = rewrite(hash, nextVersion(hash), expiryMs());
+    if (result == NO_MEMORY) return DEFERRED;
+    if (result != WRITTEN) continue;
     count(COUNTER_TOUCH_OK);
-    answerWrite(STATUS_OK, written, has(FLAG_WITH_META), 0);
+    respondWrite(STATUS_OK, written, has(FLAG_WITH_META), 0);
     return DONE;
   }
 }

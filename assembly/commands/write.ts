@@ -1,44 +1,45 @@
 /**
- * The one way a value enters the table: build the item, write its record, publish it over the entry
- * there is or into a free one, publish the record.
+ * The write path shared by all commands: build the item, prepare its feed record, install it over
+ * the existing entry or in a free one, then publish the record.
  */
 import { itemsMax, valueBytesMax } from "../base/layout";
 import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
-import {
-  FITS, KEY_TOO_LONG, discardDraft, draftCopy, draftItem, fitsArena, releaseDraftPages,
-} from "../memory/draft";
 import { ITEM_TOMBSTONE } from "../memory/item";
-import { isAlive } from "../memory/status";
+import { isAlive } from "../memory/itemStatus";
+import {
+  FITS, KEY_TOO_LONG, buildCopy, buildItem, discardPending, fitsArena, releasePendingPages,
+} from "../memory/pendingItem";
 import { isStub } from "../memory/stub";
 import { readFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { replaceEntry } from "../table/entry";
 import { dropRecord, fitsFeed, prepareItem, publishRecord } from "../table/feed";
 import {
-  entryItem, findForWrite, findSeen, foundAt, foundEntry, seemsAbsent,
+  entryItem, findAtHint, findForWrite, foundAt, foundEntry, wasAbsent,
 } from "../table/table";
-import { onAdded, onWritten, poolAfter, poolForNew, rankAfter, rankOfNew } from "../policy/policy";
-import { makeRoom } from "../eviction/room";
+import {
+  initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolForNew,
+} from "../policy/policy";
+import { enforceItemLimit } from "../eviction/itemLimit";
 import { insertItem } from "./insert";
 
-export const WROTE: u32 = 0;
-/** Somebody else changed the key in between: look again. */
-export const LOST: u32 = 1;
-/** No memory, or no room in the feed; nothing was changed. */
+export const WRITTEN: u32 = 0;
+/** Another thread changed the key concurrently: retry. */
+export const CONFLICT: u32 = 1;
+/** No memory or no space in the feed; nothing was changed. */
 export const NO_MEMORY: u32 = 2;
 
-/** The entry of the key in work, as `lookUp` found it. */
+/** The entry of the current key, as found by `lookUp`. */
 let at: u32 = 0;
 let entry: u64 = 0;
-/** The item there, alive or not; 0 when there is no entry. */
+/** The key's item, alive or not; 0 if there is no entry. */
 export let present: u32 = 0;
-/** The item there if readers find it, else 0. */
+/** The key's item if it is visible to reads, else 0. */
 export let current: u32 = 0;
 /** The item the last `write` or `rewrite` published. */
 export let written: u32 = 0;
-/** The pool chosen for a key without an entry; the ghost is asked once. */
+/** The pool chosen for a new key. Cached across retries, since a ghost lookup is destructive. */
 let chosenPool: i32 = -1;
 
-/** Forgets the key of the last operation. */
 @inline
 export function beginWrite(): void {
   chosenPool = -1;
@@ -48,7 +49,7 @@ export function beginWrite(): void {
 export function lookUp(hash: u64, keyAt: u32, keyLength: u32): void {
   present = 0;
   current = 0;
-  if (!findSeen(keyAt, keyLength) && !findForWrite(hash, keyAt, keyLength)) return;
+  if (!findAtHint(keyAt, keyLength) && !findForWrite(hash, keyAt, keyLength)) return;
   at = foundAt;
   entry = foundEntry;
   present = entryItem(entry);
@@ -57,13 +58,13 @@ export function lookUp(hash: u64, keyAt: u32, keyLength: u32): void {
 }
 
 /**
- * As `lookUp`, for a write that does not ask what there is: of a key that was seen to have no entry
- * when its group was touched nothing is read again. If one has come since, the insert loses against
- * it. Where a new key makes another one leave, it is looked up all the same.
+ * Like `lookUp`, for a blind write: skips the lookup if prefetching found the key absent. If the
+ * key was added since, the insert loses the conflict. With an item limit the lookup always runs,
+ * because an insert evicts another item.
  */
 @inline
-export function lookUpBlindly(hash: u64, keyAt: u32, keyLength: u32): void {
-  if (itemsMax != 0 || !seemsAbsent()) {
+export function lookUpForBlindWrite(hash: u64, keyAt: u32, keyLength: u32): void {
+  if (itemsMax != 0 || !wasAbsent()) {
     lookUp(hash, keyAt, keyLength);
     return;
   }
@@ -71,102 +72,102 @@ export function lookUpBlindly(hash: u64, keyAt: u32, keyLength: u32): void {
   current = 0;
 }
 
-/** Whether this arena and its feed can hold the item at all, as a status. */
-export function fits(keyLength: u32, length: u32): u32 {
+/** Returns STATUS_OK if such an item can ever fit the arena and its feed. */
+export function checkFits(keyLength: u32, length: u32): u32 {
   if (length > valueBytesMax) return STATUS_TOO_LARGE;
   const fit = fitsArena(keyLength, length);
   if (fit == KEY_TOO_LONG) return STATUS_TOO_LARGE;
   return fit == FITS && fitsFeed(keyLength, length) ? STATUS_OK : STATUS_NO_SPACE;
 }
 
-/** The version the next write of the key looked up takes. */
+/** The version for the next write of the current key. */
 @inline
 export function nextVersion(hash: u64): u64 {
   return present != 0 ? versionAfter(present) : versionOfInsert(hash);
 }
 
 @inline
-function poolFor(hash: u64, rank: u32): u32 {
-  if (present != 0 && !isStub(present)) return poolAfter(present, rank);
+function poolFor(hash: u64, policyState: u32): u32 {
+  if (present != 0 && !isStub(present)) return poolAfter(present, policyState);
   if (chosenPool < 0) chosenPool = i32(poolForNew(hash));
   return u32(chosenPool);
 }
 
-/** Publishes a value for the key looked up. */
+/** Publishes a value for the key passed to `lookUp`. */
 export function write(
   hash: u64, keyAt: u32, keyLength: u32, valueAt: u32, length: u32, kind: u32, flags: u32,
   version: u64, expiryMs: u64,
 ): u32 {
   const pending = present == 0;
-  const isUse = current != 0 && !isStub(current) && (flags & ITEM_TOMBSTONE) == 0;
-  const rank = isUse ? rankAfter(current) : rankOfNew();
-  if (pending && itemsMax != 0) makeRoom();
-  const item = draftItem(
-    poolFor(hash, rank), version, expiryMs, flags, pending, keyAt, keyLength, valueAt, length, kind,
-    rank,
+  const isHit = current != 0 && !isStub(current) && (flags & ITEM_TOMBSTONE) == 0;
+  const policyState = isHit ? policyStateAfter(current) : initialPolicyState();
+  if (pending && itemsMax != 0) enforceItemLimit();
+  const item = buildItem(
+    poolFor(hash, policyState), version, expiryMs, flags, pending, keyAt, keyLength, valueAt,
+    length, kind, policyState,
   );
   if (item == 0) return NO_MEMORY;
   const outcome = publish(hash, item, pending ? 0 : at, entry);
-  if (outcome != WROTE) return outcome;
+  if (outcome != WRITTEN) return outcome;
   if (pending && itemsMax != 0) onAdded();
   written = item;
   onWritten(hash, current == 0);
-  return WROTE;
+  return WRITTEN;
 }
 
-/** Publishes the draft and its record: over the `entry` at `at`, or in a free one if that is 0. */
+/** Publishes a pending item and its record: replaces `entry` at `at`, or inserts if `at` is 0. */
 @inline
 export function publish(hash: u64, item: u32, at: u32, entry: u64): u32 {
   if (!prepare(item)) return NO_MEMORY;
   if (at == 0) {
     if (!insertItem(hash, item)) {
-      releaseDraftPages(item);
+      releasePendingPages(item);
       dropRecord();
-      return LOST;
+      return CONFLICT;
     }
   } else if (!replaceEntry(at, entry, hash, item, false)) {
-    withdraw(item);
-    return LOST;
+    abortWrite(item);
+    return CONFLICT;
   }
   publishRecord();
-  return WROTE;
+  return WRITTEN;
 }
 
-/** Writes the record of the draft; when the feed has no room, takes the draft back. */
+/** Prepares the pending item's feed record. Discards the item if the feed is full. */
 @inline
 export function prepare(item: u32): bool {
   if (prepareItem(item)) return true;
-  discardDraft(item, true);
+  discardPending(item, true);
   return false;
 }
 
-/** Takes back a draft that nobody has seen, and its record. */
-export function withdraw(item: u32): void {
-  discardDraft(item, true);
+/** Discards an unpublished item and its feed record. */
+export function abortWrite(item: u32): void {
+  discardPending(item, true);
   dropRecord();
 }
 
-/** Publishes the value there is under another expiry; the key looked up is alive. */
+/** Republishes the current value with a new expiry. The key must be alive. */
 export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
-  const rank = rankAfter(current);
-  const item = draftCopy(current, poolFor(hash, rank), version, expiryMs, rank);
+  const policyState = policyStateAfter(current);
+  const item = buildCopy(current, poolFor(hash, policyState), version, expiryMs, policyState);
   if (item == 0) return NO_MEMORY;
   if (!prepareItem(item)) {
-    discardDraft(item, false);
+    discardPending(item, false);
     return NO_MEMORY;
   }
   if (!replaceEntry(at, entry, hash, item, true)) {
-    discardDraft(item, false);
+    discardPending(item, false);
     dropRecord();
-    return LOST;
+    return CONFLICT;
   }
   publishRecord();
   written = item;
   onWritten(hash, false);
-  return WROTE;
+  return WRITTEN;
 }
 
-/** Where the key looked up stands, for a removal. */
+/** The offset of the entry found by `lookUp`. */
 @inline
 export function entryAt(): u32 {
   return at;

@@ -1,350 +1,359 @@
 /**
- * The cleaner: makes free segments out of full ones. It takes one segment at a time, walks its
- * items in the order they were written, and for each that the table still points at either copies
- * it elsewhere and swings the entry over, or removes the entry. Then the segment retires.
+ * The segment cleaner, as in log-structured file systems and RAMCloud. It claims one segment at a
+ * time and walks its items in write order. Each item still in the table is either relocated or
+ * evicted. Then the segment is retired. `victimSelection.ts` chooses the segments.
  *
- * Every thread that writes cleans, in steps in proportion to what it allocates, so that no single
- * request pays for a whole segment. What was overwritten or deleted says so itself and is passed
- * over; for the rest the walk is the same batch-wise dance as `execute`: hash all,
- * touch all lines, then decide. It can be left and taken up again, by another lane too: an item
- * that was moved is not pointed at any more.
+ * Every writing thread cleans incrementally, in proportion to its allocations, so no single request
+ * pays for a whole segment. Overwritten and deleted items are flagged and skipped. The rest are
+ * processed in batches like requests: hash, prefetch, then decide. Cleaning can be interrupted and
+ * restarted, even by another lane, because relocated items are no longer referenced.
  *
- * `victims.ts` says which segment is next.
+ * Popular items tend to cluster, so a policy may keep nearly everything in several consecutive
+ * segments. Steps then grow, to get past them before the free segments run out. If they do run out
+ * and a write is waiting, the segment after an almost fully kept one may keep at most half of its
+ * bytes, which bounds the cost of an eviction.
  *
- * A policy may keep everything it meets, segment after segment: what is popular tends to lie
- * together. Then steps grow, so as to be through before the free segments are used up. Only when
- * they are, and a write waits, the segment after one of which almost all stayed may keep no more
- * than half, so that one eviction is bounded.
- *
- *   work in progress (lane)   0 segment header u32, 0 = none | 4 next item u32 | 8 mode u32
- *                             12 bytes it has kept u32
+ *   cleaner state (per lane)   0 segment header u32, 0 = none | 4 next item u32 | 8 mode u32
+ *                              12 bytes kept u32
  */
 import {
   COUNTER_COMPACTED, COUNTER_EVICTED_FORCED, COUNTER_EVICTED_POLICY, COUNTER_ITEMS_REMOVED,
   COUNTER_TIER_DROPPED, count,
 } from "../base/counters";
 import {
-  L_BATCH, L_CLEANING, L_COUNTERS, PAGES_PER_SEGMENT, itemsMax, lane, laneAt, laneBlock,
+  L_CLEANING, L_COUNTERS, L_SCRATCH, PAGES_PER_SEGMENT, itemsMax, lane, laneAt, laneBlock,
   segmentBytes, segments,
 } from "../base/layout";
-import { ordersByRank } from "../base/policyKind";
+import { usesSampling } from "../base/policyKind";
 import {
-  CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_MAIN, freeLeast, sealLane,
-  survivorReserve, takeAllocated,
+  CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_MAIN, minFreeSegments,
+  sealLane, survivorReserve, takeAllocated,
 } from "../memory/allocator";
-import { pagesWanted } from "../memory/draft";
 import { pin } from "../memory/epoch";
 import {
-  STATE_DEAD, STATE_PENDING, isGone, itemBytes, itemRank, itemState, itemVersion, settle,
+  STATE_DEAD, STATE_PENDING, decideItem, isUnlinked, itemBytes, itemPolicyState, itemState,
+  itemVersion,
 } from "../memory/item";
+import { isCleared, isExpired, isExpiryTombstone } from "../memory/itemStatus";
 import { closeIdlePageSegments, freePages } from "../memory/pages";
+import { pagesNeeded } from "../memory/pendingItem";
 import {
   POOL_SMALL, POOL_STUB, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint, retireSegment, segmentBase,
   segmentDead, segmentUsed, segmentWord, swapWord, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";
-import { isCleared, isExpired, isLapsed } from "../memory/status";
-import { countHeld } from "../memory/stub";
-import { removeEnded, removeEntry } from "../table/entry";
-import { moveItem } from "../table/move";
+import { countResident } from "../memory/stub";
+import { removeDead, removeEntry } from "../table/entry";
+import { relocateItem } from "../table/relocate";
 import {
-  findItem, findItemSeen, foundAt, foundEntry, isTentative, settledEntry,
+  findItem, findItemWithHint, foundAt, foundEntry, isTentative, resolveTentative,
 } from "../table/table";
-import { ghostTell, shapeGhost } from "../policy/ghost";
+import { flushGhost, resizeGhost } from "../policy/ghost";
 import {
-  isHaunted, keeps, keepsPlace, onEvicted, onTaken, poolAfter, rankKept,
+  keepsQueuePosition, onEvicted, onSegmentClaimed, policyStateIfKept, poolAfter, shouldKeep,
+  usesGhost,
 } from "../policy/policy";
-import { evictByRank } from "./admission";
+import { evictBySampling } from "./admission";
 import {
-  BATCH_ENTRY, BATCH_HASH, BATCH_SLOT_BYTES, CLEAN_BATCH, touchBatch, writeSlot,
-} from "./batch";
-import { letGo } from "./evict";
-import { sweepInPassing } from "./sweep";
-import { countTombstones, isSpared } from "./tombstone";
+  CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES, CLEANER_SLOT_ENTRY, CLEANER_SLOT_HASH,
+  prefetchCleanerBatch, writeSlot,
+} from "./cleanerBatch";
+import { evictOrStub } from "./evict";
+import { sweepIncrementally } from "./sweep";
+import { isProtected, refreshTombstoneProtection } from "./tombstoneProtection";
 import {
-  MODE_COMPACT, MODE_POLICY, deadAbound, deadIsNext, deadWanted, nextVictim, noteEvicted,
-  victimMode,
-} from "./victims";
+  MODE_COMPACT, MODE_POLICY, deadBytesNeeded, hasManyDeadSegments, isNextVictimDead, nextVictim,
+  recordEvicted, victimMode,
+} from "./victimSelection";
 
-const WORK_NEXT: u32 = 4;
-const WORK_MODE: u32 = 8;
-const WORK_KEPT: u32 = 12;
+const CLEANER_NEXT: u32 = 4;
+const CLEANER_MODE: u32 = 8;
+const CLEANER_KEPT: u32 = 12;
 
-/** Bytes a step walks at the least, and at the most when hardly anything is left in them. */
+/** The minimum bytes per step, and the maximum per batch (reached when most items are dead). */
 const STEP_BYTES_MIN: u32 = 4096;
 const STEP_BYTES_MAX: u32 = 65536;
-/** What a step counts for even if it walked nothing. */
-const STEP_BYTES_LEAST: u32 = 1024;
-/** Where almost all stays, a step is longer by so many times what was allocated, up to a bound. */
-const HURRY_PER_ALLOCATED: u32 = 64;
-const HURRY_BYTES_MAX: u32 = 1 << 20;
-/** Compaction walks so many times as much, for so little of what it walks over is dead. */
+/** The minimum charged for a batch, even if it walked nothing. */
+const BATCH_COST_MIN: u32 = 1024;
+/** While almost all items are kept, a step grows by this multiple of the bytes allocated. */
+const BOOST_PER_ALLOCATED: u32 = 64;
+const BOOST_BYTES_MAX: u32 = 1 << 20;
+/** Compaction walks this many times more bytes, because it frees only a fraction of them. */
 const COMPACTED_PER_FREED: u32 = 4;
-/** Where the number of items is bounded, the policy may keep so many between two that leave. */
+/** With an item limit, the most items the policy may keep between two evictions. */
 const KEPT_IN_ROW_MAX: u32 = 128;
-/** Where the number of items is bounded, a step walks one in so many of them. */
+/** With an item limit, a batch walks at most 1/n of that limit. */
 const ITEMS_PER_STEP: u32 = 512;
 
-/** Of so many segments one is kept free where those in which nothing is alive abound. */
+/** While fully dead segments are plentiful, 1/n of all segments is kept free. */
 const DEAD_FREE_SHARE: u32 = 16;
 
 /** Whether the last segment cleaned by the policy kept almost everything. */
 let keptAlmostAll: bool = false;
-/** Whether a write waits for the step in work. */
-let isAwaited: bool = false;
-/** Items kept since the last that left. */
+/** Whether a write is waiting for the current step. */
+let isWriteWaiting: bool = false;
+/** Items kept since the last eviction. */
 let keptInRow: u32 = 0;
 
 @inline
-function work(): u32 {
+function cleanerState(): u32 {
   return laneAt + L_CLEANING;
 }
 
 /**
- * Free segments the lanes aim to have. More where segments abound in which nothing is alive: they
- * cost nothing, and last longer when a thread that holds memory is stopped by the operating system.
+ * The target number of free segments. It is higher while fully dead segments are plentiful: freeing
+ * them costs nothing, and the reserve lasts longer if a pinned thread is descheduled.
  */
 @inline
-function freeAim(): u32 {
-  return freeLeast() + (deadAbound ? segments / DEAD_FREE_SHARE : 0);
+function targetFreeSegments(): u32 {
+  return minFreeSegments() + (hasManyDeadSegments ? segments / DEAD_FREE_SHARE : 0);
 }
 
-/** After each group: cleans in proportion to what was allocated, if segments are short. */
-export function tend(): void {
+/** Runs after each batch. If free segments are low, cleans in proportion to the allocations. */
+export function cleanIncrementally(): void {
   const allocated = takeAllocated();
   const free = freeHint();
-  const aim = freeAim();
-  if (allocated == 0 || (free >= aim && (itemsMax != 0 || load<u32>(work()) == 0))) return;
-  const least = freeLeast();
-  const short = free < least ? least - free : 0;
-  sweepInPassing(allocated);
-  if (ordersByRank() && short > 0 && !evictWanted(allocated * (1 + short))) return;
-  const hurry = min<u32>(allocated, HURRY_BYTES_MAX / HURRY_PER_ALLOCATED) * HURRY_PER_ALLOCATED;
-  clean(allocated * (2 + 2 * short) + (keptAlmostAll ? hurry : 0) + STEP_BYTES_MIN, false);
+  const target = targetFreeSegments();
+  if (allocated == 0 || (free >= target && (itemsMax != 0 || load<u32>(cleanerState()) == 0))) {
+    return;
+  }
+  const minFree = minFreeSegments();
+  const deficit = free < minFree ? minFree - free : 0;
+  sweepIncrementally(allocated);
+  if (usesSampling() && deficit > 0 && !evictForCompaction(allocated * (1 + deficit))) return;
+  const boost = min<u32>(allocated, BOOST_BYTES_MAX / BOOST_PER_ALLOCATED) * BOOST_PER_ALLOCATED;
+  clean(allocated * (2 + 2 * deficit) + (keptAlmostAll ? boost : 0) + STEP_BYTES_MIN, false);
 }
 
 /**
- * Evicts about so many bytes by rank as long as cleaners lack dead ones; whether they have enough
- * now.
+ * Evicts about `bytes` by sampling while there are too few dead bytes for compaction. Returns
+ * whether there are now enough.
  */
-function evictWanted(bytes: u32): bool {
-  countTombstones();
-  while (bytes > 0 && deadWanted > 0) {
-    const evicted = evictByRank();
+function evictForCompaction(bytes: u32): bool {
+  refreshTombstoneProtection();
+  while (bytes > 0 && deadBytesNeeded > 0) {
+    const evicted = evictBySampling();
     if (evicted == 0) break;
-    noteEvicted(evicted);
+    recordEvicted(evicted);
     bytes -= min<u32>(bytes, evicted);
   }
-  return deadWanted == 0;
+  return deadBytesNeeded == 0;
 }
 
 /**
- * Cleans until the memory that a deferred write asked for is there; false when there is nothing
- * left to clean, or what was cleaned is still held by other threads.
+ * Cleans until a deferred write can be allocated. Returns false if there is nothing left to clean,
+ * or if other threads still pin the cleaned segments.
  */
-export function restock(): bool {
+export function cleanOnDemand(): bool {
   for (let n: u32 = 0; n < segments * 2; n++) {
-    if (hasWanted()) return true;
+    if (canAllocateDeferred()) return true;
     if (!clean(STEP_BYTES_MIN, true)) {
-      if (!ordersByRank() || deadWanted == 0) return false;
-      evictWanted(segmentBytes);
+      if (!usesSampling() || deadBytesNeeded == 0) return false;
+      evictForCompaction(segmentBytes);
     }
     pin();
   }
   return false;
 }
 
-/** Whether the write that was deferred would find its memory now. */
-function hasWanted(): bool {
+/** Whether the deferred write would now find enough memory. */
+function canAllocateDeferred(): bool {
   const spare = i64(freeHint()) - i64(survivorReserve()) - 1;
-  if (pagesWanted == 0) return spare >= 0;
+  if (pagesNeeded == 0) return spare >= 0;
   const pages = max<i64>(spare, 0) * PAGES_PER_SEGMENT + freePages();
-  return pages >= i64(pagesWanted);
+  return pages >= i64(pagesNeeded);
 }
 
-/** Whether the lanes need another free segment, or one more costs nothing. */
-function isWanting(): bool {
-  if (freeHint() < freeLeast()) closeIdlePageSegments();
+/** Whether another free segment is needed, or can be had at no cost. */
+function needsFreeSegment(): bool {
+  if (freeHint() < minFreeSegments()) closeIdlePageSegments();
   const free = freeHint();
-  return free < freeLeast() || (free < freeAim() && deadIsNext());
+  return free < minFreeSegments() || (free < targetFreeSegments() && isNextVictimDead());
 }
 
 /**
- * Walks about `budget` bytes of segments, taking a new one only while another is wanted, or
- * `always`; false when there was none to take.
+ * Walks about `budget` bytes. Claims a new segment only if one is needed or `always` is set.
+ * Returns false if there was none to claim.
  */
 function clean(budget: u32, always: bool): bool {
   let walked: u32 = 0;
-  isAwaited = always;
+  isWriteWaiting = always;
   while (walked < budget) {
-    if (load<u32>(work()) == 0) {
+    if (load<u32>(cleanerState()) == 0) {
       if (always) closeIdlePageSegments();
-      else if (!isWanting()) return true;
-      // Or this very thread would hold what it has retired, and have nowhere to move items to.
+      else if (!needsFreeSegment()) return true;
+      // Re-pin, or this thread would block reuse of the segments it has just retired.
       pin();
-      if (!takeSegment(false)) return false;
+      if (!claimVictim(false)) return false;
     }
-    const compacts = load<u32>(work(), WORK_MODE) == MODE_COMPACT;
-    const bytes = cleanBatch(CLEAN_BATCH);
+    const compacts = load<u32>(cleanerState(), CLEANER_MODE) == MODE_COMPACT;
+    const bytes = cleanBatch(CLEANER_BATCH_SIZE);
     walked += compacts ? bytes / COMPACTED_PER_FREED : bytes;
   }
   return true;
 }
 
 /**
- * Walks on until an item has left, taking segments in the policy's order however many are free;
- * false when there was none to take.
+ * Cleans in policy order until an item is removed, regardless of free memory. Returns false if
+ * there was no segment to claim.
  */
 export function evictNext(): bool {
   const removed = load<u64>(laneAt + (COUNTER_ITEMS_REMOVED << 3), L_COUNTERS);
-  const most = max<u32>(1, min<u32>(CLEAN_BATCH / 4, itemsMax / ITEMS_PER_STEP));
+  const limit = max<u32>(1, min<u32>(CLEANER_BATCH_SIZE / 4, itemsMax / ITEMS_PER_STEP));
   while (load<u64>(laneAt + (COUNTER_ITEMS_REMOVED << 3), L_COUNTERS) == removed) {
-    if (load<u32>(work()) == 0 && !takeSegment(true)) return false;
-    cleanBatch(most);
+    if (load<u32>(cleanerState()) == 0 && !claimVictim(true)) return false;
+    cleanBatch(limit);
   }
   return true;
 }
 
-/** Claims the next segment for this lane, to evict from it if need be; false: there is none. */
-function takeSegment(evicting: bool): bool {
+/** Claims the next victim segment for this lane. Returns false if there is none. */
+function claimVictim(evicting: bool): bool {
   for (let tries: u32 = 0; tries < segments; tries++) {
     let header = nextVictim(evicting);
-    if (header == 0 && !ordersByRank()) {
-      // Large values can fill the memory from a few items that all lie in segments being filled.
+    if (header == 0 && !usesSampling()) {
+      // A few paged items, all in active segments, can fill the whole arena.
       sealLane(lane);
       header = nextVictim(evicting);
     }
     if (header == 0) return false;
     const word = segmentWord(header);
-    const mine = wordOf(SEGMENT_CLEANING, lane, wordPool(word), wordStamp(word));
-    if (wordState(word) != SEGMENT_SEALED || !swapWord(header, word, mine)) continue;
-    store<u32>(work(), victimMode, WORK_MODE);
+    const claimed = wordOf(SEGMENT_CLEANING, lane, wordPool(word), wordStamp(word));
+    if (wordState(word) != SEGMENT_SEALED || !swapWord(header, word, claimed)) continue;
+    store<u32>(cleanerState(), victimMode, CLEANER_MODE);
     const used = segmentUsed(header);
-    // Where everything is dead there is nothing to look for: the end is next.
+    // A fully dead segment needs no walk.
     const from = segmentDead(header) >= used ? used : 0;
-    store<u32>(work(), segmentBase(header) + from, WORK_NEXT);
-    store<u32>(work(), 0, WORK_KEPT);
-    store<u32>(work(), header);
-    if (victimMode == MODE_POLICY && wordPool(word) != POOL_STUB) onTaken(wordStamp(word));
-    shapeGhost(u32(countHeld()));
-    countTombstones();
+    store<u32>(cleanerState(), segmentBase(header) + from, CLEANER_NEXT);
+    store<u32>(cleanerState(), 0, CLEANER_KEPT);
+    store<u32>(cleanerState(), header);
+    if (victimMode == MODE_POLICY && wordPool(word) != POOL_STUB) onSegmentClaimed(wordStamp(word));
+    resizeGhost(u32(countResident()));
+    refreshTombstoneProtection();
     return true;
   }
   return false;
 }
 
-/** Cleans the next `most` items of the segment in work; returns the bytes they took. */
-function cleanBatch(most: u32): u32 {
-  const header = load<u32>(work());
+/** Cleans up to `limit` items of the current segment; returns the bytes walked. */
+function cleanBatch(limit: u32): u32 {
+  const header = load<u32>(cleanerState());
   const end = segmentBase(header) + segmentUsed(header);
-  const from = load<u32>(work(), WORK_NEXT);
+  const from = load<u32>(cleanerState(), CLEANER_NEXT);
   const pool = wordPool(segmentWord(header));
-  const haunted = isHaunted(pool);
-  const first = laneAt + L_BATCH;
+  const hasGhost = usesGhost(pool);
+  const first = laneAt + L_SCRATCH;
   let slot = first;
   let item = from;
   const stop = min<u32>(end, from + STEP_BYTES_MAX);
-  while (item < stop && slot < first + most * BATCH_SLOT_BYTES) {
-    if (!isGone(item)) {
-      writeSlot(slot, item, haunted);
-      slot += BATCH_SLOT_BYTES;
+  while (item < stop && slot < first + limit * CLEANER_SLOT_BYTES) {
+    if (!isUnlinked(item)) {
+      writeSlot(slot, item, hasGhost);
+      slot += CLEANER_SLOT_BYTES;
     }
     item += itemBytes(item);
   }
-  touchBatch(first, slot);
-  for (let at = first; at < slot; at += BATCH_SLOT_BYTES) {
-    const hash = load<u64>(at, BATCH_HASH);
-    if (findItemSeen(load<u32>(at, BATCH_ENTRY), hash, load<u32>(at))) {
+  prefetchCleanerBatch(first, slot);
+  for (let at = first; at < slot; at += CLEANER_SLOT_BYTES) {
+    const hash = load<u64>(at, CLEANER_SLOT_HASH);
+    if (findItemWithHint(load<u32>(at, CLEANER_SLOT_ENTRY), hash, load<u32>(at))) {
       cleanItem(load<u32>(at), hash, pool);
     }
   }
-  ghostTell();
-  store<u32>(work(), item, WORK_NEXT);
+  flushGhost();
+  store<u32>(cleanerState(), item, CLEANER_NEXT);
   if (item >= end) finishSegment(header);
-  return max<u32>(item - from, STEP_BYTES_LEAST);
+  return max<u32>(item - from, BATCH_COST_MIN);
 }
 
 function finishSegment(header: u32): void {
-  if (load<u32>(work(), WORK_MODE) != MODE_COMPACT) {
-    keptAlmostAll = load<u32>(work(), WORK_KEPT) > segmentBytes / 8 * 7;
+  if (load<u32>(cleanerState(), CLEANER_MODE) != MODE_COMPACT) {
+    keptAlmostAll = load<u32>(cleanerState(), CLEANER_KEPT) > segmentBytes / 8 * 7;
   }
-  store<u32>(work(), 0);
+  store<u32>(cleanerState(), 0);
   retireSegment(header);
 }
 
-/** Decides about one item of the segment in work, which was just found in the table. */
+/** Relocates or removes an item of the current segment that was just found in the table. */
 @inline
 function cleanItem(item: u32, hash: u64, pool: u32): void {
   const at = foundAt;
   let entry = foundEntry;
   if (isTentative(entry)) {
-    // Only a dead lane leaves a pending item behind; nobody was told of it.
-    if (itemState(item) == STATE_PENDING) settle(item, STATE_DEAD);
-    entry = settledEntry(at, entry);
+    // Only a dead lane leaves an item pending, and that write was never acknowledged.
+    if (itemState(item) == STATE_PENDING) decideItem(item, STATE_DEAD);
+    entry = resolveTentative(at, entry);
     if (entry == 0 || !findItem(hash, item)) return;
   }
   if (isExpired(item) || isCleared(item)) {
-    removeEnded(at, entry, hash);
+    removeDead(at, entry, hash);
     return;
   }
-  if (load<u32>(work(), WORK_MODE) == MODE_COMPACT) compactItem(item, hash, at, entry, pool);
-  else if (isLapsed(item)) removeEntry(at, entry, hash, itemVersion(item));
-  else cleanByPolicy(item, hash, at, entry, pool);
+  if (load<u32>(cleanerState(), CLEANER_MODE) == MODE_COMPACT) {
+    compactItem(item, hash, at, entry, pool);
+  } else if (isExpiryTombstone(item)) {
+    removeEntry(at, entry, hash, itemVersion(item));
+  } else {
+    cleanByPolicy(item, hash, at, entry, pool);
+  }
 }
 
 @inline
 function compactItem(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void {
-  const age = wordStamp(segmentWord(load<u32>(work())));
-  const rank = itemRank(item);
-  const small = poolAfter(item, rank) == POOL_SMALL;
+  const age = wordStamp(segmentWord(load<u32>(cleanerState())));
+  const policyState = itemPolicyState(item);
+  const small = poolAfter(item, policyState) == POOL_SMALL;
   const cursor = pool == POOL_STUB ? CURSOR_COMPACT_STUB
     : small ? CURSOR_COMPACT_SMALL : CURSOR_COMPACT_MAIN;
-  if (moveItem(item, hash, at, entry, cursor, 0, age, u8(rank))) count(COUNTER_COMPACTED);
-  else giveWay(item, hash, at, entry, pool);
+  if (relocateItem(item, hash, at, entry, cursor, 0, age, u8(policyState))) {
+    count(COUNTER_COMPACTED);
+  } else {
+    evictWhenFull(item, hash, at, entry, pool);
+  }
 }
 
 /**
- * Compaction has no free segment to move an item to. Somebody has to go, and from here on the
- * policy says who; where items leave by rank, and of stubs, it is who was met.
+ * Handles compaction running out of free segments. Queue-based policies switch the rest of the
+ * segment to eviction. With a sampling policy, or for stubs, the current item is evicted.
  */
-function giveWay(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void {
-  if (ordersByRank() || pool == POOL_STUB) {
+function evictWhenFull(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void {
+  if (usesSampling() || pool == POOL_STUB) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_FORCED);
     return;
   }
-  store<u32>(work(), MODE_POLICY, WORK_MODE);
+  store<u32>(cleanerState(), MODE_POLICY, CLEANER_MODE);
   cleanByPolicy(item, hash, at, entry, pool);
 }
 
 @inline
 function cleanByPolicy(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void {
-  const spared = isSpared(item);
-  if (pool == POOL_STUB || !(spared || keeps(item, pool))) {
+  const mustKeep = isProtected(item);
+  if (pool == POOL_STUB || !(mustKeep || shouldKeep(item, pool))) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_POLICY);
     return;
   }
-  const kept = load<u32>(work(), WORK_KEPT) + itemBytes(item);
-  const isTooMuch = isAwaited && keptAlmostAll && kept > segmentBytes / 2;
-  const rank = spared ? u8(0) : u8(rankKept(item, pool));
-  const cursor = keepsPlace() ? CURSOR_COMPACT_MAIN : CURSOR_MAIN;
-  const age = keepsPlace() ? wordStamp(segmentWord(load<u32>(work()))) : 0;
-  const may = itemsMax != 0 ? keptInRow < KEPT_IN_ROW_MAX : spared || !isTooMuch;
-  if (!may || !moveItem(item, hash, at, entry, cursor, 0, age, rank)) {
+  const kept = load<u32>(cleanerState(), CLEANER_KEPT) + itemBytes(item);
+  const isOverLimit = isWriteWaiting && keptAlmostAll && kept > segmentBytes / 2;
+  const policyState = mustKeep ? u8(0) : u8(policyStateIfKept(item, pool));
+  const cursor = keepsQueuePosition() ? CURSOR_COMPACT_MAIN : CURSOR_MAIN;
+  const age = keepsQueuePosition() ? wordStamp(segmentWord(load<u32>(cleanerState()))) : 0;
+  const mayKeep = itemsMax != 0 ? keptInRow < KEPT_IN_ROW_MAX : mustKeep || !isOverLimit;
+  if (!mayKeep || !relocateItem(item, hash, at, entry, cursor, 0, age, policyState)) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_FORCED);
     return;
   }
   keptInRow++;
-  store<u32>(work(), kept, WORK_KEPT);
+  store<u32>(cleanerState(), kept, CLEANER_KEPT);
 }
 
 function evict(item: u32, hash: u64, at: u32, entry: u64, pool: u32, cause: u32): void {
-  const rank = itemRank(item);
-  if (!letGo(at, entry, hash, item)) return;
+  const policyState = itemPolicyState(item);
+  if (!evictOrStub(at, entry, hash, item)) return;
   keptInRow = 0;
   count(pool == POOL_STUB ? COUNTER_TIER_DROPPED : cause);
-  if (pool != POOL_STUB) onEvicted(hash, pool, rank);
+  if (pool != POOL_STUB) onEvicted(hash, pool, policyState);
 }
 
-/** Gives back the segment lane `n`, now dead, was cleaning; another will start it again. */
+/** Clears the cleaner state of dead lane `n`. Another lane restarts its segment. */
 export function abandonCleaning(n: u32): void {
   store<u32>(laneBlock(n) + L_CLEANING, 0);
 }

@@ -1,42 +1,44 @@
 /**
- * Eviction by rank: looks at a few items at random and evicts the one with the lowest standing,
- * among those and the best that earlier samples left over (Redis, `evict.c`: a small sample with a
- * pool of sixteen comes close to the exact order). Nobody keeps a list, so a hit costs one byte and
- * threads do not meet.
+ * Sampled eviction, as in `evict.c` of Redis: evicts the item with the lowest eviction score among
+ * a random sample and a pool of sixteen earlier candidates, which comes close to exact order. There
+ * is no shared list, so a hit writes one byte and threads do not contend.
  */
-import { chanceBelow } from "../base/chance";
 import { COUNTER_EVICTED_POLICY, count } from "../base/counters";
-import { BUCKET_BYTES, L_BATCH, laneAt, tableAt, tableBuckets, tierLeast } from "../base/layout";
+import {
+  BUCKET_BYTES, L_SCRATCH, laneAt, tableAt, tableBuckets, tierMinBytes,
+} from "../base/layout";
+import { randomBelow } from "../base/random";
 import { hashOfItem } from "../memory/hash";
-import { itemRank, itemVersion } from "../memory/item";
-import { bytesHeld, isCleared, isExpired, isLapsed } from "../memory/status";
+import { itemPolicyState, itemVersion } from "../memory/item";
+import { isCleared, isExpired, isExpiryTombstone, itemFootprint } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
-import { poolOfItem, removeEnded, removeEntry } from "../table/entry";
+import { poolOfItem, removeDead, removeEntry } from "../table/entry";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf,
 } from "../table/table";
 import {
-  NO_POOL, candidateAt, candidateEntry, candidateStanding, dropCandidate, lowestCandidate, offer,
+  NO_POOL, candidateAt, candidateEntry, candidateScore, dropCandidate, lowestCandidate,
+  offerCandidate,
 } from "../policy/candidates";
-import { candidatePool, onEvicted, sampleSize, standing } from "../policy/policy";
-import { letGo } from "./evict";
-import { isSpared } from "./tombstone";
+import { candidatePool, evictionScore, onEvicted, sampleSize } from "../policy/policy";
+import { evictOrStub } from "./evict";
+import { isProtected } from "./tombstoneProtection";
 
-/** Entries of one chain that a sample considers at most. */
+/** The most entries considered per chain. */
 const CHAIN_MAX: u32 = 256;
-/** Chains a sample may look at, and samples that are taken for one eviction. */
+/** The most chains per sample, and the most samples per eviction. */
 const CHAINS_MAX: u32 = 256;
 const SAMPLES_MAX: u32 = 16;
 
-/** Where the touching loop leaves what it loads, so that it is loaded. */
+/** Receives prefetched words, so that the compiler keeps the loads. */
 let sink: u64 = 0;
 
-/** Evicts one item; returns the bytes it took, 0 when none was found. */
+/** Evicts one item; returns its bytes, or 0 if none was found. */
 export function evictSampled(): u32 {
   for (let tries: u32 = 0; tries < SAMPLES_MAX; tries++) {
-    const ended = sample();
-    if (ended != 0) return ended;
-    for (let slot = lowestOf(0); slot != 0; slot = lowestOf(0)) {
+    const reclaimed = sample();
+    if (reclaimed != 0) return reclaimed;
+    for (let slot = lowestValidCandidate(0); slot != 0; slot = lowestValidCandidate(0)) {
       const bytes = evictCandidate(0, slot);
       if (bytes != 0) return bytes;
     }
@@ -44,26 +46,26 @@ export function evictSampled(): u32 {
   return 0;
 }
 
-/** Takes a sample; returns the bytes of items it removed because their time was up. */
+/** Takes a sample; returns the bytes of the dead items it removed on the way. */
 export function sample(): u32 {
   const wanted = sampleSize();
   let seen: u32 = 0;
-  let ended: u32 = 0;
+  let reclaimed: u32 = 0;
   for (let n: u32 = 0; n < CHAINS_MAX && seen < wanted; n++) {
-    const found = withoutStubs(gather(tableAt + chanceBelow(tableBuckets) * BUCKET_BYTES));
+    const found = withoutStubs(collectChain(tableAt + randomBelow(tableBuckets) * BUCKET_BYTES));
     if (found == 0) continue;
-    const from = chanceBelow(found);
-    const most = min<u32>(found, wanted - seen);
-    for (let i: u32 = 0; i < most; i++) {
-      ended += consider(load<u32>(laneAt + L_BATCH + ((from + i) % found << 2)));
+    const from = randomBelow(found);
+    const limit = min<u32>(found, wanted - seen);
+    for (let i: u32 = 0; i < limit; i++) {
+      reclaimed += consider(load<u32>(laneAt + L_SCRATCH + ((from + i) % found << 2)));
     }
-    seen += most;
+    seen += limit;
   }
-  return ended;
+  return reclaimed;
 }
 
-/** Notes where the entries of a chain stand and touches their items; returns how many. */
-function gather(home: u32): u32 {
+/** Collects the offsets of a chain's entries and prefetches their items; returns the count. */
+function collectChain(home: u32): u32 {
   let n: u32 = 0;
   let seen: u64 = 0;
   let bucket = home;
@@ -73,7 +75,7 @@ function gather(home: u32): u32 {
       const entry = loadEntry(at);
       if (entry == 0 || isTentative(entry)) continue;
       seen += load<u64>(entryItem(entry));
-      store<u32>(laneAt + L_BATCH + (n++ << 2), at);
+      store<u32>(laneAt + L_SCRATCH + (n++ << 2), at);
     }
     bucket = overflowOf(bucket);
   } while (bucket);
@@ -81,58 +83,58 @@ function gather(home: u32): u32 {
   return n;
 }
 
-/** Takes the stubs out of what was gathered: nobody evicts them by rank. How many are left. */
-function withoutStubs(gathered: u32): u32 {
-  if (tierLeast == 0) return gathered;
+/** Filters out stubs, which sampling never evicts; returns the remaining count. */
+function withoutStubs(collected: u32): u32 {
+  if (tierMinBytes == 0) return collected;
   let kept: u32 = 0;
-  for (let i: u32 = 0; i < gathered; i++) {
-    const at = load<u32>(laneAt + L_BATCH + (i << 2));
+  for (let i: u32 = 0; i < collected; i++) {
+    const at = load<u32>(laneAt + L_SCRATCH + (i << 2));
     const entry = loadEntry(at);
     if (entry == 0 || isTentative(entry) || isStub(entryItem(entry))) continue;
-    store<u32>(laneAt + L_BATCH + (kept++ << 2), at);
+    store<u32>(laneAt + L_SCRATCH + (kept++ << 2), at);
   }
   return kept;
 }
 
-/** Offers an entry to its pool; returns the bytes of its item if that was over and removed. */
+/** Offers an entry as a candidate. If its item is dead, removes it and returns its bytes. */
 function consider(at: u32): u32 {
   const entry = loadEntry(at);
   if (entry == 0 || isTentative(entry)) return 0;
   const item = entryItem(entry);
   if (isExpired(item) || isCleared(item)) {
-    return removeEnded(at, entry, hashOfItem(item)) ? bytesHeld(item) : 0;
+    return removeDead(at, entry, hashOfItem(item)) ? itemFootprint(item) : 0;
   }
-  if (isLapsed(item)) {
-    return removeEntry(at, entry, hashOfItem(item), itemVersion(item)) ? bytesHeld(item) : 0;
+  if (isExpiryTombstone(item)) {
+    return removeEntry(at, entry, hashOfItem(item), itemVersion(item)) ? itemFootprint(item) : 0;
   }
   const pool = candidatePool(item);
-  if (pool == NO_POOL || isSpared(item)) return 0;
-  offer(pool, at, entry, standing(item));
+  if (pool == NO_POOL || isProtected(item)) return 0;
+  offerCandidate(pool, at, entry, evictionScore(item));
   return 0;
 }
 
 /**
- * The candidate of a pool that stands lowest and is still what it was, or 0. Its item may have
- * changed again before the caller looks.
+ * The lowest-scoring candidate of a pool that is still valid, or 0. It may go stale again before
+ * the caller uses it.
  */
-export function lowestOf(pool: u32): u32 {
+export function lowestValidCandidate(pool: u32): u32 {
   let slot = lowestCandidate(pool);
-  while (slot != 0 && !isAsBefore(slot)) {
+  while (slot != 0 && !isStillValid(slot)) {
     dropCandidate(pool, slot);
     slot = lowestCandidate(pool);
   }
   return slot;
 }
 
-/** Whether a candidate's entry is the same and its item stands no higher. */
+/** Whether a candidate's entry is unchanged and its score has not risen. */
 @inline
-function isAsBefore(slot: u32): bool {
+function isStillValid(slot: u32): bool {
   const entry = candidateEntry(slot);
   if (loadEntry(candidateAt(slot)) != entry) return false;
-  return standing(entryItem(entry)) <= candidateStanding(slot);
+  return evictionScore(entryItem(entry)) <= candidateScore(slot);
 }
 
-/** Takes a candidate from its pool and evicts it; bytes of its item, 0 when it has changed. */
+/** Evicts a candidate and drops it from its pool; returns its bytes, or 0 if it has changed. */
 export function evictCandidate(pool: u32, slot: u32): u32 {
   const entry = candidateEntry(slot);
   const at = candidateAt(slot);
@@ -140,15 +142,15 @@ export function evictCandidate(pool: u32, slot: u32): u32 {
   return evictEntry(at, entry);
 }
 
-/** Evicts the item of an entry; its bytes, 0 when the entry has changed. */
+/** Evicts the item of an entry; returns its bytes, or 0 if the entry has changed. */
 export function evictEntry(at: u32, entry: u64): u32 {
   const item = entryItem(entry);
   const hash = hashOfItem(item);
   const pool = poolOfItem(item);
-  const rank = itemRank(item);
-  const bytes = bytesHeld(item);
-  if (!letGo(at, entry, hash, item)) return 0;
+  const policyState = itemPolicyState(item);
+  const bytes = itemFootprint(item);
+  if (!evictOrStub(at, entry, hash, item)) return 0;
   count(COUNTER_EVICTED_POLICY);
-  onEvicted(hash, pool, rank);
+  onEvicted(hash, pool, policyState);
   return bytes;
 }

@@ -1,50 +1,50 @@
 /**
- * The sweep: removes what has expired, so that it does not take memory until it is evicted. The
- * host sweeps all the time, a pass in some seconds. Where memory is short and written faster than
- * that, the lanes sweep in passing, in proportion to what they write, and more when they find
- * something. The host leaves tombstones where there are peers (`lapse.ts`); who is short of memory
- * does not.
+ * Active expiry: sweeps the table for expired and cleared items, so that they do not occupy memory
+ * until eviction. The host sweeps continuously, one pass every few seconds. When memory is low,
+ * lanes also sweep in proportion to their allocations, and faster while they find expired items.
+ * With replication the host's sweep leaves expiry tombstones (`itemStatus.ts`); the low-memory
+ * sweep does not.
  */
 import {
   BUCKET_BYTES, H_SWEEP_CURSOR, LINES_PER_BUCKET, policy, segmentBytes, segments, tableAt,
   tableBuckets,
 } from "../base/layout";
 import { POLICY_SIEVE } from "../base/policyKind";
-import { discardGrave, draftGrave } from "../memory/draft";
 import { pin, unpin } from "../memory/epoch";
 import { hashOfItem } from "../memory/hash";
 import { ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemVersion } from "../memory/item";
 import {
-  KIND_LAPSED, TOMBSTONE_MS, hasLapsed, isCleared, isExpired, isLapsed,
-} from "../memory/status";
+  KIND_EXPIRED, TOMBSTONE_GRACE_MS, isCleared, isExpired, isExpiryTombstone, needsExpiryTombstone,
+} from "../memory/itemStatus";
+import { buildTombstone, discardTombstone } from "../memory/pendingItem";
 import { isStub } from "../memory/stub";
 import { readClearVersion, setClock } from "../memory/version";
-import { removeEnded, removeEntry, replaceEntry } from "../table/entry";
+import { removeDead, removeEntry, replaceEntry } from "../table/entry";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf,
 } from "../table/table";
-import { poolAfter, poolForNew, rankOfNew } from "../policy/policy";
+import { initialPolicyState, poolAfter, poolForNew } from "../policy/policy";
 
-/** Buckets whose items are touched together. */
+/** Buckets whose items are prefetched together. */
 const BLOCK_BUCKETS: u32 = 8;
 
-/** Blocks a lane sweeps at once in passing. */
+/** The most blocks swept by one `sweepIncrementally`. */
 const BLOCKS_MAX: u32 = 32;
-/** Passes over the table in the time in which the memory is written once, in eighths. */
+/** Table passes per arena's worth of allocation, in eighths. */
 const PASSES_EAGER: u64 = 40;
 const PASSES_LAZY: u64 = 2;
 const PASS_EIGHTHS: u64 = 8;
-/** One expired item in so many buckets makes a lane eager. */
+/** A lane sweeps eagerly while it finds more than one expired item per this many buckets. */
 const EAGER_BUCKETS: u32 = 16;
 
 let sink: u64 = 0;
-/** What this lane owes: blocks times the bytes of the store. */
-let owed: u64 = 0;
+/** Blocks this lane is behind, multiplied by the arena's bytes. */
+let debt: u64 = 0;
 let eager: bool = false;
 
 /**
- * Sweeps the next `lines` base lines with their chains, at the host's clock `now` (Unix ms);
- * returns how many items it removed. The place is shared, so that any lane may take the next turn.
+ * Sweeps the next `lines` cache lines of the base table and their chains, at host time `now` (Unix
+ * ms); returns the number of items removed. The cursor is shared, so any lane can continue.
  */
 export function sweep(now: f64, lines: u32): u32 {
   setClock(u64(now));
@@ -60,47 +60,49 @@ export function sweep(now: f64, lines: u32): u32 {
 }
 
 /**
- * Sweeps the next of so many blocks; returns how many items it removed or put tombstones in place
- * of, if it `buries`.
+ * Sweeps the next of `blocks` blocks; returns the number of items removed or replaced by
+ * tombstones.
  */
-function sweepBlock(blocks: u32, buries: bool): u32 {
+function sweepBlock(blocks: u32, leaveTombstones: bool): u32 {
   const from = atomic.add<u32>(H_SWEEP_CURSOR, 1) % blocks * BLOCK_BUCKETS;
   const to = min<u32>(from + BLOCK_BUCKETS, tableBuckets);
   let removed: u32 = 0;
-  touchItems(from, to);
-  for (let n = from; n < to; n++) removed += sweepChain(tableAt + n * BUCKET_BYTES, buries);
+  prefetchItems(from, to);
+  for (let n = from; n < to; n++) {
+    removed += sweepChain(tableAt + n * BUCKET_BYTES, leaveTombstones);
+  }
   return removed;
 }
 
-/** Sweeps in proportion to what was allocated; the caller is announced. */
-export function sweepInPassing(allocated: u32): void {
+/** Sweeps in proportion to the bytes allocated. The caller must be pinned. */
+export function sweepIncrementally(allocated: u32): void {
   const blocks = (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
-  const whole = u64(segments) * segmentBytes * PASS_EIGHTHS;
-  owed += u64(allocated) * blocks * (eager ? PASSES_EAGER : PASSES_LAZY);
-  if (owed < whole) return;
+  const blockCost = u64(segments) * segmentBytes * PASS_EIGHTHS;
+  debt += u64(allocated) * blocks * (eager ? PASSES_EAGER : PASSES_LAZY);
+  if (debt < blockCost) return;
   let swept: u32 = 0;
   let removed: u32 = 0;
-  for (; owed >= whole && swept < BLOCKS_MAX; swept++) {
-    owed -= whole;
+  for (; debt >= blockCost && swept < BLOCKS_MAX; swept++) {
+    debt -= blockCost;
     removed += sweepBlock(blocks, false);
   }
   eager = removed * EAGER_BUCKETS > swept * BLOCK_BUCKETS;
-  owed = min<u64>(owed, whole);
+  debt = min<u64>(debt, blockCost);
 }
 
-function touchItems(from: u32, to: u32): void {
+function prefetchItems(from: u32, to: u32): void {
   const end = tableAt + to * BUCKET_BYTES;
-  let seen: u64 = 0;
+  let loaded: u64 = 0;
   for (let at = tableAt + from * BUCKET_BYTES; at < end; at += ENTRY_BYTES) {
-    // A link is touched like an item: what it leads to is wanted as well.
+    // Prefetch overflow buckets as well as items.
     const entry = loadEntry(at);
     const isLink = (at & (BUCKET_BYTES - 1)) == BUCKET_LINK;
-    if (entry != 0) seen += load<u64>(isLink ? u32(entry) : entryItem(entry));
+    if (entry != 0) loaded += load<u64>(isLink ? u32(entry) : entryItem(entry));
   }
-  sink = seen;
+  sink = loaded;
 }
 
-function sweepChain(home: u32, buries: bool): u32 {
+function sweepChain(home: u32, leaveTombstones: bool): u32 {
   let removed: u32 = 0;
   let bucket = home;
   do {
@@ -110,12 +112,13 @@ function sweepChain(home: u32, buries: bool): u32 {
       if (entry == 0 || isTentative(entry)) continue;
       const item = entryItem(entry);
       if (!isExpired(item) && !isCleared(item)) {
-        if (!buries && givesUp(at, entry, item)) removed++;
+        if (!leaveTombstones && evictExpiryTombstone(at, entry, item)) removed++;
         continue;
       }
       const hash = hashOfItem(item);
-      const buried = buries && !isCleared(item) && bury(at, entry, hash, item);
-      if (buried || removeEnded(at, entry, hash)) removed++;
+      const replaced = leaveTombstones && !isCleared(item)
+        && expireToTombstone(at, entry, hash, item);
+      if (replaced || removeDead(at, entry, hash)) removed++;
     }
     bucket = overflowOf(bucket);
   } while (bucket);
@@ -123,33 +126,33 @@ function sweepChain(home: u32, buries: bool): u32 {
 }
 
 /**
- * Whether a tombstone went because memory is short: the hand of SIEVE does not come to what is old
- * as long as it finds enough that is new.
+ * Evicts an expiry tombstone under SIEVE, whose hand never returns to old items while it finds
+ * enough victims among new ones.
  */
 @inline
-function givesUp(at: u32, entry: u64, item: u32): bool {
-  return policy == POLICY_SIEVE && isLapsed(item)
+function evictExpiryTombstone(at: u32, entry: u64, item: u32): bool {
+  return policy == POLICY_SIEVE && isExpiryTombstone(item)
     && removeEntry(at, entry, hashOfItem(item), itemVersion(item));
 }
 
-/** How many base lines there are to sweep. */
+/** The number of cache lines in the base table: one full pass of `sweep`. */
 export function sweepLines(): u32 {
   return tableBuckets * LINES_PER_BUCKET;
 }
 
 /**
- * Puts a tombstone in the place of an item that has expired and is not cleared; false when none is
- * wanted or there is no room, and then the item has to be removed. True also when the entry has
- * changed: then it is somebody else's.
+ * Replaces an expired, uncleared item with an expiry tombstone. Returns false if none is needed or
+ * there is no memory; the caller then removes the item. Also returns true if another thread changed
+ * the entry first.
  */
-export function bury(at: u32, entry: u64, hash: u64, item: u32): bool {
-  if (!hasLapsed(item)) return false;
-  const rank = rankOfNew();
-  const pool = isStub(item) ? poolForNew(hash) : poolAfter(item, rank);
+export function expireToTombstone(at: u32, entry: u64, hash: u64, item: u32): bool {
+  if (!needsExpiryTombstone(item)) return false;
+  const policyState = initialPolicyState();
+  const pool = isStub(item) ? poolForNew(hash) : poolAfter(item, policyState);
   const flags = ITEM_TOMBSTONE | (itemFlags(item) & ITEM_MERGED);
-  const until = itemExpiryMs(item) + TOMBSTONE_MS;
-  const grave = draftGrave(item, pool, flags, until, KIND_LAPSED, rank);
-  if (grave == 0) return false;
-  if (!replaceEntry(at, entry, hash, grave, false)) discardGrave(pool, grave);
+  const expiryMs = itemExpiryMs(item) + TOMBSTONE_GRACE_MS;
+  const tombstone = buildTombstone(item, pool, flags, expiryMs, KIND_EXPIRED, policyState);
+  if (tombstone == 0) return false;
+  if (!replaceEntry(at, entry, hash, tombstone, false)) discardTombstone(pool, tombstone);
   return true;
 }

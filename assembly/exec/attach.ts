@@ -1,3 +1,4 @@
+/** Attaches an instance to a formatted arena, and tells the host where the lane's buffers are. */
 import {
   H_LANES_ATTACHED, H_MAGIC, L_ATTACHED, L_COUNTERS, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_TAIL,
   MAGIC, feedBytes_, feedRing, inboxAt_, inboxBytes_, itemsMax, laneAt, laneBlock, outboxAt_,
@@ -7,10 +8,10 @@ import { resetClaims } from "../memory/segment";
 import { resetCandidates } from "../policy/candidates";
 import { openSketch } from "../policy/sketch";
 import { resetWindow } from "../policy/window";
-import { resetVictims } from "../eviction/victims";
+import { resetVictims } from "../eviction/victimSelection";
 import { resetExecution } from "./execute";
 
-/** Makes this instance, which is this thread, lane `n` of the arena; a lane has one thread. */
+/** Binds this instance to lane `n`. Only one thread may use a lane at a time. */
 export function attach(n: u32): void {
   assert(load<u32>(H_MAGIC) == MAGIC);
   readGeometry(n);
@@ -23,13 +24,12 @@ export function attach(n: u32): void {
   if (atomic.xchg<u32>(laneAt, 1, L_ATTACHED) == 0) atomic.add<u32>(H_LANES_ATTACHED, 1);
 }
 
-/** Lets an instance that holds no lane read counters and gauges. */
+/** Lets an instance without a lane read counters and gauges. */
 export function observe(): void {
   assert(load<u32>(H_MAGIC) == MAGIC);
   readGeometry(0);
 }
 
-/** Where this lane's frames go in. */
 export function inboxAt(): u32 {
   return inboxAt_;
 }
@@ -38,7 +38,6 @@ export function inboxBytes(): u32 {
   return inboxBytes_;
 }
 
-/** Where this lane's answers come out. */
 export function outboxAt(): u32 {
   return outboxAt_;
 }
@@ -47,7 +46,7 @@ export function outboxBytes(): u32 {
   return outboxBytes_;
 }
 
-/** Where lane `n`'s feed ring lies, and the words of its head and tails. */
+/** The offset of lane `n`'s feed ring. */
 export function feedAt(n: u32): u32 {
   return feedRing(n);
 }
@@ -68,7 +67,7 @@ export function feedPeersTailAt(n: u32): u32 {
   return laneBlock(n) + L_FEED_PEERS_TAIL;
 }
 
-/** Where lane `n` counts: u64 words in the order of `counters.ts`. */
+/** The offset of lane `n`'s counters: u64 words indexed by `COUNTER_*`. */
 export function countersAt(n: u32): u32 {
   return laneBlock(n) + L_COUNTERS;
 }

@@ -1,150 +1,151 @@
 /**
- * Execution: the requests of one turn of the host's event loop, in groups of up to 64.
+ * Executes the requests of one event-loop tick, in batches of up to 64.
  *
- * Taken one by one, each request waits for memory twice, once for its bucket and once for
- * its item, and nothing is done meanwhile. So a group goes through five passes:
- *   1. decode: find the requests and hash their keys
- *   2. touch each bucket: nothing but loads, so that the processor has them all under way at once
- *   3. look for each key's candidate entry in its bucket, now near; where a bucket had none,
- *      passes 2 and 3 again for its overflow bucket, and so on
- *   4. touch each candidate item, again nothing but loads; for a key that has none, the ghost
- *   5. run each request, looking its key up again, first where its candidate was; plain ones by
- *      the short way of `verbs/plain.ts`
- * Hashing between the loads of pass 2 would fill the processor's window and lose the gain.
+ * Executed one by one, each request would stall on two cache misses: its bucket and its item. A
+ * batch overlaps these misses by running in five passes:
+ *   1. decode the requests and hash their keys
+ *   2. prefetch each bucket, using only loads so that all are in flight at once
+ *   3. find each key's candidate entry; without one, repeat 2 and 3 for the overflow bucket
+ *   4. prefetch each candidate item, or the policy's data for a key without a candidate
+ *   5. run each request, looking its key up again, starting at the candidate; common requests
+ *      take the fast path (`fastPath.ts`)
+ * Hashing between the loads of pass 2 would fill the CPU's reorder buffer and cancel the gain.
  *
- * A thread is announced (`epoch.ts`) only inside `execute`, anew for each group. What a group
- * cannot do for want of memory it leaves for the next call, and the frame behind it waits.
+ * The thread pins the epoch (`epoch.ts`) anew for each batch and unpins before returning. A request
+ * that finds no memory is deferred to the next call, along with the rest of its frame.
  */
 import { COUNTER_BUSY, COUNTER_DEFERRED, COUNTER_UNKNOWN, count } from "../base/counters";
-import { beginEffort, isSpent, spend } from "../base/effort";
-import { FRAME_ARRIVAL, FRAME_GRANTS, FRAME_HEADER_BYTES, frameEnd } from "../base/frame";
+import { FRAME_ARRIVAL, FRAME_HEADER_BYTES, FRAME_PERMISSIONS, frameEnd } from "../base/frame";
 import { alignUp, inboxAt_ } from "../base/layout";
-import { readRefusal } from "../base/refusal";
+import { refreshReadOnlyStatus } from "../base/readOnly";
 import {
   BUSY_AFTER_MS, CLOSE_MALFORMED, OP_GET, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY,
 } from "../base/wire";
+import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
-import { draftHeldAt, forgetHeld } from "../memory/draft";
-import { pin, safeBefore, unpin } from "../memory/epoch";
-import { keepMoreFree } from "../memory/segment";
+import { pin, safeEpoch, unpin } from "../memory/epoch";
+import { blockedEpoch, clearBlockedEpoch } from "../memory/pendingItem";
+import { growFreeReserve } from "../memory/segment";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
-import { readFeeding } from "../table/feed";
-import { seeAt } from "../table/table";
-import { beginGroup, endGroup } from "../policy/policy";
-import { restock, tend } from "../eviction/cleaner";
-import {
-  answerMalformed, answerTo, askToClose, closeMessage, openOutbox, outboxFull,
-} from "../commands/answer";
-import { DONE as VERB_DONE, ON_DISK } from "../commands/outcome";
+import { readFeedConsumers } from "../table/feed";
+import { setLookupHint } from "../table/table";
+import { beginBatch, endBatch } from "../policy/policy";
+import { cleanIncrementally, cleanOnDemand } from "../eviction/cleaner";
+import { dispatch, reject, waitedMs } from "../commands/dispatch";
+import { DONE as COMMAND_DONE, ON_DISK } from "../commands/outcome";
+import { pendingReadsFull, resetPendingReads } from "../commands/pendingReads";
 import { opcodeAt, readRequest, requestSize } from "../commands/request";
-import { refuse, run, waitedMs } from "../commands/run";
-import { beginWants, wantsFull } from "../commands/wants";
 import {
-  GROUP, decodeInto, hashGroup, isMalformed, slotAt, slotsBefore, touchGroup,
-} from "./group";
-import { getPlainly, setPlainly } from "./plain";
-import { GROUP_SLOT_BYTES, SLOT_ENTRY, SLOT_FRAME, SLOT_HASH, SLOT_PLAIN, freeFor } from "./slot";
+  closeMessage, openOutbox, outboxFull, requestClose, respondMalformed, setConnection,
+} from "../commands/response";
+import {
+  BATCH_SIZE, decodeInto, hashBatch, isMalformed, prefetchBatch, slotAt, slotIndex,
+} from "./batch";
+import { runFastGets, runFastSets } from "./fastPath";
+import {
+  BATCH_SLOT_BYTES, SLOT_ENTRY, SLOT_FAST_OPCODE, SLOT_FRAME, SLOT_HASH, freeEntryOf,
+} from "./slot";
 
 export const DONE: u32 = 0;
 export const MORE: u32 = 1;
 export const WAIT: u32 = 2;
 
-/** The frame in work, 0 = none, and the next of its requests. */
+/** The current frame (0 = none) and its next request. */
 let frameAt: u32 = 0;
 let cursor: u32 = 0;
-/** Whether the last group stopped at a deferred request rather than because there is enough. */
+/** Whether the last batch stopped at a deferred request rather than at a limit. */
 let deferred: bool = false;
-/** Whether that request waits for a value from the disk. */
+/** Whether that request is waiting for a disk read. */
 let onDisk: bool = false;
-/** What held the memory that the last `execute` waited for, 0 = nothing did; and its clock. */
-let heldAt: u64 = 0;
-let heldMs: u64 = 0;
-/** Since when requests can't run, 0 = the last that could have been hindered was not; Unix ms. */
-let stuckMs: u64 = 0;
-/** Where the answers end. */
-let answersEnd: u32 = 0;
+/** The epoch that blocked the last `execute` (0 = none), and the time of that call. */
+let waitEpoch: u64 = 0;
+let waitMs: u64 = 0;
+/** Unix ms since which requests have been stalled; 0 after any request but a GET completes. */
+let stalledSinceMs: u64 = 0;
+let responsesEnd: u32 = 0;
 
 /**
- * Runs what is in the inbox up to `inboxEnd`, at the host's clock `now` (Unix ms). Returns DONE;
- * MORE when the outbox is full or the call has done enough (`effort.ts`), to be called again once
- * the outbox is drained; or WAIT when memory is held by other threads, the feed's consumer is
- * behind or a value has to come from the disk, to be called again in a later turn. What is wanted
- * from the disk is in the list of `wants.ts`.
+ * Runs the requests in the inbox up to `inboxEnd`, at host time `now` (Unix ms). Returns:
+ * - DONE when all have run;
+ * - MORE when the outbox is full or the work budget is spent: drain the outbox and call again;
+ * - WAIT when other threads pin the needed memory, a feed consumer is behind, or a value must be
+ *   read from disk: call again in a later tick.
+ *
+ * The disk reads needed are listed at `pendingReadsAt`.
  */
 export function execute(inboxEnd: u32, now: f64): u32 {
   setClock(u64(now));
   openOutbox();
-  beginWants();
-  beginEffort();
-  if (isStillHeld()) {
-    answersEnd = closeMessage();
+  resetPendingReads();
+  resetBudget();
+  if (isStillBlocked()) {
+    responsesEnd = closeMessage();
     return WAIT;
   }
   pin();
-  const result = runGroups(inboxEnd);
+  const result = runBatches(inboxEnd);
   unpin();
-  answersEnd = closeMessage();
+  responsesEnd = closeMessage();
   return result;
 }
 
 /**
- * Whether what the last call waited for is certainly not there yet. Hosts ask again at once, and
- * are told so without a look at the requests, as long as no epoch has passed and for a millisecond
- * at the most.
+ * Whether the memory that the last call waited for is certainly still pinned. Hosts retry
+ * immediately, so this skips decoding until the safe epoch or the millisecond changes.
  */
 @inline
-function isStillHeld(): bool {
-  return heldAt != 0 && nowMs == heldMs && safeBefore() == heldAt;
+function isStillBlocked(): bool {
+  return waitEpoch != 0 && nowMs == waitMs && safeEpoch() == waitEpoch;
 }
 
-/** Notes that the call ends because other threads hold memory. */
-function waitHeld(): u32 {
-  if (draftHeldAt != heldAt) keepMoreFree();
-  heldAt = draftHeldAt;
-  heldMs = nowMs;
+/** Ends the call because other threads pin the needed memory. */
+function waitForEpoch(): u32 {
+  if (blockedEpoch != waitEpoch) growFreeReserve();
+  waitEpoch = blockedEpoch;
+  waitMs = nowMs;
   return WAIT;
 }
 
-function runGroups(inboxEnd: u32): u32 {
+function runBatches(inboxEnd: u32): u32 {
   let tries: u32 = 0;
   while (true) {
     readClearVersion();
-    readFeeding();
-    readRefusal();
-    forgetHeld();
-    beginGroup();
-    const n = decodeGroup(inboxEnd);
+    readFeedConsumers();
+    refreshReadOnlyStatus();
+    clearBlockedEpoch();
+    beginBatch();
+    const n = decodeBatch(inboxEnd);
     if (n == 0) {
       frameAt = 0;
       return DONE;
     }
-    hashGroup(n);
-    touchGroup(n);
-    const ran = runGroup(n);
-    endGroup(ran);
-    spend(ran);
+    hashBatch(n);
+    prefetchBatch(n);
+    const ran = runBatch(n);
+    endBatch(ran);
+    chargeBudget(ran);
     pin();
     if (ran == n) {
       tries = 0;
-      tend();
+      cleanIncrementally();
       sealFull();
       continue;
     }
     if (!deferred) return MORE;
     if (onDisk) return WAIT;
-    if (draftHeldAt != 0 && safeBefore() == draftHeldAt) return waitHeld();
+    if (blockedEpoch != 0 && safeEpoch() == blockedEpoch) return waitForEpoch();
     if (ran > 0) tries = 0;
-    if (++tries > 4 || !restock()) return WAIT;
+    if (++tries > 4 || !cleanOnDemand()) return WAIT;
   }
 }
 
-/** Pass 1: finds up to 64 requests from the cursor on; returns how many. */
-function decodeGroup(inboxEnd: u32): u32 {
+/** Pass 1: decodes up to 64 requests from the cursor on; returns their number. */
+function decodeBatch(inboxEnd: u32): u32 {
   let frame = frameAt;
   let at = frame == 0 ? inboxAt_ : cursor;
   let end = frame == 0 ? at : frameEnd(frame);
   let slot = slotAt(0);
-  const full = slotAt(GROUP);
+  const full = slotAt(BATCH_SIZE);
   while (slot != full) {
     if (at == end) {
       frame = alignUp(at, 8);
@@ -154,37 +155,37 @@ function decodeGroup(inboxEnd: u32): u32 {
       continue;
     }
     at = decodeInto(slot, frame, at, end);
-    slot += GROUP_SLOT_BYTES;
+    slot += BATCH_SLOT_BYTES;
   }
-  return slotsBefore(slot);
+  return slotIndex(slot);
 }
 
-/** Pass 5: runs the group until a request has to wait; returns how many ran. */
-function runGroup(n: u32): u32 {
+/** Pass 5: runs the batch until a request must wait; returns how many ran. */
+function runBatch(n: u32): u32 {
   const end = slotAt(n);
   let slot = slotAt(0);
   deferred = onDisk = false;
   while (slot != end) {
-    if (outboxFull() || wantsFull() || isSpent()) break;
-    const next = runPlainly(slot, end);
+    if (outboxFull() || pendingReadsFull() || isBudgetSpent()) break;
+    const next = runFastPath(slot, end);
     if (next != slot) slot = next;
-    else if (runSlot(slot)) slot += GROUP_SLOT_BYTES;
+    else if (runSlot(slot)) slot += BATCH_SLOT_BYTES;
     else break;
   }
-  const last = slot == end ? slot - GROUP_SLOT_BYTES : slot;
+  const last = slot == end ? slot - BATCH_SLOT_BYTES : slot;
   frameAt = load<u32>(last, SLOT_FRAME);
   cursor = load<u32>(last);
   if (slot == end) cursor = isMalformed(last) ? frameEnd(frameAt) : cursor + requestSize(cursor);
-  return slotsBefore(slot);
+  return slotIndex(slot);
 }
 
-/** Runs the plain requests of one verb from `slot` on, if there are any; returns the next slot. */
+/** Runs consecutive fast-path requests of one command from `slot` on; returns the next slot. */
 @inline
-function runPlainly(slot: u32, end: u32): u32 {
-  const op = u32(load<u8>(slot, SLOT_PLAIN));
-  if (op == OP_GET) return getPlainly(slot, end);
-  const next = op == OP_SET ? setPlainly(slot, end) : slot;
-  if (next != slot) stuckMs = 0;
+function runFastPath(slot: u32, end: u32): u32 {
+  const op = u32(load<u8>(slot, SLOT_FAST_OPCODE));
+  if (op == OP_GET) return runFastGets(slot, end);
+  const next = op == OP_SET ? runFastSets(slot, end) : slot;
+  if (next != slot) stalledSinceMs = 0;
   return next;
 }
 
@@ -192,56 +193,58 @@ function runPlainly(slot: u32, end: u32): u32 {
 function runSlot(slot: u32): bool {
   const at = load<u32>(slot);
   const frame = load<u32>(slot, SLOT_FRAME);
-  answerTo(load<u32>(frame));
+  setConnection(load<u32>(frame));
   if (isMalformed(slot)) {
-    refuseRest(at, frameEnd(frame) - at);
+    rejectMalformed(at, frameEnd(frame) - at);
     return true;
   }
   readRequest(at);
-  seeAt(load<u32>(slot, SLOT_ENTRY), freeFor(slot));
+  setLookupHint(load<u32>(slot, SLOT_ENTRY), freeEntryOf(slot));
   const op = opcodeAt(at);
   const arrivalMs = load<u32>(frame, FRAME_ARRIVAL);
-  const outcome = run(op, load<u64>(slot, SLOT_HASH), load<u32>(frame, FRAME_GRANTS), arrivalMs);
-  if (outcome == VERB_DONE) {
-    if (op != OP_GET) stuckMs = 0;
+  const outcome = dispatch(
+    op, load<u64>(slot, SLOT_HASH), load<u32>(frame, FRAME_PERMISSIONS), arrivalMs,
+  );
+  if (outcome == COMMAND_DONE) {
+    if (op != OP_GET) stalledSinceMs = 0;
     return true;
   }
-  if (!isTooLate(arrivalMs)) {
+  if (!isStalledTooLong(arrivalMs)) {
     deferred = true;
     onDisk = outcome == ON_DISK;
     if (!onDisk) count(COUNTER_DEFERRED);
     return false;
   }
   count(COUNTER_BUSY);
-  refuse(op, STATUS_BUSY);
+  reject(op, STATUS_BUSY);
   return true;
 }
 
-/** Whether a request that can't run was waiting for too long, and not only for its turn. */
-function isTooLate(arrivalMs: u32): bool {
-  if (stuckMs == 0) stuckMs = nowMs;
-  const waited = min(waitedMs(arrivalMs), waitedMs(u32(stuckMs)));
+/** Whether a deferred request should get BUSY. Only time spent stalled counts, not queueing. */
+function isStalledTooLong(arrivalMs: u32): bool {
+  if (stalledSinceMs == 0) stalledSinceMs = nowMs;
+  const waited = min(waitedMs(arrivalMs), waitedMs(u32(stalledSinceMs)));
   return waited > i32(BUSY_AFTER_MS);
 }
 
-/** Answers bytes that are no request and asks the host to close: the rest cannot be told apart. */
-function refuseRest(at: u32, left: u32): void {
+/** Rejects a malformed request and closes the connection, since the framing is lost. */
+function rejectMalformed(at: u32, remaining: u32): void {
   count(COUNTER_UNKNOWN);
-  if (left >= 8) answerMalformed(STATUS_BAD_REQUEST, load<u32>(at, 4));
-  askToClose(CLOSE_MALFORMED);
+  if (remaining >= 8) respondMalformed(STATUS_BAD_REQUEST, load<u32>(at, 4));
+  requestClose(CLOSE_MALFORMED);
 }
 
-/** Where what the last `execute` answered ends. */
+/** The end of the responses written by the last `execute`. */
 export function outboxEnd(): u32 {
-  return answersEnd;
+  return responsesEnd;
 }
 
-/** Whose frame is in work after MORE or WAIT, and which of its bytes have not run. */
+/** The connection of the unfinished frame after MORE or WAIT, or 0. */
 export function pendingConnection(): u32 {
   return frameAt == 0 ? 0 : load<u32>(frameAt);
 }
 
-/** When that frame arrived, the low bits of Unix ms. */
+/** The arrival time of that frame: the low 32 bits of Unix ms. */
 export function pendingArrival(): u32 {
   return frameAt == 0 ? 0 : load<u32>(frameAt, FRAME_ARRIVAL);
 }
@@ -254,16 +257,16 @@ export function pendingEnd(): u32 {
   return frameAt == 0 ? cursor : frameEnd(frameAt);
 }
 
-/** Leaves out the rest of the frame in work; the host has copied it away. */
+/** Skips the rest of the unfinished frame, which the host has copied out. */
 export function skipPending(): void {
   if (frameAt != 0) cursor = frameEnd(frameAt);
-  heldAt = 0;
+  waitEpoch = 0;
 }
 
-/** Forgets whatever the lane's last holder had in work. */
+/** Discards the state left by the lane's previous thread. */
 export function resetExecution(): void {
   frameAt = 0;
   cursor = 0;
-  heldAt = 0;
-  stuckMs = 0;
+  waitEpoch = 0;
+  stalledSinceMs = 0;
 }

@@ -1,26 +1,26 @@
 /**
- * Allocation: a bump on a segment of the thread's own. A lane fills up to four segments at once:
- * one for each pool's new items, and one for each pool's items that compaction moves together; with
- * a tier, two more for stubs.
+ * Bump allocation from segments owned by one lane. A lane fills up to four segments at once: for
+ * each pool, one for new items and one for items relocated by compaction. With a disk tier it fills
+ * two more for stubs.
  *
  *   cursor, 32 bytes   0 next free byte u32 | 4 end u32 | 8 segment header u32
- *                      12 bytes of pages that its items list u32
- *                      16 end of the last whole item u32 | 20 zero
- *                      24 last expiry of its items u64
+ *                      12 bytes of pages referenced by its items u32
+ *                      16 committed: end of the last complete item u32 | 20 zero
+ *                      24 latest expiry of its items u64
  *
- * The end of the last whole item is stored after the item's header, so that whoever walks the
- * segment, even after the death of its lane, only meets whole items. It goes to the segment's
- * header when the segment is sealed: headers are read by all with every overwrite, and a line that
- * is written to with every item would have to be fetched each time.
+ * The committed offset is stored after the item is written, so a walk over the segment sees only
+ * complete items, even if the lane has died. It is copied to the segment header only on sealing:
+ * every overwrite reads segment headers, so updating one per item would bounce its cache line
+ * between cores.
  */
 import {
   H_LANES_ATTACHED, L_CURSORS, L_FILLED, lane, laneAt, laneBlock, segmentBytes, segmentShift,
   segments,
 } from "../base/layout";
 import {
-  ETERNAL, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY, SEGMENT_SEALED,
-  SEGMENT_USED, claimSegment, freeHint, freeMore, isFilledBy, nextAge, segmentBase, segmentWord,
-  wordOf, wordPool, wordStamp,
+  NEVER_EXPIRES, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY,
+  SEGMENT_SEALED, SEGMENT_USED, claimSegment, extraFree, freeHint, isFilledBy, nextAge, segmentBase,
+  segmentWord, wordOf, wordPool, wordStamp,
 } from "./segment";
 
 export const CURSOR_SMALL: u32 = 0;
@@ -35,24 +35,24 @@ export const CURSOR_NEXT: u32 = 0;
 export const CURSOR_END: u32 = 4;
 export const CURSOR_SEGMENT: u32 = 8;
 export const CURSOR_PAGED: u32 = 12;
-export const CURSOR_WHOLE: u32 = 16;
+export const CURSOR_COMMITTED: u32 = 16;
 export const CURSOR_EXPIRES_BY: u32 = 24;
 
 /**
- * A segment whose items list more pages than this many segments is full, however small the items
- * are: evicting it would free too much at once.
+ * A segment counts as full once its items reference this many bytes of pages. Otherwise evicting it
+ * would free too much at once.
  */
 @inline
 function pagedBytesMax(): u32 {
   return max<u32>(2, min<u32>(32, segments / 32)) << segmentShift;
 }
 
-/** Whether large values have filled a segment since `sealFull`. */
-let hasFull: bool = false;
-/** Bytes allocated since `takeAllocated` asked last. */
+/** Whether paged values have filled a segment since the last `sealFull`. */
+let hasFullSegment: bool = false;
+/** Bytes allocated since the last `takeAllocated`. */
 let allocated: u32 = 0;
 
-/** How much this lane has allocated since the last call. */
+/** Returns the bytes this lane allocated since the previous call. */
 export function takeAllocated(): u32 {
   const bytes = allocated;
   allocated = 0;
@@ -70,37 +70,34 @@ function poolOfCursor(cursor: u32): u32 {
   return cursor & 1 ? POOL_MAIN : POOL_SMALL;
 }
 
-/** Threads that use this arena now. */
 @inline
 export function attachedLanes(): u32 {
   return atomic.load<u32>(H_LANES_ATTACHED);
 }
 
-/** Free segments that new items leave to the items the cleaners keep. */
+/** Free segments that writes must leave for items relocated by the cleaners. */
 @inline
 export function survivorReserve(): u32 {
   return attachedLanes() + 1;
 }
 
-/** Free segments the lanes need to have between them. */
+/** The minimum number of free segments for all attached lanes together. */
 @inline
-export function freeLeast(): u32 {
-  return 2 * attachedLanes() + 2 + freeMore();
+export function minFreeSegments(): u32 {
+  return 2 * attachedLanes() + 2 + extraFree();
 }
 
-/** Whether hardly any segment is free. */
-export function isShort(): bool {
-  return freeHint() <= 2 * freeLeast();
+export function isMemoryLow(): bool {
+  return freeHint() <= 2 * minFreeSegments();
 }
 
-/** Whether the segment that is being filled under `cursor` has room for so many bytes. */
 @inline
-export function hasRoom(cursor: u32, bytes: u32): bool {
+export function hasSpace(cursor: u32, bytes: u32): bool {
   const at = cursorAt(cursor);
   return load<u32>(at, CURSOR_NEXT) + bytes <= load<u32>(at, CURSOR_END);
 }
 
-/** Takes room that there is. */
+/** Allocates without a check; the caller has tested `hasSpace`. */
 @inline
 export function bump(cursor: u32, bytes: u32): u32 {
   const at = cursorAt(cursor);
@@ -111,12 +108,12 @@ export function bump(cursor: u32, bytes: u32): u32 {
 }
 
 /**
- * Room for `bytes` under `cursor`, or 0 when no segment is free beyond `reserve`. A new segment
- * gets `age`, or the next one when that is 0.
+ * Allocates `bytes` under `cursor`. Returns 0 if no segment is free beyond `reserve`. A newly
+ * opened segment gets `age`, or the next age if that is 0.
  */
 export function allocate(cursor: u32, bytes: u32, reserve: u32, age: u64): u32 {
   assert(bytes <= segmentBytes);
-  return hasRoom(cursor, bytes) || openSegment(cursor, reserve, age) ? bump(cursor, bytes) : 0;
+  return hasSpace(cursor, bytes) || openSegment(cursor, reserve, age) ? bump(cursor, bytes) : 0;
 }
 
 /** Seals the cursor's segment and opens a fresh one. */
@@ -130,55 +127,55 @@ function openSegment(cursor: u32, reserve: u32, age: u64): bool {
   store<u32>(at, base, CURSOR_NEXT);
   store<u32>(at, base + segmentBytes, CURSOR_END);
   store<u32>(at, 0, CURSOR_PAGED);
-  store<u32>(at, base, CURSOR_WHOLE);
+  store<u32>(at, base, CURSOR_COMMITTED);
   store<u64>(at, 0, CURSOR_EXPIRES_BY);
-  // Last: what a dead lane's cursor says of the segment it names is believed.
+  // Stored last: lane recovery trusts the other fields once the cursor names a segment.
   store<u32>(at, header, CURSOR_SEGMENT);
   return true;
 }
 
-/** Notes that the item allocated last under `cursor` lists pages of so many bytes. */
-export function weighCursor(cursor: u32, bytes: u32): void {
+/** Records that the item last allocated under `cursor` references `bytes` of pages. */
+export function chargeCursor(cursor: u32, bytes: u32): void {
   const at = cursorAt(cursor);
   const paged = load<u32>(at, CURSOR_PAGED) + bytes;
   store<u32>(at, paged, CURSOR_PAGED);
   if (paged <= pagedBytesMax()) return;
   store<u32>(at, load<u32>(at, CURSOR_NEXT), CURSOR_END);
-  hasFull = true;
+  hasFullSegment = true;
 }
 
 /**
- * Seals the segments that large values have filled, once these are in the table: this lane may not
- * write again for long, and until then nobody else could evict them.
+ * Seals segments filled by paged values, once those values are in the table. This lane may not
+ * write again for a long time, and other lanes cannot evict from an active segment.
  */
 export function sealFull(): void {
-  if (!hasFull) return;
-  hasFull = false;
+  if (!hasFullSegment) return;
+  hasFullSegment = false;
   for (let cursor: u32 = 0; cursor < CURSORS; cursor++) {
     const at = cursorAt(cursor);
     if (load<u32>(at, CURSOR_NEXT) == load<u32>(at, CURSOR_END)) sealAt(at);
   }
-  // What this lane said that it fills may be sealed now.
+  // The segment published in L_FILLED may have just been sealed.
   atomic.store<u64>(laneAt + L_FILLED, 0);
 }
 
-/** The header of the segment this lane fills under `cursor`, 0 = none. */
+/** The header of the active segment of `cursor`, or 0. */
 @inline
 export function cursorSegment(cursor: u32): u32 {
   return load<u32>(cursorAt(cursor), CURSOR_SEGMENT);
 }
 
-/** Where the whole items in it end. */
+/** The end of the last complete item in the active segment of `cursor`. */
 @inline
-export function cursorWhole(cursor: u32): u32 {
-  return load<u32>(cursorAt(cursor), CURSOR_WHOLE);
+export function cursorCommitted(cursor: u32): u32 {
+  return load<u32>(cursorAt(cursor), CURSOR_COMMITTED);
 }
 
-/** Seals what this lane fills under `cursor`; false when there is nothing in it. */
+/** Seals the active segment of `cursor`. Returns false if there is none or it is empty. */
 export function sealCursor(cursor: u32): bool {
   const at = cursorAt(cursor);
   const header = load<u32>(at, CURSOR_SEGMENT);
-  if (header == 0 || load<u32>(at, CURSOR_WHOLE) == segmentBase(header)) return false;
+  if (header == 0 || load<u32>(at, CURSOR_COMMITTED) == segmentBase(header)) return false;
   sealAt(at);
   return true;
 }
@@ -187,56 +184,57 @@ export function sealCursor(cursor: u32): bool {
 function sealAt(at: u32): void {
   const header = load<u32>(at, CURSOR_SEGMENT);
   if (header == 0) return;
-  store<u32>(header, load<u32>(at, CURSOR_WHOLE) - segmentBase(header), SEGMENT_USED);
+  store<u32>(header, load<u32>(at, CURSOR_COMMITTED) - segmentBase(header), SEGMENT_USED);
   store<u64>(header, load<u64>(at, CURSOR_EXPIRES_BY), SEGMENT_EXPIRES_BY);
   const word = segmentWord(header);
   const sealed = wordOf(SEGMENT_SEALED, lane, wordPool(word), wordStamp(word));
   atomic.store<u64>(header, sealed);
-  emptyCursor(at);
+  resetCursor(at);
 }
 
-function emptyCursor(at: u32): void {
+function resetCursor(at: u32): void {
   store<u32>(at, 0, CURSOR_NEXT);
   store<u32>(at, 0, CURSOR_END);
   store<u32>(at, 0, CURSOR_SEGMENT);
 }
 
 /**
- * Seals every segment lane `n` was filling. A lane that died while it sealed one still names it,
- * though others may have cleaned it since; one that died while it opened one does not name it yet.
+ * Seals all active segments of lane `n`. If the lane died while sealing, its cursor still names a
+ * segment that may have been cleaned since. If it died while opening one, the cursor does not name
+ * that segment yet.
  */
 export function sealLane(n: u32): void {
   for (let cursor: u32 = 0; cursor < CURSORS; cursor++) {
     const at = laneBlock(n) + L_CURSORS + cursor * CURSOR_BYTES;
     const header = load<u32>(at, CURSOR_SEGMENT);
     if (header != 0 && isFilledBy(segmentWord(header), n)) sealAt(at);
-    else emptyCursor(at);
+    else resetCursor(at);
   }
 }
 
-/** Notes that the item allocated last under `cursor` is whole; it expires at `expiryMs`. */
+/** Commits the item last allocated under `cursor`, which expires at `expiryMs`. */
 @inline
-export function completeItem(cursor: u32, expiryMs: u64): void {
+export function commitItem(cursor: u32, expiryMs: u64): void {
   const at = cursorAt(cursor);
-  store<u32>(at, load<u32>(at, CURSOR_NEXT), CURSOR_WHOLE);
-  const last = expiryMs == 0 ? ETERNAL : expiryMs;
+  store<u32>(at, load<u32>(at, CURSOR_NEXT), CURSOR_COMMITTED);
+  const last = expiryMs == 0 ? NEVER_EXPIRES : expiryMs;
   if (last > load<u64>(at, CURSOR_EXPIRES_BY)) store<u64>(at, last, CURSOR_EXPIRES_BY);
 }
 
-/** Takes the last allocation under `cursor` back; nobody has seen the item. */
-export function takeBack(cursor: u32, item: u32): void {
+/** Undoes the last allocation under `cursor`. The item must not have been published. */
+export function undoAllocation(cursor: u32, item: u32): void {
   const at = cursorAt(cursor);
-  store<u32>(at, item, CURSOR_WHOLE);
+  store<u32>(at, item, CURSOR_COMMITTED);
   store<u32>(at, item, CURSOR_NEXT);
 }
 
-/** Bytes of whole items in the segments that lane `n` is filling. */
-export function bytesBeingFilled(n: u32): u64 {
+/** Bytes of complete items in the active segments of lane `n`. */
+export function activeBytes(n: u32): u64 {
   let bytes: u64 = 0;
   for (let cursor: u32 = 0; cursor < CURSORS; cursor++) {
     const at = laneBlock(n) + L_CURSORS + cursor * CURSOR_BYTES;
     const header = load<u32>(at, CURSOR_SEGMENT);
-    if (header != 0) bytes += load<u32>(at, CURSOR_WHOLE) - segmentBase(header);
+    if (header != 0) bytes += load<u32>(at, CURSOR_COMMITTED) - segmentBase(header);
   }
   return bytes;
 }

@@ -1,15 +1,14 @@
 /**
- * Epochs: when memory that readers may still look at can be used again (Fraser, "Practical
- * lock-freedom", 2004; the shape is crossbeam-epoch's).
+ * Epoch-based reclamation (Fraser, "Practical lock-freedom", 2004; modelled on crossbeam-epoch).
  *
- * One counter. A thread announces its value before it looks at the table and withdraws it after;
- * while announced it may follow any entry it reads. Who takes a segment out of the table moves the
- * counter on and stamps the segment with the value before. Once every announced value is above the
- * stamp, nobody can hold a pointer into it: a thread that announced later read the table later,
- * when the entries were gone.
+ * There is one global epoch. A thread pins it before reading the table and unpins afterwards; while
+ * pinned it may follow any entry it reads. A thread that retires a segment advances the epoch and
+ * stamps the segment with the previous value. Once all pinned epochs are above the stamp, no thread
+ * can hold a pointer into the segment: a thread that pinned later read the table after the entries
+ * were removed.
  *
- * Announcing is one sequentially consistent store for a group of operations. A thread that dies
- * while announced holds memory back until `takeOver` withdraws it.
+ * Pinning is one sequentially consistent store per batch. A thread that dies while pinned blocks
+ * reclamation until `recoverLane` unpins it.
  */
 import { H_EPOCH, L_EPOCH, laneAt, laneBlock, lanes } from "../base/layout";
 
@@ -25,24 +24,24 @@ export function unpin(): void {
   atomic.store<u64>(laneAt, UNPINNED, L_EPOCH);
 }
 
-/** Withdraws what a dead thread announced. */
+/** Unpins a dead lane. */
 @inline
 export function unpinLane(n: u32): void {
   atomic.store<u64>(laneBlock(n), UNPINNED, L_EPOCH);
 }
 
-/** Moves the clock on and returns the stamp of what was unlinked just before. */
+/** Advances the epoch; returns the stamp for memory unlinked before this call. */
 @inline
-export function advance(): u64 {
+export function advanceEpoch(): u64 {
   return atomic.add<u64>(H_EPOCH, 1);
 }
 
-/** What is stamped below this is held by nobody. */
-export function safeBefore(): u64 {
-  let least = atomic.load<u64>(H_EPOCH);
+/** Memory stamped below this epoch is safe to reuse. */
+export function safeEpoch(): u64 {
+  let oldest = atomic.load<u64>(H_EPOCH);
   for (let n: u32 = 0; n < lanes; n++) {
-    const announced = atomic.load<u64>(laneBlock(n), L_EPOCH);
-    if (announced != UNPINNED && announced < least) least = announced;
+    const pinned = atomic.load<u64>(laneBlock(n), L_EPOCH);
+    if (pinned != UNPINNED && pinned < oldest) oldest = pinned;
   }
-  return least;
+  return oldest;
 }

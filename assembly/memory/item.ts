@@ -1,34 +1,36 @@
 /**
- * An item: header, key, value. Written whole, published by one compare-and-swap, and from then on
- * unchanged but for its state and its rank.
+ * The item format: header, key, value. An item is written completely, published by one
+ * compare-and-swap, and immutable afterwards except for its state byte, policy state and disk
+ * location.
  *
- *    0        8         12      13     14     15       16       18
- *    +--------+---------+-------+------+------+--------+--------+-----+-------+
- *    | version| lifetime| state | rank | kind | key    | value  | key | value |
- *    | u64    | u32     | flags | u8   | u8   | length | length |     |       |
- *    |        |         | u8    |      |      | u8     | u16    |     |       |
- *    +--------+---------+-------+------+------+--------+--------+-----+-------+
+ *    0        8         12      13       14     15       16       18
+ *    +--------+---------+-------+--------+------+--------+--------+-----+-------+
+ *    | version| lifetime| state | policy | kind | key    | value  | key | value |
+ *    | u64    | u32     | flags | state  | u8   | length | length |     |       |
+ *    |        |         | u8    | u8     |      | u8     | u16    |     |       |
+ *    +--------+---------+-------+--------+------+--------+--------+-----+-------+
  *
- * A key of more than 255 bytes or a value of 64 KiB or more does not fit these lengths. The length
- * of the key is 0 then, which no key has, and four more bytes of header follow:
+ * Keys over 255 bytes and values of 64 KiB or more use the long header. It is marked by a key
+ * length of 0, which no key has, and is four bytes longer:
  *
  *   16 value length, low half u16 | 18 key length u16 | 20 value length, high half u16 | 22 key
  *
- *   state    bits 0-1  0 pending, 1 live, 2 dead (see `insert.ts`)
- *   flags    bit 2 tombstone, bit 3 paged (the value is a page list, see `pages.ts`), bit 4 intent
- *            (reserved), bit 5 located (behind the value comes a location, see `stub.ts`), bit 6
- *            merged, bit 7 gone:
- *            the table has stopped pointing at it, so that a cleaner need not look
- *   kind     the wire's encoding byte: low nibble encoding, high nibble type
- *   rank     belongs to the policy: a saturating counter or an access stamp
- *   lifetime the expiry, counted from the version's clock so that 32 bits are enough (0 = none):
- *              bit 31 clear  a signed 31-bit number of milliseconds after the version's millisecond
- *              bit 31 set    a signed 31-bit number of seconds after the version's whole second
- *            The second form rounds the expiry up to a whole second, and such an expiry is carried
- *            from version to version without drift. As 0 says never, an expiry in the very
- *            millisecond of its version is kept a millisecond later.
+ *   state    bits 0-1: 0 pending, 1 live, 2 dead (`insert.ts`)
+ *   flags    bit 2 tombstone
+ *            bit 3 paged: the value is a page list (`pages.ts`)
+ *            bit 4 intent (reserved)
+ *            bit 5 located: a disk location follows the value (`stub.ts`)
+ *            bit 6 merged: written by MERGE
+ *            bit 7 unlinked: no longer in the table, so the cleaner can skip it
+ *   policy   owned by the eviction policy: a saturating counter or an access stamp
+ *   kind     the protocol's encoding byte: low nibble encoding, high nibble type
+ *   lifetime the expiry, relative to the version's timestamp so that it fits 32 bits (0 = none):
+ *              bit 31 clear  signed 31-bit milliseconds after the version's millisecond
+ *              bit 31 set    signed 31-bit seconds after the version's whole second
+ *            The second form rounds the expiry up to a whole second, so it carries over to later
+ *            versions without drift. Since 0 means none, an offset of 0 ms is stored as 1 ms.
  *
- * Items are aligned to two bytes; of all their fields only the state is read with atomic loads.
+ * Items are aligned to two bytes. Only the state is read with atomic loads.
  */
 import { sameBytes } from "../base/bytes";
 import {
@@ -52,14 +54,14 @@ export const ITEM_INTENT: u32 = 1 << 4;
 export const ITEM_LOCATED: u32 = 1 << 5;
 const LOCATED_SHIFT: u32 = 2;
 export const ITEM_MERGED: u32 = 1 << 6;
-export const ITEM_GONE: u32 = 1 << 7;
-/** Without any of these an item is a key and its value, and nothing else. */
-export const ITEM_UNUSUAL: u32 = ITEM_TOMBSTONE | ITEM_PAGED | ITEM_LOCATED;
+export const ITEM_UNLINKED: u32 = 1 << 7;
+/** An item with none of these flags is simple: just a key and an inline value. */
+export const ITEM_SPECIAL_FLAGS: u32 = ITEM_TOMBSTONE | ITEM_PAGED | ITEM_LOCATED;
 
 export const ITEM_VERSION: u32 = 0;
 export const ITEM_LIFETIME: u32 = 8;
 export const ITEM_STATE: u32 = 12;
-export const ITEM_RANK: u32 = 13;
+export const ITEM_POLICY_STATE: u32 = 13;
 export const ITEM_KIND: u32 = 14;
 export const ITEM_KEY_LENGTH: u32 = 15;
 export const ITEM_VALUE_LENGTH: u32 = 16;
@@ -68,9 +70,9 @@ export const ITEM_LONG_VALUE_LENGTH: u32 = 20;
 
 export const LIFETIME_NONE: u32 = 0;
 export const LIFETIME_SECONDS: u32 = 1 << 31;
-/** Beyond this distance from the version's clock an expiry is kept in whole seconds. */
+/** An expiry further than this from the version's timestamp is stored in whole seconds. */
 export const LIFETIME_MS_MAX: i64 = (1 << 30) - 1;
-/** No expiry lies further away than this: about 34 years. */
+/** The longest lifetime: about 34 years. */
 export const LIFETIME_S_MAX: i64 = (1 << 30) - 1;
 
 @inline
@@ -88,13 +90,13 @@ export function itemFlags(item: u32): u32 {
   return u32(load<u8>(item, ITEM_STATE)) & ~STATE_MASK;
 }
 
-/** The length of a short key; 0 says that the header is a long one. */
+/** The key length in a short header; 0 if the header is long. */
 @inline
 export function shortKeyLength(item: u32): u32 {
   return u32(load<u8>(item, ITEM_KEY_LENGTH));
 }
 
-/** The length of the value behind a short header. */
+/** The value length in a short header. */
 @inline
 export function shortValueLength(item: u32): u32 {
   return u32(load<u16>(item, ITEM_VALUE_LENGTH));
@@ -106,26 +108,25 @@ export function itemKeyLength(item: u32): u32 {
   return length != 0 ? length : u32(load<u16>(item, ITEM_LONG_KEY_LENGTH));
 }
 
-/** Bytes before the key. */
 @inline
 export function itemHeaderBytes(item: u32): u32 {
   return shortKeyLength(item) != 0 ? ITEM_HEADER_BYTES : ITEM_LONG_HEADER_BYTES;
 }
 
-/** Marks an item that was live as out of the table; after it is. */
+/** Flags a formerly live item as unlinked. Call only after its entry was removed or replaced. */
 @inline
-export function markGone(item: u32): void {
-  store<u8>(item, load<u8>(item, ITEM_STATE) | u8(ITEM_GONE), ITEM_STATE);
+export function markUnlinked(item: u32): void {
+  store<u8>(item, load<u8>(item, ITEM_STATE) | u8(ITEM_UNLINKED), ITEM_STATE);
 }
 
-/** Whether an item is known to be out of the table; one that is may not be known yet. */
+/** Whether an item is known to be out of the table. May return false for one that is. */
 @inline
-export function isGone(item: u32): bool {
+export function isUnlinked(item: u32): bool {
   const state = u32(load<u8>(item, ITEM_STATE));
-  return (state & ITEM_GONE) != 0 || (state & STATE_MASK) == STATE_DEAD;
+  return (state & ITEM_UNLINKED) != 0 || (state & STATE_MASK) == STATE_DEAD;
 }
 
-/** The length of the value as it lies in the segment: of a paged item, of its page list. */
+/** The bytes of the value stored in the segment: for a paged item, those of its page list. */
 @inline
 export function itemInlineLength(item: u32): u32 {
   const low = shortValueLength(item);
@@ -139,8 +140,8 @@ export function itemKind(item: u32): u32 {
 }
 
 @inline
-export function itemRank(item: u32): u32 {
-  return u32(load<u8>(item, ITEM_RANK));
+export function itemPolicyState(item: u32): u32 {
+  return u32(load<u8>(item, ITEM_POLICY_STATE));
 }
 
 /** How the value is encoded: the low nibble of its kind. */
@@ -162,7 +163,6 @@ export function itemInlineAt(item: u32): u32 {
     : item + ITEM_LONG_HEADER_BYTES + u32(load<u16>(item, ITEM_LONG_KEY_LENGTH));
 }
 
-/** Whether such an item needs the long header. */
 @inline
 function isLong(keyLength: u32, inlineLength: u32): bool {
   return ((keyLength & ~ITEM_SHORT_KEY_MAX) | (inlineLength & ~ITEM_SHORT_VALUE_MAX)) != 0;
@@ -175,7 +175,7 @@ export function itemBytesFor(keyLength: u32, inlineLength: u32): u32 {
   return (header + keyLength + inlineLength + ITEM_ALIGN - 1) & ~(ITEM_ALIGN - 1);
 }
 
-/** Bytes of an item's header, key and value as it lies in the segment. */
+/** Bytes of header, key and inline value, without padding or disk location. */
 @inline
 export function itemLength(item: u32): u32 {
   const keyLength = shortKeyLength(item);
@@ -188,7 +188,7 @@ export function itemBytes(item: u32): u32 {
   return alignUp(itemLength(item), ITEM_ALIGN) + locationBytes(itemFlags(item));
 }
 
-/** Bytes of the location that an item with these flags has: 8 or none. */
+/** Bytes of the disk location of an item with these flags: 8 or 0. */
 @inline
 export function locationBytes(flags: u32): u32 {
   return (flags & ITEM_LOCATED) >> LOCATED_SHIFT;
@@ -200,30 +200,31 @@ export function segmentOfItem(item: u32): u32 {
   return segmentsAt + ((item - storeAt) >> segmentShift) * SEGMENT_HEADER_BYTES;
 }
 
-/** Moves an item's state if it is still pending; one winner. */
+/** Commits or aborts a pending item. Exactly one caller gets true. */
 @inline
-export function settle(item: u32, state: u32): bool {
+export function decideItem(item: u32, state: u32): bool {
   const flags = itemFlags(item);
-  const was = atomic.cmpxchg<u8>(item, u8(flags | STATE_PENDING), u8(flags | state), ITEM_STATE);
-  return (u32(was) & STATE_MASK) == STATE_PENDING;
+  const previous =
+    atomic.cmpxchg<u8>(item, u8(flags | STATE_PENDING), u8(flags | state), ITEM_STATE);
+  return (u32(previous) & STATE_MASK) == STATE_PENDING;
 }
 
-/** Writes the header of an item at `item`; key and value are the caller's. */
+/** Writes an item header. The caller writes the key and value. */
 @inline
 export function writeItemHeader(
   item: u32, version: u64, lifetime: u32, flags: u32, keyLength: u32, inlineLength: u32, kind: u32,
-  rank: u32,
+  policyState: u32,
 ): void {
   store<u64>(item, version, ITEM_VERSION);
   store<u32>(item, lifetime, ITEM_LIFETIME);
-  const marks = flags | (rank << 8) | (kind << 16);
+  const packed = flags | (policyState << 8) | (kind << 16);
   if (isLong(keyLength, inlineLength)) {
-    store<u32>(item, marks, ITEM_STATE);
+    store<u32>(item, packed, ITEM_STATE);
     store<u16>(item, u16(inlineLength), ITEM_VALUE_LENGTH);
     store<u16>(item, u16(keyLength), ITEM_LONG_KEY_LENGTH);
     store<u16>(item, u16(inlineLength >> 16), ITEM_LONG_VALUE_LENGTH);
   } else {
-    store<u32>(item, marks | (keyLength << 24), ITEM_STATE);
+    store<u32>(item, packed | (keyLength << 24), ITEM_STATE);
     store<u16>(item, u16(inlineLength), ITEM_VALUE_LENGTH);
   }
 }
@@ -238,14 +239,14 @@ function versionMs(version: u64): i64 {
 export function lifetimeFor(version: u64, expiryMs: u64): u32 {
   if (expiryMs == 0) return LIFETIME_NONE;
   const startMs = versionMs(version);
-  const aheadMs = i64(expiryMs) - startMs;
-  if (abs(aheadMs) > LIFETIME_MS_MAX) return inSeconds(startMs, expiryMs);
-  return aheadMs == 0 ? 1 : u32(aheadMs) & ~LIFETIME_SECONDS;
+  const offsetMs = i64(expiryMs) - startMs;
+  if (abs(offsetMs) > LIFETIME_MS_MAX) return inSeconds(startMs, expiryMs);
+  return offsetMs == 0 ? 1 : u32(offsetMs) & ~LIFETIME_SECONDS;
 }
 
 function inSeconds(startMs: i64, expiryMs: u64): u32 {
-  const aheadS = (i64(expiryMs) + 999) / 1000 - startMs / 1000;
-  const clamped = min<i64>(max<i64>(aheadS, -LIFETIME_S_MAX), LIFETIME_S_MAX);
+  const offsetS = (i64(expiryMs) + 999) / 1000 - startMs / 1000;
+  const clamped = min<i64>(max<i64>(offsetS, -LIFETIME_S_MAX), LIFETIME_S_MAX);
   return (u32(clamped) & ~LIFETIME_SECONDS) | LIFETIME_SECONDS;
 }
 
@@ -253,10 +254,10 @@ function inSeconds(startMs: i64, expiryMs: u64): u32 {
 @inline
 export function expiryFrom(version: u64, lifetime: u32): u64 {
   if (lifetime == LIFETIME_NONE) return 0;
-  const ahead = i64(i32(lifetime << 1) >> 1);
+  const offset = i64(i32(lifetime << 1) >> 1);
   return lifetime & LIFETIME_SECONDS
-    ? u64((versionMs(version) / 1000 + ahead) * 1000)
-    : u64(versionMs(version) + ahead);
+    ? u64((versionMs(version) / 1000 + offset) * 1000)
+    : u64(versionMs(version) + offset);
 }
 
 @inline

@@ -1,8 +1,7 @@
 /**
- * Pages: where large values lie. A value over a quarter of a segment would waste what a segment
- * cannot hold of it, so it is spread over pages of a sixteenth of a segment. The item that stands
- * in the table holds their list instead of the value; it is small, and moves and is evicted like
- * any other.
+ * Storage for large values. A value over a quarter of a segment would waste too much segment space,
+ * so it is split into pages of a sixteenth of a segment. Its item holds the page list instead of
+ * the value, and is relocated and evicted like any other small item.
  *
  *   page list   0 length of the value u32 | 4 offset of each page u32 ...
  *
@@ -15,17 +14,17 @@
  *   | 1 1 | epoch                              |  retired: free once the epoch is safe
  *   +-----+------------------------------------+
  *
- * Whoever takes the item out of the table, or puts one there that does not list the same pages,
- * retires them. Pages taken by a lane that died are owned if their item made it into the table and
+ * The thread that removes the item, or replaces it with one that has other pages, retires the
+ * pages. Pages taken by a lane that died become owned if their item reached the table, and are
  * retired otherwise (`recoverPages`).
  */
-import { failsOnPurpose } from "../base/failing";
+import { shouldInjectFault } from "../base/faultInjection";
 import {
   H_PAGE_BYTES_MAIN, H_PAGE_BYTES_SMALL, PAGES_PER_SEGMENT, lane, pageBytes, pageShift, pageWordsAt,
   segments,
 } from "../base/layout";
 import { survivorReserve } from "./allocator";
-import { advance, safeBefore } from "./epoch";
+import { advanceEpoch, safeEpoch } from "./epoch";
 import { itemInlineAt, itemInlineLength } from "./item";
 import {
   POOL_MAIN, POOL_SMALL, SEGMENT_CLEANING, SEGMENT_PAGES, claimSegment, retireSegment, segmentBase,
@@ -40,7 +39,7 @@ export const PAGE_OWNED: u64 = 2;
 export const PAGE_RETIRED: u64 = 3;
 const PAGE_EPOCH_MASK: u64 = (1 << 62) - 1;
 
-/** Where the next search for pages begins; only a hint. */
+/** The segment at which the next search for free pages starts. */
 let hint: u32 = 0;
 
 @inline
@@ -48,7 +47,7 @@ export function pagesFor(length: u32): u32 {
   return (length + pageBytes - 1) >> pageShift;
 }
 
-/** Bytes of the list of a value of `length` bytes. */
+/** The size of the page list for a value of `length` bytes. */
 @inline
 export function pageListBytes(length: u32): u32 {
   return PAGE_LIST_HEADER + (pagesFor(length) << 2);
@@ -77,58 +76,58 @@ function wordOfPage(page: u32): u32 {
 }
 
 /**
- * Takes the pages of a value of `length` bytes for `item` and lists them at `listAt`. On failure
- * none are taken and false comes back.
+ * Takes the pages for a value of `length` bytes and writes their list to `listAt`. On failure it
+ * takes none and returns false.
  */
 export function takePages(item: u32, listAt: u32, length: u32): bool {
   const wanted = pagesFor(length);
   store<u32>(listAt, length);
-  if (failsOnPurpose()) return false;
-  let got = takeFrom(item, listAt + PAGE_LIST_HEADER, wanted);
-  while (got < wanted) {
+  if (shouldInjectFault()) return false;
+  let taken = takeFrom(item, listAt + PAGE_LIST_HEADER, wanted);
+  while (taken < wanted) {
     const header = claimSegment(SEGMENT_PAGES, POOL_MAIN, 0, survivorReserve());
     if (header == 0) {
-      releasePages(listAt, got);
+      releasePages(listAt, taken);
       return false;
     }
-    got += takeFrom(item, listAt + PAGE_LIST_HEADER + (got << 2), wanted - got);
+    taken += takeFrom(item, listAt + PAGE_LIST_HEADER + (taken << 2), wanted - taken);
   }
   return true;
 }
 
-/** Takes up to `wanted` free pages of the segments there are. */
+/** Takes up to `wanted` free pages from existing page segments. */
 function takeFrom(item: u32, listAt: u32, wanted: u32): u32 {
-  const safe = safeBefore();
-  let got: u32 = 0;
-  for (let i: u32 = 0; i < segments && got < wanted; i++) {
+  const safe = safeEpoch();
+  let taken: u32 = 0;
+  for (let i: u32 = 0; i < segments && taken < wanted; i++) {
     const segment = (hint + i) % segments;
     if (wordState(segmentWord(segmentHeader(segment))) != SEGMENT_PAGES) continue;
-    got += takeInSegment(segment, item, listAt + (got << 2), wanted - got, safe);
-    if (got == wanted) hint = segment;
+    taken += takeInSegment(segment, item, listAt + (taken << 2), wanted - taken, safe);
+    if (taken == wanted) hint = segment;
   }
-  return got;
+  return taken;
 }
 
 function takeInSegment(segment: u32, item: u32, listAt: u32, wanted: u32, safe: u64): u32 {
   const header = segmentHeader(segment);
   const words = wordsOf(segment);
-  let got: u32 = 0;
-  for (let page: u32 = 0; page < PAGES_PER_SEGMENT && got < wanted; page++) {
+  let taken: u32 = 0;
+  for (let page: u32 = 0; page < PAGES_PER_SEGMENT && taken < wanted; page++) {
     const at = words + page * 8;
     const word = atomic.load<u64>(at);
     if (!isFreePage(word, safe)) continue;
     if (atomic.cmpxchg<u64>(at, word, takenWord(item)) != word) continue;
     if (wordState(segmentWord(header)) != SEGMENT_PAGES) {
-      atomic.store<u64>(at, 0); // the segment was closed under us
+      atomic.store<u64>(at, 0); // the segment was closed concurrently
       break;
     }
-    store<u32>(listAt + (got << 2), segmentBase(header) + (page << pageShift));
-    got++;
+    store<u32>(listAt + (taken << 2), segmentBase(header) + (page << pageShift));
+    taken++;
   }
-  return got;
+  return taken;
 }
 
-/** Gives back the first `pages` pages of a list nobody has seen. */
+/** Frees the first `pages` pages of an unpublished list. */
 export function releasePages(listAt: u32, pages: u32): void {
   for (let i: u32 = 0; i < pages; i++) {
     atomic.store<u64>(wordOfPage(load<u32>(listAt + PAGE_LIST_HEADER + (i << 2))), 0);
@@ -140,16 +139,15 @@ function pageGauge(pool: u32): u32 {
   return pool == POOL_SMALL ? H_PAGE_BYTES_SMALL : H_PAGE_BYTES_MAIN;
 }
 
-/** Weighs the pages of a list that entered the table in an item of `pool`. */
+/** Charges `pool` for the pages of an item that entered the table. */
 @inline
-export function weighPages(listAt: u32, pool: u32): void {
+export function chargePages(listAt: u32, pool: u32): void {
   atomic.add<u64>(pageGauge(pool), u64(pagesFor(load<u32>(listAt))) << pageShift);
 }
 
 /**
- * Notes that the listed pages belong to an item in the table and no longer to the lane that took
- * them. Called by whoever put the item there, or put another with the same list in its place; a
- * page that was retired in the meantime stays so.
+ * Transfers the listed pages from the lane that took them to the item in the table. Called after
+ * publishing the item or a copy with the same list. Pages retired in the meantime stay retired.
  */
 export function ownPages(listAt: u32): void {
   const pages = pagesFor(load<u32>(listAt));
@@ -162,11 +160,11 @@ export function ownPages(listAt: u32): void {
 }
 
 /**
- * Retires the pages of a list that has left the table. Who takes a dead lane over may do the same
- * at the same time; each page is counted once.
+ * Retires the pages of an item that left the table. Lane recovery may do the same concurrently;
+ * each page is counted once.
  */
 export function retirePages(listAt: u32, pool: u32): void {
-  const word = (PAGE_RETIRED << PAGE_STATE_SHIFT) | advance();
+  const word = (PAGE_RETIRED << PAGE_STATE_SHIFT) | advanceEpoch();
   const pages = pagesFor(load<u32>(listAt));
   let retired: u32 = 0;
   for (let i: u32 = 0; i < pages; i++) {
@@ -176,21 +174,21 @@ export function retirePages(listAt: u32, pool: u32): void {
   atomic.sub<u64>(pageGauge(pool), u64(retired) << pageShift);
 }
 
-/** Whether two lists are of the same pages: a page is in one list, and in copies of it. */
+/** Whether two lists are equal. A page is in only one list and its copies, so the first decides. */
 @inline
 export function listSamePages(listAt: u32, otherAt: u32): bool {
   return load<u32>(listAt + PAGE_LIST_HEADER) == load<u32>(otherAt + PAGE_LIST_HEADER);
 }
 
-/** Moves the weight of a list from one pool to another, if that is another. */
-export function movePages(listAt: u32, from: u32, to: u32): void {
+/** Moves the charge for a page list between pools. */
+export function movePageCharge(listAt: u32, from: u32, to: u32): void {
   if (from == to) return;
   const bytes = u64(pagesFor(load<u32>(listAt))) << pageShift;
   atomic.sub<u64>(pageGauge(from), bytes);
   atomic.add<u64>(pageGauge(to), bytes);
 }
 
-/** Bytes of pages that items of `pool` list. */
+/** Bytes of pages referenced by the items of `pool`. */
 @inline
 export function pooledPageBytes(pool: u32): u64 {
   return atomic.load<u64>(pageGauge(pool));
@@ -216,12 +214,12 @@ export function readPages(listAt: u32, to: u32): void {
 }
 
 /**
- * Gives segments of pages that are all free back; returns how many. Closing competes with takers:
- * the segment leaves PAGES first, every page is then swapped to free, and one that was taken in
- * between sends the segment back.
+ * Retires page segments whose pages are all free; returns how many. This races with threads taking
+ * pages: the segment first leaves state PAGES, then each page is swapped to free, and finding a
+ * taken page restores the state.
  */
 export function closeIdlePageSegments(): u32 {
-  const safe = safeBefore();
+  const safe = safeEpoch();
   let closed: u32 = 0;
   for (let segment: u32 = 0; segment < segments; segment++) {
     const header = segmentHeader(segment);
@@ -233,7 +231,7 @@ export function closeIdlePageSegments(): u32 {
   return closed;
 }
 
-/** Pages of the segments there are that are free, or will be once the epochs have moved on. */
+/** The number of pages that are free, or will be once the epoch advances. */
 export function freePages(): u32 {
   let free: u32 = 0;
   for (let segment: u32 = 0; segment < segments; segment++) {
@@ -260,8 +258,8 @@ function closePages(segment: u32, header: u32, word: u64, safe: u64): bool {
   const words = wordsOf(segment);
   for (let page: u32 = 0; page < PAGES_PER_SEGMENT; page++) {
     const at = words + page * 8;
-    const was = atomic.load<u64>(at);
-    if (!isFreePage(was, safe) || atomic.cmpxchg<u64>(at, was, 0) != was) {
+    const previous = atomic.load<u64>(at);
+    if (!isFreePage(previous, safe) || atomic.cmpxchg<u64>(at, previous, 0) != previous) {
       atomic.store<u64>(header, word);
       return false;
     }
@@ -270,7 +268,6 @@ function closePages(segment: u32, header: u32, word: u64, safe: u64): bool {
   return true;
 }
 
-/** The length of a paged item's value. */
 @inline
 export function pagedLength(item: u32): u32 {
   assert(itemInlineLength(item) >= PAGE_LIST_HEADER);

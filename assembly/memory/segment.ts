@@ -1,36 +1,36 @@
 /**
- * Segments: the arena's memory in pieces of one size. A thread fills its own by bumping a cursor;
- * nothing in one is freed alone, a segment is reclaimed whole (Segcache, NSDI'21).
+ * Segments: the fixed-size units of the arena's memory. A thread fills its own segments by bump
+ * allocation. Items are never freed individually; a segment is reclaimed as a whole (Segcache,
+ * NSDI'21).
  *
  *   header, 64 bytes
  *    0 word      u64  stamp (40 bits) | pool (8) | lane (8) | state (8)
- *    8 used      u32  bytes of its whole items; 0 while ACTIVE
- *   12 deadBase  u32  what the lanes had counted as dead when this life began
- *   16 expiresBy u64  Unix ms when the last of its items has expired; ETERNAL: some never do;
- *                      0 while ACTIVE
+ *    8 used      u32  bytes of complete items; 0 while ACTIVE
+ *   12 deadBase  u32  the lanes' total dead-byte count when the segment was claimed
+ *   16 expiresBy u64  the latest expiry of its items in Unix ms, or NEVER_EXPIRES; 0 while ACTIVE
  *   24 walked    u32  bytes that `window.ts` has walked
  *
- *   state        stamp                 who may move it on
- *   FREE         0                     anyone: to ACTIVE, LINES, PAGES
- *   ACTIVE       age                   its lane: to SEALED (after the lane's death: `takeOver`)
- *   SEALED       age                   anyone: to CLEANING
+ *   state        stamp                 transitions
+ *   FREE         0                     any lane: to ACTIVE, OVERFLOW, PAGES
+ *   ACTIVE       age                   its lane, or `recoverLane`: to SEALED
+ *   SEALED       age                   any lane: to CLEANING
  *   CLEANING     age                   its lane: to RETIRED, or back to SEALED
- *   RETIRED      epoch at retirement   anyone, once the epoch is safe: as FREE
- *   LINES        0                     nobody: overflow buckets stay
- *   PAGES        0                     anyone: to CLEANING, when all its pages are free
+ *   RETIRED      epoch at retirement   any lane, once the epoch is safe: as FREE
+ *   OVERFLOW     0                     none: overflow and ghost buckets are permanent
+ *   PAGES        0                     any lane: to CLEANING, when all its pages are free
  *
- * The stamp is in the word that is compared and swapped, so a thread that was stopped between
- * choosing a segment and claiming it hardly ever claims a later life of it. It may where two lives
- * have one stamp: what compaction moves keeps its age, and PAGES have none. That does no harm, as
- * such a segment may be claimed just as well, and what is in it is only looked at afterwards.
+ * The stamp is part of the compare-and-swapped word, which prevents most ABA cases: a thread that
+ * stalls between choosing and claiming a segment rarely claims a later use of it. Two uses can
+ * share a stamp, because compaction preserves ages and PAGES have none. That is harmless: such a
+ * segment is equally valid to claim, and its contents are read only afterwards.
  */
 import { COUNTER_SEGMENTS_RECLAIMED, count } from "../base/counters";
-import { failsOnPurpose } from "../base/failing";
+import { shouldInjectFault } from "../base/faultInjection";
 import {
-  H_FREE_HINT, H_FREE_MORE, H_PRESSURE, H_SEGMENT_SEQUENCE, SEGMENT_HEADER_BYTES, deadAt, lane,
+  H_FREE_EXTRA, H_FREE_HINT, H_PRESSURE, H_SEGMENT_SEQUENCE, SEGMENT_HEADER_BYTES, deadAt, lane,
   lanes, segmentShift, segments, segmentsAt, storeAt,
 } from "../base/layout";
-import { advance, safeBefore } from "./epoch";
+import { advanceEpoch, safeEpoch } from "./epoch";
 
 export const SEGMENT_WORD: u32 = 0;
 export const SEGMENT_USED: u32 = 8;
@@ -43,19 +43,19 @@ export const SEGMENT_ACTIVE: u32 = 1;
 export const SEGMENT_SEALED: u32 = 2;
 export const SEGMENT_CLEANING: u32 = 3;
 export const SEGMENT_RETIRED: u32 = 4;
-export const SEGMENT_LINES: u32 = 5;
+export const SEGMENT_OVERFLOW: u32 = 5;
 export const SEGMENT_PAGES: u32 = 6;
 
 export const POOL_SMALL: u32 = 0;
 export const POOL_MAIN: u32 = 1;
-/** Stubs, where there is a tier. */
+/** Stubs of the disk tier. */
 export const POOL_STUB: u32 = 2;
-export const ETERNAL: u64 = u64.MAX_VALUE;
+export const NEVER_EXPIRES: u64 = u64.MAX_VALUE;
 
-/** At most one segment in so many is kept free because threads have waited. */
-const MORE_SHARE: u32 = 32;
-/** After so many claims of a lane without a wait, one less is. */
-const CLAIMS_PER_LESS: u32 = 64;
+/** At most 1/n of the segments is kept free as extra reserve. */
+const EXTRA_FREE_SHARE: u32 = 32;
+/** The extra reserve shrinks by one after this many claims by a lane without a wait. */
+const CLAIMS_PER_SHRINK: u32 = 64;
 
 @inline
 export function wordOf(state: u32, owner: u32, pool: u32, stamp: u64): u64 {
@@ -118,17 +118,17 @@ export function segmentUsed(header: u32): u32 {
   return load<u32>(header, SEGMENT_USED);
 }
 
-/** Where a lane counts the bytes of a segment's items that it took out of the table. */
+/** The offset of lane `n`'s count of bytes that it unlinked from a segment. */
 @inline
 function deadCount(n: u32, header: u32): u32 {
   return deadAt + ((n * segments + segmentNumber(header)) << 2);
 }
 
 /**
- * Bytes counted as dead in a segment by all lanes since the arena was made. Each lane counts for
- * itself: one word for all would travel between the processors with every overwrite.
+ * A segment's dead bytes over all lanes since the arena was formatted. Counts are per lane, because
+ * a shared word would bounce between cores on every overwrite.
  */
-function deadEver(header: u32): u32 {
+function deadTotal(header: u32): u32 {
   let bytes: u32 = 0;
   for (let n: u32 = 0; n < lanes; n++) bytes += atomic.load<u32>(deadCount(n, header));
   return bytes;
@@ -137,7 +137,7 @@ function deadEver(header: u32): u32 {
 /** Bytes of items the table no longer points at. */
 @inline
 export function segmentDead(header: u32): u32 {
-  return deadEver(header) - load<u32>(header, SEGMENT_DEAD_BASE);
+  return deadTotal(header) - load<u32>(header, SEGMENT_DEAD_BASE);
 }
 
 @inline
@@ -152,7 +152,7 @@ export function nextAge(): u64 {
   return atomic.add<u64>(H_SEGMENT_SEQUENCE, 1);
 }
 
-/** How many ages were given out since that of a segment's word. */
+/** The number of segments opened since the one with this word. */
 @inline
 export function openedSince(word: u64): u64 {
   return atomic.load<u64>(H_SEGMENT_SEQUENCE) - wordStamp(word);
@@ -164,44 +164,43 @@ function isFree(word: u64, safe: u64): bool {
   return state == SEGMENT_FREE || (state == SEGMENT_RETIRED && wordStamp(word) < safe);
 }
 
-/** What `safeBefore` said when a claim failed, 0 = the last did not, and the reserve it left. */
+/** The safe epoch and the reserve of the last claim, if it failed; otherwise `failedAt` is 0. */
 let failedAt: u64 = 0;
 let failedReserve: u32 = 0;
 
 /** Claims since the free reserve was last changed. */
 let claims: u32 = 0;
 
-/** Forgets what the lane's last holder met. */
+/** Discards the state left by the lane's previous thread. */
 export function resetClaims(): void {
   failedAt = 0;
   claims = 0;
 }
 
 /**
- * After a claim that failed: what `safeBefore` says as long as it would fail again because threads
- * hold what is free but for them; 0 when it is not for them that it failed.
+ * After a failed claim: the safe epoch that blocks it, or 0 if it failed for lack of free segments
+ * rather than because other threads pin them.
  */
 @inline
-export function heldBy(reserve: u32): u64 {
+export function blockingEpoch(reserve: u32): u64 {
   return freeHint() > reserve ? failedAt : 0;
 }
 
 /**
  * Claims a free segment as `state`, leaving at least `reserve` others; returns its header, or 0.
- * It takes the one that was retired last, whose memory is most likely still in a cache, and
- * touches memory that was never used only when it must. Counts on the way how many are free or will
- * be soon, for whoever asks `freeHint`.
+ * Prefers the most recently retired segment, which is probably still cached, and uses untouched
+ * memory last. Refreshes `freeHint` as a side effect.
  *
- * What is retired gets a later stamp than what is safe now, so until that moves on no more segments
- * become free, and a claim that failed would fail again.
+ * Newly retired segments are stamped at or above the safe epoch, so a failed claim would fail again
+ * until that epoch advances.
  */
 export function claimSegment(state: u32, pool: u32, stamp: u64, reserve: u32): u32 {
-  const safe = safeBefore();
+  const safe = safeEpoch();
   if (safe == failedAt && reserve >= failedReserve) return 0;
   failedAt = 0;
-  if (failsOnPurpose()) return 0;
+  if (shouldInjectFault()) return 0;
   let free: u32 = 0;
-  let soon: u32 = 0;
+  let retired: u32 = 0;
   let last: u32 = 0;
   let lastWord: u64 = 0;
   for (let n: u32 = 0; n < segments; n++) {
@@ -212,20 +211,20 @@ export function claimSegment(state: u32, pool: u32, stamp: u64, reserve: u32): u
         last = header;
         lastWord = word;
       }
-    } else if (wordState(word) == SEGMENT_RETIRED) soon++;
+    } else if (wordState(word) == SEGMENT_RETIRED) retired++;
   }
-  noteFree(free + soon);
+  setFreeHint(free + retired);
   if (free <= reserve) {
     failedAt = safe;
     failedReserve = reserve;
     return 0;
   }
-  if (++claims == CLAIMS_PER_LESS) keepLessFree();
+  if (++claims == CLAIMS_PER_SHRINK) shrinkFreeReserve();
   if (claim(last, lastWord, state, pool, stamp)) return last;
   return claimAny(state, pool, stamp, safe);
 }
 
-/** Claims whichever free segment is left after a lost race. */
+/** Claims any free segment, after losing the race for the preferred one. */
 function claimAny(state: u32, pool: u32, stamp: u64, safe: u64): u32 {
   for (let n: u32 = 0; n < segments; n++) {
     const header = segmentHeader(n);
@@ -240,63 +239,62 @@ function claim(header: u32, word: u64, state: u32, pool: u32, stamp: u64): bool 
   store<u32>(header, 0, SEGMENT_USED);
   store<u64>(header, 0, SEGMENT_EXPIRES_BY);
   store<u32>(header, 0, SEGMENT_WALKED);
-  store<u32>(header, deadEver(header), SEGMENT_DEAD_BASE);
+  store<u32>(header, deadTotal(header), SEGMENT_DEAD_BASE);
   atomic.store<u64>(header, wordOf(state, lane, pool, stamp), SEGMENT_WORD);
-  noteFree(freeHint() - 1);
+  setFreeHint(freeHint() - 1);
   return true;
 }
 
-/** About how many segments are free, or will be when the epochs have moved on. */
+/** The approximate number of segments that are free, or will be once the epoch advances. */
 @inline
 export function freeHint(): u32 {
   return atomic.load<u32>(H_FREE_HINT);
 }
 
 @inline
-export function noteFree(n: u32): void {
+export function setFreeHint(n: u32): void {
   atomic.store<u32>(H_FREE_HINT, n);
 }
 
-/** Whether living items have to go for new ones to come, as the last cleaner to begin found. */
+/** Whether new items require evicting live ones, as of the last victim selection. */
 @inline
-export function isPressed(): bool {
+export function isUnderPressure(): bool {
   return atomic.load<u32>(H_PRESSURE) != 0;
 }
 
-/** How many more segments are to be kept free than the least. */
+/** Segments to keep free beyond the minimum. */
 @inline
-export function freeMore(): u32 {
-  return atomic.load<u32>(H_FREE_MORE);
+export function extraFree(): u32 {
+  return atomic.load<u32>(H_FREE_EXTRA);
 }
 
 /**
- * Told that a thread waits for memory that others hold: most likely one of them was stopped by the
- * operating system, and what is free has to last until it runs again.
+ * Called when a thread waits for memory pinned by others. One of them was probably descheduled, and
+ * the free segments have to last until it runs again.
  */
-export function keepMoreFree(): void {
+export function growFreeReserve(): void {
   claims = 0;
-  atomic.store<u32>(H_FREE_MORE, min<u32>(freeMore() * 2 + lanes, segments / MORE_SHARE));
+  atomic.store<u32>(H_FREE_EXTRA, min<u32>(extraFree() * 2 + lanes, segments / EXTRA_FREE_SHARE));
 }
 
-/** Nobody has waited for long. */
-function keepLessFree(): void {
+function shrinkFreeReserve(): void {
   claims = 0;
-  const more = freeMore();
-  if (more != 0) atomic.store<u32>(H_FREE_MORE, more - 1);
+  const extra = extraFree();
+  if (extra != 0) atomic.store<u32>(H_FREE_EXTRA, extra - 1);
 }
 
-export function notePressure(pressed: bool): void {
-  if (isPressed() != pressed) atomic.store<u32>(H_PRESSURE, u32(pressed));
+export function setPressure(underPressure: bool): void {
+  if (isUnderPressure() != underPressure) atomic.store<u32>(H_PRESSURE, u32(underPressure));
 }
 
 /**
- * Gives a segment that nothing points at any more back. Its word keeps the pool: whoever took the
- * last items out of the table may still be settling their accounts.
+ * Retires an unreferenced segment. Its word keeps the pool, because the threads that removed its
+ * last items may still be doing their accounting.
  */
 export function retireSegment(header: u32): void {
   const pool = wordPool(segmentWord(header));
-  const stamp = advance();
+  const stamp = advanceEpoch();
   atomic.store<u64>(header, wordOf(SEGMENT_RETIRED, 0, pool, stamp), SEGMENT_WORD);
   count(COUNTER_SEGMENTS_RECLAIMED);
-  noteFree(freeHint() + 1);
+  setFreeHint(freeHint() + 1);
 }

@@ -1,45 +1,44 @@
 /**
- * Stubs: what is left in memory of an item whose value only the log on disk has.
+ * Stubs: the in-memory remainder of an item whose value is only in the data log.
  *
- * Where there is a tier, an item with a value of `tierLeast` bytes and more has room for a
- * *location* behind it: where in the log the record of this very version lies. The log's thread
- * fills it in once it has written the record. When a cleaner evicts such an item it leaves a stub:
+ * With a disk tier, an item whose value has at least `tierMinBytes` reserves a location after the
+ * value: the position of this version's record in the data log. The log thread fills it in after
+ * writing the record. Evicting such an item leaves a stub:
  *
  *   item   | header, LOCATED | key | value                | location u64 |
  *   stub   | header, LOCATED | key | length of value u32  | location u64 |
  *
- * A stub is an item like any other, with the version, the expiry, the kind and the key of the one
- * it stands for, put into its place by the same compare-and-swap. So what is there, at which
- * version and until when, is known without the disk, and whatever writes, removes, expires or
- * clears the key does to a stub what it does to an item. Only who wants the value has to wait
- * (`wants.ts`); the host reads it and brings it back, if the stub is still there (`verbs/tier.ts`).
- * A smaller index would have to leave out keys and versions, and then could not say what a write
- * over it follows, what a scan has to name, or whether what it leads to was overwritten since.
+ * A stub is an ordinary item with the original's key, version, expiry and kind, installed by the
+ * same compare-and-swap. Existence, version and expiry are therefore known without disk access, and
+ * writes, deletes, expiry and clears treat stubs like any item. Only requests that need the value
+ * wait (`pendingReads.ts`); the host reads it and promotes it if the stub is still there
+ * (`tier.ts`). A smaller index would have to omit keys and versions, and could then not order
+ * overwrites, list keys in a scan, or detect a stale record.
  *
  *   location   63              32 31             0
  *              +-----------------+----------------+
  *              | log file        | block >> 3     |   0: not known
  *              +-----------------+----------------+
  *
- * Locations are stored and loaded plainly, beside those who copy the item: one that is torn or lost
- * leads nowhere, as what is read is checked against key and version, and the value is a miss.
+ * Locations are accessed non-atomically while other threads may copy the item. A torn or lost
+ * location only causes a miss, because the record read is checked against key and version.
  *
- * Stubs have segments of their own, a pool beside small and main, where the oldest go first once
- * they are more than their share of the store, or stand for more on disk than they may.
+ * Stubs have their own pool of segments. The oldest are evicted when stubs exceed their share of
+ * the arena or the tier's disk limit.
  */
 import {
   COUNTER_STUBS_ADDED, COUNTER_STUBS_REMOVED, COUNTER_STUB_BYTES_ADDED, COUNTER_STUB_BYTES_REMOVED,
-  count, countBy, countItems, countLeft,
+  count, countBy, countItems, countNet,
 } from "../base/counters";
-import { RECORD_HEADER_BYTES, tierLeast, tierMib } from "../base/layout";
-import { CURSOR_STUB, allocate, completeItem } from "./allocator";
+import { RECORD_HEADER_BYTES, tierMib, tierMinBytes } from "../base/layout";
+import { CURSOR_STUB, allocate, commitItem } from "./allocator";
 import {
   ITEM_LOCATED, ITEM_PAGED, STATE_LIVE, STATE_PENDING, expiryFrom, itemBytesFor, itemFlags,
   itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, writeItemHeader,
 } from "./item";
 
 export const LOCATION_BYTES: u32 = 8;
-/** What a stub has in the place of the value. */
+/** A stub stores the value's length in place of the value. */
 export const STUB_INLINE_BYTES: u32 = 4;
 export const LOCATION_NONE: u64 = 0;
 export const LOCATION_FILE_SHIFT: u64 = 32;
@@ -47,38 +46,37 @@ export const LOCATION_BLOCK_SHIFT: u64 = 3;
 /** Stubs may take this share of all segments. */
 export const STUB_SHARE_PERCENT: u32 = 60;
 
-/** Whether only the disk has the value of an item. */
 @inline
 export function isStub(item: u32): bool {
-  return tierLeast != 0 && (itemFlags(item) & (ITEM_LOCATED | ITEM_PAGED)) == ITEM_LOCATED
+  return tierMinBytes != 0 && (itemFlags(item) & (ITEM_LOCATED | ITEM_PAGED)) == ITEM_LOCATED
     && itemInlineLength(item) == STUB_INLINE_BYTES;
 }
 
-/** Where an item that is LOCATED has its location. */
+/** The offset of the location field of an item with ITEM_LOCATED. */
 @inline
 function locationAt(item: u32): u32 {
   return item + itemBytesFor(itemKeyLength(item), itemInlineLength(item));
 }
 
-/** Where the value of an item lies on disk; LOCATION_NONE when that is not known. */
+/** The disk location of an item's value, or LOCATION_NONE if unknown. */
 @inline
 export function itemLocation(item: u32): u64 {
   return itemFlags(item) & ITEM_LOCATED ? load<u64>(locationAt(item)) : LOCATION_NONE;
 }
 
-/** Whether the value of an item is going to be on disk, and is not known to be yet. */
+/** Whether the item has a location field that the log thread has not filled in yet. */
 export function awaitsDisk(item: u32): bool {
-  return tierLeast != 0 && (itemFlags(item) & ITEM_LOCATED) != 0
+  return tierMinBytes != 0 && (itemFlags(item) & ITEM_LOCATED) != 0
     && load<u64>(locationAt(item)) == LOCATION_NONE;
 }
 
-/** Notes where the value of an item that is LOCATED lies on disk. */
+/** Sets the disk location. The item must have ITEM_LOCATED. */
 @inline
 export function setLocation(item: u32, location: u64): void {
   store<u64>(locationAt(item), location);
 }
 
-/** The length of the value that a stub stands for. */
+/** The length of the stub's value on disk. */
 @inline
 export function stubLength(stub: u32): u32 {
   return load<u32>(itemInlineAt(stub));
@@ -90,37 +88,35 @@ function stubRecordBytes(stub: u32): u64 {
   return u64((RECORD_HEADER_BYTES + itemKeyLength(stub) + stubLength(stub) + 7) & ~7);
 }
 
-/** Settles the accounts of a stub that entered the table. */
-export function stubEntered(stub: u32): void {
+export function accountStubInsert(stub: u32): void {
   count(COUNTER_STUBS_ADDED);
   countBy(COUNTER_STUB_BYTES_ADDED, stubRecordBytes(stub));
 }
 
-/** Settles the accounts of a stub that left the table. */
-export function stubLeft(stub: u32): void {
+export function accountStubRemove(stub: u32): void {
   count(COUNTER_STUBS_REMOVED);
   countBy(COUNTER_STUB_BYTES_REMOVED, stubRecordBytes(stub));
 }
 
-/** About how many stubs there are. */
+/** The approximate number of stubs. */
 export function countStubs(): u64 {
-  return countLeft(COUNTER_STUBS_ADDED, COUNTER_STUBS_REMOVED);
+  return countNet(COUNTER_STUBS_ADDED, COUNTER_STUBS_REMOVED);
 }
 
-/** About how many items there are whose value is in memory. */
-export function countHeld(): u64 {
+/** The approximate number of items, excluding stubs. */
+export function countResident(): u64 {
   const items = countItems();
-  return tierLeast == 0 ? items : items - min<u64>(items, countStubs());
+  return tierMinBytes == 0 ? items : items - min<u64>(items, countStubs());
 }
 
-/** Whether stubs stand for more on disk than they may. */
+/** Whether stubs reference more disk data than the tier's limit. */
 export function tierIsFull(): bool {
   if (tierMib == 0) return false;
-  return countLeft(COUNTER_STUB_BYTES_ADDED, COUNTER_STUB_BYTES_REMOVED) > u64(tierMib) << 20;
+  return countNet(COUNTER_STUB_BYTES_ADDED, COUNTER_STUB_BYTES_REMOVED) > u64(tierMib) << 20;
 }
 
-/** Builds a stub; 0 when there is no memory at the moment. A pending one is for `insertItem`. */
-export function draftStub(
+/** Builds a stub; returns 0 if no memory is available now. Pass `pending` for `insertItem`. */
+export function buildStub(
   version: u64, lifetime: u32, merged: u32, pending: bool, keyAt: u32, keyLength: u32, kind: u32,
   length: u32, location: u64,
 ): u32 {
@@ -132,6 +128,6 @@ export function draftStub(
   memory.copy(itemKeyAt(stub), keyAt, keyLength);
   store<u32>(itemInlineAt(stub), length);
   setLocation(stub, location);
-  completeItem(CURSOR_STUB, expiryFrom(version, lifetime));
+  commitItem(CURSOR_STUB, expiryFrom(version, lifetime));
   return stub;
 }

@@ -1,11 +1,11 @@
 /**
- * The ghost: a memory of what was evicted from the small pool, so that a key that comes back soon
- * goes straight to the main one (S3-FIFO, SOSP'23). Without it the policy is worse than LRU.
+ * The ghost queue of S3-FIFO (SOSP'23). It remembers keys evicted from the small pool, so that a
+ * key that returns soon goes straight to the main pool. Without it the policy is worse than LRU.
  *
- * A list of evicted keys would cost more than it earns. This keeps two bytes for each, in buckets
- * of four that are one 64-bit word. Each entry is stored for itself and plainly, and two buckets
- * are swept by one store: a lost race loses a memory or two, which a cache does not notice, while
- * a compare-and-swap would make every eviction wait until all its stores are in the cache:
+ * A real queue of keys would cost more than it gains. This one stores two bytes per key, four to a
+ * 64-bit bucket. Entries are written with plain stores, and one store sweeps two buckets. A race
+ * loses an entry or two, which is harmless, whereas a compare-and-swap would make every eviction
+ * wait for its store buffer to drain.
  *
  *   entry   15           4 3     0
  *           +-------------+-------+
@@ -17,16 +17,16 @@
  *           | period     | entries so far  |             | buckets     | quantum    |
  *           +------------+-----------------+             +-------------+------------+
  *
- * The stamp is the period an entry was made in, modulo 16; a period is `quantum` entries long and
- * an entry is remembered for LIVE_PERIODS of them. Before a stamp comes round again the entries
- * that bear it must be gone: each new entry also sweeps some buckets at a hand that goes round the
- * table in the three periods that an entry lies dead.
+ * The stamp is the period in which the entry was added, modulo 16. A period lasts `quantum`
+ * insertions, and an entry is valid for GHOST_LIVE_PERIODS. Expired entries must be erased before
+ * their stamp is reused, so each insertion also advances a hand that sweeps the whole table within
+ * three periods.
  *
- * The window is nine tenths of the items there are. Buckets beyond what that needs are left out, so
- * that sweeping stays cheap when items are few and large. Where they are many and small, the ghost
- * takes segments for good, as the table does: what does not fit the first buckets lies there.
+ * The ghost covers 90% of the current item count. Surplus buckets are left unused, which keeps
+ * sweeping cheap when items are few and large. When items are many and small, the ghost permanently
+ * takes segments for more buckets, as the table does.
  *
- *   bucket n     n < first: at ghostAt          else: in a segment of the list
+ *   bucket n     n < ghostBuckets: at ghostAt      else: in a segment of H_GHOST_SEGMENTS
  */
 import {
   GHOST_SEGMENTS_MAX, H_GHOST_CLOCK, H_GHOST_GROWN, H_GHOST_HAND, H_GHOST_SEGMENTS, H_GHOST_SHAPE,
@@ -34,7 +34,7 @@ import {
 } from "../base/layout";
 import { POLICY_S3FIFO } from "../base/policyKind";
 import {
-  POOL_MAIN, SEGMENT_LINES, claimSegment, retireSegment, segmentBase,
+  POOL_MAIN, SEGMENT_OVERFLOW, claimSegment, retireSegment, segmentBase,
 } from "../memory/segment";
 
 export const GHOST_ENTRY_BITS: u32 = 16;
@@ -48,23 +48,23 @@ export const GHOST_LIVE_PERIODS: u32 = 12;
 const SWEEP_PER_ENTRY: u32 = 2;
 const BUCKETS_MIN: u32 = 16;
 const BUCKET_SHIFT: u32 = 3;
-/** The ghost may take one segment in so many; of tiny items it remembers a part. */
+/** The ghost may take 1/n of the segments, so with tiny items it covers fewer keys. */
 const SEGMENTS_SHARE: u32 = 12;
-/** Free segments it leaves to items when it takes one. */
+/** Free segments it must leave for items when growing. */
 const SEGMENTS_RESERVE: u32 = 2;
-/** It forgets everything when its buckets change, so they do when this part of them is missing. */
+/** Resizing loses all entries, so the ghost grows only by more than 1/n of its buckets. */
 const BUCKETS_SLACK: u32 = 32;
-/** What a lane takes from the shared clock and hand at once; a multiple of SWEEP_PER_ENTRY. */
+/** The most a lane adds to the shared clock or hand at once; a multiple of SWEEP_PER_ENTRY. */
 const BATCH_MAX: u32 = 64;
-/** Evictions a lane notes before it writes them down. */
+/** Evictions a lane buffers before writing them to the ghost. */
 export const EVICTED_MAX: u32 = 64;
 
-/** Entries this lane has made and not told the clock, and its part of the sweep. */
-let untold: u32 = 0;
+/** Insertions not yet added to the shared clock, and this lane's range of the sweep. */
+let unflushed: u32 = 0;
 let hand: u32 = 0;
-let handLeft: u32 = 0;
-/** Hashes noted at L_EVICTED. */
-let noted: u32 = 0;
+let handRemaining: u32 = 0;
+/** Hashes buffered at L_EVICTED. */
+let buffered: u32 = 0;
 
 @inline
 function fingerprint(hash: u64): u32 {
@@ -78,8 +78,8 @@ function bucketOf(hash: u64, buckets: u32): u32 {
 }
 
 /**
- * Where a bucket lies. Which of the two places it is in is chance, so this does not branch: for the
- * first buckets some word is read that is then not used.
+ * The offset of bucket `n`. Branchless, because either location is equally likely; for the initial
+ * buckets the loaded `base` is unused.
  */
 @inline
 function bucketAt(n: u32): u32 {
@@ -89,14 +89,12 @@ function bucketAt(n: u32): u32 {
   return select<u32>(ghostAt + at, base + (at & (segmentBytes - 1)), isFirst);
 }
 
-/** Buckets there is room for. */
-function roomForBuckets(): u32 {
+function bucketCapacity(): u32 {
   return ghostBuckets + (atomic.load<u32>(H_GHOST_GROWN) << (segmentShift - BUCKET_SHIFT));
 }
 
-/** Bytes the ghost has taken. */
 export function ghostBytes(): u64 {
-  return u64(roomForBuckets()) << BUCKET_SHIFT;
+  return u64(bucketCapacity()) << BUCKET_SHIFT;
 }
 
 @inline
@@ -114,46 +112,46 @@ function ageOf(entry: u32, period: u32): u32 {
   return (period - entry) & GHOST_STAMP_MASK;
 }
 
-/** Where a lookup of `hash` will look, to be touched ahead of it. */
+/** The bucket of `hash`, also used for prefetching. */
 @inline
-export function ghostLine(hash: u64): u32 {
+export function ghostBucketOf(hash: u64): u32 {
   return bucketOf(hash, shapeBuckets(atomic.load<u64>(H_GHOST_SHAPE)));
 }
 
-/** Whether `hash` was evicted lately; forgets it. */
+/** Whether `hash` was evicted recently. Removes its entry. */
 @inline
 export function ghostTake(hash: u64): bool {
-  const at = ghostLine(hash);
+  const at = ghostBucketOf(hash);
   const bucket = atomic.load<u64>(at);
-  const prints = i16x8.shr_u(i64x2.splat(bucket), 4);
-  const matched = i16x8.bitmask(i16x8.eq(prints, i16x8.splat(i16(fingerprint(hash)))));
-  for (let left = matched & BUCKET_MASK; left != 0; left &= left - 1) {
+  const fingerprints = i16x8.shr_u(i64x2.splat(bucket), 4);
+  const matched = i16x8.bitmask(i16x8.eq(fingerprints, i16x8.splat(i16(fingerprint(hash)))));
+  for (let bits = matched & BUCKET_MASK; bits != 0; bits &= bits - 1) {
     const period = u32(atomic.load<u64>(H_GHOST_CLOCK) >> 32);
-    if (ageOf(entryIn(bucket, ctz(left)), period) >= GHOST_LIVE_PERIODS) continue;
-    store<u16>(at + (ctz(left) << ENTRY_SHIFT), 0);
+    if (ageOf(entryIn(bucket, ctz(bits)), period) >= GHOST_LIVE_PERIODS) continue;
+    store<u16>(at + (ctz(bits) << ENTRY_SHIFT), 0);
     return true;
   }
   return false;
 }
 
 /**
- * Notes that `hash` was evicted. The ghost is written for many at once: between the
- * compare-and-swaps of evictions each of its stores would be waited for.
+ * Records the eviction of `hash`. Writes are buffered, because the compare-and-swap of the next
+ * eviction would otherwise wait for each of them.
  */
 @inline
 export function ghostAdd(hash: u64): void {
-  store<u64>(laneAt + (noted << 3), hash, L_EVICTED);
-  if (++noted == EVICTED_MAX) ghostTell();
+  store<u64>(laneAt + (buffered << 3), hash, L_EVICTED);
+  if (++buffered == EVICTED_MAX) flushGhost();
 }
 
-/** Remembers what was noted. */
-export function ghostTell(): void {
-  for (let n: u32 = 0; n < noted; n++) remember(load<u64>(laneAt + (n << 3), L_EVICTED));
-  noted = 0;
+/** Writes the buffered evictions to the ghost. */
+export function flushGhost(): void {
+  for (let n: u32 = 0; n < buffered; n++) insertEntry(load<u64>(laneAt + (n << 3), L_EVICTED));
+  buffered = 0;
 }
 
 @inline
-function remember(hash: u64): void {
+function insertEntry(hash: u64): void {
   const shape = atomic.load<u64>(H_GHOST_SHAPE);
   const period = tick(u32(shape));
   sweepGhost(shapeBuckets(shape), period);
@@ -163,14 +161,14 @@ function remember(hash: u64): void {
   store<u16>(at + (victimIn(bucket, period) << ENTRY_SHIFT), u16(entry));
 }
 
-/** The age of an entry, more than any if it is empty, above its place. */
+/** A sort key: the entry's age (highest if empty), above its index. */
 @inline
 function orderIn(bucket: u64, i: u32, period: u32): u32 {
   const entry = entryIn(bucket, i);
   return (select<u32>(GHOST_STAMP_MASK + 1, ageOf(entry, period), entry == 0) << 2) | i;
 }
 
-/** An empty place of the bucket, else its oldest entry. */
+/** The index of an empty entry in the bucket, or else of the oldest. */
 @inline
 function victimIn(bucket: u64, period: u32): u32 {
   const victim = max(
@@ -181,14 +179,14 @@ function victimIn(bucket: u64, period: u32): u32 {
 }
 
 /**
- * Counts an entry; returns the period it falls in. A lane tells the shared clock of a batch at
- * once, a small part of a period.
+ * Counts an insertion and returns the current period. A lane updates the shared clock in batches
+ * that are a small fraction of a period.
  */
 function tick(quantum: u32): u32 {
   const batch = min<u32>(quantum / 64 + 1, BATCH_MAX);
-  if (++untold < batch) return u32(atomic.load<u64>(H_GHOST_CLOCK) >> 32);
-  const clock = atomic.add<u64>(H_GHOST_CLOCK, u64(untold)) + untold;
-  untold = 0;
+  if (++unflushed < batch) return u32(atomic.load<u64>(H_GHOST_CLOCK) >> 32);
+  const clock = atomic.add<u64>(H_GHOST_CLOCK, u64(unflushed)) + unflushed;
+  unflushed = 0;
   if (u32(clock) >= quantum) {
     const next = ((clock >> 32) + 1) << 32;
     atomic.cmpxchg<u64>(H_GHOST_CLOCK, clock, next);
@@ -197,18 +195,18 @@ function tick(quantum: u32): u32 {
 }
 
 function sweepGhost(buckets: u32, period: u32): void {
-  if (handLeft == 0) {
+  if (handRemaining == 0) {
     hand = atomic.add<u32>(H_GHOST_HAND, BATCH_MAX);
-    handLeft = BATCH_MAX;
+    handRemaining = BATCH_MAX;
   }
   const at = bucketAt(hand % (buckets / SWEEP_PER_ENTRY) * SWEEP_PER_ENTRY);
   hand++;
-  handLeft--;
+  handRemaining--;
   const entries = v128.load(at);
   v128.store(at, v128.andnot(entries, deadEntries(entries, period)));
 }
 
-/** All bits of each entry of two buckets that is too old, none of the others. */
+/** A mask of the expired entries in two buckets. */
 @inline
 function deadEntries(entries: v128, period: u32): v128 {
   const ages = v128.and(
@@ -219,42 +217,42 @@ function deadEntries(entries: v128, period: u32): v128 {
 }
 
 /**
- * Fits the window to `items`. It is asked for each segment that is cleaned, so the ghost grows by
- * one of its own at a time, and begins to use them when it has all it needs.
+ * Resizes the ghost for `items`. Called once per cleaned segment; the ghost takes one segment per
+ * call and starts using them once it has all it needs.
  */
-export function shapeGhost(items: u32): void {
+export function resizeGhost(items: u32): void {
   const window = items / 10 * 9 + 1;
   const shape = atomic.load<u64>(H_GHOST_SHAPE);
   let buckets = shapeBuckets(shape);
   if (buckets * 3 < window && policy == POLICY_S3FIFO) buckets = bucketsFor(buckets, window);
   while (buckets > BUCKETS_MIN && buckets * 3 / 4 > window) buckets = buckets / 2;
-  // Swept in pairs.
+  // Buckets are swept in pairs.
   buckets &= ~1;
   const quantum = min<u32>(window, buckets * 3) / GHOST_LIVE_PERIODS + 1;
   const fresh = (u64(buckets) << 32) | u64(quantum);
   if (fresh != shape) atomic.cmpxchg<u64>(H_GHOST_SHAPE, shape, fresh);
 }
 
-/** As many of the buckets that `window` needs as there are, if that is worth forgetting. */
+/** The new bucket count for `window`, or the current one if the gain would not justify a reset. */
 function bucketsFor(buckets: u32, window: u32): u32 {
   const wanted = window / 3 + window / 3 / BUCKETS_SLACK + 2;
-  const missing = i64(wanted) - i64(roomForBuckets());
+  const missing = i64(wanted) - i64(bucketCapacity());
   // A segment that would stay half empty is better used for items.
   if (missing << BUCKET_SHIFT > i64(segmentBytes / 2) && growGhost()) return buckets;
-  const fresh = min<u32>(wanted, roomForBuckets());
+  const fresh = min<u32>(wanted, bucketCapacity());
   return fresh > buckets + buckets / BUCKETS_SLACK ? fresh : buckets;
 }
 
-/** Takes another segment for good; false when the ghost has had its share. */
+/** Tries to take another segment permanently; false once the ghost has reached its limit. */
 function growGhost(): bool {
   const grown = atomic.load<u32>(H_GHOST_GROWN);
   if (grown >= min<u32>(GHOST_SEGMENTS_MAX, segments / SEGMENTS_SHARE)) return false;
-  const header = claimSegment(SEGMENT_LINES, POOL_MAIN, 0, SEGMENTS_RESERVE);
+  const header = claimSegment(SEGMENT_OVERFLOW, POOL_MAIN, 0, SEGMENTS_RESERVE);
   if (header == 0) return true;
   const base = segmentBase(header);
   memory.fill(base, 0, segmentBytes);
   if (atomic.cmpxchg<u32>(H_GHOST_SEGMENTS + (grown << 2), 0, base) != 0) retireSegment(header);
-  // Also for who put one there and was stopped before it could say so.
+  // Also helps a thread that installed a segment and stalled before counting it.
   atomic.cmpxchg<u32>(H_GHOST_GROWN, grown, grown + 1);
   return true;
 }

@@ -1,89 +1,82 @@
 /**
- * LFU with ageing, as Redis has it: a counter that grows with the logarithm of the hits
- * (p = 1 / ((v - 5) * 10 + 1)), starts at 5 so that a new item has a chance, and is lowered by one
- * for each period in which the item was not asked for. The lowest of a sample of five and a pool of
- * sixteen goes (`sample.ts`).
+ * LFU with ageing, as in Redis. The counter grows logarithmically with hits (p = 1 / ((v - 5) * 10
+ * + 1)), starts at 5 so that new items are not evicted at once, and drops by one for each period
+ * without a hit. The victim is the lowest of a sample of five and a pool of sixteen (`sample.ts`).
  *
- * Redis notes in each item when it was used last, two bytes in minutes. Here a hand goes round the
- * table twice a period, about ten requests for each item, and two bits say how often it has still
- * to come by before an item that is not used again loses a point.
+ * Redis stores the last access time in two bytes per item. Here a hand sweeps the table twice per
+ * period (about ten requests per item), and two credit bits count the visits left before an unused
+ * item's counter is decremented.
  *
- *   rank   7         2 1     0
- *          +----------+-------+
- *          | counter  | spare |    63 is some 17 000 hits: beyond it the order is of no interest
- *          +----------+-------+
+ *   policy state   7        2 1      0
+ *                 +----------+--------+
+ *                 | counter  | credit |    63 is about 17,000 hits; order beyond that is moot
+ *                 +----------+--------+
  */
-import { chance } from "../base/chance";
 import { BUCKET_BYTES, H_LFU_HAND, tableAt, tableBuckets } from "../base/layout";
-import { ITEM_RANK } from "../memory/item";
-import { countHeld } from "../memory/stub";
+import { random } from "../base/random";
+import { ITEM_POLICY_STATE } from "../memory/item";
+import { countResident } from "../memory/stub";
 import {
-  BUCKET_LINK, ENTRY_BYTES, entryItem, isOfOtherBucket, isTentative, loadEntry, overflowOf,
+  BUCKET_LINK, ENTRY_BYTES, belongsToOtherChain, entryItem, isTentative, loadEntry, overflowOf,
 } from "../table/table";
 
 export const LFU_SAMPLE: u32 = 5;
-const SPARE_MASK: u32 = 3;
-/** Visits of the hand that a use is good for, and that lie between two points after that. */
-const SPARE_USED: u32 = 2;
-const SPARE_LOST: u32 = 1;
+const CREDIT_MASK: u32 = 3;
+/** The credit after a hit, and after a decrement. */
+const CREDIT_AFTER_HIT: u32 = 2;
+const CREDIT_AFTER_DECAY: u32 = 1;
 const COUNTER_SHIFT: u32 = 2;
-const COUNTER_BEGIN: u32 = 5;
+const COUNTER_INITIAL: u32 = 5;
 const COUNTER_MAX: u32 = 63;
-/** The rank of a new item. */
-export const LFU_BEGIN: u32 = (5 << 2) | 2;
+/** The policy state of a new item. */
+export const LFU_INITIAL: u32 = (5 << 2) | 2;
 const LFU_FACTOR: u32 = 10;
-/** Requests for each item in which the hand goes round, in tenths. */
+/** Requests per item for one round of the hand, in tenths. */
 const ROUND_PER_ITEM_TENTHS: u64 = 47;
-/** Buckets whose items are lowered in one go at most. */
+/** The most buckets aged in one call. */
 const BUCKETS_MAX: u32 = 64;
 
-/** Buckets the hand owes, times the length of its round. */
-let owed: u64 = 0;
+/** Buckets the hand is behind, multiplied by the length of a round. */
+let debt: u64 = 0;
 
-/** The rank after one more hit. */
-export function lfuAfterHit(rank: u32): u32 {
-  const counter = lfuCounter(rank);
-  const over = counter > COUNTER_BEGIN ? counter - COUNTER_BEGIN : 0;
-  const odds = over * LFU_FACTOR + 1;
-  const grows = counter < COUNTER_MAX && (odds == 1 || u64(chance()) * odds < u64(1) << 32);
-  return ((counter + u32(grows)) << COUNTER_SHIFT) | SPARE_USED;
+export function lfuAfterHit(policyState: u32): u32 {
+  const counter = lfuCounter(policyState);
+  const excess = counter > COUNTER_INITIAL ? counter - COUNTER_INITIAL : 0;
+  const odds = excess * LFU_FACTOR + 1;
+  const grows = counter < COUNTER_MAX && (odds == 1 || u64(random()) * odds < u64(1) << 32);
+  return ((counter + u32(grows)) << COUNTER_SHIFT) | CREDIT_AFTER_HIT;
 }
 
-/** The counter in a rank. */
 @inline
-export function lfuCounter(rank: u32): u32 {
-  return rank >> COUNTER_SHIFT;
-}
-
-/** Counts a hit. */
-@inline
-export function lfuHit(item: u32): void {
-  const rank = u32(load<u8>(item, ITEM_RANK));
-  const after = lfuAfterHit(rank);
-  if (after != rank) store<u8>(item, u8(after), ITEM_RANK);
+export function lfuCounter(policyState: u32): u32 {
+  return policyState >> COUNTER_SHIFT;
 }
 
 @inline
-function withPointLost(rank: u32): u32 {
-  return rank == 0 ? 0 : rank - (1 << COUNTER_SHIFT) + SPARE_LOST;
+export function lfuHit(item: u32): void {
+  const policyState = u32(load<u8>(item, ITEM_POLICY_STATE));
+  const after = lfuAfterHit(policyState);
+  if (after != policyState) store<u8>(item, u8(after), ITEM_POLICY_STATE);
 }
 
-/** Lets time pass: so many requests were served. */
-export function lfuPass(requests: u32): void {
-  const round = ROUND_PER_ITEM_TENTHS * max<u64>(countHeld(), 1) / 10;
-  owed += u64(requests) * tableBuckets;
-  for (let n: u32 = 0; n < BUCKETS_MAX && owed >= round; n++) {
-    owed -= round;
-    lowerBucket(atomic.add<u32>(H_LFU_HAND, 1) % tableBuckets);
+@inline
+function decayed(policyState: u32): u32 {
+  return policyState == 0 ? 0 : policyState - (1 << COUNTER_SHIFT) + CREDIT_AFTER_DECAY;
+}
+
+/** Advances the hand in proportion to the requests served. */
+export function lfuAge(requests: u32): void {
+  const round = ROUND_PER_ITEM_TENTHS * max<u64>(countResident(), 1) / 10;
+  debt += u64(requests) * tableBuckets;
+  for (let n: u32 = 0; n < BUCKETS_MAX && debt >= round; n++) {
+    debt -= round;
+    ageChain(atomic.add<u32>(H_LFU_HAND, 1) % tableBuckets);
   }
-  if (owed > round * tableBuckets) owed = 0;
+  if (debt > round * tableBuckets) debt = 0;
 }
 
-/**
- * Lowers the counters of those of a bucket's items that were not used. An overflow bucket may
- * hold items of other buckets, whose turn comes with those.
- */
-function lowerBucket(n: u32): void {
+/** Ages the items of chain `n`. Items of other chains in a shared overflow bucket are skipped. */
+function ageChain(n: u32): void {
   const home = tableAt + n * BUCKET_BYTES;
   let bucket = home;
   do {
@@ -92,10 +85,10 @@ function lowerBucket(n: u32): void {
       const entry = loadEntry(at);
       if (entry == 0 || isTentative(entry)) continue;
       const item = entryItem(entry);
-      if (isOfOtherBucket(item, bucket, home)) continue;
-      const rank = u32(load<u8>(item, ITEM_RANK));
-      const after = rank & SPARE_MASK ? rank - 1 : withPointLost(rank);
-      if (after != rank) store<u8>(item, u8(after), ITEM_RANK);
+      if (belongsToOtherChain(item, bucket, home)) continue;
+      const policyState = u32(load<u8>(item, ITEM_POLICY_STATE));
+      const after = policyState & CREDIT_MASK ? policyState - 1 : decayed(policyState);
+      if (after != policyState) store<u8>(item, u8(after), ITEM_POLICY_STATE);
     }
     bucket = overflowOf(bucket);
   } while (bucket);

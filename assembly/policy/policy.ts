@@ -1,71 +1,72 @@
 /**
- * Policies decide what survives. Segments, table and arena are the same under each; a policy is
- * asked where a new item goes, told of every hit, and says what leaves:
+ * Dispatches to the configured eviction policy. Segments and the table are the same for all
+ * policies. A policy chooses the pool of a new item, is notified of hits and chooses victims:
  *
- *   by segments  fifo, s3fifo, sieve: the queue is the segments in the order of their ages. A
- *                cleaner walks the next one and asks whether to keep each item it meets.
- *   by ranks     lru, lfu: the item with the lowest standing in a sample leaves, wherever it lies,
- *                and cleaners only move what stays closer together.
- *   by both      tinylfu: samples find who is lowest, and a walk over segments who is oldest in
- *                the window; cleaners only move, too.
+ *   queue-based   fifo, s3fifo, sieve: segments in age order form the queue. The cleaner walks
+ *                 the next segment and asks the policy whether to keep each item.
+ *   sampling      lru, lfu: the item with the lowest eviction score in a sample is evicted,
+ *                 wherever it is. The cleaner only compacts.
+ *   hybrid        tinylfu: sampling finds victims, and a segment walk finds the oldest item in
+ *                 the window. The cleaner only compacts.
  *
- * Each has a file of its own that names its paper.
+ * Each policy's file names its source.
  */
 import { policy, segments } from "../base/layout";
 import {
   POLICY_LFU, POLICY_LRU, POLICY_S3FIFO, POLICY_SIEVE, POLICY_TINYLFU,
 } from "../base/policyKind";
 import { CURSOR_MAIN, sealCursor } from "../memory/allocator";
-import { itemRank } from "../memory/item";
+import { itemPolicyState } from "../memory/item";
 import { POOL_MAIN, POOL_SMALL, freeHint } from "../memory/segment";
 import { isStub } from "../memory/stub";
 import { poolOfItem } from "../table/entry";
 import { ghostAdd } from "./ghost";
-import { LFU_BEGIN, LFU_SAMPLE, lfuAfterHit, lfuCounter, lfuHit, lfuPass } from "./lfu";
-import { LRU_SAMPLE, lruEvicted, lruHit, lruStanding } from "./lru";
-import { readRecency, stampUse } from "./recency";
-import { S3FIFO_RANK_MAX, s3fifoHit, s3fifoPool, s3fifoRankKept, s3fifoStays } from "./s3fifo";
-import { sieveHit, sieveIsAtHead, sieveMove } from "./sieve";
+import { LFU_INITIAL, LFU_SAMPLE, lfuAfterHit, lfuAge, lfuCounter, lfuHit } from "./lfu";
+import { LRU_SAMPLE, lruEvicted, lruHit, lruScore } from "./lru";
+import { readRecency, stampAccess } from "./recency";
+import {
+  S3FIFO_FREQUENCY_MAX, s3fifoFrequencyIfKept, s3fifoHit, s3fifoPool, s3fifoShouldKeep,
+} from "./s3fifo";
+import { sieveAdvance, sieveHit, sieveIsAtHead } from "./sieve";
 import {
   TINYLFU_NEW, TINYLFU_SAMPLE, tinylfuBegin, tinylfuCandidatePool, tinylfuEnd, tinylfuHit,
-  tinylfuPool, tinylfuRankAfter, tinylfuStanding, tinylfuWritten,
+  tinylfuPool, tinylfuScore, tinylfuStateAfter, tinylfuWritten,
 } from "./tinylfu";
 
-/** The pool of candidates (`candidates.ts`) for an item that a sample met, or NO_POOL. */
+/** The candidate pool (`candidates.ts`) for a sampled item, or NO_POOL. */
 @inline
 export function candidatePool(item: u32): u32 {
   return policy == POLICY_TINYLFU ? tinylfuCandidatePool(item) : 0;
 }
 
-/** Items to look at for one that leaves by rank. */
+/** Items sampled per eviction. */
 @inline
 export function sampleSize(): u32 {
   if (policy == POLICY_LFU) return LFU_SAMPLE;
   return policy == POLICY_TINYLFU ? TINYLFU_SAMPLE : LRU_SAMPLE;
 }
 
-/** The pool of a key that has no entry. */
+/** The pool for a new key. */
 @inline
 export function poolForNew(hash: u64): u32 {
   if (policy == POLICY_S3FIFO) return s3fifoPool(hash);
   return policy == POLICY_TINYLFU ? POOL_SMALL : POOL_MAIN;
 }
 
-/** The pool of what takes the place of an item, with `rank`. */
+/** The pool for the item that replaces `item` and has `policyState`. */
 @inline
-export function poolAfter(item: u32, rank: u32): u32 {
-  return policy == POLICY_TINYLFU ? tinylfuPool(rank) : poolOfItem(item) & 1;
+export function poolAfter(item: u32, policyState: u32): u32 {
+  return policy == POLICY_TINYLFU ? tinylfuPool(policyState) : poolOfItem(item) & 1;
 }
 
-/** The rank of an item that replaces none. */
 @inline
-export function rankOfNew(): u32 {
-  if (policy == POLICY_LRU) return stampUse();
+export function initialPolicyState(): u32 {
+  if (policy == POLICY_LRU) return stampAccess();
   if (policy == POLICY_TINYLFU) return TINYLFU_NEW;
-  return policy == POLICY_LFU ? LFU_BEGIN : 0;
+  return policy == POLICY_LFU ? LFU_INITIAL : 0;
 }
 
-/** Told of an item that was hit by a read. */
+/** Called on a read hit. */
 @inline
 export function onHit(hash: u64, item: u32): void {
   if (policy == POLICY_S3FIFO) s3fifoHit(item);
@@ -75,23 +76,23 @@ export function onHit(hash: u64, item: u32): void {
   else if (policy == POLICY_TINYLFU) tinylfuHit(hash, item);
 }
 
-/** Told that a value was written for a key that readers did not find, or did. */
+/** Called after a write. `isNew` means that the key had no visible value. */
 @inline
 export function onWritten(hash: u64, isNew: bool): void {
   if (policy == POLICY_TINYLFU) tinylfuWritten(hash, isNew);
 }
 
-/** The rank of the item that replaces `item`: an overwrite keeps its place and counts as a hit. */
+/** The policy state for the item that replaces `item`. An overwrite counts as a hit. */
 @inline
-export function rankAfter(item: u32): u32 {
-  if (policy == POLICY_S3FIFO) return min<u32>(itemRank(item) + 1, S3FIFO_RANK_MAX);
-  if (policy == POLICY_LRU) return stampUse();
-  if (policy == POLICY_LFU) return isStub(item) ? LFU_BEGIN : lfuAfterHit(itemRank(item));
-  if (policy == POLICY_TINYLFU) return tinylfuRankAfter(itemRank(item));
+export function policyStateAfter(item: u32): u32 {
+  if (policy == POLICY_S3FIFO) return min<u32>(itemPolicyState(item) + 1, S3FIFO_FREQUENCY_MAX);
+  if (policy == POLICY_LRU) return stampAccess();
+  if (policy == POLICY_LFU) return isStub(item) ? LFU_INITIAL : lfuAfterHit(itemPolicyState(item));
+  if (policy == POLICY_TINYLFU) return tinylfuStateAfter(itemPolicyState(item));
   return policy == POLICY_SIEVE ? 1 : 0;
 }
 
-/** After a new item was put into the table, where the number of items is bounded. */
+/** Called after an insert, only if there is an item limit. */
 @inline
 export function onAdded(): void {
   if (policy == POLICY_SIEVE && sieveIsAtHead() && freeHint() > segments / 4) {
@@ -99,62 +100,60 @@ export function onAdded(): void {
   }
 }
 
-/** Before a group of requests. */
 @inline
-export function beginGroup(): void {
+export function beginBatch(): void {
   if (policy == POLICY_LRU) readRecency();
   else if (policy == POLICY_TINYLFU) tinylfuBegin();
 }
 
-/** After a group of so many. */
 @inline
-export function endGroup(requests: u32): void {
-  if (policy == POLICY_LFU) lfuPass(requests);
+export function endBatch(requests: u32): void {
+  if (policy == POLICY_LFU) lfuAge(requests);
   else if (policy == POLICY_TINYLFU) tinylfuEnd(requests);
 }
 
-/** Where an item stands among others, 0 to 255: the lowest goes first. */
-export function standing(item: u32): u32 {
+/** The eviction score, 0 to 255. The lowest is evicted first. */
+export function evictionScore(item: u32): u32 {
   if (isStub(item)) return 0;
-  if (policy == POLICY_LRU) return lruStanding(item);
-  if (policy == POLICY_TINYLFU) return tinylfuStanding(item);
-  return policy == POLICY_LFU ? lfuCounter(itemRank(item)) : itemRank(item);
+  if (policy == POLICY_LRU) return lruScore(item);
+  if (policy == POLICY_TINYLFU) return tinylfuScore(item);
+  return policy == POLICY_LFU ? lfuCounter(itemPolicyState(item)) : itemPolicyState(item);
 }
 
-/** Whether a cleaner keeps an item it meets in `pool`. */
+/** Whether the cleaner keeps an item that it finds in `pool`. */
 @inline
-export function keeps(item: u32, pool: u32): bool {
-  if (policy == POLICY_S3FIFO) return s3fifoStays(itemRank(item), pool);
-  return policy == POLICY_SIEVE && itemRank(item) != 0;
+export function shouldKeep(item: u32, pool: u32): bool {
+  if (policy == POLICY_S3FIFO) return s3fifoShouldKeep(itemPolicyState(item), pool);
+  return policy == POLICY_SIEVE && itemPolicyState(item) != 0;
 }
 
-/** The rank a kept item starts its next round with. */
+/** The policy state of an item after the cleaner has kept it. */
 @inline
-export function rankKept(item: u32, pool: u32): u32 {
-  return policy == POLICY_S3FIFO ? s3fifoRankKept(itemRank(item), pool) : 0;
+export function policyStateIfKept(item: u32, pool: u32): u32 {
+  return policy == POLICY_S3FIFO ? s3fifoFrequencyIfKept(itemPolicyState(item), pool) : 0;
 }
 
-/** Whether what stays of a segment keeps its place in the queue, or goes to its end. */
+/** Whether kept items retain their queue position rather than moving to the tail. */
 @inline
-export function keepsPlace(): bool {
+export function keepsQueuePosition(): bool {
   return policy == POLICY_SIEVE;
 }
 
-/** Told of the age of a segment that a cleaner takes to evict from it. */
+/** Called when the cleaner claims a segment of this age for eviction. */
 @inline
-export function onTaken(age: u64): void {
-  if (policy == POLICY_SIEVE) sieveMove(age);
+export function onSegmentClaimed(age: u64): void {
+  if (policy == POLICY_SIEVE) sieveAdvance(age);
 }
 
-/** Whether what leaves `pool` is remembered by the ghost. */
+/** Whether evictions from `pool` are recorded in the ghost. */
 @inline
-export function isHaunted(pool: u32): bool {
+export function usesGhost(pool: u32): bool {
   return policy == POLICY_S3FIFO && pool == POOL_SMALL;
 }
 
-/** Told of each item that left `pool` by eviction, and of the rank it had. */
+/** Called for each item evicted from `pool`. */
 @inline
-export function onEvicted(hash: u64, pool: u32, rank: u32): void {
-  if (isHaunted(pool)) ghostAdd(hash);
-  else if (policy == POLICY_LRU) lruEvicted(rank);
+export function onEvicted(hash: u64, pool: u32, policyState: u32): void {
+  if (usesGhost(pool)) ghostAdd(hash);
+  else if (policy == POLICY_LRU) lruEvicted(policyState);
 }

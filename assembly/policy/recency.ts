@@ -1,39 +1,38 @@
 /**
- * When an item was used last, in the eight bits of its rank.
+ * The LRU clock: an item's last access time in its eight bits of policy state.
  *
- * A list in the order of use would take eight bytes of each item and a write to three of them with
- * every read. Redis keeps a coarse clock instead and stamps items with it; so does this, and as
- * eight bits are few the clock is made to fit: a tick is so many uses that the items that leave are
- * about half the circle old. Then a tick is less than a hundredth of the time an item stays, and an
- * item has to go unnoticed for as long again before its stamp comes round and looks young. The
- * sweep and every sample look out for that: what they find that old is kept at AGE_MAX.
+ * A linked list would cost eight bytes per item and three item writes per read. Like Redis, this
+ * stamps items with a coarse clock instead. Eight bits are few, so the tick length adapts until
+ * evicted items are about half the clock's range old. A tick is then under 1% of an item's
+ * residence time, and an item must go unsampled for as long again before its stamp wraps around and
+ * looks recent. To prevent that, sampling clamps ages to AGE_MAX.
  *
- *   clock    63       32 31              0      a lane tells it of its uses a batch at a time
+ *   clock    63       32 31              0      lanes add their accesses in batches
  *            +----------+----------------+
- *            | tick     | uses in it     |
+ *            | tick     | accesses in it |
  *            +----------+----------------+
- *   quantum  uses to a tick, in 256ths
+ *   quantum  accesses per tick, in 256ths
  */
 import { H_RECENCY_CLOCK, H_RECENCY_QUANTUM } from "../base/layout";
-import { ITEM_RANK } from "../memory/item";
-import { countHeld } from "../memory/stub";
+import { ITEM_POLICY_STATE } from "../memory/item";
+import { countResident } from "../memory/stub";
 
 export const AGE_MAX: u32 = 224;
-/** The age in ticks that those who leave should have, within these bounds. */
-const AGE_AIM: u64 = 112;
-/** An age that says that the circle will be too short before anything is evicted. */
+/** The target age of evicted items, in ticks. */
+const AGE_TARGET: u64 = 112;
+/** An age showing that the clock would wrap around before items are evicted. */
 const AGE_ALARM: u32 = 160;
-/** Ticks between two corrections for that reason. */
+/** The minimum ticks between two such corrections. */
 const ALARM_TICKS: u32 = 64;
 const QUANTUM_SHIFT: u32 = 8;
 const QUANTUM_MAX: u64 = 0xf0000000;
 const BATCH_MAX: u32 = 64;
 
-/** The tick as this lane knows it, the uses it has not told of, and how many it may keep. */
+/** This lane's view of the tick, its unflushed accesses, and their limit. */
 let tick: u32 = 0;
-let untold: u32 = 0;
+let unflushed: u32 = 0;
 let batch: u32 = 0;
-/** The ages of what this lane evicted since it last corrected the quantum. */
+/** The ages of the items this lane evicted since it last adjusted the quantum. */
 let agesSeen: u32 = 0;
 let agesSum: u64 = 0;
 
@@ -42,24 +41,24 @@ function quantum(): u32 {
   return max<u32>(1, atomic.load<u32>(H_RECENCY_QUANTUM) >> QUANTUM_SHIFT);
 }
 
-/** Notes where the clock stands; before each group. */
+/** Refreshes this lane's view of the clock; called before each batch. */
 @inline
 export function readRecency(): void {
   tick = u32(atomic.load<u64>(H_RECENCY_CLOCK) >> 32);
 }
 
-/** The stamp of this moment, counting one use. */
+/** Counts an access and returns the current stamp. */
 @inline
-export function stampUse(): u32 {
-  if (++untold > batch) tell();
+export function stampAccess(): u32 {
+  if (++unflushed > batch) flushAccesses();
   return tick & 0xff;
 }
 
-/** Tells the shared clock of this lane's uses. */
-function tell(): void {
+/** Adds this lane's accesses to the shared clock. */
+function flushAccesses(): void {
   const q = quantum();
-  const clock = atomic.add<u64>(H_RECENCY_CLOCK, u64(untold)) + untold;
-  untold = 0;
+  const clock = atomic.add<u64>(H_RECENCY_CLOCK, u64(unflushed)) + unflushed;
+  unflushed = 0;
   batch = min<u32>(q >> 4, BATCH_MAX);
   tick = u32(clock >> 32);
   if (u32(clock) < q) return;
@@ -67,36 +66,34 @@ function tell(): void {
   if (atomic.cmpxchg<u64>(H_RECENCY_CLOCK, clock, u64(next) << 32) == clock) tick = next;
 }
 
-/** Ticks since an item was used, by its stamp. */
 @inline
 export function ageOfStamp(stamp: u32): u32 {
   return (tick - stamp) & 0xff;
 }
 
-/** The stamp of something `age` ticks old. */
 @inline
 export function stampOfAge(age: u32): u32 {
   return (tick - age) & 0xff;
 }
 
-/** Keeps an old item from looking young again; `bits` says which bits of its rank are the stamp. */
+/** Returns an item's age, restamping it at AGE_MAX so that it cannot wrap around. */
 @inline
-export function holdAge(item: u32): u32 {
-  const age = ageOfStamp(u32(load<u8>(item, ITEM_RANK)));
+export function clampAge(item: u32): u32 {
+  const age = ageOfStamp(u32(load<u8>(item, ITEM_POLICY_STATE)));
   if (age <= AGE_MAX) return age;
-  store<u8>(item, u8(stampOfAge(AGE_MAX)), ITEM_RANK);
+  store<u8>(item, u8(stampOfAge(AGE_MAX)), ITEM_POLICY_STATE);
   return AGE_MAX;
 }
 
-/** Learns from the age of an item that is evicted. */
-export function learnAge(age: u32): void {
+/** Feeds the age of an evicted item into the adjustment of the quantum. */
+export function recordEvictedAge(age: u32): void {
   agesSum += age;
-  if (++agesSeen * 8 < u32(min<u64>(countHeld(), 1 << 20)) + 8) return;
+  if (++agesSeen * 8 < u32(min<u64>(countResident(), 1 << 20)) + 8) return;
   const mean = agesSum / agesSeen;
   agesSum = 0;
   agesSeen = 0;
-  // An eighth of the items has left, so an eighth of the deviation is put right.
-  scale(max<u64>(min<u64>(256 * mean / AGE_AIM, 512), 128));
+  // An eighth of the items was evicted, so correct an eighth of the deviation.
+  scale(max<u64>(min<u64>(256 * mean / AGE_TARGET, 512), 128));
 }
 
 /** Moves the quantum an eighth of the way to `ratio` (in 256ths) of itself. */
@@ -106,11 +103,11 @@ function scale(ratio: u64): void {
   atomic.store<u32>(H_RECENCY_QUANTUM, u32(min<u64>(max<u64>(fresh, 256), QUANTUM_MAX)));
 }
 
-/** The tick of the last alarm this lane raised. */
+/** The tick at which this lane last doubled the quantum. */
 let alarmed: u32 = 0;
 
-/** Makes ticks longer when items that nobody wants to evict grow too old. */
-export function heedAge(age: u32): void {
+/** Doubles the tick length when resident items get close to wrapping around. */
+export function checkWraparound(age: u32): void {
   if (age < AGE_ALARM || tick - alarmed < ALARM_TICKS) return;
   alarmed = tick;
   const old = u64(atomic.load<u32>(H_RECENCY_QUANTUM));

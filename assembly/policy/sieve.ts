@@ -1,56 +1,56 @@
 /**
- * SIEVE (Zhang, Yang, Yue, Vigfusson, Rashmi: "SIEVE is simpler than LRU", NSDI'24): one queue, one
- * bit that a hit sets, and a hand that goes from the oldest to the newest. What it meets unset
- * goes; what it meets set stays where it is, unset.
+ * SIEVE (Zhang, Yang, Yue, Vigfusson, Rashmi: "SIEVE is simpler than LRU", NSDI'24): one queue, a
+ * visited bit set by hits, and a hand that moves from the oldest item to the newest. The hand
+ * evicts unvisited items; visited items lose their bit and stay in place.
  *
- * The queue is the segments of one pool in the order of their ages and the hand is an age. What
- * stays of a segment moves into one of the same age, so it keeps its place in the queue.
+ * The queue is one pool's segments in age order, and the hand is an age. Surviving items move to a
+ * segment of the same age, which preserves their queue position.
  */
 import { H_SIEVE_HAND, H_SIEVE_HEAD } from "../base/layout";
-import { ITEM_RANK } from "../memory/item";
+import { ITEM_POLICY_STATE } from "../memory/item";
 
-/** Ages before the hand come after all others. */
+/** Added to ages behind the hand, so that they sort last. */
 const PASSED: u64 = 1 << 40;
 
-/** Marks an item that was hit; a marked one is not written again. */
+/** Sets the visited bit, without a write if it is already set. */
 @inline
 export function sieveHit(item: u32): void {
-  if (load<u8>(item, ITEM_RANK) == 0) store<u8>(item, 1, ITEM_RANK);
+  if (load<u8>(item, ITEM_POLICY_STATE) == 0) store<u8>(item, 1, ITEM_POLICY_STATE);
 }
 
-/** The order in which the hand comes to segments, lowest first. */
+/** The order in which the hand reaches segments, lowest first. */
 @inline
 export function sieveOrder(age: u64): u64 {
   return age >= atomic.load<u64>(H_SIEVE_HAND) ? age : age + PASSED;
 }
 
-/** Moves the hand past a segment that was taken. */
-export function sieveMove(age: u64): void {
+/** Moves the hand past a claimed segment. */
+export function sieveAdvance(age: u64): void {
   atomic.store<u64>(H_SIEVE_HAND, age + 1);
 }
 
 /**
- * Whether new items are to be sealed at once, each in a segment of its own: where their number is
- * bounded and the hand has come to the newest, which other threads may be writing. It stays there
- * as long as nobody hits what is new, and evicts it as it comes.
+ * Whether each new item should be sealed into its own segment at once. This applies with an item
+ * limit, when the hand has reached the newest items, which other threads may be writing. The hand
+ * stays there and evicts new items as they arrive, as long as none of them is hit.
  */
 @inline
 export function sieveIsAtHead(): bool {
   return atomic.load<u32>(H_SIEVE_HEAD) != 0;
 }
 
-/** Notes whether the hand has come to the newest items, or goes back to the oldest. */
-export function noteSieveHead(atHead: bool): void {
+/** Records whether the hand is at the newest items or wraps around to the oldest. */
+export function setSieveAtHead(atHead: bool): void {
   if (sieveIsAtHead() != atHead) atomic.store<u32>(H_SIEVE_HEAD, u32(atHead));
 }
 
-/** Whether the hand has passed all segments, by the lowest order among them. */
+/** Whether the hand has passed all segments, given the lowest order among them. */
 @inline
 export function sieveHasPassed(order: u64): bool {
   return order >= PASSED;
 }
 
-/** Up to which order segments may be taken together with one of `order`: not across the end. */
+/** The highest order that may be selected together with `order` without wrapping around. */
 @inline
 export function sieveLimit(order: u64): u64 {
   return order < PASSED ? PASSED - 1 : u64.MAX_VALUE - 1;

@@ -1,180 +1,181 @@
 /**
- * What happens to an entry: it is replaced, removed or moved, each by one compare-and-swap, and
- * whoever wins settles the accounts of the item that left.
+ * Replaces, removes and moves table entries. Each is one compare-and-swap, and the thread that wins
+ * it does the accounting for the old item.
  */
 import {
   COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED, COUNTER_CLEARED, COUNTER_DELETED_ADDED,
   COUNTER_DELETED_REMOVED, COUNTER_EXPIRED, COUNTER_ITEMS_ADDED, COUNTER_ITEMS_REMOVED,
   COUNTER_TOMBSTONES_ADDED, COUNTER_TOMBSTONES_REMOVED, count, countBy,
 } from "../base/counters";
-import { L_LEAVING, alignUp, laneAt, laneBlock } from "../base/layout";
+import { L_REMOVING, alignUp, laneAt, laneBlock } from "../base/layout";
 import { hasRegions } from "../base/policyKind";
 import { hashOfItem } from "../memory/hash";
 import {
-  ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_RANK, ITEM_UNUSUAL, itemBytes, itemFlags, itemInlineAt,
-  itemInlineLength, itemKeyAt, itemKeyLength, itemLength, itemVersion, markGone, segmentOfItem,
-  shortKeyLength, shortValueLength,
+  ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_POLICY_STATE, ITEM_SPECIAL_FLAGS, itemBytes, itemFlags,
+  itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemLength, itemVersion, markUnlinked,
+  segmentOfItem, shortKeyLength, shortValueLength,
 } from "../memory/item";
-import { listSamePages, ownPages, pagedLength, retirePages, weighPages } from "../memory/pages";
+import {
+  isCleared, isExpired, isExpiryTombstone, isPaged, isTombstone,
+} from "../memory/itemStatus";
+import { chargePages, listSamePages, ownPages, pagedLength, retirePages } from "../memory/pages";
 import { POOL_MAIN, addDead, segmentWord, wordPool } from "../memory/segment";
-import { isCleared, isExpired, isLapsed, isPaged, isTombstone } from "../memory/status";
-import { isStub, stubEntered, stubLeft } from "../memory/stub";
+import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
 import { raiseFloor } from "../memory/version";
-import { forget } from "./forgotten";
-import { joinRegion, quitRegion } from "./regionCounts";
+import { raiseWatermark } from "./evictionWatermark";
+import { joinRegion, leaveRegion } from "./regionCounts";
 import { entryItem, entryOf, find, foundEntry, swapEntry } from "./table";
 
-/** The pool an item is weighed with: always one where segments go from pool to pool. */
+/** The pool charged for an item. Always main under W-TinyLFU, whose segments change pool. */
 @inline
 export function poolOfItem(item: u32): u32 {
   if (hasRegions()) return POOL_MAIN;
   return wordPool(segmentWord(segmentOfItem(item)));
 }
 
-/** Bytes that a value in pages has more than its list. */
+/** The length of a paged value minus the length of its page list. */
 @inline
-function bytesBeyond(item: u32): u64 {
+function extraPagedBytes(item: u32): u64 {
   return u64(pagedLength(item)) - itemInlineLength(item);
 }
 
-/** Counts why an item that readers no longer found has left. */
+/** Counts the removal of a cleared or expired item. */
 @inline
-function countEnd(item: u32): void {
+function countExpiredOrCleared(item: u32): void {
   if (isCleared(item)) count(COUNTER_CLEARED);
   else if (isExpired(item)) countBy(COUNTER_EXPIRED, u64(!isTombstone(item)));
 }
 
-/** Counts a tombstone under `all`, and one of a delete also under `deleted`. */
+/** Counts a tombstone under `all`, and also under `deleted` if a delete left it. */
 function countTombstone(item: u32, all: u32, deleted: u32): void {
   count(all);
-  if (!isLapsed(item)) count(deleted);
+  if (!isExpiryTombstone(item)) count(deleted);
 }
 
 /**
- * Settles the accounts of an item that entered the table with `rank`, which others may change, and
- * with the `samePages` as the item before or its own.
+ * Accounts for an item that entered the table. `policyState` is its initial value, since other
+ * threads may already have changed it. `samePages` means it shares the previous item's pages.
  */
 @inline
-export function entered(item: u32, rank: u32, samePages: bool): void {
-  countEntered(itemLength(item), rank);
-  if (itemFlags(item) & ITEM_UNUSUAL) unusualEntered(item, samePages);
+export function accountInsert(item: u32, policyState: u32, samePages: bool): void {
+  countInsert(itemLength(item), policyState);
+  if (itemFlags(item) & ITEM_SPECIAL_FLAGS) accountSpecialInsert(item, samePages);
 }
 
 @inline
-function countEntered(length: u32, rank: u32): void {
+function countInsert(length: u32, policyState: u32): void {
   countBy(COUNTER_BYTES_ADDED, length);
   count(COUNTER_ITEMS_ADDED);
-  if (hasRegions()) joinRegion(rank);
+  if (hasRegions()) joinRegion(policyState);
 }
 
-function unusualEntered(item: u32, samePages: bool): void {
+function accountSpecialInsert(item: u32, samePages: bool): void {
   if (isTombstone(item)) countTombstone(item, COUNTER_TOMBSTONES_ADDED, COUNTER_DELETED_ADDED);
-  if (isStub(item)) stubEntered(item);
+  if (isStub(item)) accountStubInsert(item);
   if (!isPaged(item)) return;
-  countBy(COUNTER_BYTES_ADDED, bytesBeyond(item));
-  if (!samePages) weighPages(itemInlineAt(item), poolOfItem(item));
+  countBy(COUNTER_BYTES_ADDED, extraPagedBytes(item));
+  if (!samePages) chargePages(itemInlineAt(item), poolOfItem(item));
   ownPages(itemInlineAt(item));
 }
 
 /**
- * Notes that the pages of an item are about to go with it, or that they are gone (0): if this
- * thread dies in between, nobody else knows of them.
+ * Records the paged item being removed (0 = done), so that lane recovery can retire its pages if
+ * this thread dies midway.
  */
 @inline
-function noteLeaving(item: u32): void {
-  store<u32>(laneAt, item, L_LEAVING);
+function setRemoving(item: u32): void {
+  store<u32>(laneAt, item, L_REMOVING);
 }
 
-/** Settles the accounts of an item that left the table; its pages stay when `keepPages`. */
+/** Accounts for an item that left the table, and retires its pages unless `keepPages`. */
 @inline
-function left(item: u32, keepPages: bool): void {
-  if (itemFlags(item) & ITEM_UNUSUAL) unusualLeft(item, keepPages);
-  countLeaving(item, itemLength(item), itemBytes(item));
+function accountRemove(item: u32, keepPages: bool): void {
+  if (itemFlags(item) & ITEM_SPECIAL_FLAGS) accountSpecialRemove(item, keepPages);
+  countRemove(item, itemLength(item), itemBytes(item));
 }
 
 @inline
-function countLeaving(item: u32, length: u32, bytes: u32): void {
+function countRemove(item: u32, length: u32, bytes: u32): void {
   countBy(COUNTER_BYTES_REMOVED, length);
   count(COUNTER_ITEMS_REMOVED);
-  if (hasRegions()) quitRegion(item);
+  if (hasRegions()) leaveRegion(item);
   addDead(segmentOfItem(item), bytes);
 }
 
-/** Settles the accounts of a living, plain item that gave way to a plain one of `length`. */
+/** Fast-path accounting for a live, simple item overwritten by a simple item of `length` bytes. */
 @inline
-export function replacedPlainly(old: u32, length: u32, rank: u32): void {
+export function accountSimpleReplace(old: u32, length: u32, policyState: u32): void {
   const oldLength = ITEM_HEADER_BYTES + shortKeyLength(old) + shortValueLength(old);
-  countEntered(length, rank);
-  countLeaving(old, oldLength, alignUp(oldLength, ITEM_ALIGN));
-  markGone(old);
+  countInsert(length, policyState);
+  countRemove(old, oldLength, alignUp(oldLength, ITEM_ALIGN));
+  markUnlinked(old);
 }
 
-function unusualLeft(item: u32, keepPages: bool): void {
+function accountSpecialRemove(item: u32, keepPages: bool): void {
   if (isTombstone(item)) countTombstone(item, COUNTER_TOMBSTONES_REMOVED, COUNTER_DELETED_REMOVED);
-  if (isStub(item)) stubLeft(item);
+  if (isStub(item)) accountStubRemove(item);
   if (!isPaged(item)) return;
-  countBy(COUNTER_BYTES_REMOVED, bytesBeyond(item));
+  countBy(COUNTER_BYTES_REMOVED, extraPagedBytes(item));
   if (!keepPages) retirePages(itemInlineAt(item), poolOfItem(item));
 }
 
-/**
- * Puts `item` in the place of `entry`. When it lists the same pages as the item before, say so.
- */
+/** Replaces `entry` with `item`. Pass `samePages` if both items reference the same pages. */
 export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePages: bool): bool {
-  const rank = u32(load<u8>(item, ITEM_RANK));
+  const policyState = u32(load<u8>(item, ITEM_POLICY_STATE));
   const old = entryItem(entry);
   const retires = !samePages && isPaged(old);
-  if (retires) noteLeaving(old);
+  if (retires) setRemoving(old);
   if (!swapEntry(at, entry, entryOf(hash, item))) {
-    if (retires) noteLeaving(0);
+    if (retires) setRemoving(0);
     return false;
   }
-  countEnd(old);
-  entered(item, rank, samePages);
-  left(old, samePages);
-  if (retires) noteLeaving(0);
-  markGone(old);
+  countExpiredOrCleared(old);
+  accountInsert(item, policyState, samePages);
+  accountRemove(old, samePages);
+  if (retires) setRemoving(0);
+  markUnlinked(old);
   return true;
 }
 
 /**
- * Removes an entry, raising the floor to `version` first. The item is not marked as gone: a
- * cleaner, which removes most, is about to leave its segment, and a mark would be written back.
+ * Removes an entry, first raising the eviction watermark, and the floor to `version`. The item is
+ * not flagged as unlinked: most removals come from a cleaner about to retire the segment, and the
+ * store would dirty a cache line for nothing.
  */
 @inline
 export function removeEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
-  forget(entryItem(entry));
+  raiseWatermark(entryItem(entry));
   return dropEntry(at, entry, hash, version);
 }
 
-/** The same for what is not forgotten, but somebody else's. */
+/** Like `removeEntry`, without raising the eviction watermark. */
 export function dropEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
   raiseFloor(hash, version);
   const item = entryItem(entry);
   const retires = isPaged(item);
-  if (retires) noteLeaving(item);
+  if (retires) setRemoving(item);
   const removed = swapEntry(at, entry, 0);
-  if (removed) left(item, false);
-  if (retires) noteLeaving(0);
+  if (removed) accountRemove(item, false);
+  if (retires) setRemoving(0);
   return removed;
 }
 
-/** Removes the entry of an item that readers no longer find. */
-export function removeEnded(at: u32, entry: u64, hash: u64): bool {
+/** Removes the entry of an expired or cleared item. */
+export function removeDead(at: u32, entry: u64, hash: u64): bool {
   const item = entryItem(entry);
   if (!removeEntry(at, entry, hash, itemVersion(item))) return false;
-  countEnd(item);
+  countExpiredOrCleared(item);
   return true;
 }
 
-/** Points an entry at a copy of its item elsewhere. */
+/** Points an entry at a relocated copy of its item. */
 export function moveEntry(at: u32, entry: u64, hash: u64, copy: u32): bool {
-  const rank = u32(load<u8>(copy, ITEM_RANK));
+  const policyState = u32(load<u8>(copy, ITEM_POLICY_STATE));
   if (!swapEntry(at, entry, entryOf(hash, copy))) return false;
   const old = entryItem(entry);
   if (hasRegions()) {
-    joinRegion(rank);
-    quitRegion(old);
+    joinRegion(policyState);
+    leaveRegion(old);
   }
   if (isPaged(copy)) ownPages(itemInlineAt(copy));
   addDead(segmentOfItem(old), itemBytes(old));
@@ -182,16 +183,16 @@ export function moveEntry(at: u32, entry: u64, hash: u64, copy: u32): bool {
 }
 
 /**
- * Retires the pages of an item that lane `n`, now dead, took out of the table; unless it did not,
- * or the item in its place lists them too.
+ * Retires the pages of the item that dead lane `n` was removing, unless the item in the table still
+ * references them.
  */
-export function recoverLeaving(n: u32): void {
-  const item = load<u32>(laneBlock(n), L_LEAVING);
+export function recoverRemoval(n: u32): void {
+  const item = load<u32>(laneBlock(n), L_REMOVING);
   if (item == 0) return;
-  store<u32>(laneBlock(n), 0, L_LEAVING);
+  store<u32>(laneBlock(n), 0, L_REMOVING);
   if (find(hashOfItem(item), itemKeyAt(item), itemKeyLength(item))) {
-    const there = entryItem(foundEntry);
-    if (isPaged(there) && listSamePages(itemInlineAt(there), itemInlineAt(item))) return;
+    const stored = entryItem(foundEntry);
+    if (isPaged(stored) && listSamePages(itemInlineAt(stored), itemInlineAt(item))) return;
   }
   retirePages(itemInlineAt(item), poolOfItem(item));
 }

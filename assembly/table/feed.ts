@@ -1,36 +1,37 @@
 /**
- * The feed: a ring in which a lane publishes what it changed, for whoever carries changes on (log,
- * replication, invalidation). Off until something consumes it, and then one load for each write.
- * There may be two consumers, the log and what carries changes to peers, each with a tail of its
- * own; room is what the slower of them has left.
+ * The change feed: a ring per lane in which it publishes its writes. It has up to two consumers,
+ * the data log and replication, each with its own tail; the slower one determines the free space.
+ * Without consumers it costs one load per write.
  *
  *   record   0 size u32, padded to 8 | 4 kind u8 | 5 encoding u8 | 6 key length u16
  *            8 version u64 | 16 expiry u64, Unix ms, 0 = never | 24 value length u32
  *            28 origin u32 | 32 key | value
  *
- * The origin is 0 for what was changed here, and not 0 for what a peer told: nobody passes that on.
+ * The origin is 0 for a local write, and nonzero for one received from a peer, which is not
+ * replicated again.
  *
- * Head and tail are byte positions that only grow, modulo 2^32; the ring's size is a power of two.
- * A record does not wrap: a FILLER takes what is left at the end of the ring, and of an empty ring
- * that starts over.
+ * Head and tail are byte positions that only grow, modulo 2^32; the ring size is a power of two.
+ * Records never wrap: a FILLER record pads the end of the ring, also when an empty ring restarts at
+ * its front.
  *
- * The record is written before the change and its position published after it, so that a change is
- * never without its record. A write that finds no room is deferred unapplied. `prepared` tells
- * `takeOver` where the record of a thread that died in between ends; it is published if the table
- * shows that the change was made, and dropped otherwise. Its size is 0 until all of it is written:
- * what the ring held there before could be taken for a record, and came from a client.
+ * A record is written before its change is applied and published afterwards, so no change lacks a
+ * record. If the ring is full the write is deferred without being applied. L_FEED_PREPARED tells
+ * `recoverLane` where the record of a thread that died in between ends. That record is published if
+ * the table shows the change, and dropped otherwise. A record's size stays 0 until it is complete,
+ * because stale ring contents are client-controlled and could pass for a record.
  */
 import { copyBytes } from "../base/bytes";
 import { COUNTER_FEED_DEFERRED, COUNTER_FEED_RECORDS, count } from "../base/counters";
 import {
-  FEED_LOG, FEED_PEERS, H_CLEAR_VERSION, H_FEED_ON, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED,
-  L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_, feedBytes_, feedRing, laneAt, laneBlock,
+  FEED_LOG, FEED_PEERS, H_CLEAR_VERSION, H_FEED_CONSUMERS, L_FEED_HEAD, L_FEED_PEERS_TAIL,
+  L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_, feedBytes_, feedRing, laneAt,
+  laneBlock,
 } from "../base/layout";
 import { hashKey } from "../memory/hash";
 import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
-import { compareValue, copyValue, valueLength } from "../memory/status";
+import { compareValue, copyValue, valueLength } from "../memory/itemStatus";
 import { floorVersion } from "../memory/version";
 import { entryItem, find, foundEntry } from "./table";
 
@@ -38,10 +39,10 @@ export const RECORD_FILLER: u32 = 0;
 export const RECORD_PUT: u32 = 1;
 export const RECORD_REMOVE: u32 = 2;
 export const RECORD_CLEAR: u32 = 3;
-/** The key is somebody else's now; 4 is a kind that only files have. */
+/** Cleanup dropped a key that this node no longer owns. Kind 4 occurs only in files. */
 export const RECORD_PURGE: u32 = 5;
 
-/** An empty ring starts over behind so many bytes. */
+/** An empty ring restarts at its front once its head is past this offset. */
 export const FEED_FRONT_BYTES: u32 = 1 << 20;
 
 const RECORD_KIND: u32 = 4;
@@ -51,58 +52,58 @@ const RECORD_EXPIRY: u32 = 16;
 const RECORD_VALUE_LENGTH: u32 = 24;
 
 /**
- * Whether this lane publishes; read once for each group, so that what one request prepares it also
- * publishes.
+ * Whether the feed has consumers. Read once per batch, so that a prepared record is always
+ * published.
  */
-let feeding: bool = false;
-/** Whether one of the consumers is the one for peers; read together with it. */
-let peering: bool = false;
-/** Whether the record in work was told by a peer. */
+let feedEnabled: bool = false;
+/** Whether replication is a consumer; read together with `feedEnabled`. */
+let replicating: bool = false;
+/** The origin of the next record. */
 let origin: u32 = 0;
 
 @inline
-export function readFeeding(): void {
-  const on = atomic.load<u32>(H_FEED_ON);
-  feeding = on != 0;
-  peering = (on & FEED_PEERS) != 0;
+export function readFeedConsumers(): void {
+  const consumers = atomic.load<u32>(H_FEED_CONSUMERS);
+  feedEnabled = consumers != 0;
+  replicating = (consumers & FEED_PEERS) != 0;
 }
 
-/** Whether changes go to peers, as the group read it. */
+/** Whether writes are replicated, as of the start of this batch. */
 @inline
-export function isPeering(): bool {
-  return peering;
+export function isReplicating(): bool {
+  return replicating;
 }
 
-/** Has the records that follow say who told them: 0 for this node. */
+/** Sets the origin of subsequent records: 0 for this node. */
 @inline
 export function setOrigin(from: u32): void {
   origin = from;
 }
 
-/** Whether changes are published, as the group read it. */
+/** Whether writes are published, as of the start of this batch. */
 @inline
-export function isFeeding(): bool {
-  return feeding;
+export function isFeedEnabled(): bool {
+  return feedEnabled;
 }
 
-/** Says for whom changes are published, as bits; for anybody there must be a ring. */
-export function feedOn(on: u32): void {
-  assert(on == 0 || feedBytes_ != 0);
-  atomic.store<u32>(H_FEED_ON, on);
+/** Sets the consumers as a mask of FEED_* bits. A nonzero mask requires feed rings. */
+export function setFeedConsumers(consumers: u32): void {
+  assert(consumers == 0 || feedBytes_ != 0);
+  atomic.store<u32>(H_FEED_CONSUMERS, consumers);
 }
 
 /**
- * Where the slower of the consumers is. A consumer that begins is let in first and moves its tail
- * to the head then, so the consumers are asked for anew with each record: what was written without
- * it in mind lies before that head.
+ * The tail of the slower consumer. A new consumer sets its bit and then moves its tail to the head,
+ * so the mask is re-read for every record: anything written without regard to that consumer lies
+ * before its tail.
  */
 @inline
 function slowerTail(head: u32): u32 {
-  const on = atomic.load<u32>(H_FEED_ON);
+  const consumers = atomic.load<u32>(H_FEED_CONSUMERS);
   const log = atomic.load<u32>(laneAt, L_FEED_TAIL);
-  if ((on & FEED_PEERS) == 0) return log;
+  if ((consumers & FEED_PEERS) == 0) return log;
   const peers = atomic.load<u32>(laneAt, L_FEED_PEERS_TAIL);
-  if ((on & FEED_LOG) == 0) return peers;
+  if ((consumers & FEED_LOG) == 0) return peers;
   return head - log > head - peers ? log : peers;
 }
 
@@ -114,21 +115,21 @@ function recordBytes(keyLength: u32, length: u32): u32 {
 /** Whether a record of this shape could ever be published. */
 @inline
 export function fitsFeed(keyLength: u32, length: u32): bool {
-  return !feeding || recordBytes(keyLength, length) <= feedBytes_ / 2;
+  return !feedEnabled || recordBytes(keyLength, length) <= feedBytes_ / 2;
 }
 
 /**
- * Room for a record of `bytes`; returns its offset, or 0 when a consumer is behind.
+ * Reserves `bytes` for a record; returns its offset, or 0 if a consumer is too far behind.
  *
- * A ring that is empty starts over once it has come this far: as long as the consumers keep up,
- * only the front of the ring is ever touched, and it stays near.
+ * An empty ring restarts at its front, so while consumers keep up only the front is used and it
+ * stays in the CPU cache.
  */
 function reserveRecord(bytes: u32): u32 {
   let head = load<u32>(laneAt, L_FEED_HEAD);
   const tail = slowerTail(head);
   const at = head & (feedBytes_ - 1);
-  const over = head == tail && at >= FEED_FRONT_BYTES && bytes <= at;
-  const filler = over || at + bytes > feedBytes_ ? feedBytes_ - at : 0;
+  const restarts = head == tail && at >= FEED_FRONT_BYTES && bytes <= at;
+  const filler = restarts || at + bytes > feedBytes_ ? feedBytes_ - at : 0;
   if (head - tail + filler + bytes > feedBytes_) {
     count(COUNTER_FEED_DEFERRED);
     return 0;
@@ -152,10 +153,10 @@ function writeRecordHeader(
   store<u64>(at, u64(length) | (u64(origin) << 32), RECORD_VALUE_LENGTH);
 }
 
-/** Writes the record of an item that is about to enter the table; false when there is no room. */
+/** Writes the record of an item about to be published; false if the ring is full. */
 @inline
 export function prepareItem(item: u32): bool {
-  return !feeding || prepareRecordOf(item);
+  return !feedEnabled || prepareRecordOf(item);
 }
 
 function prepareRecordOf(item: u32): bool {
@@ -174,11 +175,11 @@ function prepareRecordOf(item: u32): bool {
   return true;
 }
 
-/** Writes the record of a removal or purge that is about to happen; false when there is no room. */
+/** Writes the record of an upcoming removal or purge; false if the ring is full. */
 export function prepareRemoval(
   keyAt: u32, keyLength: u32, version: u64, kind: u32 = RECORD_REMOVE,
 ): bool {
-  if (!feeding) return true;
+  if (!feedEnabled) return true;
   const bytes = recordBytes(keyLength, 0);
   const at = reserveRecord(bytes);
   if (at == 0) return false;
@@ -188,35 +189,35 @@ export function prepareRemoval(
   return true;
 }
 
-/** Makes sure the record of a clear has room; false when there is none. */
+/** Reserves the record of a clear; false if the ring is full. */
 export function prepareClear(): bool {
-  return !feeding || reserveRecord(RECORD_HEADER_BYTES) != 0;
+  return !feedEnabled || reserveRecord(RECORD_HEADER_BYTES) != 0;
 }
 
-/** Writes the record of a clear that is about to happen where `prepareClear` made room. */
+/** Writes the record of an upcoming clear into the space reserved by `prepareClear`. */
 export function writeClear(version: u64): void {
-  if (!feeding) return;
+  if (!feedEnabled) return;
   const end = load<u32>(laneAt, L_FEED_PREPARED);
   const at = feedAt_ + ((end - RECORD_HEADER_BYTES) & (feedBytes_ - 1));
   writeRecordHeader(at, RECORD_CLEAR, 0, 0, version, 0, 0);
   store<u32>(at, RECORD_HEADER_BYTES);
 }
 
-/** Publishes the prepared record: the change was made. */
+/** Publishes the prepared record, after its change was applied. */
 @inline
 export function publishRecord(): void {
-  if (!feeding) return;
+  if (!feedEnabled) return;
   count(COUNTER_FEED_RECORDS);
   atomic.store<u32>(laneAt, load<u32>(laneAt, L_FEED_PREPARED), L_FEED_HEAD);
 }
 
-/** Forgets the prepared record: the change was not made. */
+/** Drops the prepared record, because its change was not applied. */
 @inline
 export function dropRecord(): void {
   store<u32>(laneAt, load<u32>(laneAt, L_FEED_HEAD), L_FEED_PREPARED);
 }
 
-/** Publishes what lane `n`, now dead, had prepared, if the table shows that it was applied. */
+/** Publishes the record prepared by dead lane `n`, if the table shows that it was applied. */
 export function recoverFeed(n: u32): void {
   const block = laneBlock(n);
   let position = load<u32>(block, L_FEED_HEAD);
@@ -232,9 +233,8 @@ export function recoverFeed(n: u32): void {
 }
 
 /**
- * Whether the table shows what the record at `at` tells, or something later. A write that was not
- * made gave its version back: another may have taken it since, so what is there at the record's own
- * version must be what the record says.
+ * Whether the table reflects the record at `at` or a later write. The version of a failed write may
+ * have been reused by another, so an item of the same version must also match in content.
  */
 function wasApplied(at: u32): bool {
   const kind = u32(load<u8>(at, RECORD_KIND));
@@ -246,16 +246,16 @@ function wasApplied(at: u32): bool {
   const keyLength = u32(load<u16>(at, RECORD_KEY_LENGTH));
   const hash = hashKey(keyAt, keyLength);
   const present = find(hash, keyAt, keyLength);
-  // Somebody may have seen what is there no more: eviction raises the floor before it removes.
+  // The item may have been visible and then evicted; eviction raises the floor first.
   if (!present) return kind != RECORD_PUT || floorVersion(hash) >= load<u64>(at, RECORD_VERSION);
   const item = entryItem(foundEntry);
   const version = load<u64>(at, RECORD_VERSION);
   if (itemVersion(item) != version) return itemVersion(item) > version;
-  return tellsOf(at, item);
+  return matchesItem(at, item);
 }
 
-/** Whether the record at `at`, which has the key and the version of `item`, tells of it. */
-function tellsOf(at: u32, item: u32): bool {
+/** Whether the record at `at` has the content of `item`, given equal keys and versions. */
+function matchesItem(at: u32, item: u32): bool {
   const kind = itemFlags(item) & ITEM_TOMBSTONE ? RECORD_REMOVE : RECORD_PUT;
   const head = kind | (itemKind(item) << 8) | (itemKeyLength(item) << 16);
   const length = load<u32>(at, RECORD_VALUE_LENGTH);

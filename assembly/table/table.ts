@@ -1,5 +1,5 @@
 /**
- * The table: from a key's hash to its item.
+ * The lock-free hash table that maps a key's hash to its item.
  *
  *   bucket, 128 bytes: two cache lines
  *   +---+---+-- --+---+   +---+-- --+----+------+
@@ -13,29 +13,28 @@
  *   |   tag   |  unused  |tent| 0 |   item >> 1   |
  *   +---------+----------+----+---+---------------+
  *
- * An entry of 0 is empty. The tag is 16 bits of the hash, so that a bucket is searched without
- * touching items that are not meant. `tent` marks an entry whose item may still be pending
- * (`insert.ts`); readers count it only when its item is live.
+ * An entry of 0 is empty. The tag is 16 bits of the hash, so a bucket can be searched without
+ * loading unrelated items. `tent` marks a tentative entry, whose item may still be pending
+ * (`insert.ts`); readers accept it only if the item is live.
  *
- * Two lines side by side are fetched at little more than the price of one and searched at a stroke,
- * and fifteen places that share their luck are used better than seven: four fifths of them without
- * an overflow bucket behind most.
+ * Two adjacent cache lines cost little more to fetch than one and are searched together. Fifteen
+ * entries also balance load better than seven: at 80% occupancy most buckets do not overflow.
  *
- * The link is the offset of an overflow bucket, or 0. A chain grows in front: a fresh bucket leads
- * to those there were. Buckets are never unlinked and an entry never changes place, so a chain can
- * be walked while it grows, a scan can name a place in it (what it has still to see only moves
- * further away), and the first of two pending entries of a key is the first for everyone.
+ * The link is the offset of an overflow bucket, or 0. New overflow buckets are linked at the front.
+ * Buckets are never unlinked and entries never move. So a chain can be walked while it grows, a
+ * scan cursor can name a position in it (unvisited entries only move further back), and all threads
+ * agree on which of two pending entries comes first.
  *
  *   bucket 8 --> overflow C --> overflow B --.
  *   bucket 9 --------------------------------+-> overflow A     A was 8's first, and 9 shared it
  *
- * The few entries that do not fit a bucket at the usual load would leave one of its own almost
- * empty. So chains side by side share their first overflow bucket (`overflow.ts`).
+ * At normal load a private overflow bucket would be almost empty, so adjacent chains share their
+ * first one (`overflow.ts`).
  */
 import { LINE_BYTES, tableAt, tableBuckets } from "../base/layout";
 import { hashOfItem } from "../memory/hash";
 import { ITEM_ALIGN, STATE_DEAD, STATE_LIVE, itemHasKey, itemState } from "../memory/item";
-import { evenTags, matches, oddTags } from "./line";
+import { evenTags, matches, oddTags } from "./tagMatch";
 
 export const ENTRIES_PER_BUCKET: u32 = 15;
 export const BUCKET_LINK: u32 = 120;
@@ -46,9 +45,9 @@ export const ENTRY_TENTATIVE: u64 = 1 << 32;
 export const ENTRY_POINTER_MASK: u64 = 0x7fffffff;
 export const ENTRY_POINTER_SHIFT: u64 = 1;
 
-/** Overflow buckets of a chain that are touched. */
-export const OVERFLOW_TOUCHED: u32 = 8;
-/** Where the last `find` found its key, and what stood there. */
+/** The most overflow buckets of a chain that are prefetched. */
+export const OVERFLOW_PREFETCH_MAX: u32 = 8;
+/** The offset and value of the entry found by the last successful lookup. */
 export let foundAt: u32 = 0;
 export let foundEntry: u64 = 0;
 /** The first empty entry the last `findForWrite` saw, or 0. */
@@ -81,19 +80,19 @@ export function isTentative(entry: u64): bool {
   return (entry & ENTRY_TENTATIVE) != 0;
 }
 
-/** Whether an entry has an item that is known to be live without a look at it. */
+/** Whether an entry is neither empty nor tentative, which implies that its item is live. */
 @inline
-export function isSettled(entry: u64): bool {
+export function isCommitted(entry: u64): bool {
   return (entry & (ENTRY_TENTATIVE | ENTRY_POINTER_MASK)) - 1 < ENTRY_POINTER_MASK;
 }
 
-/** Loads from both lines of a bucket, so that they come near; what is loaded means nothing. */
+/** Prefetches both cache lines of a bucket. The result is meaningless. */
 @inline
-export function touchBucket(bucket: u32): u64 {
+export function prefetchBucket(bucket: u32): u64 {
   return load<u64>(bucket) + load<u64>(bucket, LINE_BYTES);
 }
 
-/** Where the entry at `at` pointed at some time: good for touching, and for nothing else. */
+/** A possibly stale item pointer from the entry at `at`. For prefetching only. */
 @inline
 export function peekItem(at: u32): u32 {
   return load<u32>(at) << 1;
@@ -109,26 +108,26 @@ export function swapEntry(at: u32, from: u64, to: u64): bool {
   return atomic.cmpxchg<u64>(at, from, to) == from;
 }
 
-/** The overflow bucket behind a bucket, or 0. */
+/** The next bucket of the chain, or 0. */
 @inline
 export function overflowOf(bucket: u32): u32 {
   return u32(atomic.load<u64>(bucket + BUCKET_LINK));
 }
 
 /**
- * Whether an item found in `bucket` is of another one than that whose chain it was found in,
- * `home`: buckets share overflow buckets.
+ * Whether an item found in `bucket` belongs to a chain other than `home`'s, which is possible
+ * because overflow buckets are shared.
  */
 @inline
-export function isOfOtherBucket(item: u32, bucket: u32, home: u32): bool {
+export function belongsToOtherChain(item: u32, bucket: u32, home: u32): bool {
   return bucket != home && bucketOf(hashOfItem(item)) != home;
 }
 
 /**
- * Whether an entry counts: not tentative, or tentative over a live item. Clears the tentative bit
- * or the entry on the way, as anyone may. Returns what stands there now, 0 when it does not count.
+ * Helps finish a tentative entry: clears the tentative bit if its item is live, or the entry if it
+ * is dead. Returns the current entry, or 0 if the item is not live.
  */
-export function settledEntry(at: u32, entry: u64): u64 {
+export function resolveTentative(at: u32, entry: u64): u64 {
   const state = itemState(entryItem(entry));
   if (state == STATE_LIVE) {
     swapEntry(at, entry, entry & ~ENTRY_TENTATIVE);
@@ -138,55 +137,52 @@ export function settledEntry(at: u32, entry: u64): u64 {
   return 0;
 }
 
-/** A bit for each entry of a bucket whose tag is `tag`; plain loads, see `line.ts`. */
+/** A bit for each entry of a bucket whose tag is `tag`. Uses plain loads: see `tagMatch.ts`. */
 @inline
 export function matchesIn(bucket: u32, tag: u64): u32 {
   return matches(evenTags(bucket), oddTags(bucket), tag);
 }
 
-/** Where the entry of the key in work may be, 0 = nowhere in particular. */
-let seenAt: u32 = 0;
-/** An empty entry of its chain, if the whole of that was seen not to have the key; else 0. */
-let seenFree: u32 = 0;
+/** Prefetch hint: the candidate entry of the current key, or 0. */
+let hintAt: u32 = 0;
+/** Prefetch hint: an empty entry if the whole chain lacked the key, else 0. */
+let hintFree: u32 = 0;
 
-/**
- * Tells where an entry that may be that of the key in work was seen; and if there was none in the
- * whole chain, an empty entry of that.
- */
+/** Sets the prefetch hints for the current key. */
 @inline
-export function seeAt(at: u32, free: u32): void {
-  seenAt = at;
-  seenFree = free;
+export function setLookupHint(at: u32, free: u32): void {
+  hintAt = at;
+  hintFree = free;
 }
 
 /**
- * Whether the key in work was seen to have no entry, a moment ago; then `freeAt` is an empty one,
- * if it still is. Good for an insert, which looks for rivals before it is committed, and for
- * nothing else: the key may have come since, from the very group of requests.
+ * Whether the current key was absent during prefetch; `freeAt` is then an entry that was empty.
+ * Only valid for an insert, which checks for conflicts before committing: the key may have been
+ * added since, even by the same batch.
  */
 @inline
-export function seemsAbsent(): bool {
-  freeAt = seenFree;
-  return seenFree != 0;
+export function wasAbsent(): bool {
+  freeAt = hintFree;
+  return hintFree != 0;
 }
 
 /**
- * Looks a key up where an entry with its tag was seen: as `find`, but only there. Wherever a live
- * item of the key stands, it is the one.
+ * Like `find`, but checks only the hinted entry. A key has at most one live entry, so a match is
+ * conclusive.
  */
 @inline
-export function findSeen(keyAt: u32, keyLength: u32): bool {
-  const at = seenAt;
+export function findAtHint(keyAt: u32, keyLength: u32): bool {
+  const at = hintAt;
   if (at == 0) return false;
   const entry = loadEntry(at);
-  if (!isSettled(entry)) return false;
+  if (!isCommitted(entry)) return false;
   if (!itemHasKey(entryItem(entry), keyAt, keyLength)) return false;
   foundAt = at;
   foundEntry = entry;
   return true;
 }
 
-/** Looks a key up; on success `foundAt` and `foundEntry` say where. Waits for nobody. */
+/** Looks up a key without blocking. On success, sets `foundAt` and `foundEntry`. */
 export function find(hash: u64, keyAt: u32, keyLength: u32): bool {
   const tag = tagOf(hash);
   let bucket = bucketOf(hash);
@@ -197,11 +193,11 @@ export function find(hash: u64, keyAt: u32, keyLength: u32): bool {
   return false;
 }
 
-/** Looks a key up among those entries of a bucket whose tags matched. */
+/** Looks up a key among the entries of a bucket whose tags matched. */
 @inline
 function findAmong(bucket: u32, matched: u32, tag: u64, keyAt: u32, keyLength: u32): bool {
-  for (let left = matched; left != 0; left &= left - 1) {
-    const at = bucket + ctz(left) * ENTRY_BYTES;
+  for (let bits = matched; bits != 0; bits &= bits - 1) {
+    const at = bucket + ctz(bits) * ENTRY_BYTES;
     const entry = loadEntry(at);
     if (entry >> ENTRY_TAG_SHIFT != tag || entry == 0) continue;
     if (isFound(at, entry, keyAt, keyLength)) return true;
@@ -209,12 +205,12 @@ function findAmong(bucket: u32, matched: u32, tag: u64, keyAt: u32, keyLength: u
   return false;
 }
 
-/** Whether an entry whose tag fits is the key's; notes it. */
+/** Whether an entry with a matching tag holds the key. If so, sets `foundAt` and `foundEntry`. */
 @inline
 function isFound(at: u32, entry: u64, keyAt: u32, keyLength: u32): bool {
   if (!itemHasKey(entryItem(entry), keyAt, keyLength)) return false;
   if (isTentative(entry)) {
-    entry = settledEntry(at, entry);
+    entry = resolveTentative(at, entry);
     if (entry == 0 || isTentative(entry)) return false;
     if (!itemHasKey(entryItem(entry), keyAt, keyLength)) return false;
   }
@@ -223,10 +219,7 @@ function isFound(at: u32, entry: u64, keyAt: u32, keyLength: u32): bool {
   return true;
 }
 
-/**
- * Looks a key up for a write: as `find`, and `freeAt` says where the first empty entry was seen, or
- * is 0.
- */
+/** Like `find`, and also sets `freeAt` to the first empty entry seen, or 0. */
 export function findForWrite(hash: u64, keyAt: u32, keyLength: u32): bool {
   const tag = tagOf(hash);
   let bucket = bucketOf(hash);
@@ -244,21 +237,21 @@ export function findForWrite(hash: u64, keyAt: u32, keyLength: u32): bool {
 /** The first empty entry among those of a bucket whose tags are 0, or 0. */
 @inline
 function freeAmong(bucket: u32, matched: u32): u32 {
-  for (let left = matched; left != 0; left &= left - 1) {
-    const at = bucket + ctz(left) * ENTRY_BYTES;
+  for (let bits = matched; bits != 0; bits &= bits - 1) {
+    const at = bucket + ctz(bits) * ENTRY_BYTES;
     if (loadEntry(at) == 0) return at;
   }
   return 0;
 }
 
-/** Looks up the entry that points at `item`; on success `foundAt` and `foundEntry` say where. */
+/** Looks up the entry that points at `item`. On success, sets `foundAt` and `foundEntry`. */
 export function findItem(hash: u64, item: u32): bool {
   const wanted = entryOf(hash, item);
   const tag = tagOf(hash);
   let bucket = bucketOf(hash);
   do {
-    for (let left = matchesIn(bucket, tag); left != 0; left &= left - 1) {
-      const at = bucket + ctz(left) * ENTRY_BYTES;
+    for (let bits = matchesIn(bucket, tag); bits != 0; bits &= bits - 1) {
+      const at = bucket + ctz(bits) * ENTRY_BYTES;
       const entry = loadEntry(at);
       if ((entry & ~ENTRY_TENTATIVE) != wanted) continue;
       foundAt = at;
@@ -270,18 +263,18 @@ export function findItem(hash: u64, item: u32): bool {
   return false;
 }
 
-/** As `findItem`, first where an entry with the item's tag was seen; 0 = nowhere. */
+/** Like `findItem`, but first checks the entry at `hint`, unless that is 0. */
 @inline
-export function findItemSeen(seen: u32, hash: u64, item: u32): bool {
-  if (seen == 0) return findItem(hash, item);
-  const entry = loadEntry(seen);
+export function findItemWithHint(hint: u32, hash: u64, item: u32): bool {
+  if (hint == 0) return findItem(hash, item);
+  const entry = loadEntry(hint);
   if ((entry & ~ENTRY_TENTATIVE) != entryOf(hash, item)) return findItem(hash, item);
-  foundAt = seen;
+  foundAt = hint;
   foundEntry = entry;
   return true;
 }
 
-/** The first entry of a bucket whose tag fits, or 0; for the tag 0 it may be an empty one. */
+/** The first entry of a bucket with a matching tag, or 0. For tag 0 it may be an empty entry. */
 @inline
 export function candidateIn(bucket: u32, hash: u64): u32 {
   const matched = matchesIn(bucket, tagOf(hash));

@@ -1,12 +1,12 @@
 /**
- * What several arenas cost: one thread, the same keys and the same memory in all, in stores of one
- * arena, two, three. The stores take turns, so that what the machine does meanwhile meets all.
+ * Measures the overhead of multiple arenas: one thread on stores of 1 to N arenas with the same
+ * keys and total memory. The stores alternate, so that machine noise affects all of them alike.
  */
 import { Store } from '../../src/store/store.js';
-import { draw, fill } from '../lib/draws.js';
 import { encodePool, type Pool } from '../lib/driver/pool.js';
 import { orlopEncoder } from '../lib/orlopRequests.js';
 import { median, type Row, table } from '../lib/report.js';
+import { generateRequests, sequentialWrites } from '../lib/requestSequence.js';
 import type { Settings } from '../lib/settings.js';
 import { Job } from './job.js';
 import { BenchLane } from './lane.js';
@@ -18,42 +18,44 @@ const MEASURED_MS = 200;
 const FRAME_SIZES = [64, 16, 1] as const;
 const SEED = 43;
 
-/** Requests of one kind over all keys. */
-interface Work {
+interface Workload {
   readonly name: string;
   readonly setShare: number;
 }
 
-const WORKS: readonly Work[] = [
+const WORKLOADS: readonly Workload[] = [
   { name: 'GET uniform', setShare: 0 },
   { name: '90/10 uniform', setShare: 0.1 },
 ];
 
-/** What a thread did in a while. */
 interface Rate {
   readonly perSecond: number;
-  /** Processor time per operation, in nanoseconds: it does not grow when others use the machine. */
+  /** CPU time per operation. Unlike wall time, it excludes time spent descheduled. */
   readonly cpuNs: number;
 }
 
-/** What one work in frames of one size reached: by store, then by round. */
+/** Results of one workload and frame size, indexed by store and then by round. */
 interface Measured {
-  readonly work: Work;
+  readonly workload: Workload;
   readonly perFrame: number;
   readonly rates: readonly (readonly Rate[])[];
 }
 
 /** Measures stores of 1 to `arenas` arenas, prints the table and returns the rows. */
 export function benchArenas(settings: Settings): Row[] {
-  const { keys, arenas, say } = settings;
+  const { keys, arenas, print } = settings;
   const counts = Array.from({ length: arenas }, (_, index) => index + 1);
   const lanes = counts.map((count) => filledLane(keys, count));
-  say(`arenas: ${keys} keys in each of ${arenas} stores`);
-  const measured = WORKS.flatMap((work) => {
-    const pool = encodePool(draw(keys, 'uniform', work.setShare, SEED), 1, orlopEncoder);
-    return FRAME_SIZES.map((perFrame) => measure(lanes, pool, work, perFrame, settings.rounds));
+  print(`arenas: ${keys} keys in each of ${arenas} stores`);
+  const measured = WORKLOADS.flatMap((workload) => {
+    const pool = encodePool(
+      generateRequests(keys, 'uniform', workload.setShare, SEED),
+      1,
+      orlopEncoder,
+    );
+    return FRAME_SIZES.map((perFrame) => measure(lanes, pool, workload, perFrame, settings.rounds));
   });
-  say(tableOf(measured, counts));
+  print(tableOf(measured, counts));
   return measured.flatMap(rowsOf);
 }
 
@@ -61,8 +63,8 @@ function filledLane(keys: number, arenas: number): BenchLane {
   const memoryBytes = Math.max(MEMORY_BYTES_MIN, keys * BYTES_PER_KEY);
   const store = Store.create({ memoryBytes, arenas, lanes: 1 });
   const lane = new BenchLane(store, 0);
-  const job = new Job(lane, encodePool(fill(0, keys), 1, orlopEncoder));
-  // Until every page has been written to: the first time costs a fault.
+  const job = new Job(lane, encodePool(sequentialWrites(0, keys), 1, orlopEncoder));
+  // Write until every page has been touched, so that page faults are not measured.
   do job.pass(FRAME_SIZES[0]);
   while (store.arenaStats().some(({ segmentsReclaimed }) => segmentsReclaimed === 0));
   return lane;
@@ -71,7 +73,7 @@ function filledLane(keys: number, arenas: number): BenchLane {
 function measure(
   lanes: readonly BenchLane[],
   pool: Pool,
-  work: Work,
+  workload: Workload,
   perFrame: number,
   rounds: number,
 ): Measured {
@@ -81,7 +83,7 @@ function measure(
   for (let round = 0; round < rounds; round++) {
     for (const [index, job] of jobs.entries()) rates[index]?.push(rateOf(job, perFrame));
   }
-  return { work, perFrame, rates };
+  return { workload, perFrame, rates };
 }
 
 function rateOf(job: Job, perFrame: number): Rate {
@@ -89,16 +91,16 @@ function rateOf(job: Job, perFrame: number): Rate {
   const startMs = performance.now();
   let operations = 0;
   let nowMs = startMs;
-  for (; nowMs < startMs + MEASURED_MS; nowMs = performance.now()) operations += job.turn(perFrame);
+  for (; nowMs < startMs + MEASURED_MS; nowMs = performance.now()) operations += job.tick(perFrame);
   const { user, system } = process.cpuUsage(before);
   const perSecond = (operations * 1000) / (nowMs - startMs);
   return { perSecond, cpuNs: ((user + system) * 1000) / operations };
 }
 
-function rowsOf({ work, perFrame, rates }: Measured): Row[] {
+function rowsOf({ workload, perFrame, rates }: Measured): Row[] {
   return rates.map((rounds, index) => ({
     system: 'orlop',
-    scenario: `arenas ${work.name}, frames of ${perFrame}, ${index + 1} arenas`,
+    scenario: `arenas ${workload.name}, frames of ${perFrame}, ${index + 1} arenas`,
     opsPerSecond: median(rounds.map(({ perSecond }) => perSecond)),
     p50Us: null,
     p99Us: null,
@@ -108,17 +110,17 @@ function rowsOf({ work, perFrame, rates }: Measured): Row[] {
   }));
 }
 
-/** Processor time of an operation, and how much of it is not there with one arena. */
+/** Tabulates CPU time per operation and the overhead relative to one arena. */
 function tableOf(measured: readonly Measured[], counts: readonly number[]): string {
   const more = counts.slice(1);
   const head = [
     'CPU, ns per operation',
     'frames of',
     ...counts.map((count) => `${count} ar.`),
-    ...more.map((count) => `${count} ar.: more`),
+    ...more.map((count) => `${count} ar.: extra`),
   ];
-  const lines = measured.map(({ work, perFrame, rates }) => [
-    work.name,
+  const lines = measured.map(({ workload, perFrame, rates }) => [
+    workload.name,
     String(perFrame),
     ...rates.map((rounds) => median(rounds.map(({ cpuNs }) => cpuNs)).toFixed(0)),
     ...more.map((count) => extraNs(rates[0], rates[count - 1]).toFixed(0)),
@@ -126,7 +128,7 @@ function tableOf(measured: readonly Measured[], counts: readonly number[]): stri
   return table(head, lines);
 }
 
-/** Each round beside that of one arena. */
-function extraNs(one: readonly Rate[] = [], several: readonly Rate[] = []): number {
-  return median(several.map(({ cpuNs }, round) => cpuNs - (one[round]?.cpuNs ?? Number.NaN)));
+/** The median per-round difference from a single arena. */
+function extraNs(single: readonly Rate[] = [], several: readonly Rate[] = []): number {
+  return median(several.map(({ cpuNs }, round) => cpuNs - (single[round]?.cpuNs ?? Number.NaN)));
 }

@@ -1,57 +1,59 @@
-/** A pool of requests that a lane works through, turn by turn, round and round. */
+/** Feeds a request pool to a lane in a loop, one tick at a time. */
 import type { Pool } from '../lib/driver/pool.js';
 import { HIT_BYTES, STORED_BYTES } from '../lib/orlopRequests.js';
 import type { BenchLane } from './lane.js';
 
-/** Operations that are executed together, as a busy node gathers them from its sockets. */
-export const TURN = 1024;
+/** Operations per tick: what a busy node collects from its sockets for one core call. */
+export const OPS_PER_TICK = 1024;
 
-/** Bytes of answers that each turn brings when every GET hits and every SET stores. */
-function bytesOfTurns(pool: Pool): Float64Array {
-  const { sets } = pool.draws;
-  const bytes = new Float64Array(Math.ceil(sets.length / TURN));
+/** Expected response bytes per tick if every GET hits and every SET succeeds. */
+function bytesPerTick(pool: Pool): Float64Array {
+  const { sets } = pool.sequence;
+  const bytes = new Float64Array(Math.ceil(sets.length / OPS_PER_TICK));
   sets.forEach((isSet, unit) => {
-    const turn = Math.floor(unit / TURN);
-    bytes[turn] = (bytes[turn] ?? 0) + (isSet === 1 ? STORED_BYTES : HIT_BYTES);
+    const tick = Math.floor(unit / OPS_PER_TICK);
+    bytes[tick] = (bytes[tick] ?? 0) + (isSet === 1 ? STORED_BYTES : HIT_BYTES);
   });
   return bytes;
 }
 
-/** Work for one lane; every turn's answers are counted. */
+/** Runs a pool on one lane and checks the response size of every tick. */
 export class Job {
   readonly pool: Pool;
   readonly #lane: BenchLane;
   readonly #renew: ((from: number, to: number) => void) | undefined;
-  readonly #bytesOfTurns: Float64Array;
+  readonly #bytesPerTick: Float64Array;
   readonly #units: number;
   #unit = 0;
 
-  /** `renew` is told before every turn which units it may change. */
+  /** `renew` is called before each tick and may rewrite the units from..to-1. */
   constructor(lane: BenchLane, pool: Pool, renew?: (from: number, to: number) => void) {
     this.#lane = lane;
     this.pool = pool;
     this.#renew = renew;
-    this.#bytesOfTurns = bytesOfTurns(pool);
+    this.#bytesPerTick = bytesPerTick(pool);
     this.#units = pool.starts.length - 1;
   }
 
-  /** One turn in frames of `perFrame`; returns how many operations it did. Throws on a miss. */
-  turn(perFrame: number): number {
+  /** Runs one tick in frames of `perFrame` and returns its operation count. Throws on a miss. */
+  tick(perFrame: number): number {
     const from = this.#unit === this.#units ? 0 : this.#unit;
-    const to = Math.min(this.#units, from + TURN);
+    const to = Math.min(this.#units, from + OPS_PER_TICK);
     this.#renew?.(from, to);
     const before = this.#lane.responseBytes;
-    this.#lane.turn(this.pool, from, to, perFrame);
-    const missing = (this.#bytesOfTurns[from / TURN] ?? 0) - (this.#lane.responseBytes - before);
-    if (missing !== 0) throw new Error(`a turn of ${to - from} answers lacks ${missing} bytes`);
+    this.#lane.tick(this.pool, from, to, perFrame);
+    const missing =
+      (this.#bytesPerTick[from / OPS_PER_TICK] ?? 0) - (this.#lane.responseBytes - before);
+    if (missing !== 0)
+      throw new Error(`the ${to - from} responses of a tick are ${missing} bytes short`);
     this.#unit = to;
     return to - from;
   }
 
-  /** Goes through the whole pool once; returns how many operations that were. */
+  /** Runs the whole pool once and returns the operation count. */
   pass(perFrame: number): number {
     let done = 0;
-    do done += this.turn(perFrame);
+    do done += this.tick(perFrame);
     while (this.#unit < this.#units);
     return done;
   }

@@ -1,4 +1,4 @@
-/** The bench's end of a driver process. */
+/** The parent's handle to a driver process. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -13,7 +13,7 @@ import type {
 
 const ENTRY = fileURLToPath(new URL('./driver/main.js', import.meta.url));
 
-/** A process that loads one server. */
+/** A child process that generates load for one server. */
 export class DriverProcess {
   readonly #child: ChildProcess;
 
@@ -21,41 +21,41 @@ export class DriverProcess {
     this.#child = fork(ENTRY, [], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
   }
 
-  /** Starts a driver and lets it connect to the server. */
+  /** Starts a driver and connects it to the server. */
   static async open(command: Omit<OpenCommand, 'kind'>): Promise<DriverProcess> {
     const driver = new DriverProcess();
-    await driver.#tell({ kind: 'open', ...command });
+    await driver.#request({ kind: 'open', ...command });
     return driver;
   }
 
   /** Stores the keys 0..keys-1 and reads them all back. */
   async preload(keys: number): Promise<void> {
-    await this.#tell({ kind: 'preload', keys });
+    await this.#request({ kind: 'preload', keys });
   }
 
-  /** Writes, and waits until everything is answered. */
+  /** Sends inserts and overwrites, and waits for all responses. */
   async churn(command: Omit<ChurnCommand, 'kind'>): Promise<void> {
-    await this.#tell({ kind: 'churn', ...command });
+    await this.#request({ kind: 'churn', ...command });
   }
 
-  /** Measures once. */
+  /** Runs one measurement. */
   async run(command: Omit<RunCommand, 'kind'>): Promise<RunResult> {
-    const { result } = await this.#tell({ kind: 'run', ...command });
-    if (result === undefined) throw new Error('the driver measured nothing');
+    const { result } = await this.#request({ kind: 'run', ...command });
+    if (result === undefined) throw new Error('the driver returned no result');
     return result;
   }
 
-  /** Ends the process and waits until it is gone. */
+  /** Stops the process and waits for it to exit. */
   async close(): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
-    const gone = once(this.#child, 'exit');
+    const exited = once(this.#child, 'exit');
     this.#child.disconnect();
-    await gone;
+    await exited;
   }
 
-  #tell(command: Command): Promise<Extract<Reply, { kind: 'done' }>> {
+  #request(command: Command): Promise<Extract<Reply, { kind: 'done' }>> {
     return new Promise((resolve, reject) => {
-      const died = (): void => reject(new Error(`the driver died during ${command.kind}`));
+      const died = (): void => reject(new Error(`the driver exited during ${command.kind}`));
       this.#child.once('exit', died);
       this.#child.once('message', (reply: Reply) => {
         this.#child.off('exit', died);

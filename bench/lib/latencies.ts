@@ -1,14 +1,12 @@
-/** Latencies in HDR histograms of tenths of a microsecond, up to one minute at three digits. */
+/** Latency recording in HDR histograms: 0.1 µs units, three significant digits, up to a minute. */
 import { build, decodeFromCompressedBase64, type Histogram } from 'hdr-histogram-js';
 
-/** Counts of one histogram's unit in a millisecond. */
+/** Histogram units per millisecond. */
 export const TICKS_PER_MS = 10_000;
-/** Counts of one histogram's unit in a microsecond. */
 const TICKS_PER_US = 10;
-/** The longest latency that is told apart, in ticks; longer ones count as this. */
+/** Longer latencies are clamped to this value. */
 export const TICKS_MAX = 60_000 * TICKS_PER_MS;
 
-/** An empty histogram. */
 export function newLatencies(): Histogram {
   return build({
     lowestDiscernibleValue: 1,
@@ -18,54 +16,53 @@ export function newLatencies(): Histogram {
   });
 }
 
-/** Shorter latencies than this, in ticks, are counted one by one; 26 ms. */
-const NEAR_TICKS = 1 << 18;
+/** Latencies below this (26 ms) are counted in a flat array. */
+const FLAT_TICKS = 1 << 18;
 
 /**
- * Counts latencies. At depth 1 each operation is recorded on its own, and finding its place in a
- * histogram would be a good part of what the driver does: so that is done once, in the end.
+ * A fast latency recorder. At depth 1 each request is recorded separately and histogram indexing
+ * would be a large part of the driver's work, so the histogram is built once at the end.
  */
 export class LatencyCounts {
-  readonly #near = new Uint32Array(NEAR_TICKS);
-  #far = newLatencies();
+  readonly #counts = new Uint32Array(FLAT_TICKS);
+  #outliers = newLatencies();
 
-  /** Counts `count` operations that took `ms` milliseconds. */
+  /** Records `count` operations that took `ms` milliseconds. */
   record(ms: number, count: number): void {
     const ticks = Math.round(ms * TICKS_PER_MS);
-    if (ticks < NEAR_TICKS) this.#near[ticks] = (this.#near[ticks] ?? 0) + count;
-    else this.#far.recordValueWithCount(Math.min(TICKS_MAX, ticks), count);
+    if (ticks < FLAT_TICKS) this.#counts[ticks] = (this.#counts[ticks] ?? 0) + count;
+    else this.#outliers.recordValueWithCount(Math.min(TICKS_MAX, ticks), count);
   }
 
-  /** Forgets everything. */
   clear(): void {
-    this.#near.fill(0);
-    this.#far = newLatencies();
+    this.#counts.fill(0);
+    this.#outliers = newLatencies();
   }
 
-  /** All that was counted. */
+  /** Builds a histogram of everything recorded. */
   histogram(): Histogram {
     const sum = newLatencies();
-    sum.add(this.#far);
-    for (const [ticks, count] of this.#near.entries()) {
+    sum.add(this.#outliers);
+    for (const [ticks, count] of this.#counts.entries()) {
       if (count > 0) sum.recordValueWithCount(ticks, count);
     }
     return sum;
   }
 }
 
-/** The sum of histograms that were encoded for the way between two processes. */
-export function merged(encoded: readonly string[]): Histogram {
+/** Decodes and merges histograms received from driver processes. */
+export function mergeHistograms(encoded: readonly string[]): Histogram {
   const sum = newLatencies();
-  for (const one of encoded) sum.add(decodeFromCompressedBase64(one, 32));
+  for (const histogram of encoded) sum.add(decodeFromCompressedBase64(histogram, 32));
   return sum;
 }
 
-/** The latency in microseconds that `percent` of the operations did not exceed. */
+/** The given percentile in microseconds. */
 export function percentileUs(latencies: Histogram, percent: number): number {
   return latencies.getValueAtPercentile(percent) / TICKS_PER_US;
 }
 
-/** What a row of results says of latencies, in microseconds. */
+/** The latency fields of a result row, in microseconds. */
 export function percentilesOf(latencies: Histogram): {
   readonly p50Us: number;
   readonly p99Us: number;

@@ -1,9 +1,9 @@
 /**
- * Orlop's requests for the benches' workload, encoded much faster than the client's encoder
- * would, as there are millions of them, and the shape of the answers to them.
+ * A specialized encoder for Orlop requests, fast enough to prepare millions, and the expected shape
+ * of the responses.
  *
- * A request's id is the number of its key, so that every answer says which value it has to bring.
- * Values are stored with a time to live: the benches measure the store with expiry, not without.
+ * A request's id is its key number, so each response identifies the value it must contain. Values
+ * are stored with a TTL, so that the results include the cost of expiry.
  */
 import {
   FIELD_BYTES,
@@ -22,25 +22,23 @@ import {
 import type { Encoder } from './driver/pool.js';
 import { KEY_BYTES, VALUE_BYTES, writeKey, writeValue } from './workload.js';
 
-/** Bytes of a GET. */
+/** Size of a GET. */
 export const GET_BYTES = REQUEST_HEADER_BYTES + KEY_BYTES;
 /** Offset of the key in a SET. */
 export const SET_KEY_AT = REQUEST_HEADER_BYTES + FIELD_BYTES;
-/** Bytes of a SET. */
+/** Size of a SET. */
 export const SET_BYTES = SET_KEY_AT + KEY_BYTES + VALUE_BYTES;
-/** Bytes of the answer to a GET that hits. */
+/** Size of the response to a GET hit. */
 export const HIT_BYTES = RESPONSE_HEADER_BYTES + VALUE_BYTES;
-/** Bytes of the answer to a SET. */
+/** Size of the response to a SET. */
 export const STORED_BYTES = RESPONSE_HEADER_BYTES;
 
-/** Bytes 8 to 11 of the answer to a GET that hits: status OK, a value, raw, GET; little-endian. */
+/** Bytes 8 to 11 of a hit, little-endian: status OK, has a raw value, opcode GET. */
 export const HIT_WORD = (RESPONSE_HAS_VALUE << 8) | (OP_GET << 24);
-/**
- * Bytes 8 to 11 of the answer to a SET that stored: status OK, nothing else, SET; little-endian.
- */
+/** Bytes 8 to 11 of a successful SET's response, little-endian: status OK, opcode SET. */
 export const STORED_WORD = OP_SET << 24;
 
-/** Stored values live for an hour, longer than any bench. */
+/** Longer than any benchmark. */
 const TTL_MS = 3_600_000;
 
 function writeHeader(bytes: Buffer, at: number, size: number, key: number, opcode: number): void {
@@ -51,13 +49,13 @@ function writeHeader(bytes: Buffer, at: number, size: number, key: number, opcod
   bytes[at + REQUEST_KEY_LENGTH_AT] = KEY_BYTES;
 }
 
-/** Writes the GET of `key` (its number, below 2^32) at `at`. */
+/** Writes a GET for key number `key` (below 2^32) at `at`. */
 export function writeGet(bytes: Buffer, at: number, key: number): void {
   writeHeader(bytes, at, GET_BYTES, key, OP_GET);
   writeKey(bytes, at + REQUEST_HEADER_BYTES, key);
 }
 
-/** Writes the SET of `key` (its number, below 2^32) to its value at `at`. */
+/** Writes a SET for key number `key` (below 2^32) at `at`. */
 export function writeSet(bytes: Buffer, at: number, key: number): void {
   writeHeader(bytes, at, SET_BYTES, key, OP_SET);
   bytes[at + REQUEST_FLAGS_AT] = FLAG_TTL;
@@ -66,7 +64,7 @@ export function writeSet(bytes: Buffer, at: number, key: number): void {
   writeValue(bytes, at + SET_KEY_AT + KEY_BYTES, key);
 }
 
-/** Orlop's requests back to back, as a lane of the arena takes them. */
+/** Encodes requests without WebSocket framing, as a lane accepts them. */
 export const orlopEncoder: Encoder = {
   getBytes: GET_BYTES,
   setBytes: SET_BYTES,

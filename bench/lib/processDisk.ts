@@ -1,4 +1,4 @@
-/** What a process has had read from disks and written to them, as the kernel counts it. */
+/** Reads a process's disk I/O counters from `/proc/PID/io`. */
 import { readFileSync } from 'node:fs';
 
 function countOf(pid: number, name: string): number {
@@ -6,8 +6,8 @@ function countOf(pid: number, name: string): number {
   return Number(new RegExp(`^${name}: (\\d+)$`, 'm').exec(io)?.[1] ?? Number.NaN);
 }
 
-/** Bytes so far. Throws when there is no such process. */
+/** Bytes written to storage. Throws if the process does not exist. */
 export const writtenBytesOf = (pid: number): number => countOf(pid, 'write_bytes');
 
-/** Bytes so far, without what the page cache had. Throws when there is no such process. */
+/** Bytes read from storage, excluding page cache hits. Throws if the process does not exist. */
 export const readBytesOf = (pid: number): number => countOf(pid, 'read_bytes');

@@ -1,38 +1,41 @@
-/** One format for the results of all benches: rows in a JSON array, and tables for people. */
+/** The result format shared by all benchmarks: JSON rows and terminal tables. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import Table from 'cli-table3';
 import { packageFile } from '../../src/base/packageRoot.js';
-import type { Circumstances } from './machine.js';
+import type { RunMetadata } from './runMetadata.js';
 
-/** One figure of a report; what does not apply is null. */
+/** One result. Fields that do not apply are null. */
 export interface Row {
-  /** What was measured: `orlop`, `redis`, `memcached`. */
+  /** The measured system, such as `orlop`, `redis`, `valkey` or `memcached`. */
   readonly system: string;
-  /** The bench and its parameters: `load depth 16`. */
+  /** Name and version, in benchmarks that compare servers: `Redis 8.8.0`. */
+  readonly server?: string;
+  /** The benchmark and its parameters: `load depth 16`. */
   readonly scenario: string;
   readonly opsPerSecond: number;
   readonly p50Us: number | null;
   readonly p99Us: number | null;
   readonly p999Us: number | null;
-  /** Processor time of the measured process per operation, over all its threads. */
+  /** CPU time of the measured process per operation, over all its threads. */
   readonly cpuUsPerOp: number | null;
-  /** Share of one core that the load driver used, 0 to 1; near 1 it may be the bottleneck. */
+  /** Fraction of a core used by the driver. Near 1, the driver may be the bottleneck. */
   readonly driverCpu: number | null;
 }
 
-/** Where reports are written. */
-export function resultsFolder(): string {
+/** The directory for local results. */
+export function resultsDirectory(): string {
   return packageFile('bench', 'results');
 }
 
 const digits = (value: number | null, count: number): number | null =>
   value === null ? null : Number(value.toFixed(count));
 
-/** The row with figures cut to what they are worth. */
+/** Rounds a row to meaningful precision. */
 export function rounded(row: Row): Row {
   return {
     system: row.system,
+    ...(row.server !== undefined && { server: row.server }),
     scenario: row.scenario,
     opsPerSecond: Math.round(row.opsPerSecond),
     p50Us: digits(row.p50Us, 1),
@@ -43,43 +46,43 @@ export function rounded(row: Row): Row {
   };
 }
 
-/** The JSON of a report: an array with one row on each line. */
+/** Formats rows as a JSON array with one row per line. */
 export function rowsJson(rows: readonly Row[]): string {
   return `[\n${rows.map((row) => `  ${JSON.stringify(rounded(row))}`).join(',\n')}\n]\n`;
 }
 
-/** Writes `NAME.json` with the rows and `NAME.about.json` with how they came about. */
-export function writeReport(name: string, rows: readonly Row[], about: Circumstances): void {
+/** Writes the rows to `NAME.json` and the run metadata to `NAME.about.json`. */
+export function writeReport(name: string, rows: readonly Row[], about: RunMetadata): void {
   writeResult(`${name}.json`, rowsJson(rows));
   writeResult(`${name}.about.json`, `${JSON.stringify(about, undefined, 2)}\n`);
 }
 
-/** Writes another file of a report. */
+/** Writes a file to the results directory. */
 export function writeResult(file: string, text: string): void {
-  mkdirSync(resultsFolder(), { recursive: true });
-  writeFileSync(join(resultsFolder(), file), text);
+  mkdirSync(resultsDirectory(), { recursive: true });
+  writeFileSync(join(resultsDirectory(), file), text);
 }
 
-/** A rate for people: `8.53 M/s`, `144 k/s`. */
+/** Formats a rate: `8.53 M/s`, `144 k/s`. */
 export function rateText(perSecond: number): string {
   if (perSecond >= 1e6) return `${(perSecond / 1e6).toFixed(2)} M/s`;
   if (perSecond >= 1e3) return `${(perSecond / 1e3).toFixed(perSecond < 1e4 ? 1 : 0)} k/s`;
   return `${perSecond.toFixed(0)} /s`;
 }
 
-/** A latency in microseconds for people; a dash where there is none. */
+/** Formats microseconds; a dash for null. */
 export function usText(us: number | null): string {
   if (us === null) return '–';
   return us.toFixed(us < 10 ? 2 : us < 1000 ? 1 : 0);
 }
 
-/** Throughput, the three latencies, and processor time of a row, as cells of a table. */
-export function figuresOf(row: Row): string[] {
+/** Table cells for a row's throughput, three latency percentiles and CPU time. */
+export function metricCells(row: Row): string[] {
   const micros = [row.p50Us, row.p99Us, row.p999Us, row.cpuUsPerOp].map(usText);
   return [rateText(row.opsPerSecond), ...micros];
 }
 
-/** A row of what was measured by processor time alone, `ns` nanoseconds for an operation. */
+/** A row for a result measured only in CPU time, at `ns` nanoseconds per operation. */
 export function cpuRow(system: string, scenario: string, ns: number): Row {
   return {
     system,
@@ -93,7 +96,7 @@ export function cpuRow(system: string, scenario: string, ns: number): Row {
   };
 }
 
-/** A table for a terminal; all columns but the first are aligned to the right. */
+/** Formats a terminal table. All columns but the first are right-aligned. */
 export function table(head: readonly string[], lines: readonly (readonly string[])[]): string {
   const aligned = head.map((_, column) => (column === 0 ? 'left' : 'right'));
   const drawn = new Table({
@@ -105,20 +108,20 @@ export function table(head: readonly string[], lines: readonly (readonly string[
   return drawn.toString();
 }
 
-/** The middle of a list of figures, the mean of the two middle ones when their number is even. */
+/** The median. Throws if `values` is empty. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const middle = sorted.length >> 1;
   const upper = sorted[middle];
-  if (upper === undefined) throw new Error('there is no median of nothing');
+  if (upper === undefined) throw new Error('cannot take the median of an empty list');
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? upper) + upper) / 2;
 }
 
 /**
- * The median over the rounds of one figure by another. Both sides of each ratio are seconds apart,
- * so a machine that grows slower or faster does so for both.
+ * The median of per-round ratios. The two sides of each ratio are measured seconds apart, so drift
+ * in machine speed largely cancels out.
  */
 export function medianRatio(ours: readonly number[], theirs: readonly number[]): number {
-  if (ours.length !== theirs.length) throw new Error('the two were not measured equally often');
-  return median(ours.map((figure, round) => figure / (theirs[round] ?? Number.NaN)));
+  if (ours.length !== theirs.length) throw new Error('the series have different numbers of rounds');
+  return median(ours.map((value, round) => value / (theirs[round] ?? Number.NaN)));
 }

@@ -1,90 +1,80 @@
-/** The servers under load: Orlop from this checkout, its peers from the system's packages. */
+/** Starts and stops the servers under test, and defines their configuration. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { accessSync, constants } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { delimiter, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { packageFile } from '../../src/base/packageRoot.js';
 import type { Program, System } from './driver/messages.js';
 
-const START_LIMIT_MS = 10_000;
-const STOP_LIMIT_MS = 60_000;
+const START_TIMEOUT_MS = 10_000;
+const STOP_TIMEOUT_MS = 60_000;
 const MEMORY_MB = 1024;
-/** What memcached starts with when it is not told. */
+/** memcached's default. */
 const HASH_POWER = 16;
 
-/** Where a server keeps its data, and when that is on disk. */
+/** A server's data directory and fsync policy. */
 export interface DataOptions {
-  readonly folder: string;
+  readonly directory: string;
   readonly fsync: 'always' | 'everysec';
-  /** Redis writes a log of commands, or reads the snapshot that is in the folder. */
+  /** Redis only: use the append-only file (default), or load the RDB snapshot. */
   readonly kind?: 'log' | 'snapshot';
 }
 
-/** How the servers are started. */
+/** Server settings. */
 export interface ServerOptions {
-  /** I/O threads of Orlop. */
+  /** The path of a `Binary`. Defaults to this checkout for Orlop and to PATH for its peers. */
+  readonly path?: string | undefined;
+  /** I/O threads of Orlop, Redis or Valkey; worker threads of memcached. */
   readonly threads: number;
-  /** Memory for items and their table, in MiB; 1024. Redis takes what it needs. */
+  /** Memory limit in MiB; default 1024. Redis and Valkey run without a limit. */
   readonly memoryMb?: number | undefined;
-  /** The hash table of memcached has two to this power of pointers at first; 16. */
+  /** Log2 of memcached's initial hash table size; default 16. */
   readonly hashPower?: number | undefined;
-  /** Without it a server keeps nothing. */
+  /** Enables persistence. */
   readonly data?: DataOptions | undefined;
-  /** Further flags of Orlop. */
+  /** Extra flags for Orlop. */
   readonly flags?: readonly string[];
-  /** What the environment has besides that of the bench. */
+  /** Extra environment variables. */
   readonly env?: NodeJS.ProcessEnv;
-  /** How long it may take until it serves, in milliseconds. */
-  readonly startLimitMs?: number;
+  /** Timeout for becoming ready. */
+  readonly startTimeoutMs?: number;
 }
 
-/** Redis without compaction of its log, which would begin whenever it likes. */
-function redisData({ folder, fsync, kind = 'log' }: DataOptions): string[] {
+/** Disables automatic AOF rewrites, which would start at unpredictable times. */
+function redisData({ directory, fsync, kind = 'log' }: DataOptions): string[] {
   const appendonly = kind === 'log' ? 'yes' : 'no';
   const plain = ['--aof-use-rdb-preamble', 'no', '--auto-aof-rewrite-percentage', '0'];
   const log = ['--appendonly', appendonly, '--appendfsync', fsync, ...plain];
-  return ['--save', '', '--dir', folder, '--dbfilename', 'dump.rdb', ...log];
+  return ['--save', '', '--dir', directory, '--dbfilename', 'dump.rdb', ...log];
 }
 
 type CommandLine = readonly [program: string, ...args: string[]];
 
 function commandLine(system: Program, port: number, options: ServerOptions): CommandLine {
-  const { memoryMb = MEMORY_MB, hashPower = HASH_POWER } = options;
-  if (system === 'hollow') {
-    return [process.execPath, packageFile('dist', 'bench', 'studies', 'hollow.js'), String(port)];
+  const { path, data, memoryMb = MEMORY_MB, hashPower = HASH_POWER } = options;
+  const threads = String(options.threads);
+  if (system === 'noop') {
+    return [
+      process.execPath,
+      packageFile('dist', 'bench', 'studies', 'noopServer.js'),
+      String(port),
+    ];
   }
   if (system === 'redis') {
-    const { data } = options;
-    const keep = data ? redisData(data) : ['--save', '', '--appendonly', 'no'];
-    return ['redis-server', '--port', String(port), '--bind', '127.0.0.1', ...keep];
+    const persistence = data ? redisData(data) : ['--save', '', '--appendonly', 'no'];
+    const address = ['--port', String(port), '--bind', '127.0.0.1'];
+    return [path ?? 'redis-server', ...address, '--io-threads', threads, ...persistence];
   }
   if (system === 'memcached') {
     const root = process.getuid?.() === 0 ? ['-u', 'root'] : [];
-    const limits = ['-t', '2', '-m', String(memoryMb), '-o', `hashpower=${hashPower}`];
-    return ['memcached', '-l', '127.0.0.1', '-p', String(port), '-U', '0', ...limits, ...root];
+    const limits = ['-t', threads, '-m', String(memoryMb), '-o', `hashpower=${hashPower}`];
+    const address = ['-l', '127.0.0.1', '-p', String(port), '-U', '0'];
+    return [path ?? 'memcached', ...address, ...limits, ...root];
   }
-  const { threads } = options;
-  const flags = ['--port', String(port), '--threads', String(threads), '--memory', `${memoryMb}mb`];
-  const { data } = options;
-  const log = data ? ['--data-dir', data.folder, '--fsync', data.fsync] : [];
-  const main = packageFile('dist', 'src', 'main.js');
+  const flags = ['--port', String(port), '--threads', threads, '--memory', `${memoryMb}mb`];
+  const log = data ? ['--data-dir', data.directory, '--fsync', data.fsync] : [];
+  const main = path ?? packageFile('dist', 'src', 'main.js');
   return [process.execPath, main, 'serve', ...flags, ...log, ...(options.flags ?? [])];
-}
-
-/** Whether the program of a system can be started here. */
-export function isInstalled(system: Program): boolean {
-  if (system === 'orlop') return true;
-  const [program] = commandLine(system, 0, { threads: 1 });
-  return (process.env.PATH ?? '').split(delimiter).some((folder) => {
-    try {
-      accessSync(join(folder, program), constants.X_OK);
-      return true;
-    } catch {
-      return false;
-    }
-  });
 }
 
 async function freePort(): Promise<number> {
@@ -107,8 +97,8 @@ function accepts(port: number): Promise<boolean> {
   });
 }
 
-/** Whether a Redis answers, and is not still loading. */
-function responsesPing(port: number): Promise<boolean> {
+/** Whether Redis responds to PING, which it does only after loading its data. */
+function respondsToPing(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () => socket.write('PING\r\n'));
     socket.once('data', (data) => {
@@ -121,7 +111,7 @@ function responsesPing(port: number): Promise<boolean> {
 }
 
 async function isReady(system: Program, port: number): Promise<boolean> {
-  if (system === 'redis') return responsesPing(port);
+  if (system === 'redis') return respondsToPing(port);
   if (system !== 'orlop') return accepts(port);
   try {
     return (await fetch(`http://127.0.0.1:${port}/readyz`)).ok;
@@ -130,7 +120,7 @@ async function isReady(system: Program, port: number): Promise<boolean> {
   }
 }
 
-/** A server that this bench started and will stop. */
+/** A server process owned by the benchmark. */
 export class Server<P extends Program = System> {
   readonly system: P;
   readonly port: number;
@@ -151,7 +141,7 @@ export class Server<P extends Program = System> {
     });
   }
 
-  /** Starts a server on a free port of this machine and waits until it serves. */
+  /** Starts a server on a free local port and waits until it is ready. */
   static async start<P extends Program>(system: P, options: ServerOptions): Promise<Server<P>> {
     const port = await freePort();
     const [program, ...args] = commandLine(system, port, options);
@@ -164,40 +154,40 @@ export class Server<P extends Program = System> {
       }),
     );
     process.once('exit', server.#kill);
-    await server.#untilReady(options.startLimitMs ?? START_LIMIT_MS);
+    await server.#waitUntilReady(options.startTimeoutMs ?? START_TIMEOUT_MS);
     return server;
   }
 
-  /** The process whose processor time counts. */
+  /** The process id, for measuring CPU time. */
   get pid(): number {
     if (this.#child.pid === undefined) throw new Error(`${this.system} did not start`);
     return this.#child.pid;
   }
 
-  /** Asks the server to end and waits until it has; kills it after a minute. */
+  /** Sends SIGTERM and waits for the exit; sends SIGKILL after a minute. */
   async stop(): Promise<void> {
     process.off('exit', this.#kill);
-    if (this.#isGone()) return;
-    const gone = once(this.#child, 'exit');
+    if (this.#hasExited()) return;
+    const exited = once(this.#child, 'exit');
     this.#child.kill('SIGTERM');
-    const late = setTimeout(this.#kill, STOP_LIMIT_MS);
-    await gone;
-    clearTimeout(late);
+    const killTimer = setTimeout(this.#kill, STOP_TIMEOUT_MS);
+    await exited;
+    clearTimeout(killTimer);
   }
 
   readonly #kill = (): void => {
     this.#child.kill('SIGKILL');
   };
 
-  #isGone(): boolean {
+  #hasExited(): boolean {
     const { pid, exitCode, signalCode } = this.#child;
     return pid === undefined || exitCode !== null || signalCode !== null;
   }
 
-  async #untilReady(startLimitMs: number): Promise<void> {
-    const limitMs = performance.now() + startLimitMs;
+  async #waitUntilReady(startTimeoutMs: number): Promise<void> {
+    const deadlineMs = performance.now() + startTimeoutMs;
     while (!(await isReady(this.system, this.port))) {
-      if (this.#isGone() || performance.now() > limitMs) {
+      if (this.#hasExited() || performance.now() > deadlineMs) {
         this.#kill();
         throw new Error(`${this.system} did not start:\n${this.#output}`);
       }

@@ -1,18 +1,22 @@
-/** How long and how much the benches measure; every bench reads its part. */
-export interface Settings {
-  /** Keys in the store, all of them there. */
+import type { PeerFlags } from './binaries.js';
+
+/** Settings of the benchmarks run by `npm run bench`. */
+export interface Settings extends PeerFlags {
+  /** Directories of other Orlop builds to run next to this one. */
+  readonly baseline: readonly string[];
+  /** Number of preloaded keys. */
   readonly keys: number;
-  /** I/O threads of the node under load. */
+  /** I/O threads of each server under load. */
   readonly threads: number;
-  /** Threads of the scale bench at most. */
+  /** Maximum threads in the scale benchmark. */
   readonly scaleThreads: number;
-  /** Arenas of the arenas bench at most. */
+  /** Maximum arenas in the arenas benchmark. */
   readonly arenas: number;
   readonly connections: number;
-  /** Rounds of every scenario; systems take turns in them, and the median counts. */
+  /** Rounds per scenario. Systems alternate within a round, and the median is reported. */
   readonly rounds: number;
-  /** The measured part of one round of one scenario. */
+  /** Measured time per round and scenario. */
   readonly measuredMs: number;
-  /** Prints for people: standard output, or standard error when JSON goes to the former. */
-  readonly say: (text: string) => void;
+  /** Prints human-readable output. */
+  readonly print: (text: string) => void;
 }

@@ -1,18 +1,18 @@
 /**
- * What every bench stores and asks for: keys of 16 bytes (`key:` and twelve digits) and values of
- * 100 bytes that repeat their key, so that any answer can be checked against the key alone.
+ * The benchmark data: 16-byte keys (`key:` and twelve digits) and 100-byte values that repeat their
+ * key, so that any response can be verified from the key alone.
  */
 
-/** Bytes of every key. */
+/** Key size. */
 export const KEY_BYTES = 16;
-/** Bytes of every value. */
+/** Value size. */
 export const VALUE_BYTES = 100;
 
 const PREFIX = 'key:';
 const DIGITS = KEY_BYTES - PREFIX.length;
 const ZERO = 48;
 
-/** Writes the key of `index` (below 10^12) at `at`. */
+/** Writes key number `index` (below 10^12) at `at`. */
 export function writeKey(bytes: Uint8Array, at: number, index: number): void {
   for (let i = 0; i < PREFIX.length; i++) bytes[at + i] = PREFIX.charCodeAt(i);
   let rest = index;
@@ -23,20 +23,20 @@ export function writeKey(bytes: Uint8Array, at: number, index: number): void {
   }
 }
 
-/** Writes the value that belongs to the key of `index` at `at`. */
+/** Writes the value of key number `index` at `at`. */
 export function writeValue(bytes: Uint8Array, at: number, index: number): void {
   writeKey(bytes, at, index);
   for (let i = KEY_BYTES; i < VALUE_BYTES; i++) bytes[at + i] = bytes[at + i - KEY_BYTES] ?? 0;
 }
 
-/** The key of `index` as text. */
+/** Key number `index` as a string. */
 export function keyText(index: number): string {
   return PREFIX + String(index).padStart(DIGITS, '0');
 }
 
 const expected = new Uint8Array(VALUE_BYTES);
 
-/** Whether the bytes at `at` are the value that belongs to the key of `index`. */
+/** Whether the bytes at `at` are the value of key number `index`. */
 export function isValueOf(bytes: Uint8Array, at: number, index: number): boolean {
   writeValue(expected, 0, index);
   for (let i = 0; i < VALUE_BYTES; i++) {
@@ -45,9 +45,9 @@ export function isValueOf(bytes: Uint8Array, at: number, index: number): boolean
   return true;
 }
 
-/** Throws unless the bytes at `at` are the value that belongs to the key of `index`. */
+/** Throws unless the bytes at `at` are the value of key number `index`. */
 export function checkValue(bytes: Uint8Array, at: number, index: number): void {
   if (isValueOf(bytes, at, index)) return;
   const got = Buffer.from(bytes.subarray(at, at + VALUE_BYTES)).toString('latin1');
-  throw new Error(`${keyText(index)} answered another value: ${JSON.stringify(got)}`);
+  throw new Error(`wrong value for ${keyText(index)}: ${JSON.stringify(got)}`);
 }

@@ -1,7 +1,7 @@
 /**
  * Zipf-distributed ranks by the method of Gray et al. ("Quickly generating billion-record synthetic
- * databases", SIGMOD 1994), the one YCSB uses: rank r is drawn with a chance proportional to
- * 1 / (r + 1)^skew. The sum over all ranks is computed once; a draw costs one power.
+ * databases", SIGMOD 1994), as used by YCSB. Rank r has a probability proportional to 1 / (r +
+ * 1)^skew. The normalizing sum is computed once; each sample costs one exponentiation.
  */
 import type { Random } from '../../src/base/random.js';
 
@@ -12,12 +12,9 @@ export function zeta(count: number, skew: number): number {
   return sum;
 }
 
-/**
- * A source of ranks 0..count-1, rank 0 the most popular; `skew` lies between 0 and 1, both
- * excluded.
- */
+/** Returns a generator of ranks 0..count-1, with 0 the most popular. Requires 0 < skew < 1. */
 export function zipfRanks(count: number, skew: number, random: Random): () => number {
-  if (!(skew > 0 && skew < 1)) throw new RangeError('the skew must lie between 0 and 1');
+  if (!(skew > 0 && skew < 1)) throw new RangeError('skew must be between 0 and 1, exclusive');
   const total = zeta(count, skew);
   const alpha = 1 / (1 - skew);
   const eta = (1 - (2 / count) ** (1 - skew)) / (1 - zeta(2, skew) / total);

@@ -8,7 +8,7 @@ import { Worker } from 'node:worker_threads';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { connect } from '../../src/client/index.js';
 import { createCache } from '../../src/embedded/index.js';
-import { merged, percentileUs } from '../lib/latencies.js';
+import { mergeHistograms, percentileUs } from '../lib/latencies.js';
 import { Server } from '../lib/servers.js';
 import type { ChurnData, ChurnDone } from './churnThread.js';
 import { Expiries } from './expiries.js';
@@ -176,7 +176,7 @@ async function runThread(workerData: ChurnData): Promise<ChurnDone> {
 }
 
 function smallResultOf(done: readonly ChurnDone[]): SmallResult {
-  const latencies = merged(done.map((one) => one.latencies));
+  const latencies = mergeHistograms(done.map((one) => one.latencies));
   const reads = sumOf(done.map((one) => one.reads));
   return {
     reads,

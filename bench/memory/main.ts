@@ -3,7 +3,8 @@
  * the circumstances beside them, tables to the terminal.
  */
 import { Command, InvalidArgumentError } from 'commander';
-import { begin, namedOr, oneOf, runBench, sayBeside } from '../lib/commandLine.js';
+import { type PeerFlags, withPeerOptions } from '../lib/binaries.js';
+import { createPrinter, oneOf, runBench, selectedOr, startRun } from '../lib/commandLine.js';
 import { writeResult } from '../lib/report.js';
 import { benchLive } from './live.js';
 import { benchOverhead } from './overhead.js';
@@ -22,7 +23,7 @@ import type { MemorySettings } from './settings.js';
 const PARTS = ['overhead', 'live'] as const;
 type Part = (typeof PARTS)[number];
 
-interface Flags {
+interface Flags extends PeerFlags {
   readonly json: boolean;
   readonly memory: number;
 }
@@ -55,15 +56,16 @@ async function runPart(part: Part, settings: MemorySettings): Promise<MemoryRow[
 }
 
 async function main(): Promise<void> {
-  const program = commandLine().parse();
+  const program = withPeerOptions(commandLine()).parse();
   const flags = program.opts<Flags>();
   const settings: MemorySettings = {
     memoryMb: flags.memory,
-    say: sayBeside(flags.json),
+    peers: flags,
+    say: createPrinter(flags.json),
   };
-  const { about, seconds } = begin(settings.say);
+  const { about, seconds } = startRun(settings.say);
   const rows: MemoryRow[] = [];
-  for (const part of namedOr(program, PARTS)) rows.push(...(await runPart(part, settings)));
+  for (const part of selectedOr(program, PARTS)) rows.push(...(await runPart(part, settings)));
   writeResult('memory.json', memoryJson(rows));
   writeResult('memory.about.json', `${JSON.stringify(about, undefined, 2)}\n`);
   settings.say(`\n${rows.length} rows in bench/results/memory.json after ${seconds()} s`);

@@ -15,10 +15,10 @@ import {
   REQUEST_OPCODE_AT,
   SIZE_AT,
 } from '../../src/protocol/wire.js';
-import { fill } from '../lib/draws.js';
 import type { System } from '../lib/driver/messages.js';
 import { type Encoder, encodePool, type Pool } from '../lib/driver/pool.js';
-import { BINARY, maskedHeadBytes, sealMasked } from '../lib/driver/websocket.js';
+import { BINARY, maskedHeadBytes, writeMaskedFrame } from '../lib/driver/websocket.js';
+import { sequentialWrites } from '../lib/requestSequence.js';
 import { KEY_BYTES, writeKey } from '../lib/workload.js';
 
 /** What a SET stores. */
@@ -94,13 +94,13 @@ function encoderOf(system: System, shape: SetShape): Encoder & { readonly keyAt:
       bytes.fill(FILLER, at + valueAt, at + tailAt);
       bytes.set(tail, at + tailAt);
     },
-    ...(system === 'orlop' && { headBytes: maskedHeadBytes, seal: sealUnmasked }),
+    ...(system === 'orlop' && { headBytes: maskedHeadBytes, finish: sealUnmasked }),
   };
 }
 
 /** A mask of zeros leaves the keys as they are, so that they can be replaced. */
 function sealUnmasked(bytes: Buffer, at: number, payloadAt: number, end: number): void {
-  sealMasked(bytes, at, payloadAt, end, BINARY, 0);
+  writeMaskedFrame(bytes, at, payloadAt, end, BINARY, 0);
 }
 
 /** A pool of `SETS` requests for one system. */
@@ -112,7 +112,7 @@ export class NumberedSets {
   constructor(system: System, shape: SetShape) {
     const encoder = encoderOf(system, shape);
     const perUnit = system === 'orlop' ? PER_FRAME : 1;
-    this.pool = encodePool(fill(0, SETS), perUnit, encoder);
+    this.pool = encodePool(sequentialWrites(0, SETS), perUnit, encoder);
     const { starts } = this.pool;
     this.#keysAt = Uint32Array.from({ length: SETS }, (_, index) => {
       const unit = Math.floor(index / perUnit);

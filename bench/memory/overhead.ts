@@ -8,21 +8,21 @@
  * to be full.
  */
 import { connect } from '../../src/client/index.js';
-import type { Dialect } from '../lib/driver/dialect.js';
+import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
 import { Engine } from '../lib/driver/engine.js';
 import { memcached } from '../lib/driver/memcached.js';
 import type { System } from '../lib/driver/messages.js';
 import { orlop } from '../lib/driver/orlop.js';
+import type { Protocol } from '../lib/driver/protocol.js';
 import { resp } from '../lib/driver/resp.js';
-import { isInstalled, Server } from '../lib/servers.js';
+import { Server } from '../lib/servers.js';
 import { KEY_BYTES } from '../lib/workload.js';
 import { NumberedSets, SETS, type SetShape } from './numberedSets.js';
 import { halfOf, type Overhead, overheadOf, type Reading, type Readings } from './perItem.js';
 import { readingOf } from './readings.js';
 import type { MemorySettings } from './settings.js';
 
-const DIALECTS: Readonly<Record<System, Dialect>> = { orlop, redis: resp, memcached };
-const SYSTEMS: readonly System[] = ['orlop', 'redis', 'memcached'];
+const DIALECTS: Readonly<Record<System, Protocol>> = { orlop, redis: resp, memcached };
 const VALUE_BYTES = [8, 32, 100, 200, 1000] as const;
 
 const CONNECTIONS = 4;
@@ -41,7 +41,9 @@ const WARM_ROUNDS = 100;
 
 /** What was measured of one system with one size of value. */
 export interface OverheadResult extends SetShape {
-  readonly system: System;
+  readonly system: Binary['id'];
+  /** Name and version: `Valkey 9.1.0`. */
+  readonly server: string;
   /** Items at the second reading: 2N. */
   readonly items: number;
   /** Items in the full cache; null for servers without such a state. */
@@ -52,15 +54,11 @@ export interface OverheadResult extends SetShape {
 /** Measures every installed system with every size, with and without times to live. */
 export async function benchOverhead(settings: MemorySettings): Promise<OverheadResult[]> {
   const results: OverheadResult[] = [];
-  for (const system of SYSTEMS) {
-    if (!isInstalled(system)) {
-      settings.say(`${system} is not installed here and is skipped`);
-      continue;
-    }
-    settings.say(`${system}: values of ${VALUE_BYTES.join(', ')} bytes, with and without a TTL`);
+  for (const binary of [ORLOP, ...findPeers(settings.peers, settings.say)]) {
+    settings.say(`${binary.name}: values of ${VALUE_BYTES.join(', ')} B, with and without a TTL`);
     for (const valueBytes of VALUE_BYTES) {
       for (const hasTtl of [true, false]) {
-        results.push(await measure(system, { valueBytes, hasTtl }, settings));
+        results.push(await measure(binary, { valueBytes, hasTtl }, settings));
       }
     }
   }
@@ -68,11 +66,12 @@ export async function benchOverhead(settings: MemorySettings): Promise<OverheadR
 }
 
 async function measure(
-  system: System,
+  { id, name, system, path }: Binary,
   shape: SetShape,
   { memoryMb }: MemorySettings,
 ): Promise<OverheadResult> {
   const server = await Server.start(system, {
+    path,
     threads: 1,
     ...(system === 'orlop' && { memoryMb }),
   });
@@ -83,7 +82,8 @@ async function measure(
     const readings = await fillUp(filler, payloadBytes, budgetBytes);
     filler.close();
     return {
-      system,
+      system: id,
+      server: name,
       ...shape,
       items: readings.whole.items,
       itemsFull: readings.full?.items ?? null,

@@ -28,9 +28,9 @@ export type Account = Omit<Reading, 'residentBytes'>;
 export interface NodeStats {
   readonly items: { readonly count: number; readonly bytes: number };
   readonly memory: {
-    readonly storeBytes: number;
-    readonly usedBytes: number;
-    readonly deadBytes: number;
+    readonly store_bytes: number;
+    readonly used_bytes: number;
+    readonly dead_bytes: number;
   };
   readonly segments: {
     readonly total: number;
@@ -48,7 +48,7 @@ export async function nodeStatsOf(port: number): Promise<NodeStats> {
 
 /** All of the memory that is not in free segments: table, ghost and everything fixed included. */
 export function nodeAccount({ items, memory, segments }: NodeStats): Account {
-  const accountedBytes = memory.storeBytes - segments.free * segments.bytes;
+  const accountedBytes = memory.store_bytes - segments.free * segments.bytes;
   return { items: items.count, accountedBytes };
 }
 

@@ -15,6 +15,8 @@ const JUDGED_VALUE_BYTES_MAX = 200;
 export interface OverheadRow {
   readonly bench: 'overhead';
   readonly system: string;
+  /** Name and version: `Valkey 9.1.0`. */
+  readonly server: string;
   readonly valueBytes: number;
   readonly ttl: boolean;
   readonly items: number;
@@ -72,6 +74,7 @@ export function overheadRow(result: OverheadResult): OverheadRow {
   return {
     bench: 'overhead',
     system: result.system,
+    server: result.server,
     valueBytes: result.valueBytes,
     ttl: result.hasTtl,
     items: result.items,
@@ -92,12 +95,12 @@ export function meetsGoal({ system, valueBytes, overhead }: OverheadResult): boo
 
 /** A table of all results, in bytes per item beyond key and value. */
 export function overheadTable(results: readonly OverheadResult[]): string {
-  const head = ['system', 'value', 'TTL', 'items', 'resident', 'accounted', 'slopes', 'full'];
+  const head = ['server', 'value', 'TTL', 'items', 'resident', 'accounted', 'slopes', 'full'];
   const lines = results.map((result) => {
     const row = overheadRow(result);
     const met = meetsGoal(result);
     return [
-      row.system,
+      row.server,
       `${row.valueBytes} B`,
       row.ttl ? 'yes' : 'no',
       String(row.items),

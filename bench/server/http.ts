@@ -1,16 +1,16 @@
-/** The HTTP door under load, by autocannon: GET and PUT of stored keys on fifty connections. */
+/** Benchmarks the HTTP API with autocannon: GET and PUT of preloaded keys. */
 import autocannon from 'autocannon';
 import type { Histogram } from 'hdr-histogram-js';
-import { permutation } from '../lib/draws.js';
 import { newLatencies, percentilesOf, TICKS_PER_MS } from '../lib/latencies.js';
 import { cpuSecondsOf } from '../lib/processCpu.js';
-import { figuresOf, type Row, table } from '../lib/report.js';
+import { metricCells, type Row, table } from '../lib/report.js';
+import { permutation } from '../lib/requestSequence.js';
 import type { Settings } from '../lib/settings.js';
 import { keyText, VALUE_BYTES, writeValue } from '../lib/workload.js';
 import type { Target } from './loadTest.js';
 
-/** Different keys per run; autocannon encodes each request once per connection. */
-const KEYS_ASKED = 1000;
+/** Distinct keys per run; autocannon encodes each request once per connection. */
+const DISTINCT_KEYS = 1000;
 const SECONDS = 4;
 const SEED = 7;
 
@@ -22,13 +22,13 @@ function valueText(index: number): string {
   return bytes.toString('latin1');
 }
 
-function requestsOf(method: Method, keys: Uint32Array, wrong: string[]): autocannon.Request[] {
+function requestsOf(method: Method, keys: Uint32Array, failures: string[]): autocannon.Request[] {
   return Array.from(keys, (key) => {
     const value = valueText(key);
     const path = `/v1/keys/${encodeURIComponent(keyText(key))}`;
     const onResponse = (status: number, body: string): void => {
       if (status >= 200 && status < 300 && (method === 'PUT' || body === value)) return;
-      wrong.push(`${method} ${path} answered ${status} ${JSON.stringify(body.slice(0, 120))}`);
+      failures.push(`${method} ${path} returned ${status} ${JSON.stringify(body.slice(0, 120))}`);
     };
     return method === 'GET'
       ? { method, path, onResponse }
@@ -36,7 +36,10 @@ function requestsOf(method: Method, keys: Uint32Array, wrong: string[]): autocan
   });
 }
 
-function fire(options: autocannon.Options, latencies: Histogram): Promise<autocannon.Result> {
+function runAutocannon(
+  options: autocannon.Options,
+  latencies: Histogram,
+): Promise<autocannon.Result> {
   return new Promise((resolve, reject) => {
     const instance = autocannon(options, (error, result) => {
       if (error) reject(error);
@@ -48,31 +51,32 @@ function fire(options: autocannon.Options, latencies: Histogram): Promise<autoca
   });
 }
 
-function check(method: Method, result: autocannon.Result, wrong: readonly string[]): void {
+function check(method: Method, result: autocannon.Result, failures: readonly string[]): void {
   const { errors, timeouts, non2xx } = result;
-  if (errors + timeouts + non2xx + wrong.length === 0 && result['2xx'] > 0) return;
+  if (errors + timeouts + non2xx + failures.length === 0 && result['2xx'] > 0) return;
   throw new Error(
-    `HTTP ${method}: ${errors} errors, ${timeouts} timeouts, ${non2xx} refusals; ${wrong[0] ?? ''}`,
+    `HTTP ${method}: ${errors} errors, ${timeouts} timeouts, ${non2xx} non-2xx; ` +
+      `${failures[0] ?? ''}`,
   );
 }
 
 async function run(method: Method, target: Target, settings: Settings): Promise<Row> {
   const { port, pid } = target.server;
   const latencies = newLatencies();
-  const wrong: string[] = [];
-  const keys = permutation(settings.keys, SEED).subarray(0, KEYS_ASKED);
+  const failures: string[] = [];
+  const keys = permutation(settings.keys, SEED).subarray(0, DISTINCT_KEYS);
   const options = {
     url: `http://127.0.0.1:${port}`,
     connections: settings.connections,
     duration: SECONDS,
-    requests: requestsOf(method, keys, wrong),
+    requests: requestsOf(method, keys, failures),
   };
   const serverBefore = cpuSecondsOf(pid);
   const driverBefore = process.cpuUsage();
-  const result = await fire(options, latencies);
+  const result = await runAutocannon(options, latencies);
   const driver = process.cpuUsage(driverBefore);
   const serverSeconds = cpuSecondsOf(pid) - serverBefore;
-  check(method, result, wrong);
+  check(method, result, failures);
   return {
     system: 'orlop',
     scenario: `http ${method} ${settings.connections} connections`,
@@ -83,15 +87,15 @@ async function run(method: Method, target: Target, settings: Settings): Promise<
   };
 }
 
-/** Loads the HTTP door of a preloaded node, prints the table and returns the rows. */
+/** Benchmarks a preloaded node, prints the table and returns the rows. */
 export async function benchHttp(target: Target, settings: Settings): Promise<Row[]> {
   const rows = [await run('GET', target, settings), await run('PUT', target, settings)];
   const head = ['scenario', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU', 'driver'];
   const lines = rows.map((row) => [
     row.scenario,
-    ...figuresOf(row),
+    ...metricCells(row),
     `${((row.driverCpu ?? 0) * 100).toFixed(0)} %`,
   ]);
-  settings.say(`${table(head, lines)}\nlatencies and server CPU per operation in µs`);
+  settings.print(`${table(head, lines)}\nlatencies and server CPU per operation in µs`);
   return rows;
 }

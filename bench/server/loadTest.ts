@@ -1,42 +1,44 @@
-/** Servers under load: start, preload, measure in rounds, and stop, whatever happens. */
+/** The load test harness: starts and preloads servers, measures them in rounds, and stops them. */
 import type { Histogram } from 'hdr-histogram-js';
+import type { Binary } from '../lib/binaries.js';
 import type { Program, RunResult } from '../lib/driver/messages.js';
 import { DriverProcess } from '../lib/driverProcess.js';
-import { merged, percentilesOf, percentileUs } from '../lib/latencies.js';
+import { mergeHistograms, percentilesOf, percentileUs } from '../lib/latencies.js';
 import { median, type Row, rateText, table, usText } from '../lib/report.js';
 import { Server } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
-import { type Scenario, scenariosOf } from './scenarios.js';
+import { SCENARIOS, type Scenario, scenariosOf } from './scenarios.js';
 
-/** A server with a driver on it, full of keys. */
+/** A preloaded server and its driver. */
 export interface Target {
-  readonly system: Program;
+  readonly binary: Binary<Program>;
   readonly server: Server<Program>;
   readonly driver: DriverProcess;
 }
 
-/** Everything that was measured of one scenario on one system. */
+/** The results of one scenario on one server. */
 export interface LoadResult {
-  readonly system: Program;
+  readonly binary: Binary<Program>;
   readonly scenario: Scenario;
   /** One per round, in order. */
   readonly rounds: readonly RunResult[];
-  /** Of all rounds together. */
+  /** Merged over all rounds. */
   readonly latencies: Histogram;
 }
 
 /** Operations per second of one round. */
 export const rateOf = (round: RunResult): number => round.operations / round.seconds;
-/** Server processor time per operation of one round, in microseconds. */
+/** Server CPU time per operation in one round, in microseconds. */
 export const cpuUsOf = (round: RunResult): number =>
   (round.serverCpuSeconds * 1e6) / round.operations;
-/** Share of one core that the driver used in one round. */
+/** Fraction of a core that the driver used in one round. */
 export const driverCpuOf = (round: RunResult): number => round.driverCpuSeconds / round.seconds;
 
 const WARM_MS = 400;
 
-async function openTarget(system: Program, settings: Settings): Promise<Target> {
-  const server = await Server.start(system, { threads: settings.threads });
+async function openTarget(binary: Binary<Program>, settings: Settings): Promise<Target> {
+  const { system, name, path } = binary;
+  const server = await Server.start(system, { path, threads: settings.threads });
   try {
     const { port, pid } = server;
     const driver = await DriverProcess.open({
@@ -45,10 +47,10 @@ async function openTarget(system: Program, settings: Settings): Promise<Target> 
       pid,
       connections: settings.connections,
     });
-    if (system === 'hollow') return { system, server, driver };
-    settings.say(`${system}: storing ${settings.keys} keys and reading them back`);
+    if (system === 'noop') return { binary, server, driver };
+    settings.print(`${name}: storing ${settings.keys} keys and reading them back`);
     await driver.preload(settings.keys);
-    return { system, server, driver };
+    return { binary, server, driver };
   } catch (error) {
     await server.stop();
     throw error;
@@ -60,15 +62,15 @@ async function closeTarget(target: Target): Promise<void> {
   await target.server.stop();
 }
 
-/** Opens a preloaded server per system, hands them to `work`, and stops them. */
+/** Starts and preloads a server for each binary, runs `work`, and stops them even if it fails. */
 export async function withTargets<T>(
-  systems: readonly Program[],
+  binaries: readonly Binary<Program>[],
   settings: Settings,
   work: (targets: readonly Target[]) => Promise<T>,
 ): Promise<T> {
   const targets: Target[] = [];
   try {
-    for (const system of systems) targets.push(await openTarget(system, settings));
+    for (const binary of binaries) targets.push(await openTarget(binary, settings));
     return await work(targets);
   } finally {
     for (const target of targets) await closeTarget(target);
@@ -76,51 +78,45 @@ export async function withTargets<T>(
 }
 
 /**
- * Measures every scenario on every target. In each round the systems take turns scenario by
- * scenario, so that a machine that grows slower or faster does so for all of them.
+ * Measures every scenario on every target. Within a round the targets alternate scenario by
+ * scenario, so that drift in machine speed affects all of them alike.
  */
 export async function measure(
   targets: readonly Target[],
   settings: Settings,
 ): Promise<LoadResult[]> {
-  const measured = new Map<string, { system: Program; scenario: Scenario; rounds: RunResult[] }>();
+  const runs = runOrder(targets).map(([target, scenario]) => {
+    return { target, scenario, rounds: [] as RunResult[] };
+  });
   const { keys, measuredMs } = settings;
   for (let round = 0; round < settings.rounds; round++) {
-    for (const [target, scenario] of turns(targets)) {
-      const result = await target.driver.run({ ...scenario, keys, measuredMs, warmMs: WARM_MS });
-      const { system } = target;
-      const name = `${system} ${scenario.name}`;
-      const kept = measured.get(name) ?? { system, scenario, rounds: [] };
-      kept.rounds.push(result);
-      measured.set(name, kept);
+    for (const { target, scenario, rounds } of runs) {
+      rounds.push(await target.driver.run({ ...scenario, keys, measuredMs, warmMs: WARM_MS }));
     }
   }
-  return [...measured.values()].map((result) => ({
-    ...result,
-    latencies: merged(result.rounds.map((round) => round.latencies)),
-  }));
+  return runs.map(({ target, scenario, rounds }) => {
+    const latencies = mergeHistograms(rounds.map((round) => round.latencies));
+    return { binary: target.binary, scenario, rounds, latencies };
+  });
 }
 
-/** Every target with each of its scenarios, neighbours being the same scenario on all targets. */
-export function turns<T extends { readonly system: Program }>(
+/** The runs of one round, ordered by scenario and then by target. */
+export function runOrder<T extends Pick<Target, 'binary'>>(
   targets: readonly T[],
 ): (readonly [T, Scenario])[] {
-  const most = Math.max(0, ...targets.map(({ system }) => scenariosOf(system).length));
-  const order = [];
-  for (let i = 0; i < most; i++) {
-    for (const target of targets) {
-      const scenario = scenariosOf(target.system)[i];
-      if (scenario !== undefined) order.push([target, scenario] as const);
-    }
-  }
-  return order;
+  return SCENARIOS.flatMap((scenario) =>
+    targets
+      .filter(({ binary }) => scenariosOf(binary.system).includes(scenario))
+      .map((target) => [target, scenario] as const),
+  );
 }
 
-/** The row of a result: medians over its rounds, latencies over all of them. */
+/** Summarizes a result: medians over the rounds, and percentiles of the merged latencies. */
 export function rowOf(result: LoadResult): Row {
-  const { system, scenario, rounds, latencies } = result;
+  const { binary, scenario, rounds, latencies } = result;
   return {
-    system,
+    system: binary.id,
+    server: binary.name,
     scenario: `load ${scenario.name}`,
     opsPerSecond: median(rounds.map(rateOf)),
     ...percentilesOf(latencies),
@@ -129,7 +125,7 @@ export function rowOf(result: LoadResult): Row {
   };
 }
 
-/** From this share of a core on the driver may be what limits the throughput. */
+/** At this CPU utilization, the driver may be limiting the throughput. */
 const DRIVER_BUSY = 0.95;
 
 function line(result: LoadResult): string[] {
@@ -137,7 +133,7 @@ function line(result: LoadResult): string[] {
   const driver = row.driverCpu ?? 0;
   const percentiles = [50, 90, 99, 99.9, 99.99, 100];
   return [
-    row.system,
+    result.binary.name,
     result.scenario.name,
     rateText(row.opsPerSecond),
     ...percentiles.map((percent) => usText(percentileUs(result.latencies, percent))),
@@ -146,10 +142,10 @@ function line(result: LoadResult): string[] {
   ];
 }
 
-/** A table of all results, latencies in microseconds. */
+/** Formats all results as a table. */
 export function loadTable(results: readonly LoadResult[]): string {
-  const head = ['system', 'scenario', 'throughput', 'p50', 'p90', 'p99', 'p99.9', 'p99.99', 'max'];
+  const head = ['server', 'scenario', 'throughput', 'p50', 'p90', 'p99', 'p99.9', 'p99.99', 'max'];
   const drawn = table([...head, 'server CPU', 'driver'], results.map(line));
   const units = 'latencies and server CPU per operation in µs';
-  return `${drawn}\n${units}; * the driver had no time left: the server may be faster`;
+  return `${drawn}\n${units}; * the driver was saturated, so the server may be faster`;
 }

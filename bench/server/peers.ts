@@ -1,9 +1,12 @@
-/** The same load on Orlop and on the servers people would use instead, taking turns in one run. */
-import type { Program } from '../lib/driver/messages.js';
+/**
+ * Runs the same load against Orlop and other servers in alternating rounds and reports the ratios.
+ * Every server gets a batch of requests in one write; for Orlop a batch is one WebSocket frame.
+ */
+import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import type { Program, RunResult } from '../lib/driver/messages.js';
 import { verdict } from '../lib/goals.js';
 import { distribution } from '../lib/latencies.js';
 import { medianRatio, type Row, table, writeResult } from '../lib/report.js';
-import { isInstalled } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
 import {
   cpuUsOf,
@@ -14,98 +17,86 @@ import {
   rowOf,
   withTargets,
 } from './loadTest.js';
-import {
-  DEPTH_1,
-  DEPTH_16,
-  DEPTH_64,
-  FRAMES_OF_64,
-  type Scenario,
-  scenariosOf,
-} from './scenarios.js';
+import { DEPTH_1, DEPTH_64, type Scenario, UNBATCHED_16, UNBATCHED_64 } from './scenarios.js';
 
-/**
- * A scenario of Orlop beside the one of Redis that does as much, and what the ratios must reach.
- */
+/** Targets for Orlop's ratios to Redis. They were set against Redis 7.0. */
 interface Goal {
-  readonly scenario: Scenario;
-  readonly against: Scenario;
-  /** Server processor time per operation, of Redis': at most. */
-  readonly cpuAtMost: number;
-  /** Throughput, of Redis': at least; undefined where nothing is asked. */
-  readonly throughputAtLeast: number | undefined;
+  readonly maxCpu: number;
+  readonly minThroughput?: number;
 }
 
-const GOALS: readonly Goal[] = [
-  { scenario: DEPTH_1, against: DEPTH_1, cpuAtMost: 1, throughputAtLeast: 1 },
-  { scenario: DEPTH_16, against: DEPTH_16, cpuAtMost: 0.65, throughputAtLeast: undefined },
-  { scenario: DEPTH_64, against: DEPTH_64, cpuAtMost: 0.6, throughputAtLeast: 1.7 },
-  { scenario: FRAMES_OF_64, against: DEPTH_64, cpuAtMost: 0.25, throughputAtLeast: 4.2 },
-];
+const GOALS: ReadonlyMap<Scenario, Goal> = new Map([
+  [DEPTH_1, { maxCpu: 1, minThroughput: 1 }],
+  [UNBATCHED_16, { maxCpu: 0.65 }],
+  [DEPTH_64, { maxCpu: 0.25, minThroughput: 4.2 }],
+  [UNBATCHED_64, { maxCpu: 0.6, minThroughput: 1.7 }],
+]);
 
-const PEERS: readonly Program[] = ['redis', 'memcached'];
+const NOOP_SERVER: Binary<Program> = { id: 'noop', name: 'no-op server', system: 'noop' };
 
-/** Loads Orlop and its installed peers, prints tables and ratios, and returns the rows. */
+/** Compares Orlop with the baseline builds and the available peers. */
 export async function benchPeers(settings: Settings): Promise<Row[]> {
-  const { say } = settings;
-  const installed = PEERS.filter(isInstalled);
-  for (const absent of PEERS.filter((peer) => !installed.includes(peer))) {
-    say(`${absent} is not installed here and is skipped`);
-  }
-  const results = await withTargets(['orlop', ...installed], settings, (targets) =>
-    measure(targets, settings),
-  );
-  say(loadTable(results));
-  for (const peer of installed) say(`\n${ratioTable(results, 'orlop', peer)}`);
-  for (const { system, scenario, latencies } of results) {
-    const name = `peers-${system}-${scenario.name}`.replaceAll(' ', '-');
-    writeResult(`${name}.hgrm`, distribution(latencies));
+  const { print } = settings;
+  const others = [...settings.baseline.map(baselineAt), ...findPeers(settings, print)];
+  const results = await measureAll([ORLOP, ...others], settings);
+  for (const other of others) print(`\n${ratioTable(results, ORLOP, other)}`);
+  for (const { binary, scenario, latencies } of results) {
+    const name = `peers ${binary.name} ${scenario.name}`.replaceAll(/[^\w.]+/g, '-');
+    writeResult(`${name.toLowerCase()}.hgrm`, distribution(latencies));
   }
   return results.map(rowOf);
 }
 
-/** What uWebSockets.js costs by itself, beside Orlop and Redis: what of the goals is left to us. */
+/** Measures the cost of uWebSockets.js alone, which is a lower bound on Orlop's CPU time. */
 export async function benchFloor(settings: Settings): Promise<Row[]> {
-  const results = await withTargets(['orlop', 'redis', 'hollow'], settings, (targets) =>
-    measure(targets, settings),
-  );
-  settings.say(loadTable(results));
-  for (const system of ['orlop', 'hollow'] as const) {
-    settings.say(`\n${ratioTable(results, system, 'redis')}`);
+  const peers = findPeers(settings, settings.print, ['redis']);
+  const results = await measureAll([ORLOP, ...peers, NOOP_SERVER], settings);
+  for (const peer of peers) {
+    for (const ours of [ORLOP, NOOP_SERVER]) settings.print(`\n${ratioTable(results, ours, peer)}`);
   }
   return results.map((result) => ({ ...rowOf(result), scenario: `floor ${result.scenario.name}` }));
 }
 
-function find(results: readonly LoadResult[], system: Program, scenario: Scenario): LoadResult {
-  const found = results.find((one) => one.system === system && one.scenario === scenario);
-  if (found === undefined) throw new Error(`${system} was not measured at ${scenario.name}`);
+async function measureAll(
+  binaries: readonly Binary<Program>[],
+  settings: Settings,
+): Promise<LoadResult[]> {
+  const results = await withTargets(binaries, settings, (targets) => measure(targets, settings));
+  settings.print(loadTable(results));
+  return results;
+}
+
+/** The result of `other` in the same scenario, or at the same depth if it has no frames. */
+function counterpart(
+  results: readonly LoadResult[],
+  other: Binary,
+  scenario: Scenario,
+): LoadResult {
+  const candidates = results.filter(({ binary }) => binary === other);
+  const found =
+    candidates.find((result) => result.scenario === scenario) ??
+    candidates.find((result) => result.scenario.depth === scenario.depth);
+  if (found === undefined) throw new Error(`${other.name} was not measured at ${scenario.name}`);
   return found;
 }
 
-function ratio(
-  ours: LoadResult,
-  theirs: LoadResult,
-  figure: (round: LoadResult['rounds'][number]) => number,
-): number {
-  return medianRatio(ours.rounds.map(figure), theirs.rounds.map(figure));
-}
-
-function ratioTable(results: readonly LoadResult[], system: Program, peer: Program): string {
-  const goals = GOALS.filter(({ scenario }) => scenariosOf(system).includes(scenario));
-  const lines = goals.map((goal) => {
-    const ours = find(results, system, goal.scenario);
-    const theirs = find(results, peer, goal.against);
-    const cpu = ratio(ours, theirs, cpuUsOf);
-    const throughput = ratio(ours, theirs, rateOf);
-    const judged = peer === 'redis';
-    return [
-      `${system} ${goal.scenario.name} / ${peer} ${goal.against.name}`,
-      cpu.toFixed(2),
-      judged ? verdict(cpu <= goal.cpuAtMost, `≤ ${goal.cpuAtMost.toFixed(2)}`) : '–',
-      throughput.toFixed(2),
-      judged && goal.throughputAtLeast !== undefined
-        ? verdict(throughput >= goal.throughputAtLeast, `≥ ${goal.throughputAtLeast.toFixed(2)}`)
-        : '–',
-    ];
-  });
-  return table(['ratio', 'server CPU per op', 'must reach', 'throughput', 'must reach'], lines);
+function ratioTable(results: readonly LoadResult[], ours: Binary<Program>, other: Binary): string {
+  const lines = results
+    .filter(({ binary }) => binary === ours)
+    .map(({ scenario, rounds }) => {
+      const theirs = counterpart(results, other, scenario).rounds;
+      const ratio = (metric: (round: RunResult) => number): number =>
+        medianRatio(rounds.map(metric), theirs.map(metric));
+      const [cpu, throughput] = [ratio(cpuUsOf), ratio(rateOf)];
+      const goal = other.id === 'redis' ? GOALS.get(scenario) : undefined;
+      const min = goal?.minThroughput;
+      return [
+        scenario.name,
+        cpu.toFixed(2),
+        goal === undefined ? '–' : verdict(cpu <= goal.maxCpu, `≤ ${goal.maxCpu.toFixed(2)}`),
+        throughput.toFixed(2),
+        min === undefined ? '–' : verdict(throughput >= min, `≥ ${min.toFixed(2)}`),
+      ];
+    });
+  return table([`${ours.name} / ${other.name}`, 'CPU per op', 'goal', 'throughput', 'goal'], lines);
 }

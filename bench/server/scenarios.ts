@@ -1,26 +1,41 @@
-/** What the load and peer benches do to a server. */
+/**
+ * The request patterns of the load and peer benchmarks. A connection sends `depth` requests in one
+ * write and waits for all responses, like a pipelining client.
+ */
 import type { Program } from '../lib/driver/messages.js';
 
-/** One way of asking: how many requests are in flight per connection, and how many form a frame. */
+/** A request pattern. */
 export interface Scenario {
   readonly name: string;
+  /** Requests in flight per connection. */
   readonly depth: number;
+  /** Requests per WebSocket frame. Makes no difference to protocols without frames. */
   readonly perFrame: number;
 }
 
-/** One request in flight per connection: what a program that awaits every call does. */
+/** No pipelining: a client that awaits every call. */
 export const DEPTH_1: Scenario = { name: 'depth 1', depth: 1, perFrame: 1 };
-/** Sixteen requests in flight, each in a frame of its own. */
-export const DEPTH_16: Scenario = { name: 'depth 16', depth: 16, perFrame: 1 };
-/** Sixty-four requests in flight, each in a frame of its own. */
-export const DEPTH_64: Scenario = { name: 'depth 64', depth: 64, perFrame: 1 };
-/**
- * Sixty-four requests in one frame: what the client's auto-pipelining makes of concurrent calls.
- */
-export const FRAMES_OF_64: Scenario = { name: 'frames of 64', depth: 64, perFrame: 64 };
+/** One frame per batch of 16, which is how Orlop's client sends concurrent calls. */
+export const DEPTH_16: Scenario = { name: 'depth 16', depth: 16, perFrame: 16 };
+/** One frame per batch of 64. */
+export const DEPTH_64: Scenario = { name: 'depth 64', depth: 64, perFrame: 64 };
 
-/** The scenarios that a system's protocol can express; only Orlop's has frames. */
+function framePerRequest({ name, depth }: Scenario): Scenario {
+  return { name: `${name}, one frame per request`, depth, perFrame: 1 };
+}
+
+/** A client that pipelines 16 requests but does not combine them into one frame. */
+export const UNBATCHED_16 = framePerRequest(DEPTH_16);
+/** The same at depth 64. */
+export const UNBATCHED_64 = framePerRequest(DEPTH_64);
+
+/** The scenarios that every real server runs. */
+export const PIPELINED: readonly Scenario[] = [DEPTH_1, DEPTH_16, DEPTH_64];
+/** All scenarios, ordered so that those compared with each other run back to back. */
+export const SCENARIOS = [DEPTH_1, DEPTH_16, UNBATCHED_16, DEPTH_64, UNBATCHED_64] as const;
+
+/** The scenarios a server supports. The no-op server counts frames and does not parse them. */
 export function scenariosOf(system: Program): readonly Scenario[] {
-  const single = [DEPTH_1, DEPTH_16, DEPTH_64];
-  return system === 'orlop' ? [...single, FRAMES_OF_64] : single;
+  if (system === 'noop') return SCENARIOS.filter(({ perFrame }) => perFrame === 1);
+  return system === 'orlop' ? SCENARIOS : PIPELINED;
 }

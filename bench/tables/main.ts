@@ -1,21 +1,23 @@
 /**
- * `npm run bench:tables`: publishes what the benches measured here last to `docs/results`, and
- * draws the tables of the pages from it. With `--drawn` nothing is published:
- * only the tables are drawn.
+ * `npm run bench:tables`: publishes the latest local results to `docs/results`, then regenerates
+ * the tables in the documentation and the peers chart. `--no-publish` only regenerates.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { drawPeersChart } from './chart.js';
 import { PAGES, withTables } from './page.js';
-import { publishMeasured } from './published.js';
+import { publishMeasured, readPublished } from './published.js';
 import { drawTable } from './views.js';
 
 function main(): void {
-  const names = process.argv.includes('--drawn') ? [] : publishMeasured();
+  const names = process.argv.includes('--no-publish') ? [] : publishMeasured();
   if (names.length > 0) process.stdout.write(`published: ${names.join(', ')}\n`);
   for (const page of PAGES) {
     const file = packageFile(page);
     writeFileSync(file, withTables(readFileSync(file, 'utf8'), drawTable));
   }
+  const chart = drawPeersChart(readPublished('peers'));
+  writeFileSync(packageFile('docs', 'results', 'peers.svg'), chart);
 }
 
 main();

@@ -1,17 +1,17 @@
 /**
- * Tables in pages, between two marks that name what they show:
+ * Generated tables in Markdown pages. Each sits between two markers that name it:
  *
  *     <!-- table: scale -->
  *     …
  *     <!-- end: scale -->
  */
 
-/** The pages that show results. */
-export const PAGES = ['README.md', 'docs/performance.md', 'docs/memory.md'] as const;
+/** The pages that contain generated tables. */
+export const PAGES = ['README.md', 'docs/internals/performance.md', 'docs/internals/memory.md'] as const;
 
 const TABLE = /(<!-- table: ([\w-]+) -->\n)[\s\S]*?(<!-- end: \2 -->)/g;
 
-/** A page with each of its tables drawn anew. Throws an Error when `draw` knows no such table. */
+/** Returns `page` with every table regenerated. Propagates errors from `draw`. */
 export function withTables(page: string, draw: (name: string) => string): string {
   return page.replaceAll(
     TABLE,
@@ -19,20 +19,20 @@ export function withTables(page: string, draw: (name: string) => string): string
   );
 }
 
-/** The names of the tables of a page. */
+/** The names of the tables in a page. */
 export function tablesOf(page: string): string[] {
   return [...page.matchAll(TABLE)].map(([, , name = '']) => name);
 }
 
-const FIGURE = /^[−+\d.,]*( ?([kM]\/s|[µmn]?s|%|×|MB\/s))?$/u;
+const NUMERIC = /^[–−+\d.,]*( ?([kM]\/s|[µmn]?s|%|×|MB\/s))?$/u;
 
-/** A table in Markdown; columns whose cells are all figures are aligned to the right. */
+/** Formats a Markdown table. Numeric columns are right-aligned. */
 export function markdownTable(
   head: readonly string[],
   lines: readonly (readonly string[])[],
 ): string {
-  const isFigures = (column: number): boolean =>
-    column > 0 && lines.every((line) => FIGURE.test(line[column] ?? ''));
-  const rule = head.map((_, column) => (isFigures(column) ? '---:' : '---'));
+  const isNumeric = (column: number): boolean =>
+    column > 0 && lines.every((line) => NUMERIC.test(line[column] ?? ''));
+  const rule = head.map((_, column) => (isNumeric(column) ? '---:' : '---'));
   return [head, rule, ...lines].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }

@@ -1,31 +1,37 @@
 /**
- * The published results: `docs/results/NAME.json`, one file for each bench, kept in the repository.
- * Benches write what they measure to `bench/results`, which is nobody's but this machine's.
+ * Published results are checked in as `docs/results/NAME.json`, one file per benchmark. Benchmarks
+ * write to the untracked `bench/results`; publishing copies from there.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageFile } from '../../src/base/packageRoot.js';
-import type { Circumstances } from '../lib/machine.js';
-import { resultsFolder } from '../lib/report.js';
+import { resultsDirectory } from '../lib/report.js';
+import type { RunMetadata } from '../lib/runMetadata.js';
 
-/** Rows of one bench with how they came about; the shape of a row is the bench's own. */
+/** The rows and run metadata of one benchmark. The row type depends on the benchmark. */
 export interface Published<R = unknown> {
-  readonly about: Circumstances;
+  readonly about: RunMetadata;
   readonly rows: readonly R[];
 }
 
-/** What the benches write, by the file they write; `latest` holds several, told by `scenario`. */
-const OWN_FILES = ['peers', 'memory', 'trace', 'trace-peers', 'log', 'tier', 'cluster'] as const;
-const SHARED_FILE = 'latest';
+/** The fields that determine where a row is published. */
+interface RowTags {
+  readonly system?: string;
+  readonly scenario?: string;
+  readonly bench?: string;
+}
+
+/** Result files in `bench/results`, without the extension. */
+const FILES = ['peers', 'memory', 'trace', 'trace-peers', 'log', 'tier', 'cluster', 'latest'];
 
 function publishedFile(name: string): string {
   return packageFile('docs', 'results', `${name}.json`);
 }
 
-/** The published results of a bench; undefined where it has none. */
-export function published<R>(name: string): Published<R> | undefined {
+/** Reads the published results of a benchmark. Throws if there are none. */
+export function readPublished<R>(name: string): Published<R> {
   const file = publishedFile(name);
-  if (!existsSync(file)) return undefined;
+  if (!existsSync(file)) throw new Error(`docs/results/${name}.json is missing; publish it first`);
   return JSON.parse(readFileSync(file, 'utf8')) as Published<R>;
 }
 
@@ -36,38 +42,33 @@ function publish(name: string, { about, rows }: Published): void {
   writeFileSync(publishedFile(name), text);
 }
 
-function measured(file: string): Published | undefined {
-  const path = join(resultsFolder(), `${file}.json`);
+function readLocal(file: string): Published<RowTags> | undefined {
+  const path = join(resultsDirectory(), `${file}.json`);
   if (!existsSync(path)) return undefined;
-  const about = readFileSync(join(resultsFolder(), `${file}.about.json`), 'utf8');
+  const about = readFileSync(join(resultsDirectory(), `${file}.about.json`), 'utf8');
   return {
-    about: JSON.parse(about) as Circumstances,
-    rows: JSON.parse(readFileSync(path, 'utf8')) as unknown[],
+    about: JSON.parse(about) as RunMetadata,
+    rows: JSON.parse(readFileSync(path, 'utf8')) as RowTags[],
   };
 }
 
-/** The bench of a row of the shared file: the first word of its scenario. */
-function benchOf(row: unknown): string {
-  const { scenario } = row as { readonly scenario: string };
-  return scenario.split(' ', 1)[0] ?? scenario;
+/** Parts that can run separately are published separately, so one does not erase the other. */
+function publishedNameOf(file: string, { scenario = '', bench }: RowTags): string {
+  if (file === 'latest') return scenario.split(' ', 1)[0] ?? scenario;
+  return file === 'memory' && bench !== 'overhead' ? 'live' : file;
 }
 
-/** Publishes what was measured here last, and returns the names of what it was. */
+/** Publishes the latest local results, except those of baseline builds. Returns their names. */
 export function publishMeasured(): string[] {
-  const found = new Map<string, Published>();
-  for (const name of OWN_FILES) {
-    const one = measured(name);
-    if (one !== undefined) found.set(name, one);
-  }
-  const shared = measured(SHARED_FILE);
-  if (shared !== undefined) {
-    for (const name of new Set(shared.rows.map(benchOf))) {
-      found.set(name, {
-        about: shared.about,
-        rows: shared.rows.filter((row) => benchOf(row) === name),
-      });
+  return FILES.flatMap((file) => {
+    const results = readLocal(file);
+    if (results === undefined) return [];
+    const all = results.rows.filter(({ system }) => system !== 'baseline');
+    const names = [...new Set(all.map((row) => publishedNameOf(file, row)))];
+    for (const name of names) {
+      const rows = all.filter((row) => publishedNameOf(file, row) === name);
+      publish(name, { about: results.about, rows });
     }
-  }
-  for (const [name, one] of found) publish(name, one);
-  return [...found.keys()];
+    return names;
+  });
 }

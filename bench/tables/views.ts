@@ -1,30 +1,25 @@
-/** What each table of the pages shows, from the published results. */
+/** Renders each table in the documentation from the published results. */
 
 import { type Row, rateText } from '../lib/report.js';
 import type { MemoryRow } from '../memory/rows.js';
-import type { MemoryRow as PeerMisses } from '../trace/peers/equalMemory.js';
+import { PIPELINED, SCENARIOS } from '../server/scenarios.js';
+import { labelOf, type MemoryRow as PeerMisses } from '../trace/peers/equalMemory.js';
 import type { TraceRow } from '../trace/point.js';
 import { markdownTable } from './page.js';
-import { type Published, published } from './published.js';
+import { type Published, readPublished } from './published.js';
 
 type View = () => string;
 
 const MISSING = '–';
 
-function resultsOf<R>(name: string): Published<R> {
-  const found = published<R>(name);
-  if (found === undefined) throw new Error(`docs/results/${name}.json is not there: publish it`);
-  return found;
-}
-
-/** On what and by which commit: a figure alone means nothing. */
-function caption({ about }: Published): string {
+/** States the machine and date of the measurement. */
+function caption({ about }: Published, legend: string): string {
   const day = about.takenAt.slice(0, 10);
-  return `<sub>${about.cores} × ${about.cpu}, Node ${about.node.slice(1)}, ${day}.</sub>`;
+  return `<sub>${legend}${about.cores} × ${about.cpu}, Node ${about.node.slice(1)}, ${day}.</sub>`;
 }
 
-function withCaption(name: string, tableText: string): string {
-  return `${tableText}\n\n${caption(resultsOf(name))}`;
+function withCaption(name: string, tableText: string, legend = ''): string {
+  return `${tableText}\n\n${caption(readPublished(name), legend)}`;
 }
 
 const rate = (row: Row | undefined): string =>
@@ -37,34 +32,31 @@ function cpuText(row: Row | undefined): string {
 
 const times = (ours: number, theirs: number): string => (ours / theirs).toFixed(2);
 
-/** The load on Orlop, Redis and memcached; frames are compared with Redis at the same depth. */
+/** The names of the servers in `rows`, with versions, in order of appearance. */
+function serversOf(rows: readonly Pick<Row, 'system' | 'server'>[]): string[] {
+  return [...new Set(rows.map(({ server, system }) => server ?? system))];
+}
+
+/** Throughput and CPU time per request of each server. Only Orlop has the unbatched rows. */
 const peers: View = () => {
-  const { rows } = resultsOf<Row>('peers');
-  const of = (system: string, load: string): Row | undefined =>
-    rows.find((row) => row.system === system && row.scenario === `load ${load}`);
-  const lines = ['depth 1', 'depth 16', 'depth 64', 'frames of 64'].map((load) => {
-    const ours = of('orlop', load);
-    const redis = of('redis', load);
-    const memcached = of('memcached', load);
-    const judge = redis ?? of('redis', 'depth 64');
-    const known = ours !== undefined && judge !== undefined;
-    return [
-      load,
-      ...[ours, redis, memcached].flatMap((row) => [rate(row), cpuText(row)]),
-      known ? times(ours.opsPerSecond, judge.opsPerSecond) : MISSING,
-      known ? times(ours.cpuUsPerOp ?? 0, judge.cpuUsPerOp ?? 0) : MISSING,
-    ];
-  });
-  const systems = ['Orlop', 'Redis', 'memcached'].flatMap((name) => [name, 'CPU']);
-  const head = ['requests', ...systems, 'Orlop / Redis', 'CPU'];
+  const { rows } = readPublished<Row>('peers');
+  const servers = serversOf(rows);
+  const lines = [...new Set([...PIPELINED, ...SCENARIOS])].map(({ name }) => [
+    name,
+    ...servers.flatMap((server) => {
+      const found = rows.find((row) => row.server === server && row.scenario === `load ${name}`);
+      return [rate(found), cpuText(found)];
+    }),
+  ]);
+  const head = ['pipeline', ...servers.flatMap((server) => [server, 'CPU'])];
   return withCaption('peers', markdownTable(head, lines));
 };
 
 const SCALE = /^scale (.*), frames of (\d+), (\d+) threads?$/;
 
-/** Frames of 64 by one thread and by two. */
+/** Throughput on one and two threads, with 64 requests per frame. */
 const scale: View = () => {
-  const { rows } = resultsOf<Row>('scale');
+  const { rows } = readPublished<Row>('scale');
   const found = new Map<string, Map<string, number>>();
   for (const { scenario, opsPerSecond } of rows) {
     const [, work = '', perFrame, threads = ''] = SCALE.exec(scenario) ?? [];
@@ -73,38 +65,41 @@ const scale: View = () => {
     found.set(work, of.set(threads, opsPerSecond));
   }
   const lines = [...found].map(([work, of]) => {
-    const one = of.get('1') ?? Number.NaN;
-    const two = of.get('2') ?? Number.NaN;
-    return [work, rateText(one), rateText(two), times(two, one)];
+    const single = of.get('1') ?? Number.NaN;
+    const dual = of.get('2') ?? Number.NaN;
+    return [work, rateText(single), rateText(dual), times(dual, single)];
   });
-  const head = ['operation', 'one thread', 'two threads', 'two to one'];
+  const head = ['operation', '1 thread', '2 threads', 'speedup'];
   return withCaption('scale', markdownTable(head, lines));
 };
 
-/** Throughput, latencies and server CPU of the rows of one bench. */
+/** Throughput, latency percentiles and server CPU time for each row of a benchmark. */
 function latencyView(name: string): View {
   return () => {
-    const { rows } = resultsOf<Row>(name);
+    const { rows } = readPublished<Row>(name);
     const us = (value: number | null): string =>
       value === null ? MISSING : `${value.toFixed(0)} µs`;
+    const isComparison = serversOf(rows).length > 1;
     const lines = rows.map((row) => [
-      `${row.system} ${row.scenario.slice(name.length + 1)}`,
+      row.scenario.slice(name.length + 1),
+      ...(isComparison ? [row.server ?? row.system] : []),
       rate(row),
       us(row.p50Us),
       us(row.p99Us),
       us(row.p999Us),
       cpuText(row),
     ]);
-    const head = ['requests', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'];
+    const labels = isComparison ? ['scenario', 'server'] : ['scenario'];
+    const head = [...labels, 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'];
     return withCaption(name, markdownTable(head, lines));
   };
 }
 
 const ARENAS = /^arenas (.*), frames of (\d+), (\d+) arenas?$/;
 
-/** Processor time of an operation in one arena, two, three. */
+/** CPU time per operation by number of arenas. */
 const arenas: View = () => {
-  const { rows } = resultsOf<Row>('arenas');
+  const { rows } = readPublished<Row>('arenas');
   const found = new Map<string, string[]>();
   for (const { scenario, cpuUsPerOp } of rows) {
     const [, work = '', perFrame = ''] = ARENAS.exec(scenario) ?? [];
@@ -117,11 +112,11 @@ const arenas: View = () => {
   return withCaption('arenas', markdownTable(['operation', ...head], lines));
 };
 
-const SCENE = /^limit (.*), frames of \d+$/;
+const LIMIT_SCENARIO = /^limit (.*), frames of \d+$/;
 
-/** The core beside the same accesses without anything else: processor time of an operation. */
+/** CPU time per operation of the core and of its memory accesses alone. */
 const limit: View = () => {
-  const { rows } = resultsOf<Row>('limit');
+  const { rows } = readPublished<Row>('limit');
   const lines = rows
     .filter(({ system }) => system === 'orlop')
     .map((core) => {
@@ -129,17 +124,17 @@ const limit: View = () => {
         ({ system, scenario }) => system === 'limit' && scenario === core.scenario,
       );
       const ns = (row: Row | undefined): number => (row?.cpuUsPerOp ?? Number.NaN) * 1000;
-      const scene = SCENE.exec(core.scenario)?.[1] ?? core.scenario;
+      const operation = LIMIT_SCENARIO.exec(core.scenario)?.[1] ?? core.scenario;
       const rates = [rate(core), `${ns(core).toFixed(0)} ns`, `${ns(bare).toFixed(0)} ns`];
-      return [scene, ...rates, times(ns(core), ns(bare))];
+      return [operation, ...rates, times(ns(core), ns(bare))];
     });
-  const head = ['operation', 'core', 'CPU', 'limit', 'core to limit'];
+  const head = ['operation', 'core', 'CPU', 'limit', 'core / limit'];
   return withCaption('limit', markdownTable(head, lines));
 };
 
-/** Requests that do more and more, and what each takes. */
+/** CPU time per request for increasingly complete code paths. */
 const parts: View = () => {
-  const lines = resultsOf<Row>('parts').rows.map(({ scenario, cpuUsPerOp }) => [
+  const lines = readPublished<Row>('parts').rows.map(({ scenario, cpuUsPerOp }) => [
     scenario.replace(/^parts /, '').replace(/, frames of \d+$/, ''),
     `${((cpuUsPerOp ?? 0) * 1000).toFixed(0)} ns`,
   ]);
@@ -148,40 +143,38 @@ const parts: View = () => {
 
 type OverheadRow = Extract<MemoryRow, { bench: 'overhead' }>;
 
-/** What an item costs beyond its key and value: of a full arena, resident, by own account. */
+/** Bytes per item beyond key and value: by resident set size and, in brackets, self-reported. */
 const memory: View = () => {
-  const { rows } = resultsOf<MemoryRow>('memory');
-  const overhead = rows.filter((row): row is OverheadRow => row.bench === 'overhead');
-  const shapes = overhead.filter(({ system }) => system === 'orlop');
-  const lines = shapes.map((shape) => {
-    const of = (system: OverheadRow['system']): OverheadRow | undefined =>
-      overhead.find(
-        (row) =>
-          row.system === system && row.valueBytes === shape.valueBytes && row.ttl === shape.ttl,
-      );
-    const [ours, redis, memcached] = [of('orlop'), of('redis'), of('memcached')];
-    return [
-      `${shape.valueBytes} B${shape.ttl ? ', TTL' : ''}`,
-      ours?.fullPerItem?.toFixed(1) ?? MISSING,
-      ...[ours, redis, memcached].map((row) => row?.residentPerItem.toFixed(1) ?? MISSING),
-      ...[redis, memcached].map((row) => row?.accountedPerItem.toFixed(1) ?? MISSING),
-    ];
-  });
-  const resident = ['Orlop', 'Redis', 'memcached'].map((name) => `${name}, resident`);
-  const accounted = ['Redis', 'memcached'].map((name) => `${name}, own account`);
-  const head = ['value', 'Orlop, full arena', ...resident, ...accounted];
-  return withCaption('memory', markdownTable(head, lines));
+  const { rows } = readPublished<OverheadRow>('memory');
+  const servers = serversOf(rows);
+  const lines = rows
+    .filter(({ system }) => system === 'orlop')
+    .map(({ valueBytes, ttl, fullPerItem }) => [
+      `${valueBytes} B${ttl ? ', TTL' : ''}`,
+      fullPerItem?.toFixed(1) ?? MISSING,
+      ...servers.map((server) => {
+        const found = rows.find(
+          (row) => row.server === server && row.valueBytes === valueBytes && row.ttl === ttl,
+        );
+        if (found === undefined) return MISSING;
+        return `${found.residentPerItem.toFixed(1)} (${found.accountedPerItem.toFixed(1)})`;
+      }),
+    ]);
+  const legend =
+    'Bytes per item beyond key and value, by resident memory (self-reported in brackets).';
+  const head = ['value', 'Orlop, full cache', ...servers];
+  return withCaption('memory', markdownTable(head, lines), `${legend} `);
 };
 
 type LiveRow = Extract<MemoryRow, { bench: 'live' }>;
 
-/** How much of the memory is alive after a churn. */
+/** The fraction of memory that holds live data after churn. */
 const live: View = () => {
-  const { rows } = resultsOf<MemoryRow>('memory');
+  const { rows } = readPublished<MemoryRow>('live');
   const lines = rows
     .filter((row): row is LiveRow => row.bench === 'live')
     .map((row) => [row.mix, row.through, `${(row.liveShare * 100).toFixed(1)} %`]);
-  return withCaption('memory', markdownTable(['churn', 'through', 'alive'], lines));
+  return withCaption('live', markdownTable(['value sizes', 'measured on', 'live data'], lines));
 };
 
 function deviation({ misses, referenceMisses }: TraceRow): string {
@@ -189,9 +182,9 @@ function deviation({ misses, referenceMisses }: TraceRow): string {
   return `${part < 0 ? '−' : '+'}${Math.abs(part).toFixed(2)} %`;
 }
 
-/** Misses of one thread by policy, and how far those of one and two are from the exact ones. */
+/** Miss ratio by policy, with the deviation from the exact simulation on one and two threads. */
 const trace: View = () => {
-  const { rows } = resultsOf<TraceRow>('trace');
+  const { rows } = readPublished<TraceRow>('trace');
   const policies = [...new Set(rows.map(({ policy }) => policy))];
   const points = [...new Set(rows.map((row) => `${row.trace ?? ''} @ ${row.capacity}`))];
   const lines = points.map((point) => [
@@ -206,15 +199,17 @@ const trace: View = () => {
       return `${ratio} % (${cell.map(deviation).join(', ')})`;
     }),
   ]);
-  return withCaption('trace', markdownTable(['stream @ items', ...policies], lines));
+  return withCaption('trace', markdownTable(['trace @ capacity', ...policies], lines));
 };
 
 const percentOf = (part: number): string => `${(part * 100).toFixed(1)} %`;
 
-/** Misses with the same memory, and by which part Orlop's are fewer than each of the others'. */
+/** Miss ratios at equal memory, and Orlop's reduction in misses relative to each peer. */
 const tracePeers: View = () => {
-  const { rows } = resultsOf<PeerMisses>('trace-peers');
-  const others = [...new Set(rows.map(({ system }) => system))].filter((one) => one !== 'orlop');
+  const { rows } = readPublished<PeerMisses>('trace-peers');
+  const others = [...new Set(rows.map(({ system }) => system))].filter(
+    (value) => value !== 'orlop',
+  );
   const own = rows.filter(({ system }) => system === 'orlop');
   const savings = own.map((ours) =>
     others.map((system) => {
@@ -235,11 +230,11 @@ const tracePeers: View = () => {
         : `${percentOf(theirs.misses / theirs.requests)} (−${percentOf(saved)})`,
     ),
   ]);
-  const means = others.map((_, place) => {
-    const saved = savings.map((point) => point[place]?.saved ?? Number.NaN);
-    return `−${percentOf(saved.reduce((sum, one) => sum + one, 0) / saved.length)}`;
+  const means = others.map((_, column) => {
+    const saved = savings.map((point) => point[column]?.saved ?? Number.NaN);
+    return `−${percentOf(saved.reduce((sum, value) => sum + value, 0) / saved.length)}`;
   });
-  const head = ['stream @ items', 'requests', 'orlop', ...others];
+  const head = ['trace @ capacity', 'requests', ...new Set(rows.map(labelOf))];
   const all = [...lines, ['mean', '', '', ...means]];
   return withCaption('trace-peers', markdownTable(head, all));
 };
@@ -262,7 +257,7 @@ const VIEWS: Readonly<Record<string, View>> = {
   'trace-peers': tracePeers,
 };
 
-/** The Markdown of a table. Throws an Error when there is no such table, or no results for it. */
+/** Renders a table as Markdown. Throws if the name is unknown or its results are not published. */
 export function drawTable(name: string): string {
   const view = VIEWS[name];
   if (view === undefined) {

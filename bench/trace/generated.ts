@@ -3,7 +3,7 @@
  * The same seed makes the same stream on every machine.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
-import { permutation, ZIPF_SKEW } from '../lib/draws.js';
+import { permutation, ZIPF_SKEW } from '../lib/requestSequence.js';
 import { zipfRanks } from '../lib/zipf.js';
 import { type Stream, streamOf } from './stream.js';
 

@@ -6,21 +6,15 @@ import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { InputError, messageOf } from '../../src/base/errors.js';
 import { didYouMean } from '../../src/base/suggestion.js';
-import { begin, sayBeside } from '../lib/commandLine.js';
-import { circumstances } from '../lib/machine.js';
+import { type Binary, findPeers } from '../lib/binaries.js';
+import { createPrinter, startRun } from '../lib/commandLine.js';
 import { writeResult } from '../lib/report.js';
+import { collectMetadata } from '../lib/runMetadata.js';
 import { itemsFor } from './capacity.js';
 import { readTraceFile } from './formats/traceFile.js';
 import { GENERATED, generate } from './generated.js';
 import { type TraceFlags, traceCommand } from './options.js';
-import {
-  absentPeers,
-  compareMemory,
-  installedPeers,
-  type MemoryRow,
-  memoryTable,
-  memoryVerdicts,
-} from './peers/equalMemory.js';
+import { compareMemory, type MemoryRow, memoryTable, memoryVerdicts } from './peers/equalMemory.js';
 import { measurePoint, type Point, type TraceRow } from './point.js';
 import { pointTable } from './pointTable.js';
 import type { Stream } from './stream.js';
@@ -68,11 +62,16 @@ function progress(stream: Stream, { policy, threads, capacity }: TraceRow): stri
 }
 
 /** The stream on Orlop and its peers with the same memory. */
-async function comparePeers(stream: Stream, flags: TraceFlags, say: Say): Promise<MemoryRow[]> {
+async function comparePeers(
+  stream: Stream,
+  peers: readonly Binary[],
+  flags: TraceFlags,
+  say: Say,
+): Promise<MemoryRow[]> {
   const rows: MemoryRow[] = [];
   const limits = { memoryBytes: flags.peerMemory, requests: flags.peerRequests };
   for (const capacity of capacitiesOf(stream, flags)) {
-    const compared = await compareMemory(stream, capacity, installedPeers(), limits);
+    const compared = await compareMemory(stream, capacity, peers, limits);
     say(`\n${memoryTable(compared)}`);
     rows.push(...compared);
   }
@@ -94,7 +93,7 @@ function save(name: string, rows: readonly object[]): void {
   // Where a trace lies is of no interest to others.
   const flags = process.argv.slice(2).map((flag) => basename(flag));
   writeResult(`${name}.json`, listJson(rows));
-  writeResult(`${name}.about.json`, `${JSON.stringify(circumstances(flags), undefined, 2)}\n`);
+  writeResult(`${name}.about.json`, `${JSON.stringify(collectMetadata(flags), undefined, 2)}\n`);
 }
 
 async function main(): Promise<void> {
@@ -102,18 +101,17 @@ async function main(): Promise<void> {
     process.exit(exitCode === 0 ? 0 : EXIT_USAGE);
   });
   const flags = program.parse().opts<TraceFlags>();
-  const say = sayBeside(flags.json);
+  const say = createPrinter(flags.json);
   // All of them are read before the first is replayed, so that a wrong name is told at once.
   const streams = flags.trace.map((name) => streamNamed(name, flags));
-  const { seconds } = begin(say);
+  const { seconds } = startRun(say);
   const points: Point[] = [];
   const peerRows: MemoryRow[] = [];
   const hasPeers = flags.peers ?? !flags.json;
-  if (hasPeers)
-    for (const peer of absentPeers()) say(`${peer} is not installed here and is skipped`);
+  const peers = hasPeers ? findPeers(flags, say) : [];
   for (const stream of streams) {
     points.push(...(await measureStream(stream, flags, say)));
-    if (hasPeers) peerRows.push(...(await comparePeers(stream, flags, say)));
+    if (hasPeers) peerRows.push(...(await comparePeers(stream, peers, flags, say)));
   }
   say(`\n${[...verdicts(points), ...memoryVerdicts(peerRows)].join('\n')}`);
   say(`\nafter ${seconds()} s`);

@@ -5,12 +5,13 @@ import { parseSize } from '../../src/base/sizes.js';
 import { didYouMean } from '../../src/base/suggestion.js';
 import { POLICIES, type Policy } from '../../src/config/config.js';
 import { LANES_MAX } from '../../src/store/geometry.js';
+import { type PeerFlags, withPeerOptions } from '../lib/binaries.js';
 import { type Capacity, parseCapacity } from './capacity.js';
 import { TRACE_TYPES, type TraceType } from './formats/traceFile.js';
 import { GENERATED, RECIPE_DEFAULT } from './generated.js';
 
 /** What the command line says. */
-export interface TraceFlags {
+export interface TraceFlags extends PeerFlags {
   readonly trace: readonly string[];
   readonly traceType?: TraceType;
   readonly traceTypeParams?: string;
@@ -96,7 +97,7 @@ Examples:
 /** The command with its options; `LIST` stands for several, separated by commas. */
 export function traceCommand(): Command {
   const capacities = listOf(parseCapacity);
-  return new Command('bench:trace')
+  const command = new Command('bench:trace')
     .description('Counts the misses of request streams in the store, beside exact simulations.')
     .requiredOption('--trace <streams...>', 'files, or names of generated streams')
     .option('--trace-type <name>', `format of the files: ${TRACE_TYPES.join(', ')}`, traceType)
@@ -131,4 +132,5 @@ export function traceCommand(): Command {
     )
     .option('--peer-requests <number>', 'to each of them', wholeUpTo(SIZE_MAX), PEER_REQUESTS)
     .addHelpText('after', EXAMPLES);
+  return withPeerOptions(command);
 }

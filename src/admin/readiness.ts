@@ -1,43 +1,56 @@
-/** What keeps a node that has others from doing its part, in words for people. */
-import type { Reach } from '../cluster/replication/reach.js';
+/** Reasons why a cluster node is not ready to serve or to accept a restore, for operators. */
+import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { ClusterView } from '../cluster/topology/view.js';
 
-/** How far off the clock is. */
-export function clockText({ skewMs, maxSkewMs }: Reach): string {
-  const where = skewMs > 0 ? 'ahead of' : 'behind';
-  const far = `${Math.abs(skewMs)} ms ${where} the median of its peers`;
-  return `the clock is ${far}, more than max-skew (${maxSkewMs} ms): no changes are taken`;
+/** Describes a clock skew above the limit. */
+export function clockSkewMessage({ skewMs, maxSkewMs }: ReplicationProgress): string {
+  const direction = skewMs > 0 ? 'ahead of' : 'behind';
+  const offset = `${Math.abs(skewMs)} ms ${direction} the median of its peers`;
+  return `the clock is ${offset}, which exceeds max-skew (${maxSkewMs} ms); writes are rejected`;
 }
 
 /**
- * Why nothing may be merged here, if that is so. A merge is not passed on to who leads the key, and
- * what a node that is passed over has by itself is replaced when it comes back.
+ * Why this node must reject merges, if it must. A merge is not forwarded to the key's primary, and
+ * writes that only a demoted node has are rolled back when it rejoins.
  */
-export function mergeObstacle(reach: Reach | undefined, cluster: ClusterView): string | undefined {
-  // Nobody else is there, ever.
-  if (reach === undefined) return undefined;
-  if (cluster.configuration === undefined) return 'the node has not found its cluster yet';
-  if (reach.isOff) return clockText(reach);
-  const isOutdone = cluster.isDeposed || (cluster.isLed && cluster.isCutOff);
-  return isOutdone ? 'others may lead in place of this node: merge into one of them' : undefined;
+export function mergeRejectionReason(
+  progress: ReplicationProgress | undefined,
+  cluster: ClusterView,
+): string | undefined {
+  // Standalone node.
+  if (progress === undefined) return undefined;
+  if (cluster.topology === undefined) return 'this node has not joined a cluster yet';
+  if (progress.isSkewExceeded) return clockSkewMessage(progress);
+  const mayBeDemoted = cluster.isDemoted || (cluster.hasPrimaries && cluster.isInMinority);
+  return mayBeDemoted
+    ? 'this node may no longer be a primary; merge into an in-sync node'
+    : undefined;
 }
 
 /**
- * What others still have to give this node before they may be stopped themselves, if that is so.
- * Where everybody who is there lacks something, somebody has to answer nevertheless.
+ * Why this node still depends on its peers' data, if it does; a rolling restart must wait for that.
+ * If all reachable owners are recovering too, the node counts as ready, since one of them has to
+ * serve.
  */
-export function returnObstacle(reach: Reach | undefined, cluster: ClusterView): string | undefined {
-  if (cluster.isReturning) return 'others lead until this node has what they have';
-  if (reach === undefined) return undefined;
-  const { isLacking, isReturning, isNew } = reach.doubts;
-  if (!isLacking && (cluster.isLed || !isReturning)) return undefined;
-  const owners = cluster.configuration?.layout.members.filter(({ weight }) => weight > 0) ?? [];
-  // Whom it has not met yet may well have more.
-  const mayKnowMore = (id: string): boolean => {
-    const isDoubted = isLacking ? reach.isPeerLacking(id) : reach.isPeerBehind(id);
-    return isNew || (cluster.isAlive(id) && !isDoubted);
+export function recoveryReason(
+  progress: ReplicationProgress | undefined,
+  cluster: ClusterView,
+): string | undefined {
+  if (cluster.isRejoining) return 'this node is demoted until it has caught up';
+  if (progress === undefined) return undefined;
+  const { isRecovering, isRejoining, isStarting } = progress.replicaState;
+  if (!isRecovering && (cluster.hasPrimaries || !isRejoining)) return undefined;
+  const owners = cluster.topology?.target.members.filter(({ weight }) => weight > 0) ?? [];
+  // A peer that gossip has not found yet may also have more data.
+  const mayHaveMore = (id: string): boolean => {
+    const isIncomplete = isRecovering
+      ? progress.isPeerRecovering(id)
+      : progress.isPeerCatchingUp(id);
+    return isStarting || (cluster.isAlive(id) && !isIncomplete);
   };
-  const isAwaited = owners.some(({ id }) => id !== cluster.self && mayKnowMore(id));
-  const isAlone = isLacking && cluster.isCutOff;
-  return isAwaited || isAlone ? 'this node may lack what others have' : undefined;
+  const waitsForPeer = owners.some(({ id }) => id !== cluster.self && mayHaveMore(id));
+  const isIsolated = isRecovering && cluster.isInMinority;
+  return waitsForPeer || isIsolated
+    ? 'this node may be missing writes that other replicas have'
+    : undefined;
 }

@@ -1,12 +1,12 @@
-/** Tells the time; handed in wherever time matters, so that tests and the simulator own it. */
+/** Time source. Injected wherever time matters, so that tests and the simulator control it. */
+
 export interface Clock {
-  /** Wall-clock time in Unix milliseconds; it may step when the machine's clock is set. */
+  /** Wall-clock time in Unix milliseconds; may jump when the system clock is set. */
   nowMs(): number;
-  /** Time since an arbitrary start in milliseconds with a fraction; it never goes back. */
+  /** Monotonic time in fractional milliseconds since an arbitrary origin. */
   monotonicMs(): number;
 }
 
-/** The clock of this machine. */
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),

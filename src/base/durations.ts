@@ -1,3 +1,4 @@
+/** Parses and formats durations such as `250ms`, `10s` and `7d`. */
 import { InputError } from './errors.js';
 
 const SECOND = 1000;
@@ -19,20 +20,20 @@ const UNITS: Readonly<Record<string, number>> = {
 
 const DURATION = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/;
 
-function refuse(text: string | number): never {
+function throwInvalid(text: string | number): never {
   throw new InputError(
-    `"${text}" is not a time span: write milliseconds, or for example 250ms, 10s, 5m, 2h, 7d`,
+    `"${text}" is not a duration: expected milliseconds or a value like 250ms, 10s, 5m, 2h, 7d`,
   );
 }
 
-/** Milliseconds of a span such as `10s`; plain numbers are milliseconds. Throws `InputError`. */
+/** Parses a duration to milliseconds; a bare number is milliseconds. Throws `InputError`. */
 export function parseDuration(text: string | number): number {
   const match = DURATION.exec(String(text).trim().toLowerCase());
   const unit = UNITS[match?.[2] ?? ''];
-  if (match === null || unit === undefined) refuse(text);
-  const spanMs = Math.round(Number(match[1]) * unit);
-  if (!Number.isSafeInteger(spanMs)) refuse(text);
-  return spanMs;
+  if (match === null || unit === undefined) throwInvalid(text);
+  const durationMs = Math.round(Number(match[1]) * unit);
+  if (!Number.isSafeInteger(durationMs)) throwInvalid(text);
+  return durationMs;
 }
 
 const STEPS: readonly (readonly [number, string])[] = [
@@ -42,16 +43,16 @@ const STEPS: readonly (readonly [number, string])[] = [
   [SECOND, 's'],
 ];
 
-/** The largest unit that shows `spanMs` with at most two decimals: `1.5h`, `10s`, `250ms`. */
-export function formatDuration(spanMs: number): string {
+/** Formats in the largest unit that fits, with at most two decimals: `1.5h`, `10s`, `250ms`. */
+export function formatDuration(durationMs: number): string {
   for (const [unit, name] of STEPS) {
-    if (spanMs >= unit) return `${Number((spanMs / unit).toFixed(2))}${name}`;
+    if (durationMs >= unit) return `${Number((durationMs / unit).toFixed(2))}${name}`;
   }
-  return `${Number(spanMs.toFixed(2))}ms`;
+  return `${Number(durationMs.toFixed(2))}ms`;
 }
 
-/** Like `formatDuration` when that loses nothing, otherwise plain milliseconds. */
-export function formatDurationExactly(spanMs: number): string {
-  const short = formatDuration(spanMs);
-  return parseDuration(short) === spanMs ? short : `${spanMs}ms`;
+/** Like `formatDuration`, but falls back to milliseconds if rounding would lose precision. */
+export function formatDurationExactly(durationMs: number): string {
+  const short = formatDuration(durationMs);
+  return parseDuration(short) === durationMs ? short : `${durationMs}ms`;
 }

@@ -1,14 +1,16 @@
-/** What a person or a program gave us makes no sense; the message says what would. */
+/** Error types and helpers shared by all layers. */
+
+/** Invalid input from a user or a calling program. The message says what was expected. */
 export class InputError extends Error {
   override readonly name = 'InputError';
 }
 
-/** The message of anything that was thrown. */
+/** The message of any thrown value. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** The `code` of a thrown Node or Orlop error (`ENOENT`), if it has one. */
+/** The `code` of a Node or Orlop error (such as `ENOENT`), if it has one. */
 export function codeOf(error: unknown): string | undefined {
   if (typeof error !== 'object' || error === null || !('code' in error)) return undefined;
   return typeof error.code === 'string' ? error.code : undefined;

@@ -1,17 +1,17 @@
 /**
- * Writing and reading little-endian fields one after the other, for datagrams and for what is
- * agreed on and kept. A reader that runs past the end, or meets a value outside of its limits,
- * throws a `FormatError`; whoever decodes what came from outside catches it once, at the top.
- * Clients in browsers read topologies with it, so there is no `Buffer` here.
+ * Sequential little-endian encoding for datagrams and persisted cluster metadata. The reader throws
+ * `FormatError` on truncated input or out-of-range values, so a decoder of untrusted bytes catches
+ * it once at its entry point. Browser clients decode topologies with this module, so it must not
+ * use `Buffer`.
  */
 
-/** Bytes that are not what they should be; the message says where they differ. */
+/** Malformed binary input. */
 export class FormatError extends Error {
   override readonly name = 'FormatError';
 }
 
-/** What `read` makes of some bytes; nothing when it throws `FormatError`, as they are damaged. */
-export function soundly<T>(read: () => T): T | undefined {
+/** Runs a decoder; returns undefined if it throws `FormatError`. */
+export function tryDecode<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
@@ -23,25 +23,25 @@ export function soundly<T>(read: () => T): T | undefined {
 const HEX64 = /^[0-9a-f]{16}$/;
 const ASCII = /^[\x20-\x7e]*$/;
 
-/** Whether `text` is a 64-bit number as 16 hex digits. */
+/** Whether `text` is a 64-bit number written as 16 lowercase hex digits. */
 export function isHex64(text: string): boolean {
   return HEX64.test(text);
 }
 
-/** Whether all of `text` is printable ASCII. */
+/** Whether `text` contains only printable ASCII. */
 export function isAscii(text: string): boolean {
   return ASCII.test(text);
 }
 
-const FIRST_BYTES = 256;
+const INITIAL_CAPACITY = 256;
 
-/** Fields in the order in which they are put. */
+/** Appends fields to a growing buffer. */
 export class FieldWriter {
-  #bytes = new Uint8Array(FIRST_BYTES);
+  #bytes = new Uint8Array(INITIAL_CAPACITY);
   #view = new DataView(this.#bytes.buffer);
   #end = 0;
 
-  #room(bytes: number): number {
+  #reserve(bytes: number): number {
     const at = this.#end;
     this.#end = at + bytes;
     if (this.#end > this.#bytes.length) {
@@ -54,85 +54,83 @@ export class FieldWriter {
   }
 
   u8(value: number): void {
-    const at = this.#room(1);
+    const at = this.#reserve(1);
     this.#view.setUint8(at, value);
   }
 
   u16(value: number): void {
-    const at = this.#room(2);
+    const at = this.#reserve(2);
     this.#view.setUint16(at, value, true);
   }
 
   u32(value: number): void {
-    const at = this.#room(4);
+    const at = this.#reserve(4);
     this.#view.setUint32(at, value, true);
   }
 
-  /** A safe integer as u64. */
+  /** Writes a safe integer as u64. */
   count(value: number): void {
-    const at = this.#room(8);
+    const at = this.#reserve(8);
     this.#view.setBigUint64(at, BigInt(value), true);
   }
 
-  /** 16 hex digits as u64. */
+  /** Writes 16 hex digits as a little-endian u64. */
   hex64(text: string): void {
-    const at = this.#room(8);
+    const at = this.#reserve(8);
     this.#view.setBigUint64(at, BigInt(`0x${text}`), true);
   }
 
-  /** 16 hex digits as the 8 bytes that they spell, the first one first. */
+  /** Writes 16 hex digits as 8 bytes in text order (big-endian). */
   hexBytes(text: string): void {
-    const at = this.#room(8);
+    const at = this.#reserve(8);
     this.#view.setBigUint64(at, BigInt(`0x${text}`));
   }
 
   raw(bytes: Uint8Array): void {
-    const at = this.#room(bytes.length);
+    const at = this.#reserve(bytes.length);
     this.#bytes.set(bytes, at);
   }
 
-  /** ASCII text of at most 255 bytes behind its length as u8. */
+  /** Writes ASCII text of at most 255 bytes with a u8 length prefix. */
   text(text: string): void {
     this.u8(text.length);
-    const at = this.#room(text.length);
+    const at = this.#reserve(text.length);
     for (let i = 0; i < text.length; i++) this.#bytes[at + i] = text.charCodeAt(i);
   }
 
-  /** Bytes behind their length as u32. */
+  /** Writes bytes with a u32 length prefix. */
   block(bytes: Uint8Array): void {
     this.u32(bytes.length);
     this.raw(bytes);
   }
 
-  /** What `put` puts, behind its length as u16. */
-  sized(put: () => void): void {
-    const at = this.#room(2);
-    put();
+  /** Prefixes the output of `write` with its length as u16. */
+  sized(write: () => void): void {
+    const at = this.#reserve(2);
+    write();
     this.#view.setUint16(at, this.#end - at - 2, true);
   }
 
-  /** How many bytes were put. */
   get length(): number {
     return this.#end;
   }
 
-  /** Begins anew. */
   clear(): void {
     this.#end = 0;
   }
 
-  /** All that was put, as a view that holds until more is put. */
+  /** A view of the bytes written so far, valid until the next write. */
   view(): Uint8Array {
     return this.#bytes.subarray(0, this.#end);
   }
 
-  /** All that was put, in an array of its own. */
-  done(): Uint8Array<ArrayBuffer> {
+  /** A copy of the bytes written so far. */
+  toBytes(): Uint8Array<ArrayBuffer> {
     return this.#bytes.slice(0, this.#end);
   }
 }
 
-/** Fields in the order in which they were put. */
+/** Reads fields in the order `FieldWriter` wrote them. */
 export class FieldReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
@@ -143,14 +141,13 @@ export class FieldReader {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  /** How many bytes are left. */
-  get left(): number {
+  get remaining(): number {
     return this.#bytes.length - this.#at;
   }
 
   #take(bytes: number): number {
     const at = this.#at;
-    if (bytes > this.left) throw new FormatError('the bytes end too early');
+    if (bytes > this.remaining) throw new FormatError('unexpected end of input');
     this.#at = at + bytes;
     return at;
   }
@@ -169,7 +166,8 @@ export class FieldReader {
 
   count(): number {
     const value = Number(this.#view.getBigUint64(this.#take(8), true));
-    if (!Number.isSafeInteger(value)) throw new FormatError(`${value} is too large for a count`);
+    if (!Number.isSafeInteger(value))
+      throw new FormatError(`count ${value} exceeds the safe integer range`);
     return value;
   }
 
@@ -181,7 +179,7 @@ export class FieldReader {
     return this.#view.getBigUint64(this.#take(8)).toString(16).padStart(16, '0');
   }
 
-  /** Bytes in an array of their own. */
+  /** Returns a copy of the next `bytes` bytes. */
   raw(bytes: number): Uint8Array<ArrayBuffer> {
     const at = this.#take(bytes);
     const copy = new Uint8Array(bytes);
@@ -189,24 +187,25 @@ export class FieldReader {
     return copy;
   }
 
-  /** Text that matches `shape`. */
-  text(shape = ASCII): string {
+  /** Reads length-prefixed text, which must match `pattern`. */
+  text(pattern = ASCII): string {
     const length = this.u8();
     const at = this.#take(length);
     let text = '';
     for (let i = at; i < at + length; i++) text += String.fromCharCode(this.#view.getUint8(i));
-    if (!shape.test(text)) throw new FormatError('a text has other characters than it may');
+    if (!pattern.test(text)) throw new FormatError('text field contains invalid characters');
     return text;
   }
 
   block(maxBytes: number): Uint8Array<ArrayBuffer> {
     const length = this.u32();
-    if (length > maxBytes) throw new FormatError(`${length} bytes are more than ${maxBytes}`);
+    if (length > maxBytes)
+      throw new FormatError(`block of ${length} bytes exceeds the limit of ${maxBytes}`);
     return this.raw(length);
   }
 
-  /** Throws when bytes are left. */
+  /** Throws if any input remains. */
   end(): void {
-    if (this.left > 0) throw new FormatError(`${this.left} bytes are left over`);
+    if (this.remaining > 0) throw new FormatError(`${this.remaining} trailing bytes`);
   }
 }

@@ -1,13 +1,13 @@
-/** How much a node accepts at once: settings, memory and protocol reckon with it alike. */
+/** Frame size limits, shared by the configuration, the store and the protocol. */
 
-/** The longest value in bytes of a node that was not told another limit. */
+/** Default maximum value size. */
 export const DEFAULT_MAX_VALUE_BYTES = 16 * 1024 * 1024;
-/** What a frame may hold beyond the longest value: header, fields, key, and small neighbours. */
+/** Frame space beyond the largest value: header, fields, key and small batched requests. */
 export const FRAME_MARGIN_BYTES = 128 * 1024;
-/** The least that a node accepts as one frame, however small its longest value is. */
+/** Lower bound of the frame limit, regardless of the maximum value size. */
 const MIN_MAX_FRAME_BYTES = 1024 * 1024;
 
-/** The longest frame that a node with this limit on values accepts, in bytes. */
+/** The largest frame a node accepts, given its maximum value size. */
 export function maxFrameBytes(maxValueBytes: number): number {
   return Math.max(MIN_MAX_FRAME_BYTES, maxValueBytes + FRAME_MARGIN_BYTES);
 }

@@ -1,18 +1,18 @@
 /**
- * A word of shared memory that changes together with what others look for. Who finds that nothing
- * has come yet waits at the mark, with the value that it had *before* looking: so a change that
- * falls between the look and the wait is not missed.
+ * A futex-style event counter in shared memory. A producer changes shared state and calls `notify`.
+ * A consumer reads `value` *before* checking that state and then waits on the value it read, so an
+ * update between the check and the wait is never missed.
  */
 
-/** The result of waiting without blocking, which this TypeScript's library does not know yet. */
-type Waiting =
+/** Result of `Atomics.waitAsync`, which the configured TypeScript lib does not declare. */
+type WaitResult =
   | { readonly async: false; readonly value: 'not-equal' | 'timed-out' }
   | { readonly async: true; readonly value: Promise<'ok' | 'timed-out'> };
-type WaitAsync = (words: Int32Array, index: number, value: number) => Waiting;
+type WaitAsync = (words: Int32Array, index: number, value: number) => WaitResult;
 const { waitAsync } = Atomics as unknown as { readonly waitAsync: WaitAsync };
 
-/** One word; made anew on each thread. See the top of this file. */
-export class Mark {
+/** Wraps one shared word. Each thread creates its own instance. */
+export class Futex {
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #index: number;
 
@@ -21,26 +21,26 @@ export class Mark {
     this.#index = index;
   }
 
-  /** To be read before looking, and to be waited with. */
+  /** Read this before checking the shared state, then pass it to `wait` or `waitAsync`. */
   get value(): number {
     return Atomics.load(this.#words, this.#index);
   }
 
-  /** Wakes all who wait. */
-  move(): void {
+  /** Increments the counter and wakes all waiters. */
+  notify(): void {
     Atomics.add(this.#words, this.#index, 1);
     Atomics.notify(this.#words, this.#index);
   }
 
-  /** Calls `look` once, later, when the mark has moved since it was `seen`. */
-  whenMoved(seen: number, look: () => void): void {
-    const waiting = waitAsync(this.#words, this.#index, seen);
-    if (waiting.async) void waiting.value.then(look);
-    else queueMicrotask(look);
+  /** Calls `callback` once, asynchronously, when the value differs from `expected`. */
+  waitAsync(expected: number, callback: () => void): void {
+    const result = waitAsync(this.#words, this.#index, expected);
+    if (result.async) void result.value.then(callback);
+    else queueMicrotask(callback);
   }
 
-  /** Blocks the thread until the mark has moved since it was `seen`, for at most `timeoutMs`. */
-  wait(seen: number, timeoutMs: number): void {
-    Atomics.wait(this.#words, this.#index, seen, timeoutMs);
+  /** Blocks the thread until the value differs from `expected` or `timeoutMs` elapses. */
+  wait(expected: number, timeoutMs: number): void {
+    Atomics.wait(this.#words, this.#index, expected, timeoutMs);
   }
 }

@@ -1,14 +1,14 @@
-/** A source of chance; handed in wherever chance matters, so that a seed replays a run. */
+/** Random number source. Injected wherever randomness matters, so that a seed replays a run. */
+
 export interface Random {
-  /** A number from 0 (included) to 1 (excluded). */
+  /** A number in [0, 1). */
   fraction(): number;
-  /** An integer from 0 (included) to `limit` (excluded); `limit` is 1..2^32. */
+  /** An integer in [0, `limit`), where `limit` is 1..2^32. */
   below(limit: number): number;
-  /** `length` random bytes in an array of their own. */
   bytes(length: number): Uint8Array<ArrayBuffer>;
 }
 
-/** `getRandomValues` refuses to fill more than this at once. */
+/** The most bytes `getRandomValues` fills in one call. */
 const QUOTA_BYTES = 65_536;
 const TWO_32 = 2 ** 32;
 
@@ -24,14 +24,14 @@ function secureWord(): number {
   return globalThis.crypto.getRandomValues(new Uint32Array(1))[0] ?? 0;
 }
 
-/** The secure randomness of this machine: fit for keys and tokens, slow in tight loops. */
+/** Cryptographically secure: suitable for keys and tokens, but slow in tight loops. */
 export const systemRandom: Random = {
   fraction: () => secureWord() / TWO_32,
   below: (limit) => Math.floor((secureWord() / TWO_32) * limit),
   bytes: secureBytes,
 };
 
-/** One step of mulberry32: the state after `state`, and the 32 random bits it yields. */
+/** One step of the mulberry32 PRNG: the next state and 32 random bits. */
 function mulberry(state: number): { state: number; word: number } {
   const next = (state + 0x6d2b79f5) | 0;
   let word = Math.imul(next ^ (next >>> 15), 1 | next);
@@ -39,7 +39,7 @@ function mulberry(state: number): { state: number; word: number } {
   return { state: next, word: (word ^ (word >>> 14)) >>> 0 };
 }
 
-/** Chance that repeats itself for the same 32-bit `seed`; never for keys or tokens. */
+/** A deterministic generator for a 32-bit `seed`. Never use it for keys or tokens. */
 export function seededRandom(seed: number): Random {
   let state = seed | 0;
   const word = (): number => {

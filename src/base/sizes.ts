@@ -1,8 +1,9 @@
+/** Parses and formats byte sizes such as `64kb` and `1.5gb`. */
 import { InputError } from './errors.js';
 
 const KIB = 1024;
 
-/** Bytes per unit. As in Redis, `kb`, `mb` and `gb` count in 1024, and so do the bare letters. */
+/** Bytes per unit. `kb`, `mb` and `gb` are powers of 1024 as in Redis; so are `k`, `m` and `g`. */
 const UNITS: Readonly<Record<string, number>> = {
   '': 1,
   b: 1,
@@ -22,17 +23,19 @@ const UNITS: Readonly<Record<string, number>> = {
 
 const SIZE = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/;
 
-function refuse(text: string | number): never {
-  throw new InputError(`"${text}" is not a size: write bytes, or for example 64kb, 512mb, 1.5gb`);
+function throwInvalid(text: string | number): never {
+  throw new InputError(
+    `"${text}" is not a size: expected bytes or a value like 64kb, 512mb, 1.5gb`,
+  );
 }
 
-/** Bytes of a size such as `512mb`; plain numbers are bytes. Throws `InputError` otherwise. */
+/** Parses a size to bytes; a bare number is bytes. Throws `InputError`. */
 export function parseSize(text: string | number): number {
   const match = SIZE.exec(String(text).trim().toLowerCase());
   const unit = UNITS[match?.[2] ?? ''];
-  if (match === null || unit === undefined) refuse(text);
+  if (match === null || unit === undefined) throwInvalid(text);
   const bytes = Math.floor(Number(match[1]) * unit);
-  if (!Number.isSafeInteger(bytes)) refuse(text);
+  if (!Number.isSafeInteger(bytes)) throwInvalid(text);
   return bytes;
 }
 
@@ -43,7 +46,7 @@ const STEPS: readonly (readonly [number, string])[] = [
   [KIB, 'kb'],
 ];
 
-/** The largest unit that shows `bytes` with at most two decimals: `1.5gb`, `512mb`, `900b`. */
+/** Formats in the largest unit that fits, with at most two decimals: `1.5gb`, `512mb`, `900b`. */
 export function formatSize(bytes: number): string {
   for (const [unit, name] of STEPS) {
     if (bytes >= unit) return `${Number((bytes / unit).toFixed(2))}${name}`;
@@ -51,9 +54,7 @@ export function formatSize(bytes: number): string {
   return `${bytes}b`;
 }
 
-/**
- * Like `formatSize` when that loses nothing, otherwise plain bytes; `parseSize` reads both back.
- */
+/** Like `formatSize`, but falls back to bytes if rounding would lose precision. */
 export function formatSizeExactly(bytes: number): string {
   const short = formatSize(bytes);
   return parseSize(short) === bytes ? short : `${bytes}b`;

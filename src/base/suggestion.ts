@@ -1,10 +1,9 @@
 /**
- * Did you mean? The distance between two words is the number of letters to add, drop, change or
- * swap with a neighbour (optimal string alignment); a suggestion is a word at most a third of
- * itself away.
+ * "Did you mean" suggestions for mistyped names, by optimal string alignment distance (insertions,
+ * deletions, substitutions and adjacent transpositions). A candidate qualifies if its distance is
+ * at most a third of its length.
  */
 
-/** Edits that turn `a` into `b`. */
 export function editDistance(a: string, b: string): number {
   let before: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, j) => j);
@@ -26,7 +25,7 @@ function at(row: readonly number[], index: number): number {
   return row[index] ?? Number.POSITIVE_INFINITY;
 }
 
-/** The known word nearest to `word`, or nothing when none is near enough to be meant. */
+/** The known word closest to `word`, or undefined if none is close enough. */
 export function suggest(word: string, known: readonly string[]): string | undefined {
   let best: string | undefined;
   let bestDistance = Number.POSITIVE_INFINITY;
@@ -39,7 +38,7 @@ export function suggest(word: string, known: readonly string[]): string | undefi
   return best;
 }
 
-/** A sentence part ` (did you mean "memory"?)`, or nothing. */
+/** A message suffix such as ` (did you mean "memory"?)`, or an empty string. */
 export function didYouMean(word: string, known: readonly string[]): string {
   const suggestion = suggest(word, known);
   return suggestion === undefined ? '' : ` (did you mean "${suggestion}"?)`;

@@ -1,2 +1,2 @@
-/** The version of this package; a constant, so that browsers have it too. A test compares it. */
+/** The package version, as a constant for browsers. A test checks it against package.json. */
 export const VERSION = '0.1.0';

@@ -1,15 +1,15 @@
-/** The time in the version of an item: Unix milliseconds, which stand above a counter. */
+/** Item versions are hybrid logical clock timestamps: Unix milliseconds above a counter. */
 
-/** Bits of the counter, as in `assembly/version.ts`; a test compares them. */
+/** Width of the counter. A test checks that it matches the core. */
 export const VERSION_COUNTER_BITS = 22;
 const BITS = BigInt(VERSION_COUNTER_BITS);
 
-/** When a version was given, in Unix milliseconds. */
-export function timeOf(version: bigint): number {
+/** The time component of a version, in Unix milliseconds. */
+export function versionTimeMs(version: bigint): number {
   return Number(version >> BITS);
 }
 
-/** The lowest version of a millisecond. */
-export function firstVersionOf(ms: number): bigint {
+/** The lowest version with the time component `ms`. */
+export function firstVersionAt(ms: number): bigint {
   return BigInt(ms) << BITS;
 }

@@ -1,56 +1,53 @@
+/** The process environment of a command. It is injected by `main.ts`, so that tests can fake it. */
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import type { Config } from '../config/config.js';
 import type { ExitCode } from './exitCodes.js';
 
-/** Somewhere to write to, perhaps a terminal. */
 export type Output = Writable & { readonly isTTY?: boolean };
-/** Somewhere to read from, perhaps a terminal. */
 export type Input = Readable & { readonly isTTY?: boolean };
 
-/** A node that runs, as far as the command line is concerned. */
+/** The CLI's view of a running node. */
 export interface RunningNode {
-  /** The port it listens on. */
   readonly port: number;
-  /** I/O threads; 0 where the main thread serves. */
+  /** Number of I/O threads; 0 if the main thread serves. */
   readonly threads: number;
-  /** Settles when the node can't go on; it has then said why in its log. */
+  /** Resolves when the node fails fatally, after it has logged the cause. */
   readonly failure: Promise<Error>;
-  /** Settles when the node has left its cluster, as it was told to. */
-  readonly departure: Promise<void>;
-  /** Finishes requests in work, tells clients why, and lets go of everything. */
+  /** Resolves when the node has been decommissioned. */
+  readonly decommissioned: Promise<void>;
+  /** Drains in-flight requests, closes client connections and releases all resources. */
   close(): Promise<void>;
 }
 
-/** The world around a command; handed in by `main.ts`. */
 export interface Context {
   readonly stdin: Input;
   readonly stdout: Output;
   readonly stderr: Output;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Starts a node; the command line may not know how. */
+  /** Injected so that the CLI does not depend on the server. */
   readonly startNode: (config: Config) => Promise<RunningNode>;
-  /** Ends the process with a number, whatever it is doing. */
+  /** Exits the process immediately. */
   readonly exit: (code: number) => void;
 }
 
-/** What a command was called from, and what it ends with there. */
+/** The context of one command invocation. */
 export interface Shell extends Context {
-  /** The number that the process ends with, unless the command fails. */
+  /** The process exit code, unless the command throws. */
   exitCode: ExitCode;
 }
 
-/** Writes a line for people and programs that read results. */
-export function say(context: Context, line: string): void {
+/** Writes a line of results to stdout. */
+export function print(context: Context, line: string): void {
   context.stdout.write(`${line}\n`);
 }
 
-/** Waits while the reader of the results is behind, so that they don't pile up in memory. */
-export async function keepPace({ stdout }: Context): Promise<void> {
+/** Applies stdout backpressure, so that output does not accumulate in memory. */
+export async function waitForDrain({ stdout }: Context): Promise<void> {
   if (stdout.writableNeedDrain) await once(stdout, 'drain');
 }
 
-/** Writes a line about the run itself. */
+/** Writes a diagnostic line to stderr. */
 export function warn(context: Context, line: string): void {
   context.stderr.write(`${line}\n`);
 }

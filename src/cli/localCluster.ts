@@ -1,44 +1,41 @@
 /**
- * A cluster on this machine, in one terminal: nodes in processes of their own, as in production,
- * whose output is shown with their names in front. They have process groups of their own, so that
- * Ctrl-C reaches this process alone, which then ends them in order; should it die, they notice that
- * the channel to it is closed, and end, too.
+ * Runs a cluster on this machine. Each node is a separate process, as in production, and its output
+ * is prefixed with its name. Nodes have their own process groups, so Ctrl-C reaches only this
+ * process, which then stops them gracefully. If this process dies, the nodes see their IPC channel
+ * close and exit too.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { InputError } from '../base/errors.js';
-import { isFree } from '../server/listeners/freePort.js';
-import { type Context, say, warn } from './context.js';
-import { SIGNALS } from './shutdown.js';
+import { isPortFree } from '../server/listeners/freePort.js';
+import { type Context, print, warn } from './context.js';
+import { SHUTDOWN_SIGNALS } from './shutdown.js';
 
-/** Distance between the ports of two nodes: each takes one for clients and the next for gossip. */
+/** Port spacing between nodes. Each uses one port for clients and the next for gossip. */
 const PORT_STEP = 10;
-/** The most nodes of a local cluster. */
 const MAX_NODES = 16;
 
-/** What a local cluster is made from. */
-export interface LocalOptions {
-  /** How many nodes. */
+export interface LocalClusterOptions {
   readonly nodes: number;
-  /** The port of the first one for clients. */
+  /** Client port of the first node. */
   readonly port: number;
-  /** Flags of `serve` for all of them. */
+  /** `serve` flags shared by all nodes. */
   readonly flags: readonly string[];
-  /** Each node has its own folder in this one, if there is one. */
+  /** If set, each node gets its own subdirectory. */
   readonly dataDir: string | undefined;
-  /** How to run the command `orlop`: a program and its first arguments. */
+  /** The executable and leading arguments that run `orlop`. */
   readonly command: readonly string[];
 }
 
-interface Local {
+interface NodeProcess {
   readonly name: string;
   readonly child: ChildProcess;
-  readonly ended: Promise<boolean>;
+  readonly exited: Promise<boolean>;
 }
 
-/** The flags of the node number `at`. */
-export function flagsOf(options: LocalOptions, at: number): string[] {
+/** The `serve` flags of the node with index `at`. */
+export function nodeFlags(options: LocalClusterOptions, at: number): string[] {
   const { nodes, port, flags, dataDir } = options;
   const portOf = (index: number): number => port + PORT_STEP * index;
   const join = Array.from({ length: nodes }, (_, index) => `127.0.0.1:${portOf(index) + 1}`);
@@ -51,77 +48,83 @@ export function flagsOf(options: LocalOptions, at: number): string[] {
   ];
 }
 
-function show(stream: Readable | null, name: string, context: Context): void {
+function forwardOutput(stream: Readable | null, name: string, context: Context): void {
   if (stream === null) return;
-  createInterface({ input: stream }).on('line', (line) => say(context, `${name} | ${line}`));
+  createInterface({ input: stream }).on('line', (line) => print(context, `${name} | ${line}`));
 }
 
-function begin(options: LocalOptions, at: number, context: Context): Local {
+function spawnNode(options: LocalClusterOptions, at: number, context: Context): NodeProcess {
   const [program = '', ...first] = options.command;
   const name = `node-${at + 1}`;
-  const child = spawn(program, [...first, 'serve', ...flagsOf(options, at)], {
+  const child = spawn(program, [...first, 'serve', ...nodeFlags(options, at)], {
     env: { ...context.environment },
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   });
-  show(child.stdout, name, context);
-  show(child.stderr, name, context);
-  const ended = new Promise<boolean>((resolve) => {
+  forwardOutput(child.stdout, name, context);
+  forwardOutput(child.stderr, name, context);
+  const exited = new Promise<boolean>((resolve) => {
     child.once('error', (error) => {
-      warn(context, `${name} did not start: ${error.message}`);
+      warn(context, `${name} failed to start: ${error.message}`);
       resolve(false);
     });
     child.once('close', (code, signal) => {
-      warn(context, `${name} ended with ${signal ?? code}`);
+      warn(context, `${name} exited with ${signal ?? code}`);
       resolve(code === 0);
     });
   });
-  return { name, child, ended };
+  return { name, child, exited };
 }
 
 /**
- * Passes the first signal on as a request to stop, and a second one as an order, unless it is one
- * of the several SIGHUPs of a terminal that is closed.
+ * Forwards the first signal as SIGTERM and later ones as SIGKILL. Repeated SIGHUPs are ignored,
+ * because closing a terminal sends several.
  */
-function passSignals(locals: readonly Local[]): () => void {
+function forwardSignals(processes: readonly NodeProcess[]): () => void {
   let count = 0;
-  const pass = (signal: NodeJS.Signals): void => {
+  const forward = (signal: NodeJS.Signals): void => {
     if (count > 0 && signal === 'SIGHUP') return;
     count++;
-    for (const { child } of locals) child.kill(count === 1 ? 'SIGTERM' : 'SIGKILL');
+    for (const { child } of processes) child.kill(count === 1 ? 'SIGTERM' : 'SIGKILL');
   };
-  for (const signal of SIGNALS) process.on(signal, pass);
+  for (const signal of SHUTDOWN_SIGNALS) process.on(signal, forward);
   return () => {
-    for (const signal of SIGNALS) process.off(signal, pass);
+    for (const signal of SHUTDOWN_SIGNALS) process.off(signal, forward);
   };
 }
 
 /**
- * Each node gets its two ports, or none is started: the others would take whoever gossips where one
- * of them should for a member, and leave it alone in a cluster when they end.
+ * Checks all ports before starting any node. If an unrelated node occupied a gossip port, the
+ * others would add it as a member and leave it stranded in their cluster when they stop.
  */
-async function requirePorts({ nodes, port }: LocalOptions): Promise<void> {
+async function requirePorts({ nodes, port }: LocalClusterOptions): Promise<void> {
   for (let at = 0; at < nodes; at++) {
-    const own = port + PORT_STEP * at;
-    const isFine = (await isFree(own, 'tcp')) && (await isFree(own + 1, 'udp'));
-    if (isFine) continue;
-    throw new InputError(`node-${at + 1} needs the ports ${own} and ${own + 1}: set --port`);
+    const clientPort = port + PORT_STEP * at;
+    const isAvailable =
+      (await isPortFree(clientPort, 'tcp')) && (await isPortFree(clientPort + 1, 'udp'));
+    if (isAvailable) continue;
+    throw new InputError(
+      `node-${at + 1} needs ports ${clientPort} and ${clientPort + 1}: set --port`,
+    );
   }
 }
 
-/** Runs a local cluster until all its nodes have ended; whether all of them ended well. */
-export async function runLocalCluster(options: LocalOptions, context: Context): Promise<boolean> {
+/** Runs until all nodes have exited, and returns whether all of them exited with 0. */
+export async function runLocalCluster(
+  options: LocalClusterOptions,
+  context: Context,
+): Promise<boolean> {
   const { nodes, port } = options;
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_NODES) {
-    throw new InputError(`--nodes must be a whole number from 1 to ${MAX_NODES}`);
+    throw new InputError(`--nodes must be an integer from 1 to ${MAX_NODES}`);
   }
   if (port < 1 || port + PORT_STEP * nodes > 65_535) {
-    throw new InputError('the nodes of a local cluster need ports of their own: set --port');
+    throw new InputError('a local cluster needs a fixed port range below 65536: set --port');
   }
   await requirePorts(options);
-  const locals = Array.from({ length: nodes }, (_, at) => begin(options, at, context));
-  const unlisten = passSignals(locals);
-  const ends = await Promise.all(locals.map(({ ended }) => ended));
+  const processes = Array.from({ length: nodes }, (_, at) => spawnNode(options, at, context));
+  const unlisten = forwardSignals(processes);
+  const results = await Promise.all(processes.map(({ exited }) => exited));
   unlisten();
-  return ends.every((well) => well);
+  return results.every((succeeded) => succeeded);
 }

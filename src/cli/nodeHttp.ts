@@ -1,75 +1,75 @@
-/** Requests to the paths of a node. What goes wrong is thrown as an error of this package. */
+/** HTTP client for a node's API. Failures are thrown as `OrlopError`s. */
 import { InputError, messageOf } from '../base/errors.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { DisconnectedError, errorOfStatus, OrlopError, TimeoutError } from '../protocol/errors.js';
 import { STATUS, type StatusName } from '../protocol/status.js';
-import { type AccessFlags, accessOf } from './access.js';
+import { type ConnectionFlags, resolveConnection } from './connectionFlags.js';
 import type { Context } from './context.js';
-import { httpUrl, tokenIn } from './nodeAddress.js';
+import { httpUrl, tokenFromAddress } from './nodeAddress.js';
 
-/** Pieces of a body, as they come. */
-export type Pieces = AsyncGenerator<Uint8Array>;
+export type Chunks = AsyncGenerator<Uint8Array>;
 
-/** What is asked of a path, by default with GET. An object is sent as JSON, bytes as they are. */
-export interface Question {
+/** The method defaults to GET. An object body is sent as JSON, bytes unchanged. */
+export interface NodeRequest {
   readonly method?: string;
   readonly body?: object | Uint8Array;
 }
 
-/** Ends an exchange in which the node is silent for too long. */
-class Patience {
-  readonly #stop = new AbortController();
+/** Aborts a request when the node sends nothing for `timeoutMs`. */
+class IdleTimeout {
+  readonly #controller = new AbortController();
   readonly #timeoutMs: number;
   #timer: Timer | undefined;
 
   constructor(timeoutMs: number) {
     this.#timeoutMs = timeoutMs;
-    this.touch();
+    this.restart();
   }
 
   get signal(): AbortSignal {
-    return this.#stop.signal;
+    return this.#controller.signal;
   }
 
-  /** From now on, something has to come. */
-  touch(): void {
-    this.rest();
+  /** Starts or restarts the timeout. */
+  restart(): void {
+    this.stop();
     const timer = systemTimers.after(this.#timeoutMs, () => {
-      // If it was this process that stood still, what has come meanwhile is taken first.
+      // If this process was paused, handle data that arrived meanwhile before timing out.
       systemTimers.soon(() => {
-        if (this.#timer === timer) this.#lose();
+        if (this.#timer === timer) this.#expire();
       });
     });
     this.#timer = timer;
   }
 
-  #lose(): void {
-    this.#stop.abort(new TimeoutError(`the node did not answer within ${this.#timeoutMs} ms`));
+  #expire(): void {
+    this.#controller.abort(
+      new TimeoutError(`the node did not respond within ${this.#timeoutMs} ms`),
+    );
   }
 
-  /** Nothing is awaited from the node, for now or for good. */
-  rest(): void {
+  stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
   }
 }
 
-/** Hands pieces on while somebody watches that they come; who takes them may take their time. */
-async function* watched(
-  pieces: AsyncIterable<Uint8Array>,
-  patience: Patience,
+/** Applies the idle timeout between chunks, excluding the time the consumer takes. */
+async function* withIdleTimeout(
+  chunks: AsyncIterable<Uint8Array>,
+  timeout: IdleTimeout,
   url: string,
-): Pieces {
+): Chunks {
   try {
-    for await (const piece of pieces) {
-      patience.rest();
-      yield piece;
-      patience.touch();
+    for await (const chunk of chunks) {
+      timeout.stop();
+      yield chunk;
+      timeout.restart();
     }
   } catch (error) {
-    throw failureOf(error, url);
+    throw toRequestError(error, url);
   } finally {
-    patience.rest();
+    timeout.stop();
   }
 }
 
@@ -77,64 +77,67 @@ function isStatusName(name: unknown): name is StatusName {
   return typeof name === 'string' && Object.hasOwn(STATUS, name);
 }
 
-/** The error that a reply stands for: a node names it in the body, and says more. */
-async function errorIn(reply: Response): Promise<OrlopError> {
-  const body: unknown = await reply.json().catch(() => ({}));
+/** Builds an error from the name and message in an error response's body. */
+async function errorFromResponse(response: Response): Promise<OrlopError> {
+  const body: unknown = await response.json().catch(() => ({}));
   const { error, message } = (body ?? {}) as { error?: unknown; message?: unknown };
   if (typeof error !== 'string' || typeof message !== 'string') {
-    const text = `the node answered ${reply.status}: ${reply.statusText}`;
-    return new OrlopError(`HTTP_${reply.status}`, text);
+    const text = `the node responded with ${response.status}: ${response.statusText}`;
+    return new OrlopError(`HTTP_${response.status}`, text);
   }
   return isStatusName(error)
     ? errorOfStatus(STATUS[error], message)
     : new OrlopError(error, message);
 }
 
-/** `fetch` hides why it failed in the cause. */
-function failureOf(error: unknown, url: string): Error {
+/** `fetch` reports the underlying error as the `cause`. */
+function toRequestError(error: unknown, url: string): Error {
   if (error instanceof OrlopError) return error;
   const cause = error instanceof Error ? (error.cause ?? error) : error;
-  return new DisconnectedError(`can't reach ${url}: ${messageOf(cause)}`, { cause: error });
+  return new DisconnectedError(`cannot reach ${url}: ${messageOf(cause)}`, { cause: error });
 }
 
-function requestOf({ method = 'GET', body }: Question, token: string | undefined): RequestInit {
+function toRequestInit(
+  { method = 'GET', body }: NodeRequest,
+  token: string | undefined,
+): RequestInit {
   const headers: Record<string, string> = token ? { authorization: `Bearer ${token}` } : {};
   if (body instanceof Uint8Array) return { method, headers, body: body as Uint8Array<ArrayBuffer> };
   if (method === 'POST') headers['content-type'] = 'application/json';
   return { method, headers, ...(body && { body: JSON.stringify(body) }) };
 }
 
-/** What a path of the node answers, as a stream; it fails when nothing comes for `--timeout`. */
+/** Streams a response body. Fails if no data arrives for `--timeout`. */
 export async function streamFromNode(
   path: string,
-  flags: AccessFlags,
+  flags: ConnectionFlags,
   context: Context,
-  question: Question = {},
-): Promise<Pieces> {
-  const { url: address, token, timeoutMs } = accessOf(flags, context);
+  nodeRequest: NodeRequest = {},
+): Promise<Chunks> {
+  const { url: address, token, timeoutMs } = resolveConnection(flags, context);
   const url = httpUrl(address, path);
-  const request = requestOf(question, token ?? tokenIn(address));
-  const patience = new Patience(timeoutMs);
+  const request = toRequestInit(nodeRequest, token ?? tokenFromAddress(address));
+  const timeout = new IdleTimeout(timeoutMs);
   try {
-    const reply = await fetch(url, { ...request, signal: patience.signal });
-    if (!reply.ok || reply.body === null) throw await errorIn(reply);
-    return watched(reply.body as unknown as AsyncIterable<Uint8Array>, patience, url);
+    const response = await fetch(url, { ...request, signal: timeout.signal });
+    if (!response.ok || response.body === null) throw await errorFromResponse(response);
+    return withIdleTimeout(response.body as unknown as AsyncIterable<Uint8Array>, timeout, url);
   } catch (error) {
-    patience.rest();
-    throw failureOf(error, url);
+    timeout.stop();
+    throw toRequestError(error, url);
   }
 }
 
-/** What the first node gives that can, of all that the flags name. */
-async function fromAnyNode<T>(
-  flags: AccessFlags,
+/** Tries each address in turn. If all fail, throws the first error. */
+async function tryEachNode<T>(
+  flags: ConnectionFlags,
   context: Context,
-  ask: (one: AccessFlags) => Promise<T>,
+  attempt: (nodeFlags: ConnectionFlags) => Promise<T>,
 ): Promise<T> {
   const failures: unknown[] = [];
-  for (const url of accessOf(flags, context).urls) {
+  for (const url of resolveConnection(flags, context).urls) {
     try {
-      return await ask({ ...flags, url });
+      return await attempt({ ...flags, url });
     } catch (error) {
       failures.push(error);
     }
@@ -142,47 +145,47 @@ async function fromAnyNode<T>(
   throw failures[0];
 }
 
-/** The JSON document of the first node that has one, of all that the flags name. */
-export function askAnyNode(
+/** Fetches a JSON document from the first node that responds successfully. */
+export function fetchFromAnyNode(
   path: string,
-  flags: AccessFlags,
+  flags: ConnectionFlags,
   context: Context,
 ): Promise<Readonly<Record<string, unknown>>> {
-  return fromAnyNode(flags, context, (one) => askNode(path, one, context));
+  return tryEachNode(flags, context, (nodeFlags) => fetchFromNode(path, nodeFlags, context));
 }
 
-/** The flags with just one address: the first where a node answers `path`. */
-export async function withOneNode(
+/** Narrows the flags to the first address that responds successfully to `path`. */
+export async function pickReachableNode(
   path: string,
-  flags: AccessFlags,
+  flags: ConnectionFlags,
   context: Context,
-): Promise<AccessFlags> {
-  if (accessOf(flags, context).urls.length === 1) return flags;
-  return fromAnyNode(flags, context, async (one) => {
-    await askNode(path, one, context);
-    return one;
+): Promise<ConnectionFlags> {
+  if (resolveConnection(flags, context).urls.length === 1) return flags;
+  return tryEachNode(flags, context, async (nodeFlags) => {
+    await fetchFromNode(path, nodeFlags, context);
+    return nodeFlags;
   });
 }
 
-/** The JSON document that a path of the node answers. */
-export async function askNode(
+/** Fetches a JSON object from the first address in the flags. */
+export async function fetchFromNode(
   path: string,
-  flags: AccessFlags,
+  flags: ConnectionFlags,
   context: Context,
-  question?: Question,
+  nodeRequest?: NodeRequest,
 ): Promise<Readonly<Record<string, unknown>>> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of await streamFromNode(path, flags, context, question)) {
-    pieces.push(piece);
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of await streamFromNode(path, flags, context, nodeRequest)) {
+    chunks.push(chunk);
   }
-  const text = Buffer.concat(pieces).toString();
+  const text = Buffer.concat(chunks).toString();
   try {
     const body: unknown = JSON.parse(text);
     if (typeof body === 'object' && body !== null) return body as Record<string, unknown>;
   } catch {
-    // Said below, together with what is JSON but no document.
+    // Reported below, like JSON that is not an object.
   }
   throw new InputError(
-    `this is no node of a cache: it answered ${JSON.stringify(text.slice(0, 80))}`,
+    `the server is not an orlop node: it responded with ${JSON.stringify(text.slice(0, 80))}`,
   );
 }

@@ -1,3 +1,6 @@
+/**
+ * Builds the Commander program. Only the invoked command's module is loaded, to keep startup fast.
+ */
 import { Command } from 'commander';
 import { VERSION } from '../base/version.js';
 import type { Shell } from './context.js';
@@ -13,65 +16,64 @@ Examples:
 
 ${EXIT_CODES_HELP}`;
 
-/** A command in the list: its module is loaded only if it is the one that is asked for. */
-interface Entry {
+interface CommandEntry {
   readonly name: string;
   readonly summary: string;
   readonly load: () => Promise<{ define(command: Command, shell: Shell): void }>;
 }
 
-/** In the order in which the help lists them. */
-const ENTRIES: readonly Entry[] = [
+/** In the order shown by the help. */
+const COMMANDS: readonly CommandEntry[] = [
   { name: 'serve', summary: 'start a node', load: () => import('./commands/serve.js') },
   {
     name: 'config',
-    summary: 'show each setting and where it comes from',
+    summary: 'show the effective settings and their origins',
     load: () => import('./commands/config.js'),
   },
   { name: 'get', summary: 'print a value', load: () => import('./commands/get.js') },
   { name: 'set', summary: 'store a value', load: () => import('./commands/set.js') },
   { name: 'del', summary: 'delete keys', load: () => import('./commands/del.js') },
-  { name: 'incr', summary: 'add to a counter', load: () => import('./commands/incr.js') },
+  { name: 'incr', summary: 'increment a counter', load: () => import('./commands/incr.js') },
   {
     name: 'touch',
-    summary: 'change when a key expires',
+    summary: 'change the expiry of a key',
     load: () => import('./commands/touch.js'),
   },
   {
     name: 'ttl',
-    summary: 'print how long a key still lives',
+    summary: 'print the time to live of a key',
     load: () => import('./commands/ttl.js'),
   },
   { name: 'scan', summary: 'list keys', load: () => import('./commands/scan.js') },
   { name: 'clear', summary: 'remove every key', load: () => import('./commands/clear.js') },
   {
     name: 'ping',
-    summary: 'ask whether the node answers',
+    summary: 'check that the node responds',
     load: () => import('./commands/ping.js'),
   },
   {
     name: 'stats',
-    summary: 'print what the node counts',
+    summary: 'print node statistics',
     load: () => import('./commands/stats.js'),
   },
   {
     name: 'backup',
-    summary: 'write every item to a file',
+    summary: 'write all items to a backup file',
     load: () => import('./commands/backup.js'),
   },
   {
     name: 'restore',
-    summary: 'set every item of a backup',
+    summary: 'restore items from a backup file',
     load: () => import('./commands/restore.js'),
   },
   {
     name: 'log',
-    summary: "look into a log's folder and repair it",
+    summary: 'inspect and repair a data log',
     load: () => import('./commands/log.js'),
   },
   {
     name: 'cluster',
-    summary: 'look into a cluster and change it',
+    summary: 'inspect and change a cluster',
     load: () => import('./commands/cluster.js'),
   },
   {
@@ -79,12 +81,12 @@ const ENTRIES: readonly Entry[] = [
     summary: 'run a cluster on this machine',
     load: () => import('./commands/dev.js'),
   },
-  { name: 'bench', summary: 'measure this machine', load: () => import('./commands/bench.js') },
+  { name: 'bench', summary: 'run benchmarks', load: () => import('./commands/bench.js') },
 ];
 
-function emptyProgram(args: readonly string[], shell: Shell): Command {
+function createRootCommand(args: readonly string[], shell: Shell): Command {
   return new Command('orlop')
-    .description('A cache that is a server, a client and a part of your program.')
+    .description('A distributed cache for Node.js: server, client and embedded store.')
     .version(VERSION, '-v, --version', 'print the version')
     .helpOption('-h, --help', 'show this help')
     .addHelpText('after', EXAMPLES)
@@ -98,20 +100,18 @@ function emptyProgram(args: readonly string[], shell: Shell): Command {
     });
 }
 
-/** `orlop get …` and `orlop help get` are about `get`. */
-function commandNamed(args: readonly string[]): string | undefined {
+/** The command selected by `orlop get …` or `orlop help get`. */
+function selectedCommand(args: readonly string[]): string | undefined {
   return args[0] === 'help' ? args[1] : args[0];
 }
 
-/**
- * The command line as commander sees it; of all commands only the one that `args` name is whole.
- */
+/** Lists all commands, but fully defines only the one selected by `args`. */
 export async function buildProgram(args: readonly string[], shell: Shell): Promise<Command> {
-  const program = emptyProgram(args, shell);
-  const named = commandNamed(args);
-  for (const { name, summary, load } of ENTRIES) {
+  const program = createRootCommand(args, shell);
+  const selected = selectedCommand(args);
+  for (const { name, summary, load } of COMMANDS) {
     const command = program.command(name).summary(summary);
-    if (name === named) (await load()).define(command, shell);
+    if (name === selected) (await load()).define(command, shell);
   }
   return program;
 }

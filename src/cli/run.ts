@@ -1,25 +1,26 @@
+/** Runs one command line and reports errors as text or JSON. */
 import { CommanderError } from 'commander';
 import { InputError } from '../base/errors.js';
 import { type Context, type Shell, warn } from './context.js';
 import { EXIT, type ExitCode } from './exitCodes.js';
-import { failureOf } from './failure.js';
+import { classifyError } from './failure.js';
+import { jsonText } from './formatValue.js';
 import { buildProgram } from './program.js';
-import { jsonText } from './shownValue.js';
 
-function tell(error: unknown, asJson: boolean, context: Context): ExitCode {
-  const { exitCode, code, message } = failureOf(error);
+function reportError(error: unknown, asJson: boolean, context: Context): ExitCode {
+  const { exitCode, code, message } = classifyError(error);
   warn(context, asJson ? jsonText({ error: { code, message } }) : `orlop: ${message}`);
   if (exitCode === EXIT.internal && error instanceof Error) warn(context, error.stack ?? '');
   return exitCode;
 }
 
-/** commander has told people what is wrong, but programs want to read it as JSON. */
+/** With `--json`, Commander's own error output is suppressed and reported through this instead. */
 function usageError({ code, message }: CommanderError): InputError {
-  const what = code === 'commander.help' ? 'a command is missing' : message;
-  return new InputError(what.replace(/^error: /, ''));
+  const text = code === 'commander.help' ? 'missing command' : message;
+  return new InputError(text.replace(/^error: /, ''));
 }
 
-/** Runs one command line, without the name of the program; resolves to what to end with. */
+/** `args` excludes the program name. Resolves to the exit code. */
 export async function run(args: readonly string[], context: Context): Promise<ExitCode> {
   const shell: Shell = { ...context, exitCode: EXIT.ok };
   const asJson = args.includes('--json');
@@ -27,8 +28,8 @@ export async function run(args: readonly string[], context: Context): Promise<Ex
     await (await buildProgram(args, shell)).parseAsync(args, { from: 'user' });
     return shell.exitCode;
   } catch (error) {
-    if (!(error instanceof CommanderError)) return tell(error, asJson, context);
+    if (!(error instanceof CommanderError)) return reportError(error, asJson, context);
     if (error.exitCode === 0) return EXIT.ok;
-    return asJson ? tell(usageError(error), asJson, context) : EXIT.usage;
+    return asJson ? reportError(usageError(error), asJson, context) : EXIT.usage;
   }
 }

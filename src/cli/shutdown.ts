@@ -1,79 +1,94 @@
 /**
- * How a serving process ends. The first signal lets requests in work finish; after that, SIGTERM or
- * SIGINT ends the process as if nobody had caught it. `process.exit` would not do for that: it
- * tears down threads whose sockets are open, which aborts with a core dump.
+ * Graceful shutdown of a serving process. The first signal drains in-flight requests; a further
+ * SIGTERM or SIGINT kills the process by re-raising the signal. `process.exit` is not an option: it
+ * tears down threads with open sockets, which aborts with a core dump.
  */
-import { constants } from 'node:os';
+
+import { closeSync, openSync } from 'node:fs';
+import { constants, devNull } from 'node:os';
+import { isatty } from 'node:tty';
 import type { Timers } from '../base/timers.js';
 import { type Context, type RunningNode, warn } from './context.js';
 
 /**
- * What tells a process to stop at once if it is ending already. SIGHUP does not: when a terminal is
- * closed, both the shell and the kernel send it.
+ * Replaces the descriptors of closed terminals with /dev/null. On exit, Node restores terminal
+ * settings and aborts if that fails, unless the descriptor now refers to another file. `open`
+ * reuses the lowest free descriptor, which is the one just closed.
  */
-const ORDERS = ['SIGTERM', 'SIGINT'] as const;
-/** What asks a process to end. */
-export const SIGNALS = [...ORDERS, 'SIGHUP'] as const;
-/** What closing may take beyond draining before something must be stuck, in milliseconds. */
-const CLOSING_MS = 4_000;
+export function detachClosedTerminals({ stdin, stdout, stderr }: Context): void {
+  [stdin, stdout, stderr].forEach(({ isTTY }, descriptor) => {
+    if (isTTY !== true || isatty(descriptor)) return;
+    closeSync(descriptor);
+    openSync(devNull, 'r+');
+  });
+}
 
-type Signal = (typeof SIGNALS)[number];
+/**
+ * Signals that force an exit during shutdown. SIGHUP is excluded because both the shell and the
+ * kernel send it when a terminal closes.
+ */
+const FORCE_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
+/** Signals that start a graceful shutdown. */
+export const SHUTDOWN_SIGNALS = [...FORCE_SIGNALS, 'SIGHUP'] as const;
+/** Time allowed for closing, on top of draining, before shutdown counts as stuck. */
+const CLOSE_TIMEOUT_MS = 4_000;
 
-/** The listeners stay: without any, even for a moment, a signal would end the process. */
-function nextOf(signals: readonly Signal[]): Promise<Signal> {
+type Signal = (typeof SHUTDOWN_SIGNALS)[number];
+
+/** The listeners are never removed: without one, even briefly, a signal would kill the process. */
+function nextSignal(signals: readonly Signal[]): Promise<Signal> {
   return new Promise((resolve) => {
     for (const signal of signals) process.on(signal, () => resolve(signal));
   });
 }
 
-/** Dies of the signal, so that the parent sees what happened. */
-function dieOf(signal: Signal | 'SIGKILL', context: Context): void {
+/** Re-raises the signal, so that the parent sees the cause of the exit. */
+function exitBySignal(signal: Signal | 'SIGKILL', context: Context): void {
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
-  // The first process of a container gets no signal from itself that it does not listen for. So it
-  // has to exit, even if that aborts.
+  // PID 1 in a container ignores its own signals unless it handles them, so it has to exit
+  // explicitly, even at the risk of an abort.
   if (process.pid === 1) context.exit(128 + constants.signals[signal]);
 }
 
-/** Closes the node, or dies if that gets stuck. */
+/** Closes the node, and kills the process if that takes too long. */
 async function close(
   node: RunningNode,
   drainMs: number,
   timers: Timers,
   context: Context,
 ): Promise<void> {
-  const alarm = timers.after(drainMs + CLOSING_MS, () => {
-    warn(context, 'closing takes too long: stopping at once');
-    dieOf('SIGKILL', context);
+  const watchdog = timers.after(drainMs + CLOSE_TIMEOUT_MS, () => {
+    warn(context, 'shutdown timed out: exiting immediately');
+    exitBySignal('SIGKILL', context);
   });
   await node.close();
-  alarm.cancel();
+  watchdog.cancel();
 }
 
-/** Why serving ends: a signal, a parent that is gone, a departure, or a failure. */
-type End = Signal | 'parent' | 'departure' | Error;
+type ShutdownCause = Signal | 'parent' | 'decommissioned' | Error;
 
-const REASONS: Readonly<Record<'parent' | 'departure', string>> = {
-  parent: 'the process that started this one is gone: finishing requests in work',
-  departure: 'this node has left its cluster: finishing requests in work',
+const REASONS: Readonly<Record<'parent' | 'decommissioned', string>> = {
+  parent: 'parent process exited: draining in-flight requests',
+  decommissioned: 'this node has left its cluster: draining in-flight requests',
 };
 
-/** A parent that keeps a channel open wants its children to end with it. */
-function orphaned(): Promise<'parent'> {
+/** Resolves when the parent's IPC channel closes, if there is one. */
+function parentExit(): Promise<'parent'> {
   return new Promise((resolve) => {
     if (process.connected) process.once('disconnect', () => resolve('parent'));
   });
 }
 
-function reasonOf(end: Exclude<End, Error>): string {
-  if (end === 'parent' || end === 'departure') return REASONS[end];
-  const again = end === 'SIGHUP' ? 'SIGTERM' : 'once more';
-  return `${end}: finishing requests in work; ${again} to stop at once`;
+function shutdownMessage(cause: Exclude<ShutdownCause, Error>): string {
+  if (cause === 'parent' || cause === 'decommissioned') return REASONS[cause];
+  const again = cause === 'SIGHUP' ? 'SIGTERM' : 'signal again';
+  return `${cause}: draining in-flight requests; ${again} to exit immediately`;
 }
 
 /**
- * Starts a node and serves until a signal comes, the node leaves its cluster or fails, and then
- * closes it; rejects with the failure. A signal while the node starts ends the process at once.
+ * Starts a node and serves until a signal arrives or the node is decommissioned or fails, then
+ * closes it. Rejects with the failure, if any. A signal during startup exits immediately.
  */
 export async function serveUntilSignal(
   start: () => Promise<RunningNode>,
@@ -81,15 +96,15 @@ export async function serveUntilSignal(
   timers: Timers,
   context: Context,
 ): Promise<void> {
-  // Listened for from the beginning: the first process of a container dies of no other.
-  const signal = nextOf(SIGNALS);
+  // Listen before starting: PID 1 in a container ignores signals that have no handler.
+  const signal = nextSignal(SHUTDOWN_SIGNALS);
   const node = await Promise.race([start(), signal]);
-  if (typeof node === 'string') return dieOf(node, context);
-  const departure = node.departure.then(() => 'departure' as const);
-  const end: End = await Promise.race([signal, orphaned(), departure, node.failure]);
-  void nextOf(ORDERS).then((signal) => dieOf(signal, context));
-  const failed = end instanceof Error;
-  if (!failed) warn(context, reasonOf(end));
+  if (typeof node === 'string') return exitBySignal(node, context);
+  const left = node.decommissioned.then(() => 'decommissioned' as const);
+  const cause: ShutdownCause = await Promise.race([signal, parentExit(), left, node.failure]);
+  void nextSignal(FORCE_SIGNALS).then((signal) => exitBySignal(signal, context));
+  const failed = cause instanceof Error;
+  if (!failed) warn(context, shutdownMessage(cause));
   await close(node, drainMs, timers, context);
-  if (failed) throw end;
+  if (failed) throw cause;
 }

@@ -1,6 +1,6 @@
 import Table from 'cli-table3';
 
-const NO_LINES = {
+const NO_BORDERS = {
   top: '',
   'top-mid': '',
   'top-left': '',
@@ -18,12 +18,10 @@ const NO_LINES = {
   middle: '  ',
 };
 
-/**
- * Rows in columns that line up, without lines or colours, so that `grep` and `awk` like them too.
- */
-export function columns(rows: readonly (readonly string[])[]): string {
+/** Aligns rows in columns without borders or colours, so that the output suits `grep` and `awk`. */
+export function formatTable(rows: readonly (readonly string[])[]): string {
   const table = new Table({
-    chars: NO_LINES,
+    chars: NO_BORDERS,
     style: { head: [], border: [], 'padding-left': 0, 'padding-right': 0 },
   });
   table.push(...rows.map((row) => [...row]));

@@ -1,9 +1,10 @@
-/** What both editions of the client export, for Node and for browsers. */
+/** Exports shared by the Node.js and browser entry points. */
+
+export type * from '../protocol/apiTypes.js';
+export type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 export * from '../protocol/errors.js';
-export type { Level } from '../protocol/levels.js';
-export type * from '../protocol/verbs.js';
-export { type CallOptions, Client, type CloseOptions } from './client.js';
+export { Client, type CloseOptions } from './client.js';
 export type { ClientEvent, EventListener } from './events.js';
-export type { ClientOptions } from './options.js';
+export type { CallOptions, ClientOptions } from './options.js';
 export type { GetOrSetOptions } from './readThrough.js';
-export type { Session } from './session.js';
+export type { ReadYourWritesSession } from './readYourWrites.js';

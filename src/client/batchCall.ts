@@ -1,47 +1,45 @@
-import type { ResponseReader } from '../protocol/answerReader.js';
+/** A multi-key call: many requests that settle one promise. */
+import type { Key } from '../protocol/apiTypes.js';
 import { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
-import type { Key } from '../protocol/verbs.js';
-import type { Call, Outlet, Passage } from './call.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import type { Call, CallPolicy, RequestSink } from './call.js';
 import { Fifo } from './fifo.js';
 
-/** Many requests that make one result. */
+/** The requests of a multi-key call, and the accumulator of its result. */
 export interface Batch<T> {
-  /** How many requests there are; at least one. */
+  /** The number of requests; at least one. */
   readonly count: number;
-  /** Whether nothing is changed. */
-  readonly reads: boolean;
-  /** The key of a place. */
-  keyAt(place: number): Key;
-  /**
-   * The request of a place; used before the next one is asked for, so it may be the same object.
-   */
-  request(place: number): Request;
-  /** Takes the answer of a place, or throws the error that it stands for. */
-  accept(place: number, response: ResponseReader): void;
-  /** The result when all answers were taken. */
+  /** Whether the batch is read-only. */
+  readonly readOnly: boolean;
+  keyAt(index: number): Key;
+  /** The request at `index`. It is consumed before the next call, so the object may be reused. */
+  request(index: number): Request;
+  /** Records the response for `index`, or throws the error for its status. */
+  accept(index: number, response: ResponseReader): void;
+  /** The result, once all responses have been accepted. */
   result(): T;
 }
 
 /**
- * The most requests that a batch puts before it lets others put theirs: a batch of a million keys
- * must not make a single get wait for all of them.
+ * Maximum number of requests that a batch writes before yielding to other calls, so that a huge
+ * batch cannot starve a single get.
  */
-export const TURN = 4096;
+export const BATCH_SLICE = 4096;
 
-/** Many requests under one promise; they are encoded as room comes up, never all at once. */
+/** Runs a batch. Requests are encoded lazily, as the in-flight limits allow. */
 export class BatchCall<T> implements Call {
   readonly deadlineMs: number;
   readonly timeoutMs: number;
   done = false;
   sent = false;
-  readonly waitingBytes = 0;
-  readonly passage: Passage;
+  readonly queuedBytes = 0;
+  readonly policy: CallPolicy;
   #batch: Batch<T> | undefined;
   #next = 0;
-  /** Places that have to be asked again. */
-  readonly #recalled = new Fifo<number>();
-  #open: number;
+  /** Indexes to send again after a lost connection. */
+  readonly #retries = new Fifo<number>();
+  #unanswered: number;
   readonly #resolve: (result: T) => void;
   readonly #reject: (error: unknown) => void;
 
@@ -49,54 +47,54 @@ export class BatchCall<T> implements Call {
     batch: Batch<T>,
     deadlineMs: number,
     timeoutMs: number,
-    passage: Passage,
+    policy: CallPolicy,
     resolve: (result: T) => void,
     reject: (error: unknown) => void,
   ) {
     this.#batch = batch;
-    this.#open = batch.count;
+    this.#unanswered = batch.count;
     this.deadlineMs = deadlineMs;
     this.timeoutMs = timeoutMs;
-    this.passage = passage;
+    this.policy = policy;
     this.#resolve = resolve;
     this.#reject = reject;
   }
 
-  /** What it asks, until it has ended. */
+  /** The batch, or undefined once the call has settled. */
   get batch(): Batch<T> | undefined {
     return this.#batch;
   }
 
-  /** Nothing is copied: the arguments of a batch must not change until its promise settles. */
-  keep(): void {}
+  /** Copies nothing: the arguments of a batch must not change until its promise settles. */
+  copyArguments(): void {}
 
-  feed(outlet: Outlet): boolean {
+  writeTo(outlet: RequestSink): boolean {
     const batch = this.#batch;
     if (batch === undefined) return true;
-    for (let n = 0; n < TURN && this.#place < batch.count && outlet.hasRoom(); n++) {
-      const request = batch.request(this.#place);
-      request.level = this.passage.level;
-      outlet.put(this, this.#place, request);
-      if (this.#recalled.shift() === undefined) this.#next++;
+    for (let n = 0; n < BATCH_SLICE && this.#index < batch.count && outlet.hasCapacity(); n++) {
+      const request = batch.request(this.#index);
+      request.level = this.policy.level;
+      outlet.put(this, this.#index, request);
+      if (this.#retries.shift() === undefined) this.#next++;
       this.sent = true;
     }
-    return this.#place === batch.count;
+    return this.#index === batch.count;
   }
 
-  /** The place to ask next; `count` when there is none. */
-  get #place(): number {
-    return this.#recalled.peek() ?? this.#next;
+  /** The next index to send, or `count` if there is none. */
+  get #index(): number {
+    return this.#retries.peek() ?? this.#next;
   }
 
-  settle(place: number, response: ResponseReader): void {
+  settle(index: number, response: ResponseReader): void {
     const batch = this.#batch;
     if (batch === undefined) return;
     try {
-      batch.accept(place, response);
-      this.#open--;
-      if (this.#open === 0) this.#finish(batch);
+      batch.accept(index, response);
+      this.#unanswered--;
+      if (this.#unanswered === 0) this.#finish(batch);
     } catch (error) {
-      this.#end(error);
+      this.#abort(error);
     }
   }
 
@@ -106,8 +104,8 @@ export class BatchCall<T> implements Call {
     this.#resolve(batch.result());
   }
 
-  /** An error is about one request; others of the batch may have been executed. */
-  #end(error: unknown): void {
+  /** The error concerns one request, but others in the batch may have been applied. */
+  #abort(error: unknown): void {
     this.done = true;
     if (this.sent && error instanceof OrlopError) error.outcome = 'unknown';
     this.#batch = undefined;
@@ -115,12 +113,12 @@ export class BatchCall<T> implements Call {
   }
 
   fail(error: OrlopError): void {
-    if (!this.done) this.#end(error);
+    if (!this.done) this.#abort(error);
   }
 
-  recall(place: number, executed: boolean): boolean {
-    if (this.done || (executed && !this.passage.again)) return false;
-    this.#recalled.push(place);
+  requeue(index: number, executed: boolean): boolean {
+    if (this.done || (executed && !this.policy.idempotent)) return false;
+    this.#retries.push(index);
     return true;
   }
 }

@@ -1,54 +1,55 @@
+/** The batches behind `getMany`, `setMany` and `delMany`. */
 import { messageOf } from '../base/errors.js';
-import type { ResponseReader } from '../protocol/answerReader.js';
-import { listOf } from '../protocol/arguments.js';
+import type { DelOptions, Key, SetOptions } from '../protocol/apiTypes.js';
+import { toArray } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
-import { checkKey, delRequest, getRequest, setRequest } from '../protocol/requests.js';
-import { readDone, readGet } from '../protocol/results.js';
+import { checkKey, delRequest, getRequest, setRequest } from '../protocol/requestBuilders.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import { readApplied, readGet } from '../protocol/results.js';
 import { encodingOf } from '../protocol/value.js';
-import type { DelOptions, Key, SetOptions } from '../protocol/verbs.js';
 import type { Batch } from './batchCall.js';
 
 type Entry = readonly [Key, unknown];
 
-/** All items as an array; one that is bad is found before anything is sent, and named. */
-function checked<T>(items: Iterable<T>, check: (item: T) => unknown): T[] {
-  const list = listOf(items);
-  list.forEach((item, place) => {
+/** Validates all items before anything is sent. The error names the offending index. */
+function validateAll<T>(items: Iterable<T>, check: (item: T) => unknown): T[] {
+  const list = toArray(items);
+  list.forEach((item, index) => {
     try {
       check(item);
     } catch (cause) {
-      throw new InvalidArgumentError(`at index ${place}: ${messageOf(cause)}`, { cause });
+      throw new InvalidArgumentError(`at index ${index}: ${messageOf(cause)}`, { cause });
     }
   });
   return list;
 }
 
-/** The values of many keys, in the order of the keys. */
+/** Reads many keys; the result is in key order. */
 export class GetBatch implements Batch<unknown[]> {
   readonly count: number;
-  readonly reads = true;
+  readonly readOnly = true;
   readonly #keys: readonly Key[];
   readonly #options: object | undefined;
   readonly #values: unknown[];
 
   constructor(keys: Iterable<Key>, options: object | undefined) {
-    this.#keys = checked(keys, checkKey);
+    this.#keys = validateAll(keys, checkKey);
     this.#options = options;
     this.count = this.#keys.length;
     this.#values = new Array<unknown>(this.count).fill(undefined);
   }
 
-  keyAt(place: number): Key {
-    return this.#keys[place] as Key;
+  keyAt(index: number): Key {
+    return this.#keys[index] as Key;
   }
 
-  request(place: number): Request {
-    return getRequest(this.#keys[place] as Key, false, this.#options);
+  request(index: number): Request {
+    return getRequest(this.#keys[index] as Key, false, this.#options);
   }
 
-  accept(place: number, response: ResponseReader): void {
-    this.#values[place] = readGet(response);
+  accept(index: number, response: ResponseReader): void {
+    this.#values[index] = readGet(response);
   }
 
   result(): unknown[] {
@@ -56,14 +57,14 @@ export class GetBatch implements Batch<unknown[]> {
   }
 }
 
-/** Changes of many keys, of which those are counted that happened. */
-class ChangeBatch<T> implements Batch<number> {
+/** Writes many keys; the result is the number of writes applied. */
+class WriteBatch<T> implements Batch<number> {
   readonly count: number;
-  readonly reads = false;
+  readonly readOnly = false;
   readonly #items: readonly T[];
   readonly #keyOf: (item: T) => Key;
   readonly #requestOf: (item: T) => Request;
-  #happened = 0;
+  #applied = 0;
 
   constructor(items: readonly T[], keyOf: (item: T) => Key, requestOf: (item: T) => Request) {
     this.count = items.length;
@@ -72,32 +73,32 @@ class ChangeBatch<T> implements Batch<number> {
     this.#requestOf = requestOf;
   }
 
-  keyAt(place: number): Key {
-    return this.#keyOf(this.#items[place] as T);
+  keyAt(index: number): Key {
+    return this.#keyOf(this.#items[index] as T);
   }
 
-  request(place: number): Request {
-    return this.#requestOf(this.#items[place] as T);
+  request(index: number): Request {
+    return this.#requestOf(this.#items[index] as T);
   }
 
   accept(_place: number, response: ResponseReader): void {
-    if (readDone(response)) this.#happened++;
+    if (readApplied(response)) this.#applied++;
   }
 
   result(): number {
-    return this.#happened;
+    return this.#applied;
   }
 }
 
 /** Stores many values under the same options. */
 export function setBatch(entries: Iterable<Entry>, options?: SetOptions): Batch<number> {
-  const list = checked(entries, ([key, value]) => checkKey(key) && encodingOf(value));
+  const list = validateAll(entries, ([key, value]) => checkKey(key) && encodingOf(value));
   const requestOf = ([key, value]: Entry): Request => setRequest(key, value, options, false);
-  return new ChangeBatch(list, ([key]) => key, requestOf);
+  return new WriteBatch(list, ([key]) => key, requestOf);
 }
 
-/** Removes many keys. */
+/** Deletes many keys. */
 export function delBatch(keys: Iterable<Key>, options?: DelOptions): Batch<number> {
   const requestOf = (key: Key): Request => delRequest(key, options, false);
-  return new ChangeBatch(checked(keys, checkKey), (key) => key, requestOf);
+  return new WriteBatch(validateAll(keys, checkKey), (key) => key, requestOf);
 }

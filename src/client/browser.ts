@@ -1,8 +1,9 @@
+/** The browser entry point of the client, which uses the global `WebSocket`. */
 import { systemClock } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
 import { systemTimers } from '../base/timers.js';
 import { browserSocket } from './browserSocket.js';
-import { type Client, connectThrough } from './client.js';
+import { type Client, createClient } from './client.js';
 import type { ClientOptions } from './options.js';
 
 export * from './api.js';
@@ -15,11 +16,12 @@ const runtime = {
 };
 
 /**
- * A client for the node at a URL, for example `wss://cache.example.org`, or for the cluster that it
- * belongs to, over the WebSocket of the browser; of several URLs of one cluster, any that answers
- * will do. It connects in the background and whenever a connection is lost: calls may be made at
- * once. Throws `InvalidArgumentError` for a bad URL or option, and for nothing else.
+ * Creates a client for a node or its cluster. `urls` is one URL, such as `wss://cache.example.org`,
+ * or several seed URLs of the same cluster.
+ *
+ * Returns immediately and connects, and later reconnects, in the background; calls can be made
+ * right away. Throws only `InvalidArgumentError`, for an invalid URL or option.
  */
 export function connect(urls: string | readonly string[], options?: ClientOptions): Client {
-  return connectThrough(runtime, urls, options);
+  return createClient(runtime, urls, options);
 }

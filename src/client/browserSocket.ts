@@ -1,11 +1,12 @@
+/** Adapts the standard (WHATWG) `WebSocket` to the client's `Socket` interface. */
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { CLOSE_NORMAL, SUBPROTOCOL } from '../protocol/wire.js';
 import type { Socket, SocketEvents, SocketFactory } from './socket.js';
 
-/** `readyState` while messages go both ways. */
+/** `WebSocket.OPEN`. */
 const OPEN = 1;
 
-/** The part of the standard WebSocket that is used; the server compiles without its types. */
+/** The subset of `WebSocket` in use, declared here because the build has no DOM types. */
 interface StandardSocket {
   binaryType: string;
   readonly readyState: number;
@@ -27,15 +28,15 @@ function standardSocketClass(): StandardSocketClass {
 
 function listen(socket: StandardSocket, events: SocketEvents): void {
   socket.binaryType = 'arraybuffer';
-  socket.onopen = () => events.opened();
+  socket.onopen = () => events.onOpen();
   socket.onmessage = ({ data }) => {
-    if (!(data instanceof ArrayBuffer)) return events.violated('a text message');
-    events.received(new Uint8Array(data));
+    if (!(data instanceof ArrayBuffer)) return events.onProtocolError('a text message');
+    events.onMessage(new Uint8Array(data));
   };
-  socket.onclose = ({ code, reason }) => events.closed(code, reason, undefined);
+  socket.onclose = ({ code, reason }) => events.onClose(code, reason, undefined);
 }
 
-/** Connects with the WebSocket of the runtime. A browser never says why a connection failed. */
+/** Opens a socket with the global `WebSocket`. Browsers do not report why a connection failed. */
 export const browserSocket: SocketFactory = (url, events): Socket => {
   const socket = new (standardSocketClass())(url, [SUBPROTOCOL]);
   listen(socket, events);

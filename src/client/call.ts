@@ -1,54 +1,55 @@
-import type { ResponseReader } from '../protocol/answerReader.js';
+/** The interfaces between a call and the dispatcher that sends its requests. */
 import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
 
-/** Where a call puts its requests. */
-export interface Outlet {
-  /** Whether there is room for another request on the connection. */
-  hasRoom(): boolean;
+/** The destination of a call's requests. */
+export interface RequestSink {
+  /** Whether the in-flight limits allow another request. */
+  hasCapacity(): boolean;
   /**
-   * Puts one request of `call` into the current frame, to be answered at `place`. Throws when it
-   * cannot be encoded or is larger than the node accepts; then nothing was put.
+   * Appends request `index` of `call` to the current frame. Throws, and appends nothing, if the
+   * request cannot be encoded or exceeds the node's limits.
    */
-  put(call: Call, place: number, request: Request): void;
+  put(call: Call, index: number, request: Request): void;
 }
 
-/** What a program waits for: one request, or many that belong together. */
+/** One API call: a single request or a batch. */
 export interface Call {
-  /** The moment on the monotonic clock after which it has failed. */
+  /** The deadline on the monotonic clock. */
   readonly deadlineMs: number;
-  /** Milliseconds between its start and its deadline, for the error. */
+  /** The original timeout, for error messages. */
   readonly timeoutMs: number;
-  /** It has its result or its error; answers that still come are ignored. */
+  /** Whether the call has settled. Later responses are ignored. */
   readonly done: boolean;
-  /** At least one of its requests was put into a frame. */
+  /** Whether at least one of its requests has been written to a frame. */
   readonly sent: boolean;
-  /** Bytes that it holds while it waits. */
-  readonly waitingBytes: number;
-  /** It has to wait: whatever the program may change meanwhile is copied. */
-  keep(): void;
-  /** Puts requests while there is room; true when none is left to put. May throw like `put`. */
-  feed(outlet: Outlet): boolean;
-  /** Takes the current answer of `answer`, which belongs to `place`. */
-  settle(place: number, response: ResponseReader): void;
-  /** Ends it with an error; without effect when it is done. */
+  /** Bytes counted against `maxQueuedBytes` while it is queued. */
+  readonly queuedBytes: number;
+  /** Copies the caller's buffers, which may be modified while the call is queued. */
+  copyArguments(): void;
+  /** Writes requests while `sink` has capacity; true when all are written. Throws like `put`. */
+  writeTo(outlet: RequestSink): boolean;
+  /** Delivers the reader's current response, which belongs to request `index`. */
+  settle(index: number, response: ResponseReader): void;
+  /** Rejects the call, unless it has already settled. */
   fail(error: OrlopError): void;
   /**
-   * The connection was lost before the answer of `place` came, and the request may have been
-   * executed or certainly was not. True when the call wants to be fed again and puts it once more.
+   * Called when the connection is lost before request `index` has a response; `executed` says
+   * whether the node may have run it. Returns true if the call should be queued to send it again.
    */
-  recall?(place: number, executed: boolean): boolean;
+  requeue?(index: number, executed: boolean): boolean;
   /**
-   * Is told now and then while it is open at one of several nodes; `silent` when nothing was heard
-   * of that one for long. A call that knows no other node does nothing.
+   * Called periodically while a routed call is pending, so that it can hedge on another node.
+   * `silent` is true if this node is unresponsive or disconnected.
    */
-  linger?(nowMs: number, silent: boolean): void;
+  maybeHedge?(nowMs: number, silent: boolean): void;
 }
 
-/** How a call may travel between the nodes of a cluster. */
-export interface Passage {
-  /** `LEVEL_…`: how many owners have to answer. */
+/** The consistency level and retry rule of a call. */
+export interface CallPolicy {
+  /** The consistency level, a `LEVEL_…` constant. */
   readonly level: number;
-  /** Whether it may be sent again although it may have been executed already: reads always may. */
-  readonly again: boolean;
+  /** Whether the call may be resent even if it may have run: a read, or with `retryWrites`. */
+  readonly idempotent: boolean;
 }

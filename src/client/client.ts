@@ -1,40 +1,10 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
- * The verbs of a node. Calls of one tick travel in one frame; nothing has to be batched by hand.
- * Every call returns a promise that settles within its deadline, whatever becomes of the node: it
- * is rejected with an `OrlopError` whose `code` says why and whose `outcome` says whether a write
- * may have happened. No event has to be listened to, and none can crash the program.
+ * The client API. Calls made in the same event-loop tick are pipelined into one frame, so manual
+ * batching is unnecessary. Every call settles by its deadline, whatever happens to the node. There
+ * are no events that must be handled, and none can crash the process.
  */
 import type { Clock } from '../base/clock.js';
-import type { ResponseReader } from '../protocol/answerReader.js';
-import { InvalidArgumentError } from '../protocol/errors.js';
-import type { Level } from '../protocol/levels.js';
-import type { Request } from '../protocol/request.js';
-import {
-  clearRequest,
-  delRequest,
-  getRequest,
-  incrRequest,
-  negated,
-  pingRequest,
-  scanRequest,
-  setRequest,
-  touchRequest,
-} from '../protocol/requests.js';
-import {
-  readBigCounter,
-  readCounter,
-  readDelWithMeta,
-  readDone,
-  readGet,
-  readGetWithMeta,
-  readNothing,
-  readRawScanPage,
-  readScanPage,
-  readSetWithMeta,
-  type ScanPage,
-} from '../protocol/results.js';
-import { readText } from '../protocol/text.js';
 import type {
   Absent,
   Counter,
@@ -50,55 +20,81 @@ import type {
   SetWithMetaOptions,
   TouchOptions,
   Ttl,
-} from '../protocol/verbs.js';
+} from '../protocol/apiTypes.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import type { Request } from '../protocol/request.js';
+import {
+  clearRequest,
+  delRequest,
+  getRequest,
+  incrRequest,
+  negate,
+  pingRequest,
+  scanRequest,
+  setRequest,
+  touchRequest,
+} from '../protocol/requestBuilders.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import {
+  readApplied,
+  readBigCounter,
+  readCounter,
+  readDelWithMeta,
+  readGet,
+  readGetWithMeta,
+  readOk,
+  readRawScanPage,
+  readScanPage,
+  readSetWithMeta,
+  type ScanPage,
+} from '../protocol/results.js';
+import { readText } from '../protocol/text.js';
 import { LEVEL_ONE } from '../protocol/wire.js';
 import { parseAddress } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
-import type { Passage } from './call.js';
+import type { CallPolicy } from './call.js';
 import {
+  type CallOptions,
   type ClientOptions,
-  checkSpan,
+  checkPositive,
   levelNumber,
   MAX_TIMER_MS,
+  resolveOptions,
   type Settings,
-  settle,
 } from './options.js';
 import { type GetOrSetOptions, ReadThrough } from './readThrough.js';
+import { type ReadYourWritesSession, SessionTracker } from './readYourWrites.js';
 import type { Peer } from './routing/peer.js';
 import { Router } from './routing/router.js';
 import { scanCluster } from './routing/scan.js';
 import type { Runtime } from './runtime.js';
-import { ClientSession, type Session } from './session.js';
 import { SingleCall } from './singleCall.js';
 
-/** What every call may say. */
-export interface CallOptions {
-  /** How long this call may take before it fails, in milliseconds. */
-  readonly timeoutMs?: number | undefined;
-  /** How many owners of the key have to answer in a cluster. */
-  readonly level?: Level | undefined;
-  /**
-   * Whether a write may be sent to another node of a cluster although it may have been executed
-   * already, or to the same one over another connection.
-   */
-  readonly retryWrites?: boolean | undefined;
-}
-
-/** How `close` waits. */
+/** Options of `close`. */
 export interface CloseOptions {
-  /** How long calls that are under way may still take, in milliseconds; 5000. */
+  /** How long to wait for pending calls, in milliseconds. Default: 5000. */
   readonly drainMs?: number | undefined;
 }
 
-const DRAIN_MS = 5000;
-/** How long a value that was made may take to be stored, while who asked for it waits. */
-const STORE_MS = 250;
+const DEFAULT_DRAIN_MS = 5000;
+/** Maximum time that `getOrSet` waits for a loaded value to be stored, in milliseconds. */
+const STORE_TIMEOUT_MS = 250;
 
-const ONCE: Passage = { level: LEVEL_ONE, again: false };
-const AGAIN: Passage = { level: LEVEL_ONE, again: true };
+const AT_MOST_ONCE: CallPolicy = { level: LEVEL_ONE, idempotent: false };
+const IDEMPOTENT: CallPolicy = { level: LEVEL_ONE, idempotent: true };
 
-/** Connections to the nodes, made again whenever they are lost; see `connect`. */
+/**
+ * A client for one node or a cluster; create it with `connect`. It reconnects automatically.
+ *
+ * Values are strings, `Uint8Array`s, or anything MessagePack can encode (JSON values, dates,
+ * bigints, sets, typed arrays). `undefined` cannot be stored.
+ *
+ * Methods never throw synchronously. They reject with an `OrlopError`, whose `code` gives the cause
+ * and whose `outcome` says whether a write may have been applied. Any call can fail with
+ * `InvalidArgumentError`, `TimeoutError`, `DisconnectedError`, `QueueFullError`, `ClosedError`, or
+ * a `StatusError` from the node, such as `UnavailableError`.
+ */
 export class Client {
   readonly #settings: Settings;
   readonly #clock: Clock;
@@ -107,21 +103,25 @@ export class Client {
     {
       get: (key, options) => this.get(key, options),
       set: (key, value, options) => {
-        const timeoutMs = Math.min(this.#timeoutMs(options), STORE_MS);
-        const brief = { ...options, timeoutMs };
-        return this.#call(() => setRequest(key, value, brief, false), readDone, brief);
+        const timeoutMs = Math.min(this.#timeoutMs(options), STORE_TIMEOUT_MS);
+        const storeOptions = { ...options, timeoutMs };
+        return this.#call(
+          () => setRequest(key, value, storeOptions, false),
+          readApplied,
+          storeOptions,
+        );
       },
     },
     () => this.#clock.monotonicMs(),
   );
-  /** What the client has written, where the option `session` asks for it. */
-  readonly session: Session | undefined;
+  /** The read-your-writes session; undefined unless the `session` option is set. */
+  readonly session: ReadYourWritesSession | undefined;
 
-  /** Begins to connect to one of `urls`. Throws `InvalidArgumentError` for a bad URL or option. */
+  /** Starts connecting to one of `urls`. Throws `InvalidArgumentError` for a bad URL or option. */
   constructor(urls: readonly string[], options: ClientOptions, runtime: Runtime) {
     const addresses = urls.map((url) => parseAddress(url));
     const token = addresses.find((address) => address.token !== undefined)?.token;
-    this.#settings = settle(options, token);
+    this.#settings = resolveOptions(options, token);
     this.#clock = runtime.clock;
     const seeds = addresses.map(({ url }) => url);
     const session = sessionOf(this.#settings);
@@ -129,109 +129,115 @@ export class Client {
     this.#router = new Router(seeds, this.#settings, runtime, session);
   }
 
-  /** Whether there is a connection to any node right now; calls need not ask. */
+  /** Whether any node is connected. There is no need to check this before a call. */
   get connected(): boolean {
     return this.#router.connected;
   }
 
-  /** The value of a key, or undefined when it is not there. */
+  /** Resolves to the value of `key`, or undefined on a miss. */
   get<T = unknown>(key: Key, options?: CallOptions): Promise<T | undefined> {
     const read = readGet as Read<T | undefined>;
     return this.#call(() => getRequest(key, false, options), read, options, true);
   }
 
-  /** The value of a key with its version and remaining time to live, or undefined. */
+  /** Resolves to `{ value, version, ttlMs }`, or undefined on a miss. */
   getWithMeta<T = unknown>(key: Key, options?: CallOptions): Promise<Meta<T> | undefined> {
     const read = readGetWithMeta as Read<Meta<T> | undefined>;
     return this.#call(() => getRequest(key, true, options), read, options, true);
   }
 
   /**
-   * The value of a key. If it is not there, what `make` returns, which is then stored: once for all
-   * calls of this client for the key that come meanwhile. Without an answer from the cache the
-   * value is made as well. Rejects when `make` does, or for bad arguments; undefined is not stored.
+   * Read-through get: on a miss, calls `load` and stores its result unless that is undefined.
+   * Concurrent calls for a key on this client share one load. If the cache fails, the value is
+   * still loaded. Rejects only if `load` fails or an argument is invalid.
    */
-  getOrSet<T>(key: Key, make: () => T | Promise<T>, options?: GetOrSetOptions): Promise<T> {
-    return this.#readThrough.read(key, make, options) as Promise<T>;
+  getOrSet<T>(key: Key, load: () => T | Promise<T>, options?: GetOrSetOptions): Promise<T> {
+    return this.#readThrough.read(key, load, options) as Promise<T>;
   }
 
-  /** Stores a value; false when a condition of the options did not hold. */
+  /**
+   * Stores a value, by default without expiry. Resolves to false if `ifAbsent`, `ifPresent` or
+   * `ifVersion` was not met. Rejects with `TooLargeError` or `NoSpaceError` if it does not fit.
+   */
   set(key: Key, value: unknown, options?: SetOptions & CallOptions): Promise<boolean> {
-    return this.#change(() => setRequest(key, value, options, false), readDone, options);
+    return this.#write(() => setRequest(key, value, options, false), readApplied, options);
   }
 
-  /** Stores a value and says what came of it: version, refusal, and on request the old value. */
+  /** Like `set`, but resolves to `{ stored, reason, version, ttlMs, old }`. */
   setWithMeta<T = unknown>(
     key: Key,
     value: unknown,
     options?: SetWithMetaOptions & CallOptions,
   ): Promise<SetResult<T>> {
     const read = readSetWithMeta as Read<SetResult<T>>;
-    return this.#change(() => setRequest(key, value, options, true), read, options);
+    return this.#write(() => setRequest(key, value, options, true), read, options);
   }
 
-  /** Removes a key; false when it was not there, or had another version. */
+  /** Deletes a key. Resolves to false if it was absent or `ifVersion` did not match. */
   del(key: Key, options?: DelOptions & CallOptions): Promise<boolean> {
-    return this.#change(() => delRequest(key, options, false), readDone, options);
+    return this.#write(() => delRequest(key, options, false), readApplied, options);
   }
 
-  /** Removes a key and says what came of it, on request with the value that was there. */
+  /** Like `del`, but resolves to `{ deleted, reason, version, old }`. */
   delWithMeta<T = unknown>(
     key: Key,
     options?: DelWithMetaOptions & CallOptions,
   ): Promise<DelResult<T>> {
     const read = readDelWithMeta as Read<DelResult<T>>;
-    return this.#change(() => delRequest(key, options, true), read, options);
+    return this.#write(() => delRequest(key, options, true), read, options);
   }
 
   /**
-   * Changes when a key expires: in a while, at a date, or `'never'`; false when it is not there.
+   * Sets the expiry of a key to a TTL (milliseconds or a string such as `'10m'`), a `Date`, or
+   * `'never'`. Resolves to false if the key is absent or `ifVersion` did not match.
    */
   touch(key: Key, ttl: Ttl | Date, options?: TouchOptions & CallOptions): Promise<boolean> {
-    return this.#call(() => touchRequest(key, ttl, options), readDone, options);
+    return this.#call(() => touchRequest(key, ttl, options), readApplied, options);
   }
 
   /**
-   * Adds to a counter, which begins at `initial` when it is absent, and returns what it is now. A
-   * bigint delta yields a bigint; expiry options count only when the counter is created.
+   * Atomically adds `delta` (default 1) to a signed 64-bit counter and resolves to the new value,
+   * as a bigint if `delta` is one. An absent counter starts at `initial` (default 0); expiry
+   * options apply only then. Rejects with `NotANumberError`, `CounterOverflowError` or
+   * `UnsafeIntegerError`.
    */
   incr<D extends number | bigint = number, P extends boolean = false>(
     key: Key,
     delta?: D,
     options?: IncrOptions<P> & CallOptions,
   ): Promise<Counter<D> | Absent<P>> {
-    return this.#count(key, delta ?? 1, options) as Promise<Counter<D> | Absent<P>>;
+    return this.#increment(key, delta ?? 1, options) as Promise<Counter<D> | Absent<P>>;
   }
 
-  /** Like `incr`, downwards. */
+  /** Like `incr`, but subtracts `delta`. */
   decr<D extends number | bigint = number, P extends boolean = false>(
     key: Key,
     delta?: D,
     options?: IncrOptions<P> & CallOptions,
   ): Promise<Counter<D> | Absent<P>> {
-    return this.#count(key, negated(delta ?? 1), options) as Promise<Counter<D> | Absent<P>>;
+    return this.#increment(key, negate(delta ?? 1), options) as Promise<Counter<D> | Absent<P>>;
   }
 
-  #count(
+  #increment(
     key: Key,
     delta: number | bigint,
     options: (IncrOptions & CallOptions) | undefined,
   ): Promise<number | bigint | undefined> {
     const read: Read<number | bigint | undefined> =
       typeof delta === 'bigint' ? readBigCounter : readCounter;
-    return this.#change(() => incrRequest(key, delta, options), read, options);
+    return this.#write(() => incrRequest(key, delta, options), read, options);
   }
 
-  /** The values of many keys in their order, undefined for each that is not there. */
+  /** Resolves to the values of `keys` in the same order, with undefined for each miss. */
   getMany<T = unknown>(keys: Iterable<Key>, options?: CallOptions): Promise<(T | undefined)[]> {
-    const make = (): GetBatch => new GetBatch(keys, options);
-    return this.#batch(make, options) as Promise<(T | undefined)[]>;
+    const build = (): GetBatch => new GetBatch(keys, options);
+    return this.#batch(build, options) as Promise<(T | undefined)[]>;
   }
 
   /**
-   * Stores many values, such as a `Map` or `Object.entries`, under the same options; returns how
-   * many were stored. When one fails, the promise is rejected, and others may have been stored.
-   * Values must not be changed until it settles.
+   * Stores `[key, value]` pairs, such as a `Map`, with the same options, and resolves to the number
+   * stored. Not atomic: if one write fails the promise rejects, and others may have been applied.
+   * Do not modify the keys or values until the promise settles.
    */
   setMany(
     entries: Iterable<readonly [Key, unknown]>,
@@ -240,21 +246,21 @@ export class Client {
     return this.#batch(() => setBatch(entries, options), options);
   }
 
-  /** Removes many keys; returns how many were there. */
+  /** Deletes many keys, not atomically. Resolves to the number deleted. */
   delMany(keys: Iterable<Key>, options?: DelOptions & CallOptions): Promise<number> {
     return this.#batch(() => delBatch(keys, options), options);
   }
 
   /**
-   * Goes through all keys, page by page. A key may come more than once; one that is there for the
-   * whole scan comes at least once. Bytes of a key that are not UTF-8 come as U+FFFD: see
-   * `scanBytes`.
+   * Iterates over the keys of all nodes, in no particular order. A key that exists throughout the
+   * scan is returned at least once; duplicates are possible. `timeoutMs` applies to each page.
+   * Invalid UTF-8 becomes U+FFFD, so use `scanBytes` for binary keys.
    */
   scan(options?: ScanOptions & CallOptions): AsyncGenerator<string, void, undefined> {
     return this.#scan(options, readScanPage, readText);
   }
 
-  /** Like `scan`, with keys as bytes. */
+  /** Like `scan`, but yields keys as bytes. */
   scanBytes(options?: ScanOptions & CallOptions): AsyncGenerator<Uint8Array, void, undefined> {
     return this.#scan(options, readRawScanPage, (key) => key);
   }
@@ -265,10 +271,10 @@ export class Client {
     keyOf: (key: Uint8Array) => K,
   ): AsyncGenerator<K, void, undefined> {
     return scanCluster(this.#router, {
-      askOne: (peer, cursor) => this.#page(options, read, peer, cursor),
-      askAny: (peer, cursor) => this.#page(options, readRawScanPage, peer, cursor),
+      fetchDecoded: (peer, cursor) => this.#page(options, read, peer, cursor),
+      fetchRaw: (peer, cursor) => this.#page(options, readRawScanPage, peer, cursor),
       keyOf,
-      greeted: () => this.#call(pingRequest, readNothing, options, true),
+      discover: () => this.#call(pingRequest, readOk, options, true),
     });
   }
 
@@ -284,60 +290,66 @@ export class Client {
     });
   }
 
-  /** Removes everything. */
+  /** Deletes all keys. */
   clear(options?: CallOptions): Promise<void> {
-    return this.#change(() => clearRequest(options), readNothing, options);
+    return this.#write(() => clearRequest(options), readOk, options);
   }
 
-  /** Asks the node for a sign of life; returns how long it took, in milliseconds. */
+  /** Pings a node and resolves to the round-trip time in milliseconds. */
   async ping(options?: CallOptions): Promise<number> {
     const startMs = this.#clock.monotonicMs();
-    await this.#call(() => pingRequest(options), readNothing, options, true);
+    await this.#call(() => pingRequest(options), readOk, options, true);
     return this.#clock.monotonicMs() - startMs;
   }
 
   /**
-   * Refuses new calls, waits for those under way, and closes the connection; calls that are not
-   * done by then are rejected with a `ClosedError`. Never rejects.
+   * Stops accepting calls, waits up to `drainMs` for pending ones, and closes all connections.
+   * Calls still pending are rejected with `ClosedError`. Never rejects.
    */
   close(options?: CloseOptions): Promise<void> {
-    return this.#router.close(Math.min(options?.drainMs ?? DRAIN_MS, MAX_TIMER_MS));
+    return this.#router.close(Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS));
   }
 
-  /** Closes the client at the end of the block in which `await using` declares it. */
+  /** Supports `await using`: closes the client at the end of the block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
   #timeoutMs(options: CallOptions | undefined): number {
     const timeoutMs = options?.timeoutMs;
-    return timeoutMs === undefined ? this.#settings.timeoutMs : checkSpan('timeoutMs', timeoutMs);
+    return timeoutMs === undefined
+      ? this.#settings.timeoutMs
+      : checkPositive('timeoutMs', timeoutMs);
   }
 
-  #passage(options: CallOptions | undefined, reads: boolean): Passage {
+  #policy(options: CallOptions | undefined, readOnly: boolean): CallPolicy {
     const settings = this.#settings;
     const level = options?.level ?? settings.level;
-    const again = reads || (options?.retryWrites ?? settings.retryWrites);
-    return level === 'one' ? (again ? AGAIN : ONCE) : { level: levelNumber(level), again };
+    const idempotent = readOnly || (options?.retryWrites ?? settings.retryWrites);
+    return level === 'one'
+      ? idempotent
+        ? IDEMPOTENT
+        : AT_MOST_ONCE
+      : { level: levelNumber(level), idempotent };
   }
 
-  /** Whatever `make` throws rejects the promise: no verb throws where it is called. */
+  /** Errors thrown by `build` reject the promise, so that no command throws synchronously. */
   #call<T>(
-    make: () => Request,
+    build: () => Request,
     read: Read<T>,
     options: CallOptions | undefined,
-    reads = false,
+    readOnly = false,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.#submit(make(), read, options, reads, resolve, reject);
+      this.#submit(build(), read, options, readOnly, resolve, reject);
     });
   }
 
-  /** Like `#call`, for what changes a key or all. */
-  #change<T>(make: () => Request, read: Read<T>, options: CallOptions | undefined): Promise<T> {
+  /** Like `#call`, but also invalidates pending `getOrSet` loads of the affected keys. */
+  #write<T>(build: () => Request, read: Read<T>, options: CallOptions | undefined): Promise<T> {
     return new Promise((resolve, reject) => {
-      const request = make();
-      this.#readThrough.changed(request.key);
+      const request = build();
+      this.#readThrough.invalidate(request.key);
       this.#submit(request, read, options, false, resolve, reject);
     });
   }
@@ -346,52 +358,52 @@ export class Client {
     request: Request,
     read: Read<T>,
     options: CallOptions | undefined,
-    reads: boolean,
+    readOnly: boolean,
     resolve: (result: T) => void,
     reject: (error: unknown) => void,
     peer?: Peer,
   ): void {
     const timeoutMs = this.#timeoutMs(options);
-    const passage = this.#passage(options, reads);
+    const policy = this.#policy(options, readOnly);
     const nowMs = this.#clock.monotonicMs();
     const deadlineMs = nowMs + timeoutMs;
-    const call = new SingleCall(request, read, deadlineMs, timeoutMs, passage, resolve, reject);
+    const call = new SingleCall(request, read, deadlineMs, timeoutMs, policy, resolve, reject);
     if (peer === undefined) this.#router.submit(call, nowMs);
     else this.#router.submitTo(peer, call, nowMs);
   }
 
-  #batch<T>(make: () => Batch<T>, options: CallOptions | undefined): Promise<T> {
+  #batch<T>(build: () => Batch<T>, options: CallOptions | undefined): Promise<T> {
     return new Promise((resolve, reject) => {
-      const batch = make();
+      const batch = build();
       if (batch.count === 0) return resolve(batch.result());
-      if (!batch.reads) this.#readThrough.changedMany(batch);
+      if (!batch.readOnly) this.#readThrough.invalidateMany(batch);
       const timeoutMs = this.#timeoutMs(options);
-      const passage = this.#passage(options, batch.reads);
+      const policy = this.#policy(options, batch.readOnly);
       const nowMs = this.#clock.monotonicMs();
       const deadlineMs = nowMs + timeoutMs;
-      const call = new BatchCall(batch, deadlineMs, timeoutMs, passage, resolve, reject);
+      const call = new BatchCall(batch, deadlineMs, timeoutMs, policy, resolve, reject);
       this.#router.submit(call, nowMs);
     });
   }
 }
 
-function sessionOf({ session }: Settings): ClientSession | undefined {
+function sessionOf({ session }: Settings): SessionTracker | undefined {
   if (session === false) return undefined;
-  return new ClientSession(session === true ? '' : session);
+  return new SessionTracker(session === true ? '' : session);
 }
 
 type Read<T> = (response: ResponseReader) => T;
 
-/** Connects through whatever `runtime` brings. Throws `InvalidArgumentError`. */
-export function connectThrough(
+/** Creates a client with the given clock, timers and sockets. Throws `InvalidArgumentError`. */
+export function createClient(
   runtime: Runtime,
   urls: string | readonly string[],
   options?: ClientOptions,
 ): Client {
   const list = typeof urls === 'string' ? [urls] : urls;
-  const good = Array.isArray(list) && list.length > 0;
-  if (!good || list.some((url) => typeof url !== 'string')) {
-    throw new InvalidArgumentError('a URL has to be a string, and several an array of strings');
+  const isList = Array.isArray(list) && list.length > 0;
+  if (!isList || list.some((url) => typeof url !== 'string')) {
+    throw new InvalidArgumentError('urls must be a string or a non-empty array of strings');
   }
   return new Client(list, options ?? {}, runtime);
 }

@@ -1,19 +1,18 @@
 /**
- * Brings calls to the node and answers to calls.
+ * Pipelines calls over the connection to one node and matches responses to them.
  *
- *   submit -> room on the connection? --yes--> frame -> end of tick -> socket
+ *   submit -> in-flight capacity? --yes--> frame -> end of tick -> socket
  *                     |no
- *                   queue, bounded ---- connection up, or answers made room ----> frame
+ *               bounded queue ---- connected, or responses freed capacity ----> frame
  *
- * A call is put into the frame right away when nothing waits before it. Bytes that the program
- * passed are copied, for a call may have to be sent again. How much may be under way is bounded,
- * too: a node closes connections that send on and on without reading. Every call ends: by its
- * answer, by its deadline, or with the connection.
+ * A call is written to the frame immediately if nothing is queued before it. The caller's buffers
+ * are copied, because a call may have to be resent. In-flight requests are bounded too, since a
+ * node closes connections that pipeline too much. Every call ends with a response, a timeout or a
+ * connection error.
  */
 import type { Clock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
 import type { Timer, Timers } from '../base/timers.js';
-import { ResponseReader } from '../protocol/answerReader.js';
 import {
   ClosedError,
   DisconnectedError,
@@ -22,214 +21,224 @@ import {
   ProtocolError,
   TimeoutError,
 } from '../protocol/errors.js';
-import type { Greeting } from '../protocol/hello.js';
+import type { HelloResponse } from '../protocol/hello.js';
 import type { Request } from '../protocol/request.js';
+import { ResponseReader } from '../protocol/responseReader.js';
 import { MAX_DEADLINE_MS } from '../protocol/wire.js';
-import type { Call, Outlet } from './call.js';
-import { DeadlineAlarm } from './deadlines.js';
-import { Flights } from './flights.js';
-import { Frames } from './frames.js';
-import { isFinal, responsesAll } from './handshake.js';
-import { Link, type LinkOwner } from './link.js';
+import type { Call, RequestSink } from './call.js';
+import { CallQueue } from './callQueue.js';
+import { Connection, type ConnectionOwner } from './connection.js';
+import { DeadlineTimer } from './deadlineTimer.js';
+import { FrameBuilder } from './frameBuilder.js';
+import { isFatal, isGracefulShutdown } from './handshake.js';
+import { InFlightTable } from './inFlight.js';
+import { Keepalive, keepalivePing } from './keepalive.js';
 import type { Settings } from './options.js';
-import { probeOf } from './probe.js';
 import type { Runtime } from './runtime.js';
-import { WaitingCalls } from './waiting.js';
-import { Watch } from './watch.js';
 
-/** Whoever follows what becomes of a connection. */
-export interface Onlooker {
-  /** Whether this is the only node that is known. */
-  readonly alone: boolean;
-  /** The node greeted us; what is asked now goes out before all calls. */
-  greeted(greeting: Greeting): void;
-  /** An answer to what was asked by `ask` came. */
-  told(response: ResponseReader): void;
-  /** The connection is lost, or did not come about. */
-  lost(): void;
-  /** What the node has to know before it is asked the next thing, if there is something. */
-  news?: (() => Request | undefined) | undefined;
+/** Observes the lifecycle of a dispatcher's connection. */
+export interface ConnectionObserver {
+  /** Whether this is the only known node. */
+  readonly isOnlyNode: boolean;
+  /** The handshake completed. Control requests sent now precede all queued calls. */
+  onConnected(hello: HelloResponse): void;
+  /** A response to a control request arrived. */
+  onControlResponse(response: ResponseReader): void;
+  /** The connection was lost, or the attempt failed. */
+  onDisconnected(): void;
+  /** A control request that must be sent before the next call's request, if any. */
+  nextControlRequest?: (() => Request | undefined) | undefined;
 }
 
-/** Ids from here on are no calls: their requests may be answered again and again. */
-const FIRST_STANDING_ID = 0xffff_ff00;
+/** Ids from here up are reserved for control requests, which may get many responses. */
+const FIRST_CONTROL_ID = 0xffff_ff00;
 
-/** Calls, their queue, and the connection that serves them. */
-export class Dispatcher implements Outlet, LinkOwner {
+/** The connection to one node, with its queued and in-flight calls. */
+export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #settings: Settings;
   readonly #clock: Clock;
   readonly #timers: Timers;
-  readonly #link: Link;
-  readonly #flights = new Flights();
-  readonly #frames: Frames;
-  readonly #queue: WaitingCalls;
-  readonly #alarm: DeadlineAlarm;
-  readonly #watch: Watch;
+  readonly #connection: Connection;
+  readonly #inFlight = new InFlightTable();
+  readonly #frames: FrameBuilder;
+  readonly #queue: CallQueue;
+  readonly #deadlines: DeadlineTimer;
+  readonly #keepalive: Keepalive;
   readonly #reader = new ResponseReader();
-  readonly #onlooker: Onlooker;
-  /** Calls wait even when the node is away: there is no other one. */
-  #patient = true;
-  /** Calls wait although the connection stands. */
-  #held = false;
-  /** The monotonic clock as it was when the current event began. */
+  readonly #observer: ConnectionObserver;
+  /** No other node is known, so calls may queue even while this one is down. */
+  #standalone = true;
+  /** Calls are queued even though the connection is up. */
+  #paused = false;
+  /** The monotonic time at the start of the current event. */
   #nowMs = 0;
   #flushing = false;
-  /** Why there is no connection now. */
+  /** Why the connection is currently down. */
   #lastError: OrlopError | undefined;
-  /** Why there will be none any more; new calls fail with it. */
-  #endError: OrlopError | undefined;
+  /** Set once the dispatcher is closed or has failed permanently; new calls fail with it. */
+  #fatalError: OrlopError | undefined;
   #drained: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
-  /** Begins to connect at once, to the first of the addresses that answers. */
-  constructor(urls: readonly string[], settings: Settings, runtime: Runtime, onlooker: Onlooker) {
-    this.#onlooker = onlooker;
+  /** Starts connecting immediately, trying `urls` in order. */
+  constructor(
+    urls: readonly string[],
+    settings: Settings,
+    runtime: Runtime,
+    observer: ConnectionObserver,
+  ) {
+    this.#observer = observer;
     this.#settings = settings;
-    this.#queue = new WaitingCalls(settings);
+    this.#queue = new CallQueue(settings);
     this.#clock = runtime.clock;
     this.#timers = runtime.timers;
-    this.#alarm = new DeadlineAlarm(runtime.clock, runtime.timers, (nowMs) => this.#expire(nowMs));
-    this.#link = new Link(urls, settings, runtime, this);
-    this.#frames = new Frames(settings.maxFrameBytes, (frame) => {
-      this.#link.send(frame);
-      this.#flights.markSent();
+    this.#deadlines = new DeadlineTimer(runtime.clock, runtime.timers, (nowMs) =>
+      this.#expire(nowMs),
+    );
+    this.#connection = new Connection(urls, settings, runtime, this);
+    this.#frames = new FrameBuilder(settings.maxFrameBytes, (frame) => {
+      this.#connection.send(frame);
+      this.#inFlight.markSent();
     });
-    this.#watch = new Watch(settings, runtime, this.#flights, this.#link, () => this.#probe());
-    this.#link.start();
+    this.#keepalive = new Keepalive(settings, runtime, this.#inFlight, this.#connection, () =>
+      this.#sendKeepalive(),
+    );
+    this.#connection.start();
   }
 
-  get alone(): boolean {
-    return this.#onlooker.alone;
+  get isOnlyNode(): boolean {
+    return this.#observer.isOnlyNode;
   }
 
-  /** Whether the node has greeted us and the connection stands. */
+  /** Whether the connection is up and the handshake is complete. */
   get connected(): boolean {
-    return this.#link.up;
+    return this.#connection.up;
   }
 
-  /** Whether an attempt to connect is under way that follows no failure. */
-  get coming(): boolean {
-    return this.#link.coming && this.#link.failures === 0;
+  /** Whether a connection attempt is in progress, with no recent failure. */
+  get isFirstAttempt(): boolean {
+    return this.#connection.connecting && this.#connection.failures === 0;
   }
 
-  /** Whether a call that is submitted now may be served, rather than refused at once. */
+  /** Whether a call submitted now could be served instead of failing immediately. */
   get reachable(): boolean {
-    return this.#endError === undefined && (this.#link.up || this.#link.coming);
+    return this.#fatalError === undefined && (this.#connection.up || this.#connection.connecting);
   }
 
-  /** Whether anything is under way or waits. */
+  /** Whether any call is in flight or queued. */
   get busy(): boolean {
-    return this.#flights.count > 0 || this.#queue.length > 0;
+    return this.#inFlight.count > 0 || this.#queue.length > 0;
   }
 
-  /** How long the node has owed answers without a sign of life, in milliseconds. */
+  /** Milliseconds without activity while requests are in flight; otherwise 0. */
   silentMs(nowMs: number): number {
-    return this.#link.up && this.#flights.count > 0 ? this.#watch.silentMs(nowMs) : 0;
+    return this.#connection.up && this.#inFlight.count > 0 ? this.#keepalive.silentMs(nowMs) : 0;
   }
 
-  /** There are other nodes: from now on calls wait here only while the connection comes up. */
-  share(): void {
-    this.#patient = false;
+  /** Other nodes are known: from now on, calls queue here only during a connection attempt. */
+  enableFailover(): void {
+    this.#standalone = false;
   }
 
-  /** Lets calls wait until `release`, although the connection stands. */
-  hold(): void {
-    this.#held = true;
+  /** Queues all calls until `resume`, even if the connection is up. */
+  pause(): void {
+    this.#paused = true;
   }
 
-  /** Ends `hold`. */
-  release(): void {
-    if (!this.#held) return;
-    this.#held = false;
+  /** Ends `pause`. */
+  resume(): void {
+    if (!this.#paused) return;
+    this.#paused = false;
     this.#nowMs = this.#clock.monotonicMs();
     this.#drain();
     this.#flushSoon();
   }
 
-  /** Takes away the calls that wait and of which nothing was sent. */
-  surrender(): Call[] {
-    return this.#queue.surrender();
+  /** Removes and returns the queued calls that have sent nothing. */
+  takeUnsent(): Call[] {
+    return this.#queue.takeUnsent();
   }
 
-  /** All calls that are open here, each once. */
-  openCalls(): Set<Call> {
+  /** All queued and in-flight calls. */
+  pendingCalls(): Set<Call> {
     const calls = new Set<Call>(this.#queue);
-    this.#flights.forEach((call) => void calls.add(call));
+    this.#inFlight.forEach((call) => void calls.add(call));
     return calls;
   }
 
   /**
-   * Sends a request that is no call, first in a frame of its own; its answers go to the onlooker.
-   * Its id has to be `FIRST_STANDING_ID` or above. Only while the node is connected.
+   * Sends a control request at the start of a new frame; its responses go to the observer. Its id
+   * must be at least `FIRST_CONTROL_ID`, and the connection must be up.
    */
-  ask(request: Request): void {
+  sendControl(request: Request): void {
     this.#frames.flush();
     this.#frames.append(request);
     this.#flushSoon();
   }
 
-  #probe(): void {
+  #sendKeepalive(): void {
     const nowMs = this.#clock.monotonicMs();
-    this.submit(probeOf(nowMs, this.#settings.timeoutMs), nowMs);
+    this.submit(keepalivePing(nowMs, this.#settings.timeoutMs), nowMs);
   }
 
-  /** Takes a call on; whatever happens, it is ended in time and nothing is thrown. */
+  /** Accepts a call. Never throws, and the call always settles by its deadline. */
   submit(call: Call, nowMs: number): void {
     this.#nowMs = nowMs;
-    const refusal = this.#refusal();
-    if (refusal === undefined) this.#accept(call);
-    else call.fail(refusal);
+    const error = this.#admissionError();
+    if (error === undefined) this.#accept(call);
+    else call.fail(error);
   }
 
-  #refusal(): OrlopError | undefined {
-    if (this.#endError !== undefined) return this.#endError;
-    if (this.#link.up) return undefined;
-    if (this.#patient ? this.#settings.offlineQueue : this.#link.coming) return undefined;
+  #admissionError(): OrlopError | undefined {
+    if (this.#fatalError !== undefined) return this.#fatalError;
+    if (this.#connection.up) return undefined;
+    if (this.#standalone ? this.#settings.offlineQueue : this.#connection.connecting)
+      return undefined;
     return this.#lastError ?? new DisconnectedError('the connection is not up yet');
   }
 
   #accept(call: Call): void {
-    this.#alarm.watch(call.deadlineMs, this.#nowMs);
-    const direct = this.#link.up && this.#queue.length === 0;
-    if (!direct || !this.#feed(call)) this.#enqueue(call);
+    this.#deadlines.schedule(call.deadlineMs, this.#nowMs);
+    const direct = this.#connection.up && this.#queue.length === 0;
+    if (!direct || !this.#write(call)) this.#enqueue(call);
     if (direct) this.#flushSoon();
   }
 
   #enqueue(call: Call): void {
-    const refusal = this.#queue.refusalOf(call);
-    if (refusal !== undefined) {
-      call.fail(refusal);
+    const error = this.#queue.overflowError(call);
+    if (error !== undefined) {
+      call.fail(error);
       return;
     }
-    call.keep();
+    call.copyArguments();
     this.#queue.push(call);
   }
 
-  /** Puts what it can of a call; true when the call needs no more turn. */
-  #feed(call: Call): boolean {
+  /** Writes as much of a call as possible; true if it is fully written or has failed. */
+  #write(call: Call): boolean {
     try {
-      return call.feed(this);
+      return call.writeTo(this);
     } catch (error) {
       call.fail(error instanceof OrlopError ? error : new InvalidArgumentError(messageOf(error)));
       return true;
     }
   }
 
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     const { maxInFlightCalls, maxInFlightBytes } = this.#settings;
-    const { count, bytes } = this.#flights;
-    return count < maxInFlightCalls && bytes < maxInFlightBytes && !this.#held;
+    const { count, bytes } = this.#inFlight;
+    return count < maxInFlightCalls && bytes < maxInFlightBytes && !this.#paused;
   }
 
-  put(call: Call, place: number, request: Request): void {
-    request.id = this.#flights.nextId();
-    const leftMs = Math.max(1, Math.ceil(call.deadlineMs - this.#nowMs));
-    request.deadlineMs = leftMs > MAX_DEADLINE_MS ? 0 : leftMs;
-    const news = this.#onlooker.news?.();
-    if (news !== undefined) this.ask(news);
+  put(call: Call, index: number, request: Request): void {
+    request.id = this.#inFlight.nextId();
+    const remainingMs = Math.max(1, Math.ceil(call.deadlineMs - this.#nowMs));
+    request.deadlineMs = remainingMs > MAX_DEADLINE_MS ? 0 : remainingMs;
+    const control = this.#observer.nextControlRequest?.();
+    if (control !== undefined) this.sendControl(control);
     const size = this.#frames.append(request);
-    if (this.#flights.count === 0) this.#watch.heard(this.#nowMs);
-    this.#flights.take(call, place, size);
+    if (this.#inFlight.count === 0) this.#keepalive.recordActivity(this.#nowMs);
+    this.#inFlight.add(call, index, size);
     if (this.#frames.full) this.#frames.flush();
   }
 
@@ -241,132 +250,137 @@ export class Dispatcher implements Outlet, LinkOwner {
 
   #flush(): void {
     this.#flushing = false;
-    if (!this.#link.up) return;
+    if (!this.#connection.up) return;
     this.#frames.flush();
     this.#drain();
     this.#flushSoon();
   }
 
-  /** Puts what waits, in order, as far as there is room; a long batch goes on behind the others. */
+  /** Writes queued calls in order while there is capacity. An unfinished batch goes to the back. */
   #drain(): void {
-    while (this.#queue.length > 0 && this.hasRoom()) {
+    while (this.#queue.length > 0 && this.hasCapacity()) {
       const call = this.#queue.shift();
       if (call === undefined) return;
-      if (!call.done && !this.#feed(call)) this.#queue.push(call);
+      if (!call.done && !this.#write(call)) this.#queue.push(call);
     }
   }
 
-  linkUp(greeting: Greeting): void {
+  onUp(hello: HelloResponse): void {
     this.#lastError = undefined;
-    this.#frames.limit(greeting);
+    this.#frames.setLimits(hello);
     this.#nowMs = this.#clock.monotonicMs();
-    this.#watch.begin();
-    this.#onlooker.greeted(greeting);
+    this.#keepalive.start();
+    this.#observer.onConnected(hello);
     this.#drain();
     this.#frames.flush();
   }
 
-  linkReceived(message: Uint8Array): void {
+  onMessage(message: Uint8Array): void {
     this.#nowMs = this.#clock.monotonicMs();
-    this.#watch.heard(this.#nowMs);
+    this.#keepalive.recordActivity(this.#nowMs);
     const reader = this.#reader;
     try {
       reader.reset(message);
-      while (reader.next()) this.#answered(reader);
+      while (reader.next()) this.#handleResponse(reader);
     } catch (error) {
-      this.#link.drop(error instanceof OrlopError ? error : new ProtocolError(messageOf(error)));
+      this.#connection.drop(
+        error instanceof OrlopError ? error : new ProtocolError(messageOf(error)),
+      );
     } finally {
       reader.release();
     }
-    if (this.#queue.length > 0 && this.#link.up) {
+    if (this.#queue.length > 0 && this.#connection.up) {
       this.#drain();
       this.#flushSoon();
     }
     this.#checkDrained();
   }
 
-  #answered(reader: ResponseReader): void {
-    if (reader.id >= FIRST_STANDING_ID) {
-      this.#onlooker.told(reader);
+  #handleResponse(reader: ResponseReader): void {
+    if (reader.id >= FIRST_CONTROL_ID) {
+      this.#observer.onControlResponse(reader);
       return;
     }
-    const place = this.#flights.placeOf(reader.id);
-    const call = this.#flights.release(reader.id);
-    if (call === undefined) throw new ProtocolError(`nobody asked what answer ${reader.id} says`);
-    if (!call.done) call.settle(place, reader);
+    const index = this.#inFlight.indexOf(reader.id);
+    const call = this.#inFlight.release(reader.id);
+    if (call === undefined)
+      throw new ProtocolError(`received a response with unknown request id ${reader.id}`);
+    if (!call.done) call.settle(index, reader);
   }
 
-  /** Fails what is overdue; returns the earliest deadline that is left. */
+  /** Fails overdue calls and returns the earliest remaining deadline. */
   #expire(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY;
-    const look = (call: Call): void => {
+    const check = (call: Call): void => {
       if (call.done) return;
-      if (call.deadlineMs <= nowMs) call.fail(this.#overdue(call));
+      if (call.deadlineMs <= nowMs) call.fail(this.#timeoutError(call));
       else nextMs = Math.min(nextMs, call.deadlineMs);
     };
-    this.#flights.forEach(look);
-    for (const call of this.#queue) look(call);
+    this.#inFlight.forEach(check);
+    for (const call of this.#queue) check(call);
     this.#queue.sweep();
     this.#checkDrained();
     return nextMs;
   }
 
-  #overdue(call: Call): TimeoutError {
+  #timeoutError(call: Call): TimeoutError {
     const cause = this.#lastError;
-    const because = cause === undefined ? '' : ` (${cause.message})`;
-    const where = call.sent ? 'no answer' : 'not sent';
-    return new TimeoutError(`${where} within ${call.timeoutMs} ms${because}`, {
+    const detail = cause === undefined ? '' : ` (${cause.message})`;
+    const summary = call.sent ? 'no response' : 'not sent';
+    return new TimeoutError(`${summary} within ${call.timeoutMs} ms${detail}`, {
       outcome: call.sent ? 'unknown' : 'none',
       cause,
     });
   }
 
-  linkDown(error: OrlopError): void {
+  onDown(error: OrlopError): void {
     this.#lastError = error;
-    this.#held = false;
-    this.#watch.end();
-    this.#loseFlights(error);
-    if (this.#endError !== undefined && this.#link.triedAll) this.#queue.fail(this.#endError);
-    else if (!this.#patient || (isFinal(error) && !this.alone)) this.#queue.fail(error);
-    // Calls that know other nodes need not wait for this one.
-    else this.#queue.fail(error, (call) => call.linger !== undefined);
+    this.#paused = false;
+    this.#keepalive.stop();
+    this.#abortInFlight(error);
+    if (this.#fatalError !== undefined && this.#connection.triedAll)
+      this.#queue.fail(this.#fatalError);
+    else if (!this.#standalone || (isFatal(error) && !this.isOnlyNode)) this.#queue.fail(error);
+    // Routed calls can fail over, so they need not wait for this node.
+    else this.#queue.fail(error, (call) => call.maybeHedge !== undefined);
     this.#checkDrained();
-    this.#onlooker.lost();
+    this.#observer.onDisconnected();
   }
 
   /**
-   * What was under way waits for the next connection where it may be sent again and there is no
-   * other node; the rest ends.
+   * Handles in-flight requests after a disconnect. If this is the only node, those that are safe to
+   * resend are queued for the next connection. All others fail.
    */
-  #loseFlights(error: OrlopError): void {
+  #abortInFlight(error: OrlopError): void {
     this.#frames.discard();
-    const lasting = this.alone && this.#endError === undefined && this.#settings.offlineQueue;
-    const mayWait = lasting && error instanceof DisconnectedError;
+    const queuesOffline =
+      this.isOnlyNode && this.#fatalError === undefined && this.#settings.offlineQueue;
+    const mayWait = queuesOffline && error instanceof DisconnectedError;
     const unknown = new DisconnectedError(error.message, { cause: error, outcome: 'unknown' });
     const none = new DisconnectedError(error.message, { cause: error, outcome: 'none' });
-    const recalled: Call[] = [];
-    for (const { call, place, sent } of this.#flights.takeAll()) {
-      const executed = sent && !responsesAll(error);
-      if (mayWait && call.recall?.(place, executed)) recalled.push(call);
+    const requeued: Call[] = [];
+    for (const { call, index, sent } of this.#inFlight.takeAll()) {
+      const executed = sent && !isGracefulShutdown(error);
+      if (mayWait && call.requeue?.(index, executed)) requeued.push(call);
       else call.fail(executed ? unknown : none);
     }
-    this.#queue.putBack(recalled);
+    this.#queue.pushFront(requeued);
   }
 
-  linkFailed(error: OrlopError): void {
-    this.#endError ??= error;
-    this.#watch.end();
-    this.#alarm.stop();
-    this.#loseFlights(error);
+  onFailed(error: OrlopError): void {
+    this.#fatalError ??= error;
+    this.#keepalive.stop();
+    this.#deadlines.stop();
+    this.#abortInFlight(error);
     this.#queue.fail(error);
     this.#checkDrained();
   }
 
   #checkDrained(): void {
-    if (this.#flights.count === 0 && this.#queue.length === 0) this.#drained?.();
+    if (this.#inFlight.count === 0 && this.#queue.length === 0) this.#drained?.();
   }
 
-  /** Refuses new calls, waits up to `drainMs` for those under way, fails the rest, and hangs up. */
+  /** Rejects new calls, waits up to `drainMs` for pending ones, fails the rest, and disconnects. */
   close(drainMs: number): Promise<void> {
     this.#closing ??= this.#shutDown(drainMs);
     return this.#closing;
@@ -374,18 +388,18 @@ export class Dispatcher implements Outlet, LinkOwner {
 
   async #shutDown(drainMs: number): Promise<void> {
     const closed = new ClosedError();
-    this.#endError ??= closed;
-    if (!this.#link.resting || !this.#link.triedAll) await this.#settled(drainMs);
-    this.#watch.end();
-    this.#alarm.stop();
+    this.#fatalError ??= closed;
+    if (!this.#connection.idle || !this.#connection.triedAll) await this.#waitForDrain(drainMs);
+    this.#keepalive.stop();
+    this.#deadlines.stop();
     this.#queue.fail(closed);
-    for (const { call, sent } of this.#flights.takeAll()) {
+    for (const { call, sent } of this.#inFlight.takeAll()) {
       call.fail(new ClosedError(undefined, { outcome: sent ? 'unknown' : 'none' }));
     }
-    await this.#link.stop();
+    await this.#connection.stop();
   }
 
-  #settled(drainMs: number): Promise<void> {
+  #waitForDrain(drainMs: number): Promise<void> {
     return new Promise((resolve) => {
       let timer: Timer | undefined;
       this.#drained = () => {

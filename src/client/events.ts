@@ -1,53 +1,53 @@
 import type { OrlopError } from '../protocol/errors.js';
 
-/** What a client tells about its connections; calls need none of it. */
+/** Connection and topology events, passed to `onEvent`. Handling them is optional. */
 export type ClientEvent =
   | {
-      /** The node greeted the client; calls flow. */
+      /** A connection completed its handshake. */
       readonly type: 'connected';
       readonly url: string;
-      /** Name and version of the node: `orlop/0.1.0`. */
+      /** The node's product name and version, such as `orlop/0.1.0`. */
       readonly server: string;
     }
   | {
-      /** The connection was lost or did not come about; another attempt follows. */
+      /** A connection was lost or an attempt failed; the client will retry. */
       readonly type: 'disconnected';
       readonly url: string;
       readonly error: OrlopError;
-      /** Failures since the last connection that lasted. */
+      /** Failures since the last stable connection. */
       readonly attempt: number;
-      /** When the next attempt begins, in milliseconds from now. */
+      /** Delay before the next attempt, in milliseconds. */
       readonly retryInMs: number;
     }
   | {
-      /** The node will never take this client (its token is wrong): every call is rejected. */
+      /** A permanent failure, such as an invalid token: all calls are rejected from now on. */
       readonly type: 'failed';
       readonly error: OrlopError;
     }
   | {
-      /** The nodes of the cluster, or what they own, are others than before. */
+      /** Cluster membership or key ownership changed. */
       readonly type: 'topology';
-      /** The number of the configuration. */
-      readonly number: number;
-      /** The names of the nodes. */
+      /** The topology version. */
+      readonly version: number;
+      /** The names of the member nodes. */
       readonly nodes: readonly string[];
     }
   | {
-      /** The program closed the client. */
+      /** `close` has completed. */
       readonly type: 'closed';
     };
 
-/** Is called with each event; what it throws, or rejects with, is ignored. */
+/** Receives client events. Exceptions and rejections are ignored. */
 export type EventListener = (event: ClientEvent) => void;
 
-/** `listener` made safe to call from anywhere: a listener that throws must not break the client. */
-export function guarded(listener: EventListener | undefined): EventListener {
+/** Wraps `listener` so that its exceptions and rejections cannot break the client. */
+export function safeListener(listener: EventListener | undefined): EventListener {
   if (listener === undefined) return () => undefined;
   return async (event) => {
     try {
       await listener(event);
     } catch {
-      // The listener's own failure is not ours, and there is nobody to hand it to.
+      // There is no caller to report the error to.
     }
   };
 }

@@ -1,26 +1,24 @@
-/**
- * First in, first out, in constant time; an array whose `shift` does not move the rest each time.
- */
+/** A FIFO queue with amortized O(1) `shift`, which `Array` does not guarantee. */
 export class Fifo<T> {
   #items: (T | undefined)[] = [];
   #head = 0;
 
-  /** How many wait. */
+  /** The number of queued items. */
   get length(): number {
     return this.#items.length - this.#head;
   }
 
-  /** Puts one behind all others. */
+  /** Appends an item. */
   push(item: T): void {
     this.#items.push(item);
   }
 
-  /** The first, which stays; nothing when none waits. */
+  /** Returns the first item without removing it. */
   peek(): T | undefined {
     return this.#items[this.#head];
   }
 
-  /** Takes the first; nothing when none waits. */
+  /** Removes and returns the first item. */
   shift(): T | undefined {
     const item = this.#items[this.#head];
     if (this.#head < this.#items.length) this.#items[this.#head++] = undefined;
@@ -33,7 +31,7 @@ export class Fifo<T> {
     this.#head = 0;
   }
 
-  /** Takes all, first to last. */
+  /** Removes and returns all items, in order. */
   takeAll(): T[] {
     const items = this.#items.slice(this.#head) as T[];
     this.#items = [];
@@ -41,7 +39,7 @@ export class Fifo<T> {
     return items;
   }
 
-  /** All that wait, first to last. */
+  /** Iterates from first to last. */
   *[Symbol.iterator](): Generator<T> {
     for (let i = this.#head; i < this.#items.length; i++) yield this.#items[i] as T;
   }

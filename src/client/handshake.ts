@@ -1,4 +1,4 @@
-import type { ResponseReader } from '../protocol/answerReader.js';
+/** The client side of the HELLO handshake, and classification of connection errors. */
 import {
   DisconnectedError,
   errorOfStatus,
@@ -6,8 +6,9 @@ import {
   UnauthenticatedError,
   UnsupportedVersionError,
 } from '../protocol/errors.js';
-import { decodeGreeting, encodeHello, type Greeting } from '../protocol/hello.js';
+import { decodeHelloResponse, encodeHello, type HelloResponse } from '../protocol/hello.js';
 import { requestFrame } from '../protocol/request.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { readText } from '../protocol/text.js';
 import { CLOSE_GOING_AWAY, CLOSE_UNAUTHENTICATED, OP_HELLO } from '../protocol/wire.js';
@@ -17,25 +18,25 @@ export function helloFrame(name: string, token: string): Uint8Array<ArrayBuffer>
   return requestFrame({ id: 0, opcode: OP_HELLO, key: name, value: encodeHello(token) });
 }
 
-/** The greeting in the answer to hello. Throws the error of any other answer. */
-export function readGreeting(response: ResponseReader): Greeting {
+/** Decodes the response to HELLO. Throws the error for any status but OK. */
+export function readHelloResponse(response: ResponseReader): HelloResponse {
   if (response.status !== STATUS.OK) throw errorOfStatus(response.status);
-  return decodeGreeting(readText(response.bytes, response.bodyAt, response.bodyEnd));
+  return decodeHelloResponse(readText(response.bytes, response.bodyAt, response.bodyEnd));
 }
 
-/** Whether trying again with the same token and version is pointless. */
-export function isFinal(error: OrlopError): boolean {
+/** Whether reconnecting with the same token and protocol version would fail again. */
+export function isFatal(error: OrlopError): boolean {
   return error instanceof UnauthenticatedError || error instanceof UnsupportedVersionError;
 }
 
-/** Whether the node has answered all that it took, and carried out nothing else. */
-export function responsesAll(error: OrlopError): boolean {
+/** Whether the node closed gracefully, in which case it did not run any unanswered request. */
+export function isGracefulShutdown(error: OrlopError): boolean {
   return error instanceof DisconnectedError && error.closeCode === CLOSE_GOING_AWAY;
 }
 
-/** The final error that a close code stands for, if it does. */
-export function finalErrorOf(closeCode: number, reason: string): OrlopError | undefined {
+/** The fatal error for a close code, or undefined if reconnecting may succeed. */
+export function fatalErrorOf(closeCode: number, reason: string): OrlopError | undefined {
   if (closeCode !== CLOSE_UNAUTHENTICATED) return undefined;
-  const message = `the node refused the token${reason === '' ? '' : ` (${reason})`}`;
+  const message = `the node rejected the token${reason === '' ? '' : ` (${reason})`}`;
   return new UnauthenticatedError(STATUS.UNAUTHENTICATED, message);
 }

@@ -1,7 +1,8 @@
+/** The Node.js entry point of the client (`orlop/client`). */
 import { systemClock } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
 import { systemTimers } from '../base/timers.js';
-import { type Client, connectThrough } from './client.js';
+import { type Client, createClient } from './client.js';
 import { nodeSocket } from './nodeSocket.js';
 import type { ClientOptions } from './options.js';
 
@@ -15,11 +16,13 @@ const runtime = {
 };
 
 /**
- * A client for the node at a URL, for example `ws://127.0.0.1:7700`, or for the cluster that it
- * belongs to; of several URLs of one cluster, any that answers will do. It connects in the
- * background and whenever a connection is lost: calls may be made at once. Throws
- * `InvalidArgumentError` for a bad URL or option, and for nothing else.
+ * Creates a client for a node or its cluster. `urls` is one URL, such as `ws://127.0.0.1:7700`, or
+ * several seed URLs of the same cluster. The schemes are `ws(s)`, `http(s)` and `orlop(s)`; the
+ * last defaults to port 7700.
+ *
+ * Returns immediately and connects, and later reconnects, in the background; calls can be made
+ * right away. Throws only `InvalidArgumentError`, for an invalid URL or option.
  */
 export function connect(urls: string | readonly string[], options?: ClientOptions): Client {
-  return connectThrough(runtime, urls, options);
+  return createClient(runtime, urls, options);
 }

@@ -1,85 +1,98 @@
+/** Client options, with their defaults and validation. */
 import { checkOptions } from '../protocol/arguments.js';
+import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { LEVELS, type Level } from '../protocol/levels.js';
 import { requireWellFormed, textBytes } from '../protocol/text.js';
 import { MAX_CLIENT_NAME_BYTES } from '../protocol/wire.js';
 import type { EventListener } from './events.js';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
-/** The longest that timers can wait. */
+/** The maximum delay that `setTimeout` supports. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** The number of a level on the wire. Throws `InvalidArgumentError`. */
-export function levelNumber(level: Level): number {
-  const number = LEVELS.indexOf(level);
+/** The wire number of a consistency level. Throws `InvalidArgumentError`. */
+export function levelNumber(level: ConsistencyLevel): number {
+  const number = CONSISTENCY_LEVELS.indexOf(level);
   if (number >= 0) return number;
-  throw new InvalidArgumentError('level has to be "one", "quorum" or "all"');
+  throw new InvalidArgumentError('level must be "one", "quorum" or "all"');
 }
 
-/** How a client behaves; everything has a default. */
+/** Options of `connect`. Numbers must be greater than 0 and at most 2^31 - 1. */
 export interface ClientOptions {
-  /** The token that the node asks for; goes before one in the URL. */
+  /** The authentication token. Takes precedence over a token in the URL. */
   readonly token?: string | undefined;
-  /** How the client calls itself, for the node's log: at most 255 bytes. */
+  /** The client's name in the node's log, 1 to 255 bytes. Default: `'orlop-js'`. */
   readonly name?: string | undefined;
-  /** How long a call may take before it fails; 5000 ms. Calls may say otherwise. */
+  /** Timeout of a call in milliseconds; can be overridden per call. Default: 5000. */
   readonly timeoutMs?: number | undefined;
   /**
-   * How long connecting and greeting may take; 5000 ms. Of several addresses, the next one has its
-   * turn after `hedgeMs`, and four times as late in each round.
+   * Timeout for connecting and the handshake, in milliseconds. Default: 5000. With several URLs, an
+   * attempt gets `hedgeMs` at first, and four times more on each pass, up to this limit.
    */
   readonly connectTimeoutMs?: number | undefined;
   /**
-   * The longest wait before the first attempt to reconnect; 50 ms. It doubles with each attempt.
+   * Upper bound of the first reconnect delay in milliseconds. The bound doubles with each attempt,
+   * and the actual delay is random below it. Default: 50.
    */
   readonly backoffMinMs?: number | undefined;
-  /** The longest wait before any attempt to reconnect; 500 ms. */
+  /** Maximum reconnect delay in milliseconds. Default: 500. */
   readonly backoffMaxMs?: number | undefined;
-  /** Whether calls wait for a connection while there is none (the default), or fail at once. */
+  /** Whether calls queue while disconnected instead of failing immediately. Default: true. */
   readonly offlineQueue?: boolean | undefined;
-  /** Calls that may wait for a connection or for room in it; 262 144. */
+  /** Maximum queued calls per connection; more fail with `QueueFullError`. Default: 262,144. */
   readonly maxQueuedCalls?: number | undefined;
-  /** Bytes of keys and values that may wait; 64 MiB. */
+  /** Maximum bytes of queued keys and values per connection. Default: 64 MiB. */
   readonly maxQueuedBytes?: number | undefined;
-  /** Requests that may be under way; 65 536. */
+  /** Maximum in-flight requests per connection; further calls queue. Default: 65,536. */
   readonly maxInFlightCalls?: number | undefined;
-  /** Bytes of requests that may be under way, beyond which one more is sent; 8 MiB. */
+  /** In-flight request bytes per connection at which further calls queue. Default: 8 MiB. */
   readonly maxInFlightBytes?: number | undefined;
-  /** The size beyond which requests of one tick are split into several frames; 256 KiB. */
+  /** Size in bytes at which the requests of one tick are split into frames. Default: 256 KiB. */
   readonly maxFrameBytes?: number | undefined;
   /**
-   * How long a connection may be silent while answers are overdue before it is dropped; 5000 ms.
+   * How long a connection may stay silent after a call has timed out before it is dropped and
+   * reopened, in milliseconds. Default: 5000.
    */
   readonly stallMs?: number | undefined;
-  /** Silence after which an idle connection is probed with a ping; 30 000 ms. */
+  /** Idle time before a keepalive ping, in milliseconds. Default: 30,000. */
   readonly keepAliveMs?: number | undefined;
-  /** How many owners of a key have to answer in a cluster; `'one'`. Calls may say otherwise. */
-  readonly level?: Level | undefined;
+  /** The consistency level; can be overridden per call. Default: `'one'`. */
+  readonly level?: ConsistencyLevel | undefined;
   /**
-   * How long a node of a cluster may be silent before another one is asked as well, or instead;
-   * 250 ms.
+   * How long to wait for a cluster node before hedging a read on another node, or moving unsent
+   * requests there, in milliseconds. Default: 250.
    */
   readonly hedgeMs?: number | undefined;
   /**
-   * Whether a write may be sent to another node of a cluster although it may have been executed
-   * already, or to the same one over another connection: false. Calls may say otherwise.
+   * Whether a write may be resent, to any node, even if it may already have been applied. An `incr`
+   * can then count twice. Can be overridden per call. Default: false.
    */
   readonly retryWrites?: boolean | undefined;
   /**
-   * Whether the client sees its own writes on whichever node of a cluster it reads: false. The
-   * token of an earlier session, from `client.session`, goes on with that.
+   * Enables read-your-writes consistency across the nodes of a cluster. Pass `true`, or a
+   * `client.session.token` to continue an earlier session. Default: false.
    */
   readonly session?: boolean | string | undefined;
-  /** The zone of the client: owners in it are read from first. */
+  /** The client's zone; reads prefer owners in the same zone. Default: none. */
   readonly zone?: string | undefined;
-  /** Is told of connects and disconnects. */
+  /** Receives connection and topology events. */
   readonly onEvent?: EventListener | undefined;
+}
+
+/** Options accepted by every call. Each defaults to the client option of the same name. */
+export interface CallOptions {
+  /** Timeout of this call in milliseconds, including time spent queued. */
+  readonly timeoutMs?: number | undefined;
+  /** The consistency level: how many owners of the key must respond. */
+  readonly level?: ConsistencyLevel | undefined;
+  /** Whether a write may be resent, to any node, even if it may already have been applied. */
+  readonly retryWrites?: boolean | undefined;
 }
 
 type Defaulted = Omit<ClientOptions, 'token' | 'onEvent'>;
 
-/** All options, with defaults in place. */
+/** Client options with defaults applied. */
 export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defaulted[Name]> } & {
   readonly token: string;
   readonly onEvent: EventListener | undefined;
@@ -106,16 +119,18 @@ const DEFAULTS = {
   zone: '',
 } as const satisfies Settings | Omit<Settings, 'token' | 'onEvent'>;
 
-const NUMBERS = Object.entries(DEFAULTS)
+const NUMERIC_OPTIONS = Object.entries(DEFAULTS)
   .filter(([, value]) => typeof value === 'number')
   .map(([name]) => name as keyof typeof DEFAULTS);
 
-const NAMES: ReadonlySet<string> = new Set([...Object.keys(DEFAULTS), 'token', 'onEvent']);
+const OPTION_NAMES: ReadonlySet<string> = new Set([...Object.keys(DEFAULTS), 'token', 'onEvent']);
 
-/** A span that timers can wait for. Throws `InvalidArgumentError`. */
-export function checkSpan(name: string, spanMs: number): number {
-  if (typeof spanMs === 'number' && spanMs > 0 && spanMs <= MAX_TIMER_MS) return spanMs;
-  throw new InvalidArgumentError(`${name} has to be a number above 0 and at most ${MAX_TIMER_MS}`);
+/** Checks that a number is positive and fits a timer. Throws `InvalidArgumentError`. */
+export function checkPositive(name: string, value: number): number {
+  if (typeof value === 'number' && value > 0 && value <= MAX_TIMER_MS) return value;
+  throw new InvalidArgumentError(
+    `${name} must be a number greater than 0 and at most ${MAX_TIMER_MS}`,
+  );
 }
 
 function withoutUndefined<T extends object>(options: T): Partial<T> {
@@ -123,15 +138,15 @@ function withoutUndefined<T extends object>(options: T): Partial<T> {
   return Object.fromEntries(given) as Partial<T>;
 }
 
-/** A token or name that cannot be sent is refused here, not when the connection stands. */
+/** Rejects a string that cannot be encoded now, instead of during the handshake. */
 function requireText(name: string, text: unknown): void {
-  if (typeof text !== 'string') throw new InvalidArgumentError(`${name} has to be a string`);
+  if (typeof text !== 'string') throw new InvalidArgumentError(`${name} must be a string`);
   requireWellFormed(text);
 }
 
-/** Options with defaults in place. Throws `InvalidArgumentError` for unknown and bad ones. */
-export function settle(options: ClientOptions, urlToken: string | undefined): Settings {
-  checkOptions(options, NAMES);
+/** Applies defaults and validates. Throws `InvalidArgumentError` for unknown or invalid options. */
+export function resolveOptions(options: ClientOptions, urlToken: string | undefined): Settings {
+  checkOptions(options, OPTION_NAMES);
   const token = options.token ?? urlToken ?? '';
   const settings = {
     ...DEFAULTS,
@@ -139,17 +154,17 @@ export function settle(options: ClientOptions, urlToken: string | undefined): Se
     token,
     onEvent: options.onEvent,
   } as Settings;
-  for (const name of NUMBERS) checkSpan(name, settings[name] as number);
+  for (const name of NUMERIC_OPTIONS) checkPositive(name, settings[name] as number);
   levelNumber(settings.level);
   if (!['boolean', 'string'].includes(typeof settings.session)) {
-    throw new InvalidArgumentError('session has to be true, false or the token of one');
+    throw new InvalidArgumentError('session must be true, false or a session token');
   }
   requireText('token', token);
   requireText('zone', settings.zone);
   requireText('name', settings.name);
   const nameBytes = textBytes(settings.name).length;
   if (nameBytes === 0 || nameBytes > MAX_CLIENT_NAME_BYTES) {
-    throw new InvalidArgumentError(`name has to have 1 to ${MAX_CLIENT_NAME_BYTES} bytes`);
+    throw new InvalidArgumentError(`name must be 1 to ${MAX_CLIENT_NAME_BYTES} bytes long`);
   }
   return settings;
 }

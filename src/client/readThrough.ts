@@ -1,125 +1,140 @@
 /**
- * Reading through the cache: what is not there is made, once for all who ask this client for it at
- * the same time, and stored. A cache that does not answer costs its deadline, never the value. What
- * is being made when this client changes its key may be old: nobody joins it any more, and it is
- * not stored. Each caller has a value of its own, as if it had come from the cache.
+ * Read-through caching for `getOrSet`, with request coalescing (as in Go's singleflight):
+ * concurrent misses for a key share one load. A cache failure costs at most its timeout and never
+ * fails the call. If this client writes the key during a load, the result may be stale, so it is
+ * not stored and later callers start a new load. Each caller gets its own copy of the value, as it
+ * would from the cache.
  */
+
+import type { Expiry, Key, SetOptions } from '../protocol/apiTypes.js';
 import { checkOptions } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { checkKey, EXPIRY_OPTIONS, setRequest } from '../protocol/requests.js';
+import { checkKey, EXPIRY_OPTIONS, setRequest } from '../protocol/requestBuilders.js';
 import { readText } from '../protocol/text.js';
 import { decodeValue, encodeValue, encodingOf } from '../protocol/value.js';
-import type { Expiry, Key } from '../protocol/verbs.js';
 import type { Batch } from './batchCall.js';
-import type { CallOptions, Client } from './client.js';
+import type { CallOptions } from './options.js';
 
-/** How `getOrSet` reads, and for how long it stores. */
+/** Options of `getOrSet`: the expiry of a loaded value, and the call options. */
 export type GetOrSetOptions = Expiry & CallOptions;
 
-/** What has been in the making for so long may never end: the next who asks makes it, too. */
-const AGAIN_MS = 30_000;
+/** A load that takes this long may be hung, so the next caller starts another attempt. */
+const LOAD_RETRY_MS = 30_000;
 
-/** Names a key; bytes that are text are called like that. */
-function nameOf(key: Key): string {
+/** The map key for a cache key. A string and its UTF-8 bytes map to the same entry. */
+function mapKeyOf(key: Key): string {
   if (typeof key === 'string') return key;
   const text = readText(key);
-  // No text that is a key has half of a surrogate pair.
+  // Valid string keys contain no lone surrogate, so this prefix cannot collide.
   return text.includes('\ufffd') ? `\ud800${key.join()}` : text;
 }
 
-/** A value on its way to all who asked for it. */
-interface Run {
+/** The client commands that a read-through uses. */
+interface BackingCache {
+  get(key: Key, options: CallOptions): Promise<unknown>;
+  set(key: Key, value: unknown, options: SetOptions & CallOptions): Promise<boolean>;
+}
+
+/** A load in progress, shared by all callers for its key. */
+interface PendingLoad {
   readonly value: Promise<unknown>;
-  /** Adds an attempt; the first that ends settles `value`. */
+  /** Adds an attempt; the first to finish settles `value`. */
   readonly race: (attempt: Promise<unknown>) => void;
-  /** From when on another attempt is made, on the monotonic clock. */
-  againMs: number;
-  /** Its key was changed since it began, or it has ended. */
-  outdated: boolean;
-  /** Makes copies of it for those who joined. */
+  /** The monotonic time after which a caller starts another attempt. */
+  retryAtMs: number;
+  /** The key was written after the load started, or the load has finished. */
+  stale: boolean;
+  /** Copies the value for callers that joined the load. */
   copy?: () => unknown;
 }
 
-/** Of one client; see the top of this file. */
+/** The pending `getOrSet` loads of one client. */
 export class ReadThrough {
-  readonly #cache: Pick<Client, 'get' | 'set'>;
+  readonly #cache: BackingCache;
   readonly #monotonicMs: () => number;
-  readonly #runs = new Map<string, Run>();
+  readonly #loads = new Map<string, PendingLoad>();
 
-  /** `cache` does not tell of what is set here. */
-  constructor(cache: Pick<Client, 'get' | 'set'>, monotonicMs: () => number) {
+  /** `cache.set` must not call `invalidate`. */
+  constructor(cache: BackingCache, monotonicMs: () => number) {
     this.#monotonicMs = monotonicMs;
     this.#cache = cache;
   }
 
-  /** The value of a key, or else what `make` returns; rejects when that fails. */
-  async read(key: Key, make: () => unknown, options: GetOrSetOptions = {}): Promise<unknown> {
+  /** Resolves to the cached value, or else to the result of `load`. Rejects if `load` fails. */
+  async read(key: Key, load: () => unknown, options: GetOrSetOptions = {}): Promise<unknown> {
     checkOptions(options, EXPIRY_OPTIONS);
-    if (typeof make !== 'function') {
-      throw new InvalidArgumentError('what is not there has to be made by a function');
+    if (typeof load !== 'function') {
+      throw new InvalidArgumentError('the loader must be a function');
     }
-    // An expiry that makes no sense is refused before anything is made.
+    // Validates the key and expiry before the loader runs.
     setRequest(key, '', options, false);
-    const name = nameOf(key);
-    const begun = this.#runs.get(name);
-    const run = begun ?? this.#begin(name);
+    const name = mapKeyOf(key);
+    const existing = this.#loads.get(name);
+    const pending = existing ?? this.#startLoad(name);
     const nowMs = this.#monotonicMs();
-    if (nowMs >= run.againMs) {
-      run.againMs = nowMs + AGAIN_MS;
-      run.race(this.#read(run, key, make, options));
+    if (nowMs >= pending.retryAtMs) {
+      pending.retryAtMs = nowMs + LOAD_RETRY_MS;
+      pending.race(this.#read(pending, key, load, options));
     }
-    if (begun === undefined) return run.value;
-    const value = await run.value;
-    run.copy ??= copierOf(value);
-    return run.copy();
+    if (existing === undefined) return pending.value;
+    const value = await pending.value;
+    pending.copy ??= copierOf(value);
+    return pending.copy();
   }
 
-  #begin(name: string): Run {
-    let race: Run['race'] = () => {};
+  #startLoad(name: string): PendingLoad {
+    let race: PendingLoad['race'] = () => {};
     const value = new Promise((resolve, reject) => {
       race = (attempt) => void attempt.then(resolve, reject);
     }).finally(() => {
-      if (this.#runs.get(name) === run) this.#forget(name);
+      if (this.#loads.get(name) === pending) this.#forget(name);
     });
-    const run: Run = { value, race, againMs: 0, outdated: false };
-    this.#runs.set(name, run);
-    return run;
+    const pending: PendingLoad = { value, race, retryAtMs: 0, stale: false };
+    this.#loads.set(name, pending);
+    return pending;
   }
 
-  async #read(run: Run, key: Key, make: () => unknown, options: GetOrSetOptions): Promise<unknown> {
+  async #read(
+    pending: PendingLoad,
+    key: Key,
+    load: () => unknown,
+    options: GetOrSetOptions,
+  ): Promise<unknown> {
     const { ttl, expiresAt, ...call } = options;
-    const found = await spared(this.#cache.get(key, call));
+    const found = await ignoreCacheFailure(this.#cache.get(key, call));
     if (found?.response !== undefined) return found.response;
-    const value = await make();
-    // Who could not be asked is not waited for again; whoever stored a value meanwhile keeps it.
-    if (found !== undefined && value !== undefined && !run.outdated) {
-      await spared(this.#cache.set(key, value, { ...call, ttl, expiresAt, ifAbsent: true }));
+    const value = await load();
+    // Skip the write if the read failed. `ifAbsent` preserves a concurrently stored value.
+    if (found !== undefined && value !== undefined && !pending.stale) {
+      await ignoreCacheFailure(
+        this.#cache.set(key, value, { ...call, ttl, expiresAt, ifAbsent: true }),
+      );
     }
     return value;
   }
 
-  /** The program changes a key, or all. */
-  changed(key: Key | undefined): void {
-    if (this.#runs.size === 0) return;
-    const names = key === undefined ? [...this.#runs.keys()] : [nameOf(key)];
+  /** Invalidates the pending load of `key`, or all loads if it is undefined. */
+  invalidate(key: Key | undefined): void {
+    if (this.#loads.size === 0) return;
+    const names = key === undefined ? [...this.#loads.keys()] : [mapKeyOf(key)];
     for (const name of names) this.#forget(name);
   }
 
   #forget(name: string): void {
-    const run = this.#runs.get(name);
-    if (run === undefined) return;
-    run.outdated = true;
-    this.#runs.delete(name);
+    const pending = this.#loads.get(name);
+    if (pending === undefined) return;
+    pending.stale = true;
+    this.#loads.delete(name);
   }
 
-  /** The program changes many keys. Throws `InvalidArgumentError` for what is none. */
-  changedMany(batch: Batch<unknown>): void {
-    if (this.#runs.size === 0) return;
-    for (let place = 0; place < batch.count; place++) this.changed(checkKey(batch.keyAt(place)));
+  /** Invalidates the loads of a batch's keys. Throws `InvalidArgumentError` for an invalid key. */
+  invalidateMany(batch: Batch<unknown>): void {
+    if (this.#loads.size === 0) return;
+    for (let index = 0; index < batch.count; index++) this.invalidate(checkKey(batch.keyAt(index)));
   }
 }
 
-/** Gives a value as it comes back from the cache, another one each time. */
+/** Returns a function that yields a fresh copy of `value`, as decoded from the cache. */
 function copierOf(value: unknown): () => unknown {
   if (typeof value !== 'object' || value === null) return () => value;
   const encoding = encodingOf(value);
@@ -127,8 +142,8 @@ function copierOf(value: unknown): () => unknown {
   return () => decodeValue(bytes, 0, bytes.length, encoding);
 }
 
-/** What the cache answers, or undefined when it fails; the program's own mistakes are thrown. */
-async function spared<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
+/** Resolves to undefined if the call fails, except that `InvalidArgumentError` is rethrown. */
+async function ignoreCacheFailure<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
   try {
     return { response: await call };
   } catch (error) {

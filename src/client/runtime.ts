@@ -3,7 +3,7 @@ import type { Random } from '../base/random.js';
 import type { Timers } from '../base/timers.js';
 import type { SocketFactory } from './socket.js';
 
-/** What the client needs from the world, handed in. */
+/** The client's platform dependencies, injected for browsers and tests. */
 export interface Runtime {
   readonly clock: Clock;
   readonly timers: Timers;

@@ -1,28 +1,28 @@
-import type { ResponseReader } from '../protocol/answerReader.js';
 import { copyBytes } from '../protocol/bytes.js';
 import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
 import { ENCODING_RAW } from '../protocol/wire.js';
-import type { Call, Outlet, Passage } from './call.js';
+import type { Call, CallPolicy, RequestSink } from './call.js';
 
-/** Reads the result of a verb from its answer, or throws the error that the answer stands for. */
+/** Converts a response to a command's result, or throws the error for its status. */
 export type ReadResult<T> = (response: ResponseReader) => T;
 
-function owned(data: string | Uint8Array): string | Uint8Array {
+function copyIfBytes(data: string | Uint8Array): string | Uint8Array {
   return typeof data === 'string' ? data : copyBytes(data);
 }
 
-/** One request and the promise of its result. */
+/** A call that consists of one request. */
 export class SingleCall<T> implements Call {
   readonly deadlineMs: number;
   readonly timeoutMs: number;
-  readonly waitingBytes: number;
+  readonly queuedBytes: number;
   done = false;
   sent = false;
-  readonly passage: Passage;
+  readonly policy: CallPolicy;
   #request: Request | undefined;
-  /** The request is a copy of what the program passed. */
-  #kept = false;
+  /** Whether the caller's buffers have been copied. */
+  #copied = false;
   readonly #read: ReadResult<T>;
   readonly #resolve: (result: T) => void;
   readonly #reject: (error: unknown) => void;
@@ -32,45 +32,45 @@ export class SingleCall<T> implements Call {
     read: ReadResult<T>,
     deadlineMs: number,
     timeoutMs: number,
-    passage: Passage,
+    policy: CallPolicy,
     resolve: (result: T) => void,
     reject: (error: unknown) => void,
   ) {
     this.#request = request;
-    this.waitingBytes = (request.key?.length ?? 0) + (request.value?.length ?? 0);
+    this.queuedBytes = (request.key?.length ?? 0) + (request.value?.length ?? 0);
     this.#read = read;
     this.deadlineMs = deadlineMs;
     this.timeoutMs = timeoutMs;
-    this.passage = passage;
+    this.policy = policy;
     this.#resolve = resolve;
     this.#reject = reject;
   }
 
-  /** The request, until the call has failed. */
+  /** The request, or undefined once the call has failed. */
   get request(): Request | undefined {
     return this.#request;
   }
 
-  keep(): void {
+  copyArguments(): void {
     const request = this.#request;
-    if (this.#kept || request === undefined) return;
-    this.#kept = true;
-    if (request.key !== undefined) request.key = owned(request.key);
-    // Other values were encoded for this call.
+    if (this.#copied || request === undefined) return;
+    this.#copied = true;
+    if (request.key !== undefined) request.key = copyIfBytes(request.key);
+    // Other values are strings, or were encoded for this call.
     if (request.encoding === ENCODING_RAW && request.value !== undefined) {
-      request.value = owned(request.value);
+      request.value = copyIfBytes(request.value);
     }
   }
 
-  feed(outlet: Outlet): boolean {
+  writeTo(outlet: RequestSink): boolean {
     const request = this.#request;
     if (request === undefined) return true;
-    if (!outlet.hasRoom()) return false;
-    request.level = this.passage.level;
+    if (!outlet.hasCapacity()) return false;
+    request.level = this.policy.level;
     outlet.put(this, 0, request);
     this.sent = true;
-    // It may have to be sent again.
-    this.keep();
+    // The request may have to be resent.
+    this.copyArguments();
     return true;
   }
 
@@ -90,8 +90,8 @@ export class SingleCall<T> implements Call {
     this.#reject(error);
   }
 
-  recall(_place: number, executed: boolean): boolean {
-    if (this.done || (executed && !this.passage.again)) return false;
+  requeue(_place: number, executed: boolean): boolean {
+    if (this.done || (executed && !this.policy.idempotent)) return false;
     this.sent = executed;
     return true;
   }

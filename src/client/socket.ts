@@ -1,30 +1,28 @@
-/** A WebSocket as the client sees it, whatever makes it. */
+/** The client's platform-independent view of a WebSocket. */
 export interface Socket {
-  /** Whether what is sent goes out: not any more once either side has begun to close. */
+  /** Whether messages can be sent; false once either side starts closing. */
   readonly open: boolean;
-  /** Sends one binary message; the bytes may be changed as soon as this returns. */
+  /** Sends a binary message. The caller may reuse the buffer as soon as this returns. */
   send(message: Uint8Array<ArrayBuffer>): void;
-  /** Bytes that were sent but have not yet left for the network. */
+  /** Bytes passed to `send` that have not reached the network yet. */
   readonly bufferedBytes: number;
-  /** Begins to close in good order. */
+  /** Starts the closing handshake. */
   close(code: number, reason: string): void;
-  /** Drops the connection at once, as far as the runtime can. */
+  /** Drops the connection as abruptly as the platform allows. */
   terminate(): void;
 }
 
-/** What a socket tells. */
+/** Socket callbacks. */
 export interface SocketEvents {
-  /** The connection stands and the subprotocol is agreed. */
-  opened(): void;
-  /** A binary message came; nobody else keeps or changes it. */
-  received(message: Uint8Array): void;
-  /** The other side broke the protocol of messages, for example with text. */
-  violated(what: string): void;
-  /** The connection is gone, or never came; told once. */
-  closed(code: number, reason: string, cause: unknown): void;
+  /** The connection is open and the subprotocol is negotiated. */
+  onOpen(): void;
+  /** A binary message arrived; the callee owns the bytes. */
+  onMessage(message: Uint8Array): void;
+  /** The peer violated the protocol, for example by sending a text message. */
+  onProtocolError(description: string): void;
+  /** The connection closed or could not be opened. Called once. */
+  onClose(code: number, reason: string, cause: unknown): void;
 }
 
-/**
- * Begins to connect; must not throw for a valid URL and must not tell anything before returning.
- */
+/** Starts connecting. Must not throw for a valid URL or invoke callbacks synchronously. */
 export type SocketFactory = (url: string, events: SocketEvents) => Socket;

@@ -1,116 +1,113 @@
 /**
- * The part of a node that belongs to a cluster: puts membership together from the configuration, on
- * a real socket, and tears it down again.
+ * Wires up a node's cluster services on a real UDP socket (gossip, metadata consensus, rebalancing,
+ * failover and range splitting) and shuts them down.
  */
 import { hostname, networkInterfaces } from 'node:os';
 import { systemClock } from '../base/clock.js';
 import { InputError } from '../base/errors.js';
-import type { Log } from '../base/logger.js';
+import { endpointOf } from '../base/hosts.js';
+import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
+import { bindHost } from '../config/bindAddress.js';
 import type { ClusterConfig, Config } from '../config/config.js';
-import { hostOf } from '../config/host.js';
 import { readFile } from '../config/readFile.js';
-import type { Ask } from '../pipeline/scan.js';
+import type { SendRequest } from '../pipeline/scan.js';
 import {
   Discovery,
-  fixedSource,
-  plainAddress,
+  normalizeAddress,
   type SeedSource,
+  staticSource,
   textSource,
 } from './discovery/discovery.js';
+import { resolveAt, resolveHost, systemResolve } from './discovery/dns.js';
 import { Gossip } from './membership/gossip.js';
-import { endpointOf, endpointOfMember, type MemberState } from './membership/member.js';
-import { watchNamesakes } from './membership/namesake.js';
-import type { SeatedCouncil } from './metadata/controller.js';
-import type { Council } from './metadata/council.js';
-import { Departure } from './metadata/departure.js';
-import { Invitations } from './metadata/invitations.js';
-import { rememberedName, seatCouncil } from './metadata/seat.js';
-import { Mover } from './rebalance/mover.js';
-import { rangesFor } from './rebalance/ranges.js';
-import type { Splitting } from './rebalance/splitting.js';
-import { Standing } from './rebalance/standing.js';
-import type { HaulOrder, ShedOrder } from './repair/hauling.js';
-import type { Soundness } from './repair/rejoin/soundness.js';
-import type { Reach } from './replication/reach.js';
+import { endpointOfMember, type MemberState } from './membership/member.js';
+import { watchNameConflicts } from './membership/nameConflict.js';
+import type { Controller } from './metadata/controller.js';
+import { savedNodeName, setUpController } from './metadata/controllerSetup.js';
+import { Decommission } from './metadata/decommission.js';
+import { JoinService } from './metadata/join.js';
+import type { MetadataService } from './metadata/metadataService.js';
+import { Failover } from './rebalance/failover.js';
+import { startRangeServices } from './rebalance/rangeSetup.js';
+import type { RangeSplitter } from './rebalance/rangeSplitter.js';
+import { Rebalancer } from './rebalance/rebalancer.js';
+import type { RollbackRequest, StreamRequest } from './repair/operations.js';
+import type { RecoveryGate } from './repair/rejoin/recoveryGate.js';
+import type { ReplicationProgress } from './replication/replicationProgress.js';
 import type { ClusterView } from './topology/view.js';
-import { Calls } from './transport/calls.js';
-import type { Channel, ChannelFigures } from './transport/channel.js';
-import { complaintsTo } from './transport/complaints.js';
-import { GossipKeys } from './transport/gossipKeys.js';
+import { AdminRpc } from './transport/adminRpc.js';
+import type { Channel, ChannelStats } from './transport/channel.js';
+import { EncryptedChannel } from './transport/encryptedChannel.js';
+import { GossipKeyring } from './transport/gossipKeyring.js';
 import { watchKeys } from './transport/keyWatch.js';
 import { PlainChannel } from './transport/plainChannel.js';
-import { LINK_TOPICS } from './transport/rpc.js';
-import { SealedChannel } from './transport/sealedChannel.js';
-import {
-  addressOfHost,
-  openUdp,
-  resolveAt,
-  systemResolve,
-  type UdpSocket,
-} from './transport/udp.js';
+import { RPC_TOPICS } from './transport/rpc.js';
+import { throttledErrorLogger } from './transport/throttledLogger.js';
+import { openUdp, type UdpSocket } from './transport/udp.js';
 
-/** Membership on a real socket. */
+/** The running cluster services of one node. */
 export interface ClusterNode {
   readonly gossip: Gossip;
   readonly cluster: string;
-  readonly channel: { readonly figures: ChannelFigures };
-  readonly council: Council;
-  /** Why this node has no cluster yet, in words for people. */
-  readonly obstacle: () => string | undefined;
+  readonly channel: { readonly stats: ChannelStats };
+  readonly metadata: MetadataService;
+  /** Why this node has no cluster yet, for operators. */
+  readonly waitReason: () => string | undefined;
   readonly view: ClusterView;
-  readonly calls: Calls;
-  readonly invitations: Invitations;
-  readonly departure: Departure;
-  readonly mover: Mover;
-  readonly splitting: Splitting;
-  /** The UDP port. */
+  readonly rpc: AdminRpc;
+  readonly joinService: JoinService;
+  readonly decommission: Decommission;
+  readonly rebalancer: Rebalancer;
+  readonly splitter: RangeSplitter;
+  /** The bound UDP port. */
   readonly gossipPort: number;
-  /** Says goodbye to the others, and closes the socket. */
+  /** Announces the shutdown by gossip, then closes the socket. */
   leave(): Promise<void>;
-  /** Closes the socket without a word. */
+  /** Closes the socket without notifying peers. */
   close(): Promise<void>;
 }
 
 /**
- * A name that stays the same over restarts and differs on one machine. By default it has the port
- * in it; a node whose folder remembers a name keeps that on another port. Throws `InputError`.
+ * A node name that is stable across restarts and unique on one machine. The default includes the
+ * port, but a name saved in the data directory is kept if the port changes. Throws `InputError` if
+ * the configured and saved names differ.
  */
-function nameOf(config: Config, port: number): string {
+function resolveNodeName(config: Config, port: number): string {
   const { name } = config.cluster;
-  const remembered = rememberedName(config);
-  if (name !== undefined && remembered !== undefined && name !== remembered) {
+  const savedName = savedNodeName(config);
+  if (name !== undefined && savedName !== undefined && name !== savedName) {
     throw new InputError(
-      `the data folder is that of node ${remembered}: give it that name, or another folder`,
+      `the data directory belongs to node ${savedName}: use that name or another directory`,
     );
   }
   if (name !== undefined) return name;
-  if (remembered !== undefined) return remembered;
+  if (savedName !== undefined) return savedName;
   const machine = hostname()
     .replace(/[^A-Za-z0-9._-]/g, '-')
     .replace(/^[^A-Za-z0-9]+/, '');
   return `${machine.slice(0, 56) || 'node'}-${port}`;
 }
 
-/** The address to tell others: that of a network, when the node listens on all of them. */
-function advertised({ advertise }: ClusterConfig, host: string): string {
+/** The address to advertise. For a wildcard bind, that of the first external interface. */
+function advertisedHost({ advertise }: ClusterConfig, host: string): string {
   if (advertise !== undefined) return advertise;
   if (host !== '0.0.0.0' && host !== '::') return host;
   const family = host === '::' ? 'IPv6' : 'IPv4';
   const all = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
-  const outer = all.find((entry) => !entry.internal && entry.family === family);
-  return outer?.address ?? (host === '::' ? '::1' : '127.0.0.1');
+  const external = all.find((entry) => !entry.internal && entry.family === family);
+  return external?.address ?? (host === '::' ? '::1' : '127.0.0.1');
 }
 
-/** Where members were that the node knew before it started, as long as it has not met them. */
-function formerSource(view: ClusterView): SeedSource {
+/** Seeds from the known topology: the addresses of members that are not currently alive. */
+function knownMembersSource(view: ClusterView): SeedSource {
   return {
     addresses: () => {
-      const members = view.configuration?.layout.members ?? [];
-      const strangers = members.filter(({ id }) => id !== view.self && !view.isAlive(id));
-      return strangers.map(({ host, gossipPort }) => endpointOf(host, gossipPort));
+      const members = view.topology?.target.members ?? [];
+      const unreachable = members.filter(({ id }) => id !== view.self && !view.isAlive(id));
+      return unreachable.map(({ host, gossipPort }) => endpointOf(host, gossipPort));
     },
   };
 }
@@ -118,7 +115,7 @@ function formerSource(view: ClusterView): SeedSource {
 function fileSource(path: string): SeedSource {
   return textSource(() => {
     try {
-      return readFile(path, 'file of nodes');
+      return readFile(path, 'join file');
     } catch {
       return undefined;
     }
@@ -126,158 +123,164 @@ function fileSource(path: string): SeedSource {
 }
 
 function sourcesOf({ join, joinFile }: ClusterConfig, view: ClusterView): SeedSource[] {
-  const sources = [fixedSource(join.map(plainAddress)), formerSource(view)];
+  const sources = [staticSource(join.map(normalizeAddress)), knownMembersSource(view)];
   return joinFile === undefined ? sources : [...sources, fileSource(joinFile)];
 }
 
-const LOUD: readonly MemberState[] = ['dead', 'suspect'];
+const WARN_STATES: readonly MemberState[] = ['dead', 'suspect'];
 
-function logChanges(gossip: Gossip, log: Log): void {
+function logChanges(gossip: Gossip, log: Logger): void {
   gossip.onChange((member, before) => {
-    const { id, state, host, port, zone, accuser } = member;
+    const { id, state, host, port, zone, suspectedBy } = member;
     if (state === before || id === gossip.self.id) return;
-    const facts = { node: id, host, port, zone, before };
-    if (LOUD.includes(state)) log.warn({ ...facts, accuser }, `member ${state}`);
-    else log.info(facts, `member ${state}`);
+    const fields = { node: id, host, port, zone, before };
+    if (WARN_STATES.includes(state))
+      log.warn({ ...fields, suspected_by: suspectedBy }, `member ${state}`);
+    else log.info(fields, `member ${state}`);
   });
 }
 
-/** What a cluster node is made from. */
-interface Deps {
+interface ChannelDeps {
   readonly config: ClusterConfig;
   readonly socket: UdpSocket;
-  readonly boot: string;
-  readonly log: Log;
+  readonly bootId: string;
+  readonly log: Logger;
   readonly rekey: (keys: readonly Uint8Array[]) => void;
 }
 
-interface Opened {
-  readonly channel: Channel & { readonly figures: ChannelFigures };
+interface OpenChannel {
+  readonly channel: Channel & { readonly stats: ChannelStats };
   readonly watch: Timer | undefined;
 }
 
-function openChannel({ config, socket, boot, log, rekey }: Deps): Opened {
+function openChannel({ config, socket, bootId, log, rekey }: ChannelDeps): OpenChannel {
   const { keys, keyFile, cluster } = config;
   if (keys === undefined) {
-    return { channel: new PlainChannel(socket, cluster, boot), watch: undefined };
+    return { channel: new PlainChannel(socket, cluster, bootId), watch: undefined };
   }
-  const gossipKeys = new GossipKeys(keys, cluster);
+  const keyring = new GossipKeyring(keys, cluster);
   const changed = (keys: readonly Uint8Array[]): void => {
-    gossipKeys.replace(keys);
+    keyring.replace(keys);
     rekey(keys);
   };
   const watch =
-    keyFile === undefined ? undefined : watchKeys(keyFile, { log, timers: systemTimers, changed });
+    keyFile === undefined
+      ? undefined
+      : watchKeys(keyFile, { log, timers: systemTimers, onChange: changed });
   const shared = { clock: systemClock, random: systemRandom };
-  const sealed = { datagrams: socket, gossipKeys, cluster, boot, ...shared };
-  return { channel: new SealedChannel(sealed), watch };
+  const channelDeps = { datagrams: socket, keyring, cluster, bootId, ...shared };
+  return { channel: new EncryptedChannel(channelDeps), watch };
 }
 
-/** What a node brings to its cluster. */
 export interface ClusterOptions {
   readonly config: Config;
-  /** The port that clients are served on. */
+  /** The client port. */
   readonly port: number;
-  readonly log: Log;
-  /** What the node knows of its cluster; kept up to date from now on. */
+  readonly log: Logger;
+  /** Kept up to date by the cluster services. */
   readonly view: ClusterView;
-  /** Where it is known whether this node has what it had acknowledged. */
-  readonly reach: Pick<Reach, 'doubts'>;
-  /** There is no memory of any cluster: what this node may have had before is lost. */
-  readonly blank: () => void;
-  /** Goes through another node's keys, and takes over what is missing here. */
-  readonly haul: (order: HaulOrder) => void;
-  /** Goes through this node's keys, and outdoes what those who lead them do not have. */
-  readonly shed: (order: ShedOrder) => void;
-  /** The lowest number of the configurations that threads of this node go by. */
-  readonly known: () => number;
-  /** Whether a node has what was made here before the configuration `number` was known. */
-  readonly hasDelivered: (id: string, number: number) => boolean;
-  /** Knows what this node may have lost. */
-  readonly soundness: Pick<Soundness, 'mayLackFrom' | 'arrived'>;
-  /** The keys in the file are others now. */
+  /** Tells whether this node may have lost acknowledged writes. */
+  readonly progress: Pick<ReplicationProgress, 'replicaState'>;
+  /** The node has no state for its cluster, so any data it once held may be lost. */
+  readonly onEmptyState: () => void;
+  /** Scans another node's keys and pulls those that are missing or older here. */
+  readonly stream: (request: StreamRequest) => void;
+  /** Scans the local keys and rolls back the writes that no in-sync owner has. */
+  readonly rollBack: (request: RollbackRequest) => void;
+  /** The lowest topology version in use by any thread of this node. */
+  readonly minThreadVersion: () => number;
+  /** Whether node `id` has all writes made here before topology `version` was known. */
+  readonly hasDelivered: (id: string, version: number) => boolean;
+  /** Tracks the recovery of writes that this node may have lost. */
+  readonly recoveryGate: Pick<RecoveryGate, 'needsRepairFrom' | 'onMigrationStreamed'>;
+  /** Called when the key file changes. */
   readonly rekey: (keys: readonly Uint8Array[]) => void;
-  /** What requests of clients are noted in. */
-  readonly heat?: SharedArrayBuffer | undefined;
-  /** Asks this node's own store. */
-  readonly askOwn: Ask;
-  /** How many keys this node has. */
+  /** The shared buffer of sampled client requests. */
+  readonly sampleBuffer?: SharedArrayBuffer | undefined;
+  /** Sends a request to the local store. */
+  readonly requestLocal: SendRequest;
+  /** The number of keys on this node. */
   readonly items: () => number;
-  /** What this node agreed to can't be kept in its folder any more, or its name is taken. */
+  /** Called on a fatal error: metadata consensus stopped, or another node has this name. */
   readonly failed: (error: Error) => void;
 }
 
-/** Moves what the configuration says, and says so in the log. */
-function moverFor(gossip: Gossip, seat: SeatedCouncil, options: ClusterOptions): Mover {
-  const { log, view, reach, haul, known } = options;
-  return new Mover({
+function createRebalancer(
+  gossip: Gossip,
+  controller: Controller,
+  options: ClusterOptions,
+): Rebalancer {
+  const { log, view, progress, stream, minThreadVersion } = options;
+  return new Rebalancer({
     view,
-    haul,
-    known,
+    stream,
+    minThreadVersion,
     clock: systemClock,
     timers: systemTimers,
-    links: gossip.links,
-    boot: gossip.self.boot,
-    topic: LINK_TOPICS.rebalance,
-    isLacking: () => reach.doubts.isLacking,
-    onArrived: () => options.soundness.arrived(),
-    isSteward: () => seat.isSteward,
-    settle: (number) => seat.council.wish({ kind: 'settle', number }),
-    told: (what, { source, stretches }) =>
-      log.info({ node: source, partitions: stretches.length }, `moving in: ${what}`),
-    bytesPerSecond: options.config.cluster.moveBytesPerSecond,
+    rpc: gossip.rpc,
+    bootId: gossip.self.bootId,
+    topic: RPC_TOPICS.rebalance,
+    isRecovering: () => progress.replicaState.isRecovering,
+    onComplete: () => options.recoveryGate.onMigrationStreamed(),
+    isController: () => controller.isActive,
+    commit: (version) => controller.metadata.propose({ kind: 'commit', version }),
+    onStreamEvent: (event, { source, partitions }) =>
+      log.info({ node: source, partitions: partitions.length }, `migration stream ${event}`),
+    bytesPerSecond: options.config.cluster.migrationBytesPerSecond,
   });
 }
 
-/** Takes up and loses the roles that the configuration gives this node. */
-function standingFor(gossip: Gossip, seat: SeatedCouncil, options: ClusterOptions): Standing {
-  const { log, view, haul, shed, known, hasDelivered, soundness } = options;
-  return new Standing({
+function createFailover(gossip: Gossip, controller: Controller, options: ClusterOptions): Failover {
+  const { log, view, stream, rollBack, minThreadVersion, hasDelivered, recoveryGate } = options;
+  return new Failover({
     view,
-    haul,
-    shed,
-    known,
+    stream,
+    rollBack,
+    minThreadVersion,
     hasDelivered,
-    mayLackFrom: (id) => soundness.mayLackFrom(id),
+    mayBeMissingWritesFrom: (id) => recoveryGate.needsRepairFrom(id),
     timers: systemTimers,
-    links: gossip.links,
-    topic: LINK_TOPICS.standing,
-    isMember: () => seat.council.isMember,
-    isSteward: () => seat.isSteward,
-    told: (what, number, shed) => log.info({ number, shed }, `standing: ${what}`),
+    rpc: gossip.rpc,
+    topic: RPC_TOPICS.failover,
+    isMember: () => controller.metadata.isMember,
+    isController: () => controller.isActive,
+    onEvent: (event, version, rolledBack) => log.info({ version, rolledBack }, event),
   });
 }
 
-/** Leaves when another node says so. */
-function departureOf(options: ClusterOptions, seat: SeatedCouncil, calls: Calls): Departure {
-  const { view, known } = options;
-  const hasDelivered = (id: string, number: number): boolean =>
-    known() >= number && options.hasDelivered(id, number);
-  const departure = new Departure({ view, seat, hasDelivered, timers: systemTimers });
-  calls.serve('leave', () => ({ refusal: departure.begin() ?? '' }));
-  return departure;
+/** Also serves decommission requests from other nodes. */
+function createDecommission(
+  options: ClusterOptions,
+  controller: Controller,
+  rpc: AdminRpc,
+): Decommission {
+  const { view, minThreadVersion } = options;
+  const hasDelivered = (id: string, version: number): boolean =>
+    minThreadVersion() >= version && options.hasDelivered(id, version);
+  const decommission = new Decommission({ view, controller, hasDelivered, timers: systemTimers });
+  rpc.serve('leave', () => ({ refusal: decommission.start() ?? '' }));
+  return decommission;
 }
 
-/** Gossip, and what it goes over. */
-interface Network extends Pick<Opened, 'channel'> {
+interface Network extends Pick<OpenChannel, 'channel'> {
   readonly gossip: Gossip;
   readonly discovery: Discovery;
   close(): Promise<void>;
 }
 
 async function openNetwork(options: ClusterOptions): Promise<Network> {
-  const { config: whole, port, log, view, rekey } = options;
-  const config = whole.cluster;
-  const id = nameOf(whole, port);
-  const host = await addressOfHost(hostOf(whole));
-  const gossipPort = config.gossipPort ?? (whole.port === 0 ? 0 : port + 1);
-  const socket = await openUdp(host, gossipPort, complaintsTo(log, systemClock));
-  const boot = Buffer.from(systemRandom.bytes(8)).toString('hex');
-  const { channel, watch } = openChannel({ config, socket, boot, log, rekey });
+  const { config: nodeConfig, port, log, view, rekey } = options;
+  const config = nodeConfig.cluster;
+  const id = resolveNodeName(nodeConfig, port);
+  const host = await resolveHost(bindHost(nodeConfig));
+  const gossipPort = config.gossipPort ?? (nodeConfig.port === 0 ? 0 : port + 1);
+  const socket = await openUdp(host, gossipPort, throttledErrorLogger(log, systemClock));
+  const bootId = Buffer.from(systemRandom.bytes(8)).toString('hex');
+  const { channel, watch } = openChannel({ config, socket, bootId, log, rekey });
   const facts = {
     id,
-    boot,
-    host: advertised(config, host),
+    bootId,
+    host: advertisedHost(config, host),
     port,
     gossipPort: socket.port,
     zone: config.zone,
@@ -287,7 +290,7 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   const resolve = config.joinDns === undefined ? systemResolve : resolveAt(config.joinDns);
   const discovery = new Discovery(sourcesOf(config, view), resolve, systemTimers);
   const shared = { clock: systemClock, timers: systemTimers, random: systemRandom };
-  const gossip = new Gossip({ facts, channel, discovery, ...shared });
+  const gossip = new Gossip({ info: facts, channel, discovery, ...shared });
   logChanges(gossip, log);
   view.identify(gossip.self.id);
   const close = (): Promise<void> => {
@@ -297,38 +300,51 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   return { gossip, channel, discovery, close };
 }
 
-/** Takes part in the cluster. Throws `InputError`. */
+/** Starts gossip and the other cluster services. Throws `InputError`. */
 export async function startCluster(options: ClusterOptions): Promise<ClusterNode> {
-  const { config: whole, log, view } = options;
-  const config = whole.cluster;
+  const { config: nodeConfig, log, view } = options;
+  const config = nodeConfig.cluster;
   const network = await openNetwork(options);
   const { gossip, channel, discovery } = network;
-  let seat: SeatedCouncil;
-  let standing: Standing | undefined;
-  const hasCaughtUp = (who: string): boolean => standing?.hasCaughtUp(who) ?? false;
+  let controller: Controller;
+  let failover: Failover | undefined;
+  const hasCaughtUp = (id: string): boolean => failover?.hasCaughtUp(id) ?? false;
   try {
     const { joinFile } = config;
     const listed = joinFile === undefined ? [] : fileSource(joinFile).addresses();
-    const { failed, blank } = options;
-    const told = { failed, hasCaughtUp, blank };
-    seat = seatCouncil({ gossip, config: whole, listed, log, view, ...told });
+    const { failed, onEmptyState } = options;
+    const callbacks = { onFailure: failed, hasCaughtUp, onEmptyState };
+    controller = setUpController({
+      gossip,
+      config: nodeConfig,
+      joinFileSeeds: listed,
+      log,
+      view,
+      ...callbacks,
+    });
   } catch (error) {
     await network.close();
     throw error;
   }
-  const { council } = seat;
-  view.identify(gossip.self.id, council.me.boot);
-  const calls = new Calls(gossip.links);
-  watchNamesakes({ ...options, gossip, calls, clock: systemClock });
+  const { metadata } = controller;
+  view.identify(gossip.self.id, metadata.self.instanceId);
+  const rpc = new AdminRpc(gossip.rpc);
+  watchNameConflicts({
+    ...options,
+    onFatal: options.failed,
+    gossip,
+    adminRpc: rpc,
+    clock: systemClock,
+  });
   const own = endpointOfMember(gossip.self);
-  const invitations = new Invitations({ calls, view, council, discovery, own });
-  const departure = departureOf(options, seat, calls);
-  const mover = moverFor(gossip, seat, options);
-  standing = standingFor(gossip, seat, options);
+  const joinService = new JoinService({ rpc, view, metadata, discovery, ownAddress: own });
+  const decommission = createDecommission(options, controller, rpc);
+  const rebalancer = createRebalancer(gossip, controller, options);
+  failover = createFailover(gossip, controller, options);
   gossip.start();
-  mover.start();
-  standing.start();
-  const { splitting, stop } = rangesFor({ ...options, calls, seat });
+  rebalancer.start();
+  failover.start();
+  const { splitter, stop } = startRangeServices({ ...options, rpc, controller });
   const { host: address, gossipPort } = gossip.self;
   const encrypted = config.keys !== undefined;
   log.info(
@@ -337,10 +353,10 @@ export async function startCluster(options: ClusterOptions): Promise<ClusterNode
   );
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
-    mover.stop();
-    standing?.stop();
+    rebalancer.stop();
+    failover?.stop();
     stop();
-    seat.stop();
+    controller.stop();
     gossip.stop();
     closing ??= network.close();
     return closing;
@@ -355,14 +371,14 @@ export async function startCluster(options: ClusterOptions): Promise<ClusterNode
     channel,
     gossipPort,
     view,
-    council,
-    obstacle: () => seat.obstacle,
+    metadata,
+    waitReason: () => controller.waitReason,
     leave,
     close,
-    calls,
-    invitations,
-    departure,
-    mover,
-    splitting,
+    rpc,
+    joinService,
+    decommission,
+    rebalancer,
+    splitter,
   };
 }

@@ -1,17 +1,33 @@
 /**
- * The kinds of value a setting can have. Each accepts text, as flags, the environment and a YAML
- * file give it, and yields the value in its base unit.
+ * Building blocks of the settings table: the row type, and schemas for the value types. Each schema
+ * accepts text, as given by flags, the environment or a YAML file, and yields the base unit.
  */
 import { z } from 'zod';
 import { formatDuration, parseDuration } from '../base/durations.js';
 import { messageOf } from '../base/errors.js';
 import { formatSize, parseSize } from '../base/sizes.js';
+import type { Machine } from './machine.js';
+
+/** One row of the settings table. */
+export interface Setting<Value> {
+  /** Parses and validates the raw value. */
+  readonly schema: z.ZodType<Value>;
+  /** The default. `maxValueBytes` is resolved before all other settings. */
+  readonly defaultValue: (machine: Machine, maxValueBytes: number) => Value;
+  /** Formats a value the way a user would write it. */
+  readonly format: (value: Value) => string;
+  /** The argument name shown in the help. */
+  readonly placeholder: string;
+  readonly help: string;
+  /** The value is masked in all output. */
+  readonly secret?: true;
+}
 
 type Format = (value: number) => string;
 type Parse = (text: string) => number;
 
-function within(parse: Parse, format: Format, min: number, max: number) {
-  return z.string({ error: 'must be a single text' }).transform((text, context) => {
+function rangeField(parse: Parse, format: Format, min: number, max: number) {
+  return z.string({ error: 'must be a single value' }).transform((text, context) => {
     try {
       const value = parse(text);
       if (value >= min && value <= max) return value;
@@ -26,42 +42,39 @@ function within(parse: Parse, format: Format, min: number, max: number) {
 
 function parseInteger(text: string): number {
   if (/^\s*\d{1,15}\s*$/.test(text)) return Number(text);
-  throw new Error(`"${text}" is not a whole number`);
+  throw new Error(`"${text}" is not an integer`);
 }
 
 /** A size from `min` to `max` bytes. */
 export function sizeField(min: number, max: number) {
-  return within(parseSize, formatSize, min, max);
+  return rangeField(parseSize, formatSize, min, max);
 }
 
 const TIER = /^ssd:(.+)$/;
 
-/** A tier as `ssd:10gb`, of `min` to `max` bytes. */
+/** A tier such as `ssd:10gb`, from `min` to `max` bytes. */
 export function tierField(min: number, max: number) {
   const parse = (text: string): number => {
     const size = TIER.exec(text.trim())?.[1];
     if (size !== undefined) return parseSize(size);
-    throw new Error(`"${text}" is not a tier: write for example ssd:10gb`);
+    throw new Error(`"${text}" is not a tier: expected a value like ssd:10gb`);
   };
-  return within(parse, (bytes) => `ssd:${formatSize(bytes)}`, min, max);
+  return rangeField(parse, (bytes) => `ssd:${formatSize(bytes)}`, min, max);
 }
 
-/** A span of time from `minMs` to `maxMs` milliseconds. */
 export function durationField(minMs: number, maxMs: number) {
-  return within(parseDuration, formatDuration, minMs, maxMs);
+  return rangeField(parseDuration, formatDuration, minMs, maxMs);
 }
 
-/** A whole number from `min` to `max`. */
 export function integerField(min: number, max: number) {
-  return within(parseInteger, String, min, max);
+  return rangeField(parseInteger, String, min, max);
 }
 
-/** One of a few words. */
 export function choiceField<const Words extends readonly [string, ...string[]]>(words: Words) {
   return z.enum(words, { error: `must be one of ${words.join(', ')}` });
 }
 
-/** Text that matches `shape`; `message` says what is expected without repeating the text. */
-export function textField(shape: RegExp, message: string) {
-  return z.string({ error: message }).regex(shape, message);
+/** Text matching `pattern`. `message` must not echo the input, which may be a secret. */
+export function textField(pattern: RegExp, message: string) {
+  return z.string({ error: message }).regex(pattern, message);
 }

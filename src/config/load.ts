@@ -1,46 +1,71 @@
 /**
- * From what was written to a `Config`. Four layers, the strongest first: flags, environment, file,
- * defaults. The strongest layer that names a setting decides it alone.
+ * Resolves settings into a `Config`. The layers, in order of precedence, are flags, environment,
+ * file and defaults. The first layer that contains a setting determines its value.
  */
 import { InputError } from '../base/errors.js';
-import { keyFromToken, parseKeys } from './clusterKeys.js';
 import type { ClusterConfig, Config } from './config.js';
-import { type Environment, environmentLayer } from './environmentLayer.js';
-import { fileLayer } from './fileLayer.js';
-import { type Flags, flagLayer } from './flagLayer.js';
-import { readKeyFile } from './keyFile.js';
-import { type Machine, thisMachine } from './machine.js';
-import { readSecretFile } from './readFile.js';
-import { checkRules, mayGossip } from './rules.js';
-import { SETTING_NAMES, type SettingName, settingNamed, type Values } from './settings.js';
-import { readTokenFile } from './tokenFile.js';
-import { type Layer, ORIGINS, type Origin, type Written } from './values.js';
+import { deriveClusterKey, parseKeys, readKeyFile } from './keys.js';
+import {
+  type Environment,
+  environmentLayer,
+  type Flags,
+  fileLayer,
+  flagLayer,
+  type Layer,
+  ORIGINS,
+  type Origin,
+  type RawSetting,
+} from './layers.js';
+import { detectMachine, type Machine } from './machine.js';
+import { readSecretFile, readTokenFile } from './readFile.js';
+import { getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
+import { mayGossip, validateSettings } from './validation.js';
 
-/** Where settings come from. */
-export interface Sources {
+/** An effective setting formatted for display, with secrets masked. */
+export interface FormattedSetting {
+  readonly name: SettingName;
+  readonly value: string;
+  readonly origin: string;
+}
+
+function formatValue({ name, value }: EffectiveSetting): string {
+  if (value === undefined) return '';
+  const setting = getSetting(name);
+  return setting.secret ? '********' : setting.format(value);
+}
+
+export function formatSettings(settings: readonly EffectiveSetting[]): FormattedSetting[] {
+  return settings.map((setting) => ({
+    name: setting.name,
+    value: formatValue(setting),
+    origin: setting.origin.label,
+  }));
+}
+
+export interface ConfigSources {
   readonly flags?: Flags;
   readonly environment?: Environment;
-  /** The path of a YAML file; `ORLOP_CONFIG` names one too. */
+  /** Path of a YAML file; overrides `ORLOP_CONFIG`. */
   readonly file?: string | undefined;
   readonly machine?: Machine;
 }
 
-/** A setting as it is in force. */
-export interface Effective {
+/** A setting's effective value and its origin. */
+export interface EffectiveSetting {
   readonly name: SettingName;
   readonly value: unknown;
   readonly origin: Origin;
 }
 
-/** A complete configuration and the story of each value. */
-export interface Loaded {
+/** A complete configuration, and the origin of each value. */
+export interface LoadedConfig {
   readonly config: Config;
-  readonly settings: readonly Effective[];
+  readonly settings: readonly EffectiveSetting[];
 }
 
 const DEFAULT_ORIGIN: Origin = { kind: 'default', label: 'default' };
 
-function layersOf(sources: Sources): Layer[] {
+function readLayers(sources: ConfigSources): Layer[] {
   const environment = sources.environment ?? {};
   const path = sources.file ?? environment.ORLOP_CONFIG;
   return [
@@ -50,71 +75,74 @@ function layersOf(sources: Sources): Layer[] {
   ];
 }
 
-function checked(name: SettingName, written: Written): Effective {
-  const result = settingNamed(name).schema.safeParse(written.value);
-  if (result.success) return { name, value: result.data, origin: written.origin };
+function validate(name: SettingName, raw: RawSetting): EffectiveSetting {
+  const result = getSetting(name).schema.safeParse(raw.value);
+  if (result.success) return { name, value: result.data, origin: raw.origin };
   const reason = result.error.issues[0]?.message ?? 'is not valid';
-  throw new InputError(`${name}: ${reason} (${written.origin.label})`);
+  throw new InputError(`${name}: ${reason} (${raw.origin.label})`);
 }
 
-function firstWritten(name: string, layers: readonly Layer[]): Written | undefined {
+function findRaw(name: string, layers: readonly Layer[]): RawSetting | undefined {
   return layers.find((layer) => layer.has(name))?.get(name);
 }
 
-function settle(layers: readonly Layer[], machine: Machine): Map<SettingName, Effective> {
-  const settleOne = (name: SettingName, maxValueBytes: number): Effective => {
-    const written = firstWritten(name, layers);
-    if (written !== undefined) return checked(name, written);
-    const value = settingNamed(name).fallback(machine, maxValueBytes);
+function resolveSettings(
+  layers: readonly Layer[],
+  machine: Machine,
+): Map<SettingName, EffectiveSetting> {
+  const resolveOne = (name: SettingName, maxValueBytes: number): EffectiveSetting => {
+    const raw = findRaw(name, layers);
+    if (raw !== undefined) return validate(name, raw);
+    const value = getSetting(name).defaultValue(machine, maxValueBytes);
     return { name, value, origin: DEFAULT_ORIGIN };
   };
-  const maxValueBytes = Number(settleOne('max-value', 0).value);
-  return new Map(SETTING_NAMES.map((name) => [name, settleOne(name, maxValueBytes)]));
+  const maxValueBytes = Number(resolveOne('max-value', 0).value);
+  return new Map(SETTING_NAMES.map((name) => [name, resolveOne(name, maxValueBytes)]));
 }
 
 /**
- * A file stands for the secret in it, unless a stronger layer gives the secret itself: then the
- * file counts as not given, so that nobody reads it later.
+ * Reads a secret from its `-file` setting. If a higher-precedence layer gives the secret directly,
+ * the file setting is cleared so that the file is not read later either.
  */
-function settleSecret(
-  settled: Map<SettingName, Effective>,
+function resolveSecret(
+  resolved: Map<SettingName, EffectiveSetting>,
   name: 'auth-token' | 'cluster-key',
   read: (path: string) => string,
 ): void {
-  const file = settled.get(`${name}-file`);
-  const secret = settled.get(name);
+  const file = resolved.get(`${name}-file`);
+  const secret = resolved.get(name);
   if (typeof file?.value !== 'string' || secret === undefined) return;
-  const strength = ({ origin }: Effective): number => ORIGINS.indexOf(origin.kind);
-  if (strength(secret) < strength(file)) {
-    settled.set(file.name, { ...secret, name: file.name, value: undefined });
+  const rank = ({ origin }: EffectiveSetting): number => ORIGINS.indexOf(origin.kind);
+  if (rank(secret) < rank(file)) {
+    resolved.set(file.name, { ...secret, name: file.name, value: undefined });
     return;
   }
-  if (strength(secret) === strength(file)) {
-    throw new InputError(`give ${name} or ${name}-file, not both`);
+  if (rank(secret) === rank(file)) {
+    throw new InputError(`set ${name} or ${name}-file, not both`);
   }
   const label = `${file.origin.label}, read from ${file.value}`;
   const value = read(file.value).trim();
-  settled.set(name, checked(name, { value, origin: { kind: file.origin.kind, label } }));
+  resolved.set(name, validate(name, { value, origin: { kind: file.origin.kind, label } }));
 }
 
-/** Leaves out what is not given. */
-function given<Key extends string, Value>(key: Key, value: Value | undefined) {
+/** An object with `key`, or an empty one if `value` is undefined. */
+function optional<Key extends string, Value>(key: Key, value: Value | undefined) {
   return (value === undefined ? {} : { [key]: value }) as { [key in Key]?: Value };
 }
 
-/** What all between nodes is sealed with. A key from a token is one for this machine only. */
-function clusterKeysOf(values: Values): readonly Uint8Array[] | undefined {
+/** The keyring for cluster traffic. A key is derived from the token only on loopback. */
+function resolveClusterKeys(values: Values): readonly Uint8Array[] | undefined {
   const { cluster, 'auth-token': token } = values;
   const keys = parseKeys(values['cluster-key'] ?? '');
   if (keys !== undefined || token === undefined || !mayGossip(values)) return keys;
-  return [keyFromToken(token, cluster)];
+  return [deriveClusterKey(token, cluster)];
 }
 
-function toCluster(values: Values): ClusterConfig {
-  const keys = clusterKeysOf(values);
+function toClusterConfig(values: Values): ClusterConfig {
+  const keys = resolveClusterKeys(values);
   const addresses = values.join?.split(',').map((address) => address.trim());
   return {
-    gossips: mayGossip(values),
+    gossipEnabled: mayGossip(values),
     cluster: values.cluster,
     join: addresses ?? [],
     zone: values.zone,
@@ -125,16 +153,16 @@ function toCluster(values: Values): ClusterConfig {
     replaceAfterMs: values['replace-after'],
     maxSkewMs: values['max-skew'],
     rebalancePercent: values['rebalance-threshold'],
-    moveBytesPerSecond: values['rebalance-rate'],
+    migrationBytesPerSecond: values['rebalance-rate'],
     splitBytes: values['split-size'],
     splitRequestsPerSecond: values['split-rate'],
-    ...given('name', values.name),
-    ...given('joinFile', values['join-file']),
-    ...given('joinDns', values['join-dns']),
-    ...given('gossipPort', values['gossip-port']),
-    ...given('advertise', values.advertise),
-    ...given('keys', keys),
-    ...given('keyFile', values['cluster-key-file']),
+    ...optional('name', values.name),
+    ...optional('joinFile', values['join-file']),
+    ...optional('joinDns', values['join-dns']),
+    ...optional('gossipPort', values['gossip-port']),
+    ...optional('advertise', values.advertise),
+    ...optional('keys', keys),
+    ...optional('keyFile', values['cluster-key-file']),
   };
 }
 
@@ -149,12 +177,12 @@ function toConfig(values: Values): Config {
     policy: values.policy,
     promotion: values.promotion,
     maxValueBytes: values['max-value'],
-    ...given('dataDir', values['data-dir']),
+    ...optional('dataDir', values['data-dir']),
     fsync: values.fsync,
     dataFileBytes: values['data-file-size'],
     ...(keyFile === undefined ? {} : { dataKeys: readKeyFile(keyFile) }),
-    ...given('tierBytes', values.tier),
-    ...given('authToken', values['auth-token']),
+    ...optional('tierBytes', values.tier),
+    ...optional('authToken', values['auth-token']),
     maxConnections: values['max-connections'],
     maxPipelinedBytes: values['max-pipelined'],
     maxBackpressureBytes: values['max-backpressure'],
@@ -163,24 +191,24 @@ function toConfig(values: Values): Config {
     logLevel: values['log-level'],
     logFormat: values['log-format'],
     listener: values.listener,
-    cluster: toCluster(values),
+    cluster: toClusterConfig(values),
   };
 }
 
-/** The configuration that the sources give together; throws `InputError` with what is wrong. */
-export function loadConfig(sources: Sources): Loaded {
-  const settled = settle(layersOf(sources), sources.machine ?? thisMachine());
-  settleSecret(settled, 'auth-token', readTokenFile);
-  settleSecret(settled, 'cluster-key', readSecretFile);
-  const settings = [...settled.values()];
+/** Loads and validates the configuration. Throws `InputError`. */
+export function loadConfig(sources: ConfigSources): LoadedConfig {
+  const resolved = resolveSettings(readLayers(sources), sources.machine ?? detectMachine());
+  resolveSecret(resolved, 'auth-token', readTokenFile);
+  resolveSecret(resolved, 'cluster-key', readSecretFile);
+  const settings = [...resolved.values()];
   const values = Object.fromEntries(settings.map(({ name, value }) => [name, value]));
-  // Every setting is there and has passed its own schema, whose type `Values` spells out.
+  // Every setting is present and has passed the schema that `Values` is derived from.
   const complete = values as unknown as Values;
-  checkRules(complete);
+  validateSettings(complete);
   return { config: toConfig(complete), settings };
 }
 
-/** A configuration of defaults and some values of one's own, for programs that start a node. */
-export function configOf(flags: Flags = {}): Config {
+/** The default configuration with `flags` applied, for starting a node programmatically. */
+export function configFromFlags(flags: Flags = {}): Config {
   return loadConfig({ flags }).config;
 }

@@ -1,31 +1,31 @@
+/** Detects the machine's resources, from which some defaults are derived. */
 import { availableParallelism, totalmem } from 'node:os';
 import { readFile } from './readFile.js';
 
-/** What the defaults depend on. */
 export interface Machine {
-  /** Processors this process may use. */
+  /** CPUs available to this process. */
   readonly cores: number;
-  /** Memory this process may use, in bytes: the machine's, or less if a cgroup says so. */
+  /** Physical memory, or the cgroup limit if that is lower. */
   readonly memoryBytes: number;
 }
 
 /**
- * How many files this process may have open at a time, sockets among them; known on Linux. (The
- * report that Node makes of a process asks the name service about each connection, and waits.)
+ * The file descriptor limit on Linux; infinity if unknown. `process.report` would also give it, but
+ * blocks on a reverse DNS lookup for every open connection.
  */
 export function openFilesMax(): number {
   try {
-    const limits = readFile('/proc/self/limits', 'limits of the process');
+    const limits = readFile('/proc/self/limits', 'process limits');
     return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
   } catch {
     return Number.POSITIVE_INFINITY;
   }
 }
 
-/** The machine we run on; read anew on each call. */
-export function thisMachine(): Machine {
+/** Reads the current values; not cached. */
+export function detectMachine(): Machine {
   const totalBytes = totalmem();
-  // 0, undefined and sizes beyond the machine's all mean that no limit is set.
+  // 0, undefined and values above physical memory all mean that there is no limit.
   const limitBytes = process.constrainedMemory() || totalBytes;
   return { cores: availableParallelism(), memoryBytes: Math.min(totalBytes, limitBytes) };
 }

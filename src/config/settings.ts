@@ -1,43 +1,33 @@
 /**
- * The table of settings: one row says all about one setting. Its name is the same everywhere:
- * `max-value` is the flag `--max-value`, the variable `ORLOP_MAX_VALUE` and the key `max-value` in
- * a file. Help, validation, defaults and printing all come from here.
+ * The settings table, which drives help, validation, defaults and display. A setting has one name
+ * everywhere: `max-value` is the flag `--max-value`, the variable `ORLOP_MAX_VALUE` and the file
+ * key `max-value`.
  */
-import type { z } from 'zod';
 import { formatDurationExactly } from '../base/durations.js';
 import { DEFAULT_MAX_VALUE_BYTES } from '../base/frameLimit.js';
 import { formatSizeExactly } from '../base/sizes.js';
 import { clusterSettings } from './clusterSettings.js';
-import { ARENAS_MAX, FSYNCS, LISTENERS, LOG_FORMATS, LOG_LEVELS, POLICIES } from './config.js';
+import {
+  ARENAS_MAX,
+  FSYNC_POLICIES,
+  LISTENERS,
+  LOG_FORMATS,
+  LOG_LEVELS,
+  POLICIES,
+} from './config.js';
 import {
   choiceField,
   durationField,
   integerField,
+  type Setting,
   sizeField,
   textField,
   tierField,
 } from './fields.js';
-import type { Machine } from './machine.js';
 
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;
 const HOUR_MS = 3_600_000;
-
-/** One setting: how it is checked, what it is by itself, and how it is shown. */
-export interface Setting<Value> {
-  /** Turns what was written into the value, or refuses it. */
-  readonly schema: z.ZodType<Value>;
-  /** The value when nobody says otherwise; `maxValueBytes` is settled before all others. */
-  readonly fallback: (machine: Machine, maxValueBytes: number) => Value;
-  /** The value as it would be written. */
-  readonly show: (value: Value) => string;
-  /** What stands for the value in the help. */
-  readonly placeholder: string;
-  /** One line of help. */
-  readonly help: string;
-  /** Never printed. */
-  readonly secret?: true;
-}
 
 type Optional = string | undefined;
 
@@ -47,184 +37,184 @@ const TOKEN = /^[\x21-\x7e]{1,1024}$/;
 const network = {
   host: {
     schema: textField(/^[^\s/]{1,255}$/, 'must be a host name or an address'),
-    fallback: () => '127.0.0.1',
-    show: showText,
+    defaultValue: () => '127.0.0.1',
+    format: showText,
     placeholder: 'address',
-    help: 'address to listen on; other than loopback it needs a token',
+    help: 'address to listen on; anything but loopback requires an auth token',
   } satisfies Setting<string>,
   port: {
     schema: integerField(0, 65_535),
-    fallback: () => 7700,
-    show: String,
+    defaultValue: () => 7700,
+    format: String,
     placeholder: 'number',
-    help: 'port to listen on; 0 takes any free one',
+    help: 'port to listen on; 0 picks a free one',
   } satisfies Setting<number>,
   threads: {
     schema: integerField(0, 63),
-    fallback: (machine) => Math.min(63, Math.max(1, machine.cores - 1)),
-    show: String,
+    defaultValue: (machine) => Math.min(63, Math.max(1, machine.cores - 1)),
+    format: String,
     placeholder: 'number',
     help: 'I/O threads of the native listener; 0 serves on the main thread',
   } satisfies Setting<number>,
   listener: {
     schema: choiceField(LISTENERS),
-    fallback: () => 'auto',
-    show: String,
+    defaultValue: () => 'auto',
+    format: String,
     placeholder: 'kind',
-    help: 'sockets by uWebSockets.js (native), by Node (portable), or auto',
+    help: 'socket implementation: native (uWebSockets.js), portable (Node) or auto',
   } satisfies Setting<(typeof LISTENERS)[number]>,
 };
 
 const store = {
   memory: {
     schema: sizeField(MIB, 512 * GIB),
-    fallback: (machine) => Math.min(GIB, Math.floor(machine.memoryBytes / 4 / MIB) * MIB),
-    show: formatSizeExactly,
+    defaultValue: (machine) => Math.min(GIB, Math.floor(machine.memoryBytes / 4 / MIB) * MIB),
+    format: formatSizeExactly,
     placeholder: 'size',
-    help: 'memory for items; by default a quarter of what there is, at most 1gb',
+    help: 'memory for items; by default a quarter of the available memory, at most 1gb',
   } satisfies Setting<number>,
   arenas: {
     schema: integerField(0, ARENAS_MAX),
-    fallback: () => 0,
-    show: String,
+    defaultValue: () => 0,
+    format: String,
     placeholder: 'number',
-    help: 'parts of less than 4gb that memory is divided into; 0 takes as few as will do',
+    help: 'number of arenas (each under 4gb) to divide memory into; 0 uses as few as possible',
   } satisfies Setting<number>,
   policy: {
     schema: choiceField(POLICIES),
-    fallback: () => 's3fifo',
-    show: String,
+    defaultValue: () => 's3fifo',
+    format: String,
     placeholder: 'name',
-    help: `what survives when memory is full: ${POLICIES.join(', ')}`,
+    help: `eviction policy: ${POLICIES.join(', ')}`,
   } satisfies Setting<(typeof POLICIES)[number]>,
   promotion: {
     schema: integerField(1, 3),
-    fallback: () => 1,
-    show: String,
+    defaultValue: () => 1,
+    format: String,
     placeholder: 'reads',
-    help: 'reads after which s3fifo keeps an item in its main pool',
+    help: 'reads after which s3fifo promotes an item to its main pool',
   } satisfies Setting<number>,
   'max-value': {
     schema: sizeField(1024, 512 * MIB),
-    fallback: () => DEFAULT_MAX_VALUE_BYTES,
-    show: formatSizeExactly,
+    defaultValue: () => DEFAULT_MAX_VALUE_BYTES,
+    format: formatSizeExactly,
     placeholder: 'size',
-    help: 'longest value accepted',
+    help: 'maximum value size',
   } satisfies Setting<number>,
 };
 
 const data = {
   'data-dir': {
-    schema: textField(/\S/, 'must be the path of a folder'),
-    fallback: () => undefined,
-    show: showText,
-    placeholder: 'folder',
-    help: 'folder of the log; without one nothing survives the process',
+    schema: textField(/\S/, 'must be a directory path'),
+    defaultValue: () => undefined,
+    format: showText,
+    placeholder: 'directory',
+    help: 'directory of the data log; without it, nothing is persisted',
   } satisfies Setting<Optional>,
   fsync: {
-    schema: choiceField(FSYNCS),
-    fallback: () => 'everysec',
-    show: String,
+    schema: choiceField(FSYNC_POLICIES),
+    defaultValue: () => 'everysec',
+    format: String,
     placeholder: 'when',
-    help: `when changes are on disk: ${FSYNCS.join(', ')}`,
-  } satisfies Setting<(typeof FSYNCS)[number]>,
+    help: `when writes are synced to disk: ${FSYNC_POLICIES.join(', ')}`,
+  } satisfies Setting<(typeof FSYNC_POLICIES)[number]>,
   'data-file-size': {
     schema: sizeField(MIB, GIB),
-    fallback: () => 64 * MIB,
-    show: formatSizeExactly,
+    defaultValue: () => 64 * MIB,
+    format: formatSizeExactly,
     placeholder: 'size',
-    help: 'size at which a file of the log is ended',
+    help: 'size at which a data log file is rotated',
   } satisfies Setting<number>,
   'data-key-file': {
-    schema: textField(/\S/, 'must be the path of a file'),
-    fallback: () => undefined,
-    show: showText,
+    schema: textField(/\S/, 'must be a file path'),
+    defaultValue: () => undefined,
+    format: showText,
     placeholder: 'file',
-    help: 'file of keys that the data folder is encrypted with, the first to write with',
+    help: 'key file for encrypting the data directory; the first key encrypts new data',
   } satisfies Setting<Optional>,
   tier: {
     schema: tierField(16 * MIB, 64 * 1024 * GIB),
-    fallback: () => undefined,
-    show: (bytes) => (bytes === undefined ? '' : `ssd:${formatSizeExactly(bytes)}`),
+    defaultValue: () => undefined,
+    format: (bytes) => (bytes === undefined ? '' : `ssd:${formatSizeExactly(bytes)}`),
     placeholder: 'ssd:size',
-    help: 'values of 256 bytes and more that memory evicts stay readable in the log, up to a size',
+    help: 'keep evicted values of 256 bytes or more readable on disk, up to this size',
   } satisfies Setting<number | undefined>,
 };
 
 const access = {
   'auth-token': {
     schema: textField(TOKEN, 'must be 1 to 1024 visible ASCII characters'),
-    fallback: () => undefined,
-    show: showText,
+    defaultValue: () => undefined,
+    format: showText,
     placeholder: 'token',
-    help: 'token that clients must present; better given as ORLOP_AUTH_TOKEN',
+    help: 'token that clients must present; prefer ORLOP_AUTH_TOKEN',
     secret: true,
   } satisfies Setting<Optional>,
   'auth-token-file': {
-    schema: textField(/\S/, 'must be the path of a file'),
-    fallback: () => undefined,
-    show: showText,
+    schema: textField(/\S/, 'must be a file path'),
+    defaultValue: () => undefined,
+    format: showText,
     placeholder: 'file',
-    help: 'file that holds the token',
+    help: 'file containing the auth token',
   } satisfies Setting<Optional>,
 };
 
 const limits = {
   'max-connections': {
     schema: integerField(1, 1_000_000),
-    fallback: () => 16_384,
-    show: String,
+    defaultValue: () => 16_384,
+    format: String,
     placeholder: 'number',
-    help: 'open connections at which further ones are turned away',
+    help: 'maximum number of open connections',
   } satisfies Setting<number>,
   'max-pipelined': {
     schema: sizeField(MIB, 4 * GIB),
-    fallback: (_, maxValueBytes) => Math.max(32 * MIB, 2 * maxValueBytes),
-    show: formatSizeExactly,
+    defaultValue: (_, maxValueBytes) => Math.max(32 * MIB, 2 * maxValueBytes),
+    format: formatSizeExactly,
     placeholder: 'size',
-    help: 'requests one connection may have waiting',
+    help: "maximum size of a connection's queued requests",
   } satisfies Setting<number>,
   'max-backpressure': {
     schema: sizeField(MIB, 4 * GIB),
-    fallback: (_, maxValueBytes) => Math.max(32 * MIB, 2 * maxValueBytes),
-    show: formatSizeExactly,
+    defaultValue: (_, maxValueBytes) => Math.max(32 * MIB, 2 * maxValueBytes),
+    format: formatSizeExactly,
     placeholder: 'size',
-    help: 'answers one connection may leave unread before it is closed',
+    help: "maximum size of a connection's unread responses before it is closed",
   } satisfies Setting<number>,
   'frame-timeout': {
     schema: durationField(100, HOUR_MS),
-    fallback: () => 30_000,
-    show: formatDurationExactly,
+    defaultValue: () => 30_000,
+    format: formatDurationExactly,
     placeholder: 'time',
-    help: 'how long a started frame may take to arrive',
+    help: 'how long a partially received frame may take to complete',
   } satisfies Setting<number>,
   'drain-timeout': {
     schema: durationField(0, HOUR_MS),
-    fallback: () => 5_000,
-    show: formatDurationExactly,
+    defaultValue: () => 5_000,
+    format: formatDurationExactly,
     placeholder: 'time',
-    help: 'how long a stopping node waits for requests in work',
+    help: 'how long shutdown waits for in-flight requests',
   } satisfies Setting<number>,
 };
 
 const log = {
   'log-level': {
     schema: choiceField(LOG_LEVELS),
-    fallback: () => 'info',
-    show: String,
+    defaultValue: () => 'info',
+    format: String,
     placeholder: 'level',
-    help: `how much is logged: ${LOG_LEVELS.join(', ')}`,
+    help: `log level: ${LOG_LEVELS.join(', ')}`,
   } satisfies Setting<(typeof LOG_LEVELS)[number]>,
   'log-format': {
     schema: choiceField(LOG_FORMATS),
-    fallback: () => 'auto',
-    show: String,
+    defaultValue: () => 'auto',
+    format: String,
     placeholder: 'format',
     help: 'auto (text on a terminal, otherwise json), json or text',
   } satisfies Setting<(typeof LOG_FORMATS)[number]>,
 };
 
-/** All settings by name, in the order in which they are shown. */
+/** All settings by name, in display order. */
 const SETTINGS = {
   ...network,
   ...store,
@@ -238,17 +228,16 @@ const SETTINGS = {
 /** The name of a setting, as in flags and files: `max-value`. */
 export type SettingName = keyof typeof SETTINGS;
 
-/** A valid value for each setting. */
+/** The validated value of every setting. */
 export type Values = {
   -readonly [Name in SettingName]: (typeof SETTINGS)[Name] extends Setting<infer Value>
     ? Value
     : never;
 };
 
-/** The names of all settings. */
 export const SETTING_NAMES = Object.keys(SETTINGS) as SettingName[];
 
-/** The row of a setting, seen without the type of its value. */
-export function settingNamed(name: SettingName): Setting<unknown> {
+/** Looks up a setting, erasing its value type. */
+export function getSetting(name: SettingName): Setting<unknown> {
   return SETTINGS[name] as unknown as Setting<unknown>;
 }

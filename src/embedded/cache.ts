@@ -1,32 +1,5 @@
+/** The synchronous API of the embedded (in-process) cache. */
 import type { Clock } from '../base/clock.js';
-import { checkOptions, listOf } from '../protocol/arguments.js';
-import { ClosedError, InternalError, StatusError } from '../protocol/errors.js';
-import type { Request } from '../protocol/request.js';
-import {
-  clearRequest,
-  delRequest,
-  EXPIRY_OPTIONS,
-  getRequest,
-  incrRequest,
-  negated,
-  scanRequest,
-  setRequest,
-  touchRequest,
-} from '../protocol/requests.js';
-import {
-  readBigCounter,
-  readCounter,
-  readDelWithMeta,
-  readDone,
-  readGet,
-  readGetWithMeta,
-  readNothing,
-  readRawScanPage,
-  readScanPage,
-  readSetWithMeta,
-  type ScanPage,
-} from '../protocol/results.js';
-import { STATUS } from '../protocol/status.js';
 import type {
   Absent,
   Counter,
@@ -43,97 +16,129 @@ import type {
   SetWithMetaOptions,
   TouchOptions,
   Ttl,
-} from '../protocol/verbs.js';
+} from '../protocol/apiTypes.js';
+import { checkOptions, toArray } from '../protocol/arguments.js';
+import { ClosedError, InternalError, StatusError } from '../protocol/errors.js';
+import type { Request } from '../protocol/request.js';
+import {
+  clearRequest,
+  delRequest,
+  EXPIRY_OPTIONS,
+  getRequest,
+  incrRequest,
+  negate,
+  scanRequest,
+  setRequest,
+  touchRequest,
+} from '../protocol/requestBuilders.js';
+import {
+  readApplied,
+  readBigCounter,
+  readCounter,
+  readDelWithMeta,
+  readGet,
+  readGetWithMeta,
+  readOk,
+  readRawScanPage,
+  readScanPage,
+  readSetWithMeta,
+  type ScanPage,
+} from '../protocol/results.js';
+import { STATUS } from '../protocol/status.js';
 import { LaneTrap } from '../store/lane.js';
 import type { ArenaStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
-import type { Seat } from './seat.js';
-import { type Read, Turn } from './turn.js';
+import type { LaneLease } from './laneLease.js';
+import { type Read, SyncExecutor } from './syncExecutor.js';
 
-/** What a cache in process needs besides its memory. */
 export interface CacheDeps {
   readonly store: Store;
-  readonly seat: Seat;
+  readonly lease: LaneLease;
   readonly clock: Clock;
 }
 
-const count = (done: readonly boolean[]): number => done.filter((each) => each).length;
+const countApplied = (results: readonly boolean[]): number =>
+  results.filter((applied) => applied).length;
 
 /**
- * A cache in this process, shared by the threads that attach to it. Every verb is carried out
- * before it returns. Values are strings, `Uint8Array`s or what JSON could say and somewhat more
- * (dates, bigints, sets); they are copied in and out, so nobody sees another's changes to them.
+ * An in-process cache, shared by all threads that attach to it. All methods are synchronous.
  *
- * Verbs throw `InvalidArgumentError` for arguments that make no sense, `TooLargeError` and
- * `NoSpaceError` for values that can't be stored, `BusyError` when other threads held all memory
- * for a second, `InternalError` when the cache is broken, and `ClosedError` from then on.
+ * Values are strings, `Uint8Array`s, or anything MessagePack can encode (JSON values, dates,
+ * bigints, sets, typed arrays). They are copied in and out. `undefined` cannot be stored.
+ *
+ * Methods throw:
+ * - `InvalidArgumentError` for an invalid key, value or option;
+ * - `TooLargeError` or `NoSpaceError` for a value that does not fit;
+ * - `BusyError` if other threads held all free memory for a second;
+ * - `InternalError` if the store is corrupt, which also closes the cache;
+ * - `ClosedError` once the cache is closed.
  */
 export class Cache {
   readonly #store: Store;
-  readonly #seat: Seat;
-  readonly #turn: Turn;
+  readonly #lease: LaneLease;
+  readonly #executor: SyncExecutor;
 
   constructor(deps: CacheDeps) {
     this.#store = deps.store;
-    this.#seat = deps.seat;
-    this.#turn = new Turn({
-      lane: deps.seat.lane,
+    this.#lease = deps.lease;
+    this.#executor = new SyncExecutor({
+      lane: deps.lease.lane,
       clock: deps.clock,
-      grants: deps.store.constant('GRANTS_CLIENT'),
+      permissions: deps.store.constant('PERMISSIONS_CLIENT'),
       maxFrameBytes: deps.store.geometry.maxFrameBytes,
     });
   }
 
-  #one<T>(request: Request, read: Read<T>): T {
+  #execute<T>(request: Request, read: Read<T>): T {
     this.#checkOpen();
     try {
-      return this.#turn.one(request, read);
+      return this.#executor.execute(request, read);
     } catch (error) {
-      throw this.#seen(error);
+      throw this.#handleTrap(error);
     }
   }
 
-  #many<T>(requests: readonly Request[], read: Read<T>): T[] {
+  #executeMany<T>(requests: readonly Request[], read: Read<T>): T[] {
     this.#checkOpen();
     try {
-      return this.#turn.many(requests, read);
+      return this.#executor.executeMany(requests, read);
     } catch (error) {
-      throw this.#seen(error);
+      throw this.#handleTrap(error);
     }
   }
 
   #checkOpen(): void {
-    if (this.#seat.closed) throw new ClosedError('the cache is closed');
+    if (this.#lease.closed) throw new ClosedError('the cache is closed');
   }
 
-  /** A trapped lane is as good as a dead thread's: it is given up, and others take it over. */
-  #seen(error: unknown): unknown {
+  /** After a wasm trap the lane is unusable: release it so that another thread recovers it. */
+  #handleTrap(error: unknown): unknown {
     if (!(error instanceof LaneTrap)) return error;
-    this.#seat.close();
+    this.#lease.close();
     return new InternalError(STATUS.INTERNAL, undefined, { outcome: 'unknown', cause: error });
   }
 
-  /** The value of `key`, or undefined when there is none. */
+  /** Returns the value of `key`, or undefined on a miss. */
   get<T = unknown>(key: Key): T | undefined {
-    return this.#one(getRequest(key, false), readGet) as T | undefined;
+    return this.#execute(getRequest(key, false), readGet) as T | undefined;
   }
 
-  /** The value of `key` with its version and remaining time to live. */
+  /** Returns `{ value, version, ttlMs }`, or undefined on a miss. */
   getWithMeta<T = unknown>(key: Key): Meta<T> | undefined {
-    return this.#one(getRequest(key, true), readGetWithMeta) as Meta<T> | undefined;
+    return this.#execute(getRequest(key, true), readGetWithMeta) as Meta<T> | undefined;
   }
 
   /**
-   * The value of `key`. If there is none, what `make` returns, which is then stored if it can be;
-   * undefined is not. Of threads that make one at the same time, the first stores it.
+   * Read-through get: on a miss, calls `load` and returns its result, storing it if it fits and is
+   * not undefined. Several threads may load a key concurrently; the first write wins.
    */
-  getOrSet<T>(key: Key, make: () => T, options?: Expiry): T {
+  getOrSet<T>(key: Key, load: () => T, options?: Expiry): T {
     checkOptions(options, EXPIRY_OPTIONS);
-    // An expiry that makes no sense is refused before anything is made.
+    // Validates the key and expiry before the loader runs.
     setRequest(key, '', options, false);
     const found = this.get<T>(key);
     if (found !== undefined) return found;
-    const value = make();
+    const value = load();
     if (value === undefined) return value;
     try {
       this.set(key, value, { ...options, ifAbsent: true });
@@ -143,121 +148,127 @@ export class Cache {
     return value;
   }
 
-  /** Stores a value; false when a condition in `options` does not hold. */
+  /**
+   * Stores a value, by default without expiry. Returns false if `ifAbsent`, `ifPresent` or
+   * `ifVersion` was not met.
+   */
   set(key: Key, value: unknown, options?: SetOptions): boolean {
-    return this.#one(setRequest(key, value, options, false), readDone);
+    return this.#execute(setRequest(key, value, options, false), readApplied);
   }
 
-  /** Stores a value and tells version, remaining time to live and, if asked, the value before. */
+  /** Like `set`, but returns `{ stored, reason, version, ttlMs, old }`. */
   setWithMeta<T = unknown>(key: Key, value: unknown, options?: SetWithMetaOptions): SetResult<T> {
-    return this.#one(setRequest(key, value, options, true), readSetWithMeta) as SetResult<T>;
+    return this.#execute(setRequest(key, value, options, true), readSetWithMeta) as SetResult<T>;
   }
 
-  /** Removes `key`; false when there was nothing to remove, or it has another version. */
+  /** Deletes a key. Returns false if it was absent or `ifVersion` did not match. */
   del(key: Key, options?: DelOptions): boolean {
-    return this.#one(delRequest(key, options, false), readDone);
+    return this.#execute(delRequest(key, options, false), readApplied);
   }
 
-  /** Removes `key` and tells what there was. */
+  /** Like `del`, but returns `{ deleted, reason, version, old }`. */
   delWithMeta<T = unknown>(key: Key, options?: DelWithMetaOptions): DelResult<T> {
-    return this.#one(delRequest(key, options, true), readDelWithMeta) as DelResult<T>;
-  }
-
-  /** Changes when `key` expires (`'never'`: not at all); false when there is no such item. */
-  touch(key: Key, ttl: Ttl | Date, options?: TouchOptions): boolean {
-    return this.#one(touchRequest(key, ttl, options), readDone);
+    return this.#execute(delRequest(key, options, true), readDelWithMeta) as DelResult<T>;
   }
 
   /**
-   * Adds to a counter, which begins at `initial` when it is absent, and returns what it is now, a
-   * bigint for a bigint. Expiry options count only when the counter is created. Throws
-   * `NotANumberError`, `CounterOverflowError`, or `UnsafeIntegerError` for what no number holds.
+   * Sets the expiry of a key to a TTL (milliseconds or a string such as `'10m'`), a `Date`, or
+   * `'never'`. Returns false if the key is absent or `ifVersion` did not match.
+   */
+  touch(key: Key, ttl: Ttl | Date, options?: TouchOptions): boolean {
+    return this.#execute(touchRequest(key, ttl, options), readApplied);
+  }
+
+  /**
+   * Atomically adds `delta` (default 1) to a signed 64-bit counter and returns the new value, as a
+   * bigint if `delta` is one. An absent counter starts at `initial` (default 0); expiry options
+   * apply only then. Throws `NotANumberError`, `CounterOverflowError` or `UnsafeIntegerError`.
    */
   incr<D extends number | bigint = number, P extends boolean = false>(
     key: Key,
     delta?: D,
     options?: IncrOptions<P>,
   ): Counter<D> | Absent<P> {
-    return this.#count(key, delta ?? 1, options) as Counter<D> | Absent<P>;
+    return this.#increment(key, delta ?? 1, options) as Counter<D> | Absent<P>;
   }
 
-  /** Like `incr`, downwards. */
+  /** Like `incr`, but subtracts `delta`. */
   decr<D extends number | bigint = number, P extends boolean = false>(
     key: Key,
     delta?: D,
     options?: IncrOptions<P>,
   ): Counter<D> | Absent<P> {
-    return this.#count(key, negated(delta ?? 1), options) as Counter<D> | Absent<P>;
+    return this.#increment(key, negate(delta ?? 1), options) as Counter<D> | Absent<P>;
   }
 
-  #count(
+  #increment(
     key: Key,
     delta: number | bigint,
     options: IncrOptions | undefined,
   ): number | bigint | undefined {
     const read = typeof delta === 'bigint' ? readBigCounter : readCounter;
-    return this.#one<number | bigint | undefined>(incrRequest(key, delta, options), read);
+    return this.#execute<number | bigint | undefined>(incrRequest(key, delta, options), read);
   }
 
-  /** The values of many keys in their order, undefined where there is none. */
+  /** Returns the values of `keys` in the same order, with undefined for each miss. */
   getMany<T = unknown>(keys: Iterable<Key>): (T | undefined)[] {
-    const requests = listOf(keys).map((key) => getRequest(key, false));
-    return this.#many(requests, readGet) as (T | undefined)[];
+    const requests = toArray(keys).map((key) => getRequest(key, false));
+    return this.#executeMany(requests, readGet) as (T | undefined)[];
   }
 
   /**
-   * Stores many values, such as a `Map` or `Object.entries`, under the same options; how many were
-   * stored. When one fails the others are stored all the same, and then the failure is thrown.
+   * Stores `[key, value]` pairs, such as a `Map`, with the same options, and returns the number
+   * stored. Not atomic: if a write fails, the others still run and the first error is thrown.
    */
   setMany(entries: Iterable<readonly [Key, unknown]>, options?: SetOptions): number {
-    const requests = listOf(entries).map(([key, value]) => setRequest(key, value, options, false));
-    return count(this.#many(requests, readDone));
+    const requests = toArray(entries).map(([key, value]) => setRequest(key, value, options, false));
+    return countApplied(this.#executeMany(requests, readApplied));
   }
 
-  /** Removes many keys; how many of them there were. */
+  /** Deletes many keys, not atomically. Returns the number deleted. */
   delMany(keys: Iterable<Key>, options?: DelOptions): number {
-    const requests = listOf(keys).map((key) => delRequest(key, options, false));
-    return count(this.#many(requests, readDone));
+    const requests = toArray(keys).map((key) => delRequest(key, options, false));
+    return countApplied(this.#executeMany(requests, readApplied));
   }
 
   /**
-   * Lists keys as text, page by page. A key that is there all the time is listed at least once; one
-   * that comes or goes meanwhile may be, and a key may be listed again.
+   * Iterates over keys as strings, in no particular order. A key that exists throughout the scan is
+   * returned at least once; one added or deleted meanwhile may be. Duplicates are possible.
    */
   scan(options?: ScanOptions): Generator<string, void, void> {
     return this.#scan(options, readScanPage);
   }
 
-  /** Like `scan`, with keys as bytes. */
+  /** Like `scan`, but yields keys as bytes. */
   scanBytes(options?: ScanOptions): Generator<Uint8Array, void, void> {
     return this.#scan(options, readRawScanPage);
   }
 
   *#scan<K>(options: ScanOptions | undefined, read: Read<ScanPage<K>>): Generator<K, void, void> {
-    let page = this.#one(scanRequest(options, undefined), read);
+    let page = this.#execute(scanRequest(options, undefined), read);
     yield* page.keys;
     while (page.cursor !== 0n) {
-      page = this.#one(scanRequest(options, page.cursor), read);
+      page = this.#execute(scanRequest(options, page.cursor), read);
       yield* page.keys;
     }
   }
 
-  /** Removes everything. */
+  /** Deletes all keys. */
   clear(): void {
-    this.#one(clearRequest(), readNothing);
+    this.#execute(clearRequest(), readOk);
   }
 
-  /** Counters of all threads since the cache was made, and what it holds now. */
+  /** Returns counters summed over all threads since creation, and current item and memory usage. */
   stats(): ArenaStats {
     return this.#store.stats();
   }
 
-  /** Gives up this thread's place in the cache; what it holds stays for the other threads. */
+  /** Detaches this thread; the data remains for other threads. Safe to call more than once. */
   close(): void {
-    this.#seat.close();
+    this.#lease.close();
   }
 
-  /** Closes the cache at the end of the block in which `using` declares it. */
+  /** Supports `using`: closes the cache at the end of the block. */
   [Symbol.dispose](): void {
     this.close();
   }

@@ -1,24 +1,24 @@
+/** The lane lease and background work of the thread that created the cache. */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Clock } from '../base/clock.js';
 import type { Timer, Timers } from '../base/timers.js';
 import { ClosedError } from '../protocol/errors.js';
+import type { StoreLane } from '../store/lane.js';
 import { LaneTrap } from '../store/lane.js';
 import type { Store } from '../store/store.js';
-import type { StoreLane } from '../store/storeLane.js';
 import type { CacheHandle } from './handle.js';
+import type { LaneLease } from './laneLease.js';
 import { LaneTable } from './laneTable.js';
-import type { Seat } from './seat.js';
 
-/** The holder that made the cache; guests count on from here. */
+/** The holder id of the creating thread; attached threads get higher ids. */
 export const HOST = 1;
 
-/** How often a few lines of the table are swept, in milliseconds. */
+/** Interval between incremental expiry sweeps, in milliseconds. */
 const SWEEP_PERIOD_MS = 100;
 
-/** In how many of these periods the whole table is swept. */
+/** The number of intervals in which the sweep covers the whole hash table. */
 const SWEEP_PERIODS = 300;
 
-/** What a host works with. */
 export interface HostDeps {
   readonly store: Store;
   readonly clock: Clock;
@@ -26,10 +26,10 @@ export interface HostDeps {
 }
 
 /**
- * The seat of the thread that made the cache. It issues handles, takes over what threads leave
- * behind when they end, and sweeps expired items out.
+ * The creating thread's lease. It also issues handles, recovers the lanes of threads that exit, and
+ * removes expired items.
  */
-export class Host implements Seat {
+export class Host implements LaneLease {
   readonly lane: StoreLane;
   readonly #store: Store;
   readonly #clock: Clock;
@@ -53,8 +53,8 @@ export class Host implements Seat {
     return this.#closed;
   }
 
-  /** A handle for one more thread. */
-  issue(): CacheHandle {
+  /** Creates a handle for one more thread. */
+  createHandle(): CacheHandle {
     if (this.#closed) throw new ClosedError('the cache is closed');
     const { port1, port2 } = new MessageChannel();
     this.#lastHolder++;
@@ -69,25 +69,25 @@ export class Host implements Seat {
 
   #watch(holder: number, port: MessagePort): void {
     this.#ports.set(holder, port);
-    port.on('close', () => this.#leave(holder));
+    port.on('close', () => this.#onDetached(holder));
     port.unref();
   }
 
-  /** The thread behind `holder` has ended or has closed its cache. */
-  #leave(holder: number): void {
+  /** Recovers the lane of a thread that exited or closed its cache. */
+  #onDetached(holder: number): void {
     this.#ports.delete(holder);
     if (this.#closed) return;
     const lane = this.#table.laneOf(holder);
     if (lane === undefined) return;
     this.#guard(() => {
-      this.lane.takeOver(lane, this.#clock.nowMs());
+      this.lane.recoverLane(lane, this.#clock.nowMs());
       this.#table.free(lane);
     });
   }
 
   /**
-   * A trap outside of a verb has nobody to be thrown at: the cache closes, and the next verb says
-   * so.
+   * A trap in background work has no caller to throw to, so the cache closes and the next call
+   * throws `ClosedError`.
    */
   #guard(work: () => void): void {
     try {

@@ -1,5 +1,6 @@
 /**
- * The cache in process: `createCache` makes one, `attachCache` shares it with worker threads.
+ * The embedded (in-process) cache: `createCache` creates one, and `attachCache` shares it with
+ * worker threads.
  *
  *   const cache = createCache({ memory: '256mb' });
  *   const handle = cache.handle();
@@ -7,9 +8,9 @@
  *
  *   const cache = attachCache(workerData);        // in the worker
  *
- * All threads work on one memory without a hop between them. The thread that made the cache takes
- * over what threads leave behind when they end, so its event loop should turn now and then, and it
- * should live longer than the others; if it ends first, they go on, but no new threads can attach.
+ * All threads operate directly on shared memory, without message passing. The creating thread
+ * recovers the lanes of threads that exit, so it should not block its event loop for long and
+ * should outlive the others. If it exits first they keep working, but no new thread can attach.
  */
 
 import { type Clock, systemClock } from '../base/clock.js';
@@ -21,13 +22,13 @@ import type { Policy } from '../config/config.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { Store, type StoreOptions } from '../store/store.js';
+import { Attachment } from './attachment.js';
 import { Cache } from './cache.js';
-import { Guest } from './guest.js';
 import type { CacheHandle } from './handle.js';
 import { Host } from './host.js';
 
+export type * from '../protocol/apiTypes.js';
 export * from '../protocol/errors.js';
-export type * from '../protocol/verbs.js';
 export type { ArenaStats as CacheStats } from '../store/stats.js';
 export { Cache } from './cache.js';
 export type { CacheHandle } from './handle.js';
@@ -35,45 +36,48 @@ export type { CacheHandle } from './handle.js';
 const MEMORY_DEFAULT = '64mb';
 const MAX_THREADS_DEFAULT = 8;
 
-/** What a cache in process is made from. */
+/** Options of `createCache`. */
 export interface CacheOptions {
-  /** What items and their index may use: bytes, or text such as `'256mb'`; 64 MiB. */
+  /** Memory for items and the index: bytes, or a string such as `'256mb'`. Default: 64 MiB. */
   readonly memory?: number | string | undefined;
-  /** How many arenas the memory is divided into; as few as hold it, which is one below 4 GiB. */
+  /** Number of arenas that the memory is split into. Default: the minimum, one below 4 GiB. */
   readonly arenas?: number | undefined;
-  /** What decides which items stay when the memory is full; `s3fifo`. */
+  /** The eviction policy. Default: `'s3fifo'`. */
   readonly policy?: Policy | undefined;
-  /** How many items there may be at most; as many as fit in the memory when not given. */
+  /** Maximum number of items. Default: limited only by memory. */
   readonly maxItems?: number | undefined;
-  /** How many threads may use the cache at the same time, this one included (1 to 64); 8. */
+  /** Maximum threads attached at once, including this one, from 1 to 64. Default: 8. */
   readonly maxThreads?: number | undefined;
-  /** The largest value: bytes, or text such as `'1mb'`; 16 MiB. */
+  /** Maximum value size: bytes, or a string such as `'1mb'`. Default: 16 MiB. */
   readonly maxValue?: number | string | undefined;
 }
 
-/** Where a cache takes time and chance from; tests hand in their own. */
-export interface Surroundings {
+/** Overrides for the clock, timers and random source, for tests. */
+export interface CacheRuntime {
   readonly clock?: Clock | undefined;
   readonly timers?: Timers | undefined;
   readonly random?: Random | undefined;
 }
 
-/** The cache as the thread sees it that made it: it can be shared. */
+/** The cache as seen by the thread that created it, which can share it with other threads. */
 export class SharedCache extends Cache {
   readonly #host: Host;
 
   constructor(store: Store, host: Host, clock: Clock) {
-    super({ store, seat: host, clock });
+    super({ store, lease: host, clock });
     this.#host = host;
   }
 
-  /** A handle for one more thread, which calls `attachCache` with it; its `port` is transferred. */
+  /**
+   * Creates a single-use handle for `attachCache` in another thread; put its `port` in the transfer
+   * list. Throws `ClosedError` if the cache is closed.
+   */
   handle(): CacheHandle {
-    return this.#host.issue();
+    return this.#host.createHandle();
   }
 }
 
-const NAMES = optionNames<CacheOptions>({
+const OPTION_NAMES = optionNames<CacheOptions>({
   memory: true,
   arenas: true,
   policy: true,
@@ -94,9 +98,9 @@ function storeOptions(options: CacheOptions, random: Random): StoreOptions {
   };
 }
 
-/** What is bad configuration to a node is a bad argument here. */
-function storeOf(options: CacheOptions, random: Random): Store {
-  checkOptions(options, NAMES);
+/** Reports the store's configuration errors as `InvalidArgumentError`. */
+function createStore(options: CacheOptions, random: Random): Store {
+  checkOptions(options, OPTION_NAMES);
   try {
     return Store.create(storeOptions(options, random));
   } catch (error) {
@@ -105,23 +109,20 @@ function storeOf(options: CacheOptions, random: Random): Store {
   }
 }
 
-/** Makes a cache in this process. Throws `InvalidArgumentError` for options that make no sense. */
-export function createCache(
-  options: CacheOptions = {},
-  surroundings: Surroundings = {},
-): SharedCache {
-  const clock = surroundings.clock ?? systemClock;
-  const timers = surroundings.timers ?? systemTimers;
-  const store = storeOf(options, surroundings.random ?? systemRandom);
+/** Creates an in-process cache. Throws `InvalidArgumentError` for unknown or invalid options. */
+export function createCache(options: CacheOptions = {}, runtime: CacheRuntime = {}): SharedCache {
+  const clock = runtime.clock ?? systemClock;
+  const timers = runtime.timers ?? systemTimers;
+  const store = createStore(options, runtime.random ?? systemRandom);
   return new SharedCache(store, new Host({ store, clock, timers }), clock);
 }
 
 /**
- * Attaches this thread to the cache behind a handle. Throws `ClosedError` when as many threads use
- * it as may, and `InvalidArgumentError` when the handle was used before.
+ * Attaches this thread to the cache of `handle`. Throws `ClosedError` if `maxThreads` threads are
+ * already attached, and `InvalidArgumentError` if the handle has already been used.
  */
-export function attachCache(handle: CacheHandle, surroundings: Surroundings = {}): Cache {
-  const clock = surroundings.clock ?? systemClock;
+export function attachCache(handle: CacheHandle, runtime: CacheRuntime = {}): Cache {
+  const clock = runtime.clock ?? systemClock;
   const store = Store.attach(handle.store);
-  return new Cache({ store, seat: new Guest(handle, store, clock), clock });
+  return new Cache({ store, lease: new Attachment(handle, store, clock), clock });
 }

@@ -1,11 +1,15 @@
-/** One value with its labels; histograms have parts with names of their own. */
+/** The Prometheus data model (metric families and samples), with helpers to build it. */
+
+/**
+ * One labelled value. `metricName` is set for the `_bucket`, `_sum` and `_count` of a histogram.
+ */
 export interface Sample {
   readonly value: number;
   readonly labels: Readonly<Record<string, string | number>>;
   readonly metricName?: string;
 }
 
-/** A metric: its name, what it is, and what it is now. */
+/** A metric with its current samples. Sent between nodes as JSON. */
 export interface Family {
   readonly name: string;
   readonly help: string;
@@ -13,45 +17,50 @@ export interface Family {
   readonly samples: readonly Sample[];
 }
 
-type Labelled = readonly (readonly [label: string, value: number])[];
+type LabelledValues = readonly (readonly [label: string, value: number])[];
 
-/** A family of one value without labels. */
-export function one(type: 'counter' | 'gauge', name: string, help: string, value: number): Family {
+/** A family with a single unlabelled sample. */
+export function scalar(
+  type: 'counter' | 'gauge',
+  name: string,
+  help: string,
+  value: number,
+): Family {
   return { name, help, type, samples: [{ value, labels: {} }] };
 }
 
-/** A family of one value for each value of a label. */
-export function many(
+/** A family with one sample for each value of `label`. */
+export function labelled(
   type: 'counter' | 'gauge',
   name: string,
   help: string,
   label: string,
-  values: Labelled,
+  values: LabelledValues,
 ): Family {
-  const samples = values.map(([of, value]) => ({ value, labels: { [label]: of } }));
+  const samples = values.map(([labelValue, value]) => ({ value, labels: { [label]: labelValue } }));
   return { name, help, type, samples };
 }
 
-/** What a histogram is made of: how many were in each class, and their sum. */
-export interface Classes {
-  /** Upper bounds of all classes but the last, which has none; in seconds. */
+/** The observations of a histogram. */
+export interface HistogramData {
+  /** Upper bounds in seconds, without the final +Inf bucket. */
   readonly bounds: readonly number[];
-  /** How many each class has. */
+  /** Observations per bucket, not cumulative. */
   readonly counts: readonly number[];
-  /** All of them together, in seconds. */
+  /** Sum of all observations, in seconds. */
   readonly sum: number;
 }
 
 /** The samples of a histogram for one set of labels. */
-export function histogram(name: string, labels: Sample['labels'], classes: Classes): Sample[] {
+export function histogram(name: string, labels: Sample['labels'], data: HistogramData): Sample[] {
   let count = 0;
-  const buckets = [...classes.bounds, '+Inf'].map((le, at) => {
-    count += classes.counts[at] ?? 0;
+  const buckets = [...data.bounds, '+Inf'].map((le, at) => {
+    count += data.counts[at] ?? 0;
     return { value: count, labels: { ...labels, le }, metricName: `${name}_bucket` };
   });
   return [
     ...buckets,
-    { value: classes.sum, labels, metricName: `${name}_sum` },
+    { value: data.sum, labels, metricName: `${name}_sum` },
     { value: count, labels, metricName: `${name}_count` },
   ];
 }

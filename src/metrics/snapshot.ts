@@ -1,23 +1,29 @@
+/** The sources of a node's metrics and statistics, and a snapshot that reads each of them once. */
 import type { Clock } from '../base/clock.js';
 import type { Gossip } from '../cluster/membership/gossip.js';
-import type { Mover } from '../cluster/rebalance/mover.js';
-import type { PurgeFigures } from '../cluster/rebalance/purger.js';
-import type { RepairFigures } from '../cluster/repair/repairs.js';
+import type { CleanupStats } from '../cluster/rebalance/cleanup.js';
+import type { Rebalancer } from '../cluster/rebalance/rebalancer.js';
+import type { RepairStats } from '../cluster/repair/antiEntropy.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
-import type { Reach } from '../cluster/replication/reach.js';
+import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { ClusterView } from '../cluster/topology/view.js';
-import type { ChannelFigures } from '../cluster/transport/channel.js';
-import type { Fsync } from '../config/config.js';
-import { LOG_FIGURES, type LogFigure, type Signals } from '../persistence/wal/signals.js';
-import { type Board, FIGURE, FIGURES, type Figure } from '../pipeline/counters.js';
+import type { ChannelStats } from '../cluster/transport/channel.js';
+import type { FsyncPolicy } from '../config/config.js';
+import { WAL_COUNTERS, type WalCounter, type WalState } from '../persistence/wal/walState.js';
+import {
+  COUNTER,
+  COUNTER_NAMES,
+  type CounterName,
+  type SharedState,
+} from '../pipeline/counters.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
 
-/** What does not change while a node runs. */
-export interface NodeFacts {
+/** Properties that are constant while a node runs. */
+export interface NodeInfo {
   readonly version: string;
   readonly listener: string;
-  /** I/O threads; with 0 the main thread serves. */
+  /** Number of I/O threads; 0 means that the main thread serves requests. */
   readonly threads: number;
   readonly policy: string;
   readonly memoryBytes: number;
@@ -25,97 +31,97 @@ export interface NodeFacts {
   readonly startedMs: number;
 }
 
-/** What reports are made from. */
-export interface Sources {
+export interface MetricSources {
   readonly store: Store;
-  readonly board: Board;
-  readonly facts: NodeFacts;
+  readonly shared: SharedState;
+  readonly info: NodeInfo;
   readonly clock: Clock;
-  /** The log that the store is written to, if there is one. */
+  /** Undefined without persistence. */
   readonly log: LogSource | undefined;
-  /** The membership of the node, while it gossips. */
+  /** Set once gossip has started. */
   readonly cluster?: ClusterSource | undefined;
-  /** How this node's clock stands, where there may be other nodes. */
-  readonly clocks?: Pick<Reach, 'skewMs' | 'isOff' | 'refused' | 'doubts'> | undefined;
-  /** How changes get to other nodes, where there may be some. */
+  /** Clock skew and recovery state. Undefined on a standalone node. */
+  readonly clocks?:
+    | Pick<
+        ReplicationProgress,
+        'skewMs' | 'isSkewExceeded' | 'futureWritesRejected' | 'replicaState'
+      >
+    | undefined;
+  /** Replication state. Undefined on a standalone node. */
   readonly peers?: PeersSource | undefined;
 }
 
-/** The figures of replication. */
 export interface PeersSource {
   lags(): readonly PeerLag[];
-  readonly repairs: { readonly figures: RepairFigures };
-  readonly purger: { readonly figures: PurgeFigures };
+  readonly repairs: { readonly stats: RepairStats };
+  readonly cleanup: { readonly stats: CleanupStats };
 }
 
-/** The figures of membership. */
 export interface ClusterSource {
-  readonly gossip: Pick<Gossip, 'members' | 'figures' | 'healthScore'>;
-  readonly channel: { readonly figures: ChannelFigures };
-  readonly view: Pick<ClusterView, 'configuration'>;
-  readonly mover: Pick<Mover, 'report' | 'moved'>;
-  /** What this node, as the steward, has divided. */
-  readonly splitting: { readonly figures: { readonly size: number; readonly heat: number } };
+  readonly gossip: Pick<Gossip, 'members' | 'stats' | 'healthScore'>;
+  readonly channel: { readonly stats: ChannelStats };
+  readonly view: Pick<ClusterView, 'topology'>;
+  readonly rebalancer: Pick<Rebalancer, 'report' | 'received'>;
+  /** Splits made by this node as the controller. */
+  readonly splitter: { readonly stats: { readonly size: number; readonly load: number } };
 }
 
-/** The figures of a log. */
 export interface LogSource {
-  readonly signals: Signals;
-  readonly fsync: Fsync;
-  /** Said when there is a tier. */
+  readonly walState: WalState;
+  readonly fsync: FsyncPolicy;
+  /** Set if the disk tier is enabled. */
   readonly tier?: object | undefined;
 }
 
-/** Everything a report can say, at about one moment. */
+/** A node's counters at approximately one point in time. */
 export interface Snapshot {
-  /** All arenas together. */
+  /** Summed over all arenas. */
   readonly store: ArenaStats;
   readonly arenas: readonly ArenaStats[];
   readonly connections: number;
   readonly uptimeMs: number;
-  /** Sums over all threads; delays of event loops are not sums, see the tallies. */
-  readonly sums: Readonly<Record<Figure, number>>;
+  /** Summed over all threads. Meaningless for event loop delays, which are read per thread. */
+  readonly sums: Readonly<Record<CounterName, number>>;
   readonly log: LogSnapshot | undefined;
-  /** Whether values are read from the log that memory evicted. */
+  /** Whether the disk tier is enabled. */
   readonly tiered: boolean;
 }
 
-/** What a log says of itself. */
 export interface LogSnapshot {
-  readonly fsync: Fsync;
-  /** `running`, `full`, `failed` or `closed`. */
+  readonly fsync: FsyncPolicy;
+  /** One of `LOG_STATES`. */
   readonly state: string;
-  readonly figures: Readonly<Record<LogFigure, number>>;
+  readonly stats: Readonly<Record<WalCounter, number>>;
 }
 
-/** The states of a log by their numbers. */
+/** Names of the data log states, indexed by state number. */
 export const LOG_STATES = ['running', 'full', 'failed', 'closed', 'short'] as const;
 
-function snapshotOf({ signals, fsync }: LogSource): LogSnapshot {
-  const figures = LOG_FIGURES.map((name) => [name, signals.figure(name)] as const);
+function snapshotOf({ walState, fsync }: LogSource): LogSnapshot {
+  const stats = WAL_COUNTERS.map((name) => [name, walState.counter(name)] as const);
   return {
     fsync,
-    state: LOG_STATES[signals.state],
-    figures: Object.fromEntries(figures) as Record<LogFigure, number>,
+    state: LOG_STATES[walState.status],
+    stats: Object.fromEntries(stats) as Record<WalCounter, number>,
   };
 }
 
-function sumOf(board: Board, figure: Figure): number {
+function sumOf(shared: SharedState, counter: CounterName): number {
   let sum = 0;
-  for (let lane = 0; lane < board.lanes; lane++) sum += board.tally(lane)[FIGURE[figure]] ?? 0;
+  for (let lane = 0; lane < shared.lanes; lane++)
+    sum += shared.counters(lane)[COUNTER[counter]] ?? 0;
   return sum;
 }
 
-/** Reads everything once. */
-export function takeSnapshot({ store, board, facts, clock, log }: Sources): Snapshot {
+export function takeSnapshot({ store, shared, info, clock, log }: MetricSources): Snapshot {
   const arenas = store.arenaStats();
-  const sums = FIGURES.map((figure) => [figure, sumOf(board, figure)] as const);
+  const sums = COUNTER_NAMES.map((counter) => [counter, sumOf(shared, counter)] as const);
   return {
     store: sumStats(arenas),
     arenas,
-    connections: board.connections,
-    uptimeMs: Math.max(0, clock.nowMs() - facts.startedMs),
-    sums: Object.fromEntries(sums) as Record<Figure, number>,
+    connections: shared.connections,
+    uptimeMs: Math.max(0, clock.nowMs() - info.startedMs),
+    sums: Object.fromEntries(sums) as Record<CounterName, number>,
     log: log && snapshotOf(log),
     tiered: log?.tier !== undefined,
   };

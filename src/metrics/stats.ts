@@ -1,18 +1,52 @@
-import { type Sources, takeSnapshot } from './snapshot.js';
+/** The body of `GET /v1/stats`, which `orlop stats` prints. All field names are snake_case. */
+import type { MemoryUse } from '../store/stats.js';
+import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
 
-/** The document at `/v1/stats`, which `orlop stats` prints. */
-export function statsDocument(sources: Sources): object {
+function memorySection(memory: MemoryUse): object {
+  return {
+    store_bytes: memory.storeBytes,
+    table_bytes: memory.tableBytes,
+    ghost_bytes: memory.ghostBytes,
+    used_bytes: memory.usedBytes,
+    dead_bytes: memory.deadBytes,
+    min_store_bytes: memory.minStoreBytes,
+    resident_bytes: process.memoryUsage.rss(),
+  };
+}
+
+function logSection({ fsync, state, stats }: LogSnapshot): object {
+  return {
+    fsync,
+    state,
+    records: stats.records,
+    bytes: stats.bytes,
+    group_commits: stats.commits,
+    syncs: stats.syncs,
+    sync_ms: stats.syncMs,
+    sync_ms_max: stats.syncMsMax,
+    files: stats.files,
+    log_bytes: stats.logBytes,
+    pending_bytes: stats.pendingBytes,
+    disk_full_count: stats.diskFullEvents,
+    compactions: stats.compactions,
+    compacted_bytes: stats.compactedBytes,
+    dropped_bytes: stats.droppedBytes,
+  };
+}
+
+/** Reads all sources once and builds the document. */
+export function statsDocument(sources: MetricSources): object {
   const { store, arenas, connections, uptimeMs, sums, log, tiered } = takeSnapshot(sources);
-  const { facts } = sources;
+  const { info } = sources;
   const reads = store.hits + store.misses;
   return {
-    server: { version: facts.version, node: process.version, pid: process.pid, uptimeMs },
+    server: { version: info.version, node: process.version, pid: process.pid, uptime_ms: uptimeMs },
     settings: {
-      listener: facts.listener,
-      threads: facts.threads,
-      policy: facts.policy,
-      memoryBytes: facts.memoryBytes,
-      maxValueBytes: facts.maxValueBytes,
+      listener: info.listener,
+      threads: info.threads,
+      policy: info.policy,
+      memory_bytes: info.memoryBytes,
+      max_value_bytes: info.maxValueBytes,
     },
     items: {
       count: store.items,
@@ -21,17 +55,17 @@ export function statsDocument(sources: Sources): object {
       removed: store.itemsRemoved,
       expired: store.expired,
       evicted: store.evicted,
-      moved: store.moved,
+      relocated: store.relocated,
     },
     reads: {
       hits: store.hits,
       misses: store.misses,
-      hitRatio: reads === 0 ? 0 : Number((store.hits / reads).toFixed(4)),
+      hit_ratio: reads === 0 ? 0 : Number((store.hits / reads).toFixed(4)),
     },
     operations: store.commands,
-    memory: { ...store.memory, residentBytes: process.memoryUsage.rss() },
+    memory: memorySection(store.memory),
     arenas: arenas.map(({ items, itemBytes, memory }) => {
-      return { items, bytes: itemBytes, usedBytes: memory.usedBytes };
+      return { items, bytes: itemBytes, used_bytes: memory.usedBytes };
     }),
     segments: { ...store.segments, reclaimed: store.segmentsReclaimed },
     busy: store.busy,
@@ -39,28 +73,34 @@ export function statsDocument(sources: Sources): object {
       open: connections,
       opened: sums.opened,
       closed: sums.closed,
-      turnedAway: sums.turnedAway,
-      framesIn: sums.framesIn,
-      messagesOut: sums.messagesOut,
-      bytesIn: sums.bytesIn,
-      bytesOut: sums.bytesOut,
+      rejected: sums.rejected,
+      frames_in: sums.framesIn,
+      messages_out: sums.messagesOut,
+      bytes_in: sums.bytesIn,
+      bytes_out: sums.bytesOut,
     },
     http: {
       ok: sums.http2xx,
       redirected: sums.http3xx,
-      refused: sums.http4xx,
-      failed: sums.http5xx,
+      client_errors: sums.http4xx,
+      server_errors: sums.http5xx,
     },
-    turns: { executed: sums.turns, waited: sums.waits },
+    batches: { executed: sums.batches, memory_waits: sums.memoryWaits },
     ...(tiered && {
       tier: {
-        ...store.tier,
-        found: sums.tierFound,
+        items: store.tier.items,
+        bytes: store.tier.bytes,
+        demotions: store.tier.demoted,
+        requested: store.tier.requested,
+        held: store.tier.held,
+        promoted: store.tier.promoted,
+        dropped: store.tier.dropped,
+        hits: sums.tierHits,
         lost: sums.tierLost,
         failed: sums.tierFailed,
         reads: sums.tierReads,
       },
     }),
-    ...(log && { log: { fsync: log.fsync, state: log.state, ...log.figures } }),
+    ...(log && { log: logSection(log) }),
   };
 }

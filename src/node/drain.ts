@@ -1,42 +1,40 @@
 /**
- * The end of a node as others see it. Each thread sends its clients away as soon as it has answered
- * them, but other nodes only once all threads have. Others hold this node alive until gossip says
- * that it leaves, and nobody decides in its place what it can't be asked for.
+ * Graceful shutdown. Each thread closes its client connections as soon as it has responded to them,
+ * but peer connections stay open until all threads have done so. Peers consider this node alive
+ * until gossip reports that it left, and until then no other owner takes over its
+ * read-modify-writes.
  */
 import type { Clock } from '../base/clock.js';
+import type { DrainScope } from '../server/serverThread.js';
 
-/** Who is sent away. */
-export type Guests = 'clients' | 'all';
-
-/** A part of a node that serves: a thread, or several. */
-export interface Draining {
-  /** Answers what was asked, for at most `drainMs`, and tells these that the node goes away. */
-  drain(drainMs: number, whom: Guests): Promise<void>;
+/** One server thread, or the supervisor on behalf of all I/O threads. */
+export interface Drainable {
+  /** Finishes in-flight requests for at most `drainMs`, then closes the connections in `scope`. */
+  drain(drainMs: number, scope: DrainScope): Promise<void>;
 }
 
-/** What a node ends with. */
 export interface DrainDeps {
   readonly clock: Clock;
-  readonly hosts: readonly (Draining | undefined)[];
-  /** Brings to other nodes what was changed here. */
-  readonly peers: { drain(drainMs: number): Promise<void> } | undefined;
+  readonly threads: readonly (Drainable | undefined)[];
+  /** Flushes pending replication to other nodes. */
+  readonly replicator: { drain(drainMs: number): Promise<void> } | undefined;
 }
 
-/** However long clients took, other nodes have this to get their answers ... */
-const RESPONSES_MS = 200;
-/** ... and this to get what was changed, but no more than clients have. */
-const CHANGES_MS = 1_000;
+/** Minimum time for peers to get their responses, even if clients used up the deadline. */
+const MIN_PEER_DRAIN_MS = 200;
+/** Minimum time to flush replication. Both minimums are capped at `drainMs`. */
+const MIN_REPLICATION_DRAIN_MS = 1_000;
 
-/** Ends all service; clients have at most `drainMs`. */
+/** Drains clients for at most `drainMs`, then peer connections, then replication. */
 export async function drainNode(
-  { clock, hosts, peers }: DrainDeps,
+  { clock, threads, replicator }: DrainDeps,
   drainMs: number,
 ): Promise<void> {
-  const endMs = clock.monotonicMs() + drainMs;
-  const leftMs = (leastMs: number): number =>
-    Math.max(endMs - clock.monotonicMs(), Math.min(drainMs, leastMs));
-  await Promise.all(hosts.map((host) => host?.drain(drainMs, 'clients')));
-  const responsesMs = leftMs(RESPONSES_MS);
-  await Promise.all(hosts.map((host) => host?.drain(responsesMs, 'all')));
-  await peers?.drain(leftMs(CHANGES_MS));
+  const deadlineMs = clock.monotonicMs() + drainMs;
+  const remainingMs = (minMs: number): number =>
+    Math.max(deadlineMs - clock.monotonicMs(), Math.min(drainMs, minMs));
+  await Promise.all(threads.map((thread) => thread?.drain(drainMs, 'clients')));
+  const peerDrainMs = remainingMs(MIN_PEER_DRAIN_MS);
+  await Promise.all(threads.map((thread) => thread?.drain(peerDrainMs, 'all')));
+  await replicator?.drain(remainingMs(MIN_REPLICATION_DRAIN_MS));
 }

@@ -1,132 +1,132 @@
 /**
- * The life of an I/O thread. It opens its lane and an app without a listen socket, says so, and
- * serves the sockets it is handed. When anything fails it must not simply end: a thread that ends
- * with open sockets of uWebSockets.js takes the whole process with it. So it stops executing,
- * reports, waits until the main thread hands it no more sockets, closes its app, and lets itself be
- * ended.
+ * An I/O thread. It opens its lane and an app without a listen socket, reports that it is ready,
+ * and serves the sockets handed to it.
+ *
+ * On failure it must not simply exit: a thread that exits with open uWebSockets.js sockets crashes
+ * the whole process. Instead it stops executing, reports the failure, waits until the main thread
+ * stops handing it sockets, closes its app, and is then terminated.
  */
+
 import type { MessagePort } from 'node:worker_threads';
+import type { AdminResponse } from '../admin/messages.js';
 import { systemClock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { sleep, systemTimers } from '../base/timers.js';
-import { toldShare } from '../cluster/share.js';
+import { deserializeClusterState } from '../cluster/sharedClusterState.js';
 import { ClusterView } from '../cluster/topology/view.js';
-import { Signals } from '../persistence/wal/signals.js';
-import { Board } from '../pipeline/counters.js';
-import type { Inquiry, Report } from '../server/http/door.js';
-import { isBinding, loadBinding, type NativeApp } from '../server/listeners/uws/binding.js';
-import { openApp } from '../server/listeners/uws/nativeApp.js';
-import { Station } from '../server/station.js';
-import { CLOSE_UNANSWERED } from '../server/websocket/farewell.js';
+import { WalState } from '../persistence/wal/walState.js';
+import { SharedState } from '../pipeline/counters.js';
+import type { AdminRequest } from '../server/http/router.js';
+import { isBinding, loadBinding, type UwsApp } from '../server/listeners/uws/binding.js';
+import { createApp } from '../server/listeners/uws/uwsApp.js';
+import { type DrainScope, ServerThread } from '../server/serverThread.js';
+import { CLOSE_OUTCOME_UNKNOWN } from '../server/websocket/closeCodes.js';
 import { Store } from '../store/store.js';
-import { takeNews } from './clusterNews.js';
-import type { Guests } from './drain.js';
-import { LoopDelay } from './loopDelay.js';
-import type { FromIoThread, IoThreadStart, ToIoThread } from './messages.js';
+import { EventLoopDelayMonitor } from './eventLoopDelay.js';
+import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
+import { applyViewUpdate } from './threadMessages.js';
 
-/**
- * Sockets that were handed over before the main thread stopped doing so arrive within this time.
- */
-const ARRIVAL_MS = 20;
+/** Sockets handed over just before the main thread detached this app arrive within this time. */
+const HANDOVER_GRACE_MS = 20;
 
-interface Question {
-  readonly resolve: (report: Report) => void;
+interface PendingRequest {
+  readonly resolve: (response: AdminResponse) => void;
   readonly reject: (error: Error) => void;
 }
 
-/** One I/O thread, seen from inside. */
 export class IoThread {
   readonly #port: MessagePort;
-  readonly #station: Station;
-  readonly #app: NativeApp;
-  readonly #questions = new Map<number, Question>();
+  readonly #thread: ServerThread;
+  readonly #app: UwsApp;
+  readonly #pending = new Map<number, PendingRequest>();
   readonly #cluster = new ClusterView();
-  #nextQuestion = 1;
-  #broken = false;
+  #nextRequestId = 1;
+  #hasFailed = false;
 
-  private constructor(port: MessagePort, start: IoThreadStart, makeApp: MakeApp) {
+  private constructor(port: MessagePort, data: IoThreadData, appFactory: AppFactory) {
     this.#port = port;
-    const store = Store.attach(start.store);
-    this.#station = new Station({
-      ...start,
+    const store = Store.attach(data.store);
+    this.#thread = new ServerThread({
+      ...data,
       store,
-      lane: store.openLane(start.lane),
-      board: new Board(start.board),
+      lane: store.openLane(data.lane),
+      sharedState: new SharedState(data.sharedState),
       clock: systemClock,
       timers: systemTimers,
       random: systemRandom,
-      report: (inquiry) => this.#ask(inquiry),
+      handleAdmin: (request) => this.#forwardAdmin(request),
       cluster: this.#cluster,
-      peers: start.peers && toldShare(start.peers),
-      log: start.log && { ...start.log, signals: new Signals(start.log.signals) },
-      onFailure: (error) => this.#failed(error),
+      clusterState: data.clusterState && deserializeClusterState(data.clusterState),
+      log: data.log && { ...data.log, walState: new WalState(data.log.walState) },
+      onFailure: (error) => this.#onFailure(error),
     });
-    this.#app = makeApp(this.#station);
-    new LoopDelay(this.#station.tally, systemTimers);
+    this.#app = appFactory(this.#thread);
+    new EventLoopDelayMonitor(this.#thread.counters, systemTimers);
     port.on('message', (message: ToIoThread) => {
-      this.#station.guard(() => this.#receive(message));
+      this.#thread.guard(() => this.#receive(message));
     });
-    this.#tell({ kind: 'ready', descriptor: this.#app.getDescriptor() });
+    this.#post({ kind: 'ready', descriptor: this.#app.getDescriptor() });
   }
 
-  /** Starts serving on this thread; throws when the native module is missing. */
-  static async start(port: MessagePort, start: IoThreadStart): Promise<IoThread> {
+  /** Throws if uWebSockets.js cannot be loaded. */
+  static async start(port: MessagePort, data: IoThreadData): Promise<IoThread> {
     const binding = await loadBinding();
     if (!isBinding(binding)) throw new Error(binding.reason);
-    return new IoThread(port, start, (station) => openApp(binding, station));
+    return new IoThread(port, data, (thread) => createApp(binding, thread));
   }
 
-  /** Something was thrown that nobody caught. */
+  /** Handles an uncaught exception or unhandled rejection. */
   fail(error: unknown): void {
-    this.#station.fail(error);
+    this.#thread.fail(error);
   }
 
-  #tell(message: FromIoThread): void {
+  #post(message: FromIoThread): void {
     this.#port.postMessage(message);
   }
 
-  #ask(inquiry: Inquiry): Promise<Report> {
-    const id = this.#nextQuestion++;
+  #forwardAdmin(request: AdminRequest): Promise<AdminResponse> {
+    const id = this.#nextRequestId++;
     return new Promise((resolve, reject) => {
-      this.#questions.set(id, { resolve, reject });
-      this.#tell({ kind: 'ask', id, inquiry });
+      this.#pending.set(id, { resolve, reject });
+      this.#post({ kind: 'adminRequest', id, request });
     });
   }
 
   #receive(message: ToIoThread): void {
-    if (message.kind === 'told') this.#take(message.id)?.resolve(message.report);
-    else if (message.kind === 'untold') this.#take(message.id)?.reject(new Error(message.reason));
-    else if (message.kind === 'cluster') takeNews(this.#cluster, message.news);
-    else if (message.kind === 'keys') this.#station.replaceKeys(message.keys);
-    else if (message.kind === 'drain') void this.#drain(message.drainMs, message.whom);
+    if (message.kind === 'adminResponse') this.#takePending(message.id)?.resolve(message.response);
+    else if (message.kind === 'adminError')
+      this.#takePending(message.id)?.reject(new Error(message.reason));
+    else if (message.kind === 'cluster') applyViewUpdate(this.#cluster, message.update);
+    else if (message.kind === 'keys') this.#thread.replaceKeys(message.keys);
+    else if (message.kind === 'drain') void this.#drain(message.drainMs, message.scope);
     else if (message.kind === 'close') void this.#close();
-    else throw new Error('broken on purpose, as a test asked');
+    else throw new Error('injected failure');
   }
 
-  #take(id: number): Question | undefined {
-    const question = this.#questions.get(id);
-    this.#questions.delete(id);
-    return question;
+  #takePending(id: number): PendingRequest | undefined {
+    const pending = this.#pending.get(id);
+    this.#pending.delete(id);
+    return pending;
   }
 
-  #failed(error: unknown): void {
-    this.#broken = true;
+  #onFailure(error: unknown): void {
+    this.#hasFailed = true;
     const stack = error instanceof Error ? error.stack : undefined;
-    this.#tell({ kind: 'failed', reason: messageOf(error), stack });
+    this.#post({ kind: 'failed', reason: messageOf(error), stack });
   }
 
-  async #drain(drainMs: number, whom: Guests): Promise<void> {
-    await this.#station.drain(drainMs, whom);
-    this.#tell({ kind: 'drained' });
+  async #drain(drainMs: number, scope: DrainScope): Promise<void> {
+    await this.#thread.drain(drainMs, scope);
+    this.#post({ kind: 'drained' });
   }
 
   async #close(): Promise<void> {
-    await sleep(systemTimers, ARRIVAL_MS);
-    if (this.#broken) this.#station.endAll(CLOSE_UNANSWERED);
+    await sleep(systemTimers, HANDOVER_GRACE_MS);
+    if (this.#hasFailed) this.#thread.endAll(CLOSE_OUTCOME_UNKNOWN);
     this.#app.close();
-    this.#tell({ kind: 'closed' });
+    this.#post({ kind: 'closed' });
   }
 }
 
-type MakeApp = (station: Station) => NativeApp;
+type AppFactory = (thread: ServerThread) => UwsApp;

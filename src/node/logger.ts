@@ -1,26 +1,26 @@
+/** The node's logger, built on pino. */
 import { type DestinationStream, type Logger, pino } from 'pino';
 import type { LogFormat, LogLevel } from '../config/config.js';
 
-/** How a node logs. */
 export interface LogOptions {
   readonly level: LogLevel;
   readonly format: LogFormat;
-  /** Whether `stdout` is a terminal; decides what `auto` means. */
+  /** Whether stdout is a terminal, which selects text for the `auto` format. */
   readonly terminal: boolean;
 }
 
 const STDOUT = 1;
 
 /**
- * A logger on standard output: JSON lines for programs, text for people. It writes at once and on
- * the calling thread, so that the last line before an end is not lost; little enough is logged for
- * that. Nobody gives it keys, values or tokens.
+ * Creates a logger that writes JSON lines or text to stdout. Writes are synchronous, so the last
+ * line before an exit is not lost; the log volume is low enough for that. Callers must never log
+ * keys, values or tokens.
  */
 export async function createLogger(options: LogOptions): Promise<Logger> {
   const text = options.format === 'text' || (options.format === 'auto' && options.terminal);
-  const settings = { level: options.level, base: null, formatters: { level: labelOf } };
-  if (!text) return pino(settings, forgivingOutput());
-  // Loaded late: a node that logs for programs has no use for it.
+  const settings = { level: options.level, base: null, formatters: { level: formatLevel } };
+  if (!text) return pino(settings, resilientDestination());
+  // Imported lazily because JSON logging does not need it.
   const { build } = await import('pino-pretty');
   // See https://no-color.org.
   const colorize = options.terminal && !process.env.NO_COLOR;
@@ -35,10 +35,10 @@ export async function createLogger(options: LogOptions): Promise<Logger> {
 }
 
 /**
- * A pipe without a reader, or a full disk, is no reason to stop serving. A destination that has
- * failed keeps all lines from then on, so another one takes its place.
+ * A broken pipe or a full disk must not stop the node. A failed pino destination buffers all
+ * further lines, so it is replaced with a new one.
  */
-function forgivingOutput(): DestinationStream {
+function resilientDestination(): DestinationStream {
   const open = (): DestinationStream =>
     pino.destination({ dest: STDOUT, sync: true }).on('error', () => {
       destination = open();
@@ -47,4 +47,4 @@ function forgivingOutput(): DestinationStream {
   return { write: (line) => destination.write(line) };
 }
 
-const labelOf = (label: string): { level: string } => ({ level: label });
+const formatLevel = (label: string): { level: string } => ({ level: label });

@@ -1,92 +1,91 @@
 /**
- * The composition root of a node: makes the store, the board, the stations and the listener from a
- * configuration, connects them, and takes them apart again in an order in which no answer is lost.
+ * The composition root of a node. Builds the store, the shared state, the server threads and the
+ * listener from the configuration, and shuts them down in an order that loses no response.
  *
- *   main thread   listener ─ station on lane 0 ─ sweeper ─ supervisor ─ reports
- *   I/O threads   app without a listen socket ─ station on lanes 1 … N
+ *   main thread   listener ─ server thread on lane 0 ─ sweeper ─ supervisor ─ admin service
+ *   I/O threads   app without a listen socket ─ server thread on lanes 1 … N
  */
 
 import { ClusterAdmin } from '../admin/admin.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
-import type { Log } from '../base/logger.js';
+import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
 import { sleep, systemTimers, type Timers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, startCluster } from '../cluster/clusterNode.js';
-import { Peers } from '../cluster/peers.js';
-import { gapPlaceOf } from '../cluster/repair/rejoin/gapFile.js';
-import { touchPlaceOf } from '../cluster/repair/rejoin/touchFile.js';
-import { hintPlaceOf } from '../cluster/replication/hints/hintKeeper.js';
-import { makeShare, type PeersShare } from '../cluster/share.js';
+import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js';
+import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
+import { hintLocationOf } from '../cluster/replication/hints/hintedHandoff.js';
+import { Replicator } from '../cluster/replicator.js';
+import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
 import { ClusterView } from '../cluster/topology/view.js';
+import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
-import { hostOf } from '../config/host.js';
 import { openFilesMax } from '../config/machine.js';
-import { refuseOpenDoor } from '../config/openDoor.js';
 import type { DataLog } from '../persistence/dataLog.js';
-import { Board, DRAINING, SERVING } from '../pipeline/counters.js';
+import { DRAINING, SERVING, SharedState } from '../pipeline/counters.js';
 import { limitsOf } from '../pipeline/limits.js';
 import { Sweeper } from '../pipeline/sweeper.js';
 import { DiskFailedError } from '../protocol/errors.js';
-import { TokenGate } from '../security/token.js';
+import { Authenticator } from '../security/authenticator.js';
 import type { Listener } from '../server/listeners/listener.js';
-import type { NativeBinding } from '../server/listeners/uws/binding.js';
-import { chooseBinding } from '../server/listeners/uws/chosenBinding.js';
-import { NativeListener } from '../server/listeners/uws/nativeListener.js';
-import { Station } from '../server/station.js';
+import type { UwsBinding } from '../server/listeners/uws/binding.js';
+import { chooseBinding } from '../server/listeners/uws/binding.js';
+import { UwsListener } from '../server/listeners/uws/uwsListener.js';
+import { ServerThread } from '../server/serverThread.js';
+import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
-import type { StoreLane } from '../store/storeLane.js';
+import { AdminService } from './adminService.js';
 import { drainNode } from './drain.js';
-import { type DurableStore, makeStore } from './durableStore.js';
+import { type DurableStore, openStore } from './durableStore.js';
+import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { createLogger } from './logger.js';
-import { LoopDelay } from './loopDelay.js';
-import { Reports } from './reports.js';
-import { warnOfScarcity } from './scarcity.js';
+import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
 
 export type { Config } from '../config/config.js';
-export { configOf } from '../config/load.js';
+export { configFromFlags } from '../config/load.js';
 
-/** A node that serves. */
+/** A running node. */
 export interface Node {
-  /** The port it listens on, also when any free one was asked for. */
+  /** The TCP port actually bound, also when port 0 was configured. */
   readonly port: number;
-  /** The UDP port it gossips on; 0 when it does not. */
+  /** The UDP gossip port, or 0 if gossip is disabled. */
   readonly gossipPort: number;
-  /** I/O threads; 0 where the main thread serves. */
+  /** The number of I/O threads, or 0 if the main thread serves all connections. */
   readonly threads: number;
-  /** Settles when the node can't go on; it has then logged why, and should be closed. */
+  /** Resolves on a fatal error, which has already been logged. Call `close` afterwards. */
   readonly failure: Promise<Error>;
-  /** Settles when the node has left its cluster, as it was told to; it should then be closed. */
-  readonly departure: Promise<void>;
-  /** Finishes what clients have asked, for at most `drainMs`, tells them, and frees everything. */
+  /** Resolves when the node has been decommissioned. Call `close` afterwards. */
+  readonly decommissioned: Promise<void>;
+  /** Drains in-flight requests for at most `drainMs`, closes connections and frees resources. */
   close(): Promise<void>;
 }
 
-/** After the last close frame, so much time for it to be read before sockets are cut. */
+/** Time for clients to read their close frames before the sockets are destroyed. */
 const LINGER_MS = 150;
-/** How often it is looked whether all threads know the cluster. */
-const LEARN_MS = 2;
+/** How often to check whether all threads have a topology. */
+const TOPOLOGY_POLL_MS = 2;
 /**
- * Set to 1, it lets SIGUSR2 break the first I/O thread, or the main thread where there is none: a
- * rehearsal of what follows.
+ * For tests. If set to 1, SIGUSR2 fails the first I/O thread, or the main thread if there are no
+ * I/O threads.
  */
-const REHEARSAL = 'ORLOP_REHEARSE_FAILURE';
+const FAULT_INJECTION_ENV = 'ORLOP_FAULT_INJECTION';
 
-/** Starts a node. Throws `InputError` for what the user has to change. */
+/** Starts a node. Throws `InputError` for problems that the user must fix. */
 export async function startNode(config: Config): Promise<Node> {
-  refuseOpenDoor(config);
+  checkProtectedMode(config);
   const terminal = process.stdout.isTTY === true;
   const log = await createLogger({ level: config.logLevel, format: config.logFormat, terminal });
   const binding = await chooseBinding(config, log);
   const threads = binding === undefined ? 0 : config.threads;
-  const durable = await makeStore(config, threads, log);
+  const durable = await openStore(config, threads, log);
   const node = new RunningNode(config, binding, log, durable);
   try {
     await node.start();
   } catch (error) {
-    await node.abandon();
+    await node.destroy();
     throw error;
   }
   return node;
@@ -94,28 +93,28 @@ export async function startNode(config: Config): Promise<Node> {
 
 class RunningNode implements Node {
   readonly failure: Promise<Error>;
-  readonly departure: Promise<void>;
+  readonly decommissioned: Promise<void>;
   readonly threads: number;
   readonly #config: Config;
-  readonly #binding: NativeBinding | undefined;
-  readonly #log: Log;
+  readonly #binding: UwsBinding | undefined;
+  readonly #log: Logger;
   readonly #clock: Clock = systemClock;
   readonly #timers: Timers = systemTimers;
   readonly #store: Store;
   readonly #dataLog: DataLog | undefined;
-  /** Who answers until the node listens. */
+  /** Holds the port until the listener binds it. */
   readonly #loadingServer: DurableStore['loadingServer'];
-  readonly #board: Board;
+  readonly #sharedState: SharedState;
   readonly #lane: StoreLane;
   readonly #view = new ClusterView();
-  readonly #station: Station;
-  readonly #share: PeersShare | undefined;
-  #peers: Peers | undefined;
+  readonly #thread: ServerThread;
+  readonly #clusterState: SharedClusterState | undefined;
+  #replicator: Replicator | undefined;
   readonly #sweeper: Sweeper;
-  readonly #reports: Reports;
+  readonly #adminService: AdminService;
   readonly #tokenDigest: Uint8Array | undefined;
-  #fail: (error: Error) => void = () => {};
-  #depart: () => void = () => {};
+  #resolveFailure: (error: Error) => void = () => {};
+  #resolveDecommissioned: () => void = () => {};
   #listener: Listener | undefined;
   #cluster: ClusterNode | undefined;
   #supervisor: Supervisor | undefined;
@@ -123,8 +122,8 @@ class RunningNode implements Node {
 
   constructor(
     config: Config,
-    binding: NativeBinding | undefined,
-    log: Log,
+    binding: UwsBinding | undefined,
+    log: Logger,
     { store, log: dataLog, loadingServer }: DurableStore,
   ) {
     this.#config = config;
@@ -132,28 +131,28 @@ class RunningNode implements Node {
     this.#log = log;
     this.threads = binding === undefined ? 0 : config.threads;
     this.failure = new Promise((resolve) => {
-      this.#fail = resolve;
+      this.#resolveFailure = resolve;
     });
-    this.departure = new Promise((resolve) => {
-      this.#depart = resolve;
+    this.decommissioned = new Promise((resolve) => {
+      this.#resolveDecommissioned = resolve;
     });
     this.#store = store;
     this.#dataLog = dataLog;
     this.#loadingServer = loadingServer;
-    this.#board = Board.create(this.threads + 1);
+    this.#sharedState = SharedState.create(this.threads + 1);
     this.#lane = this.#store.openLane(0);
-    this.#tokenDigest = TokenGate.digest(config.authToken);
-    this.#share = makeShare(config, store);
-    this.#station = this.#makeStation();
-    const onFailure = (error: unknown): void => this.#station.fail(error);
+    this.#tokenDigest = Authenticator.digest(config.authToken);
+    this.#clusterState = createClusterState(config, store);
+    this.#thread = this.#createThread();
+    const onFailure = (error: unknown): void => this.#thread.fail(error);
     this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
-    this.#reports = this.#makeReports();
-    new LoopDelay(this.#station.tally, this.#timers);
+    this.#adminService = this.#createAdminService();
+    new EventLoopDelayMonitor(this.#thread.counters, this.#timers);
   }
 
-  readonly #rehearse = (): void => {
-    if (this.threads > 0) this.#supervisor?.break(1);
-    else this.#station.fail(new Error('broken on purpose, as a test asked'));
+  readonly #injectFailure = (): void => {
+    if (this.threads > 0) this.#supervisor?.injectFailure(1);
+    else this.#thread.fail(new Error('injected failure'));
   };
 
   get port(): number {
@@ -164,34 +163,34 @@ class RunningNode implements Node {
     return this.#cluster?.gossipPort ?? 0;
   }
 
-  #makeStation(): Station {
+  #createThread(): ServerThread {
     const limits = limitsOf(this.#config, this.threads, openFilesMax());
-    warnOfScarcity(this.#config, limits, this.#log);
-    return new Station({
+    checkResourceLimits(this.#config, limits, this.#log);
+    return new ServerThread({
       store: this.#store,
       lane: this.#lane,
-      board: this.#board,
+      sharedState: this.#sharedState,
       limits,
       tokenDigest: this.#tokenDigest,
       clock: this.#clock,
       timers: this.#timers,
       random: systemRandom,
-      peers: this.#share,
-      report: (inquiry) => this.#reports.response(inquiry),
+      clusterState: this.#clusterState,
+      handleAdmin: (request) => this.#adminService.handle(request),
       cluster: this.#view,
       log: this.#dataLog,
-      onFailure: (error) => this.#failed(error),
+      onFailure: (error) => this.#onFailure(error),
     });
   }
 
-  #makeReports(): Reports {
+  #createAdminService(): AdminService {
     const { policy, memoryBytes, maxValueBytes } = this.#config;
-    return new Reports({
+    return new AdminService({
       store: this.#store,
-      board: this.#board,
+      shared: this.#sharedState,
       clock: this.#clock,
       log: this.#dataLog,
-      facts: {
+      info: {
         version: VERSION,
         listener: this.#listenerName,
         threads: this.threads,
@@ -200,7 +199,7 @@ class RunningNode implements Node {
         maxValueBytes,
         startedMs: this.#clock.nowMs(),
       },
-      clocks: this.#share?.reach,
+      clocks: this.#clusterState?.progress,
     });
   }
 
@@ -208,157 +207,158 @@ class RunningNode implements Node {
     return this.#binding === undefined ? 'portable' : 'native';
   }
 
-  /** The main thread can't go on: there is nobody to replace it. */
-  #failed(error: unknown): void {
+  /** Fatal: unlike an I/O thread, the main thread cannot be replaced. */
+  #onFailure(error: unknown): void {
     const stack = error instanceof Error ? error.stack : undefined;
-    this.#log.error({ reason: messageOf(error), stack }, 'the node failed');
-    this.#board.state = DRAINING;
-    this.#fail(error instanceof Error ? error : new Error(messageOf(error)));
+    this.#log.error({ reason: messageOf(error), stack }, 'node failed');
+    this.#sharedState.state = DRAINING;
+    this.#resolveFailure(error instanceof Error ? error : new Error(messageOf(error)));
   }
 
   async start(): Promise<void> {
     this.#listener = await this.#listen();
     this.#sweeper.start();
     await this.#join();
-    if (process.env[REHEARSAL] === '1') process.on('SIGUSR2', this.#rehearse);
-    if (this.#belongs) await this.#ready();
+    if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
+    if (this.#isMember) await this.#becomeReady();
     else {
-      const unlisten = this.#view.onConfiguration(() => {
-        if (!this.#belongs) return;
-        unlisten();
-        void this.#ready();
+      const unsubscribe = this.#view.onTopology(() => {
+        if (!this.#isMember) return;
+        unsubscribe();
+        void this.#becomeReady();
       });
     }
   }
 
-  /** Whether it has found the cluster that it belongs to, or keeps to itself. */
-  get #belongs(): boolean {
+  /** Whether the node is a member of its cluster, or is standalone. */
+  get #isMember(): boolean {
     return this.#cluster === undefined || this.#view.selfIndex >= 0;
   }
 
-  /** Serves, once all its threads know the cluster. */
-  async #ready(): Promise<void> {
-    while (this.#cluster !== undefined && this.#board.knownNumber === 0) {
-      await sleep(this.#timers, LEARN_MS);
+  /** Marks the node ready once all its threads have a topology. */
+  async #becomeReady(): Promise<void> {
+    while (this.#cluster !== undefined && this.#sharedState.minTopologyVersion === 0) {
+      await sleep(this.#timers, TOPOLOGY_POLL_MS);
     }
-    if (this.#board.state === DRAINING) return;
-    this.#board.state = SERVING;
-    const facts = {
+    if (this.#sharedState.state === DRAINING) return;
+    this.#sharedState.state = SERVING;
+    const fields = {
       port: this.port,
       listener: this.#listenerName,
       threads: this.threads,
       arenas: this.#store.arenas.length,
     };
-    this.#log.info(facts, 'ready');
+    this.#log.info(fields, 'ready');
   }
 
-  /** Where others could interfere and there is no key, a node stays alone. */
+  /** A node on a non-loopback address without a cluster key stays standalone. */
   async #join(): Promise<void> {
-    const share = this.#share;
-    if (share === undefined) {
-      this.#log.info({}, 'without a cluster key this node gossips with nobody');
+    const clusterState = this.#clusterState;
+    if (clusterState === undefined) {
+      this.#log.info({}, 'no cluster key; gossip is disabled and the node runs standalone');
       return;
     }
-    const peers = this.#startPeers(share);
-    this.#peers = peers;
-    this.#reports.tellOfPeers(peers);
-    const cluster = await this.#startCluster(share, peers);
+    const replicator = this.#createReplicator(clusterState);
+    this.#replicator = replicator;
+    this.#adminService.attachReplicator(replicator);
+    const cluster = await this.#startCluster(clusterState, replicator);
     this.#cluster = cluster;
-    peers.repairs.serve(cluster.gossip.links);
+    replicator.repairs.serve(cluster.gossip.rpc);
     const admin = new ClusterAdmin({
       node: cluster,
       timers: this.#timers,
       clock: this.#clock,
-      peers,
+      peers: replicator,
       thresholdPercent: this.#config.cluster.rebalancePercent,
-      figures: this.#reports.figures,
+      stats: this.#adminService.nodeStats,
     });
-    this.#reports.tellOfCluster(cluster, admin);
-    cluster.calls.serve('metrics', this.#reports.families);
-    void cluster.departure.done.then(() => this.#left());
+    this.#adminService.attachCluster(cluster, admin);
+    cluster.rpc.serve('metrics', this.#adminService.localMetrics);
+    void cluster.decommission.done.then(() => this.#onDecommissioned());
   }
 
-  #startCluster(share: PeersShare, peers: Peers): Promise<ClusterNode> {
+  #startCluster(clusterState: SharedClusterState, replicator: Replicator): Promise<ClusterNode> {
     const view = this.#view;
     return startCluster({
       config: this.#config,
       port: this.port,
       log: this.#log,
       view,
-      haul: (order) => peers.repairs.haul(order),
-      shed: (order) => peers.repairs.shed(order),
-      // Who can't keep what it agrees to would hold up every move: others are to see it dead.
+      stream: (order) => replicator.repairs.stream(order),
+      rollBack: (order) => replicator.repairs.rollBack(order),
+      // A node that cannot persist its hard state would block every migration, so it must exit.
       failed: (error) => {
-        const isFinal = error instanceof DiskFailedError || error instanceof InputError;
-        if (isFinal || view.selfIndex < 0) this.#failed(error);
+        const isFatal = error instanceof DiskFailedError || error instanceof InputError;
+        if (isFatal || view.selfIndex < 0) this.#onFailure(error);
       },
-      reach: share.reach,
-      heat: share.heat,
-      askOwn: (request, settle) => this.#station.switchboard?.inquire(request, settle),
+      progress: clusterState.progress,
+      sampleBuffer: clusterState.load,
+      requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       items: () => this.#store.stats().items,
-      known: () => this.#board.knownNumber,
-      blank: () => peers.repairs.soundness.lose(),
-      rekey: (keys) => share.pass.keys?.replace(keys),
-      hasDelivered: (id, number) => peers.leadership.hasDelivered(id, number),
-      soundness: peers.repairs.soundness,
+      minThreadVersion: () => this.#sharedState.minTopologyVersion,
+      onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
+      rekey: (keys) => clusterState.credentials.keys?.replace(keys),
+      hasDelivered: (id, version) => replicator.failover.hasDelivered(id, version),
+      recoveryGate: replicator.repairs.recoveryGate,
     });
   }
 
-  #left(): void {
-    this.#log.info({}, 'this node has left its cluster');
-    this.#depart();
+  #onDecommissioned(): void {
+    this.#log.info({}, 'node decommissioned; it has left the cluster');
+    this.#resolveDecommissioned();
   }
 
-  #startPeers({ reach, pass }: PeersShare): Peers {
-    return new Peers({
+  #createReplicator({ progress, credentials }: SharedClusterState): Replicator {
+    return new Replicator({
       store: this.#store,
       view: this.#view,
-      reach,
-      pass,
+      progress,
+      credentials,
       clock: this.#clock,
       timers: this.#timers,
       random: systemRandom,
       log: this.#log,
-      known: () => this.#board.knownNumber,
-      forwarder: () => this.#station.switchboard?.forwarder,
-      askOwn: (request, settle) => this.#station.switchboard?.inquire(request, settle),
-      hints: hintPlaceOf(this.#config),
-      touched: touchPlaceOf(this.#config),
-      gap: gapPlaceOf(this.#config),
+      topologyVersion: () => this.#sharedState.minTopologyVersion,
+      forwarder: () => this.#thread.forwarder,
+      sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
+      hints: hintLocationOf(this.#config),
+      lastContact: lastContactStoreOf(this.#config),
+      shutdownMarker: shutdownMarkerOf(this.#config),
     });
   }
 
   async #listen(): Promise<Listener> {
-    // Any free port may have been asked for, and the loading server has got one.
+    // With port 0, keep the port that the loading server was given.
     const { port } = this.#loadingServer ?? this.#config;
-    const host = hostOf(this.#config);
+    const host = bindHost(this.#config);
     if (this.#binding === undefined) {
-      const { PortableListener } = await import('../server/listeners/node/portableListener.js');
+      const { NodeListener } = await import('../server/listeners/node/nodeListener.js');
       await this.#loadingServer?.close();
-      return PortableListener.open(this.#station, host, port);
+      return NodeListener.open(this.#thread, host, port);
     }
-    const listener = new NativeListener(this.#binding, this.#station);
-    // The threads come first, or early sockets would stay on the main thread for good.
+    const listener = new UwsListener(this.#binding, this.#thread);
+    // Start the threads first, or early sockets would stay on the main thread permanently.
     await this.#startThreads(listener);
     await this.#loadingServer?.close();
     await listener.listen(host, port);
     return listener;
   }
 
-  async #startThreads(source: NativeListener): Promise<void> {
+  async #startThreads(source: UwsListener): Promise<void> {
     this.#supervisor = new Supervisor({
       source,
       store: this.#store.handle,
-      peers: this.#share,
-      board: this.#board,
-      limits: this.#station.limits,
+      clusterState: this.#clusterState,
+      sharedState: this.#sharedState,
+      limits: this.#thread.limits,
       tokenDigest: this.#tokenDigest,
-      report: (inquiry) => this.#reports.response(inquiry),
+      handleAdmin: (request) => this.#adminService.handle(request),
       timers: this.#timers,
       log: this.#log,
       cluster: this.#view,
       dataLog: this.#dataLog,
-      takeOver: (lane) => this.#station.guard(() => this.#lane.takeOver(lane, this.#clock.nowMs())),
+      recoverLane: (lane) =>
+        this.#thread.guard(() => this.#lane.recoverLane(lane, this.#clock.nowMs())),
     });
     await this.#supervisor.start(this.threads);
   }
@@ -370,28 +370,28 @@ class RunningNode implements Node {
 
   async #close(): Promise<void> {
     const { drainMs } = this.#config;
-    this.#log.info({ connections: this.#board.connections }, 'stopping');
-    this.#board.state = DRAINING;
+    this.#log.info({ connections: this.#sharedState.connections }, 'stopping');
+    this.#sharedState.state = DRAINING;
     this.#listener?.stop();
-    const hosts = [this.#station, this.#supervisor];
-    await drainNode({ clock: this.#clock, hosts, peers: this.#peers }, drainMs);
+    const threads = [this.#thread, this.#supervisor];
+    await drainNode({ clock: this.#clock, threads, replicator: this.#replicator }, drainMs);
     await this.#cluster?.leave();
     await sleep(this.#timers, LINGER_MS);
-    await this.abandon();
+    await this.destroy();
     this.#log.info({}, 'stopped');
   }
 
-  /** Frees everything without asking anybody. */
-  async abandon(): Promise<void> {
-    process.off('SIGUSR2', this.#rehearse);
+  /** Frees all resources without draining. */
+  async destroy(): Promise<void> {
+    process.off('SIGUSR2', this.#injectFailure);
     this.#sweeper.stop();
-    this.#peers?.stop();
+    this.#replicator?.stop();
     await this.#loadingServer?.close();
     this.#listener?.stop();
     await this.#cluster?.close();
     await this.#supervisor?.close();
     await this.#listener?.close();
-    this.#station.stop();
-    await this.#dataLog?.close(() => this.#peers?.repairs.soundness.end());
+    this.#thread.stop();
+    await this.#dataLog?.close(() => this.#replicator?.repairs.recoveryGate.onCleanShutdown());
   }
 }

@@ -1,64 +1,64 @@
 /**
- * Keeps the I/O threads of a node alive. A thread that fails is cut off from new sockets, closes
- * its own, and is ended; only after its `exit` event does the main thread take over what it held in
- * the store, and starts another on the same lane. The others serve all the while.
+ * Starts the I/O threads and restarts those that fail. A failed thread is detached from the
+ * listener, closes its sockets and is terminated. Only after its `exit` event does the main thread
+ * recover its lane and start a replacement on it. The other threads keep serving throughout.
  *
- *   starting ─ready─▶ serving ─failed─▶ cut off ─closed─▶ ended ─exit─▶ taken over ─▶ starting
- *                        └────drain───▶ drained ─close─▶ closed ─▶ ended
+ *   starting ─ready─▶ serving ─failed─▶ detached ─closed─▶ terminated ─exit─▶ recovered ─▶ starting
+ *                        └────drain───▶ drained ─close─▶ closed ─▶ terminated
  */
+
 import { Worker } from 'node:worker_threads';
+import type { AdminResponse } from '../admin/messages.js';
 import { messageOf } from '../base/errors.js';
-import type { Log } from '../base/logger.js';
+import type { Logger } from '../base/logger.js';
 import { packageFile } from '../base/packageRoot.js';
 import type { Timers } from '../base/timers.js';
-import { type PeersShare, tellShare } from '../cluster/share.js';
+import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
 import type { ClusterView } from '../cluster/topology/view.js';
-import { type Board, FIGURE } from '../pipeline/counters.js';
+import { COUNTER, type SharedState } from '../pipeline/counters.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
-import type { Inquiry, Report, Reporter } from '../server/http/door.js';
+import type { AdminHandler, AdminRequest } from '../server/http/router.js';
 import type { Descriptor } from '../server/listeners/uws/binding.js';
+import type { DrainScope } from '../server/serverThread.js';
 import type { StoreHandle } from '../store/store.js';
-import { newsOf } from './clusterNews.js';
-import type { Guests } from './drain.js';
-import type { FromIoThread, IoThreadStart, ToIoThread } from './messages.js';
+import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
+import { createViewUpdate } from './threadMessages.js';
 
-/** Where threads that serve get their sockets from. */
+/** The listener that hands accepted sockets to attached threads. */
 export interface SocketSource {
   attach(descriptor: Descriptor): void;
   detach(descriptor: Descriptor): void;
 }
 
-/** What the supervisor works with. */
 export interface SupervisorDeps {
   readonly store: StoreHandle;
-  readonly board: Board;
+  readonly sharedState: SharedState;
   readonly limits: Limits;
   readonly tokenDigest: Uint8Array | undefined;
   readonly source: SocketSource;
-  /** What other nodes are dealt with by, where there may be some. */
-  readonly peers: PeersShare | undefined;
-  readonly report: Reporter;
+  /** Absent on a standalone node. */
+  readonly clusterState: SharedClusterState | undefined;
+  readonly handleAdmin: AdminHandler;
   readonly timers: Timers;
-  readonly log: Log;
-  /** The cluster, which the threads are told of. */
+  readonly log: Logger;
+  /** Changes to this view are broadcast to the threads. */
   readonly cluster: ClusterView;
-  /** The log that the store is written to, if there is one. */
+  /** The data log, if persistence is on. */
   readonly dataLog: LogLink | undefined;
-  /** Frees what the dead holder of a lane left in the store. */
-  readonly takeOver: (lane: number) => void;
+  /** Frees the locks and memory that a dead thread's lane still holds in the store. */
+  readonly recoverLane: (lane: number) => void;
 }
 
 /**
- * What a thread may have for objects that are new. Nearly all of them are gone at once; by default
- * the engine takes up to 48 MiB for them, and keeps that.
+ * Size of V8's young generation. Nearly all objects die immediately, but by default V8 grows it to
+ * 48 MiB and never shrinks it.
  */
-const YOUNG_MB = 12;
-/** Where the compiled thread lies in the package. */
+const YOUNG_GENERATION_MB = 12;
 const THREAD_FILE = ['dist', 'workers', 'io.js'] as const;
-/** The pause before a thread is started again; it doubles as long as threads do not even start. */
-const FIRST_PAUSE_MS = 10;
-const MAX_PAUSE_MS = 5000;
+/** Restart backoff. It doubles until a thread starts successfully. */
+const MIN_BACKOFF_MS = 10;
+const MAX_BACKOFF_MS = 5000;
 
 interface Thread {
   readonly lane: number;
@@ -67,179 +67,186 @@ interface Thread {
   drained: boolean;
 }
 
-/** Supervises the I/O threads; see the top of this file. */
 export class Supervisor {
   readonly #deps: SupervisorDeps;
   readonly #threads = new Map<number, Thread>();
   #starting = false;
   #stopping = false;
-  /** Why a thread failed last. */
-  #reason = 'its log says why';
-  #pauseMs = FIRST_PAUSE_MS;
-  #changed: (() => void)[] = [];
+  #lastFailure = 'see the log for the cause';
+  #backoffMs = MIN_BACKOFF_MS;
+  #waiters: (() => void)[] = [];
 
   constructor(deps: SupervisorDeps) {
     this.#deps = deps;
-    const { cluster, peers } = deps;
-    const keys = peers?.pass.keys;
-    keys?.onChange(() => this.#tellAll({ kind: 'keys', keys: keys.all }));
-    cluster.onConfiguration(() => this.#tellAll({ kind: 'cluster', news: newsOf(cluster, true) }));
-    cluster.onLiveness(() => this.#tellAll({ kind: 'cluster', news: newsOf(cluster, false) }));
+    const { cluster, clusterState } = deps;
+    const keys = clusterState?.credentials.keys;
+    keys?.onChange(() => this.#broadcast({ kind: 'keys', keys: keys.all }));
+    cluster.onTopology(() =>
+      this.#broadcast({ kind: 'cluster', update: createViewUpdate(cluster, true) }),
+    );
+    cluster.onLiveness(() =>
+      this.#broadcast({ kind: 'cluster', update: createViewUpdate(cluster, false) }),
+    );
   }
 
   /**
-   * Starts threads on lanes 1 to `count`; resolves when all serve, throws when one does not start.
+   * Starts threads on lanes 1 to `count` and waits until all serve. Throws if one fails to start.
    */
   async start(count: number): Promise<void> {
     this.#starting = true;
     for (let lane = 1; lane <= count; lane++) this.#spawn(lane);
-    await this.#until(() => this.#serving() === count || this.#threads.size < count);
+    await this.#waitUntil(() => this.#servingCount() === count || this.#threads.size < count);
     this.#starting = false;
-    if (this.#threads.size < count) throw new Error(`an I/O thread did not start: ${this.#reason}`);
+    if (this.#threads.size < count)
+      throw new Error(`an I/O thread failed to start: ${this.#lastFailure}`);
   }
 
-  /** How many threads serve. */
-  #serving(): number {
+  #servingCount(): number {
     let count = 0;
     for (const { descriptor } of this.#threads.values()) if (descriptor !== undefined) count++;
     return count;
   }
 
   #spawn(lane: number): void {
-    const { store, board, limits, tokenDigest, dataLog } = this.#deps;
+    const { store, sharedState, limits, tokenDigest, dataLog, clusterState } = this.#deps;
     const log = dataLog && {
-      signals: dataLog.signals.buffer,
+      walState: dataLog.walState.buffer,
       fsync: dataLog.fsync,
       secrets: dataLog.secrets,
       tier: dataLog.tier,
     };
-    const { peers: share } = this.#deps;
-    const peers = share && tellShare(share);
-    const shared = { store, board: board.buffer, limits, tokenDigest, log, peers };
-    const start: IoThreadStart = { ...shared, lane };
+    const workerData: IoThreadData = {
+      store,
+      lane,
+      sharedState: sharedState.buffer,
+      limits,
+      tokenDigest,
+      log,
+      clusterState: clusterState && serializeClusterState(clusterState),
+    };
     const worker = new Worker(packageFile(...THREAD_FILE), {
-      workerData: start,
+      workerData,
       name: `orlop-io-${lane}`,
-      // A program's own flags, such as a loader or --eval, are not for our threads.
+      // Workers must not inherit the host program's flags, such as a loader or --eval.
       execArgv: [],
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     });
     const thread: Thread = { lane, worker, descriptor: undefined, drained: false };
     this.#threads.set(lane, thread);
     worker.on('message', (message: FromIoThread) => this.#receive(thread, message));
-    worker.on('error', (error) => this.#report(thread, messageOf(error), error.stack));
-    worker.on('exit', () => this.#exited(thread));
+    worker.on('error', (error) => this.#logFailure(thread, messageOf(error), error.stack));
+    worker.on('exit', () => this.#onExit(thread));
   }
 
   #receive(thread: Thread, message: FromIoThread): void {
-    if (message.kind === 'ready') this.#ready(thread, message.descriptor);
-    else if (message.kind === 'ask') void this.#response(thread, message.id, message.inquiry);
-    else if (message.kind === 'failed') this.#failed(thread, message.reason, message.stack);
+    if (message.kind === 'ready') this.#onReady(thread, message.descriptor);
+    else if (message.kind === 'adminRequest')
+      void this.#handleAdmin(thread, message.id, message.request);
+    else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
     else if (message.kind === 'drained') thread.drained = true;
     else void thread.worker.terminate();
     this.#notify();
   }
 
-  #ready(thread: Thread, descriptor: Descriptor): void {
+  #onReady(thread: Thread, descriptor: Descriptor): void {
     thread.descriptor = descriptor;
-    this.#tell(thread, { kind: 'cluster', news: newsOf(this.#deps.cluster, true) });
-    this.#pauseMs = FIRST_PAUSE_MS;
+    this.#post(thread, { kind: 'cluster', update: createViewUpdate(this.#deps.cluster, true) });
+    this.#backoffMs = MIN_BACKOFF_MS;
     if (!this.#stopping) this.#deps.source.attach(descriptor);
-    this.#deps.log.debug({ lane: thread.lane }, 'an I/O thread serves');
+    this.#deps.log.debug({ lane: thread.lane }, 'I/O thread ready');
   }
 
-  async #response(thread: Thread, id: number, inquiry: Inquiry): Promise<void> {
+  async #handleAdmin(thread: Thread, id: number, request: AdminRequest): Promise<void> {
     try {
-      const report: Report = await this.#deps.report(inquiry);
-      this.#tell(thread, { kind: 'told', id, report });
+      const response: AdminResponse = await this.#deps.handleAdmin(request);
+      this.#post(thread, { kind: 'adminResponse', id, response });
     } catch (error) {
-      this.#tell(thread, { kind: 'untold', id, reason: messageOf(error) });
+      this.#post(thread, { kind: 'adminError', id, reason: messageOf(error) });
     }
   }
 
-  #tell(thread: Thread, message: ToIoThread): void {
+  #post(thread: Thread, message: ToIoThread): void {
     thread.worker.postMessage(message);
   }
 
-  #tellAll(message: ToIoThread): void {
-    for (const thread of this.#threads.values()) this.#tell(thread, message);
+  #broadcast(message: ToIoThread): void {
+    for (const thread of this.#threads.values()) this.#post(thread, message);
   }
 
-  #failed(thread: Thread, reason: string, stack: string | undefined): void {
-    this.#report(thread, reason, stack);
-    this.#cutOff(thread);
-    this.#tell(thread, { kind: 'close' });
+  #onFailure(thread: Thread, reason: string, stack: string | undefined): void {
+    this.#logFailure(thread, reason, stack);
+    this.#detach(thread);
+    this.#post(thread, { kind: 'close' });
   }
 
-  #report(thread: Thread, reason: string, stack: string | undefined): void {
+  #logFailure(thread: Thread, reason: string, stack: string | undefined): void {
     const { log } = this.#deps;
-    this.#reason = reason;
-    log.error({ lane: thread.lane, reason, stack }, 'an I/O thread failed and is replaced');
+    this.#lastFailure = reason;
+    log.error({ lane: thread.lane, reason, stack }, 'I/O thread failed; restarting it');
   }
 
-  #cutOff(thread: Thread): void {
+  #detach(thread: Thread): void {
     if (thread.descriptor !== undefined) this.#deps.source.detach(thread.descriptor);
     thread.descriptor = undefined;
   }
 
-  #exited(thread: Thread): void {
-    this.#cutOff(thread);
+  #onExit(thread: Thread): void {
+    this.#detach(thread);
     this.#threads.delete(thread.lane);
-    this.#settle(thread.lane);
-    this.#deps.takeOver(thread.lane);
+    this.#releaseConnections(thread.lane);
+    this.#deps.recoverLane(thread.lane);
     this.#notify();
     if (this.#stopping || this.#starting) return;
-    const pauseMs = this.#pauseMs;
-    this.#pauseMs = Math.min(MAX_PAUSE_MS, pauseMs * 2);
-    this.#deps.timers.after(pauseMs, () => {
+    const backoffMs = this.#backoffMs;
+    this.#backoffMs = Math.min(MAX_BACKOFF_MS, backoffMs * 2);
+    this.#deps.timers.after(backoffMs, () => {
       if (!this.#stopping) this.#spawn(thread.lane);
     });
   }
 
-  /** The connections that a dead thread could not count out any more. */
-  #settle(lane: number): void {
-    const tally = this.#deps.board.tally(lane);
-    const opened = tally[FIGURE.opened] ?? 0;
-    const left = opened - (tally[FIGURE.closed] ?? 0);
-    if (left > 0) this.#deps.board.release(left);
-    tally[FIGURE.closed] = opened;
+  /** Subtracts a dead thread's open connections from the node's total. */
+  #releaseConnections(lane: number): void {
+    const counters = this.#deps.sharedState.counters(lane);
+    const opened = counters[COUNTER.opened] ?? 0;
+    const open = opened - (counters[COUNTER.closed] ?? 0);
+    if (open > 0) this.#deps.sharedState.removeConnections(open);
+    counters[COUNTER.closed] = opened;
   }
 
-  /** Lets every thread finish, for at most `drainMs`, and tell these that the node goes away. */
-  async drain(drainMs: number, whom: Guests): Promise<void> {
+  /** Drains every thread for at most `drainMs`, closing the connections in `scope`. */
+  async drain(drainMs: number, scope: DrainScope): Promise<void> {
     this.#stopping = true;
     for (const thread of this.#threads.values()) thread.drained = false;
-    this.#tellAll({ kind: 'drain', drainMs, whom });
-    await this.#until(() => [...this.#threads.values()].every(({ drained }) => drained));
+    this.#broadcast({ kind: 'drain', drainMs, scope });
+    await this.#waitUntil(() => [...this.#threads.values()].every(({ drained }) => drained));
   }
 
-  /** Ends every thread. */
   async close(): Promise<void> {
     this.#stopping = true;
     for (const thread of this.#threads.values()) {
-      this.#cutOff(thread);
-      this.#tell(thread, { kind: 'close' });
+      this.#detach(thread);
+      this.#post(thread, { kind: 'close' });
     }
-    await this.#until(() => this.#threads.size === 0);
+    await this.#waitUntil(() => this.#threads.size === 0);
   }
 
-  /** Makes the thread on `lane` fail, as a test of what follows. */
-  break(lane: number): void {
+  /** Makes the thread on `lane` fail, for tests. */
+  injectFailure(lane: number): void {
     const thread = this.#threads.get(lane);
-    if (thread !== undefined) this.#tell(thread, { kind: 'break' });
+    if (thread !== undefined) this.#post(thread, { kind: 'injectFailure' });
   }
 
-  async #until(holds: () => boolean): Promise<void> {
-    while (!holds()) {
+  async #waitUntil(condition: () => boolean): Promise<void> {
+    while (!condition()) {
       await new Promise<void>((resolve) => {
-        this.#changed.push(resolve);
+        this.#waiters.push(resolve);
       });
     }
   }
 
   #notify(): void {
-    const waiting = this.#changed;
-    this.#changed = [];
+    const waiting = this.#waiters;
+    this.#waiters = [];
     for (const resolve of waiting) resolve();
   }
 }

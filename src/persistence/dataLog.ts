@@ -1,6 +1,6 @@
 /**
- * The log of a node as its main thread sees it: opened, read back, and then written by a thread of
- * its own until the node closes.
+ * The main thread's interface to the data log, which serves as the node's write-ahead log. It opens
+ * and replays the log, then starts the log thread and the compactor.
  *
  *   opened ──recover──▶ recovered ──start──▶ running ⇄ full
  *                                               └──▶ failed           then closed
@@ -11,70 +11,66 @@ import { messageOf } from '../base/errors.js';
 import { packageFile } from '../base/packageRoot.js';
 import type { Random } from '../base/random.js';
 import type { Timers } from '../base/timers.js';
-import type { Fsync } from '../config/config.js';
+import type { FsyncPolicy } from '../config/config.js';
 import type { Store } from '../store/store.js';
-import { Compactor, type LogThreadLink } from './compaction/compactor.js';
-import { NO_KEYS } from './disk/dataKeys.js';
+import { Compactor, type WalControl } from './compaction/compactor.js';
 import type { Device } from './disk/device.js';
+import { NO_KEYS } from './disk/encryption.js';
+import type { TierSource } from './format/location.js';
 import { encodeManifest } from './format/manifest.js';
-import type { TierPlace } from './format/place.js';
 import type { Jobs } from './jobs.js';
-import { explained, type OpenedLog, openFolder } from './recovery/opening.js';
-import { type Recovered, recover } from './recovery/recovery.js';
-import { FAILED, refusalIn, Signals } from './wal/signals.js';
-import type { FromLog, LogThreadStart, ToLog } from './wal/thread.js';
+import { type OpenedLog, openFolder, toFolderError } from './recovery/open.js';
+import { type RecoveryResult, recover } from './recovery/recovery.js';
+import type { WalThreadCommand, WalThreadMessage, WalThreadOptions } from './wal/groupCommit.js';
+import { FAILED, readOnlyStatusFor, WalState } from './wal/walState.js';
 
-/** Where the log says what happens; never keys or values. */
-export interface LogNews {
+/** Keys and values must never be logged. */
+export interface DataLogLogger {
   info(fields: object, message: string): void;
   warn(fields: object, message: string): void;
   error(fields: object, message: string): void;
 }
 
-/** What a data log works with. */
 export interface DataLogDeps {
   readonly folder: string;
-  readonly fsync: Fsync;
+  readonly fsync: FsyncPolicy;
   readonly fileBytes: number;
-  /** What the log may have, in bytes, for values that memory evicted, if there is a tier. */
+  /** Log space in bytes for evicted values, if the disk tier is enabled. */
   readonly tierBytes?: number | undefined;
   readonly device: Device;
   readonly clock: Clock;
   readonly random: Random;
   readonly timers: Timers;
-  readonly news: LogNews;
+  readonly logger: DataLogLogger;
 }
 
-/** What a log that is written needs besides. */
-export interface LogHelp {
+export interface DataLogStartOptions {
   readonly jobs: Jobs;
-  /** The lane of the jobs. */
+  /** The lane reserved for compaction jobs. */
   readonly lane: number;
-  /** The lane by which the store is told where values are, if there is a tier. */
+  /** The lane for reporting value locations to the store, if the disk tier is enabled. */
   readonly tierLane: number | undefined;
 }
 
 const THREAD_FILE = ['dist', 'workers', 'log.js'] as const;
 
-/** See the top of this file. */
 export class DataLog {
-  readonly fsync: Fsync;
-  readonly signals = Signals.create();
+  readonly fsync: FsyncPolicy;
+  readonly walState = WalState.create();
   readonly #deps: DataLogDeps;
   readonly #opened: OpenedLog;
   #thread: { readonly worker: Worker; readonly commands: MessagePort } | undefined;
   #store: Store | undefined;
   #compactor: Compactor | undefined;
   #jobs: Jobs | undefined;
-  readonly #questions = new Map<number, (response: unknown) => void>();
+  readonly #pendingRequests = new Map<number, (response: unknown) => void>();
   #nextId = 1;
-  /** The thread has ended. */
-  #over = false;
-  #share = 0;
-  /** It was closed with every change in it. */
-  #isWhole = false;
-  /** Settles when the thread has ended. */
-  #ended: Promise<void> = Promise.resolve();
+  #hasExited = false;
+  #loadedShare = 0;
+  /** Whether the log was closed with every write persisted. */
+  #closedCleanly = false;
+  /** Resolves when the log thread has exited. */
+  #exited: Promise<void> = Promise.resolve();
 
   private constructor(deps: DataLogDeps, opened: OpenedLog) {
     this.#deps = deps;
@@ -82,43 +78,44 @@ export class DataLog {
     this.fsync = deps.fsync;
   }
 
-  /** Opens the folder for this process. Throws `InputError`, and `LogDamage` for damage. */
+  /** Locks and opens the data folder. Throws `InputError` or `LogDamageError`. */
   static open(deps: DataLogDeps): DataLog {
     const opened = openFolder(deps, deps.folder);
-    const { folder, news } = deps;
-    if (opened.cut !== undefined) {
-      news.warn({ folder, ...opened.cut }, 'cut off the torn tail of a log file');
+    const { folder, logger } = deps;
+    if (opened.truncated !== undefined) {
+      logger.warn({ folder, ...opened.truncated }, 'truncated the torn tail of a log file');
     }
-    for (const name of opened.removed) news.info({ folder, name }, 'removed a leftover file');
+    for (const name of opened.removed)
+      logger.info({ folder, name }, 'removed an orphaned log file');
     return new DataLog(deps, opened);
   }
 
-  /** Where values are read from that only the disk has, if there is a tier. */
-  get tier(): TierPlace | undefined {
+  /** Undefined if the disk tier is disabled. */
+  get tier(): TierSource | undefined {
     const { tierBytes, folder } = this.#deps;
     return tierBytes === undefined ? undefined : { folder };
   }
 
-  /** The keys that the log is encrypted with, the first to write with; none when it is not. */
+  /** The encryption keys, active key first. Empty if the log is unencrypted. */
   get secrets(): readonly Uint8Array[] {
     return (this.#deps.device.keys ?? NO_KEYS).secrets;
   }
 
-  /** How much of the log is loaded, from 0 to 1. */
-  get share(): number {
-    return this.#share;
+  /** Recovery progress, from 0 to 1. */
+  get loadedShare(): number {
+    return this.#loadedShare;
   }
 
   /**
-   * Loads the log into a store that `makeStore` makes, on the lanes that the node does not use yet.
-   * Throws `LogDamage`.
+   * Replays the log into a store created by `makeStore`, with one loader per lane in `lanes`.
+   * Throws `LogDamageError`.
    */
   async recover(
     makeStore: () => Store,
     jobs: Pick<Jobs, 'load'>,
     lanes: readonly number[],
-  ): Promise<Recovered> {
-    const { folder, clock, timers, news } = this.#deps;
+  ): Promise<RecoveryResult> {
+    const { folder, clock, timers, logger } = this.#deps;
     const recovered = await recover({
       opened: this.#opened,
       makeStore,
@@ -128,43 +125,43 @@ export class DataLog {
       clock,
       timers,
       onProgress: ({ share, records }) => {
-        this.#share = share;
-        news.info({ folder, percent: Math.round(share * 100), records }, 'loading');
+        this.#loadedShare = share;
+        logger.info({ folder, percent: Math.round(share * 100), records }, 'loading');
       },
     });
-    this.#share = 1;
-    const { store: _, ...figures } = recovered;
-    news.info({ folder, ...figures, tookMs: Math.round(figures.tookMs) }, 'loaded');
-    if (recovered.refused > 0) {
-      const { refused } = recovered;
-      news.warn({ refused }, 'records that are larger than max-value or the memory allow');
+    this.#loadedShare = 1;
+    const { store: _, ...stats } = recovered;
+    logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'loaded');
+    if (recovered.rejected > 0) {
+      const { rejected } = recovered;
+      logger.warn({ rejected }, 'skipped records that exceed max-value or the available memory');
     }
     return recovered;
   }
 
   /**
-   * Has every change of the store written from now on, and compacts what is written. The lanes are
-   * used by nobody else: one for jobs, and with a tier one for the log's thread.
+   * Starts logging all writes to the store, and starts compaction. Needs exclusive use of the given
+   * lanes.
    */
-  async start(store: Store, { jobs, lane, tierLane }: LogHelp): Promise<void> {
+  async start(store: Store, { jobs, lane, tierLane }: DataLogStartOptions): Promise<void> {
     const { folder, fsync, fileBytes } = this.#deps;
     this.#jobs = jobs;
     this.#store = store;
     const { port1, port2 } = new MessageChannel();
-    const start: LogThreadStart = {
+    const options: WalThreadOptions = {
       store: store.handle,
-      signals: this.signals.buffer,
+      walState: this.walState.buffer,
       folder,
       manifest: encodeManifest(this.#opened.manifest),
       fsync,
       fileBytes,
       secrets: this.secrets,
-      earlierBytes: this.#opened.files.reduce((sum, { bytes }) => sum + bytes, 0),
+      existingBytes: this.#opened.files.reduce((sum, { bytes }) => sum + bytes, 0),
       tierLane,
       commands: port2,
     };
     const worker = new Worker(packageFile(...THREAD_FILE), {
-      workerData: start,
+      workerData: options,
       transferList: [port2],
       name: 'orlop-log',
       execArgv: [],
@@ -172,90 +169,95 @@ export class DataLog {
     this.#thread = { worker, commands: port1 };
     await this.#watch(worker);
     store.publish(true);
-    const { signals } = this;
-    const log: LogThreadLink = {
-      divide: () => this.#ask((id) => ({ kind: 'divide', id })),
-      install: (change) => this.#ask((id) => ({ kind: 'install', id, change })),
+    const { walState } = this;
+    const log: WalControl = {
+      rotate: () => this.#request((id) => ({ kind: 'rotate', id })),
+      install: (edit) => this.#request((id) => ({ kind: 'install', id, edit })),
     };
     const { staleUpTo } = this.#opened;
-    const deps = { ...this.#deps, signals, store, lane, jobs, log, staleUpTo };
+    const deps = { ...this.#deps, walState, store, lane, jobs, log, staleUpTo };
     this.#compactor = new Compactor(deps);
     this.#compactor.start();
   }
 
-  /** Asks the thread something; the answer is nothing if it ends before. */
-  #ask<T>(command: (id: number) => ToLog): Promise<T> {
+  /** Sends a command to the log thread. Resolves to undefined if the thread exits first. */
+  #request<T>(command: (id: number) => WalThreadCommand): Promise<T> {
     const id = this.#nextId++;
-    if (this.#over) return Promise.resolve(undefined as T);
+    if (this.#hasExited) return Promise.resolve(undefined as T);
     return new Promise((resolve) => {
-      this.#questions.set(id, resolve as (response: unknown) => void);
+      this.#pendingRequests.set(id, resolve as (response: unknown) => void);
       this.#thread?.commands.postMessage(command(id));
-      this.signals.nudge();
+      this.walState.wake();
     });
   }
 
-  #response(id: number, response: unknown): void {
-    this.#questions.get(id)?.(response);
-    this.#questions.delete(id);
+  #resolveRequest(id: number, response: unknown): void {
+    this.#pendingRequests.get(id)?.(response);
+    this.#pendingRequests.delete(id);
   }
 
-  /** Resolves when the thread is ready; from then on what happens to it is told. */
+  /** Subscribes to the thread's events. Resolves when the thread is ready. */
   #watch(worker: Worker): Promise<void> {
     return new Promise((resolve, reject) => {
-      worker.on('message', (message: FromLog) => {
+      worker.on('message', (message: WalThreadMessage) => {
         if (message.kind === 'ready') resolve();
-        else this.#tell(message);
+        else this.#handleMessage(message);
       });
       worker.on('error', (error) => {
-        reject(explained(error, this.#deps.folder));
+        reject(toFolderError(error, this.#deps.folder));
         this.#fail(messageOf(error));
       });
-      this.#ended = new Promise((ended) => {
+      this.#exited = new Promise((onExit) => {
         worker.on('exit', () => {
-          this.#over = true;
-          for (const id of this.#questions.keys()) this.#response(id, undefined);
-          ended();
+          this.#hasExited = true;
+          for (const id of this.#pendingRequests.keys()) this.#resolveRequest(id, undefined);
+          onExit();
         });
       });
     });
   }
 
-  #tell(message: FromLog): void {
-    const { news, folder } = this.#deps;
-    if (message.kind === 'divided') this.#response(message.id, message.divided);
-    else if (message.kind === 'installed') this.#response(message.id, message.done);
+  #handleMessage(message: WalThreadMessage): void {
+    const { logger, folder } = this.#deps;
+    if (message.kind === 'rotate-done') this.#resolveRequest(message.id, message.rotation);
+    else if (message.kind === 'install-done') this.#resolveRequest(message.id, message.done);
     else if (message.kind === 'failed') this.#fail(message.reason);
     else if (message.kind === 'full') {
       const { reason } = message;
-      news.error({ folder, reason }, 'the log has no room: no writes are taken until it has');
-    } else if (message.kind === 'room') news.info({ folder }, 'the log has room again');
+      logger.error(
+        { folder, reason },
+        'log disk is full; rejecting writes until space is available',
+      );
+    } else if (message.kind === 'space')
+      logger.info({ folder }, 'log disk has space again; accepting writes');
     else if (message.kind === 'closed') {
-      this.#isWhole = message.inOrder;
-      if (!message.inOrder) news.error({ folder }, 'the log was closed without its last changes');
+      this.#closedCleanly = message.clean;
+      if (!message.clean)
+        logger.error({ folder }, 'log closed uncleanly; the latest writes may be lost');
     }
   }
 
   #fail(reason: string): void {
-    const { news, folder } = this.#deps;
-    this.#store?.refuseChanges(refusalIn(FAILED));
-    this.signals.state = FAILED;
-    const message = 'the log failed: no writes are taken until the node is started anew';
-    news.error({ folder, reason }, message);
+    const { logger, folder } = this.#deps;
+    this.#store?.rejectWrites(readOnlyStatusFor(FAILED));
+    this.walState.status = FAILED;
+    const message = 'log I/O failed; rejecting writes until the node is restarted';
+    logger.error({ folder, reason }, message);
   }
 
   /**
-   * Writes what was changed so far, ends the file, and gives the folder back; calls `whole` before
-   * that if the log has everything.
+   * Flushes and finishes the log, then unlocks the folder. If every write was persisted,
+   * `onCleanClose` is called while the lock is still held.
    */
-  async close(whole?: () => void): Promise<void> {
+  async close(onCleanClose?: () => void): Promise<void> {
     await this.#compactor?.stop();
-    const command: ToLog = { kind: 'close' };
+    const command: WalThreadCommand = { kind: 'close' };
     this.#thread?.commands.postMessage(command);
-    this.signals.nudge();
-    await this.#ended;
+    this.walState.wake();
+    await this.#exited;
     this.#thread?.commands.close();
     await this.#jobs?.close();
-    if (this.#isWhole) whole?.();
+    if (this.#closedCleanly) onCleanClose?.();
     this.#opened.lock.release();
   }
 }

@@ -1,42 +1,41 @@
+/** Worker pool for blocking log jobs: replay, compaction and file removal. */
 import { packageFile } from '../base/packageRoot.js';
 import type { CompactResult, CompactTask } from './compaction/compact.js';
 import type { RelocateTask } from './compaction/relocate.js';
 import type { LoadResult, LoadTask } from './recovery/load.js';
 
-/** Work that is done on threads of a pool. */
 export interface Jobs {
   load(task: LoadTask): Promise<LoadResult>;
   compact(task: CompactTask): Promise<CompactResult>;
   relocate(task: RelocateTask): Promise<void>;
-  /** Removes those of the files that are there. */
+  /** Removes files, ignoring those that do not exist. */
   remove(paths: readonly string[]): Promise<void>;
-  /** Ends the threads. */
+  /** Terminates the threads. */
   close(): Promise<void>;
 }
 
-/** What each thread of the pool is started with. */
-export interface JobStart {
-  /** The keys of the log; none when it is not encrypted. */
+/** The `workerData` of each pool thread. */
+export interface JobWorkerData {
+  /** Encryption keys; empty if the log is unencrypted. */
   readonly secrets: readonly Uint8Array[];
 }
 
-/** Where the compiled tasks lie in the package. */
 const TASK_FILE = ['dist', 'workers', 'job.js'] as const;
-/** A thread without work ends after this time, unless it is the last. */
+/** Idle threads exit after this time, except for the last one. */
 const IDLE_MS = 10_000;
 
-/** A pool of up to `threads` threads, which start when there is work. */
-export async function openJobs(threads: number, start: JobStart): Promise<Jobs> {
-  // Loaded late: a node without a log has no use for it.
+/** Creates a pool of up to `threads` threads, started on demand. */
+export async function openJobs(threads: number, workerData: JobWorkerData): Promise<Jobs> {
+  // Imported lazily, because a node without a log does not need it.
   const { Piscina } = await import('piscina');
   const pool = new Piscina({
     filename: packageFile(...TASK_FILE),
-    workerData: start,
-    // To begin one takes open files, which may be missing when there is work.
+    workerData,
+    // Starting a thread needs file descriptors, which may be exhausted when a job arrives.
     minThreads: 1,
     maxThreads: threads,
     idleTimeout: IDLE_MS,
-    // A program's own flags, such as a loader or --eval, are not for our threads.
+    // Do not inherit the host program's flags, such as a loader or --eval.
     execArgv: [],
   });
   return {

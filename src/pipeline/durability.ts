@@ -1,143 +1,103 @@
 /**
- * What one thread has to see to so that nobody is told of a change that may still be lost.
+ * The pipeline stage for `fsync: always`: no write is acknowledged before it is on disk.
  *
- * Under `always`, answers that tell of changes wait for the round of the log that takes those
- * changes along (see `Signals`). The thread goes on serving: it keeps the messages in the order in
- * which they came and looks again whenever the log says that something has moved, also while it
- * hands out other answers. All that wait for the same round leave together. What one connection is
- * answered stays in order, so whatever comes behind a message that waits, waits too; other
- * connections do not notice.
+ * A message that acknowledges a write is held until the group commit that covers it has been synced
+ * (see `WalState`). The thread keeps serving and checks again whenever the log makes progress. A
+ * session's responses stay in order, so those behind a held message are held too; other sessions
+ * are not affected.
  *
- *   execute ─▶ message tells of changes? ──no, and nothing of its party waits──▶ deliver
- *                      │ yes                                                        ▲
- *                      ▼                                                            │
- *               withheld [ticket] ────────── log: durable ≥ ticket ─────────────────┘
+ *   execute ─▶ acknowledges a write? ──no, and nothing of its session is held──▶ deliver
+ *                      │ yes                                                       ▲
+ *                      ▼                                                           │
+ *               held [sync sequence] ────────── that sequence is durable ──────────┘
  *
- * While the log can't take changes, because the disk is full or has failed, the core refuses them.
- * Answers that wait then are turned into that status, too: their changes were made, but nobody
- * knows whether they will last. Where only room is short, they go on waiting: what was taken is
- * still written.
+ * While the disk is full or has failed, the core rejects writes. Held acknowledgements are then
+ * replaced by the same status: their writes were applied but may not survive. When space is only
+ * low they keep waiting, because accepted writes are still flushed.
  */
-import type { Fsync } from '../config/config.js';
-import { refusalIn, SHORT, type Signals } from '../persistence/wal/signals.js';
-import { mustWait, withoutChanges } from './answers.js';
-import type { Party } from './session.js';
 
-/** What a thread's durability works with. */
+import { LOW_SPACE, readOnlyStatusFor, type WalState } from '../persistence/wal/walState.js';
+import { type Held, HoldQueue } from './holdQueue.js';
+import { acknowledgesWrite, failWrites } from './responses.js';
+import type { Session } from './session.js';
+import type { Deliver, Stage } from './stage.js';
+
 export interface DurabilityDeps {
-  readonly signals: Signals;
-  /** A party with so many bytes of answers waiting is not executed any further. */
-  readonly maxWithheldBytes: number;
-  /** Delivers a message; true when its party can take no more. */
-  readonly deliver: (party: Party, responses: Uint8Array, closeCode: number) => boolean;
-  /** A party may be able to go on that could not because of its withheld answers. */
-  readonly ease: (party: Party) => void;
+  readonly walState: WalState;
+  /** A session with more bytes of held responses is paused. */
+  readonly maxHeldBytes: number;
+  readonly deliver: Deliver;
 }
 
-interface Withheld {
-  readonly party: Party;
-  readonly responses: Uint8Array;
-  readonly closeCode: number;
-  readonly ticket: number;
+interface HeldForSync extends Held {
+  readonly syncSequence: number;
 }
 
-/** One thread's; see the top of this file. */
-export class Durability {
+export class Durability implements Stage {
   readonly #deps: DurabilityDeps;
-  #withheld: Withheld[] = [];
-  #ticket = 0;
-  /** What `moved` was when was looked last at what is durable. */
-  #looked = 0;
-  /** The ticket that the log was woken for last. */
-  #nudged: number | undefined;
+  readonly #held: HoldQueue<HeldForSync>;
+  #syncSequence = 0;
+  /** The log's progress counter at the last release. */
+  #seenProgress = 0;
+  /** The sync sequence that the log thread was last woken for. */
+  #wokenFor: number | undefined;
   #watching = false;
 
   constructor(deps: DurabilityDeps) {
     this.#deps = deps;
+    this.#held = new HoldQueue(deps.maxHeldBytes, deps.deliver);
   }
 
-  /** Whether no answers wait. */
   get idle(): boolean {
-    return this.#withheld.length === 0;
+    return this.#held.idle;
   }
 
-  /** A call of the core has ended; messages that come now are of its making. */
+  /** Records the group commit that will cover the writes just executed. */
   executed(): void {
-    this.#ticket = this.#deps.signals.ticket();
+    this.#syncSequence = this.#deps.walState.syncSequence();
   }
 
-  /**
-   * Takes care of a message of answers, a view that holds only during the call. Returns whether the
-   * party can take no more.
-   */
-  pass(party: Party, responses: Uint8Array, closeCode: number): boolean {
-    // Handing out takes longer than a sync when many connections are read in one turn.
-    if (!this.idle && this.#deps.signals.moved !== this.#looked) this.release();
-    if (party.withheldBytes === 0 && !mustWait(responses)) {
-      return this.#deps.deliver(party, responses, closeCode);
+  response(session: Session, responses: Uint8Array, closeCode: number): boolean {
+    // With many connections, delivering one tick's responses takes longer than an fsync.
+    if (!this.idle && this.#deps.walState.progress !== this.#seenProgress) this.release();
+    if (!this.#held.holds(session) && !acknowledgesWrite(responses)) {
+      return this.#deps.deliver(session, responses, closeCode);
     }
-    return this.#withhold(party, responses.slice(), closeCode);
+    return this.#hold(session, responses.slice(), closeCode);
   }
 
-  #withhold(party: Party, responses: Uint8Array, closeCode: number): boolean {
-    const { signals, maxWithheldBytes } = this.#deps;
-    // A message without answers only closes; it still has its place behind the others.
-    party.withheldBytes += responses.length + 1;
-    this.#withheld.push({ party, responses, closeCode, ticket: this.#ticket });
-    if (this.#nudged !== this.#ticket) {
-      this.#nudged = this.#ticket;
-      signals.nudge();
+  #hold(session: Session, responses: Uint8Array, closeCode: number): boolean {
+    const { walState } = this.#deps;
+    this.#held.push({ session, responses, closeCode, syncSequence: this.#syncSequence });
+    if (this.#wokenFor !== this.#syncSequence) {
+      this.#wokenFor = this.#syncSequence;
+      walState.wake();
     }
     if (!this.#watching) {
       this.#watching = true;
       this.#watch();
     }
-    return party.withheldBytes > maxWithheldBytes;
+    return this.#held.isOverLimit(session);
   }
 
   #watch(): void {
-    const { signals } = this.#deps;
-    const { moved } = signals;
+    const { walState } = this.#deps;
+    const { progress } = walState;
     this.release();
     if (this.idle) this.#watching = false;
-    else signals.whenMoved(moved, () => this.#watch());
+    else walState.onProgress(progress, () => this.#watch());
   }
 
-  /** Delivers what waits no longer. */
+  /** Delivers the held responses that are durable or can no longer become so. */
   release(): void {
-    const { signals } = this.#deps;
-    this.#looked = signals.moved;
-    const { state } = signals;
-    // What was taken is still written.
-    const refusal = state === SHORT ? 0 : refusalIn(state);
-    let released = 0;
-    for (const { party, responses, closeCode, ticket } of this.#withheld) {
-      const durable = signals.isDurable(ticket);
-      if (!durable && refusal === 0) break;
-      released++;
-      party.withheldBytes -= responses.length + 1;
-      this.#deliver(party, durable ? responses : withoutChanges(responses, refusal), closeCode);
-    }
-    if (released > 0) this.#withheld = this.#withheld.slice(released);
+    const { walState } = this.#deps;
+    this.#seenProgress = walState.progress;
+    const { status } = walState;
+    // Accepted writes are still flushed when space is low.
+    const errorStatus = status === LOW_SPACE ? 0 : readOnlyStatusFor(status);
+    this.#held.release(({ responses, syncSequence }) => {
+      if (walState.isDurable(syncSequence)) return responses;
+      return errorStatus === 0 ? undefined : failWrites(responses, errorStatus);
+    });
   }
-
-  #deliver(party: Party, responses: Uint8Array, closeCode: number): void {
-    if (party.slot < 0) return;
-    if (this.#deps.deliver(party, responses, closeCode)) party.pause();
-    else if (party.paused && party.withheldBytes === 0) this.#deps.ease(party);
-  }
-}
-
-/** What sees to it that answers wait for the disk, where they have to. */
-export function durabilityOf(
-  { fsync, signals }: { readonly fsync: Fsync; readonly signals: Signals },
-  maxWithheldBytes: number,
-): Durability | undefined {
-  if (fsync !== 'always') return undefined;
-  return new Durability({
-    signals,
-    maxWithheldBytes,
-    deliver: (party, responses, closeCode) => party.deliver(responses, closeCode),
-    ease: (party) => party.ease(),
-  });
 }

@@ -1,204 +1,158 @@
 /**
- * The gather loop stands between a thread's sockets and its lane of the arena.
+ * Batches a thread's frames into calls of the core on its lane.
  *
- * The sockets of a thread become readable one after the other, all within one turn of the event
- * loop. Executing each frame on its own would pay for every cache miss of the table separately; so
- * frames are only copied into the lane's inbox, and one call executes them all when the turn has
- * handled its input. Each socket then gets one message for everything it asked.
+ * A thread's sockets become readable one after another within one tick (event loop iteration).
+ * Executing each frame separately would pay for every hash table cache miss in series, so frames
+ * are only copied into the lane's inbox, and one call executes them all at the end of the tick.
+ * Each session then gets one message with all its responses.
  *
- *   one turn:   read a · read b · read a · read c │ execute a b a c │ send a · send b · send c
+ *   one tick:   read a · read b · read a · read c │ execute a b a c │ send a · send b · send c
  *
- * What can go wrong, and what is done about it:
+ * Special cases:
  *
- * - There is much to do, or to answer (MORE): what there is is delivered and execution goes on, a
- *   few rounds per turn. Then the rest is taken back, and others get their turn before it.
- * - A reader is slow: its socket says so on delivery. Everything not yet executed is taken back
- *   out of the inbox into the queues of those who sent it; the slow one is paused, the others are
- *   submitted again. Whatever one connection sends stays in order: as long as anything of it waits
- *   in its queue, new frames go behind that (`held`).
- * - The inbox is full: the loop executes at once, and what still finds no room waits in the queue.
- * - Other threads hold memory that is needed (WAIT): the rest stays where it is until the next
- *   turn.
- * - Answers have to wait for the disk, or writes can't be taken: see `durability.ts`.
- * - Values have to be got from the disk: see `tierReads.ts`.
- * - A socket closes while frames of it are in the inbox: they are executed, for they were received,
- *   and the answers are dropped. Its slot is not given to another before the inbox is empty.
+ * - The work budget or the outbox is exhausted (MORE): the responses so far are delivered and
+ *   execution continues, for a few rounds per tick. The rest is then requeued behind other
+ *   sessions.
+ * - Delivery reports backpressure: all unexecuted frames move from the inbox back to their
+ *   sessions' queues. The slow session is paused and the others are resubmitted. A session's frames
+ *   stay in order, because new ones go to its queue while that is not empty (`Session.held`).
+ * - The inbox is full: it is executed at once, and a frame that still does not fit is queued.
+ * - Another thread holds memory that is needed (WAIT): the rest stays in the inbox until the next
+ *   tick.
+ * - A value is only on disk: see `tierReads.ts`.
+ * - A session closes with frames in the inbox: they are executed, since they were received, and the
+ *   responses are dropped. Its slot is not reused until the inbox is empty.
  */
 
 import type { Clock } from '../base/clock.js';
 import type { Timers } from '../base/timers.js';
-import { Claims } from '../cluster/coordinator/claims.js';
-import type { Reach } from '../cluster/replication/reach.js';
-import type { ClusterView } from '../cluster/topology/view.js';
-import type { Fsync } from '../config/config.js';
-import type { TierPlace } from '../persistence/format/place.js';
+import type { FsyncPolicy } from '../config/config.js';
+import type { TierSource } from '../persistence/format/location.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
-import type { Signals } from '../persistence/wal/signals.js';
+import type { WalState } from '../persistence/wal/walState.js';
+import type { StoreLane } from '../store/lane.js';
 import { DONE, WAIT } from '../store/lane.js';
-import type { StoreLane } from '../store/storeLane.js';
-import { addTo, FIGURE, type Tally } from './counters.js';
-import { type Durability, durabilityOf } from './durability.js';
-import type { Stopwatch } from './latency.js';
+import { COUNTER, increment, type ThreadCounters } from './counters.js';
+import type { LatencySampler } from './latency.js';
 import { LogWaker } from './logWaker.js';
-import type { Party } from './session.js';
-import { TierHandler } from './tierReads.js';
+import type { Session } from './session.js';
+import type { Deliver } from './stage.js';
+import { TierReads } from './tierReads.js';
 
-/**
- * Fillings of the outbox that one turn of the event loop delivers before it reads sockets again.
- */
-const ROUNDS_PER_TURN = 4;
+/** Calls of the core per tick, after which sockets are read again. */
+const ROUNDS_PER_TICK = 4;
 
-/** The log as far as a thread that serves is concerned. */
+/** The parts of the data log that a server thread needs. */
 export interface LogLink {
-  readonly signals: Signals;
-  readonly fsync: Fsync;
-  /** The keys that it is encrypted with, the first to write with; none when it is not. */
+  readonly walState: WalState;
+  readonly fsync: FsyncPolicy;
+  /** Encryption keys, the current one first; empty if the log is not encrypted. */
   readonly secrets: readonly Uint8Array[];
-  /** Where values are read from that only the disk has, if there is a tier. */
-  readonly tier?: TierPlace | undefined;
+  /** Set if the disk tier is enabled. */
+  readonly tier?: TierSource | undefined;
 }
 
-/** The peers as far as a thread that serves is concerned. */
-export interface PeersLink {
-  readonly reach: Reach;
-  /** Who this node is, and who belongs to the cluster. */
-  readonly view: ClusterView;
-}
-
-/** The tier as far as a thread that serves is concerned. */
 export interface TierLink {
   readonly reader: Pick<RecordReader, 'read'>;
-  /** Grants that include merging. */
-  readonly grants: number;
 }
 
-/** What the loop works with; all of it belongs to one thread. */
-export interface GatherDeps {
+export interface ExecutorDeps {
   readonly lane: StoreLane;
   readonly clock: Clock;
   readonly timers: Timers;
-  readonly tally: Tally;
-  readonly stopwatch: Stopwatch;
-  /** Bytes of waiting requests that one party may have. */
+  readonly counters: ThreadCounters;
+  readonly latency: LatencySampler;
+  /** The limit on one session's queued request bytes. */
   readonly maxPipelinedBytes: number;
-  /** The log that the store is written to, if there is one. */
   readonly log: LogLink | undefined;
-  /** Where values are that only the disk has, if there is a tier. */
   readonly tier?: TierLink | undefined;
-  /** Who else has to have changes before they are answered, where that is asked for. */
-  readonly peers?: PeersLink | undefined;
-  /** The lane or the loop is broken; nothing is executed any more. */
+  /** The first response stage. */
+  readonly deliver: Deliver;
+  /** Called after each call of the core, before its responses are delivered. */
+  readonly onExecuted: () => void;
+  /** Called on a fatal error in the lane or the executor; nothing is executed afterwards. */
   readonly onFailure: (error: unknown) => void;
 }
 
-/** One thread's loop; see the top of this file. */
-export class Gather {
+export class Executor {
   readonly #lane: StoreLane;
-  readonly #deps: GatherDeps;
-  readonly #slots: (Party | undefined)[] = [];
-  readonly #free: number[] = [];
-  /** Those who left while the inbox was not empty; their slots are not free yet. */
-  #leaving: number[] = [];
-  /** Those with frames in their queue that may be submitted, first come first. */
-  #backlog: Party[] = [];
+  readonly #deps: ExecutorDeps;
+  readonly #slots: (Session | undefined)[] = [];
+  readonly #freeSlots: number[] = [];
+  /** Slots of closed sessions, which become free once the inbox is empty. */
+  #closedSlots: number[] = [];
+  /** Unpaused sessions with queued frames, in FIFO order. */
+  #backlog: Session[] = [];
   #arrivalMs = 0;
   #nowMs = 0;
   #scheduled = false;
   #failed = false;
   #running = false;
-  readonly #durability: Durability | undefined;
-  readonly #tier: TierHandler | undefined;
+  readonly #tier: TierReads | undefined;
   readonly #logWaker: LogWaker | undefined;
-  readonly #claims: Claims | undefined;
-  /** What of a client's frame is to be executed here; all of it where there is nobody else. */
-  admit: ((party: Party, frame: Uint8Array) => Uint8Array | undefined) | undefined;
-  readonly #task = (): void => this.#turn();
+  readonly #task = (): void => this.#tick();
 
-  constructor(deps: GatherDeps) {
+  constructor(deps: ExecutorDeps) {
     this.#deps = deps;
-    this.#durability = deps.log && durabilityOf(deps.log, deps.maxPipelinedBytes);
     this.#lane = deps.lane;
-    this.#tier = deps.tier && this.#makeHandler(deps.tier);
-    this.#logWaker = deps.tier && deps.log && new LogWaker(deps.lane, deps.log.signals);
-    this.#claims = deps.peers && this.#makeClaims(deps.peers);
+    this.#tier = deps.tier && this.#createTierReads(deps.tier);
+    this.#logWaker = deps.tier && deps.log && new LogWaker(deps.lane, deps.log.walState);
   }
 
-  /** True when everything that was queued is executed and answered. */
+  /** True when nothing is queued and no tier read is pending. */
   get done(): boolean {
-    const settled = (this.#durability?.idle ?? true) && (this.#claims?.idle ?? true);
-    return this.idle && settled && (this.#tier?.idle ?? true);
+    return this.idle && (this.#tier?.idle ?? true);
   }
 
-  /** True when nothing is queued, in the inbox or behind it. */
+  /** True when the inbox and the backlog are empty. */
   get idle(): boolean {
     return this.#lane.queuedBytes === 0 && this.#backlog.length === 0;
   }
 
-  /** The time that the answers which are being delivered go by, Unix ms. */
+  /** The Unix time in ms at which the responses now being delivered were computed. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** The parties that are there, with gaps; not to be changed. */
-  get parties(): readonly (Party | undefined)[] {
+  /** The open sessions by slot, with gaps. */
+  get sessions(): readonly (Session | undefined)[] {
     return this.#slots;
   }
 
-  /** Gives a party a slot. */
-  join(party: Party): void {
-    const slot = this.#free.pop() ?? this.#slots.length;
-    this.#slots[slot] = party;
-    party.slot = slot;
+  open(session: Session): void {
+    const slot = this.#freeSlots.pop() ?? this.#slots.length;
+    this.#slots[slot] = session;
+    session.slot = slot;
   }
 
-  /** Forgets a party and what waits of it; what is in the inbox is executed without an answer. */
-  leave(party: Party): void {
-    const slot = party.slot;
+  /** Drops the session's queued frames. Those already in the inbox run without a response. */
+  close(session: Session): void {
+    const slot = session.slot;
     if (slot < 0) return;
-    party.slot = -1;
-    party.queue.clear();
+    session.slot = -1;
+    session.queue.clear();
     this.#slots[slot] = undefined;
-    if (this.#lane.queuedBytes === 0) this.#free.push(slot);
-    else this.#leaving.push(slot);
+    if (this.#lane.queuedBytes === 0) this.#freeSlots.push(slot);
+    else this.#closedSlots.push(slot);
   }
 
-  /** Takes a frame of a client, which is copied; parts of it may be carried out elsewhere. */
-  ask(party: Party, bytes: Uint8Array): void {
-    const rest = this.admit === undefined ? bytes : this.admit(party, bytes);
-    if (rest !== undefined) this.submit(party, rest);
+  /** Delivers responses that do not come from the lane. */
+  respond(session: Session, responses: Uint8Array): void {
+    if (session.slot >= 0 && this.#deps.deliver(session, responses, 0)) session.pause();
   }
 
-  /**
-   * Admits anew what waits of those who do not read their answers: it may be long since it was
-   * admitted, and somebody else may have the say by now.
-   */
-  readmit(): void {
-    for (const party of [...this.#slots]) {
-      if (party === undefined || !party.paused || party.isNode) continue;
-      for (const { bytes, arrivalMs } of party.queue.takeAll()) {
-        const rest = this.admit === undefined ? bytes : this.admit(party, bytes);
-        if (rest !== undefined && party.slot >= 0) party.queue.push(rest, arrivalMs);
-      }
-    }
-  }
-
-  /** Delivers answers that do not come from the lane. */
-  response(party: Party, responses: Uint8Array): void {
-    if (party.slot >= 0 && this.#hand(party, responses, 0)) party.pause();
-  }
-
-  /** Takes a frame of whole requests, which is copied, to be executed when this turn ends. */
-  submit(party: Party, bytes: Uint8Array): void {
+  /** Copies a frame of whole requests, to be executed at the end of this tick. */
+  submit(session: Session, bytes: Uint8Array): void {
     if (!this.#scheduled) this.#schedule();
-    if (!party.held && this.#push(party, this.#arrivalMs, bytes)) return;
-    this.#submitLater(party, bytes);
+    if (!session.held && this.#push(session, this.#arrivalMs, bytes)) return;
+    this.#submitLater(session, bytes);
   }
 
-  #push(party: Party, arrivalMs: number, bytes: Uint8Array): boolean {
-    return this.#lane.push(party.slot, party.grants, arrivalMs, bytes);
+  #push(session: Session, arrivalMs: number, bytes: Uint8Array): boolean {
+    return this.#lane.push(session.slot, session.principal.permissions, arrivalMs, bytes);
   }
 
-  /** Executes what is queued now instead of at the end of the turn. */
+  /** Executes the queued frames now instead of at the end of the tick. */
   run(): void {
     if (this.#failed || this.#running) return;
     this.#running = true;
@@ -211,12 +165,12 @@ export class Gather {
     this.#running = false;
   }
 
-  /** A paused party can take answers again. */
-  resume(party: Party): void {
-    if (!party.paused || party.slot < 0 || this.#tier?.holds(party)) return;
-    party.paused = false;
-    if (party.queue.length === 0) party.held = false;
-    else this.#list(party);
+  /** Unpauses a session, unless it still waits for too many tier reads. */
+  resume(session: Session): void {
+    if (!session.paused || session.slot < 0 || this.#tier?.holds(session)) return;
+    session.paused = false;
+    if (session.queue.length === 0) session.held = false;
+    else this.#addToBacklog(session);
     this.#schedule();
   }
 
@@ -224,175 +178,137 @@ export class Gather {
     if (this.#scheduled || this.#failed) return;
     this.#scheduled = true;
     this.#arrivalMs = this.#deps.clock.nowMs();
-    this.#deps.stopwatch.arm();
+    this.#deps.latency.start();
     this.#deps.timers.soon(this.#task);
   }
 
-  #submitLater(party: Party, bytes: Uint8Array): void {
-    if (party.slot < 0 || this.#failed) return;
-    if (!party.held) {
+  #submitLater(session: Session, bytes: Uint8Array): void {
+    if (session.slot < 0 || this.#failed) return;
+    if (!session.held) {
       this.run();
-      // Running may have held the party, or closed it.
-      if (party.slot < 0) return;
+      // Running may have held or closed the session.
+      if (session.slot < 0) return;
     }
-    if (!party.held && this.#push(party, this.#arrivalMs, bytes)) return;
-    party.held = true;
-    party.queue.push(bytes.slice(), this.#arrivalMs);
-    this.#list(party);
-    if (party.queue.bytes > this.#deps.maxPipelinedBytes) party.overflow();
+    if (!session.held && this.#push(session, this.#arrivalMs, bytes)) return;
+    session.held = true;
+    session.queue.push(bytes.slice(), this.#arrivalMs);
+    this.#addToBacklog(session);
+    if (session.queue.bytes > this.#deps.maxPipelinedBytes) session.overflow();
   }
 
-  #list(party: Party): void {
-    if (party.listed || party.paused) return;
-    party.listed = true;
-    this.#backlog.push(party);
+  #addToBacklog(session: Session): void {
+    if (session.listed || session.paused) return;
+    session.listed = true;
+    this.#backlog.push(session);
   }
 
-  #turn(): void {
+  #tick(): void {
     this.#scheduled = false;
     if (!this.idle) this.run();
     if (!this.idle && !this.#tier?.full) this.#schedule();
   }
 
-  /** Waits for no other node any more. */
-  stop(): void {
-    this.#claims?.stop();
-  }
-
-  #makeClaims({ reach, view }: PeersLink): Claims {
-    const { clock, timers, maxPipelinedBytes, lane } = this.#deps;
-    const arenas = lane.parts.length;
-    return new Claims({
-      reach,
-      view,
-      clock,
-      timers,
-      maxWithheldBytes: maxPipelinedBytes,
-      sources: lane.parts.map((_, arena) => lane.index * arenas + arena),
-      heads: () => lane.parts.map(({ feedHead }) => feedHead),
-      deliver: (party, responses, closeCode) => this.#confirm(party, responses, closeCode),
-      ease: (party) => party.ease(),
-    });
-  }
-
-  #makeHandler({ reader, grants }: TierLink): TierHandler {
-    const { clock, tally } = this.#deps;
-    return new TierHandler({
+  #createTierReads({ reader }: TierLink): TierReads {
+    const { clock, counters } = this.#deps;
+    return new TierReads({
       reader,
       clock,
-      tally,
-      grants,
-      partyAt: (slot) => this.#slots[slot],
-      join: (party) => this.join(party),
-      deliver: (party, responses) => {
-        if (this.#hand(party, responses, 0)) party.pause();
+      counters,
+      sessionAt: (slot) => this.#slots[slot],
+      open: (session) => this.open(session),
+      deliver: (session, responses) => {
+        if (this.#deps.deliver(session, responses, 0)) session.pause();
       },
-      submit: (party, frame) => this.submit(party, frame),
-      resume: (party) => this.resume(party),
-      poke: () => this.#schedule(),
+      submit: (session, frame) => this.submit(session, frame),
+      resume: (session) => this.resume(session),
+      wake: () => this.#schedule(),
     });
-  }
-
-  /** Delivers a message, or keeps it until it may be; true when its party can take no more. */
-  #hand(party: Party, responses: Uint8Array, closeCode: number): boolean {
-    const claims = this.#claims;
-    if (claims !== undefined && (party.claims !== undefined || party.owedBytes > 0)) {
-      return claims.pass(party, responses, closeCode);
-    }
-    return this.#confirm(party, responses, closeCode);
-  }
-
-  #confirm(party: Party, responses: Uint8Array, closeCode: number): boolean {
-    const durability = this.#durability;
-    if (durability === undefined) return party.deliver(responses, closeCode);
-    return durability.pass(party, responses, closeCode);
   }
 
   #run(): void {
     if (this.#tier?.full) return;
-    const { clock, tally, stopwatch } = this.#deps;
-    addTo(tally, FIGURE.turns);
-    for (let round = 0; round < ROUNDS_PER_TURN; round++) {
+    const { clock, counters, latency } = this.#deps;
+    increment(counters, COUNTER.batches);
+    for (let round = 0; round < ROUNDS_PER_TICK; round++) {
       this.#nowMs = clock.nowMs();
       const result = this.#lane.execute(this.#nowMs);
-      this.#logWaker?.look();
-      const stalled = this.#tier?.collect(this.#lane.parts) ?? false;
-      const choked = this.#deliver() || stalled;
+      this.#logWaker?.wakeIfNeeded();
+      const stalled = this.#tier?.collect(this.#lane.arenaLanes) ?? false;
+      const backpressured = this.#deliver() || stalled;
       if (result === DONE) {
-        stopwatch.stop();
-        this.#settle();
+        latency.stop();
+        this.#onInboxEmpty();
         return;
       }
-      if (choked) this.#takeBack();
+      if (backpressured) this.#requeueUnexecuted();
       if (result !== WAIT) continue;
-      addTo(tally, FIGURE.waits);
-      // It may be the feed that is full.
-      this.#deps.log?.signals.nudge();
+      increment(counters, COUNTER.memoryWaits);
+      // The lane may be waiting for the log thread to drain the feed.
+      this.#deps.log?.walState.wake();
       return;
     }
-    stopwatch.stop();
-    this.#takeBack();
+    latency.stop();
+    this.#requeueUnexecuted();
   }
 
-  /** Hands out the outbox; true when somebody can take no more. */
+  /** Delivers the outbox. Returns true if a session was paused. */
   #deliver(): boolean {
     const lane = this.#lane;
-    this.#durability?.executed();
-    let choked = false;
+    this.#deps.onExecuted();
+    let backpressured = false;
     while (lane.next()) {
-      const party = this.#slots[lane.messageConnection];
-      if (party === undefined) continue;
+      const session = this.#slots[lane.messageConnection];
+      if (session === undefined) continue;
       const responses = new Uint8Array(lane.buffer, lane.messageAt, lane.messageLength);
-      if (!this.#hand(party, responses, lane.closeCode)) continue;
-      party.pause();
-      choked = true;
+      if (!this.#deps.deliver(session, responses, lane.closeCode)) continue;
+      session.pause();
+      backpressured = true;
     }
-    return choked;
+    return backpressured;
   }
 
-  /** Moves everything not yet executed from the inbox to the queues of its senders, in order. */
-  #takeBack(): void {
-    this.#deps.stopwatch.cancel();
-    const taken = this.#lane.takeRest(this.#deps.clock.nowMs());
-    const served = this.#slots[taken[0]?.connection ?? -1];
-    const waiting = new Set<Party>();
-    // What already waits in a queue came after what was in the inbox.
+  /** Moves the unexecuted frames from the inbox back to their sessions' queues, in order. */
+  #requeueUnexecuted(): void {
+    this.#deps.latency.cancel();
+    const taken = this.#lane.takeUnexecuted(this.#deps.clock.nowMs());
+    const interrupted = this.#slots[taken[0]?.connection ?? -1];
+    const waiting = new Set<Session>();
+    // Frames already in a queue arrived after those in the inbox.
     for (const { connection, bytes, arrivalMs } of taken.reverse()) {
-      const party = this.#slots[connection];
-      if (party === undefined) continue;
-      party.held = true;
-      party.queue.unshift(bytes, arrivalMs);
-      if (party !== served) waiting.add(party);
+      const session = this.#slots[connection];
+      if (session === undefined) continue;
+      session.held = true;
+      session.queue.unshift(bytes, arrivalMs);
+      if (session !== interrupted) waiting.add(session);
     }
-    // Whoever was being served comes last, and the others in the order of their last frames.
-    for (const party of [...waiting].reverse()) this.#list(party);
-    if (served !== undefined) this.#list(served);
+    // The interrupted session goes last; the others in the order of their last frames.
+    for (const session of [...waiting].reverse()) this.#addToBacklog(session);
+    if (interrupted !== undefined) this.#addToBacklog(interrupted);
   }
 
-  /** The inbox is empty: slots become free, and those who wait get their turn. */
-  #settle(): void {
-    for (const slot of this.#leaving) this.#free.push(slot);
-    if (this.#leaving.length > 0) this.#leaving = [];
+  #onInboxEmpty(): void {
+    for (const slot of this.#closedSlots) this.#freeSlots.push(slot);
+    if (this.#closedSlots.length > 0) this.#closedSlots = [];
     if (this.#backlog.length > 0) this.#submitBacklog();
   }
 
-  /** Submits one frame of each party in turn until the inbox is full or nobody waits. */
+  /** Submits queued frames round-robin until the inbox is full or the backlog is empty. */
   #submitBacklog(): void {
     const waiting = this.#backlog;
     this.#backlog = [];
     let at = 0;
-    for (let party = waiting[at]; party !== undefined; party = waiting[++at]) {
-      party.listed = false;
-      if (party.slot < 0 || party.paused) continue;
-      const frame = party.queue.peek();
+    for (let session = waiting[at]; session !== undefined; session = waiting[++at]) {
+      session.listed = false;
+      if (session.slot < 0 || session.paused) continue;
+      const frame = session.queue.peek();
       if (frame === undefined) {
-        party.held = false;
+        session.held = false;
         continue;
       }
-      party.listed = true;
-      if (!this.#push(party, frame.arrivalMs, frame.bytes)) break;
-      party.queue.drop();
-      waiting.push(party);
+      session.listed = true;
+      if (!this.#push(session, frame.arrivalMs, frame.bytes)) break;
+      session.queue.drop();
+      waiting.push(session);
     }
     this.#backlog = waiting.slice(at);
   }

@@ -1,59 +1,61 @@
+/**
+ * Per-connection and per-node resource limits, derived from the configuration and the process's
+ * open file limit.
+ */
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { Config } from '../config/config.js';
 
-/** What one connection, and all of them together, may ask of a node. */
 export interface Limits {
   readonly maxValueBytes: number;
   readonly maxFrameBytes: number;
-  /** Open connections of the whole node, over all threads. */
+  /** Open connections of the node, across all threads. */
   readonly maxConnections: number;
-  /** Open sockets of one thread, also those of HTTP and those that have said nothing yet. */
+  /** Open sockets per thread, including HTTP sockets and those that have sent nothing yet. */
   readonly maxSockets: number;
-  /** Bytes of requests that may wait behind the ones in work, per connection. */
+  /** Queued request bytes per connection. */
   readonly maxPipelinedBytes: number;
-  /** Bytes of unread answers at which a connection is not served any further. */
+  /** Unread response bytes at which a connection is paused. */
   readonly maxBackpressureBytes: number;
-  /** How long a started frame, and the hello of a new connection, may take to arrive. */
+  /** The time allowed for a partial frame to complete, and for a new connection's HELLO. */
   readonly frameTimeoutMs: number;
 }
 
-/** Bytes that may be left unread before the hello, when all that is answered is short. */
-export const MAX_STRANGE_UNREAD_BYTES = 64 * 1024;
+/** Unread response bytes allowed before the handshake, when all responses are short. */
+export const MAX_HANDSHAKE_UNREAD_BYTES = 64 * 1024;
 
-/** Bytes of values that one party may be waiting for from the disk. */
-export const MAX_SOUGHT_BYTES = 8 * 1024 * 1024;
+/** Bytes of values that one session may be waiting for from the disk tier. */
+export const MAX_PENDING_READ_BYTES = 8 * 1024 * 1024;
 
 /**
- * The bytes that a socket holds for a reader at most; what is more is dropped, and the connection
- * ends. A `Conversation` stops answering long before, but for what was being got from the disk.
+ * The hard limit of a socket's output buffer, above which the connection is closed. A connection is
+ * paused much earlier, but tier reads that are already in progress still deliver.
  */
-export function mostUnreadBytes({ maxBackpressureBytes, maxFrameBytes }: Limits): number {
-  return Math.min(2 ** 32 - 1, maxBackpressureBytes + MAX_SOUGHT_BYTES + 3 * maxFrameBytes);
+export function maxUnreadBytes({ maxBackpressureBytes, maxFrameBytes }: Limits): number {
+  return Math.min(2 ** 32 - 1, maxBackpressureBytes + MAX_PENDING_READ_BYTES + 3 * maxFrameBytes);
 }
 
-/** Files that a node has open for itself, its log among them ... */
-const OWN_FILES = 64;
-/** ... and for each thread: its event loop, connections to other nodes, ... */
+/** File descriptors reserved for the node itself, including its data log. */
+const NODE_FILES = 64;
+/** Reserved per thread, for its event loop and its links to other nodes. */
 const THREAD_FILES = 24;
-/** ... and the files of a tier that it reads from. */
+/** Reserved per thread for reading the disk tier. */
 const TIER_FILES = 64;
-/** A node serves at least so many sockets, whatever it may open. */
-const SOCKETS_MIN = 16;
-/** The part of all sockets that WebSockets may take: health has to be asked for, too. */
+/** Allowed regardless of the open file limit. */
+const MIN_SOCKETS = 16;
+/** WebSockets may not take all sockets, so that health checks still get through. */
 const WEBSOCKETS_SHARE = 7 / 8;
 
-/** How many sockets there is room for in a process that may have `openFiles` files open. */
-function socketsMax({ tierBytes }: Config, threads: number, openFiles: number): number {
+function socketBudget({ tierBytes }: Config, threads: number, openFiles: number): number {
   const threadFiles = THREAD_FILES + (tierBytes === undefined ? 0 : TIER_FILES);
-  return Math.max(SOCKETS_MIN, openFiles - OWN_FILES - (threads + 1) * threadFiles);
+  return Math.max(MIN_SOCKETS, openFiles - NODE_FILES - (threads + 1) * threadFiles);
 }
 
 /**
- * The limits of a node with so many I/O threads. A process that may open no more files neither
- * answers nor says why, so it does not let it come to that.
+ * Socket limits stay below `openFiles`, because a process that runs out of file descriptors can
+ * neither respond nor report why.
  */
 export function limitsOf(config: Config, threads: number, openFiles: number): Limits {
-  const sockets = socketsMax(config, threads, openFiles);
+  const sockets = socketBudget(config, threads, openFiles);
   return {
     maxValueBytes: config.maxValueBytes,
     maxFrameBytes: maxFrameBytes(config.maxValueBytes),

@@ -1,51 +1,73 @@
-import { ResponseReader } from '../protocol/answerReader.js';
+/** The sessions behind `Pipeline.call` and `Pipeline.callLocal`, which have no socket. */
+import { ResponseReader } from '../protocol/responseReader.js';
 import { ID_AT } from '../protocol/wire.js';
-import { Party } from './session.js';
+import type { Principal } from '../security/principal.js';
+import { Session } from './session.js';
 
-/** Called once: with an answer, which holds during the call, or with nothing. */
-export type Settle = (response: ResponseReader | undefined) => void;
+/** Called once, with a response that is valid during the call, or with `undefined` on failure. */
+export type ResponseCallback = (response: ResponseReader | undefined) => void;
 
-/** The node itself, where it reads or repairs what it owns for one of its own questions. */
-export class Inquirer extends Party {
-  override readonly isNode = true;
-  readonly #settles = new Map<number, Settle>();
+/** The node as a client of its own store. Matches responses to callbacks by request id. */
+export class LocalClient extends Session {
+  readonly #callbacks = new Map<number, ResponseCallback>();
   readonly #reader = new ResponseReader();
   #nextId = 1;
 
-  constructor(grants: number) {
-    super();
-    this.grants = grants;
-  }
-
-  /** A copy of a request under an id for whose answer `settle` is called. */
-  expect(request: Uint8Array, settle: Settle): Uint8Array {
+  /** Returns a copy of the request under a fresh id, whose response goes to `callback`. */
+  expect(request: Uint8Array, callback: ResponseCallback): Uint8Array {
     const id = this.#nextId;
     this.#nextId = (id + 1) >>> 0;
-    this.#settles.set(id, settle);
+    this.#callbacks.set(id, callback);
     const frame = Uint8Array.from(request);
     new DataView(frame.buffer).setUint32(ID_AT, id, true);
     return frame;
   }
 
   override deliver(responses: Uint8Array): boolean {
+    if (this.#callbacks.size === 0) return false;
     const reader = this.#reader;
-    // Whoever is told may ask the next thing at once, and what is read here must stay.
+    // Copied, because a callback may submit the next request and so overwrite the outbox.
     reader.reset(responses.slice());
     while (reader.next()) {
-      const settle = this.#settles.get(reader.id);
-      this.#settles.delete(reader.id);
-      settle?.(reader);
+      const callback = this.#callbacks.get(reader.id);
+      this.#callbacks.delete(reader.id);
+      callback?.(reader);
     }
     reader.release();
     return false;
   }
 
-  override ease(): void {
-    // It reads whatever it is answered.
+  override resumeIfWritable(): void {
+    // It never applies backpressure.
   }
 
   override overflow(): void {
-    for (const settle of this.#settles.values()) settle(undefined);
-    this.#settles.clear();
+    for (const callback of this.#callbacks.values()) callback(undefined);
+    this.#callbacks.clear();
+  }
+}
+
+/** A session with one request and one response. */
+export class SingleCall extends Session {
+  readonly callback: (response: ResponseReader) => void;
+
+  constructor(principal: Principal, callback: (response: ResponseReader) => void) {
+    super(principal);
+    this.callback = callback;
+  }
+
+  override deliver(responses: Uint8Array): boolean {
+    const reader = new ResponseReader();
+    reader.reset(responses);
+    if (reader.next()) this.callback(reader);
+    return false;
+  }
+
+  override resumeIfWritable(): void {
+    // No request follows its only response.
+  }
+
+  override overflow(): void {
+    // A single request is no longer than a frame, which the queue always has room for.
   }
 }

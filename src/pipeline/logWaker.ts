@@ -1,37 +1,37 @@
 /**
- * Where there is a tier, a value that memory evicts stays readable only if the log has written it
- * by then. A log for which nobody waits looks now and then what there is; who writes much wakes it.
+ * Wakes the log thread early under heavy writes. With a disk tier, an evicted value stays readable
+ * only if the log has already written it, and the log otherwise only polls when no response waits
+ * for it.
  */
 
-import type { Signals } from '../persistence/wal/signals.js';
-import type { StoreLane } from '../store/storeLane.js';
+import type { WalState } from '../persistence/wal/walState.js';
+import type { StoreLane } from '../store/lane.js';
 
-/** The log is woken when a thread has made so many bytes of changes since it was last. */
+/** The log is woken each time a thread has appended this many bytes to its feeds. */
 export const WAKE_BYTES = 64 * 1024;
 
-/** One thread's; see the top of this file. */
 export class LogWaker {
-  readonly #parts: StoreLane['parts'];
-  readonly #signals: Pick<Signals, 'nudge'>;
-  /** Where the feed of each arena stood when the log was woken last. */
+  readonly #arenaLanes: StoreLane['arenaLanes'];
+  readonly #walState: Pick<WalState, 'wake'>;
+  /** Each arena's feed position when the log was last woken. */
   readonly #heads: Uint32Array;
 
-  constructor({ parts }: Pick<StoreLane, 'parts'>, signals: Pick<Signals, 'nudge'>) {
-    this.#parts = parts;
-    this.#signals = signals;
-    this.#heads = Uint32Array.from(parts, ({ feedHead }) => feedHead);
+  constructor({ arenaLanes }: Pick<StoreLane, 'arenaLanes'>, walState: Pick<WalState, 'wake'>) {
+    this.#arenaLanes = arenaLanes;
+    this.#walState = walState;
+    this.#heads = Uint32Array.from(arenaLanes, ({ feedHead }) => feedHead);
   }
 
-  /** The core may have made changes. */
-  look(): void {
+  /** Called after each call of the core. */
+  wakeIfNeeded(): void {
     let bytes = 0;
-    this.#parts.forEach(({ feedHead }, arena) => {
+    this.#arenaLanes.forEach(({ feedHead }, arena) => {
       bytes += (feedHead - (this.#heads[arena] ?? 0)) >>> 0;
     });
     if (bytes < WAKE_BYTES) return;
-    this.#parts.forEach(({ feedHead }, arena) => {
+    this.#arenaLanes.forEach(({ feedHead }, arena) => {
       this.#heads[arena] = feedHead;
     });
-    this.#signals.nudge();
+    this.#walState.wake();
   }
 }

@@ -1,56 +1,52 @@
 /**
- * The keys of a store, page by page, with their versions, tombstones included: a scan that peeks,
- * of this node or of another one.
+ * A paged scan of a local or remote store with FLAG_PEEK, which lists keys with their versions and
+ * includes tombstones. Used by repair, streaming and cleanup.
  */
 import type { Timers } from '../base/timers.js';
-import type { ResponseReader } from '../protocol/answerReader.js';
 import { u64Of } from '../protocol/bytes.js';
 import { requestFrame } from '../protocol/request.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, OP_SCAN } from '../protocol/wire.js';
-import type { Settle } from './localClient.js';
+import type { ResponseCallback } from './localClient.js';
 
-/** Asks a store something; settled once, later. */
-export type Ask = (request: Uint8Array, settle: Settle) => void;
+/** Sends a request to a store. The callback is called once, asynchronously. */
+export type SendRequest = (request: Uint8Array, callback: ResponseCallback) => void;
 
-/** A key and its version. */
-export interface Versioned {
+export interface VersionedKey {
   readonly key: Uint8Array;
   readonly version: bigint;
 }
 
-/** What a page tells of a key. */
-export interface Listed extends Versioned {
-  /** Tells contents of one version apart; 0 of what is a tombstone, or should be one by now. */
-  readonly mark: number;
+export interface ScanEntry extends VersionedKey {
+  /** Distinguishes values with the same version; 0 for a tombstone or an expired item. */
+  readonly fingerprint: number;
 }
 
-/** One page: where the next one begins, and entries that `entriesOf` takes apart. */
+/** The cursor of the next page, and entries for `entriesOf` or `visitEntries`. */
 export interface Page {
-  /** 0 behind the last page. */
+  /** 0 on the last page. */
   readonly cursor: bigint;
   readonly body: Uint8Array;
 }
 
-/** How a store is gone through. */
-export interface Walk {
+export interface ScanOptions {
   readonly timers: Timers;
-  readonly ask: Ask;
-  /** Where to begin: 0n, or where an earlier walk stopped. */
+  readonly send: SendRequest;
+  /** 0n, or the cursor at which an earlier scan stopped. */
   readonly cursor: bigint;
   readonly pageKeys: number;
-  /** Takes a page, and calls `next` when the next one may come, so many milliseconds later. */
+  /** Handles a page, then calls `next` with the delay before the following request. */
   readonly onPage: (page: Page, next: (pauseMs: number) => void) => void;
-  /** Whether to go on. */
-  readonly wanted: () => boolean;
-  /** The end: whether all was seen, and where to go on if not. */
+  readonly shouldContinue: () => boolean;
+  /** Called once. If the scan is incomplete, it can be resumed at `cursor`. */
   readonly done: (complete: boolean, cursor: bigint) => void;
 }
 
-/** A version, and a mark. */
-const BEHIND_BYTES = 12;
-/** So often a page is asked for that does not come. */
-const TRIES = 3;
+/** The version (8 bytes) and fingerprint (4 bytes) that follow each key. */
+const ENTRY_TRAILER_BYTES = 12;
+/** Attempts per page. */
+const MAX_ATTEMPTS = 3;
 
 function pageRequest(cursor: bigint, limit: number): Uint8Array {
   const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK;
@@ -63,18 +59,18 @@ function readPage(response: ResponseReader | undefined): Page | undefined {
   return { cursor, body: response.bytes.slice(response.bodyAt, response.bodyEnd) };
 }
 
-/** Goes through a store; never throws. */
-export function walk(order: Walk): void {
-  const { timers, ask, pageKeys, onPage, wanted, done } = order;
-  const step = (cursor: bigint, tries: number): void => {
-    if (!wanted() || tries === TRIES) {
+/** Never throws; failures end the scan as incomplete. */
+export function scanPages(options: ScanOptions): void {
+  const { timers, send, pageKeys, onPage, shouldContinue, done } = options;
+  const step = (cursor: bigint, attempts: number): void => {
+    if (!shouldContinue() || attempts === MAX_ATTEMPTS) {
       done(false, cursor);
       return;
     }
-    ask(pageRequest(cursor, pageKeys), (response) => {
+    send(pageRequest(cursor, pageKeys), (response) => {
       const page = readPage(response);
       if (page === undefined) {
-        timers.soon(() => step(cursor, tries + 1));
+        timers.soon(() => step(cursor, attempts + 1));
         return;
       }
       onPage(page, (pauseMs) => {
@@ -83,35 +79,34 @@ export function walk(order: Walk): void {
       });
     });
   };
-  step(order.cursor, 0);
+  step(options.cursor, 0);
 }
 
-/** Is told where a key is, the halves of its version, and its mark. */
+/** Receives the key's range in `bytes`, the two halves of its version, and its fingerprint. */
 export type Visitor = (
   bytes: Uint8Array,
   start: number,
   end: number,
   low: number,
   high: number,
-  mark: number,
+  fingerprint: number,
 ) => void;
 
-/** Calls back with each entry of a page. */
-export function visit({ body }: Page, visitor: Visitor): void {
+export function visitEntries({ body }: Page, visitor: Visitor): void {
   const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
   for (let at = 0; at < body.length; ) {
     const end = at + 2 + view.getUint16(at, true);
     const [low, high] = [view.getUint32(end, true), view.getUint32(end + 4, true)];
     visitor(body, at + 2, end, low, high, view.getUint32(end + 8, true));
-    at = end + BEHIND_BYTES;
+    at = end + ENTRY_TRAILER_BYTES;
   }
 }
 
-/** The entries of a page; the keys are parts of it. */
-export function entriesOf(page: Page): Listed[] {
-  const entries: Listed[] = [];
-  visit(page, (bytes, start, end, low, high, mark) => {
-    entries.push({ key: bytes.subarray(start, end), version: u64Of(low, high), mark });
+/** The keys are views into the page. */
+export function entriesOf(page: Page): ScanEntry[] {
+  const entries: ScanEntry[] = [];
+  visitEntries(page, (bytes, start, end, low, high, fingerprint) => {
+    entries.push({ key: bytes.subarray(start, end), version: u64Of(low, high), fingerprint });
   });
   return entries;
 }

@@ -1,67 +1,66 @@
-import type { Claim } from '../cluster/coordinator/claims.js';
-import type { PartySession } from '../cluster/coordinator/session.js';
-import { FrameQueue } from './frameQueue.js';
-
 /**
- * Somebody whose requests are executed and who gets the answers: a WebSocket or one HTTP request.
- * The gather loop knows parties by their slot, the small number that stands in the lane's frames.
+ * A session is a source of requests and the sink of their responses: a WebSocket connection, one
+ * HTTP request, a backup or the node's own client. A protocol subclasses it and passes frames to
+ * `Pipeline.submit`. Stages keep their own per-session state, keyed by the session.
  */
-export abstract class Party {
-  /** The place in the loop's table; -1 while it has none. */
+import type { Principal } from '../security/principal.js';
+import { FrameQueue } from './frameQueue.js';
+import type { TokenState } from './tokenState.js';
+
+export abstract class Session {
+  /** Replaced when a connection authenticates. */
+  principal: Principal;
+  /** Set when the client has asked for read-your-writes consistency. */
+  tokenState: TokenState | undefined;
+  /** Bytes of responses that wait for replica acknowledgements or for an fsync. */
+  heldBytes = 0;
+  /** Bytes reserved for requests that wait for other nodes. */
+  forwardedBytes = 0;
+
+  /** Index in the executor's table, which tags the session's frames in the lane; -1 if closed. */
   slot = -1;
-  /** The verbs it may use, as a mask of the core's `VERB_…` bits; 0 for none. */
-  grants = 0;
-  /** Frames that wait outside the inbox, behind what is being executed. */
+  /** Frames that wait behind the lane's inbox. */
   readonly queue = new FrameQueue();
-  /** True while its frames have to wait in `queue`, because it is paused or others wait already. */
+  /** New frames must go to `queue` to stay in order: the session is paused or has frames there. */
   held = false;
-  /** True while nothing of it may be executed, because its answers are not being read. */
+  /** None of the session's requests may run until the executor resumes it. */
   paused = false;
-  /** Bytes of its answers that wait until the log is on disk. */
-  withheldBytes = 0;
-  /** What answers to some of its requests have to wait for, by the ids of those. */
-  claims: Map<number, Claim> | undefined;
-  /** Bytes of its answers that wait until enough owners have a change. */
-  owedBytes = 0;
-  /** Bytes that are held for its requests while other nodes are asked. */
-  relayedBytes = 0;
-  /** Bytes of the values that it waits for from the tier. */
-  soughtBytes = 0;
-  /** What it has to see of its own writes, if it wants to. */
-  session: PartySession | undefined;
-  /** True for another node, whose requests are for this one. */
-  isPeer = false;
-  /** True for the node itself, which nobody has to wait for. */
-  readonly isNode: boolean = false;
-  /** True while the loop has it in its list of those with frames to submit. */
+  /** The session is in the executor's backlog. */
   listed = false;
 
-  /** Whether so many of its answers are unread that it goes on only when some were read. */
-  get choked(): boolean {
+  constructor(principal: Principal) {
+    this.principal = principal;
+  }
+
+  get isPeer(): boolean {
+    return this.principal.kind === 'peer';
+  }
+
+  /** Whether the output buffer is too full for the session to be resumed. */
+  get isBackpressured(): boolean {
     return false;
   }
 
-  /** The answer to the request with this id has to wait for something. */
-  claim(id: number, claim: Claim): void {
-    this.claims ??= new Map();
-    this.claims.set(id, claim);
-  }
-
-  /** It can take no more answers for now: its frames wait, and nothing more of it is executed. */
+  /** Stops executing the session's requests; further frames are queued. */
   pause(): void {
     this.paused = true;
     this.held = true;
   }
 
+  /** Sends responses at once, ahead of any that a stage is holding. Used by services. */
+  send(responses: Uint8Array): void {
+    if (this.deliver(responses, 0)) this.pause();
+  }
+
   /**
-   * Takes one message of answers, a view of the shared memory that holds only during the call.
-   * True when it can take no further ones for now.
+   * Receives one message of responses. The bytes are valid only during the call. A `closeCode`
+   * other than 0 ends the session after them. Returns true to be paused.
    */
   abstract deliver(responses: Uint8Array, closeCode: number): boolean;
 
-  /** Nothing of it waits for the disk any more: it may go on, if that was why it was paused. */
-  abstract ease(): void;
+  /** A stage released the last response it held. A session that paused for it should resume. */
+  abstract resumeIfWritable(): void;
 
-  /** More bytes wait in its queue than it may have. */
+  /** The session has more request bytes waiting than the limit allows. */
   abstract overflow(): void;
 }

@@ -1,27 +1,26 @@
 /**
- * Removes expired items that nobody asks for. A pass over the whole table takes about ten seconds,
- * in slices so short that no request waits for one; where much has expired, the sweeper comes back
- * sooner.
+ * Active expiry: removes expired items that are never read again. A pass over the whole table takes
+ * about ten seconds, in slices short enough not to delay requests. Like Redis's active expire
+ * cycle, it runs more often while it finds many expired items.
  */
 
 import type { Clock } from '../base/clock.js';
 import type { Timer, Timers } from '../base/timers.js';
-import type { StoreLane } from '../store/storeLane.js';
+import type { StoreLane } from '../store/lane.js';
 
-/** A pass over the whole table takes about this long. */
+/** Target duration of a pass over the whole table. */
 const PASS_MS = 10_000;
-/** Between two slices; the shorter, the smaller the slices. */
+/** Delay between slices; a shorter one makes the slices smaller. */
 const PERIOD_MS = 50;
-/** Between two slices while many items are found expired. */
+/** Delay between slices while many expired items are found. */
 const EAGER_PERIOD_MS = 5;
-/** A slice may take this long. */
+/** Time budget of one slice. */
 const SLICE_MS = 1;
-/** Lines swept between two looks at the clock. */
+/** Table lines swept between clock reads. */
 const STEP_LINES = 256;
-/** One expired item in so many lines makes the sweeper eager. */
+/** More than one expired item per this many lines selects the eager period. */
 const EAGER_LINES = 16;
 
-/** Sweeps the table from one lane, in the background. */
 export class Sweeper {
   readonly #lane: StoreLane;
   readonly #clock: Clock;
@@ -36,12 +35,10 @@ export class Sweeper {
     this.#onFailure = onFailure;
   }
 
-  /** Starts sweeping. */
   start(): void {
     this.#schedule(PERIOD_MS);
   }
 
-  /** Ends sweeping. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -59,7 +56,7 @@ export class Sweeper {
     }
   }
 
-  /** Sweeps one slice; whether it found so much that the next should come soon. */
+  /** Sweeps one slice. Returns true if the next one should follow after the eager period. */
   slice(): boolean {
     const lines = Math.ceil((this.#lane.sweepLines() * PERIOD_MS) / PASS_MS);
     const endMs = this.#clock.monotonicMs() + SLICE_MS;

@@ -1,31 +1,31 @@
 /**
- * The tier as one thread sees to it: gets values that only the disk has, answers those who asked
- * for them, and puts them back into memory.
+ * Reads values that are only in the disk tier, responds to the requests that wait for them, and
+ * promotes the values back into memory.
  *
- *   execute ─▶ wants ──▶ here ──▶ queue ──▶ read, READS_MAX at once, on threads of libuv
+ *   execute ─▶ pending reads ─▶ queue ─▶ read on the libuv thread pool
  *                                              │
- *        answer those who asked  ◀─────────────┤
- *        promote: a merge into the inbox ◀─────┘──▶ held requests run again, behind it
+ *        respond to waiting reads ◀────────────┤
+ *        promote: a merge into the inbox ◀─────┘──▶ held requests run again behind it
  *
- * The thread goes on serving meanwhile. What a read is answered with was settled when it ran: the
- * value of that version, whatever became of the key since. All who want the same value share one
- * read. What can't be read, because its file is gone or damaged, is dropped from memory, if it is
- * still said to lie there, and those who wanted it ask once more: they find a newer place or value,
- * or nothing. Where the process is short of something, such as open files, the value stays, and
- * those who wanted it are refused.
+ * The thread keeps serving meanwhile. A read returns the version that was current when it executed,
+ * whatever has happened to the key since. Concurrent requests for one value share a disk read.
  *
- * Nothing here grows without bound. A party that waits for `MAX_SOUGHT_BYTES` is not executed any
- * further until it has got half of them, and reads what it is answered; with `WAITING_MAX` values
- * waiting in all, nobody is.
+ * If the file is missing or damaged, the stub is dropped (provided it still points there) and the
+ * requests run again: they find a newer location, a newer value or nothing. On a transient error
+ * such as EMFILE the stub is kept and the requests fail.
+ *
+ * Memory is bounded. A session that waits for `MAX_PENDING_READ_BYTES` is paused until half of that
+ * has been delivered and it is not backpressured. At `MAX_WAITING` waiting requests in total,
+ * execution stops for all sessions.
  */
 
 import type { Clock } from '../base/clock.js';
 import { codeOf } from '../base/errors.js';
-import { PlaceFrame } from '../persistence/tier/placeFrame.js';
+import { LocationFrame } from '../persistence/tier/locationFrame.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
-import { encodeResponse } from '../protocol/answer.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import { RequestReader } from '../protocol/requestReader.js';
+import { encodeResponse } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import {
   FLAG_PEEK,
@@ -36,165 +36,142 @@ import {
   RESPONSE_TTL,
   RESPONSE_VERSION,
 } from '../protocol/wire.js';
+import { TIER } from '../security/principal.js';
 import type { Lane } from '../store/lane.js';
-import { takeWants, type Want } from '../store/pendingReads.js';
-import { addTo, FIGURE, noteTierRead, type Tally } from './counters.js';
-import { MAX_SOUGHT_BYTES } from './limits.js';
-import { Party } from './session.js';
+import { type PendingRead, takePendingReads } from '../store/pendingReads.js';
+import { COUNTER, increment, recordTierRead, type ThreadCounters } from './counters.js';
+import { MAX_PENDING_READ_BYTES } from './limits.js';
+import { LocalClient } from './localClient.js';
+import type { Session } from './session.js';
 
-/** Reads under way at once; libuv has fewer threads, but they should not run dry. */
-const READS_MAX = 16;
-/** What a value counts besides its bytes: a party may wait for 256 short ones. */
-const VALUE_EXTRA_BYTES = MAX_SOUGHT_BYTES / 256;
-/** Values that all may wait for. */
-const WAITING_MAX = 8192;
-/** Shortages that pass. A value that can't be read for another reason is lost here. */
-const PASSING: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN']);
-/** The memory of an answer is used again unless it has grown beyond this. */
+/** More than libuv has threads, to keep its pool busy. */
+const MAX_CONCURRENT_READS = 16;
+/** Charged per value on top of its length, so a session waits for at most 256 short values. */
+const VALUE_OVERHEAD_BYTES = MAX_PENDING_READ_BYTES / 256;
+const MAX_WAITING = 8192;
+/** Any other read error means that the value is lost on this node. */
+const TRANSIENT_ERRORS: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN']);
+/** The response buffer is reused unless it has grown beyond this. */
 const KEEP_BYTES = 64 * 1024;
 
-/** What a handler works with. */
-export interface TierHandlerDeps {
+export interface TierReadsDeps {
   readonly reader: Pick<RecordReader, 'read'>;
   readonly clock: Clock;
-  readonly tally: Tally;
-  /** Grants that include merging. */
-  readonly grants: number;
-  readonly partyAt: (slot: number) => Party | undefined;
-  /** Gives a party a slot. */
-  readonly join: (party: Party) => void;
-  /** Delivers answers. */
-  readonly deliver: (party: Party, responses: Uint8Array) => void;
-  /** Takes a frame to be executed. */
-  readonly submit: (party: Party, frame: Uint8Array) => void;
-  /** Lets a paused party go on. */
-  readonly resume: (party: Party) => void;
-  /** Lets everybody go on, if nobody could. */
-  readonly poke: () => void;
+  readonly counters: ThreadCounters;
+  readonly sessionAt: (slot: number) => Session | undefined;
+  readonly open: (session: Session) => void;
+  readonly deliver: (session: Session, responses: Uint8Array) => void;
+  readonly submit: (session: Session, frame: Uint8Array) => void;
+  readonly resume: (session: Session) => void;
+  /** Restarts execution after `full` has stopped it. */
+  readonly wake: () => void;
 }
 
-/** The node itself, where it puts values back. */
-class Porter extends Party {
-  override readonly isNode = true;
-
-  constructor(grants: number) {
-    super();
-    this.grants = grants;
-  }
-
-  override deliver(): boolean {
-    return false;
-  }
-
-  override ease(): void {
-    // Nobody waits for what it is answered.
-  }
-
-  override overflow(): void {
-    // It never has more than the handler has reads.
-  }
-}
-
-/** One value that is being got, and who wants it. */
-interface Retrieval {
+/** One disk read and the requests that wait for it. */
+interface DiskRead {
   readonly name: string;
-  readonly want: Want;
+  readonly pending: PendingRead;
   readonly key: Uint8Array;
-  readonly seekers: { readonly party: Party; readonly want: Want }[];
+  readonly waiters: { readonly session: Session; readonly pending: PendingRead }[];
 }
 
-/** One thread's; see the top of this file. */
-export class TierHandler {
-  readonly #deps: TierHandlerDeps;
-  readonly #porter: Porter;
-  readonly #frame = new PlaceFrame();
+export class TierReads {
+  readonly #deps: TierReadsDeps;
+  readonly #localClient = new LocalClient(TIER);
+  /** Bytes of the values that each session waits for. */
+  readonly #pendingBytes = new WeakMap<Session, number>();
+  readonly #frame = new LocationFrame();
   readonly #response = new FrameWriter();
-  /** By what they want. */
-  #retrievals = new Map<string, Retrieval>();
-  #queue: Retrieval[] = [];
+  /** Keyed by location, version and key. */
+  #diskReads = new Map<string, DiskRead>();
+  #queue: DiskRead[] = [];
   #reading = 0;
   #waiting = 0;
 
-  constructor(deps: TierHandlerDeps) {
+  constructor(deps: TierReadsDeps) {
     this.#deps = deps;
-    this.#porter = new Porter(deps.grants);
-    deps.join(this.#porter);
+    deps.open(this.#localClient);
   }
 
-  /** Whether nobody waits. */
   get idle(): boolean {
     return this.#waiting === 0 && this.#reading === 0;
   }
 
-  /** Whether so much is waiting that nothing more is to be executed. */
+  /** Whether so many requests wait that execution must stop. */
   get full(): boolean {
-    return this.#waiting >= WAITING_MAX;
+    return this.#waiting >= MAX_WAITING;
   }
 
-  /** Whether a party waits for too much to go on. */
-  holds(party: Party): boolean {
-    return party.soughtBytes > MAX_SOUGHT_BYTES / 2;
+  /** Whether the session waits for too many bytes to be resumed. */
+  holds(session: Session): boolean {
+    return (this.#pendingBytes.get(session) ?? 0) > MAX_PENDING_READ_BYTES / 2;
   }
 
   /**
-   * Takes what the last `execute` of some lanes wants; before anything is pushed into them. Whether
-   * somebody was paused.
+   * Takes the pending reads of the last `execute`, and must be called before anything else is
+   * pushed to the lanes. Returns true if a session was paused.
    */
   collect(lanes: readonly Lane[]): boolean {
     let paused = false;
     for (const lane of lanes) {
-      if (lane.wantCount === 0) continue;
-      for (const want of takeWants(lane)) if (this.#take(want)) paused = true;
+      if (lane.pendingReadCount === 0) continue;
+      for (const pending of takePendingReads(lane)) if (this.#take(pending)) paused = true;
     }
     return paused;
   }
 
-  #take(want: Want): boolean {
-    const party = this.#deps.partyAt(want.connection);
-    if (party === undefined) return false;
-    this.#seek({ party, want });
-    party.soughtBytes += weightOf(want);
+  #take(pending: PendingRead): boolean {
+    const session = this.#deps.sessionAt(pending.connection);
+    if (session === undefined) return false;
+    this.#addWaiter({ session, pending });
+    const pendingBytes = this.#addPendingBytes(session, weightOf(pending));
     this.#waiting++;
-    if (!want.held && party.soughtBytes < MAX_SOUGHT_BYTES) return false;
-    party.pause();
+    if (!pending.blocking && pendingBytes < MAX_PENDING_READ_BYTES) return false;
+    session.pause();
     return true;
   }
 
-  #seek(seeker: { readonly party: Party; readonly want: Want }): void {
-    const { want } = seeker;
-    const key = readRequest(want).key();
-    const { file, offset, version } = want;
-    const name = `${file}:${offset}:${version}:${Buffer.from(key).toString('latin1')}`;
-    const known = this.#retrievals.get(name);
-    if (known !== undefined) {
-      known.seekers.push(seeker);
-      return;
-    }
-    const retrieval = { name, want, key, seekers: [seeker] };
-    this.#retrievals.set(name, retrieval);
-    if (this.#reading < READS_MAX) void this.#run(retrieval);
-    else this.#queue.push(retrieval);
+  #addPendingBytes(session: Session, bytes: number): number {
+    const total = (this.#pendingBytes.get(session) ?? 0) + bytes;
+    this.#pendingBytes.set(session, total);
+    return total;
   }
 
-  async #run(retrieval: Retrieval): Promise<void> {
-    const { reader, clock, tally } = this.#deps;
-    const { file, offset, version, length } = retrieval.want;
-    const sought = { file, offset, version, length, key: retrieval.key };
+  #addWaiter(waiter: { readonly session: Session; readonly pending: PendingRead }): void {
+    const { pending } = waiter;
+    const key = readRequest(pending).key();
+    const { file, offset, version } = pending;
+    const name = `${file}:${offset}:${version}:${Buffer.from(key).toString('latin1')}`;
+    const existing = this.#diskReads.get(name);
+    if (existing !== undefined) {
+      existing.waiters.push(waiter);
+      return;
+    }
+    const diskRead = { name, pending, key, waiters: [waiter] };
+    this.#diskReads.set(name, diskRead);
+    if (this.#reading < MAX_CONCURRENT_READS) void this.#run(diskRead);
+    else this.#queue.push(diskRead);
+  }
+
+  async #run(diskRead: DiskRead): Promise<void> {
+    const { reader, clock, counters } = this.#deps;
+    const { file, offset, version, length } = diskRead.pending;
+    const lookup = { file, offset, version, length, key: diskRead.key };
     this.#reading++;
     const startMs = clock.monotonicMs();
     const found = await reader
-      .read(sought, (value) => this.#found(retrieval, value))
-      .catch((error) => (PASSING.has(codeOf(error) ?? '') ? false : undefined));
-    noteTierRead(tally, (clock.monotonicMs() - startMs) * 1000);
+      .read(lookup, (value) => this.#onFound(diskRead, value))
+      .catch((error) => (TRANSIENT_ERRORS.has(codeOf(error) ?? '') ? false : undefined));
+    recordTierRead(counters, (clock.monotonicMs() - startMs) * 1000);
     this.#reading--;
-    this.#retrievals.delete(retrieval.name);
-    // The tables that a map has outworn each point to the next: once one of them is old, no young
-    // collection frees anything that has been in the map since (docs/performance.md).
-    if (this.#retrievals.size === 0) this.#retrievals = new Map();
-    // Who merges brings a value along, and need not do without because of the one that is there.
-    if (found === undefined || (!found && retrieval.seekers.some(isMerge))) this.#lost(retrieval);
-    else if (!found) this.#failed(retrieval);
-    this.#release(retrieval);
+    this.#diskReads.delete(diskRead.name);
+    // V8 links each outgrown table of a Map to its successor. Once one is in the old generation, no
+    // scavenge frees anything that has been in the map since (docs/internals/performance.md).
+    if (this.#diskReads.size === 0) this.#diskReads = new Map();
+    // A merge brings its own value, so it should not fail because the old one is unreadable.
+    if (found === undefined || (!found && diskRead.waiters.some(isMerge))) this.#onLost(diskRead);
+    else if (!found) this.#onFailed(diskRead);
+    this.#release(diskRead);
     this.#runNext();
   }
 
@@ -203,87 +180,94 @@ export class TierHandler {
     if (next !== undefined) void this.#run(next);
   }
 
-  /** Answers with a value, and puts it back. */
-  #found({ want, key, seekers }: Retrieval, value: Uint8Array): true {
-    const { deliver, submit, clock, tally } = this.#deps;
-    for (const { party, want: asked } of seekers) {
-      if (asked.held || party.slot < 0) continue;
-      encodeHit(this.#response, asked, value, clock.nowMs());
-      deliver(party, this.#response.frame());
+  /** Responds with the value and promotes it. */
+  #onFound({ pending, key, waiters }: DiskRead, value: Uint8Array): true {
+    const { deliver, submit, clock, counters } = this.#deps;
+    for (const { session, pending: requested } of waiters) {
+      if (requested.blocking || session.slot < 0) continue;
+      encodeHit(this.#response, requested, value, clock.nowMs());
+      deliver(session, this.#response.frame());
       this.#response.clear(KEEP_BYTES);
     }
-    addTo(tally, FIGURE.tierFound, seekers.length);
-    if (seekers.every(isPeek)) return true;
+    increment(counters, COUNTER.tierHits, waiters.length);
+    if (waiters.every(isPeek)) return true;
     const frame = this.#frame;
     frame.clear();
-    frame.promote({ key, version: want.version }, want, value);
-    submit(this.#porter, frame.bytes());
+    frame.promote({ key, version: pending.version }, pending, value);
+    submit(this.#localClient, frame.bytes());
     return true;
   }
 
-  /** Drops what can't be read, and lets those who wanted it ask once more. */
-  #lost({ want, key, seekers }: Retrieval): void {
-    const { submit, tally } = this.#deps;
-    addTo(tally, FIGURE.tierLost);
+  /** Drops the stub of an unreadable value and resubmits the waiting requests. */
+  #onLost({ pending, key, waiters }: DiskRead): void {
+    const { submit, counters } = this.#deps;
+    increment(counters, COUNTER.tierLost);
     const frame = this.#frame;
     frame.clear();
-    frame.drop({ key, version: want.version }, want);
-    submit(this.#porter, frame.bytes());
-    for (const { party, want: asked } of seekers) {
-      if (!asked.held && party.slot >= 0) submit(party, asked.request);
+    frame.drop({ key, version: pending.version }, pending);
+    submit(this.#localClient, frame.bytes());
+    for (const { session, pending: requested } of waiters) {
+      if (!requested.blocking && session.slot >= 0) submit(session, requested.request);
     }
   }
 
-  /** Refuses those who wanted it; a request that is held has not run, and does not any more. */
-  #failed({ seekers }: Retrieval): void {
-    const { deliver, tally } = this.#deps;
-    addTo(tally, FIGURE.tierFailed);
-    for (const { party, want } of seekers) {
-      // One that is not in the queue is about to be executed, and will ask again.
-      if (party.slot < 0 || (want.held && !party.queue.remove(want.request))) continue;
-      const { id, opcode } = readRequest(want);
+  /** Fails the waiting requests. A held request has not run yet and is removed from its queue. */
+  #onFailed({ waiters }: DiskRead): void {
+    const { deliver, counters } = this.#deps;
+    increment(counters, COUNTER.tierFailed);
+    for (const { session, pending } of waiters) {
+      // A held request that has left the queue is about to run and will retry the read.
+      if (session.slot < 0 || (pending.blocking && !session.queue.remove(pending.request)))
+        continue;
+      const { id, opcode } = readRequest(pending);
       encodeResponse(this.#response, { id, opcode, status: STATUS.INTERNAL });
-      deliver(party, this.#response.frame());
+      deliver(session, this.#response.frame());
       this.#response.clear(KEEP_BYTES);
     }
   }
 
-  /** Those who wanted it wait for one value less. */
-  #release({ seekers }: Retrieval): void {
-    const { resume, poke } = this.#deps;
+  /** Releases the waiters' budgets and resumes the sessions that may continue. */
+  #release({ waiters }: DiskRead): void {
+    const { resume, wake } = this.#deps;
     const wasFull = this.full;
-    for (const { party, want } of seekers) {
+    for (const { session, pending } of waiters) {
       this.#waiting--;
-      const wasHeld = this.holds(party);
-      party.soughtBytes -= weightOf(want);
-      const isEased = wasHeld && !this.holds(party);
-      if ((want.held || isEased) && !party.choked) resume(party);
+      const wasHeld = this.holds(session);
+      this.#addPendingBytes(session, -weightOf(pending));
+      const isBelowLimit = wasHeld && !this.holds(session);
+      if ((pending.blocking || isBelowLimit) && !session.isBackpressured) resume(session);
     }
-    if (wasFull && !this.full) poke();
+    if (wasFull && !this.full) wake();
   }
 }
 
-const weightOf = ({ length }: Want): number => length + VALUE_EXTRA_BYTES;
+const weightOf = ({ length }: PendingRead): number => length + VALUE_OVERHEAD_BYTES;
 
-/** The one request of a want. */
-function readRequest(want: Want): RequestReader {
-  const request = new RequestReader(want.request);
+function readRequest(pending: PendingRead): RequestReader {
+  const request = new RequestReader(pending.request);
   request.next();
   return request;
 }
 
-/** Whether somebody only looks, for no client: that is no use of the value, it stays on disk. */
-function isPeek({ want }: { readonly want: Want }): boolean {
-  return !want.held && (readRequest(want).flags & (FLAG_PEEK | FLAG_VERSION)) === FLAG_PEEK;
+/** An internal peek does not count as an access, so it does not promote the value. */
+function isPeek({ pending }: { readonly pending: PendingRead }): boolean {
+  return (
+    !pending.blocking && (readRequest(pending).flags & (FLAG_PEEK | FLAG_VERSION)) === FLAG_PEEK
+  );
 }
 
-const isMerge = ({ want }: { readonly want: Want }): boolean =>
-  readRequest(want).opcode === OP_MERGE;
+const isMerge = ({ pending }: { readonly pending: PendingRead }): boolean =>
+  readRequest(pending).opcode === OP_MERGE;
 
-/** Writes the answer to a read, as the core would have given it. */
-function encodeHit(writer: FrameWriter, want: Want, value: Uint8Array, nowMs: number): void {
-  const { version, expiryMs, kind } = want;
-  const { id, opcode, flags } = readRequest(want);
+/** Encodes the response to a read exactly as the core would. */
+function encodeHit(
+  writer: FrameWriter,
+  pending: PendingRead,
+  value: Uint8Array,
+  nowMs: number,
+): void {
+  const { version, expiryMs, kind } = pending;
+  const { id, opcode, flags } = readRequest(pending);
   const withMeta = (flags & FLAG_WITH_META) !== 0;
   const meta = withMeta ? RESPONSE_VERSION | (expiryMs === 0 ? 0 : RESPONSE_TTL) : 0;
   encodeResponse(writer, {

@@ -1,34 +1,36 @@
 /**
- * What JavaScript lets a program pass that no verb means: `set(key, value, 5000)` would store
- * forever, `clear({ prefix })` remove everything, `getMany('abc')` look for three letters. All of
- * it is refused with an `InvalidArgumentError`.
+ * Runtime validation of API arguments. Without it, plain JavaScript mistakes would be silently
+ * misread: `set(key, value, 5000)` would store without a TTL, `clear({ prefix })` would delete
+ * everything, and `getMany('abc')` would read three keys. Each throws `InvalidArgumentError`.
  */
 import { InvalidArgumentError } from './errors.js';
 
-/** The names of all options in `T`, of which none can be forgotten, and more. */
+/** The option names of `T` plus `extra`. The record type makes the compiler check completeness. */
 export function optionNames<T>(
   names: Readonly<Record<keyof T, true>>,
-  more: readonly string[] = [],
+  extra: readonly string[] = [],
 ): ReadonlySet<string> {
-  return new Set([...Object.keys(names), ...more]);
+  return new Set([...Object.keys(names), ...extra]);
 }
 
-/** Checks that options are an object that has no other names than those. */
+/** Throws unless `options` is undefined or an object whose keys are all in `names`. */
 export function checkOptions(options: object | undefined, names: ReadonlySet<string>): void {
   if (options === undefined) return;
   if (typeof options !== 'object' || options === null) {
-    throw new InvalidArgumentError("options have to be an object, such as { ttl: '10m' }");
+    throw new InvalidArgumentError("options must be an object, such as { ttl: '10m' }");
   }
   for (const name in options) {
     if (names.has(name)) continue;
-    throw new InvalidArgumentError(`there is no option "${name}", only ${[...names].join(', ')}`);
+    throw new InvalidArgumentError(
+      `unknown option "${name}"; expected one of: ${[...names].join(', ')}`,
+    );
   }
 }
 
-/** Many keys or entries as an array. */
-export function listOf<T>(items: Iterable<T>): T[] {
+/** Copies keys or entries into an array. Rejects strings and non-iterables. */
+export function toArray<T>(items: Iterable<T>): T[] {
   if (typeof items === 'object' && items !== null && Symbol.iterator in items) return [...items];
   throw new InvalidArgumentError(
-    'many keys have to be an array or another iterable, and many values one of [key, value]',
+    'expected an array or another iterable of keys or of [key, value] pairs',
   );
 }

@@ -1,39 +1,194 @@
-/** What has to be known of requests and answers on their way from node to node. */
-import type { ResponseReader } from './answerReader.js';
+/**
+ * The command table: everything that code outside the core has to know about a client's command.
+ * Validation, authorization, routing, durability and the client all read it, so a new command is
+ * classified in one place. Commands between nodes (0x33 and up) are handled by the coordinator.
+ */
 import {
+  FLAG_CURSOR,
+  FLAG_DELTA,
+  FLAG_EXPIRY,
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
+  FLAG_INITIAL,
   FLAG_KEEP_TTL,
+  FLAG_LIMIT,
+  FLAG_NO_VALUE,
+  FLAG_PEEK,
+  FLAG_RETURN_OLD,
+  FLAG_TOMBSTONE,
+  FLAG_TTL,
   FLAG_VERSION,
-  ID_AT,
+  FLAG_WITH_META,
+  OP_CLEAR,
   OP_DELETE,
   OP_GET,
+  OP_HELLO,
   OP_INCR,
+  OP_MERGE,
+  OP_PING,
+  OP_SCAN,
+  OP_SESSION,
   OP_SET,
+  OP_TOPOLOGY,
   OP_TOUCH,
+  OP_WATCH_TOPOLOGY,
 } from './wire.js';
 
-const CONDITIONS = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_KEEP_TTL;
+/** Permission bits. The core uses the same mask, and a test keeps the two equal. */
+export const PERMISSION = {
+  get: 1 << 0,
+  set: 1 << 1,
+  delete: 1 << 2,
+  touch: 1 << 3,
+  incr: 1 << 4,
+  merge: 1 << 5,
+  scan: 1 << 6,
+  clear: 1 << 7,
+  ping: 1 << 8,
+} as const;
 
-/** Whether what comes of a change depends on what is there: then one owner decides for all. */
-export function dependsOnPresent(opcode: number, flags: number): boolean {
-  if (opcode === OP_INCR || opcode === OP_TOUCH) return true;
-  return (opcode === OP_SET || opcode === OP_DELETE) && (flags & CONDITIONS) !== 0;
+export interface Command {
+  readonly opcode: number;
+  /** Lower case, as in documents, metrics and messages. */
+  readonly name: string;
+  /** The part of a node that executes it. */
+  readonly handler: 'handshake' | 'core' | 'service';
+  /** Its effect on stored data. A write with a condition flag is a read-modify-write too. */
+  readonly access: 'none' | 'read' | 'write' | 'read-modify-write';
+  /** Whether the coordinator sends it to the owners of its key. */
+  readonly routed: boolean;
+  /** The `PERMISSION` bit that it needs, or 0. */
+  readonly permission: number;
+  /** The flags that it accepts; any other makes it a bad request. */
+  readonly flags: number;
+  readonly key: 'required' | 'optional' | 'none';
+  /** Whether bytes may follow the key. */
+  readonly value: boolean;
 }
 
-/** Whether it makes a change under this node's clock. */
-export function isChange(opcode: number): boolean {
-  return opcode > OP_GET && opcode <= OP_INCR;
+const EXPIRY_FLAGS = FLAG_TTL | FLAG_EXPIRY;
+const CONDITION_FLAGS = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_KEEP_TTL;
+
+type Traits = Partial<Omit<Command, 'opcode' | 'name'>>;
+
+function command(opcode: number, name: string, traits: Traits): Command {
+  return {
+    opcode,
+    name,
+    handler: traits.handler ?? 'core',
+    access: traits.access ?? 'none',
+    routed: traits.routed ?? false,
+    permission: traits.permission ?? 0,
+    flags: traits.flags ?? 0,
+    key: traits.key ?? (traits.routed ? 'required' : 'none'),
+    value: traits.value ?? false,
+  };
 }
 
-/** Whether clients may ask it of any owner of the key. */
+export const COMMANDS: readonly Command[] = [
+  command(OP_HELLO, 'hello', { handler: 'handshake', key: 'required', value: true }),
+  command(OP_PING, 'ping', { permission: PERMISSION.ping, value: true }),
+  command(OP_GET, 'get', {
+    access: 'read',
+    routed: true,
+    permission: PERMISSION.get,
+    flags: FLAG_WITH_META | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION,
+  }),
+  command(OP_SET, 'set', {
+    access: 'write',
+    routed: true,
+    permission: PERMISSION.set,
+    flags: EXPIRY_FLAGS | CONDITION_FLAGS | FLAG_RETURN_OLD | FLAG_WITH_META,
+    value: true,
+  }),
+  command(OP_DELETE, 'delete', {
+    access: 'write',
+    routed: true,
+    permission: PERMISSION.delete,
+    flags: FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK,
+  }),
+  command(OP_TOUCH, 'touch', {
+    access: 'read-modify-write',
+    routed: true,
+    permission: PERMISSION.touch,
+    flags: EXPIRY_FLAGS | FLAG_VERSION | FLAG_WITH_META,
+  }),
+  command(OP_INCR, 'incr', {
+    access: 'read-modify-write',
+    routed: true,
+    permission: PERMISSION.incr,
+    flags: EXPIRY_FLAGS | FLAG_DELTA | FLAG_INITIAL | FLAG_IF_PRESENT | FLAG_WITH_META,
+  }),
+  command(OP_MERGE, 'merge', {
+    access: 'write',
+    permission: PERMISSION.merge,
+    flags: FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE,
+    key: 'required',
+    value: true,
+  }),
+  command(OP_SCAN, 'scan', {
+    access: 'read',
+    permission: PERMISSION.scan,
+    flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK,
+    key: 'optional',
+  }),
+  command(OP_CLEAR, 'clear', {
+    access: 'write',
+    permission: PERMISSION.clear,
+    flags: FLAG_VERSION,
+  }),
+  command(OP_TOPOLOGY, 'topology', { handler: 'service', flags: FLAG_VERSION }),
+  command(OP_WATCH_TOPOLOGY, 'watch_topology', { handler: 'service', flags: FLAG_VERSION }),
+  command(OP_SESSION, 'session', { handler: 'service', value: true }),
+];
+
+const BY_OPCODE = Array.from({ length: 256 }, (_, opcode) =>
+  COMMANDS.find((candidate) => candidate.opcode === opcode),
+);
+
+export function commandOf(opcode: number): Command | undefined {
+  return BY_OPCODE[opcode];
+}
+
+/** The `PERMISSION` bits that a request needs. */
+export function requiredPermissions(opcode: number, flags: number): number {
+  const permission = BY_OPCODE[opcode]?.permission ?? 0;
+  // Peeks and versioned clears belong to replication, like merges.
+  const isInternal = flags & FLAG_PEEK || (opcode === OP_CLEAR && flags & FLAG_VERSION);
+  return isInternal && permission !== 0 ? permission | PERMISSION.merge : permission;
+}
+
+/** Whether the core executes it on one key, and so in the arena of that key. */
+export function isKeyed(opcode: number): boolean {
+  const found = BY_OPCODE[opcode];
+  return found?.handler === 'core' && found.key === 'required';
+}
+
 export function isRouted(opcode: number): boolean {
-  return opcode >= OP_GET && opcode <= OP_INCR;
+  return BY_OPCODE[opcode]?.routed === true;
 }
 
-/** A copy of the answer that a reader stands at, under another id. */
-export function responseUnder(id: number, response: ResponseReader): Uint8Array {
-  const bytes = response.bytes.slice(response.at, response.bodyEnd);
-  new DataView(bytes.buffer).setUint32(ID_AT, id, true);
-  return bytes;
+export function isRead(opcode: number): boolean {
+  return BY_OPCODE[opcode]?.access === 'read';
+}
+
+export function isWrite(opcode: number): boolean {
+  const access = BY_OPCODE[opcode]?.access;
+  return access === 'write' || access === 'read-modify-write';
+}
+
+/** Whether it is a write to one key that gets its version from the executing node's clock. */
+export function isRoutedWrite(opcode: number): boolean {
+  return isRouted(opcode) && isWrite(opcode);
+}
+
+/** Whether it is a write that applies to a node as a whole or is replicated from another node. */
+export function isUnroutedWrite(opcode: number): boolean {
+  return !isRouted(opcode) && isWrite(opcode);
+}
+
+/** Whether the outcome depends on the stored item, so that a single owner has to execute it. */
+export function isReadModifyWrite(opcode: number, flags: number): boolean {
+  if (BY_OPCODE[opcode]?.access === 'read-modify-write') return true;
+  return (flags & CONDITION_FLAGS) !== 0 && isRoutedWrite(opcode);
 }

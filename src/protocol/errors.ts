@@ -1,27 +1,28 @@
 /**
- * Everything that Orlop throws at a program. Programs tell errors apart by `code`, which never
- * changes, or by class; and by `outcome` they know whether a write may have happened all the same.
+ * The errors of the public API. Callers distinguish them by class or by the stable `code`;
+ * `outcome` says whether a failed write may still have been applied.
  */
 import { type StatusName, statusOf } from './status.js';
 
 /**
- * What a failed call did to the store: `none` means certainly nothing (it was never sent, or it was
- * refused); `unknown` means that it was sent and nobody knows whether it was executed.
+ * The effect of a failed call on the store.
+ * - `none`: it was not applied, because it was never sent or was rejected.
+ * - `unknown`: it was sent and may or may not have been applied.
  */
 export type Outcome = 'none' | 'unknown';
 
-/** Whatever else belongs to an error. */
+/** Optional constructor arguments of an `OrlopError`. `outcome` defaults to `none`. */
 export interface ErrorDetails {
   readonly outcome?: Outcome;
   readonly cause?: unknown;
 }
 
-/** The root of all errors of this package. */
+/** Base class of all errors thrown by the client and the embedded cache. */
 export class OrlopError extends Error {
   override readonly name: string = 'OrlopError';
-  /** The stable name of what went wrong: `TIMEOUT`. */
+  /** Stable machine-readable identifier, such as `TIMEOUT`. */
   readonly code: string;
-  /** Whether the failed call may have changed the store. */
+  /** Whether the failed call may have modified the store. */
   outcome: Outcome;
 
   constructor(code: string, message: string, details: ErrorDetails = {}) {
@@ -31,7 +32,7 @@ export class OrlopError extends Error {
   }
 }
 
-/** An argument makes no sense: the message names it and says what would. */
+/** `INVALID_ARGUMENT`: an argument or option is invalid. */
 export class InvalidArgumentError extends OrlopError {
   override readonly name = 'InvalidArgumentError';
   constructor(message: string, details?: ErrorDetails) {
@@ -39,7 +40,7 @@ export class InvalidArgumentError extends OrlopError {
   }
 }
 
-/** Bytes from the other side do not follow the protocol. */
+/** `PROTOCOL`: the peer sent bytes that violate the wire protocol. */
 export class ProtocolError extends OrlopError {
   override readonly name = 'ProtocolError';
   constructor(message: string, details?: ErrorDetails) {
@@ -47,7 +48,7 @@ export class ProtocolError extends OrlopError {
   }
 }
 
-/** A stored value cannot be read back: it is not what its encoding says. */
+/** `BAD_VALUE`: a stored value cannot be decoded with its declared encoding. */
 export class ValueError extends OrlopError {
   override readonly name = 'ValueError';
   constructor(message: string, details?: ErrorDetails) {
@@ -55,22 +56,22 @@ export class ValueError extends OrlopError {
   }
 }
 
-/** The counter was changed, but a JavaScript number cannot hold what it is now; `value` does. */
+/** `UNSAFE_INTEGER`: the counter was updated, but its new value does not fit a `number`. */
 export class UnsafeIntegerError extends OrlopError {
   override readonly name = 'UnsafeIntegerError';
-  /** What the counter is now. */
+  /** The new value of the counter. */
   readonly value: bigint;
   constructor(value: bigint) {
     super(
       'UNSAFE_INTEGER',
-      `the counter is now ${value}, which a number cannot hold: pass the delta as a bigint`,
+      `counter value ${value} is not a safe integer: pass the delta as a bigint`,
       { outcome: 'unknown' },
     );
     this.value = value;
   }
 }
 
-/** The deadline passed. With outcome `none` the call was not executed and will not be. */
+/** `TIMEOUT`: the deadline passed. With outcome `none`, the call was not and will not be run. */
 export class TimeoutError extends OrlopError {
   override readonly name = 'TimeoutError';
   constructor(message: string, details?: ErrorDetails) {
@@ -78,10 +79,10 @@ export class TimeoutError extends OrlopError {
   }
 }
 
-/** The connection is down or went down while the call was under way. */
+/** `DISCONNECTED`: there is no connection, or it was lost while the call was in flight. */
 export class DisconnectedError extends OrlopError {
   override readonly name = 'DisconnectedError';
-  /** The code that the connection was closed with, when there was one. */
+  /** The WebSocket close code, if there was one. */
   readonly closeCode: number | undefined;
   constructor(message: string, details: ErrorDetails & { readonly closeCode?: number } = {}) {
     super('DISCONNECTED', message, details);
@@ -89,7 +90,7 @@ export class DisconnectedError extends OrlopError {
   }
 }
 
-/** More calls wait than the client may hold. */
+/** `QUEUE_FULL`: the call would exceed `maxQueuedCalls` or `maxQueuedBytes`; it was not sent. */
 export class QueueFullError extends OrlopError {
   override readonly name = 'QueueFullError';
   constructor(message: string) {
@@ -97,7 +98,7 @@ export class QueueFullError extends OrlopError {
   }
 }
 
-/** The client or cache was closed by the program. */
+/** `CLOSED`: the client or cache has been closed. */
 export class ClosedError extends OrlopError {
   override readonly name = 'ClosedError';
   constructor(message = 'the client is closed', details?: ErrorDetails) {
@@ -105,10 +106,10 @@ export class ClosedError extends OrlopError {
   }
 }
 
-/** The node answered with a status that is an error; `code` is the name of the status. */
+/** The node responded with an error status; `code` is the status name. */
 export class StatusError extends OrlopError {
   override readonly name: string = 'StatusError';
-  /** The number of the status. */
+  /** The numeric status on the wire. */
   readonly status: number;
   constructor(status: number, message?: string, details?: ErrorDetails) {
     const row = statusOf(status);
@@ -117,108 +118,108 @@ export class StatusError extends OrlopError {
   }
 }
 
-/** The stored value is not a 64-bit decimal number, so it cannot be counted up. */
+/** `NOT_A_NUMBER`: `incr` or `decr` found a value that is not a 64-bit decimal integer. */
 export class NotANumberError extends StatusError {
   override readonly name = 'NotANumberError';
 }
 
-/** The counter would leave the range of 64-bit integers; it is unchanged. */
+/** `OVERFLOW`: the counter would overflow a signed 64-bit integer; it is unchanged. */
 export class CounterOverflowError extends StatusError {
   override readonly name = 'CounterOverflowError';
 }
 
-/** The node found a request malformed. */
+/** `BAD_REQUEST`: the node rejected the request as malformed. */
 export class BadRequestError extends StatusError {
   override readonly name = 'BadRequestError';
 }
 
-/** The node does not know the operation. */
+/** `UNSUPPORTED`: the node does not support the command. */
 export class UnsupportedError extends StatusError {
   override readonly name = 'UnsupportedError';
 }
 
-/** The key or the value is longer than the node accepts. */
+/** `TOO_LARGE`: the key or value exceeds the node's limit. */
 export class TooLargeError extends StatusError {
   override readonly name = 'TooLargeError';
 }
 
-/** The token is missing or wrong. */
+/** `UNAUTHENTICATED`: the token is missing or invalid. */
 export class UnauthenticatedError extends StatusError {
   override readonly name = 'UnauthenticatedError';
 }
 
-/** This connection may not do what was asked. */
+/** `FORBIDDEN`: the connection lacks permission for the command. */
 export class ForbiddenError extends StatusError {
   override readonly name = 'ForbiddenError';
 }
 
-/** The node has no memory free at this moment; trying again makes sense. */
+/** `BUSY`: the node is temporarily out of free memory; the call can be retried. */
 export class BusyError extends StatusError {
   override readonly name = 'BusyError';
 }
 
-/** The item does not fit into the node's memory, whatever were evicted. */
+/** `NO_SPACE`: the item does not fit in the node's memory, even after eviction. */
 export class NoSpaceError extends StatusError {
   override readonly name = 'NoSpaceError';
 }
 
-/** The node is shutting down and executed nothing. */
+/** `SHUTTING_DOWN`: the node is shutting down and did not run the request. */
 export class ShuttingDownError extends StatusError {
   override readonly name = 'ShuttingDownError';
 }
 
-/** The namespace does not exist. */
+/** `BAD_NAMESPACE`: the namespace does not exist. */
 export class BadNamespaceError extends StatusError {
   override readonly name = 'BadNamespaceError';
 }
 
-/** Client and node have no version of the protocol in common. */
+/** `UNSUPPORTED_VERSION`: the client and the node have no protocol version in common. */
 export class UnsupportedVersionError extends StatusError {
   override readonly name = 'UnsupportedVersionError';
 }
 
-/** The node failed; whether the operation was executed is unknown. */
+/** `INTERNAL`: the node failed; the request may or may not have been applied. */
 export class InternalError extends StatusError {
   override readonly name = 'InternalError';
 }
 
 /**
- * The node's log has no room on its disk. Nothing was changed, or the change was made in memory and
- * may be lost when the node stops.
+ * `DISK_FULL`: the disk of the node's data log is full. The write was either rejected, or applied
+ * in memory only and may be lost on restart.
  */
 export class DiskFullError extends StatusError {
   override readonly name = 'DiskFullError';
 }
 
-/** The node's log can't be written any more; as with `DiskFullError`, the change may be there. */
+/** `DISK_FAILED`: the data log cannot be written. The write may have been applied in memory. */
 export class DiskFailedError extends StatusError {
   override readonly name = 'DiskFailedError';
 }
 
-/** Too few owners of the key are reached for the level of the call; nothing was changed. */
+/** `UNAVAILABLE`: too few owners are reachable for the consistency level; nothing was written. */
 export class UnavailableError extends StatusError {
   override readonly name = 'UnavailableError';
 }
 
 /**
- * The change was begun, but fewer owners than the level asks for are known to have it. It may stay
- * or be lost.
+ * `OUTCOME_UNKNOWN`: the write started, but fewer owners acknowledged it than the consistency level
+ * requires. It may persist or be lost.
  */
-export class UndecidedError extends StatusError {
-  override readonly name = 'UndecidedError';
+export class OutcomeUnknownError extends StatusError {
+  override readonly name = 'OutcomeUnknownError';
 }
 
-/** The change of another node comes from further ahead than clocks may be apart. */
-export class AheadError extends StatusError {
-  override readonly name = 'AheadError';
+/** `FUTURE_TIMESTAMP`: a replicated write is further in the future than the maximum clock skew. */
+export class FutureTimestampError extends StatusError {
+  override readonly name = 'FutureTimestampError';
 }
 
-/** After these nobody knows whether the operation was executed. */
+/** Statuses after which the request may or may not have been applied. */
 const UNKNOWN_OUTCOMES: readonly StatusName[] = [
   'INTERNAL',
   'DISK_FULL',
   'DISK_FAILED',
-  'UNDECIDED',
+  'OUTCOME_UNKNOWN',
 ];
 
 type StatusErrorClass = new (
@@ -227,7 +228,7 @@ type StatusErrorClass = new (
   details?: ErrorDetails,
 ) => StatusError;
 
-const CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
+const ERROR_CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
   NOT_A_NUMBER: NotANumberError,
   OVERFLOW: CounterOverflowError,
   BAD_REQUEST: BadRequestError,
@@ -244,18 +245,18 @@ const CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
   DISK_FULL: DiskFullError,
   DISK_FAILED: DiskFailedError,
   UNAVAILABLE: UnavailableError,
-  UNDECIDED: UndecidedError,
-  AHEAD: AheadError,
+  OUTCOME_UNKNOWN: OutcomeUnknownError,
+  FUTURE_TIMESTAMP: FutureTimestampError,
 };
 
-/** The error for an answer with `status`, an outcome where an error is due, or a true error. */
+/** Creates the error for a status. An unknown status yields a `StatusError`, outcome `unknown`. */
 export function errorOfStatus(status: number, message?: string): OrlopError {
   const name = statusOf(status)?.name as StatusName | undefined;
   if (name === undefined) return new StatusError(status, message, { outcome: 'unknown' });
   if (name === 'TIMEOUT') {
-    return new TimeoutError(message ?? 'the deadline passed before the node got to the request');
+    return new TimeoutError(message ?? 'the deadline passed before the node ran the request');
   }
-  const ErrorClass = CLASSES[name] ?? StatusError;
+  const ErrorClass = ERROR_CLASSES[name] ?? StatusError;
   const outcome = UNKNOWN_OUTCOMES.includes(name) ? 'unknown' : 'none';
   return new ErrorClass(status, message, { outcome });
 }

@@ -1,14 +1,13 @@
 /**
- * What the two sides say first. The client's hello is a request whose key is the client's name and
- * whose value is
+ * The HELLO handshake, the first exchange on a connection. The key of the request is the client's
+ * name, and its value is:
  *
  *    0          2          4
  *   +----------+----------+ - - - - - - -+
  *   | version  | 0        | token        |
  *   | u16      | u16      | may be empty |
  *   +----------+----------+ - - - - - - -+
- *
- * and the node's answer is JSON text: who it is and how much it accepts.
+ * The response body is JSON with the node's identity and limits.
  */
 import { DEFAULT_MAX_VALUE_BYTES, maxFrameBytes } from '../base/frameLimit.js';
 import { ProtocolError } from './errors.js';
@@ -18,7 +17,7 @@ import { MAX_KEY_BYTES, PROTOCOL_VERSION } from './wire.js';
 
 const TOKEN_AT = 4;
 
-/** The value of a hello. Throws `InvalidArgumentError` when the token is not well-formed text. */
+/** Encodes the value of a HELLO request. Throws `InvalidArgumentError` for a malformed token. */
 export function encodeHello(token: string): Uint8Array<ArrayBuffer> {
   const secret = textBytes(token);
   const bytes = new Uint8Array(TOKEN_AT + secret.length);
@@ -27,56 +26,57 @@ export function encodeHello(token: string): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
-/** What is wrong with the value of a hello, whatever its token: a status, OK for nothing. */
-export function flawOfHello(value: Uint8Array): number {
+/** Validates the value of a HELLO request, except for the token. Returns a status. */
+export function validateHello(value: Uint8Array): number {
   if (value.length < TOKEN_AT) return STATUS.BAD_REQUEST;
   const head = new DataView(value.buffer, value.byteOffset);
   if (head.getUint16(0, true) !== PROTOCOL_VERSION) return STATUS.UNSUPPORTED_VERSION;
   return head.getUint16(2, true) === 0 ? STATUS.OK : STATUS.BAD_REQUEST;
 }
 
-/** The token in the value of a hello without flaws, empty when there is none; a view. */
+/** A view of the token in a valid HELLO value; empty if there is none. */
 export function tokenOf(value: Uint8Array): Uint8Array {
   return value.subarray(TOKEN_AT);
 }
 
 /**
- * What the node says of itself. Fields that a node leaves out have the defaults of the protocol.
+ * The body of a HELLO response. Property names are the JSON keys on the wire; missing limits take
+ * the protocol defaults.
  */
-export interface Greeting {
-  /** Name and version: `orlop/0.1.0`. */
+export interface HelloResponse {
+  /** Product name and version, such as `orlop/0.1.0`. */
   readonly server: string;
-  /** The version of the protocol that is spoken. */
+  /** The protocol version. */
   readonly protocol: number;
-  /** The longest key in bytes. */
+  /** Maximum key size in bytes. */
   readonly maxKey: number;
-  /** The longest value in bytes. */
+  /** Maximum value size in bytes. */
   readonly maxValue: number;
-  /** The longest frame in bytes. */
+  /** Maximum frame size in bytes. */
   readonly maxFrame: number;
-  /** The name of the node, when it has one. */
+  /** The node's name, if it has one. */
   readonly node?: string | undefined;
-  /** The boot in which its memory of agreements began, as 16 hex digits. */
+  /** The instance id: 16 hex digits that identify the node's persisted consensus state. */
   readonly boot?: string | undefined;
-  /** Its run: 16 hex digits that are others after each start. */
+  /** The run id: 16 hex digits that change on every process start. */
   readonly run?: string | undefined;
-  /** Whether it knows sessions. */
+  /** Whether the node supports read-your-writes tokens. */
   readonly session?: boolean | undefined;
-  /** Its cluster, once it holds a configuration. */
-  readonly cluster?: GreetedCluster | undefined;
+  /** The node's cluster, once it has a topology. */
+  readonly cluster?: HelloCluster | undefined;
 }
 
-/** The configuration that a node holds. */
-export interface GreetedCluster {
-  /** The id of the cluster: 16 hex digits. */
+/** Identifies the topology that a node has. */
+export interface HelloCluster {
+  /** The cluster id: 16 hex digits. */
   readonly id: string;
-  /** The number of the configuration. */
+  /** The topology version. */
   readonly number: number;
 }
 
-/** The node's greeting as the body of its answer. */
-export function encodeGreeting(greeting: Greeting): string {
-  return JSON.stringify(greeting);
+/** Encodes the body of a HELLO response. */
+export function encodeHelloResponse(hello: HelloResponse): string {
+  return JSON.stringify(hello);
 }
 
 function parse(text: string): Record<string, unknown> {
@@ -84,9 +84,9 @@ function parse(text: string): Record<string, unknown> {
     const parsed: unknown = JSON.parse(text);
     if (typeof parsed === 'object' && parsed !== null) return parsed as Record<string, unknown>;
   } catch (cause) {
-    throw new ProtocolError('the greeting of the node is not JSON', { cause });
+    throw new ProtocolError('the HELLO response is not JSON', { cause });
   }
-  throw new ProtocolError('the greeting of the node is not a JSON object');
+  throw new ProtocolError('the HELLO response is not a JSON object');
 }
 
 function limit(field: unknown, fallback: number): number {
@@ -97,14 +97,14 @@ function textOf(field: unknown): string | undefined {
   return typeof field === 'string' ? field : undefined;
 }
 
-function clusterOf(field: unknown): GreetedCluster | undefined {
+function clusterOf(field: unknown): HelloCluster | undefined {
   const { id, number } = (field ?? {}) as { id?: unknown; number?: unknown };
   if (typeof id !== 'string' || !Number.isSafeInteger(number)) return undefined;
   return { id, number: number as number };
 }
 
-/** The greeting in the body of an answer. Throws `ProtocolError` when it is not JSON. */
-export function decodeGreeting(text: string): Greeting {
+/** Decodes the body of a HELLO response. Throws `ProtocolError` unless it is a JSON object. */
+export function decodeHelloResponse(text: string): HelloResponse {
   const fields = parse(text);
   const maxValue = limit(fields.maxValue, DEFAULT_MAX_VALUE_BYTES);
   return {

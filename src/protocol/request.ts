@@ -1,3 +1,4 @@
+/** Encodes requests. The layout is described in `wire.ts`. */
 import { InvalidArgumentError } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import {
@@ -14,39 +15,34 @@ import {
   REQUEST_KEY_LENGTH_AT,
 } from './wire.js';
 
-/** One request. A field counts only if its flag is set in `flags`. */
+/** A request. An optional field is written only if its flag is set in `flags`. */
 export interface Request {
   id: number;
   opcode: number;
-  /** `LEVEL_…`: how many owners have to answer; `LEVEL_ONE` when it is not given. */
+  /** The consistency level, a `LEVEL_…` constant. Default: `LEVEL_ONE`. */
   level?: number;
-  /** `FLAG_…` bits: which fields are there, and modifiers. */
+  /** `FLAG_…` bits: the optional fields present, and modifiers. */
   flags?: number;
-  /** Milliseconds from arrival after which the node does not execute it; 0 or nothing: no limit. */
+  /** Milliseconds after arrival at which the node gives up on it; 0 or undefined for no limit. */
   deadlineMs?: number;
   /** `ENCODING_…` of the value. */
   encoding?: number;
-  /** `FLAG_TTL`: relative time to live in milliseconds. */
+  /** Relative TTL in milliseconds; needs `FLAG_TTL`. */
   ttlMs?: number;
-  /** `FLAG_VERSION`. */
   version?: bigint;
-  /** `FLAG_DELTA`. */
   delta?: bigint;
-  /** `FLAG_INITIAL`. */
   initial?: bigint;
-  /** `FLAG_CURSOR`. */
   cursor?: bigint;
-  /** `FLAG_LIMIT`. */
   limit?: number;
-  /** `FLAG_EXPIRY`: absolute, in Unix milliseconds. */
+  /** Absolute expiry in Unix milliseconds; needs `FLAG_EXPIRY`. */
   expiryMs?: number;
-  /** Text is written as UTF-8. */
+  /** A string is written as UTF-8. */
   key?: string | Uint8Array;
-  /** Already encoded; text is written as UTF-8. */
+  /** The encoded value; a string is written as UTF-8. */
   value?: string | Uint8Array;
 }
 
-/** Fields in the order of their bits, as they stand on the wire. */
+/** Optional fields appear on the wire in the order of their flag bits. */
 function writeFields(writer: FrameWriter, request: Request, flags: number): void {
   if (flags & FLAG_TTL) writer.u64(request.ttlMs ?? 0);
   if (flags & FLAG_VERSION) writer.bigU64(request.version ?? 0n);
@@ -57,7 +53,7 @@ function writeFields(writer: FrameWriter, request: Request, flags: number): void
   if (flags & FLAG_EXPIRY) writer.u64(request.expiryMs ?? 0);
 }
 
-/** The header as four words and a half; size and key length follow when they are known. */
+/** Writes the header as 32-bit words. Size and key length are filled in once they are known. */
 function writeHeader(writer: FrameWriter, request: Request, flags: number): void {
   const view = writer.view;
   const at = writer.at;
@@ -68,10 +64,10 @@ function writeHeader(writer: FrameWriter, request: Request, flags: number): void
   writer.at = at + REQUEST_HEADER_BYTES;
 }
 
-function refuseKey(writer: FrameWriter, start: number, keyBytes: number): never {
+function throwKeyTooLong(writer: FrameWriter, start: number, keyBytes: number): never {
   writer.at = start;
   throw new InvalidArgumentError(
-    `the key has ${keyBytes} bytes, but at most ${MAX_KEY_BYTES} are possible`,
+    `the key is ${keyBytes} bytes long; the maximum is ${MAX_KEY_BYTES}`,
   );
 }
 
@@ -79,11 +75,11 @@ function writeKey(writer: FrameWriter, start: number, key: string | Uint8Array):
   const keyAt = writer.at;
   writer.data(key);
   const keyBytes = writer.at - keyAt;
-  if (keyBytes > MAX_KEY_BYTES) refuseKey(writer, start, keyBytes);
+  if (keyBytes > MAX_KEY_BYTES) throwKeyTooLong(writer, start, keyBytes);
   writer.view.setUint16(start + REQUEST_KEY_LENGTH_AT, keyBytes, true);
 }
 
-function writeParts(writer: FrameWriter, request: Request, start: number): void {
+function writeRequest(writer: FrameWriter, request: Request, start: number): void {
   const flags = request.flags ?? 0;
   writeHeader(writer, request, flags);
   if (flags & FIELD_FLAGS) writeFields(writer, request, flags);
@@ -92,18 +88,18 @@ function writeParts(writer: FrameWriter, request: Request, start: number): void 
   writer.view.setUint32(start, writer.at - start, true);
 }
 
-/** Room for the header and all seven fields. */
+/** The header plus all seven optional fields. */
 const FIXED_BYTES = REQUEST_HEADER_BYTES + 7 * 8;
 
 /**
- * Appends one request and returns how many bytes it took. When it throws (`InvalidArgumentError`:
- * the key is too long, or text is not well-formed), nothing is appended.
+ * Appends a request and returns its size in bytes. Throws `InvalidArgumentError` for an oversized
+ * key or a lone surrogate, in which case nothing is appended.
  */
 export function encodeRequest(writer: FrameWriter, request: Request): number {
   const start = writer.at;
   writer.reserve(FIXED_BYTES);
   try {
-    writeParts(writer, request, start);
+    writeRequest(writer, request, start);
   } catch (error) {
     writer.at = start;
     throw error;
@@ -111,7 +107,7 @@ export function encodeRequest(writer: FrameWriter, request: Request): number {
   return writer.at - start;
 }
 
-/** A frame of one request, with bytes of its own. Throws as `encodeRequest` does. */
+/** Encodes a single request into a newly allocated frame. Throws like `encodeRequest`. */
 export function requestFrame(request: Request): Uint8Array<ArrayBuffer> {
   const { key = '', value = '' } = request;
   const writer = new FrameWriter(FIXED_BYTES + key.length + value.length);

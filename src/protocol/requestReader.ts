@@ -1,10 +1,10 @@
 /**
- * The reference decoder of requests. It takes apart what a node takes apart and judges each request
- * by its form alone, as the core does before it looks at the key. Tests use it, and so does the
- * host of the core for what a connection says before it is greeted.
+ * The reference request decoder. It parses frames and validates the syntax of each request as the
+ * core does before it looks up the key. Used by tests, and by the server for requests that it
+ * handles outside the core, such as the handshake.
  */
 import { copyBytes } from './bytes.js';
-import { grammarOf, type OpcodeGrammar } from './grammar.js';
+import { type Command, commandOf } from './commands.js';
 import { STATUS } from './status.js';
 import {
   ENCODING_MASK,
@@ -45,11 +45,11 @@ import {
   TYPE_MASK,
 } from './wire.js';
 
-/** What a request may carry. */
-export type Form = Pick<OpcodeGrammar, 'flags' | 'key' | 'value'>;
+/** The flags, key and value that a command accepts. */
+type RequestSyntax = Pick<Command, 'flags' | 'key' | 'value'>;
 
-/** What a purge carries, and nothing else. */
-const PURGE_FLAGS = FLAG_PEEK | FLAG_VERSION;
+/** The exact flags of the DELETE with which cleanup drops a key that the node no longer owns. */
+const CLEANUP_FLAGS = FLAG_PEEK | FLAG_VERSION;
 
 const FIELD_BITS = 8;
 const MAX_U64 = 2n ** 64n - 1n;
@@ -60,19 +60,19 @@ function countBits(flags: number): number {
   return count;
 }
 
-/** Whether more than one of the bits of `mask` is set in `flags`. */
-function several(flags: number, mask: number): boolean {
+/** Whether more than one bit of `mask` is set in `flags`. */
+function hasMultipleBits(flags: number, mask: number): boolean {
   return countBits(flags & mask) > 1;
 }
 
-/** Whether a field, if it is there, lies between the two. */
-function within(field: bigint | undefined, least: bigint, most: bigint): boolean {
-  return field === undefined || (field >= least && field <= most);
+/** Whether a field is absent or within `[min, max]`. */
+function isInRange(field: bigint | undefined, min: bigint, max: bigint): boolean {
+  return field === undefined || (field >= min && field <= max);
 }
 
-/** Steps over the requests of one frame; what it says holds for the current one. */
+/** A cursor over the requests of one frame; its fields describe the current request. */
 export class RequestReader {
-  /** The rest of the frame is not whole requests: the connection has to be closed. */
+  /** The rest of the frame cannot be parsed, so the connection must be closed. */
   malformed = false;
   id = 0;
   opcode = 0;
@@ -80,12 +80,12 @@ export class RequestReader {
   namespace = 0;
   flags = 0;
   deadlineMs = 0;
-  /** The whole byte: type and encoding. */
+  /** The raw encoding byte: item type and value encoding. */
   encoding = 0;
   reserved = 0;
   keyAt = 0;
   valueAt = 0;
-  /** The end of the value, and of the request. */
+  /** End offset of the value, which is also the end of the request. */
   end = 0;
 
   readonly #bytes: Uint8Array;
@@ -93,29 +93,28 @@ export class RequestReader {
   #fieldsAt = 0;
   #next = 0;
 
-  /** Starts before the first request of `frame`. */
   constructor(frame: Uint8Array) {
     this.#bytes = frame;
     this.#view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength);
   }
 
-  /** Where the current request starts in the frame. */
+  /** Offset of the current request in the frame. */
   at = 0;
 
-  /** Steps to the next request; false at the end of the frame and where it is malformed. */
+  /** Advances to the next request; false at the end of the frame or if it is malformed. */
   next(): boolean {
     const at = this.#next;
-    const left = this.#bytes.length - at;
+    const remaining = this.#bytes.length - at;
     this.at = at;
-    if (left === 0 || this.malformed) return false;
-    this.id = left >= ID_AT + 4 ? this.#view.getUint32(at + ID_AT, true) : 0;
-    const size = left >= REQUEST_HEADER_BYTES ? this.#view.getUint32(at, true) : 0;
-    this.malformed = size < REQUEST_HEADER_BYTES || size > left;
+    if (remaining === 0 || this.malformed) return false;
+    this.id = remaining >= ID_AT + 4 ? this.#view.getUint32(at + ID_AT, true) : 0;
+    const size = remaining >= REQUEST_HEADER_BYTES ? this.#view.getUint32(at, true) : 0;
+    this.malformed = size < REQUEST_HEADER_BYTES || size > remaining;
     if (!this.malformed) this.#readHeader(at, size);
     return !this.malformed;
   }
 
-  /** True when a malformed request at least had an id, which is then answered. */
+  /** Whether a malformed request is long enough to have an id to respond to. */
   get hasId(): boolean {
     return this.#bytes.length - this.at >= ID_AT + 4;
   }
@@ -147,7 +146,7 @@ export class RequestReader {
     return copyBytes(this.#bytes, this.valueAt, this.end);
   }
 
-  /** The optional field of one flag as 64 unsigned bits; nothing when the flag is not set. */
+  /** The optional field for `flag` as a u64, or undefined if the flag is not set. */
   field(flag: number): bigint | undefined {
     if ((this.flags & flag & FIELD_FLAGS) === 0) return undefined;
     let at = this.#fieldsAt;
@@ -157,13 +156,13 @@ export class RequestReader {
     return this.#view.getBigUint64(at, true);
   }
 
-  /** Like `field`, as a signed number. */
+  /** Like `field`, as an i64. */
   signedField(flag: number): bigint | undefined {
     const field = this.field(flag);
     return field === undefined ? undefined : BigInt.asIntN(64, field);
   }
 
-  /** The fields in the order of the wire, by name; for tests and tools. */
+  /** All optional fields by name, for tests and tools. */
   fields(): {
     ttlMs: bigint | undefined;
     version: bigint | undefined;
@@ -185,58 +184,65 @@ export class RequestReader {
   }
 
   /**
-   * `STATUS.OK` when the request's form is right, otherwise the status that refuses it. The checks
-   * stand in the order of the core. What takes a clock or a table to see (an expiry too far away, a
-   * cursor that was never told) is left to it. What the core does not know comes with its form.
+   * Returns `STATUS.OK` for a syntactically valid request, otherwise the error status. The checks
+   * run in the same order as in the core. Those that need a clock or the hash table (an expiry too
+   * far ahead, an unknown cursor) are left to the core. For a command that the core does not
+   * implement, pass its `syntax`.
    */
-  formStatus(grammar: Form | undefined = grammarOf(this.opcode)): number {
-    if (grammar === undefined || this.level > LEVEL_ALL) return STATUS.UNSUPPORTED;
+  validate(syntax: RequestSyntax | undefined = defaultSyntax(this.opcode)): number {
+    if (syntax === undefined || this.level > LEVEL_ALL) return STATUS.UNSUPPORTED;
     if (this.namespace !== 0) return STATUS.BAD_NAMESPACE;
-    const good =
-      this.#headerIsGood(grammar) &&
-      this.#partsAreGood(grammar) &&
-      this.#fieldsAreGood() &&
-      this.#flagsAgree();
-    return good ? STATUS.OK : STATUS.BAD_REQUEST;
+    const valid =
+      this.#isHeaderValid(syntax) &&
+      this.#areKeyAndValueValid(syntax) &&
+      this.#areFieldsValid() &&
+      this.#areFlagsCompatible();
+    return valid ? STATUS.OK : STATUS.BAD_REQUEST;
   }
 
-  #headerIsGood(grammar: Form): boolean {
+  #isHeaderValid(syntax: RequestSyntax): boolean {
     if (this.reserved !== 0 || (this.encoding & TYPE_MASK) !== 0) return false;
     if ((this.encoding & ENCODING_MASK) > ENCODING_MSGPACK) return false;
-    return (this.flags & ~grammar.flags) === 0;
+    return (this.flags & ~syntax.flags) === 0;
   }
 
-  #partsAreGood(grammar: Form): boolean {
+  #areKeyAndValueValid(syntax: RequestSyntax): boolean {
     const keyBytes = this.valueAt - this.keyAt;
-    if (grammar.key === 'required' && keyBytes === 0) return false;
-    if (grammar.key === 'none' && keyBytes !== 0) return false;
-    return grammar.value || this.end === this.valueAt;
+    if (syntax.key === 'required' && keyBytes === 0) return false;
+    if (syntax.key === 'none' && keyBytes !== 0) return false;
+    return syntax.value || this.end === this.valueAt;
   }
 
-  #fieldsAreGood(): boolean {
+  #areFieldsValid(): boolean {
     return (
-      within(this.field(FLAG_TTL), 1n, BigInt(MAX_TTL_MS)) &&
-      within(this.field(FLAG_EXPIRY), 1n, MAX_U64) &&
-      within(this.field(FLAG_LIMIT), 1n, BigInt(MAX_SCAN_LIMIT))
+      isInRange(this.field(FLAG_TTL), 1n, BigInt(MAX_TTL_MS)) &&
+      isInRange(this.field(FLAG_EXPIRY), 1n, MAX_U64) &&
+      isInRange(this.field(FLAG_LIMIT), 1n, BigInt(MAX_SCAN_LIMIT))
     );
   }
 
-  /** A record has a version that leaves some above it; that of a clear is a clear with one. */
-  #isGoodRecord(): boolean {
+  /** MERGE needs a version. Versions of MERGE and CLEAR must leave headroom for later writes. */
+  #isRecordValid(): boolean {
     const version = this.field(FLAG_VERSION);
     if (version === undefined) return this.opcode !== OP_MERGE;
     return version <= (this.opcode === OP_CLEAR ? MAX_CLEAR_VERSION : MAX_MERGE_VERSION);
   }
 
-  #flagsAgree(): boolean {
+  #areFlagsCompatible(): boolean {
     const { opcode, flags } = this;
     const isPeek = (flags & FLAG_PEEK) !== 0;
     if (opcode === OP_GET && flags & FLAG_VERSION && !isPeek) return false;
-    if (opcode === OP_DELETE && isPeek) return flags === PURGE_FLAGS;
-    if (several(flags, FLAG_TTL | FLAG_EXPIRY | FLAG_KEEP_TTL)) return false;
+    if (opcode === OP_DELETE && isPeek) return flags === CLEANUP_FLAGS;
+    if (hasMultipleBits(flags, FLAG_TTL | FLAG_EXPIRY | FLAG_KEEP_TTL)) return false;
     if (flags & FLAG_IF_ABSENT && flags & (FLAG_IF_PRESENT | FLAG_VERSION)) return false;
     if (flags & FLAG_TOMBSTONE && this.end !== this.valueAt) return false;
     const isRecord = this.opcode === OP_MERGE || this.opcode === OP_CLEAR;
-    return !isRecord || this.#isGoodRecord();
+    return !isRecord || this.#isRecordValid();
   }
+}
+
+/** The core answers UNSUPPORTED to a service's command, which is valid only at a frame's start. */
+function defaultSyntax(opcode: number): RequestSyntax | undefined {
+  const command = commandOf(opcode);
+  return command?.handler === 'service' ? undefined : command;
 }

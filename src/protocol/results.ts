@@ -1,14 +1,15 @@
 /**
- * Answers as results: each function reads the current answer of a reader as the result of its verb,
- * or throws the error that the answer stands for.
+ * Converts responses to API results. Each function reads the current response of a reader and
+ * returns the command's result, or throws the error for its status.
  */
-import type { ResponseReader } from './answerReader.js';
+
+import type { DelResult, FailedCondition, Meta, SetResult } from './apiTypes.js';
 import { errorOfStatus, ProtocolError, UnsafeIntegerError } from './errors.js';
+import type { ResponseReader } from './responseReader.js';
 import { decodeRawScanPage, decodeScanPage } from './scanPage.js';
 import { STATUS } from './status.js';
 import { readText } from './text.js';
 import { decodeValue } from './value.js';
-import type { DelResult, Meta, Refusal, SetResult } from './verbs.js';
 
 const { OK, NOT_FOUND, EXISTS, VERSION_MISMATCH } = STATUS;
 
@@ -24,14 +25,14 @@ export function readGet(response: ResponseReader): unknown {
   throw errorOfStatus(response.status);
 }
 
-/** The value with its version and remaining time to live, or undefined for a miss. */
+/** The value with its version and remaining TTL, or undefined for a miss. */
 export function readGetWithMeta(response: ResponseReader): Meta<unknown> | undefined {
   if (response.status === NOT_FOUND) return undefined;
   if (response.status !== OK) throw errorOfStatus(response.status);
   return { value: bodyValue(response), version: response.version() ?? 0n, ttlMs: response.ttlMs() };
 }
 
-function refusalOf(status: number): Refusal | undefined {
+function failedCondition(status: number): FailedCondition | undefined {
   if (status === OK) return undefined;
   if (status === EXISTS) return 'exists';
   if (status === NOT_FOUND) return 'absent';
@@ -39,45 +40,45 @@ function refusalOf(status: number): Refusal | undefined {
   throw errorOfStatus(status);
 }
 
-/** Whether a conditional change happened. */
-export function readDone(response: ResponseReader): boolean {
-  return refusalOf(response.status) === undefined;
+/** Whether a write was applied; false if its condition failed. */
+export function readApplied(response: ResponseReader): boolean {
+  return failedCondition(response.status) === undefined;
 }
 
-/** What a set did. */
+/** The result of `setWithMeta`. */
 export function readSetWithMeta(response: ResponseReader): SetResult<unknown> {
-  const refusal = refusalOf(response.status);
+  const reason = failedCondition(response.status);
   return {
-    stored: refusal === undefined,
-    refusal,
+    stored: reason === undefined,
+    reason,
     version: response.version(),
     ttlMs: response.ttlMs(),
     old: bodyValue(response),
   };
 }
 
-/** What a removal did. */
+/** The result of `delWithMeta`. */
 export function readDelWithMeta(response: ResponseReader): DelResult<unknown> {
-  const refusal = refusalOf(response.status);
-  if (refusal === 'exists') throw errorOfStatus(response.status);
+  const reason = failedCondition(response.status);
+  if (reason === 'exists') throw errorOfStatus(response.status);
   return {
-    deleted: refusal === undefined,
-    refusal,
+    deleted: reason === undefined,
+    reason,
     version: response.version(),
     old: bodyValue(response),
   };
 }
 
-/** A counter as a bigint, or undefined when it had to be present and was not. */
+/** The counter as a bigint, or undefined if `ifPresent` was set and the key is absent. */
 export function readBigCounter(response: ResponseReader): bigint | undefined {
   if (response.status === NOT_FOUND) return undefined;
   if (response.status !== OK) throw errorOfStatus(response.status);
   const text = readText(response.bytes, response.bodyAt, response.bodyEnd);
-  if (!/^-?\d+$/.test(text)) throw new ProtocolError('the node answered a counter with no number');
+  if (!/^-?\d+$/.test(text)) throw new ProtocolError('the INCR response is not an integer');
   return BigInt(text);
 }
 
-/** Like `readBigCounter`, as a number. Throws `UnsafeIntegerError` when a number cannot hold it. */
+/** Like `readBigCounter`, as a number. Throws `UnsafeIntegerError` beyond the safe range. */
 export function readCounter(response: ResponseReader): number | undefined {
   const value = readBigCounter(response);
   if (value === undefined) return undefined;
@@ -86,7 +87,7 @@ export function readCounter(response: ResponseReader): number | undefined {
   return number;
 }
 
-/** A page of a scan, and where it goes on: 0 when it is done. */
+/** One page of a scan and the next cursor, which is 0 when the scan is complete. */
 export interface ScanPage<K> {
   readonly keys: K[];
   readonly cursor: bigint;
@@ -99,12 +100,12 @@ function scanPage<K>(
   if (response.status !== OK) throw errorOfStatus(response.status);
   const keys = decode(response.bytes, response.bodyAt, response.bodyEnd);
   const cursor = response.cursor();
-  // Without one, a scan would seem to be done.
-  if (cursor === undefined) throw new ProtocolError('the node answered a scan without a cursor');
+  // Defaulting to 0 would make the scan look complete.
+  if (cursor === undefined) throw new ProtocolError('the SCAN response has no cursor');
   return { keys, cursor };
 }
 
-/** A page of keys as text. */
+/** A page of keys as strings. */
 export function readScanPage(response: ResponseReader): ScanPage<string> {
   return scanPage(response, decodeScanPage);
 }
@@ -114,7 +115,7 @@ export function readRawScanPage(response: ResponseReader): ScanPage<Uint8Array> 
   return scanPage(response, decodeRawScanPage);
 }
 
-/** Nothing, or the error of an answer that is not OK. */
-export function readNothing(response: ResponseReader): void {
+/** Throws unless the status is OK. */
+export function readOk(response: ResponseReader): void {
   if (response.status !== OK) throw errorOfStatus(response.status);
 }

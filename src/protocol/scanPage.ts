@@ -1,36 +1,37 @@
+/** The body of a SCAN response: a sequence of (u16 length, key bytes). */
 import { copyBytes } from './bytes.js';
 import { ProtocolError } from './errors.js';
 import type { FrameWriter } from './frameWriter.js';
 import { readText } from './text.js';
 
-/** Calls `found` with the place of each key of a page: (u16 length, key bytes)*. */
-export function eachKey(
+/** Calls `visit` with the start and end offset of each key in a page. */
+export function forEachKey(
   bytes: Uint8Array,
   at: number,
   end: number,
-  found: (keyAt: number, keyEnd: number) => void,
+  visit: (keyAt: number, keyEnd: number) => void,
 ): void {
   let next = at;
   while (next < end) {
     const keyAt = next + 2;
     const length = keyAt <= end ? (bytes[next] as number) | ((bytes[next + 1] as number) << 8) : 0;
     next = keyAt + length;
-    if (next > end) throw new ProtocolError('a page of a scan ends within a key');
-    found(keyAt, next);
+    if (next > end) throw new ProtocolError('the SCAN page ends in the middle of a key');
+    visit(keyAt, next);
   }
 }
 
-/** The keys of a page as text; bytes that are not UTF-8 become U+FFFD. Throws `ProtocolError`. */
+/** Decodes keys as strings; invalid UTF-8 becomes U+FFFD. Throws `ProtocolError` if malformed. */
 export function decodeScanPage(bytes: Uint8Array, at = 0, end = bytes.length): string[] {
   const keys: string[] = [];
-  eachKey(bytes, at, end, (keyAt, keyEnd) => keys.push(readText(bytes, keyAt, keyEnd)));
+  forEachKey(bytes, at, end, (keyAt, keyEnd) => keys.push(readText(bytes, keyAt, keyEnd)));
   return keys;
 }
 
-/** The keys of a page as bytes. Throws `ProtocolError` when it is malformed. */
+/** Decodes keys as bytes. Throws `ProtocolError` if the page is malformed. */
 export function decodeRawScanPage(bytes: Uint8Array, at = 0, end = bytes.length): Uint8Array[] {
   const keys: Uint8Array[] = [];
-  eachKey(bytes, at, end, (keyAt, keyEnd) => keys.push(copyBytes(bytes, keyAt, keyEnd)));
+  forEachKey(bytes, at, end, (keyAt, keyEnd) => keys.push(copyBytes(bytes, keyAt, keyEnd)));
   return keys;
 }
 

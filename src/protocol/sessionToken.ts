@@ -1,100 +1,103 @@
 /**
- * What a client has written, as a token that it carries from call to call: for each node that
- * acknowledged a write, and that node's run, a turn. Who has attained that one (`reach.ts`) answers
- * the client with at least its own writes; any other waits a moment, or passes the call on.
+ * The read-your-writes token (Terry et al., "Session Guarantees for Weakly Consistent Replicated
+ * Data"). It holds one watermark per run of each node that acknowledged one of the client's writes.
+ * A replica that has applied that node's writes up to the watermark can serve the client; any other
+ * replica waits briefly or forwards the request.
  *
  *    0        2       4
- *   +--------+-------+- - - - - - - - - - - - - - - - - +
- *   | format | count | run u64, turn u64, id, each      |
- *   | u16    | u16   |                                  |
- *   +--------+-------+- - - - - - - - - - - - - - - - - +
+ *   +--------+-------+- - - - - - - - - - - - - - - - - - - +
+ *   | format | count | count x (run id u64, round u64, id)  |
+ *   | u16    | u16   |                                      |
+ *   +--------+-------+- - - - - - - - - - - - - - - - - - - +
  */
-import { FieldReader, FieldWriter, FormatError, soundly } from '../base/fields.js';
-import { isMemberId } from '../cluster/topology/configuration.js';
+import { FieldReader, FieldWriter, FormatError, tryDecode } from '../base/fields.js';
+import { isMemberId } from '../base/memberId.js';
 
 const FORMAT = 1;
-/** The most marks that a token remembers. */
-export const MAX_MARKS = 32;
+/** Maximum number of watermarks in a token. */
+export const MAX_WATERMARKS = 32;
 
-/** The last write that a node acknowledged. */
-export interface Mark {
+/** The position of the client's last acknowledged write in one node's replication stream. */
+export interface Watermark {
   readonly id: string;
-  /** The run whose turns are counted, as 16 hex digits. */
+  /** The node's run id, as 16 hex digits. Rounds are comparable only within one run. */
   readonly run: string;
-  readonly turn: number;
+  readonly round: number;
 }
 
-/** Names one run of one node. */
-export const runNameOf = ({ id, run }: Pick<Mark, 'id' | 'run'>): string => `${id} ${run}`;
+/** A map key that identifies one run of one node. */
+export const runKeyOf = ({ id, run }: Pick<Watermark, 'id' | 'run'>): string => `${id} ${run}`;
 
-/** The marks of one client. */
+/** The watermarks of one client. */
 export class SessionToken {
-  readonly #marks = new Map<string, Mark>();
+  readonly #watermarks = new Map<string, Watermark>();
 
-  /** The marks, the one that was written to longest ago first. */
-  get marks(): readonly Mark[] {
-    return [...this.#marks.values()];
+  /** The watermarks, least recently recorded first. */
+  get watermarks(): readonly Watermark[] {
+    return [...this.#watermarks.values()];
   }
 
   /**
-   * A write was acknowledged; whether that was news. Marks of several runs of a node stay side by
-   * side: tokens come together in any order, and only nodes know which run is the present one.
+   * Records a watermark and returns whether it advanced the token. Watermarks of different runs of
+   * a node are all kept: tokens are merged in any order, and only nodes know which run is current.
    */
-  note(mark: Mark): boolean {
-    const name = runNameOf(mark);
-    const known = this.#marks.get(name);
-    const newer = known === undefined || known.turn < mark.turn;
-    this.#marks.delete(name);
-    this.#marks.set(name, newer ? mark : known);
-    if (this.#marks.size > MAX_MARKS) this.#dropOne();
+  record(watermark: Watermark): boolean {
+    const name = runKeyOf(watermark);
+    const known = this.#watermarks.get(name);
+    const newer = known === undefined || known.round < watermark.round;
+    this.#watermarks.delete(name);
+    this.#watermarks.set(name, newer ? watermark : known);
+    if (this.#watermarks.size > MAX_WATERMARKS) this.#evictOne();
     return newer;
   }
 
-  /** Drops the oldest mark of a node that has another one, or else the oldest of all. */
-  #dropOne(): void {
-    const { marks } = this;
-    const twice = marks.filter((one) => marks.some((two) => two !== one && two.id === one.id));
-    const [oldest] = [...twice, ...marks];
-    if (oldest !== undefined) this.#marks.delete(runNameOf(oldest));
+  /** Evicts the oldest watermark of a node that has several, or else the oldest overall. */
+  #evictOne(): void {
+    const { watermarks } = this;
+    const duplicates = watermarks.filter((a) => watermarks.some((b) => b !== a && b.id === a.id));
+    const [oldest] = [...duplicates, ...watermarks];
+    if (oldest !== undefined) this.#watermarks.delete(runKeyOf(oldest));
   }
 
-  /** Forgets all marks. */
+  /** Removes all watermarks. */
   clear(): void {
-    this.#marks.clear();
+    this.#watermarks.clear();
   }
 
-  /** The bytes of the token. */
+  /** Serializes the token. */
   encode(): Uint8Array<ArrayBuffer> {
     const writer = new FieldWriter();
     writer.u16(FORMAT);
-    writer.u16(this.#marks.size);
-    for (const { id, run, turn } of this.#marks.values()) {
+    writer.u16(this.#watermarks.size);
+    for (const { id, run, round } of this.#watermarks.values()) {
       writer.hex64(run);
-      writer.count(turn);
+      writer.count(round);
       writer.text(id);
     }
-    return writer.done();
+    return writer.toBytes();
   }
 
-  /** The token in `bytes`. Throws `FormatError` when they are none. */
+  /** Parses a token. Throws `FormatError` if it is malformed. */
   static decode(bytes: Uint8Array): SessionToken {
     const reader = new FieldReader(bytes);
     const format = reader.u16();
-    if (format !== FORMAT) throw new FormatError(`format ${format} is not ${FORMAT}`);
+    if (format !== FORMAT)
+      throw new FormatError(`unsupported token format ${format}; expected ${FORMAT}`);
     const count = reader.u16();
-    if (count > MAX_MARKS) throw new FormatError(`${count} marks are more than ${MAX_MARKS}`);
+    if (count > MAX_WATERMARKS)
+      throw new FormatError(`the token has ${count} watermarks; the maximum is ${MAX_WATERMARKS}`);
     const token = new SessionToken();
     for (let n = 0; n < count; n++) {
-      const [run, turn, id] = [reader.hex64(), reader.count(), reader.text()];
-      if (!isMemberId(id)) throw new FormatError('a mark is nobody');
-      token.note({ id, run, turn });
+      const [run, round, id] = [reader.hex64(), reader.count(), reader.text()];
+      if (!isMemberId(id)) throw new FormatError('a watermark has an invalid node id');
+      token.record({ id, run, round });
     }
     reader.end();
     return token;
   }
 }
 
-/** The token in some bytes; nothing when they are none. */
+/** Parses a token, or returns undefined if it is malformed. */
 export function readToken(bytes: Uint8Array): SessionToken | undefined {
-  return soundly(() => SessionToken.decode(bytes));
+  return tryDecode(() => SessionToken.decode(bytes));
 }

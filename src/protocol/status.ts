@@ -1,4 +1,6 @@
-/** One status of an answer: its number on the wire, its stable name, and what it is over HTTP. */
+/** Response statuses, with their names, messages and HTTP equivalents. */
+
+/** A response status: its number on the wire, stable name, message and HTTP status code. */
 export interface StatusRow {
   readonly code: number;
   readonly name: string;
@@ -7,91 +9,90 @@ export interface StatusRow {
 }
 
 /**
- * The table of statuses. Below 16 stand outcomes, which are not failures; from 16 on errors. A
- * number never changes its meaning; new ones may be added, and a client treats an unknown one as an
- * error.
+ * All statuses. Codes below 16 are ordinary results; 16 and above are errors. A code never changes
+ * its meaning. New ones may be added, and clients treat an unknown code as an error.
  */
 export const STATUSES = [
   { code: 0, name: 'OK', message: 'done', http: 200 },
-  { code: 1, name: 'NOT_FOUND', message: 'the key is not there', http: 404 },
-  { code: 2, name: 'EXISTS', message: 'the key is there already', http: 412 },
-  { code: 3, name: 'VERSION_MISMATCH', message: 'the item has another version', http: 412 },
-  { code: 4, name: 'NOT_A_NUMBER', message: 'the value is no counter (decimal text)', http: 409 },
-  { code: 5, name: 'OVERFLOW', message: 'the counter would leave the 64-bit range', http: 409 },
+  { code: 1, name: 'NOT_FOUND', message: 'key not found', http: 404 },
+  { code: 2, name: 'EXISTS', message: 'the key already exists', http: 412 },
+  { code: 3, name: 'VERSION_MISMATCH', message: 'the item has a different version', http: 412 },
+  { code: 4, name: 'NOT_A_NUMBER', message: 'the value is not a decimal integer', http: 409 },
+  { code: 5, name: 'OVERFLOW', message: 'the counter would exceed the 64-bit range', http: 409 },
   { code: 16, name: 'BAD_REQUEST', message: 'the request is malformed', http: 400 },
-  { code: 17, name: 'UNSUPPORTED', message: 'the node does not know this operation', http: 501 },
-  { code: 18, name: 'TOO_LARGE', message: 'the value is longer than the node accepts', http: 413 },
-  { code: 19, name: 'UNAUTHENTICATED', message: 'a valid token is needed', http: 401 },
-  { code: 20, name: 'FORBIDDEN', message: 'this connection may not do that', http: 403 },
+  { code: 17, name: 'UNSUPPORTED', message: 'the node does not support this command', http: 501 },
+  { code: 18, name: 'TOO_LARGE', message: 'the value exceeds the size limit', http: 413 },
+  { code: 19, name: 'UNAUTHENTICATED', message: 'a valid token is required', http: 401 },
+  { code: 20, name: 'FORBIDDEN', message: 'permission denied for this command', http: 403 },
   {
     code: 21,
     name: 'BUSY',
-    message: 'the node has no memory free right now; try again',
+    message: 'the node is temporarily out of free memory; try again',
     http: 503,
   },
-  { code: 22, name: 'TIMEOUT', message: 'the deadline passed before the operation ran', http: 504 },
-  { code: 23, name: 'NO_SPACE', message: 'the item does not fit into the memory', http: 507 },
+  { code: 22, name: 'TIMEOUT', message: 'the deadline passed before the command ran', http: 504 },
+  { code: 23, name: 'NO_SPACE', message: 'the item does not fit in memory', http: 507 },
   { code: 24, name: 'SHUTTING_DOWN', message: 'the node is shutting down', http: 503 },
-  { code: 25, name: 'BAD_NAMESPACE', message: 'there is no such namespace', http: 400 },
+  { code: 25, name: 'BAD_NAMESPACE', message: 'unknown namespace', http: 400 },
   {
     code: 26,
     name: 'UNSUPPORTED_VERSION',
-    message: 'the node does not speak this version of the protocol',
+    message: 'the node does not support this protocol version',
     http: 400,
   },
-  { code: 27, name: 'INTERNAL', message: 'the node failed; its log says why', http: 500 },
+  { code: 27, name: 'INTERNAL', message: 'internal error; see the node log', http: 500 },
   {
     code: 28,
     name: 'DISK_FULL',
-    message: "the disk of the node's log is full, so it takes no changes",
+    message: 'the data log disk is full; writes are rejected',
     http: 507,
   },
   {
     code: 29,
     name: 'DISK_FAILED',
-    message: "the disk of the node's log failed, so it takes no changes until it is started anew",
+    message: 'the data log disk failed; writes are rejected until the node restarts',
     http: 500,
   },
   {
     code: 30,
     name: 'UNAVAILABLE',
-    message: 'too few owners of the key are reached; nothing was changed',
+    message: 'too few owners of the key are reachable; nothing was written',
     http: 503,
   },
   {
     code: 31,
-    name: 'UNDECIDED',
-    message: 'fewer owners than asked for are known to have the change',
+    name: 'OUTCOME_UNKNOWN',
+    message: 'too few owners acknowledged the write; it may or may not persist',
     http: 504,
   },
   {
     code: 32,
-    name: 'AHEAD',
-    message: 'the change comes from further ahead than clocks may be apart',
+    name: 'FUTURE_TIMESTAMP',
+    message: 'the timestamp of the write exceeds the maximum clock skew',
     http: 503,
   },
 ] as const satisfies readonly StatusRow[];
 
-/** The stable name of a status: `NOT_FOUND`. */
+/** The stable name of a status, such as `NOT_FOUND`. */
 export type StatusName = (typeof STATUSES)[number]['name'];
 
-/** The number of each status by its name. */
+/** Status codes by name. */
 export const STATUS = Object.fromEntries(STATUSES.map((row) => [row.name, row.code])) as Readonly<
   Record<StatusName, number>
 >;
 
-/** Statuses from this number on are errors. */
+/** The lowest error status. */
 export const FIRST_ERROR = 16;
 
 const rows: (StatusRow | undefined)[] = [];
 for (const row of STATUSES) rows[row.code] = row;
 
-/** The row of a status, or nothing for a number that this version does not know. */
+/** Looks up a status; undefined for an unknown code. */
 export function statusOf(code: number): StatusRow | undefined {
   return rows[code];
 }
 
-/** The name of a status for messages and metrics; `STATUS_99` for an unknown one. */
+/** The status name for messages and metrics, or `STATUS_<code>` for an unknown code. */
 export function statusName(code: number): string {
   return rows[code]?.name ?? `STATUS_${code}`;
 }

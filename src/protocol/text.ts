@@ -1,30 +1,30 @@
 /**
- * UTF-8 both ways, in Node and in browsers. `TextEncoder` and `TextDecoder` cost 100 to 300 ns per
- * call however short the text is, and they refuse views on shared memory; so short ASCII is done by
- * hand, and Node's own routines, where they exist, do the rest.
+ * UTF-8 encoding and decoding for Node.js and browsers. `TextEncoder` and `TextDecoder` cost 100 to
+ * 300 ns per call even for short strings, and reject views on shared memory. Short ASCII strings
+ * therefore use a loop, and the rest uses the `Buffer` methods where they exist.
  *
- * A JavaScript string may hold half of a surrogate pair, which UTF-8 cannot say. It would silently
- * become U+FFFD: two different keys would be one. Such strings are refused.
+ * Strings with a lone surrogate are rejected. UTF-8 cannot represent one, and replacing it with
+ * U+FFFD would make distinct keys collide.
  */
 import { copyBytes, isShared } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
 
-interface NodeRoutines {
+interface BufferClass {
   readonly prototype: {
     utf8Write(this: Uint8Array, text: string, offset: number): number;
     utf8Slice(this: Uint8Array, start: number, end: number): string;
   };
 }
 
-function nodeRoutines(): NodeRoutines['prototype'] | undefined {
-  const prototype = (globalThis as unknown as { Buffer?: NodeRoutines }).Buffer?.prototype;
+function bufferMethods(): BufferClass['prototype'] | undefined {
+  const prototype = (globalThis as unknown as { Buffer?: BufferClass }).Buffer?.prototype;
   const usable =
     typeof prototype?.utf8Write === 'function' && typeof prototype.utf8Slice === 'function';
   return usable ? prototype : undefined;
 }
 
-const node = nodeRoutines();
-/** Up to these lengths a loop beats the call, as measured. */
+const node = bufferMethods();
+/** Measured lengths up to which a loop is faster than the native call. */
 const SHORT_WRITE = 32;
 const SHORT_READ = node === undefined ? 64 : 12;
 
@@ -33,16 +33,17 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
-/** Refuses text that UTF-8 cannot say. Throws `InvalidArgumentError`. */
+/** Throws `InvalidArgumentError` if `text` contains a lone surrogate. */
 export function requireWellFormed(text: string): void {
   if (LONE_SURROGATE.test(text)) {
     throw new InvalidArgumentError(
-      'the text holds half of a surrogate pair, which UTF-8 cannot say: pass a Uint8Array instead',
+      'the string contains a lone surrogate, which UTF-8 cannot encode: pass a Uint8Array ' +
+        'instead',
     );
   }
 }
 
-/** The most bytes that `text` may take in UTF-8. */
+/** An upper bound on the UTF-8 size of `text`, in bytes. */
 export function maxTextBytes(text: string): number {
   return text.length * 3;
 }
@@ -57,8 +58,8 @@ function writeLong(bytes: Uint8Array, at: number, text: string): number {
 }
 
 /**
- * Writes `text` as UTF-8 at `at`, where `maxTextBytes` have to be free, and returns the end of it.
- * Throws `InvalidArgumentError` for halves of surrogate pairs.
+ * Writes `text` as UTF-8 at `at` and returns the end offset. `maxTextBytes(text)` bytes must be
+ * available. Throws `InvalidArgumentError` for a lone surrogate.
  */
 export function writeText(bytes: Uint8Array, at: number, text: string): number {
   const length = text.length;
@@ -76,7 +77,7 @@ function readLong(bytes: Uint8Array, at: number, end: number): string {
   return decoder.decode(isShared(bytes) ? copyBytes(bytes, at, end) : bytes.subarray(at, end));
 }
 
-/** The UTF-8 text from `at` to `end`; bytes that are not UTF-8 become U+FFFD. */
+/** Decodes `bytes[at, end)` as UTF-8; invalid sequences become U+FFFD. */
 export function readText(bytes: Uint8Array, at = 0, end = bytes.length): string {
   if (end - at > SHORT_READ) return readLong(bytes, at, end);
   let text = '';
@@ -88,7 +89,7 @@ export function readText(bytes: Uint8Array, at = 0, end = bytes.length): string 
   return text;
 }
 
-/** `text` as UTF-8 in an array of its own. Throws `InvalidArgumentError` like `writeText`. */
+/** Encodes `text` into a new array. Throws `InvalidArgumentError` for a lone surrogate. */
 export function textBytes(text: string): Uint8Array<ArrayBuffer> {
   const bytes = encoder.encode(text);
   if (bytes.length !== text.length) requireWellFormed(text);

@@ -1,12 +1,10 @@
 /**
- * How JavaScript values become bytes. A string is UTF-8, a `Uint8Array` passes through as it is,
- * and everything else is one MessagePack object, so that it comes back with its types: numbers,
- * `null`, booleans, bigints, dates, arrays, plain objects, sets, typed arrays. `undefined` is no
- * value: it is what a miss looks like.
+ * Value serialization. A string is stored as UTF-8 and a `Uint8Array` as is. Everything else is
+ * MessagePack, which preserves numbers, `null`, booleans, bigints, dates, arrays, plain objects,
+ * sets and typed arrays. `undefined` cannot be stored because it represents a miss.
  *
- * Bytes that are read are copied first, whatever they are a view on: a program must not see its
- * value change when the memory behind it is used again, and a small value must not keep a large
- * message.
+ * Decoded values never alias the source buffer: the buffer may be reused, and a small value must
+ * not keep a large message alive.
  */
 import { Packr } from 'msgpackr';
 import { messageOf } from '../base/errors.js';
@@ -23,35 +21,35 @@ const packr = new Packr({
   copyBuffers: true,
 });
 
-const GOOD_VALUES = 'pass a string, a Uint8Array, or something like JSON';
+const SUPPORTED_VALUES_HINT = 'pass a string, a Uint8Array, or a JSON-like value';
 
-function refuse(what: string, advice = GOOD_VALUES): never {
-  throw new InvalidArgumentError(`a value cannot be ${what}: ${advice}`);
+function throwUnsupported(kind: string, advice = SUPPORTED_VALUES_HINT): never {
+  throw new InvalidArgumentError(`a value cannot be ${kind}: ${advice}`);
 }
 
-/** MessagePack would make an empty object of them. */
-function refuseEmptied(value: object): void {
+/** Rejects objects that MessagePack would silently encode as `{}`. */
+function rejectOpaqueObject(value: object): void {
   const { then } = value as { readonly then?: unknown };
-  if (typeof then === 'function') refuse('a promise', 'an await is missing');
-  if (isSharedMemory(value)) refuse('a SharedArrayBuffer');
+  if (typeof then === 'function') throwUnsupported('a promise', 'an await is missing');
+  if (isSharedMemory(value)) throwUnsupported('a SharedArrayBuffer');
 }
 
-/** Maps come back as objects, whose keys are text. */
-function refuseObjectKeys(map: ReadonlyMap<unknown, unknown>): void {
+/** A Map is decoded as a plain object, so its keys must be primitives. */
+function rejectObjectKeys(map: ReadonlyMap<unknown, unknown>): void {
   for (const key of map.keys()) {
-    if (typeof key === 'object' && key !== null) refuse('a Map whose keys are objects');
+    if (typeof key === 'object' && key !== null) throwUnsupported('a Map whose keys are objects');
   }
 }
 
-/** The `ENCODING_…` that a value is written in. Throws `InvalidArgumentError` when it has none. */
+/** Chooses the `ENCODING_…` for a value. Throws `InvalidArgumentError` for an unsupported type. */
 export function encodingOf(value: unknown): number {
   if (typeof value === 'string') return ENCODING_UTF8;
   if (value instanceof Uint8Array) return ENCODING_RAW;
   if (value === undefined || typeof value === 'function' || typeof value === 'symbol') {
-    return refuse(typeof value);
+    return throwUnsupported(typeof value);
   }
-  if (typeof value === 'object' && value !== null) refuseEmptied(value);
-  if (value instanceof Map) refuseObjectKeys(value);
+  if (typeof value === 'object' && value !== null) rejectOpaqueObject(value);
+  if (value instanceof Map) rejectObjectKeys(value);
   return ENCODING_MSGPACK;
 }
 
@@ -64,8 +62,8 @@ function pack(value: unknown): Uint8Array {
 }
 
 /**
- * A value in the form that `Request.value` takes; strings and bytes are passed through, not copied.
- * Throws `InvalidArgumentError` when it cannot be encoded.
+ * Encodes a value for `Request.value`. Strings and bytes are returned as is, without a copy. Throws
+ * `InvalidArgumentError` if the value cannot be encoded.
  */
 export function encodeValue(value: unknown, encoding = encodingOf(value)): string | Uint8Array {
   return encoding === ENCODING_MSGPACK ? pack(value) : (value as string | Uint8Array);
@@ -81,8 +79,8 @@ function unpack(bytes: Uint8Array, start: number, end: number): unknown {
 }
 
 /**
- * The value whose bytes stand from `at` to `end`, in memory of its own. `encoding` may be the whole
- * byte of the header. Throws `ValueError` when the bytes are not what it says.
+ * Decodes `bytes[at, end)` into newly allocated memory. `encoding` may be the raw header byte.
+ * Throws `ValueError` if the bytes do not match the encoding.
  */
 export function decodeValue(bytes: Uint8Array, at: number, end: number, encoding: number): unknown {
   switch (encoding & ENCODING_MASK) {

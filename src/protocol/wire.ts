@@ -1,48 +1,47 @@
 /**
- * The numbers of wire protocol version 1, written once. `docs/protocol.md` tells the same to an
- * outsider, and a test reads its vectors. All integers are little-endian.
+ * Constants of wire protocol version 1. `docs/internals/protocol.md` is the specification, and tests check
+ * its vectors. All integers are little-endian.
  *
- * A request is a header, the optional fields whose flag is set, the key, and the value as the rest:
+ * A request is a header, the optional fields whose flags are set, the key, and the value:
  *
  *    0      4      8    9       10          12      14           16         18         19   20
  *   +------+------+----+-------+-----------+-------+------------+----------+----------+----+- - -
  *   | size | id   | op | level | namespace | flags | key length | deadline | encoding | 0  |
  *   | u32  | u32  | u8 | u8    | u16       | u16   | u16        | u16      | u8       | u8 |
  *   +------+------+----+-------+-----------+-------+------------+----------+----------+----+- - -
- *
+ * A response is a header, the optional fields whose flags are set, and the body:
  * An answer is a header, the optional fields whose flag is set, and the body as the rest:
  *
  *    0        4        8       9       10      11      12
  *   +--------+--------+-------+-------+-------+-------+ - - - - - - - + - - - - +
  *   | size   | id     | status| flags | en-   | op    | 8 B each      | body    |
  *   | u32    | u32    | u8    | u8    | code  | u8    |               |         |
- *   +--------+--------+-------+-------+-------+-------+ - - - - - - - + - - - - +
  */
 
-/** The version of the protocol that `hello` asks for. */
+/** The protocol version sent in HELLO. */
 export const PROTOCOL_VERSION = 1;
-/** The WebSocket subprotocol that both sides have to agree on. */
+/** The WebSocket subprotocol, required by both sides. */
 export const SUBPROTOCOL = 'orlop.v1';
-/** The path of the WebSocket. */
+/** The URL path of the WebSocket endpoint. */
 export const SOCKET_PATH = '/v1';
-/** The port of a node that was not told another. */
+/** The default port of a node. */
 export const DEFAULT_PORT = 7700;
 
-/** Bytes of a request before its optional fields. */
+/** Size of the request header, without optional fields. */
 export const REQUEST_HEADER_BYTES = 20;
-/** Bytes of an answer before its optional fields. */
+/** Size of the response header, without optional fields. */
 export const RESPONSE_HEADER_BYTES = 12;
-/** Bytes of each optional field. */
+/** Size of each optional field. */
 export const FIELD_BYTES = 8;
 
-/** Offset of the size in requests and answers: u32, the header included. */
+/** Offset of the size in requests and responses: u32, including the header. */
 export const SIZE_AT = 0;
-/** Offset of the id in requests and answers: u32, chosen by the client. */
+/** Offset of the id in requests and responses: u32, chosen by the client. */
 export const ID_AT = 4;
 
 /** Offset of a request's opcode: u8. */
 export const REQUEST_OPCODE_AT = 8;
-/** Offset of a request's consistency level: u8, one of the three. */
+/** Offset of a request's consistency level: u8, a `LEVEL_…` constant. */
 export const REQUEST_LEVEL_AT = 9;
 /** Offset of a request's namespace: u16, must be zero in this version. */
 export const REQUEST_NAMESPACE_AT = 10;
@@ -57,16 +56,16 @@ export const REQUEST_ENCODING_AT = 18;
 /** Offset of a byte that must be zero. */
 export const REQUEST_RESERVED_AT = 19;
 
-/** Offset of an answer's status: u8. */
+/** Offset of a response's status: u8. */
 export const RESPONSE_STATUS_AT = 8;
-/** Offset of an answer's flags: u8. */
+/** Offset of a response's flags: u8. */
 export const RESPONSE_FLAGS_AT = 9;
-/** Offset of the type and encoding of an answer's value: u8. */
+/** Offset of the type and encoding of a response's value: u8. */
 export const RESPONSE_ENCODING_AT = 10;
-/** Offset of an answer's opcode, that of its request: u8. */
+/** Offset of a response's opcode, echoed from the request: u8. */
 export const RESPONSE_OPCODE_AT = 11;
 
-/** Introduces the client and proves that it may talk. */
+/** Identifies and authenticates the client. */
 export const OP_HELLO = 0x01;
 /** Echoes its value. */
 export const OP_PING = 0x02;
@@ -74,133 +73,140 @@ export const OP_PING = 0x02;
 export const OP_GET = 0x10;
 /** Stores a value. */
 export const OP_SET = 0x11;
-/** Removes a key. */
+/** Deletes a key. */
 export const OP_DELETE = 0x12;
-/** Changes when a key expires. */
+/** Updates a key's expiry. */
 export const OP_TOUCH = 0x13;
 /** Adds to a counter. */
 export const OP_INCR = 0x14;
-/** Applies a versioned record if it is newer than what is there. */
+/** Applies a versioned record if it is newer than the stored one (last write wins). */
 export const OP_MERGE = 0x15;
 /** Lists keys, page by page. */
 export const OP_SCAN = 0x16;
-/** Removes everything. */
+/** Deletes all keys. */
 export const OP_CLEAR = 0x17;
 
-/** Asks for the newest configuration of the cluster. */
+/** Returns the latest cluster topology. */
 export const OP_TOPOLOGY = 0x30;
-/** Asks for the newest configuration and for all that follow. */
-export const OP_FOLLOW = 0x31;
-/** Says what the answers on this connection have to be at least as new as. */
+/** Returns the latest cluster topology, then pushes every later version. */
+export const OP_WATCH_TOPOLOGY = 0x31;
+/** Sets the connection's read-your-writes token. */
 export const OP_SESSION = 0x32;
-/** Between nodes: whether the asking one has applied what the asked one has acknowledged. */
-export const OP_WITNESS = 0x33;
-/** Between nodes: what the asked one's clock shows. */
+/** Node to node: checks whether the sender has applied the receiver's acknowledged writes. */
+export const OP_CHECK_WATERMARK = 0x33;
+/** Node to node: returns the receiver's clock, to measure skew. */
 export const OP_CLOCK = 0x34;
-/** Between nodes: who tells what follows in the frame, and under which epoch. */
+/** Node to node: stamps the rest of the frame with the sender and its epoch. */
 export const OP_FENCE = 0x35;
 
-/** One owner of the key answers. */
+/** One owner of the key must respond. */
 export const LEVEL_ONE = 0;
-/** A majority of the owners that the configuration names. */
+/** A majority of the key's owners in the topology must respond. */
 export const LEVEL_QUORUM = 1;
-/** All of them. */
+/** All owners must respond. */
 export const LEVEL_ALL = 2;
 
 /** Optional field: relative time to live in milliseconds, u64. */
 export const FLAG_TTL = 1 << 0;
-/** Optional field: the version to compare with, or of the record, u64. */
+/** Optional field: the expected version, or the version of a merged record, u64. */
 export const FLAG_VERSION = 1 << 1;
-/** Optional field: what to add to a counter, i64. */
+/** Optional field: the amount to add to a counter, i64. */
 export const FLAG_DELTA = 1 << 2;
-/** Optional field: what a counter that is absent starts from, i64. */
+/** Optional field: the starting value of an absent counter, i64. */
 export const FLAG_INITIAL = 1 << 3;
-/** Optional field: where a scan goes on, u64. */
+/** Optional field: the scan cursor, u64. */
 export const FLAG_CURSOR = 1 << 4;
-/** Optional field: about how many keys a scan answers, u64. */
+/** Optional field: the approximate number of keys in a scan page, u64. */
 export const FLAG_LIMIT = 1 << 5;
 /** Optional field: absolute expiry in Unix milliseconds, u64. */
 export const FLAG_EXPIRY = 1 << 6;
-/** Inside a node, which refuses it from others: where the log has the value, u64. */
+/** Optional field: the value's location in the data log, u64. Rejected from the network. */
 export const FLAG_LOCATION = 1 << 7;
-/** The flags that announce 8 bytes, in the order of these bits. */
+/** Flags that each add an 8-byte field. Fields appear in bit order. */
 export const FIELD_FLAGS = 0x00ff;
 /** Modifier: only if the key is absent. */
 export const FLAG_IF_ABSENT = 1 << 8;
 /** Modifier: only if the key is present. */
 export const FLAG_IF_PRESENT = 1 << 9;
-/** Modifier: leave the expiry as it is. */
+/** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
-/** Modifier: answer with the value that was there. */
+/** Modifier: return the previous value. */
 export const FLAG_RETURN_OLD = 1 << 11;
-/** Modifier: answer with version and remaining time to live. */
+/** Modifier: return the version and remaining TTL. */
 export const FLAG_WITH_META = 1 << 12;
-/** Modifier: the merged record is a removal. */
+/** Modifier: the merged record is a tombstone. */
 export const FLAG_TOMBSTONE = 1 << 13;
-/** Modifier: answer without the value. */
+/** Modifier: omit the value from the response. */
 export const FLAG_NO_VALUE = 1 << 14;
-/** A get that is no use of the item; for log and peers. */
+/** Modifier: do not count as an access for eviction. For the data log and peers only. */
 export const FLAG_PEEK = 1 << 15;
 
-/** Optional field of an answer: the item's version, u64. */
+/** Optional response field: the item's version, u64. */
 export const RESPONSE_VERSION = 1 << 0;
-/** Optional field of an answer: remaining time to live in milliseconds, u64. */
+/** Optional response field: remaining TTL in milliseconds, u64. */
 export const RESPONSE_TTL = 1 << 1;
-/** Optional field of an answer: where the scan goes on, u64; 0 when it is done. */
+/** Optional response field: the next scan cursor, u64; 0 when the scan is complete. */
 export const RESPONSE_CURSOR = 1 << 2;
-/** The answer flags that announce an optional field of 8 bytes. */
+/** Response flags that each add an 8-byte field. */
 export const RESPONSE_FIELD_FLAGS = 0x0007;
-/** The body of the answer is a value, though perhaps an empty one. */
+/** The response body is a value, possibly an empty one. */
 export const RESPONSE_HAS_VALUE = 1 << 4;
 
-/** The low four bits of the encoding byte say how the value is written. */
+/** The low four bits of the encoding byte: the value encoding. */
 export const ENCODING_MASK = 0x0f;
-/** The high four bits of the encoding byte say the type of the item; only 0 in this version. */
+/** The high four bits of the encoding byte: the item type, always 0 in this version. */
 export const TYPE_MASK = 0xf0;
-/** The value is bytes that mean nothing to us. */
+/** The value is opaque bytes. */
 export const ENCODING_RAW = 0;
 /** The value is UTF-8 text. */
 export const ENCODING_UTF8 = 1;
 /** The value is one MessagePack object. */
 export const ENCODING_MSGPACK = 2;
 
-/** The longest key in bytes. */
+/** Maximum key size in bytes. */
 export const MAX_KEY_BYTES = 65_535;
-/** The longest time to live in milliseconds: 2^30 - 1 seconds, a little over 34 years. */
+/** Maximum TTL in milliseconds: 2^30 - 1 seconds, a little over 34 years. */
 export const MAX_TTL_MS = (2 ** 30 - 1) * 1000;
-/** The highest version a merged record may have: fifty days of milliseconds stay above it. */
+/** Maximum version of a merged record. Leaves about fifty days of timestamps as headroom. */
 export const MAX_MERGE_VERSION = 2n ** 64n - 1n - 2n ** 54n;
-/** The highest version that the record of a clear may have: above all merged records. */
+/** Maximum version of a replicated CLEAR; higher than that of any merged record. */
 export const MAX_CLEAR_VERSION = 2n ** 64n - 1n - 2n ** 53n;
-/** The longest deadline that fits into the header, in milliseconds. */
+/** Maximum deadline that fits in the header, in milliseconds. */
 export const MAX_DEADLINE_MS = 65_535;
-/** Keys in a page of a scan that does not say how many. */
+/** Default number of keys in a scan page. */
 export const DEFAULT_SCAN_LIMIT = 100;
-/** The most keys that one page of a scan can be asked for. */
+/** Maximum number of keys that can be requested for a scan page. */
 export const MAX_SCAN_LIMIT = 10_000;
-/** The longest name a client may give itself, in bytes of UTF-8. */
+/** Maximum size of a client name in UTF-8 bytes. */
 export const MAX_CLIENT_NAME_BYTES = 255;
 
-/** Close: nothing is wrong. */
+/** Close code: normal closure. */
 export const CLOSE_NORMAL = 1000;
-/** Close: a text message came; only binary ones are spoken. */
+/** Close code: received a text message; the protocol is binary only. */
 export const CLOSE_TEXT = 1003;
-/** Close: a message was longer than the frame limit. */
+/** Close code: a message exceeded the frame limit. */
 export const CLOSE_TOO_BIG = 1009;
-/** Close: the node has as many connections as it may; come back later. */
+/** Close code: the node is at its connection limit; retry later. */
 export const CLOSE_TOO_MANY = 1013;
-/** Close: a malformed frame, or a protocol version that is not spoken. */
+/** Close code: a malformed frame or an unsupported protocol version. */
 export const CLOSE_MALFORMED = 4400;
-/** Close: the token is wrong. */
+/** Close code: invalid token. */
 export const CLOSE_UNAUTHENTICATED = 4401;
-/** Close: a frame that had begun took too long to arrive. */
+/** Close code: a partially received frame timed out. */
 export const CLOSE_FRAME_TIMEOUT = 4408;
-/** Close: too many bytes of requests were waiting. */
+/** Close code: too many bytes of pipelined requests. */
 export const CLOSE_TOO_MUCH_PIPELINED = 4413;
-/** Close: the client did not read its answers. */
+/** Close code: the client did not read its responses. */
 export const CLOSE_SLOW_READER = 4429;
 /**
- * Close: the node shuts down, and has answered all that it carried out. Not 1001, which proxies
- * send as well, who cannot know that.
+ * Close code: the node is shutting down and has responded to every request that it ran. Not 1001,
+ * because proxies also send that code and cannot give this guarantee.
  */
 export const CLOSE_GOING_AWAY = 4503;
+
+/** The number of optional fields in a request with these flags. */
+export function fieldsIn(flags: number): number {
+  let count = 0;
+  for (let rest = flags & FIELD_FLAGS; rest !== 0; rest &= rest - 1) count++;
+  return count;
+}

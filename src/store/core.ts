@@ -1,11 +1,12 @@
+/** The typed interface of the WebAssembly core. */
 import { instantiate, type WasmMemory, type WasmModule } from './wasm.js';
 
 /**
- * The functions of one instance of the core. Offsets are unsigned but arrive signed above 2 GiB,
- * hence the `>>> 0` wherever one is read.
+ * The core's exported functions. Offsets are unsigned, but JavaScript sees them as negative above 2
+ * GiB, so callers apply `>>> 0`.
  */
 export interface CoreFunctions {
-  /** Lays out a zeroed memory; 0, or the least `storeBytes` that would do. */
+  /** Initializes a zeroed memory. Returns 0, or the minimum `storeBytes` if it is too small. */
   format(
     storeBytes: number,
     lanes: number,
@@ -25,9 +26,9 @@ export interface CoreFunctions {
     key2: number,
     key3: number,
   ): number;
-  /** Makes the instance a lane: it may execute. */
+  /** Binds the instance to a lane, so that it can execute requests. */
   attach(lane: number): void;
-  /** Lets the instance read what the arena is and counts, without a lane. */
+  /** Lets the instance read the arena's layout and counters without holding a lane. */
   observe(): void;
   inboxAt(): number;
   inboxBytes(): number;
@@ -35,8 +36,8 @@ export interface CoreFunctions {
   outboxBytes(): number;
   execute(inboxEnd: number, nowMs: number): number;
   outboxEnd(): number;
-  /** Where what the last `execute` wants from the disk is listed. */
-  wantsAt(): number;
+  /** Offset of the list of disk reads requested by the last `execute`. */
+  pendingReadsAt(): number;
   pendingConnection(): number;
   pendingArrival(): number;
   pendingAt(): number;
@@ -44,20 +45,20 @@ export interface CoreFunctions {
   skipPending(): void;
   sweep(nowMs: number, lines: number): number;
   sweepLines(): number;
-  takeOver(lane: number, nowMs: number): void;
-  census(): number;
+  recoverLane(lane: number, nowMs: number): void;
+  collectGauges(): number;
   countersAt(lane: number): number;
-  /** The version that a clear would take now, as 64 bits with a sign. */
+  /** The version a CLEAR would get now, as a signed 64-bit integer. */
   versionOfClear(): bigint;
   splitFormat(frameBytes: number): number;
   splitPrepare(): void;
   split(length: number, arenas: number): number;
   splitStop(): number;
   splitPartsAt(): number;
-  /** The slot of a key that lies in the memory of a splitter. */
+  /** The slot of a key stored in a splitter's memory. */
   slotOf(at: number, length: number): number;
-  feedOn(on: number): void;
-  refuseChanges(status: number): void;
+  setFeedConsumers(on: number): void;
+  rejectWrites(status: number): void;
   feedHeadAt(lane: number): number;
   feedTailAt(lane: number): number;
   feedPeersTailAt(lane: number): number;
@@ -65,12 +66,10 @@ export interface CoreFunctions {
   feedBytes(): number;
 }
 
-/** One instance of the core: its functions and the constants it exports. */
 export interface Core {
   readonly functions: CoreFunctions;
-  /** The value of an exported constant (`OP_GET`); throws when the core has none of that name. */
+  /** The value of an exported constant, such as `OP_GET`. Throws if there is none. */
   constant(name: string): number;
-  /** Names of all exported constants. */
   constantNames(): string[];
 }
 
@@ -78,7 +77,7 @@ function hasValue(global: unknown): global is { readonly value: number } {
   return typeof global === 'object' && global !== null && 'value' in global;
 }
 
-/** A new instance of the core over `memory`; a thread needs one for each lane it holds. */
+/** Creates a core instance over `memory`. A thread needs one for each lane it holds. */
 export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
   const exported = instantiate(module, memory);
   return {

@@ -1,7 +1,7 @@
 /**
- * Reads the changes that one lane publishes. They lie in a ring of the arena, which the lane's
- * thread writes and others read, each up to a tail of its own; none waits for another. A lane whose
- * ring is full defers its writes, so a reader should come by often and give back what it has read.
+ * Reads one lane's change feed: a ring buffer in the arena that the lane's thread writes and each
+ * consumer reads with its own tail, without locks. A lane defers writes while its ring is full, so
+ * readers should poll often and `release` promptly.
  *
  *   record   0 size u32, padded to 8 | 4 kind u8 | 5 encoding u8 | 6 key length u16
  *            8 version u64 | 16 expiry u64, Unix ms, 0 = never | 24 value length u32
@@ -9,21 +9,24 @@
  *
  *        tail                position             head
  *   ──────┴────────────────────┴────────────────────┴──────   byte positions, modulo 2^32
- *         read, not given back   published, not read
+ *          read, not released    published, not read
  */
 import type { Core } from './core.js';
 import type { WasmMemory } from './wasm.js';
 
-/** Who reads a feed: the log, or what carries changes to peers. */
+/** The data log or the replicator. */
 export type FeedConsumer = 'log' | 'peers';
 
-/** What a record says: its key has this value, is gone, or is somebody else's; or all are gone. */
+/**
+ * `put` and `remove` write one key, `purge` drops a key this node no longer owns, and `clear`
+ * removes all keys.
+ */
 export type RecordKind = 'put' | 'remove' | 'clear' | 'purge';
 
-/** Bytes of a record before its key. */
+/** Size of a record's header; the key follows it. */
 export const RECORD_HEADER_BYTES = 32;
 
-const FILLER = 0;
+const PADDING = 0;
 const KINDS: readonly (RecordKind | undefined)[] = [
   undefined,
   'put',
@@ -33,30 +36,30 @@ const KINDS: readonly (RecordKind | undefined)[] = [
   'purge',
 ];
 const TWO_32 = 2 ** 32;
-/** How often `mark` looks whether a thread that is about to publish has done so. */
-const MARK_LOOKS = 1000;
+/** How many times `mark` polls for a record that is prepared but not yet published. */
+const MARK_SPINS = 1000;
 
-/** Whether a record only fills the end of the ring, by the word that has its kind. */
-const isFiller = (kinds: number): boolean => (kinds & 0xff) === FILLER;
+/** Whether a record is padding up to the end of the ring. */
+const isPadding = (kindWord: number): boolean => (kindWord & 0xff) === PADDING;
 
-/** The changes of one lane, one record at a time; each consumer may have one reader for a lane. */
+/** A cursor over one lane's feed. Each consumer may have one reader per lane. */
 export class FeedReader {
-  /** The whole arena; keys and values are views on it that hold until `release`. */
+  /** The whole arena. Keys and values are views into it, valid until `release`. */
   readonly memory: Uint8Array<SharedArrayBuffer>;
   kind: RecordKind = 'clear';
-  /** Type and encoding of the value, as on the wire. */
+  /** Value type and encoding, as on the wire. */
   encoding = 0;
-  /** Unix milliseconds, 0 for never. */
+  /** Unix milliseconds; 0 means no expiry. */
   expiryMs = 0;
-  /** Whether a peer told the change, and not a client of this node. */
+  /** Whether the write was replicated from a peer rather than sent by a client. */
   fromPeer = false;
   keyAt = 0;
   keyLength = 0;
   valueAt = 0;
   valueLength = 0;
-  /** Where in `memory` the records that `run` found start, and how many bytes they are. */
-  runAt = 0;
-  runBytes = 0;
+  /** Offset in `memory` and length of the records found by `nextSpan`. */
+  spanAt = 0;
+  spanBytes = 0;
 
   readonly #words: Uint32Array<SharedArrayBuffer>;
   readonly #versions: BigUint64Array<SharedArrayBuffer>;
@@ -67,10 +70,10 @@ export class FeedReader {
   readonly #preparedWord: number;
   #at = 0;
   #position: number;
-  /** What `mark` noticed ends here. */
+  /** The head position captured by the last `mark`. */
   #marked: number;
 
-  /** Starts at what was not given back yet. */
+  /** Starts at the consumer's tail, the first unreleased record. */
   constructor(core: Core, memory: WasmMemory, lane: number, consumer: FeedConsumer) {
     const { functions } = core;
     this.memory = new Uint8Array(memory.buffer);
@@ -87,7 +90,7 @@ export class FeedReader {
     this.#marked = this.#position;
   }
 
-  /** Steps to the next record and describes it; false when none is published. */
+  /** Advances to the next published record and loads its fields; false if there is none. */
   next(): boolean {
     const head = Atomics.load(this.#words, this.#headWord);
     while (this.#position !== head) {
@@ -95,21 +98,21 @@ export class FeedReader {
       const word = at >>> 2;
       const size = this.#words[word] ?? 0;
       this.#position = (this.#position + size) >>> 0;
-      const kinds = this.#words[word + 1] ?? 0;
-      if (isFiller(kinds)) continue;
-      this.#describe(at, word, kinds);
+      const kindWord = this.#words[word + 1] ?? 0;
+      if (isPadding(kindWord)) continue;
+      this.#loadRecord(at, word, kindWord);
       return true;
     }
     return false;
   }
 
-  #describe(at: number, word: number, kinds: number): void {
+  #loadRecord(at: number, word: number, kindWord: number): void {
     const words = this.#words;
-    const kind = KINDS[kinds & 0xff];
-    if (kind === undefined) throw new Error(`the feed holds a record of kind ${kinds & 0xff}`);
+    const kind = KINDS[kindWord & 0xff];
+    if (kind === undefined) throw new Error(`unknown feed record kind ${kindWord & 0xff}`);
     this.kind = kind;
-    this.encoding = (kinds >>> 8) & 0xff;
-    this.keyLength = kinds >>> 16;
+    this.encoding = (kindWord >>> 8) & 0xff;
+    this.keyLength = kindWord >>> 16;
     this.fromPeer = (words[word + 7] ?? 0) !== 0;
     this.expiryMs = (words[word + 4] ?? 0) + (words[word + 5] ?? 0) * TWO_32;
     this.valueLength = words[word + 6] ?? 0;
@@ -118,87 +121,86 @@ export class FeedReader {
     this.#at = at;
   }
 
-  /** Leaves out everything that is published. */
+  /** Discards all published records. */
   skip(): void {
     this.#position = Atomics.load(this.#words, this.#headWord);
     this.release();
   }
 
-  /** Where the next record starts that was not read, modulo 2^32. */
+  /** Start of the next unread record, modulo 2^32. */
   get position(): number {
     return this.#position;
   }
 
-  /** Where everything ends that is published now, modulo 2^32. */
+  /** End of the published records, modulo 2^32. */
   get head(): number {
     return Atomics.load(this.#words, this.#headWord);
   }
 
-  /** Bytes that are published and not given back, but for what a ring leaves out to start over. */
+  /** Bytes published but not released, excluding a padding record at the tail. */
   get pendingBytes(): number {
     const words = this.#words;
     const tail = Atomics.load(words, this.#tailWord);
     const pending = (Atomics.load(words, this.#headWord) - tail) >>> 0;
     if (pending === 0) return 0;
     const word = (this.#ringAt + (tail & this.#ringMask)) >>> 2;
-    return isFiller(words[word + 1] ?? 0) ? pending - (words[word] ?? 0) : pending;
+    return isPadding(words[word + 1] ?? 0) ? pending - (words[word] ?? 0) : pending;
   }
 
   /**
-   * Notices what is published now, for `run` to find. False when there may be a change that others
-   * see already, but whose record is not published: its thread was stopped in between.
+   * Captures the current head as the limit for `nextSpan`. Returns false if a write may already be
+   * visible while its record is unpublished, because its thread was preempted in between.
    */
   mark(): boolean {
     const words = this.#words;
     const prepared = Atomics.load(words, this.#preparedWord);
-    for (let look = 0; look < MARK_LOOKS; look++) {
+    for (let spin = 0; spin < MARK_SPINS; spin++) {
       const head = Atomics.load(words, this.#headWord);
       this.#marked = head;
       if (((head - prepared) | 0) >= 0) return true;
-      // What was prepared was dropped, for the change was not made.
+      // The prepared record was dropped because the write did not happen.
       if (Atomics.load(words, this.#preparedWord) === head) return true;
     }
     return false;
   }
 
   /**
-   * Has `see` look at each record that was published since `mark`, and leaves them where they are.
-   * False as with `mark`.
+   * Calls `visit` for each record published since the last `mark`, without consuming it. Returns
+   * false in the same case as `mark`.
    */
-  peek(see: () => void): boolean {
+  peek(visit: () => void): boolean {
     const [position, marked] = [this.#position, this.#marked];
-    const settled = this.mark();
+    const isComplete = this.mark();
     const end = this.#marked;
     this.#position = marked;
-    while (this.#position !== end && this.next()) see();
+    while (this.#position !== end && this.next()) visit();
     this.#position = position;
     this.#marked = marked;
-    return settled;
+    return isComplete;
   }
 
   /**
-   * Finds the next of the noticed records that lie one behind the other and have at most `limit`
-   * bytes together, in `runAt` and `runBytes`; a longer one is found alone. False when there are no
-   * more.
+   * Finds the next contiguous span of marked records of at most `limit` bytes and sets `spanAt` and
+   * `spanBytes`. A larger record is returned alone. Returns false if none remain.
    */
-  run(limit: number): boolean {
+  nextSpan(limit: number): boolean {
     const words = this.#words;
-    this.runBytes = 0;
+    this.spanBytes = 0;
     while (this.#position !== this.#marked) {
       const at = this.#ringAt + (this.#position & this.#ringMask);
       const word = at >>> 2;
       const size = words[word] ?? 0;
-      if (isFiller(words[word + 1] ?? 0)) {
-        if (this.runBytes > 0) return true;
+      if (isPadding(words[word + 1] ?? 0)) {
+        if (this.spanBytes > 0) return true;
         this.#position = (this.#position + size) >>> 0;
         continue;
       }
-      if (this.runBytes === 0) this.runAt = at;
-      else if (at !== this.runAt + this.runBytes || this.runBytes + size > limit) return true;
-      this.runBytes += size;
+      if (this.spanBytes === 0) this.spanAt = at;
+      else if (at !== this.spanAt + this.spanBytes || this.spanBytes + size > limit) return true;
+      this.spanBytes += size;
       this.#position = (this.#position + size) >>> 0;
     }
-    return this.runBytes > 0;
+    return this.spanBytes > 0;
   }
 
   /** The version of the current record. */
@@ -216,7 +218,7 @@ export class FeedReader {
     return this.memory.subarray(this.valueAt, this.valueAt + this.valueLength);
   }
 
-  /** Gives the room of everything that was read back to the lane; views on it are void. */
+  /** Returns the space of all records read so far to the lane, invalidating views of them. */
   release(): void {
     Atomics.store(this.#words, this.#tailWord, this.#position);
   }

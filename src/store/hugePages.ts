@@ -1,11 +1,10 @@
 /**
- * Huge pages for large arenas.
+ * Requests transparent huge pages for large arenas.
  *
- * Keys are spread over the whole memory, so with pages of 4 KiB almost every request also waits for
- * the translation of an address. With pages of 2 MiB hardly one does. Most systems hand those out
- * only to who asks, by madvise(2), and neither V8 nor Node ask for a WebAssembly memory. So this
- * asks, through a library that calls C functions. Where that has no binary, or the system has no
- * huge pages, everything works as before, only slower.
+ * Keys are spread over the whole memory, so with 4 KiB pages almost every request takes a TLB miss;
+ * with 2 MiB pages few do. Most Linux systems grant huge pages only on madvise(2), which neither V8
+ * nor Node calls for WebAssembly memory, so this module calls it through the koffi FFI. Without a
+ * koffi binary or huge page support, the arena still works, only slower.
  */
 import { createRequire } from 'node:module';
 import type { LibraryHandle } from 'koffi';
@@ -13,18 +12,17 @@ import type { WasmMemory } from './wasm.js';
 
 const MADV_HUGEPAGE = 14;
 
-/** Smaller memories fit what a processor remembers of addresses, or nearly. */
-const LEAST_BYTES = 64 * 1024 * 1024;
+/** Smaller memories mostly fit in the TLB anyway. */
+const MIN_BYTES = 64 * 1024 * 1024;
 
 type Madvise = (at: Uint8Array, bytes: number, advice: number) => number;
 
 /**
- * Asks the system to back the first `bytes` of a memory by huge pages, if they are many; whether it
- * agreed. Of a huge page all is resident once a byte is used, so they are not for buffers that
- * mostly stay empty.
+ * Advises huge pages for the first `bytes` of a memory and returns whether the kernel accepted. A
+ * huge page becomes fully resident on first touch, so exclude buffers that stay mostly empty.
  */
-export function askForHugePages({ buffer }: WasmMemory, bytes = buffer.byteLength): boolean {
-  if (process.platform !== 'linux' || bytes < LEAST_BYTES) return false;
+export function adviseHugePages({ buffer }: WasmMemory, bytes = buffer.byteLength): boolean {
+  if (process.platform !== 'linux' || bytes < MIN_BYTES) return false;
   return loadMadvise()?.(new Uint8Array(buffer), bytes, MADV_HUGEPAGE) === 0;
 }
 

@@ -1,65 +1,108 @@
 /**
- * A lane is one thread's way into the core: an instance of the core, an inbox it fills with frames
- * and an outbox it empties. A lane never waits for another; at any time one thread at most holds
- * it.
+ * A lane is one thread's context in an arena: a core instance, an inbox of request frames and an
+ * outbox of response messages. At most one thread holds a lane, and lanes never block each other.
  *
- *   inbox    frames back to back    | descriptor 16 | requests … | padded to 8 |
- *   outbox   messages back to back  | descriptor 16 | answers …  | padded to 8 |
+ *   inbox    frames back to back    | descriptor 16 | requests …  | padded to 8 |
+ *   outbox   messages back to back  | descriptor 16 | responses … | padded to 8 |
  *
- *   inbox descriptor    u32 connection   u32 length   u32 grants       u32 arrival ms, low bits
- *   outbox descriptor   u32 connection   u32 length   u32 close code   u32 zero
+ *   inbox descriptor    u32 connection   u32 length   u32 permissions   u32 arrival ms, low bits
+ *   outbox descriptor   u32 connection   u32 length   u32 close code    u32 zero
  *
- * The core keeps its place in the inbox across calls, so frames are appended behind the ones in
- * work until it reports DONE; then the next frame goes to the beginning again. Nothing is allocated
- * per message: the current one is described by the `message…` fields, which `next` moves on.
+ * The core keeps its inbox position across calls, so frames are appended until it reports DONE; the
+ * inbox then restarts at the beginning. Nothing is allocated per message: `next` advances the
+ * `message…` fields to describe the current one.
  */
 import type { Core, CoreFunctions } from './core.js';
-import type { StoreLane } from './storeLane.js';
 import type { WasmMemory } from './wasm.js';
 
-/** What `execute` came back with. */
+/**
+ * One thread's access to a store with any number of arenas: frames in, messages out. `Lane`
+ * implements it directly, so a single-arena store adds no overhead.
+ */
+export interface StoreLane {
+  /** The lane number, which is the same in every arena. */
+  readonly index: number;
+  /** The underlying lane of each arena, in arena order. */
+  readonly arenaLanes: readonly Lane[];
+  /** The memory containing the current message. */
+  readonly memory: Uint8Array;
+  /** `memory.buffer`, cached because the getter is slow. */
+  readonly buffer: ArrayBufferLike;
+  /** The connection the current message is for. */
+  readonly messageConnection: number;
+  /** Offset of the current message in `memory`. */
+  readonly messageAt: number;
+  readonly messageLength: number;
+  /** If nonzero, close the connection with this code after sending the current message. */
+  readonly closeCode: number;
+  /** Bytes awaiting execution, including descriptors; 0 once everything is executed. */
+  readonly queuedBytes: number;
+
+  /**
+   * Queues a frame. `permissions` is the bit set of allowed commands and `arrivalMs` is Unix
+   * milliseconds. Returns false, queuing nothing, if the frame must wait for the next `execute`.
+   */
+  push(connection: number, permissions: number, arrivalMs: number, bytes: Uint8Array): boolean;
+
+  /** Resumes executing queued frames; see `Lane.execute`. Throws `LaneTrap`. */
+  execute(nowMs: number): ExecuteResult;
+
+  /** Advances to the next message; false if there is none. */
+  next(): boolean;
+
+  /**
+   * After MORE or WAIT: removes and returns all unexecuted requests, preserving the order of each
+   * connection's requests for the same key.
+   */
+  takeUnexecuted(nowMs: number): PendingFrame[];
+
+  /** Removes expired items from the next `lines` table lines and returns their number. */
+  sweep(nowMs: number, lines: number): number;
+
+  /** Number of table lines in one full sweep. */
+  sweepLines(): number;
+
+  /** Releases the resources of a lane whose thread died, so that it can be opened again. */
+  recoverLane(lane: number, nowMs: number): void;
+}
+
 export type ExecuteResult = typeof DONE | typeof MORE | typeof WAIT;
 
-/** Every frame is executed and the inbox is empty. */
+/** All frames were executed and the inbox is empty. */
 export const DONE = 0;
-/** The outbox is full, or others should get a turn: drain it and execute again. */
+/** The outbox is full or the work budget is spent: drain the outbox and execute again. */
 export const MORE = 1;
-/** Other threads hold the memory that is needed: drain the outbox and execute on the next turn. */
+/** Other threads hold the memory needed: drain the outbox and execute again on the next tick. */
 export const WAIT = 2;
 
-/** Bytes of a descriptor, in the inbox and in the outbox. */
+/** Size of an inbox or outbox descriptor. */
 export const DESCRIPTOR_BYTES = 16;
 
-/** Also of places above 2 GiB, which a signed number would not hold. */
+/** Rounds up to 8. The result is unsigned because offsets can exceed 2 GiB. */
 const padded = (bytes: number): number => ((bytes + 7) & -8) >>> 0;
 
-/** The core stopped at an impossible state; the lane is dead and waits to be taken over. */
+/** The core trapped. The lane is unusable until `recoverLane` is called from another lane. */
 export class LaneTrap extends Error {
   override readonly name = 'LaneTrap';
 }
 
-/** The rest of a frame whose execution stopped; the caller submits it again as a frame. */
+/** The unexecuted remainder of a frame, which the caller resubmits as a new frame. */
 export interface PendingFrame {
   readonly connection: number;
-  /** When it arrived, at least the low 32 bits of Unix milliseconds. */
+  /** Arrival time in Unix milliseconds; only the low 32 bits are guaranteed. */
   readonly arrivalMs: number;
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
-/** One thread's way into the core: an inbox of frames, an outbox of messages. */
 export class Lane implements StoreLane {
   readonly index: number;
-  readonly parts: readonly Lane[] = [this];
-  /** The whole arena; messages are views on it that hold until the next `execute`. */
+  readonly arenaLanes: readonly Lane[] = [this];
+  /** The whole arena. Messages are views into it, valid until the next `execute`. */
   readonly memory: Uint8Array<SharedArrayBuffer>;
   readonly buffer: SharedArrayBuffer;
-  /** The current message of the outbox: whose it is. */
   messageConnection = 0;
-  /** The current message: where its bytes start in `memory`. */
   messageAt = 0;
-  /** The current message: how many bytes it has. */
   messageLength = 0;
-  /** The current message: the code to close its connection with after sending it, 0 for none. */
   closeCode = 0;
 
   readonly #core: CoreFunctions;
@@ -71,13 +114,13 @@ export class Lane implements StoreLane {
   #inboxEnd: number;
   #outboxNext = 0;
   #outboxEnd = 0;
-  /** Execution stopped within a frame. */
+  /** Execution stopped in the middle of a frame. */
   #stopped = false;
   #trap: LaneTrap | undefined;
-  /** Where the core lists what requests want from the disk; see `pendingReads.ts`. */
-  readonly wantsAt: number;
+  /** Offset of the core's list of pending disk reads; see `pendingReads.ts`. */
+  readonly pendingReadsAt: number;
 
-  /** Claims lane `index` for this instance; the caller sees to it that nobody else holds it. */
+  /** Attaches to lane `index`. The caller must ensure no other thread holds it. */
   constructor(core: Core, memory: WasmMemory, index: number) {
     this.index = index;
     this.buffer = memory.buffer;
@@ -88,54 +131,53 @@ export class Lane implements StoreLane {
     this.#inboxAt = this.#core.inboxAt() >>> 0;
     this.#inboxLimit = this.#inboxAt + (this.#core.inboxBytes() >>> 0);
     this.#outboxAt = this.#core.outboxAt() >>> 0;
-    this.wantsAt = this.#core.wantsAt() >>> 0;
+    this.pendingReadsAt = this.#core.pendingReadsAt() >>> 0;
     this.#feedHeadWord = (this.#core.feedHeadAt(index) >>> 0) / 4;
-    this.forgetWants();
+    this.clearPendingReads();
     this.#inboxEnd = this.#inboxAt;
     this.#outboxEnd = this.#outboxAt;
     this.#outboxNext = this.#outboxAt;
   }
 
-  /** Where the next change of this lane will start in its feed, modulo 2^32. */
+  /** Feed position of this lane's next write, modulo 2^32. */
   get feedHead(): number {
     return this.#words[this.#feedHeadWord] ?? 0;
   }
 
-  /** How many values requests of the last `execute` want from the disk. */
-  get wantCount(): number {
-    return this.#words[this.wantsAt >>> 2] ?? 0;
+  /** Number of disk reads requested by the last `execute`. */
+  get pendingReadCount(): number {
+    return this.#words[this.pendingReadsAt >>> 2] ?? 0;
   }
 
-  /** What was wanted is seen to. */
-  forgetWants(): void {
-    this.#words[this.wantsAt >>> 2] = 0;
+  clearPendingReads(): void {
+    this.#words[this.pendingReadsAt >>> 2] = 0;
   }
 
-  /** Bytes of the inbox in use, descriptors included; 0 when everything is executed. */
+  /** Inbox bytes in use, including descriptors; 0 once everything is executed. */
   get queuedBytes(): number {
     return this.#inboxEnd - this.#inboxAt;
   }
 
-  /** The longest frame that `push` would take now, in bytes. */
-  get roomBytes(): number {
+  /** The largest frame `push` would currently accept. */
+  get freeBytes(): number {
     return Math.max(0, this.#inboxLimit - this.#inboxEnd - DESCRIPTOR_BYTES);
   }
 
-  /** Bytes of the messages that the last `execute` wrote, descriptors included. */
+  /** Outbox bytes written by the last `execute`, including descriptors. */
   get responseBytes(): number {
     return this.#outboxEnd - this.#outboxAt;
   }
 
-  /** Where the counters of this lane start in `memory`, see the core's `COUNTER_…` constants. */
+  /** Offset of this lane's counters in `memory`, indexed by the core's `COUNTER_…` constants. */
   get countersAt(): number {
     return this.#core.countersAt(this.index) >>> 0;
   }
 
   /**
-   * Queues a frame of whole requests that arrived at `arrivalMs` (Unix milliseconds) and may use
-   * the verbs in `grants`; false, and nothing is queued, when the inbox has no room for it.
+   * Queues a frame of complete requests. `permissions` is the bit set of allowed commands and
+   * `arrivalMs` is Unix milliseconds. Returns false, queuing nothing, if the frame does not fit.
    */
-  push(connection: number, grants: number, arrivalMs: number, bytes: Uint8Array): boolean {
+  push(connection: number, permissions: number, arrivalMs: number, bytes: Uint8Array): boolean {
     const at = this.#inboxEnd;
     const end = at + DESCRIPTOR_BYTES + padded(bytes.length);
     if (end > this.#inboxLimit) return false;
@@ -143,17 +185,14 @@ export class Lane implements StoreLane {
     const word = at >>> 2;
     words[word] = connection;
     words[word + 1] = bytes.length;
-    words[word + 2] = grants;
+    words[word + 2] = permissions;
     words[word + 3] = arrivalMs;
     this.memory.set(bytes, at + DESCRIPTOR_BYTES);
     this.#inboxEnd = end;
     return true;
   }
 
-  /**
-   * Executes what is queued, from where it stopped, and starts the outbox anew. Throws `LaneTrap`
-   * when the core stops at an impossible state.
-   */
+  /** Resets the outbox and resumes executing queued frames. Throws `LaneTrap` if the core traps. */
   execute(nowMs: number): ExecuteResult {
     if (this.#trap !== undefined) throw this.#trap;
     const result = this.#run(nowMs);
@@ -173,7 +212,7 @@ export class Lane implements StoreLane {
   }
 
   #fail(cause: unknown): LaneTrap {
-    this.#trap = new LaneTrap(`lane ${this.index} of the core stopped at an impossible state`, {
+    this.#trap = new LaneTrap(`the core trapped on lane ${this.index}`, {
       cause,
     });
     this.#outboxNext = 0;
@@ -181,7 +220,7 @@ export class Lane implements StoreLane {
     return this.#trap;
   }
 
-  /** Steps to the next message of the outbox and describes it; false when there is none left. */
+  /** Advances to the next outbox message; false if there is none. */
   next(): boolean {
     const at = this.#outboxNext;
     if (at >= this.#outboxEnd) return false;
@@ -196,14 +235,14 @@ export class Lane implements StoreLane {
     return true;
   }
 
-  /** A view of the current message's bytes; it holds until the next `execute`. */
+  /** A view of the current message, valid until the next `execute`. */
   message(): Uint8Array<SharedArrayBuffer> {
     return this.memory.subarray(this.messageAt, this.messageAt + this.messageLength);
   }
 
   /**
-   * After MORE or WAIT: copies the requests of the frame in work that are not executed yet and
-   * takes them out of the inbox, or undefined when none are left of it.
+   * After MORE or WAIT: removes the current frame's unexecuted requests from the inbox and returns
+   * a copy, or undefined if there are none.
    */
   takePending(): PendingFrame | undefined {
     if (!this.#stopped) return undefined;
@@ -219,10 +258,10 @@ export class Lane implements StoreLane {
   }
 
   /**
-   * After MORE or WAIT: copies everything that is not executed yet, in order, and empties the inbox
-   * and the outbox. What one connection sent stays in order only if the caller keeps it so.
+   * After MORE or WAIT: returns copies of all unexecuted frames in order, and empties the inbox and
+   * outbox. The caller is responsible for preserving per-connection order.
    */
-  takeRest(nowMs: number): PendingFrame[] {
+  takeUnexecuted(nowMs: number): PendingFrame[] {
     const words = this.#words;
     let at = this.#stopped ? padded(this.#core.pendingEnd() >>> 0) : this.#inboxAt;
     const first = this.takePending();
@@ -235,30 +274,30 @@ export class Lane implements StoreLane {
       rest.push({ connection: words[word] ?? 0, arrivalMs: words[word + 3] ?? 0, bytes });
       at = start + padded(bytes.length);
     }
-    // With nothing behind the frame that was skipped, the core begins at the front again.
+    // Executing an empty inbox resets the core's position to the start.
     this.#inboxEnd = this.#inboxAt;
     this.execute(nowMs);
     return rest;
   }
 
-  /** The version that a clear would take now: above everything that any lane knows of. */
+  /** The version a CLEAR would get now: higher than any version known to any lane. */
   clearVersion(): bigint {
     return BigInt.asUintN(64, this.#core.versionOfClear());
   }
 
-  /** Removes expired items from the next `lines` lines of the table; how many there were. */
+  /** Removes expired items from the next `lines` table lines and returns their number. */
   sweep(nowMs: number, lines: number): number {
     return this.#guard(() => this.#core.sweep(nowMs, lines) >>> 0);
   }
 
-  /** How many lines of the table one round of `sweep` passes. */
+  /** Number of table lines in one full sweep. */
   sweepLines(): number {
     return this.#core.sweepLines() >>> 0;
   }
 
-  /** Frees what the dead holder of `lane` left behind; after that the lane may be opened again. */
-  takeOver(lane: number, nowMs: number): void {
-    this.#guard(() => this.#core.takeOver(lane, nowMs));
+  /** Releases the resources of a lane whose thread died, so that it can be opened again. */
+  recoverLane(lane: number, nowMs: number): void {
+    this.#guard(() => this.#core.recoverLane(lane, nowMs));
   }
 
   #guard<T>(work: () => T): T {

@@ -1,69 +1,69 @@
 /**
- * How the memory of a store is divided. One WebAssembly memory has at most 4 GiB, less the last
- * page, and the buffers of the lanes lie in it, too; so more memory than that makes for several
- * arenas. They are of the same size, since the slots of keys fall on them evenly, and as few as
- * will do, since each costs a call for every turn of the event loop.
+ * Divides a store's memory into arenas. A WebAssembly memory holds at most 4 GiB minus one page,
+ * including lane buffers, so larger stores need several. Arenas are equal in size because slots
+ * spread evenly over them, and as few as possible because each costs one core call per tick.
  */
 import { InputError } from '../base/errors.js';
 import { formatSize } from '../base/sizes.js';
 import { ARENAS_MAX } from '../config/config.js';
-import { type GeometryNeeds, roomBytesOf } from './geometry.js';
+import { type GeometryOptions, maxStoreBytes } from './geometry.js';
 
 const MIB = 1024 * 1024;
 
-/** What a store is divided by: the needs of all of it, and the number of arenas, if it is given. */
-export interface DivisionNeeds extends GeometryNeeds {
+/** Sizes for the whole store. `arenas` of 0 or undefined selects the minimum. */
+export interface SizingOptions extends GeometryOptions {
   readonly arenas?: number | undefined;
-  /** How many items there may be at most. */
   readonly maxItems?: number | undefined;
 }
 
 /** One arena's share of a store. */
-export interface Share {
+export interface ArenaShare {
   readonly memoryBytes: number;
   readonly maxItems: number | undefined;
 }
 
 function checkCount(arenas: number): void {
   if (Number.isInteger(arenas) && arenas >= 1 && arenas <= ARENAS_MAX) return;
-  throw new InputError(`arenas is a whole number from 1 to ${ARENAS_MAX}, not ${arenas}`);
+  throw new InputError(`arenas must be an integer from 1 to ${ARENAS_MAX}, got ${arenas}`);
 }
 
-function arenasFor(needs: DivisionNeeds): number {
-  const roomBytes = roomBytesOf(needs);
-  const least = Math.max(1, Math.ceil(needs.memoryBytes / roomBytes));
-  if (least > ARENAS_MAX) {
+function countArenas(options: SizingOptions): number {
+  const arenaBytes = maxStoreBytes(options);
+  const minArenas = Math.max(1, Math.ceil(options.memoryBytes / arenaBytes));
+  if (minArenas > ARENAS_MAX) {
     throw new InputError(
-      `a memory of ${formatSize(needs.memoryBytes)} is more than ${ARENAS_MAX} arenas hold: at ` +
-        `most ${Math.floor((ARENAS_MAX * roomBytes) / MIB)}mb beside ${needs.lanes} lanes`,
+      `memory ${formatSize(options.memoryBytes)} does not fit in ${ARENAS_MAX} arenas: at most ` +
+        `${Math.floor((ARENAS_MAX * arenaBytes) / MIB)}mb is available with ${options.lanes} lanes`,
     );
   }
-  if (needs.arenas === undefined || needs.arenas === 0) return least;
-  checkCount(needs.arenas);
-  if (needs.arenas >= least) return needs.arenas;
+  if (options.arenas === undefined || options.arenas === 0) return minArenas;
+  checkCount(options.arenas);
+  if (options.arenas >= minArenas) return options.arenas;
   throw new InputError(
-    `a memory of ${formatSize(needs.memoryBytes)} takes at least ${least} arenas, ` +
-      `not ${needs.arenas}: one has at most ${Math.floor(roomBytes / MIB)}mb for items`,
+    `memory ${formatSize(options.memoryBytes)} needs at least ${minArenas} arenas, got ` +
+      `${options.arenas}: each holds at most ${Math.floor(arenaBytes / MIB)}mb of items`,
   );
 }
 
-/** The bound on items of arena `index`; all of them together are what was asked for. */
-function itemsOf(maxItems: number | undefined, arenas: number, index: number): number | undefined {
+/** The item limit of arena `index`. The limits of all arenas sum to `maxItems`. */
+function itemLimit(
+  maxItems: number | undefined,
+  arenas: number,
+  index: number,
+): number | undefined {
   if (maxItems === undefined) return undefined;
   if (maxItems < arenas) {
-    throw new InputError(`maxItems is ${maxItems}, which is less than one for each of the arenas`);
+    throw new InputError(`maxItems must be at least the number of arenas, got ${maxItems}`);
   }
   return Math.floor(maxItems / arenas) + (index < maxItems % arenas ? 1 : 0);
 }
 
-/**
- * The shares of the arenas of a store. Throws `InputError` when the memory can't be divided so.
- */
-export function divide(needs: DivisionNeeds): Share[] {
-  const arenas = arenasFor(needs);
-  const memoryBytes = Math.floor(needs.memoryBytes / arenas);
-  if (arenas === 1) return [{ memoryBytes, maxItems: needs.maxItems }];
+/** Returns each arena's share. Throws `InputError` if the store cannot be divided as requested. */
+export function sizeArenas(options: SizingOptions): ArenaShare[] {
+  const arenas = countArenas(options);
+  const memoryBytes = Math.floor(options.memoryBytes / arenas);
+  if (arenas === 1) return [{ memoryBytes, maxItems: options.maxItems }];
   return Array.from({ length: arenas }, (_, index) => {
-    return { memoryBytes, maxItems: itemsOf(needs.maxItems, arenas, index) };
+    return { memoryBytes, maxItems: itemLimit(options.maxItems, arenas, index) };
   });
 }

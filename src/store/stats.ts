@@ -1,6 +1,7 @@
+/** Reads the core's per-lane counters and gauges, and aggregates them over lanes and arenas. */
 import type { Core } from './core.js';
 
-/** The verbs that the core counts, as the counters name them. */
+/** Commands that the core counts, named as in its counters. */
 export const COMMANDS = [
   'get',
   'set',
@@ -13,88 +14,86 @@ export const COMMANDS = [
   'ping',
 ] as const;
 
-/** A verb that the core counts. */
 export type Command = (typeof COMMANDS)[number];
 
-/** How the operations of one verb ended; for `get` a hit is `ok`. */
+/** Outcomes of one command. For `get`, `ok` counts hits. */
 export interface CommandCounts {
   readonly ok: number;
-  /** The key was absent, present or at another version than asked for. */
+  /** A precondition failed: the key was absent, present, or at a different version. */
   readonly miss: number;
   readonly error: number;
 }
 
-/** How many items were removed to make room, by what asked for it. */
+/** Evicted items by cause. */
 export interface EvictionCounts {
-  /** The policy chose them. */
+  /** Chosen by the eviction policy. */
   readonly policy: number;
-  /** Their line of the table had to take another key. */
+  /** Displaced from a full hash chain by another key. */
   readonly chain: number;
-  /** A segment had to go while survivors had no place. */
+  /** Dropped because their segment had to be freed and there was no space to relocate them. */
   readonly forced: number;
 }
 
-/** Segments of an arena by what they hold. */
+/** Segment counts by use. */
 export interface SegmentCounts {
   readonly total: number;
   readonly free: number;
   readonly small: number;
   readonly main: number;
-  readonly lines: number;
+  readonly overflow: number;
   readonly pages: number;
-  /** Those of items whose value only the disk has. */
+  /** Segments of stubs: items whose value is on disk only. */
   readonly stubs: number;
-  /** The size of one, in bytes. */
+  /** Size of one segment. */
   readonly bytes: number;
 }
 
-/** Items whose value only the disk has, and what became of them. */
+/** Disk tier statistics. */
 export interface TierCounts {
   readonly items: number;
-  /** What their records have on disk. */
+  /** Size of the items' records on disk. */
   readonly bytes: number;
-  /** Evictions that left the value readable. */
-  readonly left: number;
-  /** Reads, and other requests, that wanted such a value. */
-  readonly asked: number;
+  /** Evictions that left a stub, keeping the value readable on disk. */
+  readonly demoted: number;
+  /** Requests that needed a value from disk. */
+  readonly requested: number;
   readonly held: number;
-  /** Values that were put back into memory. */
+  /** Values loaded back into memory. */
   readonly promoted: number;
-  /** Items that were forgotten, because there were too many or the disk had them no more. */
+  /** Stubs dropped because there were too many or their record was no longer on disk. */
   readonly dropped: number;
 }
 
-/** Where the memory of an arena is, in bytes. */
 export interface MemoryUse {
   readonly storeBytes: number;
   readonly tableBytes: number;
   readonly ghostBytes: number;
   readonly usedBytes: number;
   readonly deadBytes: number;
-  /** The least store that would hold the same lanes and values. */
+  /** The smallest store that supports the same lanes and maximum value size. */
   readonly minStoreBytes: number;
 }
 
-/** Counters since the arena was made, and what it holds now. */
+/** Cumulative counters since the arena was created, and current gauges. */
 export interface ArenaStats {
   readonly commands: Readonly<Record<Command, CommandCounts>>;
   readonly hits: number;
   readonly misses: number;
   readonly items: number;
-  /** Those of the items that are tombstones. */
+  /** Tombstones, which are included in `items`. */
   readonly tombstones: number;
-  /** Headers, keys and values of the items, in bytes. */
+  /** Total size of item headers, keys and values. */
   readonly itemBytes: number;
   readonly itemsAdded: number;
   readonly itemsRemoved: number;
   readonly evicted: EvictionCounts;
   readonly expired: number;
-  /** Operations that were refused because other threads held the memory for too long. */
+  /** Operations rejected because other threads held the memory for too long. */
   readonly busy: number;
   readonly segmentsReclaimed: number;
-  /** Items that the cleaner copied because they were worth keeping. */
-  readonly moved: number;
-  /** Writes that had to be tried again because the feed was full. */
+  /** Live items copied by the cleaner. */
+  readonly relocated: number;
+  /** Writes retried because the feed was full. */
   readonly feedDeferred: number;
   readonly segments: SegmentCounts;
   readonly memory: MemoryUse;
@@ -118,7 +117,7 @@ function counterReader(core: Core, words: BigUint64Array, lanes: number): Read {
 }
 
 function gaugeReader(core: Core, words: BigUint64Array): Read {
-  const block = (core.functions.census() >>> 0) / WORD_BYTES;
+  const block = (core.functions.collectGauges() >>> 0) / WORD_BYTES;
   return (name) => Number(Atomics.load(words, block + core.constant(`GAUGE_${name}`)));
 }
 
@@ -142,7 +141,7 @@ function readSegments(gauge: Read): SegmentCounts {
     free: gauge('SEGMENTS_FREE'),
     small: gauge('SEGMENTS_SMALL'),
     main: gauge('SEGMENTS_MAIN'),
-    lines: gauge('SEGMENTS_LINES'),
+    overflow: gauge('SEGMENTS_OVERFLOW'),
     pages: gauge('SEGMENTS_PAGES'),
     stubs: gauge('SEGMENTS_STUBS'),
     bytes: gauge('SEGMENT_BYTES'),
@@ -161,22 +160,22 @@ function readMemory(gauge: Read): MemoryUse {
 }
 
 function readTier(counter: Read): TierCounts {
-  const left = (what: string): number =>
-    Math.max(0, counter(`${what}_ADDED`) - counter(`${what}_REMOVED`));
+  const net = (name: string): number =>
+    Math.max(0, counter(`${name}_ADDED`) - counter(`${name}_REMOVED`));
   return {
-    items: left('STUBS'),
-    bytes: left('STUB_BYTES'),
-    left: counter('TIER_LEFT'),
-    asked: counter('TIER_ASKED'),
-    held: counter('TIER_HELD'),
+    items: net('STUBS'),
+    bytes: net('STUB_BYTES'),
+    demoted: counter('TIER_DEMOTED'),
+    requested: counter('TIER_READS'),
+    held: counter('TIER_BLOCKED'),
     promoted: counter('TIER_PROMOTED'),
     dropped: counter('TIER_DROPPED'),
   };
 }
 
 /**
- * Sums the counters of all lanes and takes a census. Lanes go on counting meanwhile, so figures
- * that belong together may differ by what happened in between.
+ * Sums the counters of all lanes and reads the gauges. Lanes keep running, so the result is not an
+ * atomic snapshot.
  */
 export function readStats(core: Core, words: BigUint64Array, lanes: number): ArenaStats {
   const counter = counterReader(core, words, lanes);
@@ -201,7 +200,7 @@ export function readStats(core: Core, words: BigUint64Array, lanes: number): Are
     expired: counter('EXPIRED'),
     busy: counter('BUSY'),
     segmentsReclaimed: counter('SEGMENTS_RECLAIMED'),
-    moved: counter('MOVED'),
+    relocated: counter('RELOCATED'),
     feedDeferred: counter('FEED_DEFERRED'),
     segments: readSegments(gauge),
     memory: readMemory(gauge),
@@ -209,29 +208,29 @@ export function readStats(core: Core, words: BigUint64Array, lanes: number): Are
   };
 }
 
-/** The sum of numbers that are called the same, however deep they lie. */
-function sumOf<T extends object>(all: readonly T[]): T {
+/** Sums objects of the same shape field by field, recursively. */
+function deepSum<T extends object>(all: readonly T[]): T {
   const [first] = all;
   const pairs = Object.entries(first ?? {}).map(([name, value]) => {
-    const values = all.map((one) => (one as Record<string, unknown>)[name]);
+    const values = all.map((item) => (item as Record<string, unknown>)[name]);
     const sum =
       typeof value === 'number'
-        ? (values as number[]).reduce((total, each) => total + each, 0)
-        : sumOf(values as object[]);
+        ? (values as number[]).reduce((total, addend) => total + addend, 0)
+        : deepSum(values as object[]);
     return [name, sum];
   });
   return Object.fromEntries(pairs) as T;
 }
 
 /**
- * The statistics of several arenas as those of one. A clear goes through every arena and is counted
- * as the first has counted it; the size of a segment is that of each.
+ * Aggregates the statistics of several arenas. A CLEAR runs in every arena, so only the first
+ * arena's count is used. The segment size is not summed.
  */
 export function sumStats(all: readonly ArenaStats[]): ArenaStats {
   const [first] = all;
-  if (first === undefined) throw new Error('there is no arena');
+  if (first === undefined) throw new Error('a store needs at least one arena');
   if (all.length === 1) return first;
-  const sum = sumOf<ArenaStats>(all);
+  const sum = deepSum<ArenaStats>(all);
   return {
     ...sum,
     commands: { ...sum.commands, clear: first.commands.clear },

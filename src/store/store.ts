@@ -1,7 +1,7 @@
 /**
- * The store of a node or of a cache in process: its arenas seen as one. A thread that works on it
- * opens the same lane in every arena, and whoever carries changes on reads the feeds of each lane
- * in every arena. Usually there is one arena, and then its lanes are the lanes of the store.
+ * The store of a node or an embedded cache: one or more arenas behind a single interface. A thread
+ * opens the same lane in every arena, and a feed consumer reads each lane's feed in every arena. In
+ * the common single-arena case, the arena's lanes are used directly.
  */
 import { InputError, messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
@@ -10,76 +10,74 @@ import { slotOf } from '../base/slot.js';
 import { Arena, type ArenaHandle, type ArenaOptions, HASH_KEY_BYTES } from './arena.js';
 import type { FeedConsumer, FeedReader } from './feedReader.js';
 import type { ArenaGeometry } from './geometry.js';
+import type { StoreLane } from './lane.js';
 import { arenaOfSlot } from './multi/placement.js';
 import { SplitLane } from './multi/splitLane.js';
-import { divide } from './sizing.js';
+import { sizeArenas } from './sizing.js';
 import { type ArenaStats, sumStats } from './stats.js';
-import type { StoreLane } from './storeLane.js';
 
-const RUN_BYTES = 8;
+const RUN_ID_BYTES = 8;
 
-/** What a store is made from; memory, items and stubs are those of all arenas together. */
+/** Memory, item and stub limits are totals over all arenas. */
 export interface StoreOptions extends ArenaOptions {
-  /** How many arenas there are, 1 to 256; as few as hold the memory when 0 or not given. */
+  /** Number of arenas, 1 to 256. If 0 or omitted, the fewest that hold the memory. */
   readonly arenas?: number | undefined;
 }
 
-/** A store as it is posted to another thread: shared, not copied. */
+/** Can be posted to another thread, which then shares the store's memory. */
 export interface StoreHandle {
-  readonly run: string;
+  readonly runId: string;
   readonly arenas: readonly ArenaHandle[];
 }
 
-/** All items of a node or a cache. */
 export class Store {
-  /** Tells it from all stores before and after it: 16 hex digits. Cursors of scans hold for one. */
-  readonly run: string;
+  /** Random id of this store instance, 16 hex digits. Scan cursors are valid for one run id. */
+  readonly runId: string;
   readonly arenas: readonly Arena[];
   readonly #first: Arena;
 
-  private constructor(run: string, arenas: readonly Arena[]) {
+  private constructor(runId: string, arenas: readonly Arena[]) {
     const [first] = arenas;
-    if (first === undefined) throw new Error('a store has at least one arena');
-    this.run = run;
+    if (first === undefined) throw new Error('a store needs at least one arena');
+    this.runId = runId;
     this.arenas = arenas;
     this.#first = first;
   }
 
-  /** A new, empty store. Throws `InputError`, naming the bound, when the memory can't do. */
+  /** Creates an empty store. Throws `InputError`, naming the limit, if the size is out of range. */
   static create(options: StoreOptions): Store {
-    const shares = divide(options);
+    const shares = sizeArenas(options);
     const hashKey = options.hashKey ?? (options.random ?? systemRandom).bytes(HASH_KEY_BYTES);
     const { tier } = options;
     const stubs = Math.ceil((tier?.stubs ?? 0) / shares.length);
     const bytes = tier?.bytes && tier.bytes / shares.length;
-    const each = { ...options, hashKey, tier: tier && { ...tier, bytes, stubs } };
-    const arenas = shares.map((share) => createOne({ ...each, ...share }, shares.length));
-    // Never from a seed, which would give two stores one name.
-    return new Store(Buffer.from(systemRandom.bytes(RUN_BYTES)).toString('hex'), arenas);
+    const common = { ...options, hashKey, tier: tier && { ...tier, bytes, stubs } };
+    const arenas = shares.map((share) => createArena({ ...common, ...share }, shares.length));
+    // Never use the seeded generator here: two stores would get the same run id.
+    return new Store(Buffer.from(systemRandom.bytes(RUN_ID_BYTES)).toString('hex'), arenas);
   }
 
-  /** The store behind a handle that came from another thread. */
+  /** Attaches to a store created on another thread. */
   static attach(handle: StoreHandle): Store {
     const arenas = handle.arenas.map((arena) => Arena.attach(arena));
-    return new Store(handle.run, arenas);
+    return new Store(handle.runId, arenas);
   }
 
-  /** What other threads attach to. */
   get handle(): StoreHandle {
-    return { run: this.run, arenas: this.arenas.map(({ handle }) => handle) };
+    return { runId: this.runId, arenas: this.arenas.map(({ handle }) => handle) };
   }
 
-  /** The sizes of the first arena; the others are as large. */
+  /** The geometry of one arena; all arenas have the same. */
   get geometry(): ArenaGeometry {
     return this.#first.geometry;
   }
 
-  /** How many threads may work on the store at the same time. */
+  /** Maximum number of threads using the store concurrently. */
   get lanes(): number {
     return this.geometry.lanes;
   }
 
-  /** Opens lane `index` for this thread; the caller sees to it that no other thread holds it. */
+  /** Opens lane `index` for this thread. The caller must ensure no other thread holds it. */
   openLane(index: number): StoreLane {
     return this.arenas.length === 1
       ? this.#first.openLane(index)
@@ -87,17 +85,17 @@ export class Store {
   }
 
   /**
-   * Reads what lane `index` publishes, a reader for each arena. Each consumer may have one
-   * for a lane and arena, on any thread. A change of a key is in the feed of the arena that has the
-   * key; a clear is in those of all arenas, with one version.
+   * Opens the feeds of lane `index`, one reader per arena. Each consumer may have one reader per
+   * lane and arena, on any thread. A write appears in the feed of its key's arena; a CLEAR appears
+   * in all of them with the same version.
    */
   openFeeds(index: number, consumer: FeedConsumer = 'log'): FeedReader[] {
     return this.arenas.map((arena) => arena.openFeed(index, consumer));
   }
 
   /** See `Arena.restoreVersions`. */
-  restoreVersions(highest: bigint, cleared: bigint, forgotten = 0n): void {
-    for (const arena of this.arenas) arena.restoreVersions(highest, cleared, forgotten);
+  restoreVersions(highest: bigint, cleared: bigint, evictionWatermark = 0n): void {
+    for (const arena of this.arenas) arena.restoreVersions(highest, cleared, evictionWatermark);
   }
 
   /** See `Arena.publish`. */
@@ -105,44 +103,42 @@ export class Store {
     for (const arena of this.arenas) arena.publish(on, consumer);
   }
 
-  /** See `Arena.refuseChanges`. */
-  refuseChanges(status: number): void {
-    for (const arena of this.arenas) arena.refuseChanges(status);
+  /** See `Arena.rejectWrites`. */
+  rejectWrites(status: number): void {
+    for (const arena of this.arenas) arena.rejectWrites(status);
   }
 
-  /** Whether changes are refused now. */
-  get isRefusing(): boolean {
-    return this.#first.isRefusing;
+  get isRejectingWrites(): boolean {
+    return this.#first.isRejectingWrites;
   }
 
-  /** The number of the arena that has `key`. */
+  /** The index of the arena that holds `key`. */
   arenaOf(key: Uint8Array): number {
     return arenaOfSlot(slotOf(key), this.arenas.length);
   }
 
-  /** The value of a constant that the core exports (`GRANTS_CLIENT`). */
+  /** The value of a constant exported by the core, such as `OP_GET`. */
   constant(name: string): number {
     return this.#first.constant(name);
   }
 
-  /** Counters of all lanes since the store was made, and what it holds now, over all arenas. */
+  /** Cumulative counters and current gauges, summed over all lanes and arenas. */
   stats(): ArenaStats {
     return sumStats(this.arenaStats());
   }
 
-  /** The same for each arena. */
   arenaStats(): ArenaStats[] {
     return this.arenas.map((arena) => arena.stats());
   }
 }
 
-/** Makes one arena of a store; what is wrong with it is said of an arena, not of the store. */
-function createOne(options: ArenaOptions, arenas: number): Arena {
+/** Creates one arena, making clear in errors that sizes are per arena. */
+function createArena(options: ArenaOptions, arenas: number): Arena {
   try {
     return Arena.create(options);
   } catch (error) {
     if (arenas === 1 || !(error instanceof InputError)) throw error;
-    const each = formatSize(options.memoryBytes);
-    throw new InputError(`each of ${arenas} arenas has ${each}: ${messageOf(error)}`);
+    const size = formatSize(options.memoryBytes);
+    throw new InputError(`each of ${arenas} arenas has ${size}: ${messageOf(error)}`);
   }
 }

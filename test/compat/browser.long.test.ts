@@ -12,8 +12,8 @@ import { LISTENERS } from '../e2e/support/listeners.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 
 const CHROMIUM = '/usr/bin/chromium';
-/** How long the browser may take for anything on a machine that does other things, too. */
-const PATIENCE_MS = 90_000;
+/** Timeout for browser operations, generous for loaded machines. */
+const TIMEOUT_MS = 90_000;
 const FLAGS = [
   '--no-sandbox',
   '--disable-gpu',
@@ -33,12 +33,12 @@ const PAGE = `<!doctype html>
   globalThis.orlop = orlop;
 </script>`;
 
-/** What the page puts there. */
+/** Globals defined by the test page. */
 interface PageGlobals {
   orlop: typeof browserClient;
 }
 
-/** Serves the built files as they are: the browser resolves their imports, nothing is bundled. */
+/** Serves the built files unbundled, so the browser resolves their imports. */
 function serveFiles(requested: Set<string>): Server {
   return createServer(async (request, reply) => {
     const path = normalize(new URL(request.url ?? '/', 'http://x').pathname);
@@ -58,7 +58,7 @@ function serveFiles(requested: Set<string>): Server {
 
 describe('in a browser', () => {
   const requested = new Set<string>();
-  const faults: string[] = [];
+  const pageErrors: string[] = [];
   let files: Server;
   let browser: Browser;
   let page: Page;
@@ -68,15 +68,15 @@ describe('in a browser', () => {
     files = serveFiles(requested);
     files.listen(0, '127.0.0.1');
     await once(files, 'listening');
-    const how = { headless: true, args: FLAGS, timeout: PATIENCE_MS };
-    browser = await chromium.launch({ executablePath: CHROMIUM, ...how });
+    const launchOptions = { headless: true, args: FLAGS, timeout: TIMEOUT_MS };
+    browser = await chromium.launch({ executablePath: CHROMIUM, ...launchOptions });
     page = await browser.newPage();
-    page.setDefaultTimeout(PATIENCE_MS);
-    page.on('pageerror', (error) => faults.push(String(error)));
+    page.setDefaultTimeout(TIMEOUT_MS);
+    page.on('pageerror', (error) => pageErrors.push(String(error)));
     page.on('console', (message) => {
-      // A connection that fails is expected by a test, and the browser logs it in any case.
+      // One test expects a connection failure, which the browser always logs.
       const harmless = message.text().includes('WebSocket connection to');
-      if (message.type() === 'error' && !harmless) faults.push(message.text());
+      if (message.type() === 'error' && !harmless) pageErrors.push(message.text());
     });
     await page.goto(`http://127.0.0.1:${(files.address() as AddressInfo).port}/`);
     await page.waitForFunction(() => 'orlop' in globalThis);
@@ -87,14 +87,14 @@ describe('in a browser', () => {
     files?.close();
   });
 
-  test('the client loads nothing that only Node has', async () => {
+  test('the client imports no Node-only modules', async () => {
     const modules = [...requested].filter((path) => path.endsWith('.js'));
     expect(modules).toContain('/dist/src/client/browser.js');
     for (const path of modules) {
       const text = await readFile(packageFile(...path.split('/').slice(1)), 'utf8');
       expect([path, /from ['"](node:|ws['"])/.test(text)]).toEqual([path, false]);
     }
-    expect(faults).toEqual([]);
+    expect(pageErrors).toEqual([]);
   });
 
   describe.each(LISTENERS)('against a node ($name)', ({ flags }) => {
@@ -104,8 +104,8 @@ describe('in a browser', () => {
     });
     afterAll(() => server.stop());
 
-    test('it stores, reads, counts, scans and lets expire', async () => {
-      const seen = await page.evaluate(async (url) => {
+    test('stores, reads, increments, scans and expires values', async () => {
+      const result = await page.evaluate(async (url) => {
         const { connect } = (globalThis as unknown as PageGlobals).orlop;
         const cache = connect(url, { name: 'browser', timeoutMs: 20_000 });
         const value = { list: [1, 'zwei', null], bytes: Uint8Array.of(1, 2, 3), at: new Date(5) };
@@ -144,7 +144,7 @@ describe('in a browser', () => {
           version: typeof meta?.version,
         };
       }, server.url);
-      expect(seen).toEqual({
+      expect(result).toEqual({
         list: [1, 'zwei', null],
         bytes: [1, 2, 3],
         at: 5,
@@ -157,28 +157,28 @@ describe('in a browser', () => {
         brief: undefined,
         version: 'bigint',
       });
-      expect(faults).toEqual([]);
+      expect(pageErrors).toEqual([]);
     });
 
-    test('calls one after the other are not held up by timers', async () => {
+    test('sequential calls are not delayed by timers', async () => {
       const quickestMs = await page.evaluate(async (url) => {
         const { connect } = (globalThis as unknown as PageGlobals).orlop;
         const cache = connect(url);
         await cache.ping();
-        // A timer would hold up each round, whatever else the machine does only some of them.
-        let leastMs = Number.POSITIVE_INFINITY;
+        // A timer would delay every round, whereas machine load delays only some.
+        let minMs = Number.POSITIVE_INFINITY;
         for (let round = 0; round < 100; round++) {
           const startMs = performance.now();
           for (let i = 0; i < 5; i++) await cache.incr('sequence');
-          leastMs = Math.min(leastMs, performance.now() - startMs);
+          minMs = Math.min(minMs, performance.now() - startMs);
         }
         await cache.close();
-        return leastMs;
+        return minMs;
       }, server.url);
       expect(quickestMs).toBeLessThan(5 * 4);
     });
 
-    test('calls fail in time where there is no node', async () => {
+    test('calls time out without a reachable node', async () => {
       const code = await page.evaluate(async () => {
         const { connect, OrlopError } = (globalThis as unknown as PageGlobals).orlop;
         const cache = connect('ws://127.0.0.1:9', { timeoutMs: 200 });
@@ -187,13 +187,13 @@ describe('in a browser', () => {
         return error instanceof OrlopError ? [error.code, error.outcome] : String(error);
       });
       expect(code).toEqual(['TIMEOUT', 'none']);
-      expect(faults).toEqual([]);
+      expect(pageErrors).toEqual([]);
     });
   });
 
-  test('a token is asked for, and a wrong one is final', async () => {
+  test('the right token is accepted and a wrong one is rejected', async () => {
     const server = await startServer({ environment: { ORLOP_AUTH_TOKEN: 'secret' } });
-    const seen = await page.evaluate(async (url) => {
+    const result = await page.evaluate(async (url) => {
       const { connect } = (globalThis as unknown as PageGlobals).orlop;
       const wrong = connect(url, { token: 'guess' });
       const refused = await wrong.get('k').catch((error: { code: string }) => error.code);
@@ -202,7 +202,7 @@ describe('in a browser', () => {
       await Promise.all([wrong.close(), right.close()]);
       return [refused, stored];
     }, server.url);
-    expect(seen).toEqual(['UNAUTHENTICATED', true]);
+    expect(result).toEqual(['UNAUTHENTICATED', true]);
     await server.stop();
   });
 });

@@ -1,4 +1,4 @@
-/** Nodes whose memory is several arenas, over real sockets. */
+/** Nodes with several arenas, tested over real sockets. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { slotOf } from '../../src/base/slot.js';
@@ -7,7 +7,7 @@ import type { Request } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_CLEAR, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { replayLine, seed } from '../support/seed.js';
-import { get, RawSocket, type SeenResponse, set } from './support/rawSocket.js';
+import { type DecodedResponse, get, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const FILE = 'test/e2e/arenas.test.ts';
@@ -15,10 +15,10 @@ const MIB = 1024 * 1024;
 const CONNECTIONS = 8;
 const FRAMES = 60;
 const KEYS = 40;
-/** For clients whose deadlines are not what a test is about. */
-const PATIENT = { timeoutMs: 20_000 };
+/** Client options for tests that are not about timeouts. */
+const LONG_TIMEOUT = { timeoutMs: 20_000 };
 
-/** The value of a sample of `/metrics`. */
+/** Parses one sample from a `/metrics` response. */
 function sample(metrics: string, name: string): number {
   const escaped = name.replace(/[{}"]/g, '\\$&');
   return Number(new RegExp(`^${escaped} (\\S+)$`, 'm').exec(metrics)?.[1] ?? Number.NaN);
@@ -27,7 +27,7 @@ function sample(metrics: string, name: string): number {
 const metricsOf = async (server: TestServer): Promise<string> =>
   (await fetch(`${server.httpUrl}/metrics`)).text();
 
-/** One connection that keeps to its own keys, and a Map that says what each answer must be. */
+/** A connection that uses its own keys and checks each response against a Map model. */
 class Writer {
   readonly #random: Random;
   readonly #socket: RawSocket;
@@ -47,21 +47,21 @@ class Writer {
   }
 
   #value(): string {
-    // Sixteen of the large ones would fit into a frame.
+    // Sixteen of the large values would fit in a frame.
     const length = this.#random.below(50) === 0 ? 70_000 : this.#random.below(200);
     return `${this.#id} ${'v'.repeat(length)}`;
   }
 
   #request(): Request {
     const id = ++this.#id;
-    const dice = this.#random.below(10);
-    const key = dice === 9 ? `${this.#name}:n` : this.#key();
-    if (dice < 4) {
+    const roll = this.#random.below(10);
+    const key = roll === 9 ? `${this.#name}:n` : this.#key();
+    if (roll < 4) {
       this.#expected.set(id, this.#items.get(key));
       return { id, opcode: OP_GET, key };
     }
-    if (dice < 8) return this.#write(id, key);
-    if (dice === 8) {
+    if (roll < 8) return this.#write(id, key);
+    if (roll === 8) {
       this.#expected.set(id, this.#items.has(key) ? '' : undefined);
       this.#items.delete(key);
       return { id, opcode: OP_DELETE, key };
@@ -79,30 +79,30 @@ class Writer {
     return { id, opcode: OP_SET, key, value };
   }
 
-  /** Sends frames of many requests without waiting, and checks what comes back. */
-  async work(): Promise<void> {
-    let asked = 0;
+  /** Pipelines frames of random requests and checks all responses. */
+  async run(): Promise<void> {
+    let sent = 0;
     for (let frame = 0; frame < FRAMES; frame++) {
       const requests = Array.from({ length: 1 + this.#random.below(64) }, () => this.#request());
       this.#socket.send(...requests);
-      asked += requests.length;
+      sent += requests.length;
     }
-    for (const response of await this.#socket.take(asked)) this.#check(response);
+    for (const response of await this.#socket.take(sent)) this.#check(response);
     expect(this.#expected.size).toBe(0);
   }
 
-  #check({ id, status, body }: SeenResponse): void {
+  #check({ id, status, body }: DecodedResponse): void {
     const expected = this.#expected.get(id);
     expect([id, this.#expected.delete(id)]).toEqual([id, true]);
     expect([id, status]).toEqual([id, expected === undefined ? STATUS.NOT_FOUND : STATUS.OK]);
     const text = Buffer.from(body).toString();
     if (text !== (expected ?? '')) {
-      throw new Error(`request ${id} of ${this.#name} is answered with something else`);
+      throw new Error(`unexpected response body for request ${id} of ${this.#name}`);
     }
   }
 }
 
-describe.each([1, 3])('a node of %i arenas', (arenas) => {
+describe.each([1, 3])('a node with %i arenas', (arenas) => {
   let server: TestServer;
 
   beforeAll(async () => {
@@ -115,24 +115,24 @@ describe.each([1, 3])('a node of %i arenas', (arenas) => {
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
-  test('answers mixed frames of many connections as a Map would', async () => {
+  test('matches a Map model for mixed frames from many connections', async () => {
     const random = seededRandom(seed);
     const sockets = await Promise.all(
-      Array.from({ length: CONNECTIONS }, () => RawSocket.greeted(server.url)),
+      Array.from({ length: CONNECTIONS }, () => RawSocket.connect(server.url)),
     );
     const writers = sockets.map((socket, n) => {
       return new Writer(seededRandom(random.below(2 ** 31)), socket, `writer ${n}`);
     });
     try {
-      for (let round = 0; round < 3; round++) await Promise.all(writers.map((one) => one.work()));
+      for (let round = 0; round < 3; round++) await Promise.all(writers.map((one) => one.run()));
     } catch (cause) {
       throw new Error(replayLine(FILE), { cause });
     }
     await Promise.all(sockets.map((socket) => socket.close()));
   });
 
-  test('clears everything, also for those who look from elsewhere', async () => {
-    const sockets = await Promise.all([1, 2, 3].map(() => RawSocket.greeted(server.url)));
+  test('makes a clear visible on all connections', async () => {
+    const sockets = await Promise.all([1, 2, 3].map(() => RawSocket.connect(server.url)));
     const [one, two, three] = sockets as [RawSocket, RawSocket, RawSocket];
     for (let round = 0; round < 20; round++) {
       const sets = Array.from({ length: 50 }, (_, id) => set(id, `cleared ${id}`, 'v'));
@@ -142,24 +142,24 @@ describe.each([1, 3])('a node of %i arenas', (arenas) => {
       for (const socket of [two, three]) {
         socket.send(...gets, get(50, 'after'));
         const responses = await socket.take(51);
-        const there = responses.filter(({ status }) => status === STATUS.OK);
-        expect(there.map(({ body }) => Buffer.from(body).toString())).toEqual([`${round}`]);
+        const hits = responses.filter(({ status }) => status === STATUS.OK);
+        expect(hits.map(({ body }) => Buffer.from(body).toString())).toEqual([`${round}`]);
       }
     }
     await Promise.all(sockets.map((socket) => socket.close()));
   });
 
-  test('scans every key that stays, whatever comes and goes', async () => {
-    const cache = connect(server.url, PATIENT);
+  test('scans every stable key during concurrent inserts and deletes', async () => {
+    const cache = connect(server.url, LONG_TIMEOUT);
     await cache.clear();
-    const stays = Array.from({ length: 3000 }, (_, n) => `stays ${n}`);
-    await cache.setMany(stays.map((key) => [key, 'v'] as const));
+    const stable = Array.from({ length: 3000 }, (_, n) => `stays ${n}`);
+    await cache.setMany(stable.map((key) => [key, 'v'] as const));
     let scanning = true;
     const churn = async (): Promise<void> => {
       for (let n = 0; scanning; n++) {
         await cache.setMany(Array.from({ length: 64 }, (_, k) => [`comes ${n} ${k}`, 'v']));
         await cache.delMany(Array.from({ length: 64 }, (_, k) => `comes ${n - 3} ${k}`));
-        await cache.set(stays[n % stays.length] ?? '', `${n}`);
+        await cache.set(stable[n % stable.length] ?? '', `${n}`);
       }
     };
     const churning = churn();
@@ -167,15 +167,15 @@ describe.each([1, 3])('a node of %i arenas', (arenas) => {
     for await (const key of cache.scan({ pageSize: 50 })) seen.add(key);
     scanning = false;
     await churning;
-    expect(stays.filter((key) => !seen.has(key))).toEqual([]);
+    expect(stable.filter((key) => !seen.has(key))).toEqual([]);
     const prefixed: string[] = [];
     for await (const key of cache.scan({ prefix: 'stays 29' })) prefixed.push(key);
     expect(new Set(prefixed).size).toBe(111);
     await cache.close();
   });
 
-  test('counts what each arena holds', async () => {
-    const cache = connect(server.url, PATIENT);
+  test('reports item counts per arena', async () => {
+    const cache = connect(server.url, LONG_TIMEOUT);
     await cache.clear();
     await cache.setMany(Array.from({ length: 900 }, (_, n) => [`counted ${n}`, 'v']));
     await cache.close();
@@ -187,13 +187,13 @@ describe.each([1, 3])('a node of %i arenas', (arenas) => {
     expect(items.reduce((sum, each) => sum + each, 0)).toBe(sample(metrics, 'orlop_items'));
     const stats = await (await fetch(`${server.httpUrl}/v1/stats`)).json();
     expect(stats.arenas.length).toBe(arenas);
-    expect(stats.settings.memoryBytes).toBe(arenas * 64 * MIB);
+    expect(stats.settings.memory_bytes).toBe(arenas * 64 * MIB);
   });
 });
 
-test('a node of 9gb works as three arenas, and uses no more than it is given to keep', async () => {
+test('a 9gb node uses three arenas and only touches the memory it needs', async () => {
   const server = await startServer({ flags: ['--memory', '9gb', '--threads', '1'] });
-  const cache = connect(server.url, PATIENT);
+  const cache = connect(server.url, LONG_TIMEOUT);
   const keys = Array.from({ length: 3000 }, (_, n) => `key ${n}`);
   const homes = keys.map((key) => slotOf(new TextEncoder().encode(key)) % 3);
   await cache.setMany(keys.map((key, n) => [key, { n, home: homes[n] }] as const));
@@ -217,15 +217,17 @@ test('a node of 9gb works as three arenas, and uses no more than it is given to 
   expect(await server.stop()).toEqual({ code: 0, signal: null });
 });
 
-test('memory that does not fit into the arenas asked for is refused', async () => {
+test('rejects a memory size that does not fit in the requested arenas', async () => {
   const starting = startServer({ flags: ['--memory', '9gb', '--arenas', '2'] });
-  await expect(starting).rejects.toThrow(/does not fit into 2 arenas.*Set arenas to 3 or more/);
+  await expect(starting).rejects.toThrow(/does not fit in 2 arenas.*Set arenas to 3 or more/);
 });
 
-test('a node that is given more memory than there is starts, and says so', async () => {
+test("starts with a warning if memory exceeds the machine's", async () => {
   const server = await startServer({ flags: ['--memory', '500gb'] });
-  expect(server.output()).toMatch(/"level":"warn".*"msg":"memory is more than this machine has"/);
-  const cache = connect(server.url, PATIENT);
+  expect(server.output()).toMatch(
+    /"level":"warn".*"msg":"configured memory exceeds the memory of this machine"/,
+  );
+  const cache = connect(server.url, LONG_TIMEOUT);
   await cache.setMany([1, 2, 3].map((n) => [`key ${n}`, n]));
   expect(await cache.getMany(['key 1', 'key 2', 'key 3'])).toEqual([1, 2, 3]);
   await cache.close();

@@ -1,6 +1,6 @@
 /**
- * What a node takes of the machine: how soon it is ready, what is resident at the start, and what a
- * full arena of mixed sizes may reach: here for a minute, by `npm run test:soak` for ten.
+ * Resource use of a node: startup time, initial RSS, and peak RSS under churn with mixed value
+ * sizes. The churn runs for one minute by default and for ten with `npm run test:soak`.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -11,10 +11,10 @@ import { startServer, type TestServer } from './support/server.js';
 const MIB = 1024 * 1024;
 const SECONDS = Number(process.env.CHURN_SECONDS ?? 60);
 const SEED = Number(process.env.SEED ?? 1 + Math.floor(Math.random() * 2 ** 31));
-/** What a process of Node takes beside the arena. */
+/** Allowance for the Node.js process, in addition to the arena. */
 const PROCESS_BYTES = 150 * MIB;
 
-/** So many times as long as Node itself may a start take where that is more than a second. */
+/** On slow machines, startup may take this multiple of a bare Node.js start instead of 1 s. */
 const NODE_STARTS = 15;
 
 let server: TestServer | undefined;
@@ -29,7 +29,7 @@ function residentBytes(pid: number): number {
   return Number(kib) * 1024;
 }
 
-/** A generator that a printed seed repeats (mulberry32). */
+/** Seeded generator (mulberry32), so that the printed seed reproduces a run. */
 function random(seed: number): () => number {
   let state = seed;
   return () => {
@@ -41,14 +41,14 @@ function random(seed: number): () => number {
 }
 
 /** Mostly small, sometimes large: 8 bytes to 1 MiB. */
-function sizeOf(chance: number, next: () => number): number {
-  if (chance < 0.9) return 8 + Math.floor(next() * 500);
-  if (chance < 0.995) return 500 + Math.floor(next() * 8000);
+function sizeOf(roll: number, next: () => number): number {
+  if (roll < 0.9) return 8 + Math.floor(next() * 500);
+  if (roll < 0.995) return 500 + Math.floor(next() * 8000);
   return 20_000 + Math.floor(next() * MIB);
 }
 
-test('a node with 1gb is ready within a second and small', async () => {
-  const spans: number[] = [];
+test('a 1gb node is ready within a second and starts with a small RSS', async () => {
+  const durations: number[] = [];
   const bare: number[] = [];
   for (let round = 0; round < 5; round++) {
     const bareMs = performance.now();
@@ -56,16 +56,16 @@ test('a node with 1gb is ready within a second and small', async () => {
     const startedMs = performance.now();
     bare.push(startedMs - bareMs);
     server = await startServer({ flags: ['--memory', '1gb', '--threads', '1'] });
-    spans.push(performance.now() - startedMs);
+    durations.push(performance.now() - startedMs);
     expect(residentBytes(server.pid)).toBeLessThan(PROCESS_BYTES);
     await server.stop();
   }
   const limitMs = Math.max(1000, NODE_STARTS * Math.min(...bare));
-  const told = `starts took ${spans.map((span) => span.toFixed(0)).join(', ')} ms`;
-  expect(Math.min(...spans), told).toBeLessThan(limitMs);
+  const message = `starts took ${durations.map((span) => span.toFixed(0)).join(', ')} ms`;
+  expect(Math.min(...durations), message).toBeLessThan(limitMs);
 });
 
-test(`stays within its memory in ${SECONDS} s of churn`, async () => {
+test(`stays within its memory limit during ${SECONDS} s of churn`, async () => {
   const memoryBytes = 256 * MIB;
   server = await startServer({ flags: ['--memory', '256mb', '--threads', '2'] });
   const client = connect(server.url);
@@ -73,8 +73,8 @@ test(`stays within its memory in ${SECONDS} s of churn`, async () => {
   const blob = new Uint8Array(2 * MIB).fill(7);
   let peakBytes = 0;
   let written = 0;
-  const untilMs = performance.now() + SECONDS * 1000;
-  while (performance.now() < untilMs) {
+  const deadlineMs = performance.now() + SECONDS * 1000;
+  while (performance.now() < deadlineMs) {
     const work: Promise<unknown>[] = [];
     for (let n = 0; n < 200; n++) {
       const key = `key ${Math.floor(next() * 400_000)}`;

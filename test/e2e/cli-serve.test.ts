@@ -6,13 +6,13 @@ import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { orlop, type Run } from './support/command.js';
+import { type CliResult, orlop } from './support/cli.js';
 import { freePort } from './support/ports.js';
 import { RawSocket } from './support/rawSocket.js';
-import { plainEnvironment, signalBelow, startServer } from './support/server.js';
+import { plainEnvironment, signalChildren, startServer } from './support/server.js';
 
 const MAIN = packageFile('dist', 'src', 'main.js');
-/** Runs a program as process 1. */
+/** Command prefix that runs a program as PID 1. */
 const CONTAINER = ['unshare', '--pid', '--fork', '--kill-child'];
 
 let folder = '';
@@ -23,41 +23,41 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('orlop serve', () => {
-  it.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)('ends with 0 on %s', async (signal) => {
+  it.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)('exits with 0 on %s', async (signal) => {
     const server = await startServer();
     const startMs = performance.now();
     expect(await server.stop(signal)).toEqual({ code: 0, signal: null });
     expect(performance.now() - startMs).toBeLessThan(10_000);
-    expect(server.output()).toContain(`${signal}: finishing requests in work`);
+    expect(server.output()).toContain(`${signal}: draining in-flight requests`);
   });
 
-  it('stops at once on a second signal', async () => {
+  it('exits immediately on a second signal', async () => {
     const server = await startServer({ flags: ['--max-value', '1mb', '--drain-timeout', '60s'] });
-    // Without somebody to wait for it might have ended before the second one came.
-    const deaf = await RawSocket.deaf(server.url);
+    // Without a client to drain, the node could exit before the second signal.
+    const stalled = await RawSocket.connectStalled(server.url);
     server.process.kill('SIGTERM');
-    const said = { timeout: 60_000, interval: 1 };
-    await expect.poll(server.output, said).toContain('once more to stop at once');
+    const limit = { timeout: 60_000, interval: 1 };
+    await expect.poll(server.output, limit).toContain('signal again to exit immediately');
     expect(await server.stop('SIGINT')).toEqual({ code: null, signal: 'SIGINT' });
-    deaf.socket.terminate();
+    stalled.socket.terminate();
   });
 
-  it('takes its time when a closed terminal says so twice', async () => {
+  it('keeps draining on a second SIGHUP', async () => {
     const server = await startServer({ flags: ['--max-value', '1mb', '--drain-timeout', '1s'] });
-    const deaf = await RawSocket.deaf(server.url);
+    const stalled = await RawSocket.connectStalled(server.url);
     server.process.kill('SIGHUP');
     await expect.poll(server.output, { timeout: 60_000, interval: 1 }).toContain('SIGHUP: ');
     expect(await server.stop('SIGHUP')).toEqual({ code: 0, signal: null });
-    deaf.socket.terminate();
+    stalled.socket.terminate();
   });
 
-  it('ends with 0 when its terminal is closed', async () => {
+  it('exits with 0 when its terminal is closed', async () => {
     const port = await freePort();
-    const said = join(folder, 'closed.txt');
+    const outputFile = join(folder, 'closed.txt');
     const serve = `"${process.execPath}" "${MAIN}" serve --port ${port} --memory 64mb`;
-    // The shell outlives the terminal, to tell how the node ended.
-    const passing = `${serve} 2> "${said}" & trap "kill -HUP $!" HUP; wait; wait $!`;
-    const line = `${passing}; echo "ended with $?" >> "${said}"`;
+    // The shell outlives the terminal and records the node's exit code.
+    const forwarding = `${serve} 2> "${outputFile}" & trap "kill -HUP $!" HUP; wait; wait $!`;
+    const line = `${forwarding}; echo "ended with $?" >> "${outputFile}"`;
     const terminal = spawn('script', ['-qc', line, '/dev/null'], { env: plainEnvironment() });
     const alive = (): Promise<boolean> =>
       fetch(`http://127.0.0.1:${port}/livez`).then(({ ok }) => ok);
@@ -65,31 +65,33 @@ describe('orlop serve', () => {
     terminal.kill('SIGKILL');
     const end = { timeout: 30_000 };
     await expect
-      .poll(() => readFileSync(said, 'utf8'), end)
+      .poll(() => readFileSync(outputFile, 'utf8'), end)
       .toMatch(/^SIGHUP: .*\nended with 0\n$/);
   });
 
-  it('stops at once on a second signal as the first process of a container', async () => {
+  it('exits immediately on a second signal as PID 1', async () => {
     const flags = ['--max-value', '1mb', '--drain-timeout', '60s'];
-    const server = await startServer({ flags, under: CONTAINER });
-    const deaf = await RawSocket.deaf(server.url);
-    signalBelow(server.process, 'SIGTERM');
-    await expect.poll(server.output, { timeout: 60_000 }).toContain('once more to stop at once');
-    signalBelow(server.process, 'SIGTERM');
-    // It may abort, but would have gone on for a minute, and then have ended with 0.
+    const server = await startServer({ flags, wrapper: CONTAINER });
+    const stalled = await RawSocket.connectStalled(server.url);
+    signalChildren(server.process, 'SIGTERM');
+    await expect
+      .poll(server.output, { timeout: 60_000 })
+      .toContain('signal again to exit immediately');
+    signalChildren(server.process, 'SIGTERM');
+    // The node may abort. Had it ignored the signal, it would exit with 0 after a minute.
     expect((await server.exited).code).not.toBe(0);
-    deaf.socket.terminate();
+    stalled.socket.terminate();
   });
 
-  it('ends as the first process of a container while it starts', async () => {
-    const [unshare = '', ...apart] = CONTAINER;
+  it('exits on SIGTERM during startup as PID 1', async () => {
+    const [unshare = '', ...unshareFlags] = CONTAINER;
     const command = [process.execPath, MAIN, 'serve', '--port', '0', '--memory', '64mb'];
-    const container = spawn(unshare, [...apart, ...command], { env: plainEnvironment() });
-    let said = '';
-    container.stdout.on('data', (chunk: Buffer) => (said += chunk));
-    const insisting = setInterval(() => signalBelow(container, 'SIGTERM'), 10);
-    const [code] = await once(container, 'exit').finally(() => clearInterval(insisting));
-    expect({ code, said }).toEqual({ code: 128 + constants.signals.SIGTERM, said: '' });
+    const container = spawn(unshare, [...unshareFlags, ...command], { env: plainEnvironment() });
+    let stdout = '';
+    container.stdout.on('data', (chunk: Buffer) => (stdout += chunk));
+    const signalTimer = setInterval(() => signalChildren(container, 'SIGTERM'), 10);
+    const [code] = await once(container, 'exit').finally(() => clearInterval(signalTimer));
+    expect({ code, stdout }).toEqual({ code: 128 + constants.signals.SIGTERM, stdout: '' });
   });
 
   it.each(['--threads=0', '--listener=portable'])('serves on the main thread: %s', async (flag) => {
@@ -101,19 +103,20 @@ describe('orlop serve', () => {
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it.each(['json', 'text'])('serves on when nobody reads its output: %s', async (format) => {
+  it.each(['json', 'text'])('keeps serving when stdout is closed: %s', async (format) => {
     const port = await freePort();
     const flags = ['--port', String(port), '--memory', '64mb', '--log-format', format];
     const node = spawn(process.execPath, [MAIN, 'serve', ...flags], { env: plainEnvironment() });
     node.stdout.destroy();
-    let said = '';
-    node.stderr.on('data', (chunk: Buffer) => (said += chunk));
+    let stderr = '';
+    node.stderr.on('data', (chunk: Buffer) => (stderr += chunk));
     const ended = once(node, 'exit');
-    const set = async (): Promise<Run> => orlop(['set', 'a', 'b', '--url', `127.0.0.1:${port}`]);
+    const set = async (): Promise<CliResult> =>
+      orlop(['set', 'a', 'b', '--url', `127.0.0.1:${port}`]);
     await expect.poll(set, { timeout: 60_000 }).toMatchObject({ code: 0 });
     node.kill();
     expect(await ended).toEqual([0, null]);
-    expect(said).toContain('SIGTERM: finishing requests in work');
+    expect(stderr).toContain('SIGTERM: draining in-flight requests');
   });
 
   it.each(['', '1'])('colours its log unless NO_COLOR is set: "%s"', (NO_COLOR) => {
@@ -127,7 +130,7 @@ describe('orlop serve', () => {
     expect(stdout.includes('\u001b')).toBe(NO_COLOR === '');
   });
 
-  it('takes its settings from a file and a variable', async () => {
+  it('reads settings from a file and the environment', async () => {
     const file = join(folder, 'node.yaml');
     writeFileSync(file, 'policy: fifo\nmax-value: 1mb\n');
     const server = await startServer({
@@ -136,23 +139,23 @@ describe('orlop serve', () => {
     });
     const variables = { ORLOP_URL: server.url };
     const { stdout } = await orlop(['stats', '--json'], { variables });
-    expect(JSON.parse(stdout).settings).toMatchObject({ policy: 'fifo', maxValueBytes: 2 ** 21 });
+    expect(JSON.parse(stdout).settings).toMatchObject({ policy: 'fifo', max_value_bytes: 2 ** 21 });
     await server.stop();
   });
 
-  it('starts no local cluster around a node that runs there already', async () => {
+  it('does not start a local cluster if one of its ports is in use', async () => {
     const server = await startServer();
-    const around = ['--nodes', '2', '--port', String(server.port - 10), '--memory', '64mb'];
-    const run = await orlop(['serve', ...around]);
+    const overlapping = ['--nodes', '2', '--port', String(server.port - 10), '--memory', '64mb'];
+    const run = await orlop(['serve', ...overlapping]);
     expect(run).toMatchObject({ code: 2, stdout: '' });
-    expect(run.stderr).toContain(`node-2 needs the ports ${server.port} and ${server.port + 1}`);
+    expect(run.stderr).toContain(`node-2 needs ports ${server.port} and ${server.port + 1}`);
     await server.stop();
   });
 
-  it('says what is wrong and ends with 2', async () => {
+  it('reports invalid settings and exits with 2', async () => {
     const open = await orlop(['serve', '--host', '0.0.0.0']);
     expect(open.code).toBe(2);
-    expect(open.stderr).toMatch(/^orlop: refusing to listen on 0\.0\.0\.0 without a token/);
+    expect(open.stderr).toMatch(/^orlop: refusing to listen on 0\.0\.0\.0 without an auth token/);
     const huge = await orlop(['serve', '--memory', '9999gb']);
     expect(huge).toMatchObject({ code: 2 });
     expect(huge.stderr).toContain('must be from 1mb to 512gb');
@@ -162,22 +165,22 @@ describe('orlop serve', () => {
     expect(absent).toMatchObject({ code: 2 });
   });
 
-  it('says that a strategy has no effect on a cluster that is there', async () => {
+  it('warns that --strategy is ignored for an existing cluster', async () => {
     const flags = ['--data-dir', join(folder, 'again')];
     await (await startServer({ flags })).stop();
     const again = await startServer({ flags: [...flags, '--strategy', 'chain'] });
     await again.stop();
-    const why = 'the cluster was created with strategy multi-master: chain has no effect';
-    expect(again.output().split(why)).toHaveLength(2);
+    const warning = 'the cluster was created with strategy multi-master; ignoring chain';
+    expect(again.output().split(warning)).toHaveLength(2);
   });
 
-  it('says why it cannot listen', async () => {
-    // An address for documentation: no machine has it.
+  it('reports why it cannot listen', async () => {
+    // A documentation address (RFC 5737), which no machine has.
     const run = await orlop(['serve', '--host', '192.0.2.1', '--auth-token', 'x', '--port', '0']);
     expect(run).toMatchObject({ code: 2, stderr: expect.stringContaining('EADDRNOTAVAIL') });
   });
 
-  it('says that the port is taken', async () => {
+  it('reports a port that is in use', async () => {
     const server = await startServer();
     const second = await orlop(['serve', '--port', String(server.port)]);
     expect(second.code).not.toBe(0);
@@ -187,7 +190,7 @@ describe('orlop serve', () => {
 });
 
 describe('orlop config', () => {
-  it('shows each value and where it comes from', async () => {
+  it('shows each value and its source', async () => {
     const file = join(folder, 'config.yaml');
     writeFileSync(file, 'policy: fifo\n');
     const variables = { ORLOP_MEMORY: '64mb', ORLOP_AUTH_TOKEN: 'open-sesame' };

@@ -1,4 +1,4 @@
-/** The command line against a node, both as processes of their own. */
+/** The CLI against a node, each in its own process. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
-import { orlop, type Run, type Surroundings } from './support/command.js';
+import { type CliOptions, type CliResult, orlop } from './support/cli.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const TOKEN = 'open-sesame';
@@ -29,10 +29,10 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** A command with the address and the token in its environment. */
-function run(args: readonly string[], around: Surroundings = {}): Promise<Run> {
-  const variables = { ORLOP_URL: server.url, ORLOP_AUTH_TOKEN: TOKEN, ...around.variables };
-  return orlop(args, { ...around, variables });
+/** Runs a command with the node's URL and token in its environment. */
+function run(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
+  const variables = { ORLOP_URL: server.url, ORLOP_AUTH_TOKEN: TOKEN, ...options.variables };
+  return orlop(args, { ...options, variables });
 }
 
 async function json(args: readonly string[]): Promise<Record<string, unknown>> {
@@ -40,15 +40,15 @@ async function json(args: readonly string[]): Promise<Record<string, unknown>> {
 }
 
 describe('set and get', () => {
-  it('keep text', async () => {
+  it('round-trip text', async () => {
     expect(await run(['set', 'greeting', 'hello'])).toMatchObject({ code: 0, stdout: '' });
     expect(await run(['get', 'greeting'])).toMatchObject({ code: 0, stdout: 'hello\n' });
   });
 
-  it('end with 1 for a miss', async () => {
+  it('exit with 1 on a miss', async () => {
     const miss = await run(['get', 'absent']);
     expect(miss).toMatchObject({ code: 1, stdout: '' });
-    expect(miss.stderr).toBe('orlop: there is no key "absent"\n');
+    expect(miss.stderr).toBe('orlop: key "absent" not found\n');
     expect(await json(['get', 'absent'])).toEqual({ key: 'absent', found: false });
   });
 
@@ -63,7 +63,7 @@ describe('set and get', () => {
     expect(readFileSync(to).equals(bytes)).toBe(true);
   });
 
-  it('keep data, and text from a pipe when told so', async () => {
+  it('round-trip structured data and piped text with --as', async () => {
     await run(['set', 'data', '{"a":[1,null,"é"]}', '--as', 'data']);
     expect(JSON.parse((await run(['get', 'data'])).stdout)).toEqual({ a: [1, null, 'é'] });
     expect(await json(['get', 'data'])).toMatchObject({
@@ -74,7 +74,7 @@ describe('set and get', () => {
     expect(await json(['get', 'piped'])).toMatchObject({ type: 'text', value: 'é' });
   });
 
-  it('refuse what is not the form it is said to be', async () => {
+  it('reject a missing value or one that does not match --as', async () => {
     expect(await run(['set', 'k', '{', '--as', 'data'])).toMatchObject({ code: 2 });
     expect(await run(['set', 'k', 'v', '--as', 'xml'])).toMatchObject({ code: 2 });
     const notText = await run(['set', 'k', '-', '--as', 'text'], { stdin: Buffer.from([0xff]) });
@@ -83,9 +83,9 @@ describe('set and get', () => {
     expect(await run(['set', 'k', '--file', join(folder, 'none')])).toMatchObject({ code: 2 });
   });
 
-  it('tell version and time to live', async () => {
+  it('report the version and TTL', async () => {
     const stored = await json(['set', 'timed', 'x', '--ttl', '1h']);
-    expect(stored).toMatchObject({ key: 'timed', stored: true, ttlMs: 3_600_000 });
+    expect(stored).toMatchObject({ key: 'timed', stored: true, ttl_ms: 3_600_000 });
     const got = await json(['get', 'timed']);
     expect(got).toMatchObject({ value: 'x', version: stored.version });
     expect((await run(['get', 'timed', '--meta'])).stderr).toContain(`version ${stored.version}`);
@@ -96,7 +96,7 @@ describe('set and get', () => {
     const exists = await run(['set', 'there', 'b', '--if-absent']);
     expect(exists).toMatchObject({
       code: 1,
-      stderr: 'orlop: not stored: the key is there already\n',
+      stderr: 'orlop: not stored: the key already exists\n',
     });
     expect(await run(['set', 'not-there', 'b', '--if-present'])).toMatchObject({ code: 1 });
     const { version } = await json(['get', 'there']);
@@ -118,7 +118,7 @@ describe('del', () => {
 });
 
 describe('incr', () => {
-  it('counts up and down, beyond what a double holds', async () => {
+  it('increments and decrements beyond double precision', async () => {
     expect(await run(['incr', 'visits'])).toMatchObject({ code: 0, stdout: '1\n' });
     expect(await run(['incr', 'visits', '-11'])).toMatchObject({ code: 0, stdout: '-10\n' });
     const big = await run(['incr', 'big', '1', '--initial', '9007199254740992']);
@@ -126,7 +126,7 @@ describe('incr', () => {
     expect(await json(['incr', 'big'])).toEqual({ key: 'big', value: '9007199254740994' });
   });
 
-  it('tells what is no counter from what is absent', async () => {
+  it('distinguishes a non-numeric value from a missing key', async () => {
     await run(['set', 'word', 'x']);
     const word = await run(['incr', 'word', '--json']);
     expect(word.code).toBe(4);
@@ -137,7 +137,7 @@ describe('incr', () => {
 });
 
 describe('touch and ttl', () => {
-  it('change and tell when a key expires', async () => {
+  it('update and report the TTL', async () => {
     await run(['set', 'brief', 'x']);
     expect(await run(['ttl', 'brief'])).toMatchObject({ code: 0, stdout: 'never\n' });
     expect(await run(['ttl', 'brief', '--ms'])).toMatchObject({ code: 0, stdout: '-1\n' });
@@ -146,17 +146,17 @@ describe('touch and ttl', () => {
     expect(ttlMs).toBeGreaterThan(3_500_000);
     expect(ttlMs).toBeLessThanOrEqual(3_600_000);
     expect(await run(['touch', 'brief', '--persist'])).toMatchObject({ code: 0 });
-    expect(await json(['ttl', 'brief'])).toEqual({ key: 'brief', found: true, ttlMs: null });
+    expect(await json(['ttl', 'brief'])).toEqual({ key: 'brief', found: true, ttl_ms: null });
   });
 
-  it('end with 1 for a miss and with 2 for nonsense', async () => {
+  it('exit with 1 on a miss and with 2 on invalid arguments', async () => {
     expect(await run(['touch', 'absent', '--ttl', '1h'])).toMatchObject({ code: 1 });
     expect(await run(['ttl', 'absent'])).toMatchObject({ code: 1 });
     expect(await run(['touch', 'brief'])).toMatchObject({ code: 2 });
     expect(await run(['touch', 'brief', '--ttl', 'soon'])).toMatchObject({ code: 2 });
   });
 
-  it('let a key go when its time is up', async () => {
+  it('expire a key after its TTL', async () => {
     await run(['set', 'gone', 'x', '--ttl', '1ms']);
     expect(await run(['get', 'gone'])).toMatchObject({ code: 1 });
   });
@@ -175,7 +175,7 @@ describe('scan', () => {
     expect(await run(['scan', '--count', '0'])).toMatchObject({ code: 2 });
   });
 
-  it('is followed by del as the help of that says', async () => {
+  it('can be piped into del as shown in the help', async () => {
     const client = connect(server.url, { token: TOKEN });
     const gone = ['session:9 a', "session:it's", 'session:"'];
     await client.setMany(['a', ...gone].map((name) => [name, 1] as const));
@@ -192,7 +192,7 @@ describe('scan', () => {
     const client = connect(server.url, { token: TOKEN });
     const names = Array.from({ length: 20_000 }, (_, i) => `late:key:number:${i}`);
     await client.setMany(names.map((name) => [name, 1] as const));
-    // More than a pipe holds, so that the command is done long before its output is taken.
+    // The output exceeds the pipe buffer, so the scan finishes long before it is read.
     const late = await run(['scan', '--prefix', 'late:'], { readAfterMs: 2_000 });
     expect(late.code).toBe(0);
     expect(new Set(late.stdout.trim().split('\n'))).toEqual(new Set(names));
@@ -202,17 +202,19 @@ describe('scan', () => {
 });
 
 describe('cluster, with several addresses', () => {
-  const away = (): Surroundings => ({ variables: { ORLOP_URL: `127.0.0.1:1,${server.url}` } });
+  const firstNodeDown = (): CliOptions => ({
+    variables: { ORLOP_URL: `127.0.0.1:1,${server.url}` },
+  });
 
-  it('shows what any of them says', async () => {
+  it('reads from any reachable node', async () => {
     for (const view of ['status', 'nodes', 'slots']) {
-      expect(await run(['cluster', view], away())).toMatchObject({ code: 0, stderr: '' });
+      expect(await run(['cluster', view], firstNodeDown())).toMatchObject({ code: 0, stderr: '' });
     }
   });
 
-  it('changes the cluster through the next, but has none leave that was not named', async () => {
-    expect(await run(['cluster', 'leave'], away())).toMatchObject({ code: 2 });
-    expect(await run(['cluster', 'rebalance'], away())).toMatchObject({ code: 0 });
+  it('fails over for topology changes, but not for leave without a name', async () => {
+    expect(await run(['cluster', 'leave'], firstNodeDown())).toMatchObject({ code: 2 });
+    expect(await run(['cluster', 'rebalance'], firstNodeDown())).toMatchObject({ code: 0 });
   });
 });
 
@@ -220,7 +222,7 @@ describe('ping, stats and clear', () => {
   it('ping', async () => {
     expect(await run(['ping'])).toMatchObject({ code: 0 });
     expect((await run(['ping', '--count', '3'])).stdout.trim().split('\n')).toHaveLength(3);
-    expect(await json(['ping'])).toEqual({ roundTripMs: expect.any(Number) });
+    expect(await json(['ping'])).toEqual({ round_trip_ms: expect.any(Number) });
   });
 
   it('stats', async () => {
@@ -232,11 +234,11 @@ describe('ping, stats and clear', () => {
     expect(await json(['stats'])).toMatchObject({ server: { version: VERSION, pid: server.pid } });
   });
 
-  it('clear, but only when it is meant', async () => {
+  it('clear requires --yes', async () => {
     await run(['set', 'kept', 'x']);
-    const unsure = await run(['clear']);
-    expect(unsure).toMatchObject({ code: 2 });
-    expect(unsure.stderr).toContain('--yes');
+    const unconfirmed = await run(['clear']);
+    expect(unconfirmed).toMatchObject({ code: 2 });
+    expect(unconfirmed.stderr).toContain('--yes');
     expect(await run(['get', 'kept'])).toMatchObject({ code: 0 });
     expect(await run(['clear', '--yes'])).toMatchObject({ code: 0 });
     expect(await run(['get', 'kept'])).toMatchObject({ code: 1 });
@@ -244,8 +246,8 @@ describe('ping, stats and clear', () => {
   });
 });
 
-describe('reaching a node', () => {
-  it('takes a token from a flag, a file or the environment', async () => {
+describe('connecting to a node', () => {
+  it('reads the token from a flag, a file or the environment', async () => {
     const path = join(folder, 'token');
     writeFileSync(path, `${TOKEN}\n`);
     const bare = { variables: { ORLOP_URL: server.url } };
@@ -263,29 +265,29 @@ describe('reaching a node', () => {
     expect(await orlop(both, bare)).toMatchObject({ code: 2 });
   });
 
-  it('understands host:port', async () => {
+  it('accepts host:port', async () => {
     const short = ['get', 'x', '--url', `127.0.0.1:${server.port}`];
     expect(await run(short)).toMatchObject({ code: 0, stdout: 'y\n' });
     expect(await run(['ping', '--url', 'ftp://127.0.0.1'])).toMatchObject({ code: 2 });
   });
 
-  it('ends with 3 at once when nobody listens', async () => {
+  it('exits with 3 immediately if the connection is refused', async () => {
     const startMs = performance.now();
-    const nobody = await run(['get', 'x', '--url', 'ws://127.0.0.1:1', '--timeout', '60s']);
-    expect(nobody.code).toBe(3);
-    expect(nobody.stderr).toContain('127.0.0.1:1');
+    const unreachable = await run(['get', 'x', '--url', 'ws://127.0.0.1:1', '--timeout', '60s']);
+    expect(unreachable.code).toBe(3);
+    expect(unreachable.stderr).toContain('127.0.0.1:1');
     expect(performance.now() - startMs).toBeLessThan(40_000);
     expect(await run(['stats', '--url', 'ws://127.0.0.1:1'])).toMatchObject({ code: 3 });
   });
 
-  it('ends with 3 in time when somebody listens and says nothing', async () => {
-    const mute = createServer(() => undefined);
-    await new Promise<void>((resolve) => mute.listen(0, '127.0.0.1', resolve));
-    const address = mute.address();
+  it('exits with 3 after the timeout if the server never responds', async () => {
+    const silentServer = createServer(() => undefined);
+    await new Promise<void>((resolve) => silentServer.listen(0, '127.0.0.1', resolve));
+    const address = silentServer.address();
     const port = typeof address === 'object' ? address?.port : 0;
     const silent = await run(['get', 'x', '--url', `ws://127.0.0.1:${port}`, '--timeout', '300ms']);
     expect(silent.code).toBe(3);
-    mute.close();
+    silentServer.close();
   });
 });
 
@@ -301,14 +303,16 @@ describe('help', () => {
     }
   });
 
-  it('names the default of a setting once', async () => {
+  it('shows the default of a setting once', async () => {
     const { stdout } = await run(['serve', '--help']);
     const help = stdout.replace(/\s+/g, ' ');
-    expect(help).toContain('0 takes any free one (default: 7700) [ORLOP_PORT]');
-    expect(help).toContain('by default a quarter of what there is, at most 1gb [ORLOP_MEMORY]');
+    expect(help).toContain('0 picks a free one (default: 7700) [ORLOP_PORT]');
+    expect(help).toContain(
+      'by default a quarter of the available memory, at most 1gb [ORLOP_MEMORY]',
+    );
   });
 
-  it('asks back about typos', async () => {
+  it('suggests corrections for typos', async () => {
     const command = await run(['stast']);
     expect(command).toMatchObject({ code: 2 });
     expect(command.stderr).toContain('Did you mean stats?');
@@ -319,7 +323,7 @@ describe('help', () => {
     expect(await run(['--version'])).toMatchObject({ code: 0, stdout: `${VERSION}\n` });
   });
 
-  it('says what is wrong as JSON where JSON was asked for', async () => {
+  it('reports usage errors as JSON with --json', async () => {
     const wrong = [['get', 'x', '--tttl', '5'], ['get'], ['gett', 'x'], ['clear'], ['cluster']];
     for (const args of wrong) {
       const { code, stdout, stderr } = await run([...args, '--json']);
@@ -329,7 +333,7 @@ describe('help', () => {
   });
 });
 
-it.runIf(existsSync('/dev/full'))('output that has no room is no success', async () => {
+it.runIf(existsSync('/dev/full'))('fails if stdout cannot be written (ENOSPC)', async () => {
   const { url } = server;
   const main = packageFile('dist', 'src', 'main.js');
   const command = `"${process.execPath}" "${main}" scan --url ${url} >/dev/full`;
@@ -340,7 +344,7 @@ it.runIf(existsSync('/dev/full'))('output that has no room is no success', async
 });
 
 describe('bench', () => {
-  it('is a quick load where only flags are given, and refuses what it does not know', async () => {
+  it('forwards flags to the load generator and rejects unknown names', async () => {
     const help = await orlop(['bench', '--', '--help']);
     expect(help).toMatchObject({ code: 0, stdout: expect.stringContaining('--connections') });
     expect(await orlop(['bench', 'nope'])).toMatchObject({ code: 2 });

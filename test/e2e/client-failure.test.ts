@@ -41,10 +41,13 @@ async function errorOf(promise: Promise<unknown>): Promise<{ error: unknown; too
   return { error, tookMs: performance.now() - startMs };
 }
 
-async function until(what: () => boolean | Promise<boolean>, limitMs = 60_000): Promise<void> {
-  const endMs = performance.now() + limitMs;
-  while (!(await what())) {
-    if (performance.now() > endMs) throw new Error('it never became true');
+async function until(
+  condition: () => boolean | Promise<boolean>,
+  timeoutMs = 60_000,
+): Promise<void> {
+  const endMs = performance.now() + timeoutMs;
+  while (!(await condition())) {
+    if (performance.now() > endMs) throw new Error('timed out waiting for the condition');
     await sleep(20);
   }
 }
@@ -55,8 +58,8 @@ async function listening(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-describe('where there is no node', () => {
-  test('calls fail at their deadline and say why', async () => {
+describe('without a reachable node', () => {
+  test('calls fail at their deadline and report the cause', async () => {
     const client = open(`ws://127.0.0.1:${await freePort()}`, { timeoutMs: 2500 });
     const [read, write] = await Promise.all([
       errorOf(client.get('k')),
@@ -69,24 +72,24 @@ describe('where there is no node', () => {
     expect(write.tookMs).toBeLessThan(2400);
   });
 
-  test('what is read through the cache is made all the same', async () => {
+  test('getOrSet still returns the loaded value', async () => {
     const client = open(`ws://127.0.0.1:${await freePort()}`, { timeoutMs: 2500 });
     const startMs = performance.now();
     expect(await client.getOrSet('k', () => 'made', { ttl: '1s' })).toBe('made');
-    // It waits for one deadline, and not for another to store what was made.
+    // Only the read times out. There is no second timeout for storing the loaded value.
     expect(performance.now() - startMs).toBeLessThan(4900);
     const wrong = client.getOrSet('k', () => 'made', { ex: 5 } as object);
     await expect(wrong).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
-  test('a server that accepts and says nothing, or says nonsense, is no better', async () => {
-    const open_ = new Set<Socket>();
-    const silent = createServer((socket) => open_.add(socket.on('error', () => undefined)));
-    const nonsense = createServer((socket) => {
+  test('calls time out against a silent or non-Orlop server', async () => {
+    const openSockets = new Set<Socket>();
+    const silent = createServer((socket) => openSockets.add(socket.on('error', () => undefined)));
+    const garbage = createServer((socket) => {
       socket.on('error', () => undefined).end('HTTP/1.1 200 fine\r\n\r\nhello');
     });
     const web = createHttpServer((_, reply) => reply.writeHead(404).end());
-    for (const server of [silent, nonsense, web]) {
+    for (const server of [silent, garbage, web]) {
       const events: ClientEvent[] = [];
       const client = open(`ws://127.0.0.1:${await listening(server)}`, {
         timeoutMs: 3000,
@@ -101,10 +104,10 @@ describe('where there is no node', () => {
       await client.close();
       server.close();
     }
-    for (const socket of open_) socket.destroy();
+    for (const socket of openSockets) socket.destroy();
   });
 
-  test('a program ends by itself, without closing the client and without a crash', async () => {
+  test('a program exits cleanly without closing the client', async () => {
     const client = packageFile('dist', 'src', 'client', 'index.js');
     const program = `
       const { connect } = await import(${JSON.stringify(client)});
@@ -122,9 +125,9 @@ describe('where there is no node', () => {
   });
 });
 
-describe.each(LISTENERS)('when a node goes away ($name)', ({ flags }) => {
-  test('by SIGKILL, calls fail at once, and go on when it is back', async () => {
-    // Given a port, not 0: uWebSockets.js lets go of a port at once only if it was asked for it.
+describe.each(LISTENERS)('when a node fails ($name)', ({ flags }) => {
+  test('SIGKILL: calls fail immediately and succeed after a restart', async () => {
+    // Use a fixed port: uWebSockets.js frees a port immediately only if it was requested.
     const onPort = [...flags, '--port', String(await freePort())];
     const server = await startServer({ flags: onPort });
     const client = open(server.url, { timeoutMs: 20_000 });
@@ -136,17 +139,17 @@ describe.each(LISTENERS)('when a node goes away ($name)', ({ flags }) => {
     const { error, tookMs } = await sent;
     expect(error).toMatchObject({ code: 'DISCONNECTED', outcome: 'unknown' });
     expect(tookMs).toBeLessThan(5000);
-    const patient = client.get('k');
+    const queued = client.get('k');
     const again = await startServer({ flags: onPort });
-    expect(await patient).toBeUndefined();
+    expect(await queued).toBeUndefined();
     expect(await client.set('k', 'again')).toBe(true);
     await again.stop();
   });
 
-  test('by SIGSTOP, calls fail at their deadline, and go on when it wakes', async () => {
+  test('SIGSTOP: calls time out and succeed after SIGCONT', async () => {
     const server = await startServer({ flags });
     const client = open(server.url, { timeoutMs: 200 });
-    // The first call has to wait for the connection, too.
+    // The first call also waits for the connection.
     await client.set('k', 'v', { timeoutMs: 20_000 });
     await server.freeze();
     const failed = await Promise.all(
@@ -162,7 +165,7 @@ describe.each(LISTENERS)('when a node goes away ($name)', ({ flags }) => {
     await server.stop();
   });
 
-  test('by SIGTERM, every call is answered or fails with an OrlopError', async () => {
+  test('SIGTERM: every call succeeds or fails with an OrlopError', async () => {
     const server = await startServer({ flags });
     const events: ClientEvent[] = [];
     const client = open(server.url, { timeoutMs: 2000, onEvent: (event) => events.push(event) });
@@ -187,7 +190,7 @@ describe.each(LISTENERS)('when a node goes away ($name)', ({ flags }) => {
   });
 });
 
-test('a scan misses no key when the node starts again between two pages', async () => {
+test('a scan misses no key if the node restarts between pages', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'orlop-scan-'));
   const flags = ['--data-dir', folder, '--port', String(await freePort())];
   const server = await startServer({ flags });
@@ -205,10 +208,10 @@ test('a scan misses no key when the node starts again between two pages', async 
   await rm(folder, { recursive: true });
 });
 
-describe('a token', () => {
+describe('an auth token', () => {
   const token = 'correct horse';
 
-  test('that is right lets the client in, from the options or the URL', async () => {
+  test('is accepted from the options or the URL', async () => {
     const server = await startServer({ environment: { ORLOP_AUTH_TOKEN: 'correct-horse' } });
     const byOption = open(server.url, { token: 'correct-horse' });
     expect(await byOption.set('k', 'v')).toBe(true);
@@ -220,26 +223,23 @@ describe('a token', () => {
   test.each([
     ['wrong', { token }],
     ['missing', {}],
-  ])(
-    'that is %s ends the client with a typed error, and it does not try again',
-    async (_, options) => {
-      const server = await startServer({ environment: { ORLOP_AUTH_TOKEN: 'correct-horse' } });
-      const events: ClientEvent[] = [];
-      const onEvent = (event: ClientEvent): void => void events.push(event);
-      const client = open(server.url, { ...options, timeoutMs: 60_000, onEvent });
-      const { error, tookMs } = await errorOf(client.get('k'));
-      expect(error).toMatchObject({ name: 'UnauthenticatedError', code: 'UNAUTHENTICATED' });
-      expect(tookMs).toBeLessThan(30_000);
-      await sleep(500);
-      expect(events.map((event) => event.type)).toEqual(['failed']);
-      expect((await errorOf(client.set('k', 1))).error).toMatchObject({ code: 'UNAUTHENTICATED' });
-      await server.stop();
-    },
-  );
+  ])('that is %s fails the client with a typed error and no retry', async (_, options) => {
+    const server = await startServer({ environment: { ORLOP_AUTH_TOKEN: 'correct-horse' } });
+    const events: ClientEvent[] = [];
+    const onEvent = (event: ClientEvent): void => void events.push(event);
+    const client = open(server.url, { ...options, timeoutMs: 60_000, onEvent });
+    const { error, tookMs } = await errorOf(client.get('k'));
+    expect(error).toMatchObject({ name: 'UnauthenticatedError', code: 'UNAUTHENTICATED' });
+    expect(tookMs).toBeLessThan(30_000);
+    await sleep(500);
+    expect(events.map((event) => event.type)).toEqual(['failed']);
+    expect((await errorOf(client.set('k', 1))).error).toMatchObject({ code: 'UNAUTHENTICATED' });
+    await server.stop();
+  });
 });
 
 describe('closing', () => {
-  test('waits for what is under way', async () => {
+  test('waits for in-flight calls', async () => {
     const server = await startServer();
     const client = connect(server.url);
     const entries = Array.from({ length: 20_000 }, (_, i) => [`k${i}`, i] as const);

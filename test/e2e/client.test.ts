@@ -30,7 +30,7 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
-  test('gives back what it stored, in every type', async () => {
+  test('round-trips every value type', async () => {
     const values = {
       text: 'hello, 語 😀',
       empty: '',
@@ -49,13 +49,13 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(await cache.getWithMeta('missing')).toBeUndefined();
   });
 
-  test('makes what is not there, once for all who ask for it', async () => {
+  test('getOrSet loads a missing value once for concurrent callers', async () => {
     let made = 0;
-    const make = async (): Promise<{ made: number }> => {
+    const load = async (): Promise<{ made: number }> => {
       await sleep(20);
       return { made: ++made };
     };
-    const read = (): Promise<{ made: number }> => cache.getOrSet('page', make, { ttl: '10m' });
+    const read = (): Promise<{ made: number }> => cache.getOrSet('page', load, { ttl: '10m' });
     expect(await Promise.all([read(), read(), read()])).toEqual(
       [1, 1, 1].map((n) => ({ made: n })),
     );
@@ -67,7 +67,7 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(await read()).toEqual({ made: 2 });
   });
 
-  test('leaves nothing behind where the making fails or makes nothing', async () => {
+  test('getOrSet stores nothing if the loader throws or returns undefined', async () => {
     const fails = (): never => {
       throw new Error('no database');
     };
@@ -78,16 +78,16 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(await cache.get('page')).toBeNull();
   });
 
-  test('does not put a made value in the place of one that came meanwhile', async () => {
-    const make = async (): Promise<string> => {
+  test('getOrSet does not overwrite a concurrent write', async () => {
+    const load = async (): Promise<string> => {
       await cache.set('page', 'newer');
       return 'made';
     };
-    expect(await cache.getOrSet('page', make)).toBe('made');
+    expect(await cache.getOrSet('page', load)).toBe('made');
     expect(await cache.get('page')).toBe('newer');
   });
 
-  test('takes keys of any bytes', async () => {
+  test('accepts arbitrary binary keys', async () => {
     const key = Uint8Array.from({ length: 256 }, (_, i) => i);
     await cache.set(key, 'all bytes');
     await cache.set('k'.repeat(65_535), 'long');
@@ -100,7 +100,7 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(await cache.del(key)).toBe(false);
   });
 
-  test('lets values expire, and not', async () => {
+  test('expires values, and keeps or removes TTLs on request', async () => {
     await cache.set('brief', 'v', { ttl: 60 });
     await cache.set('moment', 'v', { expiresAt: Date.now() + 60 });
     await cache.set('kept', 'old', { ttl: '10m' });
@@ -117,18 +117,18 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(left).toEqual([undefined, undefined, 'new', 'v']);
   });
 
-  test('keeps conditions', async () => {
+  test('honours conditional writes', async () => {
     expect(await cache.set('k', 1, { ifPresent: true })).toBe(false);
     expect(await cache.set('k', 1, { ifAbsent: true })).toBe(true);
     expect(await cache.set('k', 2, { ifAbsent: true })).toBe(false);
     const first = await cache.getWithMeta('k');
     const second = await cache.setWithMeta('k', 2, { ifVersion: first?.version, returnOld: true });
-    expect(second).toMatchObject({ stored: true, refusal: undefined, old: 1 });
+    expect(second).toMatchObject({ stored: true, reason: undefined, old: 1 });
     expect(second.version).toBeGreaterThan(first?.version ?? 0n);
     const late = await cache.setWithMeta('k', 3, { ifVersion: first?.version, returnOld: true });
     expect(late).toEqual({
       stored: false,
-      refusal: 'version',
+      reason: 'version',
       version: second.version,
       ttlMs: undefined,
       old: 2,
@@ -137,11 +137,11 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(await cache.touch('k', '1m', { ifVersion: first?.version })).toBe(false);
     const removed = await cache.delWithMeta('k', { ifVersion: second.version, returnOld: true });
     expect(removed).toMatchObject({ deleted: true, old: 2 });
-    expect(await cache.delWithMeta('k')).toMatchObject({ deleted: false, refusal: 'absent' });
-    expect(await cache.setWithMeta('k', 3, { ifVersion: 1n })).toMatchObject({ refusal: 'absent' });
+    expect(await cache.delWithMeta('k')).toMatchObject({ deleted: false, reason: 'absent' });
+    expect(await cache.setWithMeta('k', 3, { ifVersion: 1n })).toMatchObject({ reason: 'absent' });
   });
 
-  test('counts', async () => {
+  test('increments and decrements counters', async () => {
     expect(await cache.incr('n')).toBe(1);
     expect(await cache.incr('n', 41)).toBe(42);
     expect(await cache.decr('n', 2)).toBe(40);
@@ -172,7 +172,7 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(scanned.size).toBe(entries.length - 100);
   });
 
-  test('sees every key that stays while others come and go', async () => {
+  test('scans every stable key during concurrent inserts and deletes', async () => {
     await cache.setMany(Array.from({ length: 3000 }, (_, i) => [`stay:${i}`, i] as const));
     const seen = new Set<string>();
     let round = 0;
@@ -186,7 +186,7 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(await all(cache.scan())).toEqual([]);
   });
 
-  test('sends large values, and refuses larger ones without losing the connection', async () => {
+  test('sends large values and rejects oversized ones without disconnecting', async () => {
     const limit = 1024 * 1024;
     const value = Uint8Array.from({ length: limit }, (_, i) => i * 31);
     const texts = Array.from({ length: 8 }, (_, i) => String(i).repeat(300_000));
@@ -209,7 +209,7 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     });
   });
 
-  test('agrees with a Map, whatever is called in whatever order', async () => {
+  test('matches a Map model for any sequence of calls', async () => {
     const key = fc.constantFrom('a', 'b', 'c', 'd');
     const step = fc.oneof(
       fc.tuple(fc.constant('set' as const), key, fc.jsonValue()),
@@ -223,18 +223,18 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
         fc.pre(!JSON.stringify(steps).includes('__proto__'));
         await cache.clear();
         const model = new Map<string, unknown>();
-        const pending: [promise: Promise<unknown>, wanted: unknown][] = [];
-        for (const [what, name, value] of steps) {
+        const pending: [promise: Promise<unknown>, expected: unknown][] = [];
+        for (const [operation, name, value] of steps) {
           const had = model.has(name);
-          if (what === 'set' || (what === 'add' && !had)) model.set(name, plain(value));
-          if (what === 'set') pending.push([cache.set(name, value), true]);
-          if (what === 'add') pending.push([cache.set(name, value, { ifAbsent: true }), !had]);
-          if (what === 'del') pending.push([cache.del(name), model.delete(name)]);
-          if (what === 'get') pending.push([cache.get(name), model.get(name)]);
+          if (operation === 'set' || (operation === 'add' && !had)) model.set(name, plain(value));
+          if (operation === 'set') pending.push([cache.set(name, value), true]);
+          if (operation === 'add') pending.push([cache.set(name, value, { ifAbsent: true }), !had]);
+          if (operation === 'del') pending.push([cache.del(name), model.delete(name)]);
+          if (operation === 'get') pending.push([cache.get(name), model.get(name)]);
         }
         const results = await Promise.all(pending.map(([promise]) => promise));
         expect(results.map((r) => JSON.stringify(r))).toEqual(
-          pending.map(([, wanted]) => JSON.stringify(wanted)),
+          pending.map(([, expected]) => JSON.stringify(expected)),
         );
       }),
       { numRuns: 60 },

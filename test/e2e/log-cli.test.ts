@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { GOLDEN_ITEMS, GOLDEN_KEY, goldenPath } from '../unit/persistence/support/golden.js';
-import { orlop } from './support/command.js';
+import { orlop } from './support/cli.js';
 import { keyFlags } from './support/keyFile.js';
 
 let folder = '';
@@ -23,60 +23,58 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 describe('orlop log', () => {
   beforeEach(() => cpSync(goldenPath('format-1'), folder, { recursive: true }));
 
-  it('lists what a log holds, without keys and values', async () => {
+  it('lists the files of a log without printing keys or values', async () => {
     const { code, stdout } = await orlop(['log', 'inspect', folder]);
     expect(code).toBe(0);
     expect(stdout).toMatch(/^0000000001\.orlop +feed +896 +3 +4 +0 +0 .* whole$/m);
-    expect(stdout).toMatch(/^0000000002\.orlop +feed +20504 +3 +4 +1 +1 .* whole, not ended$/m);
+    expect(stdout).toMatch(/^0000000002\.orlop +feed +20504 +3 +4 +1 +1 .* intact, no footer$/m);
     expect(stdout).not.toMatch(/key|value/);
   });
 
-  it('says the same to programs', async () => {
+  it('reports the same as JSON', async () => {
     const { stdout } = await orlop(['log', 'inspect', folder, '--json']);
-    const { files, node, strangers } = JSON.parse(stdout);
+    const { files, node, orphans } = JSON.parse(stdout);
     expect(node).toBe('000102030405060708090a0b0c0d0e0f');
-    expect(strangers).toEqual([]);
+    expect(orphans).toEqual([]);
     expect(files).toMatchObject([
-      { name: '0000000001.orlop', condition: 'whole', puts: 4, records: 4 },
+      { name: '0000000001.orlop', condition: 'intact', puts: 4, records: 4 },
       { name: '0000000002.orlop', condition: 'torn', problem: '', removes: 1, clears: 1 },
     ]);
   });
 
-  it('finds a torn tail harmless, and a damaged middle not', async () => {
+  it('accepts a torn tail but reports damage in an earlier file', async () => {
     truncateSync(join(folder, '0000000002.orlop'), 20_500);
     const torn = await orlop(['log', 'verify', folder]);
     expect(torn.code).toBe(0);
-    expect(torn.stdout).toMatch(/torn: the last 92 bytes do not count/);
+    expect(torn.stdout).toMatch(/torn: the last 92 bytes are ignored/);
     truncateSync(join(folder, '0000000001.orlop'), 800);
     const damaged = await orlop(['log', 'verify', folder]);
     expect(damaged.code).toBe(1);
-    expect(damaged.stdout).toMatch(/damaged at 512: a block is cut off/);
+    expect(damaged.stdout).toMatch(/damaged at 512: truncated block/);
   });
 
-  it('goes on without a file that is missing', async () => {
+  it('salvages a log with a missing file', async () => {
     rmSync(join(folder, '0000000001.orlop'));
     const damaged = await orlop(['log', 'verify', folder]);
     expect(damaged.code).toBe(1);
     expect(damaged.stdout).toMatch(/^0000000001\.orlop .* damaged at 0: the file is missing$/m);
     const salvaged = await orlop(['log', 'salvage', folder]);
-    expect(salvaged.stdout).toMatch(
-      /^0000000001.*: the file is missing; nothing takes its place$/m,
-    );
+    expect(salvaged.stdout).toMatch(/^0000000001.*: the file is missing; no records salvaged$/m);
     expect((await orlop(['log', 'verify', folder])).code).toBe(0);
   });
 
-  it('reads the files of a manifest that is damaged', async () => {
+  it('reads the files even if the manifest is damaged', async () => {
     truncateSync(join(folder, 'MANIFEST'), 20);
     const { code, stdout } = await orlop(['log', 'verify', folder]);
     expect([code, stdout]).toEqual([1, expect.stringMatching(/MANIFEST is damaged.*01\.orlop/s)]);
   });
 
-  it('is missed by who wants each change on disk', async () => {
+  it('requires data-dir for fsync always', async () => {
     const stderr = expect.stringContaining('Set data-dir');
     expect(await orlop(['config', '--fsync', 'always'])).toMatchObject({ code: 2, stderr });
   });
 
-  it('says where there is no log', async () => {
+  it('reports a directory without a log', async () => {
     const { code, stderr } = await orlop(['log', 'inspect', join(folder, 'nowhere')]);
     expect(code).toBe(2);
     expect(stderr).toMatch(/there is no log in/);
@@ -89,12 +87,12 @@ describe.each([
   ['format-1-compacted', false, 3],
   ['format-1-compacted-encrypted', true, 3],
 ])('orlop log on %s', (golden, encrypted, files) => {
-  let keyed: string[] = [];
+  let keyArgs: string[] = [];
   beforeEach(() => {
     cpSync(goldenPath(golden), folder, { recursive: true, force: true });
-    keyed = encrypted ? keyFlags(folder, [GOLDEN_KEY]) : [];
+    keyArgs = encrypted ? keyFlags(folder, [GOLDEN_KEY]) : [];
   });
-  const run = (command: string) => orlop(['log', command, folder, ...keyed, '--json']);
+  const run = (command: string) => orlop(['log', command, folder, ...keyArgs, '--json']);
 
   it('inspects, verifies, and finds nothing to salvage', async () => {
     const { code, stdout } = await run('inspect');
@@ -105,15 +103,15 @@ describe.each([
     expect(existsSync(join(folder, 'cluster.gap'))).toBe(false);
   });
 
-  it('says what is damaged of it, and salvages the rest', async () => {
+  it('reports a damaged block and salvages the rest', async () => {
     const [{ name }] = JSON.parse((await run('inspect')).stdout).files;
     const bytes = readFileSync(join(folder, name));
     bytes[128 + 40] = (bytes[128 + 40] ?? 0) ^ 1;
     writeFileSync(join(folder, name), bytes);
     expect((await run('verify')).code).toBe(1);
     const salvaged = await run('salvage');
-    expect(JSON.parse(salvaged.stdout).files).toMatchObject([{ name, keptRecords: 1 }]);
-    // A member of a cluster does not count as an owner over such a log.
+    expect(JSON.parse(salvaged.stdout).files).toMatchObject([{ name, kept_records: 1 }]);
+    // The unclean-shutdown marker makes a cluster member start as recovering.
     expect(existsSync(join(folder, 'cluster.gap'))).toBe(true);
     expect((await run('verify')).code).toBe(0);
     const { stdout } = await run('inspect');
@@ -125,7 +123,7 @@ it.each([
   ['format-1-backup.orlop', false],
   ['format-1-backup-encrypted.orlop', true],
 ])('orlop restore --check on %s', async (golden, encrypted) => {
-  const keyed = encrypted ? keyFlags(folder, [GOLDEN_KEY]) : [];
-  const run = await orlop(['restore', goldenPath(golden), '--check', ...keyed, '--json']);
+  const keyArgs = encrypted ? keyFlags(folder, [GOLDEN_KEY]) : [];
+  const run = await orlop(['restore', goldenPath(golden), '--check', ...keyArgs, '--json']);
   expect([run.code, JSON.parse(run.stdout).items]).toEqual([0, GOLDEN_ITEMS.length]);
 });

@@ -1,4 +1,4 @@
-/** What is said of metrics: each one that a node has is on its page, and the page has no other. */
+/** Checks that docs/guides/http.md documents exactly the metrics that a node exports. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,13 +6,13 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { startServer } from './support/server.js';
 
-const PAGE = readFileSync(packageFile('docs', 'http.md'), 'utf8');
+const DOCS = readFileSync(packageFile('docs', 'guides', 'http.md'), 'utf8');
 
 const folder = mkdtempSync(join(tmpdir(), 'orlop-metrics-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-describe('the metrics of a node with everything', () => {
-  it('are those that docs/http.md explains', async () => {
+describe('the metrics of a node with all features enabled', () => {
+  it('match those documented in docs/guides/http.md', async () => {
     const server = await startServer({
       flags: [
         '--memory',
@@ -28,10 +28,10 @@ describe('the metrics of a node with everything', () => {
     const response = await fetch(`${server.httpUrl}/metrics?scope=cluster`);
     const text = await response.text();
     await server.stop();
-    const told = [...text.matchAll(/^# HELP (\S+)/gm)].map(([, name]) => name);
-    const explained = [...PAGE.matchAll(/^\| (`(?:orlop|process)_.*?) \|/gm)].flatMap(([, cell]) =>
+    const exported = [...text.matchAll(/^# HELP (\S+)/gm)].map(([, name]) => name);
+    const documented = [...DOCS.matchAll(/^\| (`(?:orlop|process)_.*?) \|/gm)].flatMap(([, cell]) =>
       [...(cell ?? '').matchAll(/`(\w+)`/g)].map(([, name]) => name),
     );
-    expect(explained.sort()).toEqual(told.sort());
+    expect(documented.sort()).toEqual(exported.sort());
   });
 });

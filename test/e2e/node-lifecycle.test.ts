@@ -1,21 +1,21 @@
-/** How nodes end, and how they go on when a part of them ends. */
+/** Graceful shutdown of a node, and recovery from thread failures. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it, test } from 'vitest';
-import { Friend } from './support/friend.js';
+import { CanaryClient } from './support/canaryClient.js';
 import { LISTENERS } from './support/listeners.js';
-import { type Closed, get, RawSocket, set } from './support/rawSocket.js';
+import { type CloseInfo, get, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
-import { endTrios, Trio } from './support/trio.js';
+import { stopClusters, TestCluster } from './support/testCluster.js';
 
 const MIB = 1024 * 1024;
 const LIMIT = { timeout: 60_000, interval: 20 };
-/** Who ends long before that has not waited for it, however busy the machine is. */
+/** Long enough that an early exit proves the node did not wait for it, even under load. */
 const LONG_DRAIN = ['--drain-timeout', '2m'];
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** What comes of a connection to a port: `connect`, or the code of the error. */
-function knock(port: number): Promise<string> {
+/** Tries to connect to a port. Resolves to `connect` or the error code. */
+function tryConnect(port: number): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () => resolve('connect'));
     socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(code));
@@ -23,29 +23,29 @@ function knock(port: number): Promise<string> {
   });
 }
 
-describe.each(LISTENERS)('the end of a node ($name)', ({ flags }) => {
+describe.each(LISTENERS)('shutdown ($name)', ({ flags }) => {
   it.each(['SIGTERM', 'SIGINT'] as const)(
-    'tells clients why on %s, and exits 0',
+    'sends clients a close reason on %s and exits with 0',
     async (signal) => {
       const server = await startServer({ flags: [...flags, ...LONG_DRAIN] });
       const sockets = await Promise.all(
-        Array.from({ length: 20 }, () => RawSocket.greeted(server.url)),
+        Array.from({ length: 20 }, () => RawSocket.connect(server.url)),
       );
       for (const socket of sockets) socket.send(set(1, 'last', 'words'), get(2, 'last'));
       const start = performance.now();
       const exit = server.stop(signal);
       for (const socket of sockets) {
-        expect(await socket.closed).toEqual({ code: 4503, reason: 'the node shuts down' });
+        expect(await socket.closed).toEqual({ code: 4503, reason: 'the node is shutting down' });
       }
       expect(await exit).toEqual({ code: 0, signal: null });
       expect(performance.now() - start).toBeLessThan(30_000);
     },
   );
 
-  it('answers everything that had arrived', async () => {
+  it('responds to all requests already received', async () => {
     const server = await startServer({ flags: [...flags, '--max-value', '1mb', ...LONG_DRAIN] });
-    const socket = await RawSocket.greeted(server.url);
-    await socket.ask(set(0, 'big', Buffer.alloc(MIB, 1)));
+    const socket = await RawSocket.connect(server.url);
+    await socket.request(set(0, 'big', Buffer.alloc(MIB, 1)));
     for (let id = 1; id <= 100; id++) socket.send(get(id, 'big'));
     await socket.take(1);
     const exit = server.stop();
@@ -56,7 +56,7 @@ describe.each(LISTENERS)('the end of a node ($name)', ({ flags }) => {
     expect((await exit).code).toBe(0);
   });
 
-  it('sends replies over HTTP to their end', async () => {
+  it('finishes sending HTTP responses', async () => {
     const limits = ['--max-value', '16mb', '--memory', '256mb'];
     const server = await startServer({ flags: [...flags, ...limits] });
     const body = Buffer.alloc(16 * MIB, 'all of it ');
@@ -81,19 +81,19 @@ describe.each(LISTENERS)('the end of a node ($name)', ({ flags }) => {
   it('does not wait for a client that does not read', async () => {
     const limits = ['--max-value', '1mb', '--drain-timeout', '1s'];
     const server = await startServer({ flags: [...flags, ...limits] });
-    const deaf = await RawSocket.deaf(server.url);
+    const stalled = await RawSocket.connectStalled(server.url);
     await pause(200);
-    // Four seconds after its time to drain it would kill itself.
+    // The node would kill itself four seconds after the drain timeout.
     expect(await server.stop()).toEqual({ code: 0, signal: null });
-    deaf.socket.terminate();
+    stalled.socket.terminate();
   });
 
-  it('does not wait for half of a request', async () => {
+  it('does not wait for a partial request', async () => {
     const server = await startServer({ flags: [...flags, ...LONG_DRAIN] });
     const half = connect(server.port, '127.0.0.1');
     half.on('error', () => {});
     half.write('PUT /v1/keys/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\n\r\nabc');
-    const socket = await RawSocket.greeted(server.url);
+    const socket = await RawSocket.connect(server.url);
     socket.stream.write(Buffer.from([0x82, 0xfe, 0x10, 0, 0, 0, 0, 0, 1]));
     await pause(100);
     const start = performance.now();
@@ -102,71 +102,71 @@ describe.each(LISTENERS)('the end of a node ($name)', ({ flags }) => {
     half.destroy();
   });
 
-  it('takes no new connections while it ends', async () => {
+  it('refuses new connections while draining', async () => {
     const server = await startServer({ flags: [...flags, '--max-value', '1mb', ...LONG_DRAIN] });
-    const deaf = await RawSocket.deaf(server.url);
+    const stalled = await RawSocket.connectStalled(server.url);
     await pause(200);
     const exit = server.stop();
-    await expect.poll(server.output, LIMIT).toContain('finishing requests in work');
-    // It says so a moment before it lets go of its port.
-    await expect.poll(() => knock(server.port), LIMIT).toBe('ECONNREFUSED');
+    await expect.poll(server.output, LIMIT).toContain('draining in-flight requests');
+    // The message is printed just before the port is closed.
+    await expect.poll(() => tryConnect(server.port), LIMIT).toBe('ECONNREFUSED');
     expect(server.process.exitCode).toBeNull();
-    deaf.socket.terminate();
+    stalled.socket.terminate();
     expect((await exit).code).toBe(0);
   });
 
-  it('ends at once on a second signal', async () => {
+  it('exits immediately on a second signal', async () => {
     const server = await startServer({ flags: [...flags, '--max-value', '1mb', ...LONG_DRAIN] });
-    const deaf = await RawSocket.deaf(server.url);
+    const stalled = await RawSocket.connectStalled(server.url);
     await pause(200);
     void server.stop();
-    await expect.poll(server.output, LIMIT).toContain('once more to stop at once');
+    await expect.poll(server.output, LIMIT).toContain('signal again to exit immediately');
     const start = performance.now();
     expect((await server.stop()).signal).toBe('SIGTERM');
     expect(performance.now() - start).toBeLessThan(30_000);
-    deaf.socket.terminate();
+    stalled.socket.terminate();
   });
 });
 
-describe.each(['1', '3'])('an I/O thread over %s arenas that fails', (arenas) => {
-  const logged = async (server: TestServer, message: string, count: number): Promise<void> => {
-    const seen = (): number => server.output().split(message).length - 1;
-    await expect.poll(seen, LIMIT).toBe(count);
+describe.each(['1', '3'])('a failed I/O thread (%s arenas)', (arenas) => {
+  const waitForLog = async (server: TestServer, message: string, count: number): Promise<void> => {
+    const occurrences = (): number => server.output().split(message).length - 1;
+    await expect.poll(occurrences, LIMIT).toBe(count);
   };
-  const FAILED = 'an I/O thread failed';
-  const SERVES = 'an I/O thread serves';
-  const environment = { ORLOP_REHEARSE_FAILURE: '1' };
+  const FAILED = 'I/O thread failed; restarting it';
+  const READY = 'I/O thread ready';
+  const environment = { ORLOP_FAULT_INJECTION: '1' };
 
-  it('is replaced, and the others do not notice', async () => {
+  it('is replaced without affecting the other threads', async () => {
     const threads = ['--listener', 'native', '--threads', '2', '--log-level', 'debug'];
     const flags = [...threads, '--arenas', arenas, '--memory', '192mb'];
     const server = await startServer({ flags, environment });
-    const writer = await RawSocket.greeted(server.url);
+    const writer = await RawSocket.connect(server.url);
     for (let id = 0; id < 1000; id++) writer.send(set(id, `kept:${id}`, `${id}`));
     await writer.take(1000);
     for (let round = 1; round <= 10; round++) {
       const sockets = await Promise.all(
-        Array.from({ length: 8 }, () => RawSocket.greeted(server.url)),
+        Array.from({ length: 8 }, () => RawSocket.connect(server.url)),
       );
-      const ends: Closed[] = [];
+      const ends: CloseInfo[] = [];
       for (const socket of sockets) void socket.closed.then((end) => ends.push(end));
       for (const socket of sockets)
         for (let id = 0; id < 50; id++) socket.send(get(id, `kept:${id}`));
       process.kill(server.pid, 'SIGUSR2');
-      await logged(server, FAILED, round);
-      await logged(server, SERVES, 2 + round);
-      const end = { code: 1011, reason: 'not everything could be answered; connect again' };
-      // The line may be read before the ends of the connections are.
+      await waitForLog(server, FAILED, round);
+      await waitForLog(server, READY, 2 + round);
+      const end = { code: 1011, reason: 'some requests got no response; reconnect' };
+      // The log line may arrive before the close events.
       await expect.poll(() => ends, LIMIT).toEqual([end, end, end, end]);
-      const left = sockets.filter(({ socket }) => socket.readyState === 1);
-      for (const socket of left) {
+      const survivors = sockets.filter(({ socket }) => socket.readyState === 1);
+      for (const socket of survivors) {
         expect((await socket.take(50)).every(({ status }) => status === 0)).toBe(true);
         await socket.close().catch(() => {});
       }
     }
     const reader = await Promise.all([
-      RawSocket.greeted(server.url),
-      RawSocket.greeted(server.url),
+      RawSocket.connect(server.url),
+      RawSocket.connect(server.url),
     ]);
     for (const socket of reader) {
       for (let id = 0; id < 1000; id++) socket.send(get(id, `kept:${id}`));
@@ -183,33 +183,33 @@ describe.each(['1', '3'])('an I/O thread over %s arenas that fails', (arenas) =>
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('leaves the node serving when it is the only one', async () => {
+  it('is replaced even if it is the only one', async () => {
     const flags = ['--listener', 'native', '--threads', '1', '--arenas', arenas];
     const server = await startServer({ flags, environment });
     process.kill(server.pid, 'SIGUSR2');
-    await logged(server, FAILED, 1);
-    const friend = await Friend.meet(server.url);
+    await waitForLog(server, FAILED, 1);
+    const canary = await CanaryClient.start(server.url);
     await pause(200);
-    await friend.part();
+    await canary.stop();
     expect((await fetch(`${server.httpUrl}/readyz`)).status).toBe(200);
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 });
 
-describe('a main thread that fails', () => {
+describe('a failed main thread', () => {
   it.each([
     ['native', ['--listener', 'native', '--threads', '0']],
     ['portable', ['--listener', 'portable']],
-  ])('ends the process in an orderly way (%s)', async (_, flags) => {
-    const environment = { ORLOP_REHEARSE_FAILURE: '1' };
+  ])('closes connections and exits with an error code (%s)', async (_, flags) => {
+    const environment = { ORLOP_FAULT_INJECTION: '1' };
     const server = await startServer({ flags, environment });
-    const socket = await RawSocket.greeted(server.url);
+    const socket = await RawSocket.connect(server.url);
     process.kill(server.pid, 'SIGUSR2');
     expect((await socket.closed).code).toBe(1011);
     const { code, signal } = await server.exited;
     expect(signal).toBeNull();
     expect(code).toBeGreaterThan(0);
-    expect(server.output()).toMatch(/"msg":"the node failed"/);
+    expect(server.output()).toMatch(/"msg":"node failed"/);
   });
 });
 
@@ -224,54 +224,54 @@ describe('a platform without uWebSockets.js', () => {
     register('${module(hooks)}');`;
   const environment = { NODE_OPTIONS: `--import=${module(register)}` };
 
-  it('is served by the portable listener, which says what to install', async () => {
+  it('falls back to the portable listener and logs what to install', async () => {
     const server = await startServer({ flags: ['--threads', '2'], environment });
     expect(server.output()).toMatch(/"listener":"portable"/);
     expect(server.output()).toMatch(/no binary for this platform/);
     expect(server.output()).toMatch(/npm install/);
-    const friend = await Friend.meet(server.url);
+    const canary = await CanaryClient.start(server.url);
     await pause(100);
-    await friend.part();
+    await canary.stop();
     expect((await server.stop()).code).toBe(0);
   });
 
-  it('is refused when the native listener is asked for', async () => {
+  it('fails to start if the native listener is required', async () => {
     const flags = ['--listener', 'native'];
     await expect(startServer({ flags, environment })).rejects.toThrow(/npm install/);
   });
 });
 
-test('a node whose log nobody reads any more goes on', async () => {
-  const environment = { ORLOP_REHEARSE_FAILURE: '1' };
+test('a node keeps running when its stdout and stderr are closed', async () => {
+  const environment = { ORLOP_FAULT_INJECTION: '1' };
   const server = await startServer({ flags: ['--listener', 'native'], environment });
   server.process.stdout?.destroy();
   server.process.stderr?.destroy();
   await pause(50);
   process.kill(server.pid, 'SIGUSR2');
   await pause(500);
-  const friend = await Friend.meet(server.url);
+  const canary = await CanaryClient.start(server.url);
   await pause(100);
-  await friend.part();
+  await canary.stop();
   expect(await server.stop()).toEqual({ code: 0, signal: null });
 });
 
-describe('a node of a cluster', () => {
-  afterEach(endTrios);
+describe('a cluster node', () => {
+  afterEach(stopClusters);
 
-  it('ends in time when neither a client nor a peer answers', async () => {
-    const trio = await Trio.start(['--memory', '64mb', '--max-value', '1mb'], 2);
-    const server = trio.at(0);
-    const deaf = await RawSocket.deaf(server.url);
-    await trio.at(1).freeze();
-    expect(await trio.put(0, 'untold', '1')).toBe(204);
-    // Four seconds after its time to drain it would kill itself.
+  it('shuts down in time when a client and a peer are unresponsive', async () => {
+    const cluster = await TestCluster.start(['--memory', '64mb', '--max-value', '1mb'], 2);
+    const server = cluster.at(0);
+    const stalled = await RawSocket.connectStalled(server.url);
+    await cluster.at(1).freeze();
+    expect(await cluster.put(0, 'untold', '1')).toBe(204);
+    // The node would kill itself four seconds after the drain timeout.
     expect(await server.stop()).toEqual({ code: 0, signal: null });
-    deaf.socket.terminate();
+    stalled.socket.terminate();
   });
 });
 
-describe('a port that is taken', () => {
-  it.each(LISTENERS)('is named ($name)', async ({ flags }) => {
+describe('a port in use', () => {
+  it.each(LISTENERS)('is named in the error ($name)', async ({ flags }) => {
     const first = await startServer({ flags: [...flags] });
     const again = startServer({ flags: [...flags, '--port', String(first.port)] });
     await expect(again).rejects.toThrow(new RegExp(`cannot listen on 127.0.0.1:${first.port}`));

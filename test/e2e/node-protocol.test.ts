@@ -28,16 +28,16 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('greets with its version and its limits', async () => {
+  it('returns its version and limits in the HELLO response', async () => {
     const socket = await RawSocket.open(server.url);
-    const response = await socket.ask(hello(7));
+    const response = await socket.request(hello(7));
     expect(response).toMatchObject({ id: 7, status: STATUS.OK, opcode: OP_HELLO, hasValue: true });
-    const { node, cluster, boot, run, ...greeting } = JSON.parse(text(response.body));
+    const { node, cluster, boot, run, ...helloResponse } = JSON.parse(text(response.body));
     expect(node).toMatch(/^[A-Za-z0-9._-]+-\d+$/);
-    // It is a cluster of its own as long as nobody else is there.
+    // A standalone node forms a one-node cluster.
     expect(cluster).toEqual({ id: expect.stringMatching(/^[0-9a-f]{16}$/), number: 1 });
     for (const id of [boot, run]) expect(id).toMatch(/^[0-9a-f]{16}$/);
-    expect(greeting).toEqual({
+    expect(helloResponse).toEqual({
       server: `orlop/${VERSION}`,
       protocol: 1,
       maxKey: 65_535,
@@ -48,7 +48,7 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
     await socket.close();
   });
 
-  it('answers ping, and nothing else, before hello', async () => {
+  it('allows only PING before HELLO', async () => {
     const socket = await RawSocket.open(server.url);
     socket.send({ id: 1, opcode: OP_PING, value: 'echo' }, get(2, 'a'), set(3, 'a', 'b'));
     const [ping, read, write] = await socket.take(3);
@@ -56,29 +56,29 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
     expect(text(ping?.body ?? new Uint8Array())).toBe('echo');
     expect(read).toMatchObject({ id: 2, status: STATUS.UNAUTHENTICATED });
     expect(write).toMatchObject({ id: 3, status: STATUS.UNAUTHENTICATED });
-    expect(await socket.ask(hello(4))).toMatchObject({ id: 4, status: STATUS.OK });
-    expect(await socket.ask(get(5, 'a'))).toMatchObject({ status: STATUS.NOT_FOUND });
+    expect(await socket.request(hello(4))).toMatchObject({ id: 4, status: STATUS.OK });
+    expect(await socket.request(get(5, 'a'))).toMatchObject({ status: STATUS.NOT_FOUND });
     await socket.close();
   });
 
-  it('executes what follows the hello in the same frame', async () => {
+  it('executes requests that follow HELLO in the same frame', async () => {
     const socket = await RawSocket.open(server.url);
     socket.send(hello(1), set(2, 'first', 'frame'), get(3, 'first'));
-    const [greeting, write, read] = await socket.take(3);
-    expect([greeting?.status, write?.status, read?.status]).toEqual([0, 0, 0]);
+    const [helloResponse, write, read] = await socket.take(3);
+    expect([helloResponse?.status, write?.status, read?.status]).toEqual([0, 0, 0]);
     expect(text(read?.body ?? new Uint8Array())).toBe('frame');
     await socket.close();
   });
 
-  it('refuses another version of the protocol and closes', async () => {
+  it('rejects an unsupported protocol version and closes', async () => {
     const socket = await RawSocket.open(server.url);
-    const response = await socket.ask(hello(1, '', 2));
+    const response = await socket.request(hello(1, '', 2));
     expect(response.status).toBe(STATUS.UNSUPPORTED_VERSION);
-    const reason = 'only version 1 of the protocol is spoken here';
+    const reason = 'only protocol version 1 is supported';
     expect(await socket.closed).toEqual({ code: 4400, reason });
   });
 
-  it('keeps the connection when a hello is merely malformed', async () => {
+  it('keeps the connection after a malformed HELLO', async () => {
     const socket = await RawSocket.open(server.url);
     const bad = [
       { id: 1, opcode: OP_HELLO, value: helloValue() },
@@ -88,15 +88,15 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
       { id: 5, opcode: OP_HELLO, key: 'test', value: Uint8Array.of(1, 0, 1, 0) },
     ];
     for (const request of bad) {
-      expect(await socket.ask(request)).toMatchObject({ id: request.id, status: 16 });
+      expect(await socket.request(request)).toMatchObject({ id: request.id, status: 16 });
     }
-    expect((await socket.ask(hello())).status).toBe(STATUS.OK);
+    expect((await socket.request(hello())).status).toBe(STATUS.OK);
     await socket.close();
   });
 
   it('stores, reads, counts, scans, removes and clears', async () => {
-    const socket = await RawSocket.greeted(server.url);
-    const stored = await socket.ask({
+    const socket = await RawSocket.connect(server.url);
+    const stored = await socket.request({
       id: 1,
       opcode: OP_SET,
       flags: FLAG_TTL | FLAG_WITH_META,
@@ -104,36 +104,36 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
       key: 'k',
       value: 'v',
     });
-    const read = await socket.ask(get(2, 'k'));
+    const read = await socket.request(get(2, 'k'));
     expect(text(read.body)).toBe('v');
     expect(read.version).toBe(stored.version);
     expect(read.ttlMs).toBeGreaterThan(50_000);
-    const counted = await socket.ask({ id: 3, opcode: OP_INCR, key: 'n' });
+    const counted = await socket.request({ id: 3, opcode: OP_INCR, key: 'n' });
     expect(text(counted.body)).toBe('1');
-    const page = await socket.ask({ id: 4, opcode: OP_SCAN });
+    const page = await socket.request({ id: 4, opcode: OP_SCAN });
     expect(page.status).toBe(STATUS.OK);
-    expect((await socket.ask({ id: 5, opcode: OP_DELETE, key: 'k' })).status).toBe(STATUS.OK);
-    expect((await socket.ask(get(6, 'k'))).status).toBe(STATUS.NOT_FOUND);
-    expect((await socket.ask({ id: 7, opcode: OP_CLEAR })).status).toBe(STATUS.OK);
-    expect((await socket.ask(get(8, 'n'))).status).toBe(STATUS.NOT_FOUND);
+    expect((await socket.request({ id: 5, opcode: OP_DELETE, key: 'k' })).status).toBe(STATUS.OK);
+    expect((await socket.request(get(6, 'k'))).status).toBe(STATUS.NOT_FOUND);
+    expect((await socket.request({ id: 7, opcode: OP_CLEAR })).status).toBe(STATUS.OK);
+    expect((await socket.request(get(8, 'n'))).status).toBe(STATUS.NOT_FOUND);
     await socket.close();
   });
 
-  it('does not let clients merge', async () => {
-    const socket = await RawSocket.greeted(server.url);
+  it('forbids MERGE for clients', async () => {
+    const socket = await RawSocket.connect(server.url);
     const merge = { id: 1, opcode: OP_MERGE, flags: 1 << 1, version: 1n, key: 'k', value: 'v' };
-    expect((await socket.ask(merge)).status).toBe(STATUS.FORBIDDEN);
+    expect((await socket.request(merge)).status).toBe(STATUS.FORBIDDEN);
     await socket.close();
   });
 
-  it('answers many frames of many connections, each in its order', async () => {
+  it('preserves request order on each of many connections', async () => {
     const sockets = await Promise.all(
-      Array.from({ length: 10 }, () => RawSocket.greeted(server.url)),
+      Array.from({ length: 10 }, () => RawSocket.connect(server.url)),
     );
     await Promise.all(
-      sockets.map(async (socket, who) => {
+      sockets.map(async (socket, client) => {
         for (let id = 0; id < 200; id++)
-          socket.send(set(id, `own:${who}`, `${id}`), get(id, `own:${who}`));
+          socket.send(set(id, `own:${client}`, `${id}`), get(id, `own:${client}`));
         const responses = await socket.take(400);
         const reads = responses.filter(({ hasValue }) => hasValue);
         expect(responses.map(({ id }) => id)).toEqual(responses.map((_, index) => index >> 1));
@@ -143,21 +143,21 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
     await Promise.all(sockets.map((socket) => socket.close()));
   });
 
-  it('takes values up to the limit and answers TOO_LARGE above', async () => {
-    const socket = await RawSocket.greeted(server.url);
+  it('accepts values up to the limit and returns TOO_LARGE above it', async () => {
+    const socket = await RawSocket.connect(server.url);
     const largest = Buffer.alloc(1024 * 1024, 7);
-    expect((await socket.ask(set(1, 'big', largest))).status).toBe(STATUS.OK);
-    expect(Buffer.from((await socket.ask(get(2, 'big'))).body).equals(largest)).toBe(true);
-    const larger = await socket.ask(set(3, 'bigger', Buffer.alloc(1024 * 1024 + 1)));
+    expect((await socket.request(set(1, 'big', largest))).status).toBe(STATUS.OK);
+    expect(Buffer.from((await socket.request(get(2, 'big'))).body).equals(largest)).toBe(true);
+    const larger = await socket.request(set(3, 'bigger', Buffer.alloc(1024 * 1024 + 1)));
     expect(larger.status).toBe(STATUS.TOO_LARGE);
-    expect((await socket.ask(get(4, 'bigger'))).status).toBe(STATUS.NOT_FOUND);
+    expect((await socket.request(get(4, 'bigger'))).status).toBe(STATUS.NOT_FOUND);
     await socket.close();
   });
 
-  it('serves a reader that is slow but reads, whole and in order', async () => {
-    const socket = await RawSocket.greeted(server.url);
+  it('sends a slow reader all responses in order', async () => {
+    const socket = await RawSocket.connect(server.url);
     const value = Buffer.alloc(1024 * 1024, 9);
-    await socket.ask(set(1, 'slow', value));
+    await socket.request(set(1, 'slow', value));
     socket.stream.pause();
     const count = 150;
     for (let id = 0; id < count; id++)
@@ -165,7 +165,7 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
     await new Promise((resolve) => setTimeout(resolve, 300));
     socket.stream.resume();
     const responses = await socket.take(2 * count);
-    // The order is that of each key.
+    // Order is only guaranteed per key.
     for (const found of [true, false]) {
       const ids = responses.filter(({ status }) => (status === 0) === found).map(({ id }) => id);
       expect(ids).toEqual(Array.from({ length: count }, (_, id) => id));

@@ -1,4 +1,4 @@
-/** The package as other packages import it: by its name, from what is built. */
+/** Tests the built package as a dependency, imported by name. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,14 +7,14 @@ import { describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import { plainEnvironment } from './support/server.js';
 
-/** What each entry is used for, and one mistake that has to be found. */
+/** Typical use of each entry point, plus one error that the types must catch. */
 const PROGRAM = `
 import { connect, type Client, type ClientOptions, type Meta } from 'orlop/client';
 import { attachCache, createCache, type CacheHandle } from 'orlop/embedded';
-import { configOf, startNode } from 'orlop/server';
+import { configFromFlags, startNode } from 'orlop/server';
 
 export async function use(options: ClientOptions, handle: CacheHandle): Promise<string[]> {
-  const node = await startNode(configOf({ port: '0' }));
+  const node = await startNode(configFromFlags({ port: '0' }));
   const client: Client = connect(\`ws://127.0.0.1:\${node.port}\`, options);
   const item: Meta<{ name: string }> | undefined = await client.getWithMeta('user');
   const visits: number = await client.incr('visits');
@@ -27,7 +27,7 @@ export async function use(options: ClientOptions, handle: CacheHandle): Promise<
 }
 `;
 
-/** Runs a module in a process of its own; a package may import itself by its name. */
+/** Runs a module in a child process. A package can import itself by name. */
 function runModule(code: string): { status: number | null; stdout: string; stderr: string } {
   return spawnSync(process.execPath, ['--input-type=module', '--eval', code], {
     cwd: packageRoot(),
@@ -40,24 +40,24 @@ function runModule(code: string): { status: number | null; stdout: string; stder
 describe('the package', () => {
   it.each([
     ['orlop', ['connect', 'createCache', 'attachCache', 'OrlopError']],
-    ['orlop/server', ['startNode', 'configOf']],
+    ['orlop/server', ['startNode', 'configFromFlags']],
     ['orlop/client', ['connect', 'TimeoutError', 'OrlopError']],
     ['orlop/embedded', ['createCache', 'attachCache']],
-  ])('%s offers what the README says', (name, exports) => {
+  ])('%s has the exports listed in the README', (name, exports) => {
     const code = `console.log(JSON.stringify(Object.keys(await import('${name}'))))`;
     const { stdout, stderr } = runModule(code);
     expect(stderr).toBe('');
     expect(JSON.parse(stdout)).toEqual(expect.arrayContaining(exports));
   });
 
-  it('is not built again when another project installs a clone', () => {
-    // Without a path there is no npm to build with.
+  it('is not rebuilt when another project installs a clone', () => {
+    // With an empty PATH, any attempt to run npm would fail.
     const env = { ...plainEnvironment(), INIT_CWD: tmpdir(), PATH: '' };
     const script = packageFile('scripts', 'prepare.mjs');
     expect(spawnSync(process.execPath, [script], { env, timeout: 60_000 }).status).toBe(0);
   });
 
-  it('has types where its entries say', () => {
+  it('has type declarations for every entry point', () => {
     const { exports } = JSON.parse(readFileSync(packageFile('package.json'), 'utf8'));
     const types = Object.values(exports).flatMap((entry) =>
       typeof entry === 'object' && entry !== null && 'types' in entry ? [String(entry.types)] : [],
@@ -70,7 +70,7 @@ describe('the package', () => {
     ['ES modules', '--exactOptionalPropertyTypes --module nodenext'],
     ['CommonJS', '--esModuleInterop --module commonjs --moduleResolution node10'],
   ])(
-    'has types that a strict program of %s compiles with',
+    'has types that compile in strict mode (%s)',
     (kind, modules) => {
       const folder = mkdtempSync(join(tmpdir(), 'orlop-types-'));
       mkdirSync(join(folder, 'node_modules'));
@@ -97,9 +97,9 @@ describe('the package', () => {
     const { stdout, stderr, status } = runModule(`
       import { connect } from 'orlop/client';
       import { createCache } from 'orlop/embedded';
-      import { configOf, startNode } from 'orlop/server';
+      import { configFromFlags, startNode } from 'orlop/server';
 
-      const node = await startNode(configOf({ port: '0', memory: '64mb', 'log-level': 'silent' }));
+      const node = await startNode(configFromFlags({ port: '0', memory: '64mb', 'log-level': 'silent' }));
       const cache = connect('ws://127.0.0.1:' + node.port);
       await cache.set('user:7', { name: 'Ada' }, { ttl: '10m' });
       console.log(JSON.stringify(await cache.get('user:7')));

@@ -1,6 +1,6 @@
 /**
- * The policies of the real store against exact simulations, by the command that people use. The
- * streams are made from a seed, and the command that is shown replays a failure.
+ * Compares the store's eviction policies with exact simulations, using the trace replay benchmark.
+ * Traces are generated from a seed, and the printed command reproduces a failure.
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -24,8 +24,8 @@ const run = promisify(execFile);
 
 async function replay(stream: string, seed: number) {
   const size = ['--requests', String(REQUESTS), '--keys', '40000', '--seed', String(seed)];
-  const what = ['--policy', POLICIES.join(), '--threads', '1,2', '--capacity', '500,2000,10%'];
-  const flags = ['--trace', stream, ...size, ...what, '--json'];
+  const matrix = ['--policy', POLICIES.join(), '--threads', '1,2', '--capacity', '500,2000,10%'];
+  const flags = ['--trace', stream, ...size, ...matrix, '--json'];
   const { stdout } = await run(process.execPath, [ENTRY, ...flags], {
     maxBuffer: OUTPUT_BYTES_MAX,
   });
@@ -35,50 +35,48 @@ async function replay(stream: string, seed: number) {
   };
 }
 
-const boundOf = ({ capacity }: Row): number => (capacity < 1000 ? 0.05 : 0.02);
+const toleranceOf = ({ capacity }: Row): number => (capacity < 1000 ? 0.05 : 0.02);
 
 /**
- * No exact policy here but W-TinyLFU hits anything in a loop, and a store that does, because its
- * ghost takes some keys for others, is none the worse for it.
+ * Whether the miss count is within tolerance. On a loop, exact policies other than W-TinyLFU never
+ * hit; the store may hit through ghost false positives, so fewer misses are allowed there.
  */
-const isFaithful = (stream: string, row: Row): boolean => {
+const isWithinTolerance = (stream: string, row: Row): boolean => {
   const deviation = row.misses / row.referenceMisses - 1;
-  return deviation <= boundOf(row) && (stream === 'loop' || deviation >= -boundOf(row));
+  return deviation <= toleranceOf(row) && (stream === 'loop' || deviation >= -toleranceOf(row));
 };
 
-describe('the misses of the store', () => {
-  test.each(['zipf', 'scan-zipf', 'loop'])(
-    'are those of exact simulations on %s',
-    async (stream) => {
-      const seed = Math.floor(Math.random() * 2 ** 30);
-      const { rows, command } = await replay(stream, seed);
-      console.info(command);
-      const capacities = new Set(rows.map(({ capacity }) => capacity));
-      expect(rows.length).toBe(POLICIES.length * 2 * capacities.size);
-      expect(rows.every(({ requests }) => requests === REQUESTS)).toBe(true);
-      const strays = rows.filter((row) => !isFaithful(stream, row));
-      if (strays.length === 0) return;
-      // One of some hundred runs is beyond a bound by chance, and hardly the same row once more.
-      const again = await replay(stream, seed + 1);
-      const still = again.rows.filter((row, at) => {
-        return !isFaithful(stream, row) && strays.includes(rows[at] as Row);
-      });
-      expect(still, `${command}\n${again.command}`).toEqual([]);
-    },
-  );
+describe('the miss counts of the store', () => {
+  test.each(['zipf', 'scan-zipf', 'loop'])('match exact simulations on %s', async (stream) => {
+    const seed = Math.floor(Math.random() * 2 ** 30);
+    const { rows, command } = await replay(stream, seed);
+    console.info(command);
+    const capacities = new Set(rows.map(({ capacity }) => capacity));
+    expect(rows.length).toBe(POLICIES.length * 2 * capacities.size);
+    expect(rows.every(({ requests }) => requests === REQUESTS)).toBe(true);
+    const outliers = rows.filter((row) => !isWithinTolerance(stream, row));
+    if (outliers.length === 0) return;
+    // About one run in several hundred exceeds a bound by chance, but rarely twice in the same
+    // row.
+    const again = await replay(stream, seed + 1);
+    const repeated = again.rows.filter((row, at) => {
+      return !isWithinTolerance(stream, row) && outliers.includes(rows[at] as Row);
+    });
+    expect(repeated, `${command}\n${again.command}`).toEqual([]);
+  });
 
-  test('come as rows with exactly the promised fields', async () => {
+  test('are reported with exactly the documented fields', async () => {
     const size = ['--requests', '5000', '--keys', '100', '--capacity', '10', '--threads', '1'];
     const flags = ['--trace', 'loop', ...size, '--policy', 'fifo,lru', '--json'];
     const { stdout } = await run(process.execPath, [ENTRY, ...flags]);
-    const figures = { threads: 1, capacity: 10, requests: 5000, misses: 5000 };
+    const counts = { threads: 1, capacity: 10, requests: 5000, misses: 5000 };
     expect(JSON.parse(stdout)).toEqual([
-      { policy: 'fifo', ...figures, referenceMisses: 5000 },
-      { policy: 'lru', ...figures, referenceMisses: 5000 },
+      { policy: 'fifo', ...counts, referenceMisses: 5000 },
+      { policy: 'lru', ...counts, referenceMisses: 5000 },
     ]);
   });
 
-  test('are not counted where a trace is wrong: words, and 2 to end with', async () => {
+  test('are not reported for an unknown trace, which exits with 2', async () => {
     const failed: unknown = await run(process.execPath, [
       ENTRY,
       '--trace',

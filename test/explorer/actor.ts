@@ -1,9 +1,9 @@
 /**
- * What a lane does in a scenario, step by step. A script is a generator: it yields the calls into
- * the core, in which the scheduler may change to another lane, and nothing happens in between.
+ * Drives one lane in a scenario. A script is a generator that yields calls into the core. The
+ * scheduler can switch lanes inside those calls; the code between them is atomic.
  */
 import { DESCRIPTOR_BYTES, DONE, WAIT } from '../../src/store/lane.js';
-import { ALL_GRANTS, START_MS } from '../support/rig.js';
+import { ALL_PERMISSIONS, START_MS } from '../support/rig.js';
 import {
   decodeKeys,
   decodeResponses,
@@ -17,7 +17,7 @@ import type { Fiber } from './fiber.js';
 import type { History, Operation, Span } from './history.js';
 import type { World } from './world.js';
 
-/** A step of a script: a call into the core, a turn for the others, or a condition to wait for. */
+/** A script step: call the core, yield to other lanes, or wait for a condition. */
 export type Step =
   | { readonly kind: 'call'; readonly call: () => number }
   | { readonly kind: 'wait' }
@@ -32,7 +32,7 @@ export class Actor {
   readonly fiber: Fiber;
   /** The lane's clock, in Unix milliseconds. */
   nowMs = START_MS;
-  /** The span of the call under way, to which its accesses count. */
+  /** The span of the call in progress, to which memory accesses are attributed. */
   span: Span | undefined;
   readonly #world: World;
   readonly #history: History;
@@ -44,12 +44,12 @@ export class Actor {
     this.fiber = world.fibers[lane] as Fiber;
   }
 
-  /** The keys that the stage has chosen. */
+  /** The keys chosen during setup. */
   get keys(): readonly string[] {
     return this.#world.keys;
   }
 
-  /** Sends requests as one frame; the answers in the order of the requests. */
+  /** Sends requests as one frame and returns the responses in request order. */
   *run(...requests: Request[]): Script<Response[]> {
     const span = this.#history.open(this.lane);
     const operations = requests.map((request): Operation => {
@@ -66,7 +66,7 @@ export class Actor {
     return responses;
   }
 
-  /** Scans all keys, each answer going on from the cursor of the one before. */
+  /** Scans all keys, following the cursor to the end. */
   *scan(limit: number): Script<string[]> {
     const { lane, nowMs } = this;
     const span = this.#history.open(this.lane);
@@ -84,18 +84,18 @@ export class Actor {
     return keys;
   }
 
-  /** Sweeps the next `lines` lines of the table. */
+  /** Sweeps the next `lines` cache lines of the table. */
   *sweep(lines: number): Script {
     const { nowMs } = this;
     yield* this.#call(() => this.fiber.exports.sweep(nowMs, lines));
   }
 
-  /** Waits until lane `lane` is dead or done, and takes it over. */
-  *takeOver(lane: number, hasEnded: (lane: number) => boolean): Script {
+  /** Waits until `lane` has died or finished, then recovers it. */
+  *recoverLane(lane: number, hasEnded: (lane: number) => boolean): Script {
     yield { kind: 'until', ready: () => hasEnded(lane) };
     const { nowMs } = this;
     yield* this.#call(() => {
-      this.fiber.exports.takeOver(lane, nowMs);
+      this.fiber.exports.recoverLane(lane, nowMs);
       return DONE;
     });
   }
@@ -117,32 +117,32 @@ export class Actor {
       if (this.fiber.result === WAIT) yield { kind: 'wait' };
     }
     if (responses.length !== requests.length) {
-      throw new Error(`${requests.length} requests got ${responses.length} answers`);
+      throw new Error(`${requests.length} requests got ${responses.length} responses`);
     }
     return responses.sort((a, b) => a.id - b.id);
   }
 
-  /** Puts a frame into the inbox, which is empty; returns where it ends. */
+  /** Writes a frame into the empty inbox and returns its end address. */
   #push(frame: Uint8Array): number {
     const at = this.fiber.exports.inboxAt() >>> 0;
     const { words, bytes } = this.#world;
     const word = at >>> 2;
     words[word] = 1;
     words[word + 1] = frame.length;
-    words[word + 2] = ALL_GRANTS;
+    words[word + 2] = ALL_PERMISSIONS;
     words[word + 3] = this.nowMs;
     bytes.set(frame, at + DESCRIPTOR_BYTES);
     return at + DESCRIPTOR_BYTES + padded(frame.length);
   }
 
-  /** Reads the answers out of the outbox. */
+  /** Reads the responses from the outbox. */
   #drain(responses: Response[]): void {
     const { words, bytes } = this.#world;
     const end = this.fiber.exports.outboxEnd() >>> 0;
     let at = this.fiber.exports.outboxAt() >>> 0;
     while (at < end) {
       const length = words[(at >>> 2) + 1] ?? 0;
-      if ((words[(at >>> 2) + 2] ?? 0) !== 0) throw new Error('the core closes the connection');
+      if ((words[(at >>> 2) + 2] ?? 0) !== 0) throw new Error('the core closed the connection');
       const from = at + DESCRIPTOR_BYTES;
       responses.push(...decodeResponses(bytes.subarray(from, from + length)));
       at = from + padded(length);

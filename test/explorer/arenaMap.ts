@@ -1,6 +1,6 @@
-/** Reads an arena as it lies in memory, by the numbers that the core exports. */
+/** Decodes raw arena memory using the layout constants that the core exports. */
 
-/** The memory of an arena, and the numbers to read it by. */
+/** Views of an arena's memory and access to its layout constants. */
 export interface ArenaMemory {
   readonly bytes: Uint8Array;
   readonly words: Uint32Array;
@@ -9,22 +9,21 @@ export interface ArenaMemory {
   constant(name: string): number;
 }
 
-/** An item, wherever the table points at it. */
 export interface Item {
   readonly at: number;
   readonly key: string;
   readonly state: number;
   readonly flags: number;
-  /** Bytes it takes in its segment. */
+  /** Bytes occupied in its segment. */
   readonly bytes: number;
-  /** Bytes as they are counted: header, key and value. */
+  /** Accounted bytes: header, key and value. */
   readonly weight: number;
   readonly segment: number;
   /** Offsets of the pages that hold its value. */
   readonly pages: readonly number[];
 }
 
-/** An entry of the table that is not empty. */
+/** A non-empty table entry. */
 export interface Entry {
   readonly at: number;
   readonly tentative: boolean;
@@ -36,14 +35,14 @@ export interface Segment {
   readonly state: number;
   readonly lane: number;
   readonly pool: number;
-  /** The stamp of its word, by its lower bits. */
+  /** The low bits of the stamp in its state word. */
   readonly age: number;
-  /** Whether its items are being written, and a lane's cursor says where. */
+  /** Whether a lane's allocation cursor points into it. */
   readonly hasCursor: boolean;
-  /** Where its items begin and end. */
+  /** Start and end address of its items. */
   readonly from: number;
   readonly to: number;
-  /** Bytes that are counted as dead in it. */
+  /** Bytes accounted as dead. */
   readonly dead: number;
 }
 
@@ -71,7 +70,7 @@ export class ArenaMap {
     return value;
   }
 
-  /** The word of the arena's header that `name` names. */
+  /** The 32-bit arena header field whose offset is the constant `name`. */
   header(name: string): number {
     return this.word(this.constant(name));
   }
@@ -117,7 +116,7 @@ export class ArenaMap {
     };
   }
 
-  /** What the short header says, or the long one where the short length of the key is 0. */
+  /** Reads the short header, or the long header if the short key length is 0. */
   #lengths(at: number): { keyLength: number; inlineLength: number; headerBytes: number } {
     const half = (name: string): number => this.#unaligned(at + this.constant(name)) & 0xffff;
     const keyLength = half('ITEM_KEY_LENGTH') & 0xff;
@@ -143,7 +142,7 @@ export class ArenaMap {
     return Array.from({ length }, (_, index) => this.#unaligned(from + 4 * index));
   }
 
-  /** Every entry of the table, and how many overflow buckets are linked; buckets share some. */
+  /** All table entries, and the number of distinct overflow buckets (chains may share one). */
   entries(): { entries: Entry[]; overflows: number } {
     const entries: Entry[] = [];
     const overflows = new Set<number>();
@@ -151,11 +150,11 @@ export class ArenaMap {
     for (let bucket = 0; bucket < buckets; bucket++) {
       const base = this.header('H_TABLE_AT') + bucket * this.constant('BUCKET_BYTES');
       this.#readBucket(base, entries);
-      let over = this.word(base + this.constant('BUCKET_LINK'));
-      while (over !== 0) {
-        if (!overflows.has(over)) this.#readBucket(over, entries);
-        overflows.add(over);
-        over = this.word(over + this.constant('BUCKET_LINK'));
+      let overflow = this.word(base + this.constant('BUCKET_LINK'));
+      while (overflow !== 0) {
+        if (!overflows.has(overflow)) this.#readBucket(overflow, entries);
+        overflows.add(overflow);
+        overflow = this.word(overflow + this.constant('BUCKET_LINK'));
       }
     }
     return { entries, overflows: overflows.size };
@@ -197,7 +196,7 @@ export class ArenaMap {
     };
   }
 
-  /** Bytes of whole items in a segment that `lane` is filling; undefined when it is not. */
+  /** Bytes of committed items in a segment that `lane` is filling, otherwise undefined. */
   #filled(lane: number, header: number): number | undefined {
     const first = this.laneBlock(lane) + this.constant('L_CURSORS');
     const bytes = this.constant('CURSOR_BYTES');
@@ -205,7 +204,7 @@ export class ArenaMap {
       if (this.word(cursor + this.constant('CURSOR_SEGMENT')) !== header) continue;
       const index = (header - this.header('H_SEGMENTS_AT')) / this.constant('SEGMENT_HEADER_BYTES');
       const base = this.header('H_STORE_AT') + index * this.segmentBytes;
-      return this.word(cursor + this.constant('CURSOR_WHOLE')) - base;
+      return this.word(cursor + this.constant('CURSOR_COMMITTED')) - base;
     }
     return undefined;
   }
@@ -219,7 +218,7 @@ export class ArenaMap {
     return bytes;
   }
 
-  /** Every item of a segment, in the order they were written. */
+  /** Every item of a segment, in write order. */
   *itemsOf({ from, to }: Segment): Generator<Item> {
     for (let at = from; at < to; ) {
       const item = this.item(at);
@@ -228,7 +227,7 @@ export class ArenaMap {
     }
   }
 
-  /** The word of a page: its state in the top bits. */
+  /** The descriptor word of a page, with its state in the top bits. */
   pageWord(segment: number, page: number): bigint {
     const pages = this.constant('PAGES_PER_SEGMENT');
     return this.long(this.header('H_PAGES_AT') + 8 * (segment * pages + page));

@@ -1,15 +1,15 @@
 /**
- * The accounts of an arena in which nothing is going on: what the table points at, what the lanes
- * have counted, and what segments and pages say of themselves must agree to the byte.
+ * Audits a quiescent arena: the table, the per-lane counters and the segment and page metadata must
+ * agree to the byte.
  *
- * A thread that dies takes with it what it was about to count, so after a death the sums may be off
- * by what one operation counts; who owns which memory must be right even then.
+ * A thread that dies loses the counter updates of its current operation, so totals are not checked
+ * after a death. Memory ownership must be correct even then.
  */
 import { ArenaMap, type ArenaMemory, type Entry, type Item, type Segment } from './arenaMap.js';
 
 const PAGE_STATE_SHIFT = 62n;
 
-/** What may be off after lanes have died. */
+/** Dead lanes, for which the checks of totals are skipped. */
 interface Tolerance {
   readonly deaths: readonly number[];
 }
@@ -38,8 +38,8 @@ class Audit {
     return this.#problems;
   }
 
-  #expect(what: string, is: number, should: number): void {
-    if (is !== should) this.#problems.push(`${what}: ${is}, not ${should}`);
+  #expect(label: string, actual: number, expected: number): void {
+    if (actual !== expected) this.#problems.push(`${label}: got ${actual}, expected ${expected}`);
   }
 
   #is(state: number, ...names: string[]): boolean {
@@ -51,13 +51,13 @@ class Audit {
     for (const { tentative, item } of entries) {
       const live = item.state === this.#map.constant('STATE_LIVE');
       if (this.#deaths.length === 0 && (tentative || !live)) {
-        this.#problems.push(`the entry of "${item.key}" is tentative, its state ${item.state}`);
+        this.#problems.push(`entry of "${item.key}" is uncommitted (item state ${item.state})`);
       }
-      if (live && keys.has(item.key)) this.#problems.push(`"${item.key}" stands twice`);
+      if (live && keys.has(item.key)) this.#problems.push(`"${item.key}" has two live entries`);
       if (live) keys.add(item.key);
       const { state = -1 } = segments[item.segment] ?? {};
       if (!this.#is(state, 'ACTIVE', 'SEALED', 'CLEANING')) {
-        this.#problems.push(`"${item.key}" lies in a segment of state ${state}`);
+        this.#problems.push(`"${item.key}" is in a segment with state ${state}`);
       }
     }
   }
@@ -76,7 +76,7 @@ class Audit {
     if (this.#deaths.length > 0) return;
     this.#expect('items', this.#counted('ITEMS'), entries.length);
     const bytes = entries.reduce((sum, { item }) => sum + item.weight, 0);
-    this.#expect('bytes of items', this.#counted('BYTES'), bytes);
+    this.#expect('item bytes', this.#counted('BYTES'), bytes);
   }
 
   #checkOverflows(linked: number): void {
@@ -94,28 +94,28 @@ class Audit {
     for (const segment of segments) {
       if (this.#is(segment.state, 'CLEANING')) this.#checkCleaning(segment);
       if (this.#is(segment.state, 'ACTIVE') && !segment.hasCursor) {
-        this.#problems.push(`no lane knows that it fills segment ${segment.index}`);
+        this.#problems.push(`active segment ${segment.index} has no allocation cursor`);
       }
       if (!this.#is(segment.state, 'ACTIVE', 'SEALED', 'CLEANING')) continue;
       let dead = 0;
-      let pointed = 0;
+      let referenced = 0;
       for (const item of this.#map.itemsOf(segment)) {
-        if (reachable.has(item.at)) pointed++;
+        if (reachable.has(item.at)) referenced++;
         else dead += item.bytes;
       }
-      const there = entries.filter(({ item }) => item.segment === segment.index).length;
-      this.#expect(`items of segment ${segment.index} that are whole`, pointed, there);
+      const inTable = entries.filter(({ item }) => item.segment === segment.index).length;
+      this.#expect(`reachable items in segment ${segment.index}`, referenced, inTable);
       if (this.#deaths.length > 0) continue;
       this.#expect(`dead bytes of segment ${segment.index}`, segment.dead, dead);
     }
   }
 
-  /** A segment that is being cleaned is the work of a lane that lives. */
+  /** A segment in state CLEANING must be the one that its lane is cleaning. */
   #checkCleaning({ index, lane }: Segment): void {
     const header =
       this.#map.header('H_SEGMENTS_AT') + index * this.#map.constant('SEGMENT_HEADER_BYTES');
-    const work = this.#map.word(this.#map.laneBlock(lane) + this.#map.constant('L_CLEANING'));
-    this.#expect(`the work of the cleaner of segment ${index}`, work, header);
+    const cleaning = this.#map.word(this.#map.laneBlock(lane) + this.#map.constant('L_CLEANING'));
+    this.#expect(`cleaner state for segment ${index}`, cleaning, header);
   }
 
   #checkPages(entries: readonly Entry[], segments: readonly Segment[]): void {
@@ -130,7 +130,8 @@ class Audit {
       .filter(({ state }) => this.#is(state, 'PAGES'))
       .flatMap((segment) => this.#ownedPages(segment));
     for (const page of owned) {
-      if (!owners.delete(page)) this.#problems.push(`page ${page} is owned by nobody`);
+      if (!owners.delete(page))
+        this.#problems.push(`page ${page} is owned but no item references it`);
     }
     for (const [page, { key }] of owners) {
       this.#problems.push(`page ${page} of "${key}" is not owned`);
@@ -138,7 +139,7 @@ class Audit {
     if (this.#deaths.length === 0) this.#checkPageSums(entries, segments);
   }
 
-  /** Offsets of the pages that somebody holds. */
+  /** Offsets of the segment's owned pages. */
   #ownedPages({ index, from }: Segment): number[] {
     const owned: number[] = [];
     for (let page = 0; page < this.#map.constant('PAGES_PER_SEGMENT'); page++) {
@@ -153,28 +154,28 @@ class Audit {
   }
 
   #checkPageSums(entries: readonly Entry[], segments: readonly Segment[]): void {
-    // Where segments go from pool to pool all is weighed in one.
-    const isOne = this.#map.header('H_POLICY') === this.#map.constant('POLICY_TINYLFU');
+    // TinyLFU moves segments between pools, so it charges all pages to the main pool.
+    const isSinglePool = this.#map.header('H_POLICY') === this.#map.constant('POLICY_TINYLFU');
     const main = this.#map.constant('POOL_MAIN');
     for (const pool of ['SMALL', 'MAIN']) {
       const index = this.#map.constant(`POOL_${pool}`);
       const bytes = entries
-        .filter(({ item }) => (isOne ? main : segments[item.segment]?.pool) === index)
+        .filter(({ item }) => (isSinglePool ? main : segments[item.segment]?.pool) === index)
         .reduce((sum, { item }) => sum + item.pages.length * this.#map.pageBytes, 0);
       const counted = this.#map.long(this.#map.constant(`H_PAGE_BYTES_${pool}`));
-      this.#expect(`bytes of pages (${pool})`, Number(BigInt.asIntN(64, counted)), bytes);
+      this.#expect(`page bytes (${pool})`, Number(BigInt.asIntN(64, counted)), bytes);
     }
   }
 
   #checkLanes(): void {
     for (let lane = 0; lane < this.#memory.lanes; lane++) {
       const epoch = this.#map.long(this.#map.laneBlock(lane) + this.#map.constant('L_EPOCH'));
-      this.#expect(`the epoch that lane ${lane} announces`, Number(epoch), 0);
+      this.#expect(`announced epoch of lane ${lane}`, Number(epoch), 0);
     }
   }
 }
 
-/** What does not add up in an arena in which nothing is going on; `deaths` are lanes that died. */
+/** Returns the inconsistencies of a quiescent arena. `deaths` lists the lanes that died. */
 export function auditArena(memory: ArenaMemory, deaths: readonly number[]): string[] {
   return new Audit(memory, { deaths }).run();
 }

@@ -1,29 +1,29 @@
 /**
- * A number for each byte of a memory, forgotten all at once. Every run of a scenario asks this for
- * every byte it touches, and with a `Map` that was most of what a run cost.
+ * Maps each byte address to a number, with O(1) `clear`. Every run looks up every byte it accesses,
+ * and a `Map` dominated the run time.
  */
 export class ByteMap {
   readonly #values: Int32Array;
-  /** A value counts if it was set in the present round. */
-  readonly #rounds: Uint32Array;
-  #round = 1;
+  /** A value is valid only if it was set in the current generation. */
+  readonly #generations: Uint32Array;
+  #generation = 1;
 
   constructor(memoryBytes: number) {
     this.#values = new Int32Array(memoryBytes);
-    this.#rounds = new Uint32Array(memoryBytes);
+    this.#generations = new Uint32Array(memoryBytes);
   }
 
-  /** The number of a byte; -1 if it has none. */
+  /** The value for an address, or -1 if it has none. */
   get(address: number): number {
-    return this.#rounds[address] === this.#round ? (this.#values[address] as number) : -1;
+    return this.#generations[address] === this.#generation ? (this.#values[address] as number) : -1;
   }
 
   set(address: number, value: number): void {
-    this.#rounds[address] = this.#round;
+    this.#generations[address] = this.#generation;
     this.#values[address] = value;
   }
 
   clear(): void {
-    this.#round++;
+    this.#generation++;
   }
 }

@@ -1,4 +1,4 @@
-/** The instrumented cores, made from the text that `npm run build:core` leaves in `build/`. */
+/** Instrumented cores, built from the WAT files that `npm run build:core` writes to `build/`. */
 import { readFileSync } from 'node:fs';
 import { packageFile } from '../../src/base/packageRoot.js';
 import type { CoreBuild } from '../../src/store/wasm.js';
@@ -6,12 +6,12 @@ import { instrument } from './instrument.js';
 
 const modules = new Map<CoreBuild, WebAssembly.Module>();
 
-/** The text of a build. */
+/** The WAT source of a build. */
 export function coreText(build: CoreBuild): string {
   return readFileSync(packageFile('build', `core.${build}.wat`), 'utf8');
 }
 
-/** The instrumented twin of a build; made once. */
+/** The instrumented module of a build, cached. */
 export function instrumentedCore(build: CoreBuild): WebAssembly.Module {
   const known = modules.get(build);
   if (known !== undefined) return known;

@@ -1,4 +1,4 @@
-/** The explorer can fail: it is given a core whose compare-and-swap is a load and a store. */
+/** Checks that the explorer finds bugs, using a core whose compare-and-swap is not atomic. */
 import { expect, test } from 'vitest';
 import { coreText } from './cores.js';
 import { Explorer, Failure } from './explorer.js';
@@ -8,7 +8,7 @@ import { SCENARIOS } from './scenarios/all.js';
 
 const SWAP = /i64\.atomic\.rmw\.cmpxchg(?: offset=(\d+))?$/gm;
 
-/** One access a line, as `instrument` looks for them. */
+/** One memory access per line, as `instrument` requires. */
 const TORN_SWAP = `(func $torn (param $at i32) (param $old i64) (param $new i64) (param $offset i32)
   (result i64) (local $found i64)
   (local.tee $at (i32.add (local.get $at) (local.get $offset)))
@@ -36,10 +36,12 @@ function failureOf(search: () => void): Failure | undefined {
   }
 }
 
-/** Without the times of calls: they count accesses in conflict, of which a replay knows fewer. */
-const toldBy = (failure?: Failure) => failure?.message.replace(/\[\d+, \d+\]/g, '');
+/**
+ * The message without call intervals, which differ in a replay because it knows fewer conflicts.
+ */
+const messageOf = (failure?: Failure) => failure?.message.replace(/\[\d+, \d+\]/g, '');
 
-test('a swap in two steps is found with one preemption, and its schedule shows it again', () => {
+test('finds a non-atomic CAS with one preemption and replays the failure', () => {
   const core = tornCore();
   const scenario = SCENARIOS.find(({ name }) => name === 'insert against insert') as Scenario;
   const explorer = new Explorer(core, scenario);
@@ -47,5 +49,5 @@ test('a swap in two steps is found with one preemption, and its schedule shows i
   const found = failureOf(() => explorer.enumerate(2));
   expect(found?.schedule).toHaveLength(1);
   const again = failureOf(() => new Explorer(core, scenario).replay(found?.schedule ?? []));
-  expect(toldBy(again)).toBe(toldBy(found));
+  expect(messageOf(again)).toBe(messageOf(found));
 });

@@ -1,7 +1,8 @@
 /**
- * Every scenario of `test/explorer`, under all schedules with up to two preemptions and some drawn
- * by chance. From the environment: SCENARIO (a part of the name), BUILD, BOUND, COUNT (schedules to
- * draw for each scenario), SEED, and SCHEDULE, which plays just that one.
+ * Runs every scenario under all schedules with up to two preemptions, plus random schedules.
+ *
+ * Environment: SCENARIO (substring of the name), BUILD, BOUND, COUNT (random schedules per
+ * scenario), SEED, and SCHEDULE (replays only that schedule).
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
@@ -13,7 +14,7 @@ import { SCENARIOS } from './scenarios/all.js';
 import { formatSchedule, parseSchedule } from './schedule.js';
 
 const BOUND_DEFAULT = 2;
-/** Where little can be tried, one scenario in so many at the least has all its schedules. */
+/** At low effort, at least one in this many scenarios is still explored to its full bound. */
 const SHARE_MAX = 3;
 
 const { BUILD, BOUND, COUNT, SCENARIO, SCHEDULE } = process.env;
@@ -23,31 +24,31 @@ const builds = (['release', 'debug'] as const).filter((build) => (BUILD ?? build
 const scenarios = SCENARIOS.filter(({ name }) => name.includes(SCENARIO ?? ''));
 
 /**
- * The preemptions of a scenario's schedules. Where less is to be tried than usual, only some
- * scenarios have two, each time others.
+ * The preemption bound of a scenario. At low effort, only a seed-dependent subset of scenarios gets
+ * two preemptions.
  */
 function boundOf(scenario: Scenario): number {
   const own = Math.min(bound, scenario.bound ?? BOUND_DEFAULT);
   const share = Math.min(SHARE_MAX, Math.ceil(1 / effort));
-  const isWhole = BOUND !== undefined || (SCENARIOS.indexOf(scenario) + seed) % share === 0;
-  return isWhole ? own : Math.min(own, 1);
+  const isFullBound = BOUND !== undefined || (SCENARIOS.indexOf(scenario) + seed) % share === 0;
+  return isFullBound ? own : Math.min(own, 1);
 }
 
 const totals = { scenarios: 0, schedules: 0, orders: 0, drawn: 0 };
 
-/** Plays a scenario as the environment asks for. */
+/** Explores a scenario as configured by the environment. */
 function explore(explorer: Explorer, scenario: Scenario, build: string): void {
   if (SCHEDULE !== undefined) {
     explorer.replay(parseSchedule(SCHEDULE));
     return;
   }
-  // The release build runs every schedule; the debug build, whose checks cost, those drawn.
+  // The debug build is slow because of its assertions, so it runs only the random schedules.
   if (build === 'release') explorer.enumerate(boundOf(scenario));
-  explorer.draw(seededRandom(seed), count);
-  explorer.finish();
+  explorer.runRandom(seededRandom(seed), count);
+  explorer.checkCoverage();
 }
 
-/** What to type to see a failure again. */
+/** Adds the replay command to a failure. */
 function withReplay(build: string, scenario: Scenario, cause: unknown): unknown {
   if (!(cause instanceof Failure)) return cause;
   const schedule = formatSchedule(cause.schedule);
@@ -67,7 +68,7 @@ afterAll(() => {
   );
 });
 
-describe.each(builds)('the core, every way its threads can meet (%s)', (build) => {
+describe.each(builds)('thread interleavings in the core (%s)', (build) => {
   test.each(scenarios)('$name', (scenario) => {
     const explorer = new Explorer(instrumentedCore(build), scenario);
     try {
@@ -75,7 +76,7 @@ describe.each(builds)('the core, every way its threads can meet (%s)', (build) =
     } catch (cause) {
       throw withReplay(build, scenario, cause);
     }
-    const { schedules, orders } = explorer.effort;
+    const { schedules, orders } = explorer.stats;
     expect(schedules).toBeGreaterThan(0);
     totals.scenarios++;
     totals.schedules += schedules;

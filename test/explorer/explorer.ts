@@ -1,26 +1,32 @@
 /**
- * Looks for a schedule under which a scenario fails: all of them up to a number of preemptions, or
- * some drawn by chance.
+ * Stateless model checker for the core. It searches for a schedule under which a scenario fails,
+ * exhaustively up to a preemption bound and randomly beyond it.
  *
- * A preemption is a change of lane where the lane could have gone on. Most bugs of real programs
- * need one or two (Musuvathi and Qadeer, "Iterative context bounding", PLDI'07), and with few of
- * them there are few enough schedules to try them all. Beyond that, schedules are drawn: lanes get
- * priorities, which change at a few points drawn beforehand (Burckhardt et al., "A randomized
- * scheduler with probabilistic guarantees of finding bugs", ASPLOS'10).
+ * A preemption is a switch away from a lane that could have continued. Most real concurrency bugs
+ * need only one or two (Musuvathi and Qadeer, "Iterative context bounding", PLDI'07), which keeps
+ * the search small. Random schedules use PCT: lanes get priorities that change at a few random
+ * points (Burckhardt et al., "A randomized scheduler with probabilistic guarantees of finding
+ * bugs", ASPLOS'10).
  */
 import type { Random } from '../../src/base/random.js';
-import { type Branching, Draw, Exhaust, Follow, Reduce } from './choosers.js';
+import { checkRun } from './checkRun.js';
+import {
+  type BranchingChooser,
+  DporChooser,
+  ExhaustiveChooser,
+  PctChooser,
+  ReplayChooser,
+} from './choosers.js';
 import { Conflicts } from './conflicts.js';
-import { judgeRun } from './judge.js';
-import { type Chooser, Machine, Pruned, type Run } from './machine.js';
-import { Races } from './races.js';
-import type { Scenario, Witness } from './scenario.js';
+import { Fixture } from './fixture.js';
+import { RaceDetector } from './races.js';
+import type { CoverageGoal, Scenario } from './scenario.js';
 import { formatSchedule, type Schedule } from './schedule.js';
-import { Stage } from './stage.js';
+import { type Chooser, Pruned, type Run, Scheduler } from './scheduler.js';
 import { World } from './world.js';
 
-/** So many times as many schedules are drawn before something counts as never seen. */
-const MORE_DRAWS = 10;
+/** Multiplier for the number of random schedules while a coverage goal is unmet. */
+const COVERAGE_RETRY_FACTOR = 10;
 
 /** A schedule under which a scenario fails. */
 export class Failure extends Error {
@@ -34,138 +40,144 @@ export class Failure extends Error {
   }
 }
 
-/** How much was tried. */
-export interface Effort {
-  /** Schedules that were played. */
+/** Search statistics. */
+export interface SearchStats {
+  /** Schedules run. */
   readonly schedules: number;
-  /** How many different orders of accesses in conflict they came to. */
+  /** Distinct partial orders of conflicting accesses. */
   readonly orders: number;
-  /** Bytes that lanes were in conflict over. */
+  /** Conflicting bytes. */
   readonly conflicts: number;
-  /** Accesses to memory of the longest run. */
-  readonly moments: number;
+  /** Memory accesses in the longest run. */
+  readonly ticks: number;
 }
 
-/** Plays the schedules of one scenario over one build of the core. */
+/** Explores the schedules of one scenario on one build of the core. */
 export class Explorer {
-  /** Fingerprints of the runs that were judged: equal runs need it once. */
-  readonly #judged = new Set<number>();
+  /** Fingerprints of checked runs, so that equivalent runs are checked once. */
+  readonly #checked = new Set<number>();
   readonly #orders = new Set<number>();
   readonly #scenario: Scenario;
-  readonly #stage: Stage;
+  readonly #fixture: Fixture;
   readonly #conflicts: Conflicts;
-  readonly #races: Races;
-  readonly #machine: Machine;
-  readonly #missing: Map<string, Witness>;
+  readonly #races: RaceDetector;
+  readonly #scheduler: Scheduler;
+  readonly #unmetGoals: Map<string, CoverageGoal>;
   #schedules = 0;
-  #moments = 0;
+  #ticks = 0;
 
   constructor(module: WebAssembly.Module, scenario: Scenario) {
     const lanes = scenario.actors.length;
     const world = new World(module, { ...scenario.arena, lanes });
     this.#scenario = scenario;
-    this.#missing = new Map(Object.entries(scenario.witnesses ?? {}));
-    this.#stage = new Stage(world);
-    scenario.setup?.(this.#stage);
-    this.#stage.begin();
+    this.#unmetGoals = new Map(Object.entries(scenario.coverage ?? {}));
+    this.#fixture = new Fixture(world);
+    scenario.setup?.(this.#fixture);
+    this.#fixture.begin();
     this.#conflicts = new Conflicts(world.bytes.length);
-    this.#races = new Races(lanes, world.bytes.length);
-    this.#machine = new Machine(world, scenario, this.#conflicts);
+    this.#races = new RaceDetector(lanes, world.bytes.length);
+    this.#scheduler = new Scheduler(world, scenario, this.#conflicts);
   }
 
-  get effort(): Effort {
+  get stats(): SearchStats {
     return {
       schedules: this.#schedules,
       orders: this.#orders.size,
       conflicts: this.#conflicts.size,
-      moments: this.#moments,
+      ticks: this.#ticks,
     };
   }
 
-  /** The different orders that were seen, as fingerprints. */
+  /** Fingerprints of the distinct partial orders seen. */
   get orders(): ReadonlySet<number> {
     return this.#orders;
   }
 
   /**
-   * Plays one schedule. False when it met a conflict that was not known: then it was not judged,
-   * and what is chosen again may differ. Throws a `Failure` when something is wrong.
+   * Runs one schedule and throws a `Failure` if a check fails. Returns false, without checking, if
+   * the run discovered a new conflict, since that changes the scheduling points.
    */
   #play(chooser: Chooser): boolean {
     const known = this.#conflicts.size;
     this.#schedules++;
     try {
-      const run = this.#machine.play(chooser);
+      const run = this.#scheduler.play(chooser);
       if (this.#conflicts.size > known) return false;
-      this.#moments = Math.max(this.#moments, run.moments);
-      this.#orders.add(this.#machine.trace.order);
-      const { whole } = this.#machine.trace;
-      if (this.#judged.has(whole)) return true;
-      this.#judged.add(whole);
-      this.#judge(run);
+      this.#ticks = Math.max(this.#ticks, run.ticks);
+      this.#orders.add(this.#scheduler.trace.order);
+      const { full } = this.#scheduler.trace;
+      if (this.#checked.has(full)) return true;
+      this.#checked.add(full);
+      this.#check(run);
     } catch (cause) {
       if (this.#conflicts.size > known) return false;
       if (!(cause instanceof Pruned)) {
-        throw new Failure(this.#scenario, this.#machine.schedule, cause);
+        throw new Failure(this.#scenario, this.#scheduler.schedule, cause);
       }
     }
     return true;
   }
 
-  #judge(run: Run): void {
-    for (const [what, happened] of this.#missing) {
-      if (happened(this.#stage, run)) this.#missing.delete(what);
+  #check(run: Run): void {
+    for (const [goal, happened] of this.#unmetGoals) {
+      if (happened(this.#fixture, run)) this.#unmetGoals.delete(goal);
     }
-    judgeRun(this.#stage, run, this.#scenario);
+    checkRun(this.#fixture, run, this.#scenario);
   }
 
-  /** Throws when something never happened that a scenario is there to show. */
-  finish(): void {
-    const [what] = this.#missing.keys();
-    if (what !== undefined) throw new Error(`${this.#scenario.name}: never seen that ${what}`);
+  /** Throws if a coverage goal of the scenario was never met. */
+  checkCoverage(): void {
+    const [goal] = this.#unmetGoals.keys();
+    if (goal !== undefined)
+      throw new Error(`${this.#scenario.name}: coverage goal not met: ${goal}`);
   }
 
-  /** Plays a schedule that was printed; throws what goes wrong. */
+  /** Replays a schedule and throws its failure, if any. */
   replay(schedule: Schedule): void {
-    while (!this.#play(new Follow(schedule)));
+    while (!this.#play(new ReplayChooser(schedule)));
   }
 
-  /** Plays every schedule with at most `bound` preemptions; without reduction if `whole`. */
-  enumerate(bound: number, whole = false): void {
-    while (!this.#enumerateOnce(bound, whole));
+  /** Runs every schedule with at most `bound` preemptions. `exhaustive` disables reduction. */
+  enumerate(bound: number, exhaustive = false): void {
+    while (!this.#enumerateOnce(bound, exhaustive));
   }
 
   /**
-   * Breadth first: short schedules meet nearly all conflicts, so little is played before the last
-   * new one has the search begin again; and the first schedule that fails is a short one.
+   * Breadth-first search. Short schedules discover nearly all conflicts, so restarts waste little
+   * work, and the first failing schedule is a short one.
    */
-  #enumerateOnce(bound: number, whole: boolean): boolean {
-    this.#judged.clear();
+  #enumerateOnce(bound: number, exhaustive: boolean): boolean {
+    this.#checked.clear();
     this.#orders.clear();
-    // The loop also comes to what is added on its way, and to each text once.
+    // Map iteration also visits entries added during the loop, and the keys deduplicate them.
     const found = new Map<string, Schedule>([['', []]]);
     for (const schedule of found.values()) {
-      const chooser = this.#branching(schedule, bound, whole);
+      const chooser = this.#branching(schedule, bound, exhaustive);
       if (!this.#play(chooser)) return false;
-      for (const branch of chooser.branches(this.#machine.schedule)) {
+      for (const branch of chooser.branches(this.#scheduler.schedule)) {
         found.set(formatSchedule(branch), branch);
       }
     }
     return true;
   }
 
-  #branching(schedule: Schedule, bound: number, whole: boolean): Branching {
-    if (whole) return new Exhaust(schedule, bound);
-    return new Reduce(schedule, bound, this.#races, this.#scenario.mortal);
+  #branching(schedule: Schedule, bound: number, exhaustive: boolean): BranchingChooser {
+    if (exhaustive) return new ExhaustiveChooser(schedule, bound);
+    return new DporChooser(schedule, bound, this.#races, this.#scenario.killableLane);
   }
 
-  /** Plays `count` schedules drawn by chance; more while something is still to be seen. */
-  draw(random: Random, count: number): void {
+  /** Runs `count` random schedules, or more while a coverage goal is unmet. */
+  runRandom(random: Random, count: number): void {
     let points = 100;
-    const most = (): number => (this.#missing.size > 0 ? count * MORE_DRAWS : count);
-    for (let done = 0; done < most(); done++) {
-      const { lanes } = this.#stage.world;
-      const chooser = new Draw(random, lanes, points, this.#scenario.mortal !== undefined);
+    const limit = (): number => (this.#unmetGoals.size > 0 ? count * COVERAGE_RETRY_FACTOR : count);
+    for (let done = 0; done < limit(); done++) {
+      const { lanes } = this.#fixture.world;
+      const chooser = new PctChooser(
+        random,
+        lanes,
+        points,
+        this.#scenario.killableLane !== undefined,
+      );
       this.#play(chooser);
       points = chooser.points;
     }

@@ -1,4 +1,4 @@
-/** What the lanes of a world have published, compared with what the table holds. */
+/** Compares the change feeds of all lanes with the contents of the table. */
 import type { Operation } from './history.js';
 import type { World } from './world.js';
 
@@ -24,7 +24,8 @@ function recordsOf(world: World, lane: number): FeedRecord[] {
     const at = position & (world.feedBytes - 1);
     const bytes = ring.readUInt32LE(at);
     const kind = KINDS[ring.readUInt8(at + 4)];
-    if (bytes === 0 || kind === undefined) throw new Error(`lane ${lane} publishes no record`);
+    if (bytes === 0 || kind === undefined)
+      throw new Error(`lane ${lane} published an invalid record`);
     if (kind !== 'filler') {
       const keyAt = at + world.constant('RECORD_HEADER_BYTES');
       const valueAt = keyAt + ring.readUInt16LE(at + 6);
@@ -41,8 +42,8 @@ function recordsOf(world: World, lane: number): FeedRecord[] {
 }
 
 /**
- * Throws when the feeds tell something else of a key than the table holds: whoever follows them all
- * must end with the same. Keys that were evicted are left out, as nobody is told of evictions.
+ * Throws if replaying all feeds gives a different state for a key than the table holds. Evictions
+ * are not published, so `finals` must not include evicted keys.
  */
 export function checkFeeds(world: World, finals: readonly Operation[]): void {
   const last = new Map<string, FeedRecord>();
@@ -57,15 +58,15 @@ export function checkFeeds(world: World, finals: readonly Operation[]): void {
   for (const { request, response } of finals) {
     const key = String(request.key);
     const record = last.get(key);
-    const told = record === undefined || record.kind === 'remove' ? undefined : record;
+    const published = record === undefined || record.kind === 'remove' ? undefined : record;
     const same =
-      told === undefined
+      published === undefined
         ? response?.value === undefined
-        : told.version === response?.version &&
-          told.value.equals(response.value ?? Buffer.alloc(0));
+        : published.version === response?.version &&
+          published.value.equals(response.value ?? Buffer.alloc(0));
     if (same) continue;
     throw new Error(
-      `the feeds tell of "${key}" at version ${told?.version}, it is at ${response?.version}`,
+      `the feeds have "${key}" at version ${published?.version}, the table at ${response?.version}`,
     );
   }
 }

@@ -1,15 +1,14 @@
 /**
- * One instance of the instrumented core: a call into it can be suspended at any access to memory
- * and taken up again later. Asyncify copies the instance's stack into a piece of the memory behind
- * the arena while it is suspended.
+ * One instance of the instrumented core, whose calls can be suspended at any memory access and
+ * resumed later. While it is suspended, Asyncify keeps its stack in memory after the arena.
  */
 import type { CoreFunctions } from '../../src/store/core.js';
 
-/** Bytes that a suspended stack may take. */
+/** Maximum size of a suspended stack. */
 export const STACK_BYTES = 32_768;
 const STACK_HEADER_BYTES = 8;
 
-/** What the core exports once it is instrumented. */
+/** Exports of the instrumented core. */
 export interface FiberExports extends CoreFunctions {
   sipHash13(at: number, length: number, key0: bigint, key1: bigint): bigint;
   asyncify_start_unwind(stackAt: number): void;
@@ -18,14 +17,14 @@ export interface FiberExports extends CoreFunctions {
   asyncify_stop_rewind(): void;
 }
 
-/** Told of each access before it is done (`writes` is 1 or 0); it may suspend the fiber. */
-export type Point = (address: number, bytes: number, writes: number) => void;
+/** Called before each memory access (`writes` is 1 or 0). It may suspend the fiber. */
+export type AccessHook = (address: number, bytes: number, writes: number) => void;
 
 export class Fiber {
   readonly exports: FiberExports;
-  /** What the last call that came to its end returned. */
+  /** Return value of the last completed call. */
   result = 0;
-  /** Whether the stack is being rebuilt: the next point is the one it was suspended at. */
+  /** Whether the stack is being rewound. The next hook call is then the suspension point. */
   rewinding = false;
   readonly #words: Uint32Array;
   readonly #stackAt: number;
@@ -39,7 +38,7 @@ export class Fiber {
     module: WebAssembly.Module,
     memory: WebAssembly.Memory,
     stackAt: number,
-    point: Point,
+    point: AccessHook,
   ) {
     const instance = new WebAssembly.Instance(module, { env: { memory, point } });
     this.exports = instance.exports as unknown as FiberExports;
@@ -50,24 +49,25 @@ export class Fiber {
       .map(([, global]) => global as WebAssembly.Global);
   }
 
-  /** The value of a constant that the core exports; throws when there is none of that name. */
+  /** The value of a constant that the core exports. Throws if it does not exist. */
   constant(name: string): number {
     const global = (this.exports as unknown as Record<string, unknown>)[name];
-    if (!(global instanceof WebAssembly.Global)) throw new Error(`the core exports no ${name}`);
+    if (!(global instanceof WebAssembly.Global))
+      throw new Error(`the core does not export ${name}`);
     return Number(global.value);
   }
 
-  /** Whether a call is under way. */
+  /** Whether a call is in progress. */
   get busy(): boolean {
     return this.#call !== undefined;
   }
 
-  /** Gets a call ready; `resume` runs it. */
+  /** Prepares a call for `resume` to run. */
   begin(call: () => number): void {
     this.#call = call;
   }
 
-  /** Runs the call on until it is suspended (false) or has come to its end (true). */
+  /** Runs the call until it is suspended (false) or completes (true). */
   resume(): boolean {
     const call = this.#call;
     if (call === undefined) throw new Error('there is no call to resume');
@@ -88,7 +88,7 @@ export class Fiber {
     return true;
   }
 
-  /** Suspends the call; only at a point, which must then return at once. */
+  /** Suspends the call. Valid only inside the access hook, which must then return immediately. */
   suspend(): void {
     const at = this.#stackAt >> 2;
     this.#words[at] = this.#stackAt + STACK_HEADER_BYTES;
@@ -97,18 +97,18 @@ export class Fiber {
     this.exports.asyncify_start_unwind(this.#stackAt);
   }
 
-  /** Goes on from the point the call was suspended at; called at that point. */
-  rewound(): void {
+  /** Ends the rewind. Must be called from the access hook at the suspension point. */
+  finishRewind(): void {
     this.rewinding = false;
     this.exports.asyncify_stop_rewind();
   }
 
-  /** Notes the instance's globals. */
-  remember(): void {
+  /** Saves the instance's globals. */
+  snapshot(): void {
     this.#globalValues = this.#globals.map((global) => global.value);
   }
 
-  /** Forgets the call under way and puts the globals back to what they were. */
+  /** Abandons the call in progress and restores the saved globals. */
   reset(): void {
     this.#call = undefined;
     this.#suspended = false;

@@ -1,24 +1,24 @@
 /**
- * What the lanes of a run asked and were answered, and when: an operation begins with the first
- * access that others can notice and ends with the last. That is as short as a caller could ever see
- * it, so what holds for these intervals holds for all.
+ * The history of a run: requests, responses and their intervals. An operation's interval runs from
+ * its first to its last conflicting access. No caller can observe a shorter one, so a history that
+ * is linearizable with these intervals is linearizable with any.
  */
 import type { Request, Response } from '../support/wire.js';
 import { LANES_MAX } from './conflicts.js';
 
-/** The beginning of a call that has not begun. */
-export const NEVER = -1e9;
+/** Start time of a call that has not started. */
+export const NOT_STARTED = -1e9;
 
-/** When the operations of one call began and ended, in accesses that are in conflict. */
+/** The interval of one call, measured in conflicting accesses. */
 export interface Span {
   readonly lane: number;
   first: number;
   last: number;
-  /** Whether the call has come to its end. */
+  /** Whether the call has completed. */
   done: boolean;
 }
 
-/** A request with its answer; without one when its lane died. */
+/** A request and its response, which is undefined if the lane died. */
 export interface Operation {
   readonly lane: number;
   readonly request: Request;
@@ -28,7 +28,7 @@ export interface Operation {
   response: Response | undefined;
 }
 
-/** What a whole scan returned: for each key a look at whether it is there. */
+/** The result of a full scan, checked as one existence test per key. */
 export interface ScanOperation {
   readonly lane: number;
   readonly nowMs: number;
@@ -39,25 +39,24 @@ export interface ScanOperation {
 export class History {
   readonly operations: Operation[] = [];
   readonly scans: ScanOperation[] = [];
-  /** Counts the accesses that are in conflict. */
+  /** Logical time: the number of conflicting accesses so far. */
   time = 0;
 
-  /** How many calls of each lane have come to their end. */
+  /** Completed calls per lane. */
   readonly #ended = new Uint8Array(LANES_MAX);
 
-  /** A span that begins with the next access. */
+  /** Opens a span that starts at the lane's next conflicting access. */
   open(lane: number): Span {
-    return { lane, first: NEVER, last: NEVER, done: false };
+    return { lane, first: NOT_STARTED, last: NOT_STARTED, done: false };
   }
 
-  /** How many calls of each lane have come to their end, as one number. */
+  /** The completed-call counts of all lanes, packed into one number. */
   endedCalls(): number {
     return this.#ended.reduce((word, ended) => (word << 8) | ended, 0);
   }
 
-  /** Ends a span. */
   close(span: Span): void {
-    if (span.first === NEVER) span.first = span.last = this.time;
+    if (span.first === NOT_STARTED) span.first = span.last = this.time;
     span.done = true;
     this.#ended[span.lane] = (this.#ended[span.lane] ?? 0) + 1;
   }

@@ -1,28 +1,27 @@
 /**
- * Turns the compiled core into one whose every access to memory is a scheduling point.
+ * Instruments the compiled core so that every memory access is a scheduling point.
  *
- * Wasm cannot be stopped in the middle, so the text of the compiled module is rewritten: each load,
- * store, atomic operation, copy and fill becomes a call of a helper that first calls the imported
- * `point(address, bytes, writes)` and then does the access. Binaryen's Asyncify pass then lets that
- * import unwind the stack, so that one JavaScript thread can run several instances over one memory
- * and change between them at any access. The core itself is what `asc` has built; nothing in it is
- * replaced but the instructions that touch memory.
+ * Wasm cannot be preempted, so the module's WAT is rewritten: each load, store, atomic operation,
+ * copy and fill becomes a call of a helper that first calls the imported `point(address, bytes,
+ * writes)` and then performs the access. Binaryen's Asyncify pass lets that import unwind the
+ * stack, so one JavaScript thread can run several instances on one memory and switch between them
+ * at any access. All other instructions are the unmodified output of `asc`.
  *
- * Copies go in pieces, as a processor may do them: eight bytes at a time up to COPY_WORDS_BYTES,
- * else in pieces of COPY_PIECE_BYTES.
+ * Copies are not atomic on real hardware, so they are split: into 8-byte words up to
+ * COPY_WORDS_BYTES, and into chunks of COPY_PIECE_BYTES above that.
  *
- * All mutable globals are exported, so that an instance can be put back to where it was.
+ * All mutable globals are exported, so that an instance can be restored from a snapshot.
  */
 import binaryen from 'assemblyscript/binaryen';
 
-/** Whether an access only reads; one that reads and writes in one step is a write. */
+/** Access kinds. A read-modify-write counts as a write. */
 const READS = 0;
 const WRITES = 1;
 
 const COPY_WORDS_BYTES = 128;
 const COPY_PIECE_BYTES = 64;
 
-/** What `asconfig.json` enables, and what every engine has. */
+/** The features enabled in `asconfig.json`, plus those that every engine supports. */
 const FEATURES =
   binaryen.Features.Atomics |
   binaryen.Features.BulkMemory |
@@ -34,27 +33,27 @@ const FEATURES =
 
 const TYPE_BYTES: Readonly<Record<string, number>> = { i32: 4, i64: 8, f32: 4, f64: 8, v128: 16 };
 
-/** An instruction as the text of the module has it: ` i64.atomic.store offset=8`. */
+/** Matches a memory instruction in WAT, such as ` i64.atomic.store offset=8`. */
 const ACCESS = /^\s*((i32|i64|f32|f64|v128)\.((?:atomic\.)?(load|store|rmw)\S*))((?: \w+=\d+)*)$/;
 const COPY = /^\s*memory\.(copy|fill)$/;
-/** Anything that looks like an access and is not understood must not slip through. */
+/** Matches any other memory instruction, so that none goes uninstrumented. */
 const UNKNOWN = /^\s*(memory\.|data\.|\w+\.(\w+\.)*(load|store|rmw|wait|notify))/;
 const GLOBAL = /^\s*\(global \$(\S+) \(mut /;
 const MEMORY = /^\s*\(import "env" "memory"/;
 
-/** Bytes that an instruction touches: the number in its name, or its type's. */
+/** The access width: the bit count in the instruction's name, or else the size of its type. */
 function accessBytes(type: string, operation: string): number {
   const narrow = /(?:load|store|rmw)(\d+)/.exec(operation)?.[1];
   return narrow === undefined ? (TYPE_BYTES[type] ?? 0) : Number(narrow) / 8;
 }
 
-/** The helper that does one kind of access behind a scheduling point. */
-function helperFor(name: string, type: string, operation: string, command: string): string {
+/** WAT of the helper that performs one kind of access after a scheduling point. */
+function helperFor(name: string, type: string, operation: string, accessKind: string): string {
   const swaps = operation.includes('cmpxchg');
-  const values = command === 'load' ? 0 : swaps ? 2 : 1;
+  const values = accessKind === 'load' ? 0 : swaps ? 2 : 1;
   const params = ['$a', '$b'].slice(0, values).map((value) => `(param ${value} ${type})`);
-  const kind = command === 'load' ? READS : WRITES;
-  const result = command === 'store' ? '' : `(result ${type})`;
+  const kind = accessKind === 'load' ? READS : WRITES;
+  const result = accessKind === 'store' ? '' : `(result ${type})`;
   const operands = ['(local.get $a)', '(local.get $b)'].slice(0, values).join(' ');
   return `(func $explorer.${name} (param $p i32) ${params.join(' ')} (param $o i32) ${result}
     (local.set $p (i32.add (local.get $p) (local.get $o)))
@@ -63,7 +62,7 @@ function helperFor(name: string, type: string, operation: string, command: strin
     (${name} (local.get $p) ${operands}))`;
 }
 
-/** Copies as `memory.copy` does; a copy onto itself that would have to go backwards is one step. */
+/** Replaces `memory.copy`. An overlapping copy that must run backwards is not split. */
 const COPY_HELPER = `(func $explorer.copy (param $to i32) (param $from i32) (param $n i32)
   (local $piece i32) (local $word i64)
   (if (i32.lt_u (i32.sub (local.get $to) (local.get $from)) (local.get $n)) (then
@@ -97,12 +96,12 @@ const FILL_HELPER = `(func $explorer.fill (param $to i32) (param $byte i32) (par
 
 const IMPORT = '(import "env" "point" (func $explorer.point (param i32 i32 i32)))';
 
-/** Rewrites the accesses of the module's text; collects the helpers they need. */
+/** Rewrites one line of WAT and adds the helper it needs to `helpers`. */
 function rewriteLine(line: string, helpers: Map<string, string>): string[] {
   const access = ACCESS.exec(line);
   if (access !== null) {
-    const [, name = '', type = '', operation = '', command = '', rest = ''] = access;
-    helpers.set(name, helperFor(name, type, operation, command));
+    const [, name = '', type = '', operation = '', accessKind = '', rest = ''] = access;
+    helpers.set(name, helperFor(name, type, operation, accessKind));
     return [`i32.const ${/offset=(\d+)/.exec(rest)?.[1] ?? 0}`, `call $explorer.${name}`];
   }
   const block = COPY.exec(line)?.[1];
@@ -111,16 +110,17 @@ function rewriteLine(line: string, helpers: Map<string, string>): string[] {
     return [`call $explorer.${block}`];
   }
   if (UNKNOWN.test(line)) {
-    throw new Error(`the explorer does not know the instruction "${line.trim()}"`);
+    throw new Error(`cannot instrument the instruction "${line.trim()}"`);
   }
   return [line];
 }
 
-/** The module's text with scheduling points. */
+/** Adds scheduling points to a module's WAT. */
 function rewrite(text: string): string {
   const helpers = new Map<string, string>();
   const lines = text.trimEnd().split('\n');
-  if (lines.at(-1) !== ')') throw new Error('the text of the core does not end as a module');
+  if (lines.at(-1) !== ')')
+    throw new Error("the core's WAT does not end with a closing parenthesis");
   const body = lines.slice(0, -1).flatMap((line) => rewriteLine(line, helpers));
   const globals = body.flatMap((line) => GLOBAL.exec(line)?.[1] ?? []);
   const exported = globals.map((name) => `(export "${name}" (global $${name}))`);
@@ -129,7 +129,7 @@ function rewrite(text: string): string {
   return [...body, ...exported, ...helpers.values(), ')'].join('\n');
 }
 
-/** The instrumented module, from the text that `asc` writes beside the core. */
+/** Compiles the core's WAT into an instrumented binary. */
 export function instrument(text: string): Uint8Array<ArrayBuffer> {
   const module = binaryen.parseText(rewrite(text));
   try {

@@ -1,4 +1,4 @@
-/** What a key may answer: the store as one key, one operation at a time. */
+/** Sequential specification of a single key, for the linearizability check. */
 import { bytesOf, FLAG, OP, type Request, STATUS, textOf } from '../support/wire.js';
 import type { Operation } from './history.js';
 
@@ -6,30 +6,32 @@ const VERSION_COUNTER_BITS = 22n;
 
 interface Item {
   readonly value: Uint8Array;
-  /** Undefined when the lane that wrote it died before it could tell. */
+  /** Undefined if the writing lane died before it responded. */
   readonly version: bigint | undefined;
   /** Unix milliseconds, 0 for never. */
   readonly expiryMs: number;
   readonly tombstone: boolean;
 }
 
-/** What a key holds, and the highest version it has shown. */
+/** A key's item and the highest version observed for it. */
 export interface KeyState {
   readonly item: Item | undefined;
   readonly last: bigint;
-  /** Merged records up to this version are refused. */
+  /** The clear version: merges at or below it are rejected. */
   readonly cleared: bigint;
 }
 
 export const ABSENT: KeyState = { item: undefined, last: 0n, cleared: 0n };
 
-/** What the run says about items that may go without being asked to. */
-export interface Circumstances {
+/** Facts about the run that determine whether an item may disappear without a delete. */
+export interface RunContext {
   /** Whether anything was evicted. */
   readonly evicts: boolean;
-  /** The latest clock of any lane: what has expired by then may be gone. */
+  /** The latest clock of any lane. An item that expired by then may have been removed. */
   readonly latestMs: number;
-  /** The version of the clear there was, 0 for none; undefined when there may have been two. */
+  /**
+   * The version of the run's clear: 0 if there was none, undefined if there may have been several.
+   */
   readonly clearVersion: bigint | undefined;
 }
 
@@ -45,39 +47,39 @@ const has = (request: Request, flag: number): boolean => ((request.flags ?? 0) &
 
 const maxOf = (a: bigint, b: bigint | undefined): bigint => (b !== undefined && b > a ? b : a);
 
-/** One operation against one state. */
-class Judge {
+/** Computes the states that one operation can lead to from one state. */
+class Transition {
   readonly #request: Request;
   readonly #response: Operation['response'];
   readonly #nowMs: number;
   readonly #state: KeyState;
-  readonly #circumstances: Circumstances;
+  readonly #context: RunContext;
 
-  constructor(operation: Operation, state: KeyState, circumstances: Circumstances) {
+  constructor(operation: Operation, state: KeyState, context: RunContext) {
     this.#request = operation.request;
     this.#response = operation.response;
     this.#nowMs = operation.nowMs;
     this.#state = state;
-    this.#circumstances = circumstances;
+    this.#context = context;
   }
 
-  /** The item as this operation's clock sees it. */
+  /** The item, if it is live by this operation's clock. */
   get #alive(): Item | undefined {
     const { item } = this.#state;
     if (item === undefined || item.tombstone) return undefined;
     return item.expiryMs !== 0 && item.expiryMs <= this.#nowMs ? undefined : item;
   }
 
-  #answered(status: number): boolean {
+  #hasStatus(status: number): boolean {
     return this.#response === undefined || this.#response.status === status;
   }
 
-  /** The state as it was, if `right`. */
-  #unchanged(right: boolean): KeyState[] {
-    return right ? [this.#state] : [];
+  /** The unchanged state if `valid`, otherwise no state. */
+  #unchanged(valid: boolean): KeyState[] {
+    return valid ? [this.#state] : [];
   }
 
-  /** Whether the answer shows the version and the time that are left. */
+  /** Whether the response has the item's version and remaining TTL. */
   #meta(item: Item): boolean {
     const response = this.#response;
     if (response === undefined || !has(this.#request, FLAG.WITH_META)) return true;
@@ -91,11 +93,11 @@ class Judge {
     return Number(expiryMs ?? 0);
   }
 
-  /** The key with a new item, whose version must be above all it has shown. */
+  /** The state after a write, whose version must exceed all versions observed for the key. */
   #written(value: Uint8Array, expiryMs: number): KeyState[] {
     const version = this.#response?.version;
     const item: Item = { value, version, expiryMs, tombstone: false };
-    if (!this.#answered(STATUS.OK) || !this.#meta(item)) return [];
+    if (!this.#hasStatus(STATUS.OK) || !this.#meta(item)) return [];
     if (this.#response !== undefined) {
       if (version === undefined || version <= this.#state.last) return [];
       if (version <= this.#state.cleared) return [];
@@ -106,25 +108,25 @@ class Judge {
 
   get(): KeyState[] {
     const item = this.#alive;
-    if (item === undefined) return this.#unchanged(this.#answered(STATUS.NOT_FOUND));
+    if (item === undefined) return this.#unchanged(this.#hasStatus(STATUS.NOT_FOUND));
     const shown = this.#response === undefined || same(item.value, this.#response.value);
-    return this.#unchanged(this.#answered(STATUS.OK) && shown && this.#meta(item));
+    return this.#unchanged(this.#hasStatus(STATUS.OK) && shown && this.#meta(item));
   }
 
-  /** What refuses a write that has conditions, or undefined. */
-  #refusal(): number | undefined {
+  /** The status of a conditional write whose condition fails, or undefined. */
+  #conditionFailure(): number | undefined {
     const item = this.#alive;
     const { version } = this.#request;
-    const wanted = version !== undefined || has(this.#request, FLAG.IF_PRESENT);
-    if (item === undefined) return wanted ? STATUS.NOT_FOUND : undefined;
+    const mustExist = version !== undefined || has(this.#request, FLAG.IF_PRESENT);
+    if (item === undefined) return mustExist ? STATUS.NOT_FOUND : undefined;
     if (has(this.#request, FLAG.IF_ABSENT)) return STATUS.EXISTS;
     const other = version !== undefined && item.version !== undefined && item.version !== version;
     return other ? STATUS.VERSION_MISMATCH : undefined;
   }
 
   set(): KeyState[] {
-    const refusal = this.#refusal();
-    if (refusal !== undefined) return this.#unchanged(this.#answered(refusal));
+    const failure = this.#conditionFailure();
+    if (failure !== undefined) return this.#unchanged(this.#hasStatus(failure));
     const old = this.#alive;
     if (this.#response !== undefined && has(this.#request, FLAG.RETURN_OLD)) {
       const shown = this.#response.value;
@@ -135,18 +137,18 @@ class Judge {
 
   delete(): KeyState[] {
     const item = this.#alive;
-    if (item === undefined) return this.#unchanged(this.#answered(STATUS.NOT_FOUND));
-    const refusal = this.#refusal();
-    if (refusal !== undefined) return this.#unchanged(this.#answered(refusal));
-    if (!this.#answered(STATUS.OK)) return [];
+    if (item === undefined) return this.#unchanged(this.#hasStatus(STATUS.NOT_FOUND));
+    const failure = this.#conditionFailure();
+    if (failure !== undefined) return this.#unchanged(this.#hasStatus(failure));
+    if (!this.#hasStatus(STATUS.OK)) return [];
     return [{ ...this.#state, item: undefined, last: maxOf(this.#state.last, item.version) }];
   }
 
   touch(): KeyState[] {
     const item = this.#alive;
-    if (item === undefined) return this.#unchanged(this.#answered(STATUS.NOT_FOUND));
-    const refusal = this.#refusal();
-    if (refusal !== undefined) return this.#unchanged(this.#answered(refusal));
+    if (item === undefined) return this.#unchanged(this.#hasStatus(STATUS.NOT_FOUND));
+    const failure = this.#conditionFailure();
+    if (failure !== undefined) return this.#unchanged(this.#hasStatus(failure));
     return this.#written(item.value, this.#expiry());
   }
 
@@ -163,8 +165,8 @@ class Judge {
     const { item, last, cleared } = this.#state;
     const version = this.#request.version ?? 0n;
     const older = item?.version !== undefined && version <= item.version;
-    if (older || version <= cleared) return this.#unchanged(this.#answered(STATUS.EXISTS));
-    if (!this.#answered(STATUS.OK)) return [];
+    if (older || version <= cleared) return this.#unchanged(this.#hasStatus(STATUS.EXISTS));
+    if (!this.#hasStatus(STATUS.OK)) return [];
     const merged: Item = {
       value: bytesOf(this.#request.value),
       version,
@@ -176,12 +178,12 @@ class Judge {
 
   clear(): KeyState[] {
     const { last } = this.#state;
-    const cleared = this.#circumstances.clearVersion ?? 0n;
+    const cleared = this.#context.clearVersion ?? 0n;
     return [{ item: undefined, last, cleared }];
   }
 }
 
-function judge(judge: Judge, op: number): KeyState[] {
+function judge(judge: Transition, op: number): KeyState[] {
   switch (op) {
     case OP.GET:
       return judge.get();
@@ -198,26 +200,26 @@ function judge(judge: Judge, op: number): KeyState[] {
     case OP.CLEAR:
       return judge.clear();
     default:
-      throw new Error(`the model of a key does not know opcode ${op}`);
+      throw new Error(`the key model does not support opcode ${op}`);
   }
 }
 
-/** Whether the item may have left by itself: evicted, or swept by a lane whose clock is ahead. */
-function mayLeave({ item }: KeyState, { evicts, latestMs }: Circumstances): boolean {
+/** Whether the item may have been evicted, or swept by a lane whose clock is ahead. */
+function mayDisappear({ item }: KeyState, { evicts, latestMs }: RunContext): boolean {
   if (item === undefined) return false;
   return evicts || (item.expiryMs !== 0 && item.expiryMs <= latestMs);
 }
 
-/** The states a key may be in after an operation that was answered as it was. */
+/** The states that are consistent with an operation and its response. */
 export function statesAfter(
   operation: Operation,
   state: KeyState,
-  circumstances: Circumstances,
+  context: RunContext,
 ): KeyState[] {
   const { status } = operation.response ?? {};
   if (status === STATUS.BUSY || status === STATUS.NO_SPACE) return [state];
-  const before = mayLeave(state, circumstances) ? [state, { ...state, item: undefined }] : [state];
+  const before = mayDisappear(state, context) ? [state, { ...state, item: undefined }] : [state];
   return before.flatMap((each) =>
-    judge(new Judge(operation, each, circumstances), operation.request.op),
+    judge(new Transition(operation, each, context), operation.request.op),
   );
 }

@@ -1,45 +1,45 @@
 /**
- * Linearizability of one key: is there an order of the operations, in keeping with which was over
- * before which began, in which each answer is right? The search of Wing and Gong ("Testing and
- * verifying concurrent objects", 1993) with the memory of Lowe ("Testing for linearizability",
- * 2017): a set of operations done, in a state, is tried once.
+ * Linearizability checker for one key: searches for an order of the operations that respects
+ * real-time precedence and explains every response. This is the algorithm of Wing and Gong
+ * ("Testing and verifying concurrent objects", 1993) with Lowe's memoization ("Testing for
+ * linearizability", 2017): each pair of linearized set and state is tried once.
  */
 
-/** An operation for the search: what states it may lead to from a state, none if it cannot be. */
+/** One operation in the search. */
 export interface Step<State> {
-  /** When it began; operations that ended before came before. */
+  /** Start time. Operations that ended earlier precede it. */
   readonly first: number;
-  /** When it ended; infinity if it never did, and then it may have had no effect. */
+  /** End time. Infinity if it never completed, in which case it may have had no effect. */
   readonly last: number;
-  /** The operation of the same lane that comes before, or -1. */
+  /** Index of the same lane's previous operation, or -1. */
   readonly after: number;
-  /** The states it may leave. */
+  /** The possible next states; empty if the operation is impossible in `state`. */
   readonly apply: (state: State) => readonly State[];
 }
 
-/** More cannot be told apart by the bits of a number. */
+/** Sets of operations are stored as bit masks. */
 const STEPS_MAX = 30;
 
 class Search<State> {
   readonly #steps: readonly Step<State>[];
   readonly #idOf: (state: State) => string;
   readonly #tried = new Set<string>();
-  /** The operations that must be done in the end. */
-  readonly #must: number;
+  /** Bit mask of the completed operations, all of which must be linearized. */
+  readonly #required: number;
 
   constructor(steps: readonly Step<State>[], idOf: (state: State) => string) {
-    if (steps.length > STEPS_MAX) throw new Error(`${steps.length} operations are too many`);
+    if (steps.length > STEPS_MAX) throw new Error(`too many operations to check: ${steps.length}`);
     this.#steps = steps;
     this.#idOf = idOf;
-    this.#must = steps.reduce(
+    this.#required = steps.reduce(
       (bits, { last }, index) => (last === Number.POSITIVE_INFINITY ? bits : bits | (1 << index)),
       0,
     );
   }
 
-  /** Whether the operations that are not in `done` can follow from `state`. */
-  canEnd(done: number, state: State): boolean {
-    if ((done & this.#must) === this.#must) return true;
+  /** Whether the operations not in `done` can be linearized starting from `state`. */
+  canComplete(done: number, state: State): boolean {
+    if ((done & this.#required) === this.#required) return true;
     const id = `${done} ${this.#idOf(state)}`;
     if (this.#tried.has(id)) return false;
     this.#tried.add(id);
@@ -47,11 +47,11 @@ class Search<State> {
     return this.#steps.some((step, index) => {
       if ((done & (1 << index)) !== 0 || step.first > bound) return false;
       if (step.after >= 0 && (done & (1 << step.after)) === 0) return false;
-      return step.apply(state).some((next) => this.canEnd(done | (1 << index), next));
+      return step.apply(state).some((next) => this.canComplete(done | (1 << index), next));
     });
   }
 
-  /** When the first of the operations not done yet ended: what began later cannot be next. */
+  /** The earliest end among the remaining operations. One that starts later cannot be next. */
   #firstEnd(done: number): number {
     let bound = Number.POSITIVE_INFINITY;
     this.#steps.forEach(({ last }, index) => {
@@ -61,11 +61,11 @@ class Search<State> {
   }
 }
 
-/** Whether there is an order of the operations in which all answers are right. */
+/** Whether some valid order of the operations explains all responses. */
 export function isLinearizable<State>(
   steps: readonly Step<State>[],
   initial: State,
   idOf: (state: State) => string,
 ): boolean {
-  return new Search(steps, idOf).canEnd(0, initial);
+  return new Search(steps, idOf).canComplete(0, initial);
 }

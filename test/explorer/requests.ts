@@ -1,11 +1,13 @@
-/** Requests as scenarios write them; every write and read asks for the version it met. */
+/**
+ * Request builders for scenarios. Reads and writes ask for the version, which the checker needs.
+ */
 import { START_MS } from '../support/rig.js';
 import { FLAG, OP, type Request } from '../support/wire.js';
 
 const VERSION_COUNTER_BITS = 22n;
 
-/** A value that says who wrote it, `bytes` long, so that a piece of another one shows. */
-export function signed(writer: string, bytes: number): string {
+/** A value of `bytes` bytes that repeats the writer's name, so that torn values are detected. */
+export function taggedValue(writer: string, bytes: number): string {
   return `${writer}|`.repeat(Math.ceil(bytes / (writer.length + 1))).slice(0, bytes);
 }
 
@@ -19,11 +21,11 @@ export const set = (key: string, value: string, more: Partial<Request> = {}): Re
   flags: FLAG.WITH_META | (more.flags ?? 0),
 });
 
-/** Sets a key that is not there. */
+/** SET if absent. */
 export const add = (key: string, value: string): Request =>
   set(key, value, { flags: FLAG.IF_ABSENT });
 
-/** Sets a key and asks for the value before. */
+/** SET that returns the old value. */
 export const swap = (key: string, value: string): Request =>
   set(key, value, { flags: FLAG.RETURN_OLD });
 
@@ -43,7 +45,7 @@ export const touch = (key: string, ttlMs: number): Request => ({
   flags: FLAG.WITH_META,
 });
 
-/** The version of a record made `ms` milliseconds after the clock of a scenario starts. */
+/** The version of a record written `ms` milliseconds after the start of the scenario. */
 export const versionAt = (ms: number, counter = 0): bigint =>
   (BigInt(START_MS + ms) << VERSION_COUNTER_BITS) + BigInt(counter);
 
@@ -54,8 +56,8 @@ export const merge = (key: string, value: string, version: bigint): Request => (
   version,
 });
 
-/** A record that says that the key was deleted. */
-export const bury = (key: string, version: bigint): Request => ({
+/** MERGE of a tombstone. */
+export const mergeTombstone = (key: string, version: bigint): Request => ({
   op: OP.MERGE,
   key,
   version,
@@ -64,13 +66,13 @@ export const bury = (key: string, version: bigint): Request => ({
 
 export const clear = (): Request => ({ op: OP.CLEAR });
 
-/** A value of which a segment holds four. */
+/** Value size at which a segment holds four items. */
 const FILLER_BYTES = 900;
 
-/** The n-th of many keys that nobody asks for again. */
+/** SET of the n-th filler key, used to create memory pressure. */
 export const filler = (n: number, bytes = FILLER_BYTES): Request =>
-  set(`filler ${String(n).padStart(4, '0')}`, signed(`f${n}`, bytes));
+  set(`filler ${String(n).padStart(4, '0')}`, taggedValue(`f${n}`, bytes));
 
-/** As the fillers are, for a race that goes on where filling stopped. */
-export const racer = (n: number, bytes = FILLER_BYTES): Request =>
-  set(`racer. ${String(n).padStart(4, '0')}`, signed(`r${n}`, bytes));
+/** SET of the same size as a filler, for a race that continues where filling stopped. */
+export const racingFiller = (n: number, bytes = FILLER_BYTES): Request =>
+  set(`racer. ${String(n).padStart(4, '0')}`, taggedValue(`r${n}`, bytes));

@@ -1,64 +1,64 @@
-/** A scenario: how an arena is set up, what each lane then does, and what must hold at the end. */
+/** A scenario defines the setup of an arena, the script of each lane, and the final checks. */
 import type { ArenaOptions } from '../../src/store/arena.js';
 import type { Request } from '../support/wire.js';
 import type { Actor, Script } from './actor.js';
-import type { Run } from './machine.js';
-import type { Stage } from './stage.js';
+import type { Fixture } from './fixture.js';
+import type { Run } from './scheduler.js';
 
-/** What a lane does; `hasEnded` says whether another lane is done or dead. */
-export type Part = (actor: Actor, hasEnded: (lane: number) => boolean) => Script;
+/** The script of one lane. `hasEnded` reports whether another lane is done or dead. */
+export type ActorScript = (actor: Actor, hasEnded: (lane: number) => boolean) => Script;
 
-/** Whether something happened in a run, looked at when it is over. */
-export type Witness = (stage: Stage, run: Run) => boolean;
+/** Evaluated after a run: whether an event of interest occurred in it. */
+export type CoverageGoal = (fixture: Fixture, run: Run) => boolean;
 
 export interface Scenario {
   readonly name: string;
-  /** What the arena is made with, beside one lane for each actor. */
+  /** Arena options. The number of lanes is the number of actors. */
   readonly arena?: Partial<ArenaOptions>;
-  /** Brings the arena to where the race begins. */
-  readonly setup?: (stage: Stage) => void;
-  /** What the lanes do, lane by lane. */
-  readonly actors: readonly Part[];
+  /** Brings the arena into the state in which the race starts. */
+  readonly setup?: (fixture: Fixture) => void;
+  /** One script per lane. */
+  readonly actors: readonly ActorScript[];
   /**
-   * How many preemptions a search tries at the most; 2. Scenarios in which lanes meet in hundreds
-   * of places make do with 1, and with the schedules that are drawn.
+   * Maximum number of preemptions; defaults to 2. Scenarios with hundreds of conflicting accesses
+   * use 1 and rely on random schedules for the rest.
    */
   readonly bound?: number;
-  /** The lane that may die at any moment; another must take it over. */
-  readonly mortal?: number;
-  /** Lanes that `setup` leaves as if they had died. */
+  /** The lane that may be killed at any access. Another lane must recover it. */
+  readonly killableLane?: number;
+  /** Lanes that `setup` leaves in the state of a dead thread. */
   readonly dead?: readonly number[];
-  /** Whether items may be evicted that nobody counts, as the lane that evicts them may die. */
+  /** Allows evictions that no counter shows, because the evicting lane may die. */
   readonly evicts?: boolean;
-  /** Keys that are never evicted. */
-  readonly keeps?: readonly string[];
+  /** Keys that must never be evicted. */
+  readonly retainedKeys?: readonly string[];
   /**
-   * How often a clear may take effect again while it runs: it is raised each time the clock of
-   * another lane moves past it. 0 by default.
+   * How many more times a running clear may take effect: it raises its version whenever another
+   * lane's clock passes it. Defaults to 0.
    */
-  readonly clearsAgain?: number;
-  /** Throws when something that is particular to the scenario does not hold. */
-  readonly check?: (stage: Stage, run: Run) => void;
-  /** What must have happened in at least one run, or the scenario shows nothing. */
-  readonly witnesses?: Readonly<Record<string, Witness>>;
+  readonly clearRepeats?: number;
+  /** Additional scenario-specific check that throws on failure. */
+  readonly check?: (fixture: Fixture, run: Run) => void;
+  /** Events that must each occur in at least one run, so that the scenario is not vacuous. */
+  readonly coverage?: Readonly<Record<string, CoverageGoal>>;
 }
 
-/** A part that sends requests one by one, each as a frame of its own. */
-export function sends(...requests: readonly Request[]): Part {
+/** A script that sends each request as its own frame. */
+export function sends(...requests: readonly Request[]): ActorScript {
   return function* (actor) {
     for (const request of requests) yield* actor.run(request);
   };
 }
 
-/** A part that sends requests as one frame. */
-export function sendsAtOnce(...requests: readonly Request[]): Part {
+/** A script that sends all requests as one frame. */
+export function sendsAtOnce(...requests: readonly Request[]): ActorScript {
   return function* (actor) {
     yield* actor.run(...requests);
   };
 }
 
-/** A part that sends requests one by one for keys that the stage has chosen. */
-export function sendsFor(choose: (keys: readonly string[]) => readonly Request[]): Part {
+/** Like `sends`, with requests built from the keys chosen during setup. */
+export function sendsFor(choose: (keys: readonly string[]) => readonly Request[]): ActorScript {
   return function* (actor) {
     for (const request of choose(actor.keys)) yield* actor.run(request);
   };

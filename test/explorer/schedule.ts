@@ -1,44 +1,44 @@
 /**
- * A schedule: which lane goes on, wherever that is not what would have happened anyway. Between two
- * decisions a lane runs until it ends or has to wait; then the first one that can go on does.
+ * A schedule lists the deviations from the default scheduling, in which a lane runs until it
+ * finishes or waits and the first ready lane runs next. Text format:
  *
- *   written   57-1    at moment 57 no lane is running, and lane 1 goes on
- *             120>1   at moment 120 the lane that is running is preempted, and lane 1 goes on
- *             400x1   at moment 400 the lane that is running dies, and lane 1 goes on
+ *   57-1    at tick 57 no lane is running; run lane 1
+ *   120>1   at tick 120 preempt the running lane; run lane 1
+ *   400x1   at tick 400 kill the running lane; run lane 1
  *
- * Moments count the accesses to memory of all lanes, and the times that none was running.
+ * Ticks count the memory accesses of all lanes and the stops at which no lane was running.
  */
 
-/** How a lane comes to go on: by choice when none is running, by preemption, by death. */
-export type Manner = '-' | '>' | 'x';
+/** The kind of lane switch: free choice, preemption or kill. */
+export type SwitchKind = '-' | '>' | 'x';
 
 export interface Decision {
-  readonly moment: number;
-  readonly manner: Manner;
-  /** The lane that goes on. */
+  readonly tick: number;
+  readonly kind: SwitchKind;
+  /** The lane to run next. */
   readonly lane: number;
 }
 
 export type Schedule = readonly Decision[];
 
-/** How many preemptions and deaths a schedule has. */
+/** The number of preemptions and kills in a schedule. */
 export function preemptionsOf(schedule: Schedule): number {
-  return schedule.filter(({ manner }) => manner !== '-').length;
+  return schedule.filter(({ kind }) => kind !== '-').length;
 }
 
-/** A schedule as it is printed when it fails. */
+/** Formats a schedule for failure messages. */
 export function formatSchedule(schedule: Schedule): string {
-  return schedule.map(({ moment, manner, lane }) => `${moment}${manner}${lane}`).join(' ');
+  return schedule.map(({ tick, kind, lane }) => `${tick}${kind}${lane}`).join(' ');
 }
 
-/** Reads what `formatSchedule` wrote; throws when it is something else. */
+/** Parses the output of `formatSchedule`. Throws on invalid input. */
 export function parseSchedule(text: string): Schedule {
   return text
     .split(/\s+/)
     .filter((word) => word !== '')
     .map((word) => {
       const match = /^(\d+)([->x])(\d)$/.exec(word);
-      if (match === null) throw new Error(`"${word}" is no decision of a schedule`);
-      return { moment: Number(match[1]), manner: match[2] as Manner, lane: Number(match[3]) };
+      if (match === null) throw new Error(`invalid schedule decision "${word}"`);
+      return { tick: Number(match[1]), kind: match[2] as SwitchKind, lane: Number(match[3]) };
     });
 }

@@ -1,11 +1,10 @@
 /**
- * A fingerprint of what has happened: of the partial order of the accesses that are in conflict,
- * not of the order they happened to come in. Two schedules with the same fingerprint have led to
- * the same memory and the same stacks, so what can follow is the same, and one of them is enough
- * (Musuvathi and Qadeer, "Iterative context bounding", PLDI'07).
+ * Fingerprints the happens-before order of a run's conflicting accesses, independent of their
+ * interleaving. Two schedules with the same fingerprint reach the same memory and stacks, so only
+ * one needs to be checked (Musuvathi and Qadeer, "Iterative context bounding", PLDI'07).
  *
- * A lane's hash says what it has done and seen: it takes in, with each access, the hash of the
- * write it reads, and with each write also the reads before it.
+ * Each lane has a running hash. Every access mixes in the hash of the last write to the byte, and a
+ * write also mixes in the reads since then.
  */
 import { ByteMap } from './byteMap.js';
 
@@ -18,11 +17,11 @@ function scramble(hash: number): number {
 const low = (hash: number, word: number): number => scramble(Math.imul(hash, 31) + word);
 const high = (hash: number, word: number): number => scramble(Math.imul(hash, 37) ^ ~word);
 
-/** Two hashes a lane or location, so that fingerprints have 53 bits. */
+/** Keeps two 32-bit hashes per lane and per location, to get 53-bit fingerprints. */
 export class Trace {
   readonly #lanes: Int32Array;
-  readonly #notes: Int32Array;
-  /** Where the hashes of a byte are, and where those of the next new one will be. */
+  readonly #events: Int32Array;
+  /** Maps an address to the index of its hashes. `#end` is the next free index. */
   readonly #index: ByteMap;
   #end = 0;
   #writes = new Int32Array(1024);
@@ -31,12 +30,12 @@ export class Trace {
   constructor(lanes: number, memoryBytes: number) {
     this.#index = new ByteMap(memoryBytes);
     this.#lanes = new Int32Array(2 * lanes);
-    this.#notes = new Int32Array(2 * lanes);
+    this.#events = new Int32Array(2 * lanes);
   }
 
   reset(): void {
     this.#lanes.fill(0);
-    this.#notes.fill(0);
+    this.#events.fill(0);
     this.#index.clear();
     this.#end = 0;
   }
@@ -61,14 +60,14 @@ export class Trace {
     [this.#writes, this.#reads] = grown as [Int32Array<ArrayBuffer>, Int32Array<ArrayBuffer>];
   }
 
-  /** Takes in something that shows in no access: when a call began, that a lane died. */
-  note(lane: number, word: number): void {
-    const notes = this.#notes;
-    notes[2 * lane] = low(notes[2 * lane] as number, word);
-    notes[2 * lane + 1] = high(notes[2 * lane + 1] as number, word);
+  /** Mixes in an event that is not a memory access: the start of a call, or a lane's death. */
+  recordEvent(lane: number, word: number): void {
+    const events = this.#events;
+    events[2 * lane] = low(events[2 * lane] as number, word);
+    events[2 * lane + 1] = high(events[2 * lane + 1] as number, word);
   }
 
-  /** Takes in an access that is done now. */
+  /** Mixes in an access that executes now. */
   access(lane: number, address: number, bytes: number, writes: boolean): void {
     for (let at = address; at < address + bytes; at++) this.#touch(lane, at, writes);
   }
@@ -88,7 +87,7 @@ export class Trace {
       this.#writes[at + 1] = b;
       this.#reads[at] = this.#reads[at + 1] = 0;
     } else {
-      // Reads between two writes have no order: their hashes are summed.
+      // Reads between two writes commute, so their hashes are summed.
       this.#reads[at] = ((this.#reads[at] as number) + scramble(a)) | 0;
       this.#reads[at + 1] = ((this.#reads[at + 1] as number) + scramble(b)) | 0;
     }
@@ -96,14 +95,14 @@ export class Trace {
     lanes[own + 1] = b;
   }
 
-  /** The fingerprint of the order of accesses. */
+  /** The fingerprint of the access order. */
   get order(): number {
     return fingerprint(this.#lanes);
   }
 
-  /** The fingerprint of the order of accesses and of what was noted. */
-  get whole(): number {
-    return fingerprint(this.#lanes, this.#notes);
+  /** The fingerprint of the access order and of the recorded events. */
+  get full(): number {
+    return fingerprint(this.#lanes, this.#events);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The arena that a scenario plays in, with an instance of the instrumented core for each lane. It
- * can be put back to where the scenario began, which is what makes thousands of schedules cheap.
+ * The arena of a scenario, with one instance of the instrumented core per lane. Restoring a
+ * snapshot copies only dirty blocks, which makes thousands of schedules cheap.
  */
 import { Arena, type ArenaOptions } from '../../src/store/arena.js';
 import { HASH_KEY } from '../support/rig.js';
@@ -9,8 +9,13 @@ import { Fiber, STACK_BYTES } from './fiber.js';
 const WASM_PAGE_BYTES = 65_536;
 const DIRTY_SHIFT = 10;
 
-/** Told of each access of lane `lane`, before it is done. */
-export type LanePoint = (lane: number, address: number, bytes: number, writes: boolean) => void;
+/** Called before each memory access of `lane`. */
+export type LaneAccessHook = (
+  lane: number,
+  address: number,
+  bytes: number,
+  writes: boolean,
+) => void;
 
 export class World {
   readonly fibers: readonly Fiber[];
@@ -19,12 +24,12 @@ export class World {
   readonly longs: BigUint64Array;
   readonly lanes: number;
   readonly feedBytes: number;
-  /** Keys that the stage has chosen by where they lie in the arena. */
+  /** Keys that the setup chose by their placement in the table. */
   readonly keys: string[] = [];
-  /** Where what all lanes share ends, and their boxes begin. */
+  /** End of the memory shared by all lanes. The inboxes and outboxes follow it. */
   readonly sharedEnd: number;
-  /** What a point calls; nothing while the stage is set. */
-  onPoint: LanePoint = () => undefined;
+  /** The access hook; a no-op during setup. */
+  onPoint: LaneAccessHook = () => undefined;
   readonly #dirty: Uint8Array;
   #start: Uint8Array = new Uint8Array(0);
   #feeds: Uint8Array[] = [];
@@ -54,8 +59,8 @@ export class World {
           this.#point(lane, address, bytes, writes === 1),
         ),
     );
-    const boxesWord = arena.constant('H_BOXES_AT') >> 2;
-    this.sharedEnd = new Uint32Array(arena.handle.memory.buffer)[boxesWord] ?? 0;
+    const buffersWord = arena.constant('H_BUFFERS_AT') >> 2;
+    this.sharedEnd = new Uint32Array(arena.handle.memory.buffer)[buffersWord] ?? 0;
     this.bytes.set(new Uint8Array(arena.handle.memory.buffer, 0, this.sharedEnd));
     this.#dirty = new Uint8Array((this.sharedEnd >> DIRTY_SHIFT) + 1);
     this.fibers.forEach((fiber, lane) => {
@@ -87,15 +92,15 @@ export class World {
     this.onPoint(lane, from, bytes, writes);
   }
 
-  /** Makes the present state the one that `restore` goes back to. */
-  remember(): void {
+  /** Saves the current state for `restore`. */
+  snapshot(): void {
     this.#start = this.bytes.slice(0, this.sharedEnd);
     this.#feeds = this.fibers.map((_, lane) => this.feedRing(lane).slice());
     this.#dirty.fill(0);
-    for (const fiber of this.fibers) fiber.remember();
+    for (const fiber of this.fibers) fiber.snapshot();
   }
 
-  /** Goes back to the state that was remembered. */
+  /** Restores the last snapshot. */
   restore(): void {
     for (let page = 0; page < this.#dirty.length; page++) {
       if (this.#dirty[page] === 0) continue;

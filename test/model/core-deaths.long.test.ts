@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { effort, seed } from '../support/seed.js';
 import { runDeaths } from './support/deaths.js';
 
-/** In each round; 200 in all at the least. */
+/** Kills per round; at least 200 in total. */
 const KILLS = Math.max(25, Math.ceil(40 * effort));
 
 describe.each([
@@ -11,7 +11,7 @@ describe.each([
   { build: 'release', publish: false },
   { build: 'release', publish: true },
 ] as const)('many threads that die ($build, feed: $publish)', ({ build, publish }) => {
-  test('leave nothing locked, and their memory comes back', async () => {
+  test('leave nothing locked, and their memory is reclaimed', async () => {
     for (let round = 0; round < 2; round++) {
       const reports = await runDeaths({ build, kills: KILLS, seed: seed + round, publish });
       expect(reports).toHaveLength(3);

@@ -7,7 +7,7 @@ describe.each([
   { build: 'release', publish: false },
   { build: 'release', publish: true, arenas: 3 },
 ] as const)('threads that die ($build, feed: $publish, arenas: $arenas)', (options) => {
-  test('leave nothing locked, and their memory comes back', async () => {
+  test('leave nothing locked, and their memory is reclaimed', async () => {
     const reports = await runDeaths({ ...options, kills: options.publish ? 4 : 8, seed });
     expect(reports).toHaveLength(3);
   });

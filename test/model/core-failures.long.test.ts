@@ -1,7 +1,7 @@
 import { describe, test } from 'vitest';
 import { POLICIES } from '../../src/config/config.js';
-import { checkFailures } from './support/failures.js';
+import { checkFailures } from './support/allocationFailures.js';
 
-describe('an allocation that fails', () => {
-  test.each(POLICIES)('is an eviction or a clean refusal (%s)', checkFailures);
+describe('a failed allocation', () => {
+  test.each(POLICIES)('causes an eviction or a clean rejection (%s)', checkFailures);
 });

@@ -5,14 +5,19 @@ import { MIB, Rig } from '../support/rig.js';
 import { checkProperty, seed } from '../support/seed.js';
 import { FLAG, OP, type Request, type Response } from '../support/wire.js';
 import { LastChanges, mergeOf, readChanges } from './support/replay.js';
-import { Attendance, Crew, checkPatience, type ThreadReport } from './support/threads.js';
+import {
+  checkNoStarvation,
+  StallMonitor,
+  type ThreadReport,
+  WorkerGroup,
+} from './support/threads.js';
 
 const FILE = 'test/model/core-feed.test.ts';
 
 const key = fc.integer({ min: 0, max: 7 }).map((n) => `key ${n}`);
 const when = fc.oneof(fc.constant({}), fc.record({ ttlMs: fc.integer({ min: 1, max: 200 }) }));
 
-/** What a client may ask for that changes something. */
+/** Any client write. */
 const change: fc.Arbitrary<Request> = fc.oneof(
   fc
     .tuple(key, fc.string({ maxLength: 20 }), when, fc.constantFrom(0, FLAG.KEEP_TTL))
@@ -46,7 +51,7 @@ const KEYS = [
   ...Array.from({ length: 3 }, (_, n) => `n ${n}`),
 ];
 
-/** What a reader can know of a key. */
+/** The state of a key that a reader can observe. */
 const shape = ({ status, version, ttlMs, encoding, value }: Response) => ({
   status,
   version,
@@ -58,33 +63,34 @@ const shape = ({ status, version, ttlMs, encoding, value }: Response) => ({
 describe.each(['debug', 'release'] as const)('the feed (%s)', (build) => {
   const options = { build, memoryBytes: 8 * MIB, segmentBytes: 65_536, maxValueBytes: 65_536 };
 
-  test('makes the same store of another, in any order and any number of times', () => {
+  test('reproduces the store when replayed in any order, with duplicates', () => {
     const property = fc.property(
       fc.array(step, { minLength: 1, maxLength: 12 }),
       fc.integer(),
       (steps, order) => {
-        const one = new Rig({ ...options, lanes: 2, feedBytes: MIB });
-        const rigs = [one, one.beside(1)];
-        one.arena.publish(true);
+        const source = new Rig({ ...options, lanes: 2, feedBytes: MIB });
+        const rigs = [source, source.onLane(1)];
+        source.arena.publish(true);
         for (const each of steps) {
-          const nowMs = one.nowMs + each.stepMs;
+          const nowMs = source.nowMs + each.stepMs;
           for (const rig of rigs) rig.nowMs = nowMs;
           (rigs[each.lane] as Rig).run(each.changes);
         }
-        const changes = [0, 1].flatMap((lane) => readChanges(one.arena.openFeed(lane)));
+        const changes = [0, 1].flatMap((lane) => readChanges(source.arena.openFeed(lane)));
         const again = changes.filter((_, index) => index % 3 === 0);
         const replica = new Rig(options);
-        replica.nowMs = one.nowMs;
+        replica.nowMs = source.nowMs;
         replica.run(shuffle([...changes, ...again], seededRandom(order)).map(mergeOf));
-        for (const name of KEYS) expect(shape(replica.meta(name))).toEqual(shape(one.meta(name)));
+        for (const name of KEYS)
+          expect(shape(replica.meta(name))).toEqual(shape(source.meta(name)));
       },
     );
     checkProperty(FILE, 60, property);
   });
 
-  test('of many threads holds the last change of every key', async () => {
+  test('contains the last write of every key under concurrent threads', async () => {
     const lanes = 3;
-    const crew = new Crew(
+    const workers = new WorkerGroup(
       { ...options, memoryBytes: 1_000_000, segmentBytes: 4096, lanes, feedBytes: 2 * MIB },
       {
         operations: 80_000,
@@ -97,25 +103,25 @@ describe.each(['debug', 'release'] as const)('the feed (%s)', (build) => {
         mix: 'all',
       },
     );
-    const last = new LastChanges(crew.store);
-    const peers = new LastChanges(crew.store, 'peers');
-    const threads = Array.from({ length: lanes }, (_, lane) => crew.start(lane, seed));
+    const last = new LastChanges(workers.store);
+    const peers = new LastChanges(workers.store, 'peers');
+    const threads = Array.from({ length: lanes }, (_, lane) => workers.start(lane, seed));
     let running = true;
     const reports = Promise.all(threads.map((thread) => thread.ended)).finally(() => {
       running = false;
     });
-    const reader = new Attendance();
-    for (let turn = 0; running; turn++) {
-      reader.here();
+    const reader = new StallMonitor();
+    for (let round = 0; running; round++) {
+      reader.tick();
       last.drain();
-      // The other consumer comes by less often.
-      if (turn % 3 === 0) peers.drain();
+      // The second consumer polls less often.
+      if (round % 3 === 0) peers.drain();
       await new Promise((resolve) => setImmediate(resolve));
     }
     last.drain();
     peers.drain();
-    checkPatience((await reports) as ThreadReport[], reader.absenceMs);
-    const rig = new Rig({}, 0, crew.arena);
+    checkNoStarvation((await reports) as ThreadReport[], reader.stallMs);
+    const rig = new Rig({}, 0, workers.arena);
     rig.nowMs = Date.now();
     expect(last.check(rig)).toBeGreaterThan(500);
     expect(peers.check(rig)).toBe(last.check(rig));

@@ -11,19 +11,19 @@ import { Oracle } from './support/oracle.js';
 
 const FILE = 'test/model/core-model.test.ts';
 
-/** One request, before it is known which version the key has. */
-interface Draft {
+/** A generated request whose version is filled in when it runs. */
+interface RequestTemplate {
   request: Request;
-  /** Compare with the version the key has, or with another. */
+  /** Whether to make it conditional on the key's current version or on a wrong one. */
   compare: 'no' | 'right' | 'wrong';
 }
 
-/** One frame, sent through one lane after the clock has moved. */
+/** One frame, sent through one lane after the clock has advanced by `stepMs`. */
 interface Step {
   lane: number;
   stepMs: number;
-  drafts: Draft[];
-  ending: 'nothing' | 'scan' | 'sweep' | 'takeOver' | 'churn';
+  templates: RequestTemplate[];
+  followUp: 'nothing' | 'scan' | 'sweep' | 'recoverLane' | 'churn';
 }
 
 const key = fc.oneof(
@@ -53,7 +53,7 @@ const ttlMs = fc.oneof(
   { weight: 1, arbitrary: fc.integer({ min: 2 * 10 ** 9, max: 10 ** 12 }) },
 );
 
-/** At most one way to say how long. */
+/** An optional TTL. */
 const expiry: fc.Arbitrary<Partial<Request>> = fc.oneof(
   { weight: 3, arbitrary: fc.constant({}) },
   { weight: 2, arbitrary: fc.record({ ttlMs }) },
@@ -67,12 +67,12 @@ const compare = fc.oneof(
 
 const NONE = fc.constant(0);
 
-function draft(
+function template(
   op: number,
   more: fc.Arbitrary<Partial<Request>>,
   flags: fc.Arbitrary<number>,
-  comparing: fc.Arbitrary<Draft['compare']> = fc.constant('no'),
-): fc.Arbitrary<Draft> {
+  comparing: fc.Arbitrary<RequestTemplate['compare']> = fc.constant('no'),
+): fc.Arbitrary<RequestTemplate> {
   return fc.tuple(key, more, flags, comparing).map(([name, fields, bits, how]) => ({
     request: { op, key: name, ...fields, flags: bits | (fields.flags ?? 0) },
     compare: how,
@@ -84,14 +84,14 @@ const withMeta = (flags: fc.Arbitrary<number>) => flags.map((bits) => bits | FLA
 const anyValue = fc.record({ value, encoding: fc.constantFrom(0, 1, 2) });
 
 const set = fc.oneof(
-  draft(
+  template(
     OP.SET,
     fc.tuple(anyValue, expiry).map(([body, when]) => ({ ...body, ...when })),
     withMeta(modifiers(FLAG.RETURN_OLD)),
     compare,
   ),
-  draft(OP.SET, anyValue, withMeta(modifiers(FLAG.RETURN_OLD, FLAG.KEEP_TTL, FLAG.IF_PRESENT))),
-  draft(OP.SET, anyValue, withMeta(modifiers(FLAG.RETURN_OLD, FLAG.IF_ABSENT))),
+  template(OP.SET, anyValue, withMeta(modifiers(FLAG.RETURN_OLD, FLAG.KEEP_TTL, FLAG.IF_PRESENT))),
+  template(OP.SET, anyValue, withMeta(modifiers(FLAG.RETURN_OLD, FLAG.IF_ABSENT))),
 );
 
 const delta = fc.oneof(
@@ -99,7 +99,7 @@ const delta = fc.oneof(
   fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
 );
 
-const incr = draft(
+const incr = template(
   OP.INCR,
   fc
     .tuple(fc.option(delta, { nil: undefined }), fc.option(delta, { nil: undefined }), expiry)
@@ -111,8 +111,8 @@ const incr = draft(
   withMeta(modifiers(FLAG.IF_PRESENT)),
 );
 
-/** Versions around the clock; the counter makes them distinct from those the core draws. */
-const merge = draft(
+/** Versions near the current time. The counter keeps them distinct from those the core issues. */
+const merge = template(
   OP.MERGE,
   fc
     .tuple(fc.integer({ min: -30, max: 30 }), fc.integer({ min: 1000, max: 2 ** 22 - 1 }), anyValue)
@@ -123,20 +123,23 @@ const merge = draft(
   modifiers(FLAG.TOMBSTONE),
 );
 
-const anyDraft = fc.oneof(
+const anyTemplate = fc.oneof(
   {
     weight: 60,
-    arbitrary: draft(OP.GET, fc.constant({}), modifiers(FLAG.WITH_META, FLAG.NO_VALUE)),
+    arbitrary: template(OP.GET, fc.constant({}), modifiers(FLAG.WITH_META, FLAG.NO_VALUE)),
   },
   { weight: 80, arbitrary: set },
   {
     weight: 30,
-    arbitrary: draft(OP.DELETE, fc.constant({}), modifiers(FLAG.RETURN_OLD), compare),
+    arbitrary: template(OP.DELETE, fc.constant({}), modifiers(FLAG.RETURN_OLD), compare),
   },
-  { weight: 20, arbitrary: draft(OP.TOUCH, expiry, withMeta(NONE), compare) },
+  { weight: 20, arbitrary: template(OP.TOUCH, expiry, withMeta(NONE), compare) },
   { weight: 30, arbitrary: incr },
   { weight: 20, arbitrary: merge },
-  { weight: 1, arbitrary: fc.constant<Draft>({ request: { op: OP.CLEAR }, compare: 'no' }) },
+  {
+    weight: 1,
+    arbitrary: fc.constant<RequestTemplate>({ request: { op: OP.CLEAR }, compare: 'no' }),
+  },
 );
 
 const step: fc.Arbitrary<Step> = fc.record({
@@ -147,15 +150,15 @@ const step: fc.Arbitrary<Step> = fc.record({
     { weight: 10, arbitrary: fc.integer({ min: -10, max: -1 }) },
     { weight: 3, arbitrary: fc.integer({ min: 10 ** 6, max: 10 ** 10 }) },
   ),
-  drafts: fc.array(anyDraft, { minLength: 1, maxLength: 150, size: 'max' }),
-  ending: fc.oneof(
+  templates: fc.array(anyTemplate, { minLength: 1, maxLength: 150, size: 'max' }),
+  followUp: fc.oneof(
     { weight: 50, arbitrary: fc.constant('nothing' as const) },
-    { weight: 20, arbitrary: fc.constantFrom('scan', 'sweep', 'takeOver') },
+    { weight: 20, arbitrary: fc.constantFrom('scan', 'sweep', 'recoverLane') },
     { weight: 40, arbitrary: fc.constant('churn' as const) },
   ),
 });
 
-/** One of many keys that nobody asks for. */
+/** A write of a filler key, used to create memory pressure. */
 function fillerOf(n: number): { op: number; key: string; value: Uint8Array } {
   return { op: OP.SET, key: `filler ${n}`, value: new Uint8Array((n * 7919) % 1500).fill(n) };
 }
@@ -174,9 +177,9 @@ class Run {
     if (options.tier !== undefined) {
       rig.store.publish(true);
       this.oracle.isLogged = true;
-      rig.disk = new Disk(options.tier.leastBytes, true);
+      rig.disk = new Disk(options.tier.minValueBytes, true);
     }
-    this.rigs = [rig, rig.beside(1)];
+    this.rigs = [rig, rig.onLane(1)];
     this.#churns = churns;
   }
 
@@ -184,19 +187,19 @@ class Run {
     const rig = this.rigs[step.lane] as Rig;
     const nowMs = Math.max(START_MS, this.rigs[0].nowMs + step.stepMs);
     for (const each of this.rigs) each.nowMs = nowMs;
-    const requests = step.drafts.map((each) => this.#settle(each, nowMs));
+    const requests = step.templates.map((each) => this.#instantiate(each, nowMs));
     const responses = rig.run(requests);
-    this.#noteEvictions();
+    this.#recordEvictions();
     requests.forEach((request, index) => {
       const response = responses[index];
-      if (response === undefined || rig.disk?.askedAgain.has(index) === true) return;
+      if (response === undefined || rig.disk?.retried.has(index) === true) return;
       this.oracle.check(request, response, nowMs);
     });
-    this.#end(step, rig);
-    this.#noteEvictions();
+    this.#followUp(step, rig);
+    this.#recordEvictions();
   }
 
-  #settle(each: Draft, nowMs: number): Request {
+  #instantiate(each: RequestTemplate, nowMs: number): Request {
     const { request } = each;
     if (request.op === OP.MERGE) {
       if (((request.flags ?? 0) & FLAG.TOMBSTONE) !== 0) {
@@ -212,14 +215,14 @@ class Run {
     return { ...request, version: each.compare === 'right' ? version : version - 1n };
   }
 
-  #end(step: Step, rig: Rig): void {
-    if (step.ending === 'scan') this.#scan(rig);
-    if (step.ending === 'sweep') rig.lane.sweep(rig.nowMs, 1 + (step.drafts.length % 20));
-    if (step.ending === 'takeOver') {
-      this.rigs[0].lane.takeOver(1, rig.nowMs);
-      this.rigs[1] = this.rigs[0].beside(1);
+  #followUp(step: Step, rig: Rig): void {
+    if (step.followUp === 'scan') this.#scan(rig);
+    if (step.followUp === 'sweep') rig.lane.sweep(rig.nowMs, 1 + (step.templates.length % 20));
+    if (step.followUp === 'recoverLane') {
+      this.rigs[0].lane.recoverLane(1, rig.nowMs);
+      this.rigs[1] = this.rigs[0].onLane(1);
     }
-    if (step.ending === 'churn' && this.#churns) this.#churn(rig);
+    if (step.followUp === 'churn' && this.#churns) this.#churn(rig);
   }
 
   #scan(rig: Rig): void {
@@ -230,15 +233,15 @@ class Run {
     expect([...found]).toEqual([]);
   }
 
-  /** Fills the arena with what nobody asks for again. */
+  /** Fills the arena with filler keys. */
   #churn(rig: Rig): void {
     const requests = Array.from({ length: 120 }, () => fillerOf(this.#fill++));
     for (const response of rig.run(requests)) expect(response.status).toBe(0);
-    if (rig.disk !== undefined) this.#recall(rig);
+    if (rig.disk !== undefined) this.#readOldFillers(rig);
   }
 
-  /** Asks for fillers of long ago: they may be gone, but are never others. */
-  #recall(rig: Rig): void {
+  /** Reads old filler keys: they may be missing, but must never have a wrong value. */
+  #readOldFillers(rig: Rig): void {
     const fillers = Array.from({ length: 40 }, (_, n) => fillerOf((n * 31) % this.#fill));
     const reads = fillers.map(({ key }) => ({ op: OP.GET, key }));
     for (const [n, { status, value }] of rig.run(reads).entries()) {
@@ -255,7 +258,7 @@ class Run {
     return evictions(this.rigs[0].store);
   }
 
-  #noteEvictions(): void {
+  #recordEvictions(): void {
     if (this.evictions() > 0) this.oracle.mayMiss = true;
   }
 }
@@ -267,17 +270,17 @@ const runs = (options: Partial<StoreOptions>, churns: boolean, after: (run: Run)
     after(run);
   });
 
-describe.each(['debug', 'release'] as const)('the core against a Map (%s)', (build) => {
-  const seen = { found: 0, lost: 0, held: 0, promoted: 0 };
+describe.each(['debug', 'release'] as const)('the core against a Map model (%s)', (build) => {
+  const seen = { found: 0, lost: 0, blocked: 0, promoted: 0 };
 
-  test.each([1, 3])('in %i arenas where everything fits, nothing is lost', (arenas) => {
+  test.each([1, 3])('loses nothing in %i arenas with enough memory', (arenas) => {
     const memoryBytes = 8 * MIB * arenas;
     const options = { build, arenas, memoryBytes, segmentBytes: 65_536, maxValueBytes: 65_536 };
     const property = runs(options, false, (run) => expect(run.evictions()).toBe(0));
     checkProperty(FILE, 40, property);
   });
 
-  test('in three tiny arenas, nothing is wrong', () => {
+  test('matches the model in three tiny arenas', () => {
     const memoryBytes = 3 * 272_000;
     const options = { build, arenas: 3, memoryBytes, segmentBytes: 4096, maxValueBytes: 32_768 };
     let evicted = 0;
@@ -292,28 +295,28 @@ describe.each(['debug', 'release'] as const)('the core against a Map (%s)', (bui
       { policy, arenas: 1, memoryBytes: 400_000 },
       { policy, arenas: 3, memoryBytes: 900_000 },
     ]),
-  )('in a tiny arena with a tier, nothing is wrong ($policy, $arenas)', (bounds) => {
+  )('matches the model with a disk tier ($policy, $arenas)', (bounds) => {
     const options = {
       build,
       ...bounds,
       segmentBytes: 4096,
       maxValueBytes: 32_768,
       feedBytes: 1 << 20,
-      tier: { leastBytes: 24, stubs: 100 },
+      tier: { minValueBytes: 24, stubs: 100 },
     };
     const property = runs(options, true, (run) => {
       const { disk, store } = run.rigs[0];
       seen.found += disk?.found ?? 0;
       seen.lost += disk?.lost ?? 0;
-      seen.held += disk?.held ?? 0;
+      seen.blocked += disk?.blocked ?? 0;
       seen.promoted += store.stats().tier.promoted;
     });
     checkProperty(FILE, 20, property);
   });
 
-  test('all that a tier does was seen in those arenas', () => {
-    for (const [what, count] of Object.entries(seen)) {
-      expect([what, count > 0]).toEqual([what, true]);
+  test('the tiered runs covered every tier event', () => {
+    for (const [event, count] of Object.entries(seen)) {
+      expect([event, count > 0]).toEqual([event, true]);
     }
   });
 
@@ -322,7 +325,7 @@ describe.each(['debug', 'release'] as const)('the core against a Map (%s)', (bui
       { policy, maxItems: undefined },
       { policy, maxItems: 40 },
     ]),
-  )('in a tiny arena, nothing is wrong ($policy, at most $maxItems items)', (bounds) => {
+  )('matches the model in a tiny arena ($policy, maxItems $maxItems)', (bounds) => {
     const options = {
       build,
       ...bounds,

@@ -1,16 +1,16 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
 import {
-  Crew,
-  checkCounts,
-  checkPatience,
+  checkIncrements,
+  checkNoStarvation,
   checkSwaps,
   type ThreadReport,
+  WorkerGroup,
 } from './support/threads.js';
 
 const THREADS = 4;
 const OPERATIONS = 24_000_000;
-/** `npm run test:soak` asks for more of them: as many rounds, each in an arena of its own. */
+/** `npm run test:soak` raises the number of rounds. Each round uses a fresh arena. */
 const ROUNDS = Math.ceil(Number(process.env.SOAK_OPERATIONS ?? 0) / OPERATIONS) || 1;
 
 const rounds = Array.from({ length: ROUNDS }, (_, round) => round);
@@ -24,9 +24,9 @@ describe.each([
   { build: 'debug', policy: 's3fifo', share: 0.2 },
 ] as const)('many threads ($build, $policy)', ({ build, policy, share }) => {
   test.each(rounds)(
-    'on 64 hot keys and a long tail, in an arena that is always full (%i)',
+    'stay consistent on hot keys and a long tail in a full arena (%i)',
     async (round) => {
-      const crew = new Crew(
+      const workers = new WorkerGroup(
         {
           build,
           policy,
@@ -46,22 +46,24 @@ describe.each([
           mix: 'all',
         },
       );
-      const threads = Array.from({ length: THREADS }, (_, lane) => crew.start(lane, seed + round));
+      const threads = Array.from({ length: THREADS }, (_, lane) =>
+        workers.start(lane, seed + round),
+      );
       const reports = (await Promise.all(threads.map((thread) => thread.ended))) as ThreadReport[];
       expect(sum(reports, 'operations')).toBeGreaterThanOrEqual(OPERATIONS * share);
-      expect(checkCounts(reports)).toBeGreaterThan(OPERATIONS * share * 0.03);
+      expect(checkIncrements(reports)).toBeGreaterThan(OPERATIONS * share * 0.03);
       expect(checkSwaps(reports)).toBeGreaterThan(1000);
-      checkPatience(reports);
-      const stats = crew.arena.stats();
+      checkNoStarvation(reports);
+      const stats = workers.arena.stats();
       expect(stats.segmentsReclaimed).toBeGreaterThan(stats.segments.total * 500);
     },
   );
 });
 
 describe.each(['debug', 'release'] as const)('many threads (%s)', (build) => {
-  test('insert and remove a few keys at the same time, and each stands once', async () => {
+  test('never duplicate a key under concurrent inserts and deletes', async () => {
     const operations = 2_000_000;
-    const crew = new Crew(
+    const workers = new WorkerGroup(
       { build, memoryBytes: 1_200_000, segmentBytes: 4096, lanes: THREADS, maxValueBytes: 4096 },
       {
         operations,
@@ -74,8 +76,8 @@ describe.each(['debug', 'release'] as const)('many threads (%s)', (build) => {
         mix: 'inserts',
       },
     );
-    const threads = Array.from({ length: THREADS }, (_, lane) => crew.start(lane, seed));
+    const threads = Array.from({ length: THREADS }, (_, lane) => workers.start(lane, seed));
     const reports = (await Promise.all(threads.map((thread) => thread.ended))) as ThreadReport[];
-    expect(checkCounts(reports)).toBeGreaterThan(operations * THREADS * 0.15);
+    expect(checkIncrements(reports)).toBeGreaterThan(operations * THREADS * 0.15);
   });
 });

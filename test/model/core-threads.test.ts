@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
 import {
-  Crew,
-  checkCounts,
-  checkPatience,
+  checkIncrements,
+  checkNoStarvation,
   checkSwaps,
   type ThreadReport,
+  WorkerGroup,
 } from './support/threads.js';
 
 const THREADS = 3;
@@ -15,8 +15,8 @@ describe.each([
   { build: 'release', arenas: 1 },
   { build: 'release', arenas: 3 },
 ] as const)('threads on $arenas arenas ($build)', ({ build, arenas }) => {
-  test('see whole values, growing versions and each change once', async () => {
-    const crew = new Crew(
+  test('see untorn values, increasing versions and each write once', async () => {
+    const workers = new WorkerGroup(
       {
         build,
         arenas,
@@ -36,19 +36,19 @@ describe.each([
         mix: 'all',
       },
     );
-    const threads = Array.from({ length: THREADS }, (_, lane) => crew.start(lane, seed));
+    const threads = Array.from({ length: THREADS }, (_, lane) => workers.start(lane, seed));
     const reports = (await Promise.all(threads.map((thread) => thread.ended))) as ThreadReport[];
-    expect(checkCounts(reports)).toBeGreaterThan(5000);
+    expect(checkIncrements(reports)).toBeGreaterThan(5000);
     expect(checkSwaps(reports)).toBeGreaterThan(500);
-    checkPatience(reports);
+    checkNoStarvation(reports);
     expect(reports.reduce((sum, report) => sum + report.hits, 0)).toBeGreaterThan(50_000);
-    for (const stats of crew.store.arenaStats()) {
+    for (const stats of workers.store.arenaStats()) {
       expect(stats.segmentsReclaimed).toBeGreaterThan((stats.segments.total * 10) / arenas);
     }
   });
 
-  test('insert and remove a few keys at the same time, and each stands once', async () => {
-    const crew = new Crew(
+  test('never duplicate a key under concurrent inserts and deletes', async () => {
+    const workers = new WorkerGroup(
       {
         build,
         arenas,
@@ -68,8 +68,8 @@ describe.each([
         mix: 'inserts',
       },
     );
-    const threads = Array.from({ length: THREADS }, (_, lane) => crew.start(lane, seed));
+    const threads = Array.from({ length: THREADS }, (_, lane) => workers.start(lane, seed));
     const reports = (await Promise.all(threads.map((thread) => thread.ended))) as ThreadReport[];
-    expect(checkCounts(reports)).toBeGreaterThan(100_000);
+    expect(checkIncrements(reports)).toBeGreaterThan(100_000);
   });
 });

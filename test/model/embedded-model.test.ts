@@ -14,7 +14,7 @@ interface Item {
   readonly expiryMs: number;
 }
 
-/** What a cache in process must say, by a Map; nothing is ever evicted here. */
+/** Map-based model of the embedded cache. The test is sized so that nothing is evicted. */
 class Oracle {
   readonly #items = new Map<string, Item>();
   nowMs = 1_750_000_000_000;
@@ -30,9 +30,9 @@ class Oracle {
   }
 
   del(key: string): boolean {
-    const there = this.get(key) !== undefined;
+    const existed = this.get(key) !== undefined;
     this.#items.delete(key);
-    return there;
+    return existed;
   }
 
   clear(): void {
@@ -44,22 +44,22 @@ class Oracle {
   }
 }
 
-/** Does the same to a cache, from two threads' seats, and to a Map. */
+/** Applies the same operations to the model and to one cache, through two attachments. */
 class Run {
   readonly oracle = new Oracle();
   readonly #random: Random;
-  readonly #seats: readonly Cache[];
+  readonly #caches: readonly Cache[];
 
   constructor(random: Random, arenas: number) {
     this.#random = random;
     const clock = { nowMs: () => this.oracle.nowMs, monotonicMs: () => this.oracle.nowMs };
     const memory = arenas * 32 * MIB;
     const host = createCache({ memory, arenas, maxThreads: 2, maxValue: '1mb' }, { clock });
-    this.#seats = [host, attachCache(host.handle(), { clock })];
+    this.#caches = [host, attachCache(host.handle(), { clock })];
   }
 
   close(): void {
-    for (const seat of this.#seats) seat.close();
+    for (const cache of this.#caches) cache.close();
   }
 
   #key(): string {
@@ -79,66 +79,66 @@ class Run {
   }
 
   step(): void {
-    const seat = this.#seats[this.#random.below(2)] as Cache;
+    const cache = this.#caches[this.#random.below(2)] as Cache;
     const ttlMs = this.#random.below(3) === 0 ? 1 + this.#random.below(500) : 0;
     this.oracle.nowMs += this.#random.below(20);
-    const dice = this.#random.below(1000);
-    if (dice < 300) this.#get(seat);
-    else if (dice < 550) this.#set(seat, ttlMs);
-    else if (dice < 650) this.#del(seat);
-    else if (dice < 750) this.#incr(seat);
-    else if (dice < 980) this.#many(seat, ttlMs);
-    else if (dice < 998) expect([...new Set(seat.scan())].sort()).toEqual(this.oracle.keys());
-    else this.#clear(seat);
+    const roll = this.#random.below(1000);
+    if (roll < 300) this.#get(cache);
+    else if (roll < 550) this.#set(cache, ttlMs);
+    else if (roll < 650) this.#del(cache);
+    else if (roll < 750) this.#incr(cache);
+    else if (roll < 980) this.#many(cache, ttlMs);
+    else if (roll < 998) expect([...new Set(cache.scan())].sort()).toEqual(this.oracle.keys());
+    else this.#clear(cache);
   }
 
-  #get(seat: Cache): void {
+  #get(cache: Cache): void {
     const key = this.#key();
-    expect(seat.get(key)).toEqual(this.oracle.get(key));
+    expect(cache.get(key)).toEqual(this.oracle.get(key));
   }
 
-  #set(seat: Cache, ttlMs: number): void {
+  #set(cache: Cache, ttlMs: number): void {
     const key = this.#key();
     const value = this.#value();
-    expect(seat.set(key, value, ttlMs === 0 ? {} : { ttl: ttlMs })).toBe(true);
+    expect(cache.set(key, value, ttlMs === 0 ? {} : { ttl: ttlMs })).toBe(true);
     this.oracle.set(key, value, ttlMs);
   }
 
-  #del(seat: Cache): void {
+  #del(cache: Cache): void {
     const key = this.#key();
-    expect(seat.del(key)).toBe(this.oracle.del(key));
+    expect(cache.del(key)).toBe(this.oracle.del(key));
   }
 
-  #incr(seat: Cache): void {
+  #incr(cache: Cache): void {
     const key = `n ${this.#random.below(20)}`;
     const sum = Number(this.oracle.get(key) ?? 0) + 3;
-    expect(seat.incr(key, 3)).toBe(sum);
+    expect(cache.incr(key, 3)).toBe(sum);
     this.oracle.set(key, String(sum), 0);
   }
 
-  #many(seat: Cache, ttlMs: number): void {
+  #many(cache: Cache, ttlMs: number): void {
     const keys = this.#keys();
     const kind = this.#random.below(3);
     if (kind === 0) {
-      expect(seat.getMany(keys)).toEqual(keys.map((key) => this.oracle.get(key)));
+      expect(cache.getMany(keys)).toEqual(keys.map((key) => this.oracle.get(key)));
     } else if (kind === 1) {
       const entries = keys.map((key) => [key, this.#value()] as const);
-      expect(seat.setMany(entries, ttlMs === 0 ? {} : { ttl: ttlMs })).toBe(keys.length);
+      expect(cache.setMany(entries, ttlMs === 0 ? {} : { ttl: ttlMs })).toBe(keys.length);
       for (const [key, value] of entries) this.oracle.set(key, value, ttlMs);
     } else {
-      const there = keys.map((key) => this.oracle.del(key));
-      expect(seat.delMany(keys)).toBe(there.filter((each) => each).length);
+      const existed = keys.map((key) => this.oracle.del(key));
+      expect(cache.delMany(keys)).toBe(existed.filter((each) => each).length);
     }
   }
 
-  #clear(seat: Cache): void {
-    seat.clear();
+  #clear(cache: Cache): void {
+    cache.clear();
     this.oracle.clear();
   }
 }
 
-describe.each([1, 3])('a cache in process of %i arenas against a Map', (arenas) => {
-  test('answers every verb as the Map does', () => {
+describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
+  test('matches a Map model for every command', () => {
     const run = new Run(seededRandom(seed), arenas);
     let steps = 0;
     try {

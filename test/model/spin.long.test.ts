@@ -1,6 +1,6 @@
 /**
- * Checks the models of the lock-free parts exhaustively with Spin, and that each of their mutants
- * fails. `SPIN=full npm run test:spin` adds the configurations that take minutes and gigabytes.
+ * Model-checks the lock-free algorithms with Spin and verifies that every mutant fails. `SPIN=full
+ * npm run test:spin` adds the configurations that take minutes and gigabytes.
  */
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
@@ -11,11 +11,11 @@ import { packageFile } from '../../src/base/packageRoot.js';
 
 interface Model {
   readonly name: string;
-  /** Configurations that must hold. */
+  /** Configurations that must verify. */
   readonly holds: readonly string[];
-  /** Those that must hold and take long. */
+  /** Slow configurations that must verify. */
   readonly holdsSlowly: readonly string[];
-  /** Configurations with something left out, in which Spin must find an error. */
+  /** Mutants, in which Spin must find an error. */
   readonly fails: readonly string[];
 }
 
@@ -29,7 +29,7 @@ const MODELS: readonly Model[] = [
       '-DMERGE',
       '-DEVICT -DMOVE -DMERGE',
       '-DBLIND -DEVICT',
-      '-DTELL -DEVICT',
+      '-DLOGABSENT -DEVICT',
     ],
     holdsSlowly: ['-DTHREADS=3 -DOPS=1 -DITEMS=3', '-DOPS=3 -DITEMS=9'],
     fails: [
@@ -37,8 +37,8 @@ const MODELS: readonly Model[] = [
       '-DNOFLOORCHECK',
       '-DNORULE',
       '-DMERGE -DMERGEFLOOR',
-      '-DBLIND -DNORIVAL',
-      '-DTELL -DNOABORT',
+      '-DBLIND -DNOCONFLICT',
+      '-DLOGABSENT -DNOABORT',
     ],
   },
   {
@@ -51,7 +51,7 @@ const MODELS: readonly Model[] = [
     name: 'segment',
     holds: ['', '-DOPS=4'],
     holdsSlowly: ['-DLANES=3 -DOPS=2'],
-    fails: ['-DNOSTAMP', '-DNOPUTBACK'],
+    fails: ['-DNOSTAMP', '-DNORELEASE'],
   },
 ];
 
@@ -64,7 +64,9 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Explores one configuration with a checker that is optimised so much; its report. */
+/**
+ * Verifies one configuration and returns the report. `level` is the verifier's optimisation level.
+ */
 function explore(model: string, flags: string, level: '-O0' | '-O1'): string {
   const run = (command: string, args: readonly string[]): string =>
     execFileSync(command, args, { cwd: folder, encoding: 'utf8', maxBuffer: 1 << 26 });
@@ -82,7 +84,7 @@ describe.each(MODELS)('$name', ({ name, holds, holdsSlowly, fails }) => {
   });
 
   test.each(fails)('fails with "%s"', (flags) => {
-    // An error is found in less time than optimising takes.
+    // Finding the error takes less time than optimising the verifier would.
     expect(explore(name, flags, '-O0')).toMatch(/errors: [1-9]/);
   });
 });

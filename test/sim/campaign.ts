@@ -1,20 +1,22 @@
 /**
- * `npm run sim:campaign -- [--from S] [--count N] [--scenario NAME]`: many seeds, for hours, in one
- * process. Each seed draws its scenario, unless one is named. Says every minute how far it is,
- * names each seed that shows something and goes on. One seed in a hundred is run twice, and has to
- * have the same trace. Ends with 1 when anything was wrong.
+ * `npm run sim:campaign -- [--from S] [--count N] [--scenario NAME]` runs many seeds in one
+ * process, typically for hours. Each seed picks a random scenario unless one is given. Prints
+ * progress every minute, and prints each failing seed without stopping. One seed in a hundred runs
+ * twice to check determinism. Exits with 1 if any seed failed.
  */
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../../src/base/random.js';
-import { faultsOf } from './report.js';
-import { scenarioNamed } from './scenarios.js';
+import { problemsOf } from './report.js';
+import { getScenario } from './scenarios.js';
 import { freeWorlds } from './world.js';
 
-const TWICE = 100;
+const RERUN_EVERY = 100;
 const MINUTE_MS = 60_000;
-/** Of twenty seeds. Those of the first two are quick: together they get about half of the time. */
-const SHARES = { membership: 8, council: 8, moving: 1, replication: 1, leading: 1, stale: 1 };
-const LOTS = Object.entries(SHARES).flatMap(([name, share]) => Array<string>(share).fill(name));
+/** Shares out of twenty seeds. The first two scenarios are fast and use about half the time. */
+const SHARES = { membership: 8, consensus: 8, rebalance: 1, replication: 1, failover: 1, stale: 1 };
+const WEIGHTED_SCENARIOS = Object.entries(SHARES).flatMap(([name, share]) =>
+  Array<string>(share).fill(name),
+);
 
 const { values } = parseArgs({
   options: {
@@ -27,27 +29,31 @@ const { values } = parseArgs({
 const first = Number(values.from);
 const end = first + Number(values.count);
 const runs = new Map<string, number>();
-let [saidMs, acked, wrong] = [0, 0, 0];
+let [printedMs, acked, failed] = [0, 0, 0];
 
-function tell(seed: number): void {
-  saidMs = performance.now();
-  const each = [...runs].map(([name, count]) => `${count} ${name}`).join(', ');
-  const minutes = Math.round(saidMs / MINUTE_MS);
-  console.log(`${minutes} min: up to ${seed} (${each}), ${acked} acknowledged, ${wrong} wrong`);
+function printProgress(seed: number): void {
+  printedMs = performance.now();
+  const counts = [...runs].map(([name, count]) => `${count} ${name}`).join(', ');
+  const minutes = Math.round(printedMs / MINUTE_MS);
+  console.log(`${minutes} min: up to ${seed} (${counts}), ${acked} acknowledged, ${failed} failed`);
 }
 
 function scenarioOf(seed: number): string {
-  return values.scenario ?? LOTS[seededRandom(~seed).below(LOTS.length)] ?? '';
+  return (
+    values.scenario ??
+    WEIGHTED_SCENARIOS[seededRandom(~seed).below(WEIGHTED_SCENARIOS.length)] ??
+    ''
+  );
 }
 
-function problemsOf(name: string, seed: number): string[] {
-  const run = scenarioNamed(name);
+function checkSeed(name: string, seed: number): string[] {
+  const run = getScenario(name);
   runs.set(name, (runs.get(name) ?? 0) + 1);
   try {
     const report = run(seed);
     acked += report.acked;
-    const differs = seed % TWICE === 0 && run(seed).hash !== report.hash;
-    return [...faultsOf(report), ...(differs ? ['another trace'] : [])];
+    const differs = seed % RERUN_EVERY === 0 && run(seed).hash !== report.hash;
+    return [...problemsOf(report), ...(differs ? ['a second run has a different trace'] : [])];
   } catch (error) {
     return [String(error)];
   }
@@ -55,12 +61,12 @@ function problemsOf(name: string, seed: number): string[] {
 
 for (let seed = first; seed < end; seed++) {
   const name = scenarioOf(seed);
-  const problems = problemsOf(name, seed);
+  const problems = checkSeed(name, seed);
   if (problems.length > 0) {
-    wrong++;
+    failed++;
     console.log([`npm run sim -- --scenario ${name} --seed ${seed}`, ...problems].join('\n  '));
   }
-  if (seed === end - 1 || performance.now() - saidMs >= MINUTE_MS) tell(seed);
+  if (seed === end - 1 || performance.now() - printedMs >= MINUTE_MS) printProgress(seed);
   await freeWorlds();
 }
-process.exitCode = wrong === 0 ? 0 : 1;
+process.exitCode = failed === 0 ? 0 : 1;

@@ -1,74 +1,73 @@
 /**
- * A simulated node that holds data: the release core, and over it the shipped gather loop,
- * switchboard, claims, senders and hints, over links of the simulator. Who its members are is
- * given and does not change.
+ * A simulated node that holds data: the release core under the production request pipeline,
+ * coordinator and replicator, connected by simulated links. The test sets its topology directly.
  */
 
 import type { Timer } from '../../src/base/timers.js';
-import { PartySession } from '../../src/cluster/coordinator/session.js';
-import { Switchboard } from '../../src/cluster/coordinator/switchboard.js';
-import { Peers } from '../../src/cluster/peers.js';
-import { Mover, type MoverDeps } from '../../src/cluster/rebalance/mover.js';
-import { encodeDigestRequest } from '../../src/cluster/repair/digestMessage.js';
-import { Reach } from '../../src/cluster/replication/reach.js';
-import type { Configuration } from '../../src/cluster/topology/configuration.js';
+import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/rebalancer.js';
+import { encodeRepairRequest } from '../../src/cluster/repair/repairMessage.js';
+import { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
+import { Replicator } from '../../src/cluster/replicator.js';
+import type { Topology } from '../../src/cluster/topology/topology.js';
 import { ClusterView } from '../../src/cluster/topology/view.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
-import { LINK_TOPICS } from '../../src/cluster/transport/rpc.js';
-import { NO_PASS } from '../../src/cluster/transport/secret.js';
-import { Board } from '../../src/pipeline/counters.js';
-import { Gather } from '../../src/pipeline/executor.js';
-import { commandTotals, Stopwatch } from '../../src/pipeline/latency.js';
-import { Party } from '../../src/pipeline/session.js';
-import { ResponseReader } from '../../src/protocol/answerReader.js';
+import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
+import { RPC_TOPICS } from '../../src/cluster/transport/rpc.js';
+import { SharedState } from '../../src/pipeline/counters.js';
+import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
+import type { Pipeline } from '../../src/pipeline/pipeline.js';
+import { Session } from '../../src/pipeline/session.js';
+import { TokenState } from '../../src/pipeline/tokenState.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
+import { ResponseReader } from '../../src/protocol/responseReader.js';
 import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { FLAG_PEEK, FLAG_WITH_META, OP_GET } from '../../src/protocol/wire.js';
+import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
+import { buildPipeline } from '../../src/server/stages.js';
+import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
-import type { StoreLane } from '../../src/store/storeLane.js';
-import { storeOf } from './core.js';
-import type { Host, Running } from './host.js';
-import { Exchange } from './links.js';
+import type { Host, Process } from './host.js';
+import { SimTransport } from './links.js';
+import { createStore } from './store.js';
 
 const MIB = 1024 * 1024;
 const KIB = 1024;
-/** In between items have expired that are still there. */
+/** Long enough that expired items linger between sweeps. */
 const SWEEP_EVERY_MS = 5_000;
-/** The boot of every member, before and after it lost its memory. */
-export const BOOT = '0'.repeat(16);
-/** Little, so that what a peer does not take becomes hints in many seeds. */
+/** The instance id of every member, even after a wipe. */
+export const INSTANCE_ID = '0'.repeat(16);
+/** Small, so that a slow peer's backlog turns into hints in many seeds. */
 const LIMITS = { window: 8 * KIB, capacity: 32 * KIB };
-const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
+const SILENT_LOG = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
 
-/** Somebody who gets answers. */
-class Guest extends Party {
-  readonly #told: (responses: Uint8Array) => void;
+/** A session that passes its responses to a callback. */
+class CallbackSession extends Session {
+  readonly #onResponses: (responses: Uint8Array) => void;
 
-  constructor(grants: number, told: (responses: Uint8Array) => void) {
-    super();
-    this.grants = grants;
-    this.#told = told;
+  constructor(principal: Principal, onResponses: (responses: Uint8Array) => void) {
+    super(principal);
+    this.#onResponses = onResponses;
   }
 
   override deliver(responses: Uint8Array): boolean {
-    this.#told(new Uint8Array(responses));
+    this.#onResponses(new Uint8Array(responses));
     return false;
   }
 
-  override ease(): void {
-    // It reads whatever it is told.
+  override resumeIfWritable(): void {
+    // This session never applies backpressure.
   }
 
   override overflow(): void {
-    throw new Error('a guest of the simulator asks too much');
+    throw new Error('a simulated session exceeded its buffer limit');
   }
 }
 
-/** What a node has of a key. */
-export interface Holding {
+/** The state of a key on one node. */
+export interface KeyState {
   readonly status: number;
   readonly version: bigint;
-  /** Its value as text. */
+  /** Decoded as Latin-1. */
   readonly value: string;
 }
 
@@ -76,35 +75,32 @@ function fail(error: unknown): never {
   throw error;
 }
 
-/** A node of a world, with its data. */
-export class DataNode implements Running {
+export class DataNode implements Process {
   readonly store: Store;
-  /** The cluster as this node knows it. */
   readonly view = new ClusterView();
   readonly #host: Host;
   readonly #observer: StoreLane;
-  readonly #gather: Gather;
-  readonly #peers: Peers;
-  readonly #reach: Reach;
-  readonly #switchboard: Switchboard;
-  readonly #guests = new Map<string, Guest>();
-  readonly #client: Guest;
+  readonly #pipeline: Pipeline;
+  readonly #replicator: Replicator;
+  readonly #progress: ReplicationProgress;
+  readonly #peerSessions = new Map<string, CallbackSession>();
+  readonly #client: CallbackSession;
   readonly #pending = new Map<number, (response: ResponseReader) => void>();
-  readonly #sweeping: Timer;
-  readonly #exchange: Exchange;
+  readonly #sweepTimer: Timer;
+  readonly #transport: SimTransport;
   #nextId = 1;
 
   /**
-   * With what a node had that crashed, as its log would bring it back, or with nothing; then it may
-   * be lacking what it had.
+   * Pass the `store` of a crashed node to model recovery from the data log. Set `isRecovering` if
+   * the node lost its data instead.
    */
   constructor(
     host: Host,
-    configuration: Configuration,
+    topology: Topology,
     maxSkewMs?: number,
-    repairs = false,
-    store = storeOf(host, 2),
-    isLacking = false,
+    hasRepair = false,
+    store = createStore(host, 2),
+    isRecovering = false,
   ) {
     this.#host = host;
     this.store = store;
@@ -112,122 +108,109 @@ export class DataNode implements Running {
     const lane = this.store.openLane(0);
     this.#observer = this.store.openLane(1);
     const { view } = this;
-    // A run is made up for by a comparison. Where there are none, nobody crashes or tells of runs.
-    const reach = Reach.create(2, repairs ? host.run : undefined, maxSkewMs);
-    reach.doubts.setLost(isLacking);
-    this.#reach = reach;
-    view.identify(host.id, BOOT);
-    const tally = Board.create(2).tally(0);
-    const stopwatch = new Stopwatch(commandTotals(this.store, lane), tally, clock);
-    this.#gather = new Gather({
+    // Peers react to a new run id with repair. Without repair nodes never crash and send none.
+    const progress = ReplicationProgress.create(2, hasRepair ? host.runId : undefined, maxSkewMs);
+    progress.replicaState.setLostWrites(isRecovering);
+    this.#progress = progress;
+    view.identify(host.id, INSTANCE_ID);
+    const counters = SharedState.create(2).counters(0);
+    const latency = new LatencySampler(commandTotals(this.store, lane), counters, clock);
+    this.#transport = new SimTransport(host, progress.runId, this.#serve.bind(this));
+    const makeLink = this.#transport.link.bind(this.#transport);
+    const shared = { clock, timers, random, credentials: NO_CREDENTIALS, makeLink };
+    const forwarder = new Forwarder({ ...shared, self: () => host.id });
+    this.#pipeline = buildPipeline({
       lane,
       clock,
       timers,
-      tally,
-      stopwatch,
+      counters,
+      latency,
       log: undefined,
       onFailure: fail,
       maxPipelinedBytes: 64 * MIB,
-      peers: { reach, view },
-    });
-    this.#exchange = new Exchange(host, reach.run, this.#serve.bind(this));
-    const makeLink = this.#exchange.link.bind(this.#exchange);
-    const shared = { clock, timers, random, pass: NO_PASS, makeLink };
-    const forwarder = new Forwarder({ ...shared, self: () => host.id });
-    this.#switchboard = new Switchboard({
       view,
-      reach,
-      clock,
-      timers,
-      maxWaitingBytes: 64 * MIB,
-      forwarder,
-      grants: this.store.constant('GRANTS_PEER'),
-      join: (party) => this.#gather.join(party),
-      submit: (party, frame) => this.#gather.submit(party, frame),
-      deliver: (party, responses) => this.#gather.response(party, responses),
+      cluster: { progress, forwarder },
     });
-    this.#gather.admit = (party, frame) => this.#switchboard.admit(party, frame);
-    this.#peers = new Peers({
+    this.#replicator = new Replicator({
       ...shared,
       store: this.store,
       view,
-      reach,
-      log: QUIET,
+      progress,
+      log: SILENT_LOG,
       limits: LIMITS,
-      known: () => view.configuration?.number ?? 0,
+      topologyVersion: () => view.topology?.version ?? 0,
       forwarder: () => forwarder,
-      askOwn: (request, settle) => this.#switchboard.inquire(request, settle),
+      sendLocal: (request, callback) => this.#pipeline.callLocal(request, callback),
     });
     const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';
-    if (repairs) this.#peers.repairs.serve(this.#exchange.questions(addressOf));
-    this.#sweeping = timers.every(SWEEP_EVERY_MS, () => {
+    if (hasRepair) this.#replicator.repairs.serve(this.#transport.createRpc(addressOf));
+    this.#sweepTimer = timers.every(SWEEP_EVERY_MS, () => {
       lane.sweep(clock.nowMs(), lane.sweepLines());
     });
-    this.#client = new Guest(this.store.constant('GRANTS_CLIENT'), (all) => this.#told(all));
-    this.#gather.join(this.#client);
-    view.learn(configuration);
+    this.#client = new CallbackSession(CLIENT, (all) => this.#dispatchResponses(all));
+    this.#pipeline.open(this.#client);
+    view.setTopology(topology);
   }
 
-  #serve(peer: string, frame: Uint8Array, response: (responses: Uint8Array) => void): void {
-    let guest = this.#guests.get(peer);
-    if (guest === undefined) {
-      guest = new Guest(this.store.constant('GRANTS_PEER'), response);
-      guest.isPeer = true;
-      this.#guests.set(peer, guest);
-      this.#gather.join(guest);
+  #serve(peer: string, frame: Uint8Array, respond: (responses: Uint8Array) => void): void {
+    let session = this.#peerSessions.get(peer);
+    if (session === undefined) {
+      session = new CallbackSession(PEER, respond);
+      this.#peerSessions.set(peer, session);
+      this.#pipeline.open(session);
     }
-    this.#gather.ask(guest, frame);
+    this.#pipeline.submit(session, frame);
   }
 
-  #told(responses: Uint8Array): void {
+  #dispatchResponses(responses: Uint8Array): void {
     const reader = new ResponseReader();
     reader.reset(responses);
     while (reader.next()) {
-      const told = this.#pending.get(reader.id);
+      const callback = this.#pending.get(reader.id);
       this.#pending.delete(reader.id);
-      told?.(reader);
+      callback?.(reader);
     }
   }
 
-  /** Asks as a client of this node does. */
-  ask(request: Omit<Request, 'id'>, told: (response: ResponseReader) => void): void {
+  /** Sends a request as a client of this node. */
+  send(request: Omit<Request, 'id'>, callback: (response: ResponseReader) => void): void {
     const id = this.#nextId++;
-    this.#pending.set(id, told);
-    this.#gather.ask(this.#client, requestFrame({ ...request, id }));
+    this.#pending.set(id, callback);
+    this.#pipeline.submit(this.#client, requestFrame({ ...request, id }));
   }
 
   /**
-   * Asks as a client does that has a session; `told` is also given the token to go on with. Not
-   * called when the connection would have been lost.
+   * Sends a request with a read-your-writes token. `callback` also receives the updated token, and
+   * is not called if the connection would have been lost.
    */
-  askInSession(
+  sendWithToken(
     token: SessionToken,
     request: Omit<Request, 'id'>,
-    told: (response: ResponseReader, token: SessionToken) => void,
+    callback: (response: ResponseReader, token: SessionToken) => void,
   ): void {
-    const session = new PartySession(1, token);
-    const { sessions } = this.#switchboard;
-    const guest = new Guest(this.store.constant('GRANTS_CLIENT'), (responses) => {
-      this.#gather.leave(guest);
-      const reader = new ResponseReader();
-      reader.reset(sessions.signed(session, responses).slice());
-      reader.next();
-      told(reader, session.token);
-    });
-    guest.session = session;
-    this.#gather.join(guest);
-    this.#gather.ask(guest, requestFrame({ ...request, id: 1 }));
+    const frame = requestFrame({ ...request, id: 1 });
+    const tokenState = new TokenState(1, token);
+    this.#pipeline.call(CLIENT, frame, (response) => callback(response, token), tokenState);
   }
 
-  /** What this node has of a key, seen from outside of time. */
-  holds(key: string): Holding {
+  /** Sends a request on behalf of a principal other than a full client. */
+  callAs(
+    principal: Principal,
+    request: Request,
+    callback: (response: ResponseReader) => void,
+  ): void {
+    this.#pipeline.call(principal, requestFrame(request), callback);
+  }
+
+  /** Reads the local state of a key without side effects and without advancing virtual time. */
+  peek(key: string): KeyState {
     const frame = requestFrame({ id: 0, opcode: OP_GET, flags: FLAG_PEEK | FLAG_WITH_META, key });
     const lane = this.#observer;
     const nowMs = this.#host.clock.nowMs();
-    const grants = this.store.constant('GRANTS_ALL');
-    if (!lane.push(1, grants, nowMs, frame)) throw new Error('the inbox is full');
+    const permissions = this.store.constant('PERMISSIONS_ALL');
+    if (!lane.push(1, permissions, nowMs, frame)) throw new Error('the inbox is full');
     lane.execute(nowMs);
-    if (!lane.next()) throw new Error('the core does not answer');
+    if (!lane.next()) throw new Error('the core returned no response');
     const reader = new ResponseReader();
     reader.reset(lane.memory, lane.messageAt, lane.messageLength);
     reader.next();
@@ -235,57 +218,61 @@ export class DataNode implements Running {
     return { status: reader.status, version: reader.version() ?? 0n, value };
   }
 
-  /** What moves partitions to this node, and tells others how far that is. */
-  movedBy(addressOf: (id: string) => string, deps: Pick<MoverDeps, 'isSteward' | 'settle'>): Mover {
+  /** Creates the rebalancer that migrates partitions to this node and reports their progress. */
+  createRebalancer(
+    addressOf: (id: string) => string,
+    deps: Pick<RebalancerDeps, 'isController' | 'commit'>,
+  ): Rebalancer {
     const { clock, timers } = this.#host;
-    const links = this.#exchange.questions(addressOf);
-    const clears = encodeDigestRequest({ kind: 'cleared' });
-    // Who hauls first asks for clears; comparisons get no answer.
-    this.#peers.repairs.serve({
-      serve: (topic, handler) => links.serve(topic, handler),
-      request: (to, topic, body, timeoutMs, settle) => {
-        if (Buffer.compare(body, clears) === 0) links.request(to, topic, body, timeoutMs, settle);
-        else timers.soon(() => settle(undefined));
+    const rpc = this.#transport.createRpc(addressOf);
+    const clearVersionRequest = encodeRepairRequest({ kind: 'clearVersion' });
+    // Streaming first fetches the clear version. All other repair requests fail.
+    this.#replicator.repairs.serve({
+      serve: (topic, handler) => rpc.serve(topic, handler),
+      request: (to, topic, body, timeoutMs, callback) => {
+        if (Buffer.compare(body, clearVersionRequest) === 0)
+          rpc.request(to, topic, body, timeoutMs, callback);
+        else timers.soon(() => callback(undefined));
       },
     });
-    return new Mover({
+    return new Rebalancer({
       ...deps,
       view: this.view,
       clock,
       timers,
-      links,
-      topic: LINK_TOPICS.rebalance,
-      boot: '0'.repeat(16),
-      haul: (order) => this.#peers.repairs.haul(order),
-      isLacking: () => this.isLacking,
-      told: () => undefined,
+      rpc,
+      topic: RPC_TOPICS.rebalance,
+      bootId: '0'.repeat(16),
+      stream: (order) => this.#replicator.repairs.stream(order),
+      isRecovering: () => this.isRecovering,
+      onStreamEvent: () => undefined,
       bytesPerSecond: 32 * MIB,
     });
   }
 
-  /** Whether a peer has what was made here before the configuration `number` was known. */
-  hasDelivered(id: string, number: number): boolean {
-    return this.#peers.leadership.hasDelivered(id, number);
+  /** Whether peer `id` has every write made here before topology `version` was learned. */
+  hasDelivered(id: string, version: number): boolean {
+    return this.#replicator.failover.hasDelivered(id, version);
   }
 
-  /** Whether it has lost its memory, and does not count as an owner yet. */
-  get isLacking(): boolean {
-    return this.#reach.doubts.isLacking;
+  /** Whether the node lost its data and does not count toward quorums yet. */
+  get isRecovering(): boolean {
+    return this.#progress.replicaState.isRecovering;
   }
 
-  /** Changes that peers have not acknowledged. */
+  /** Number of writes that peers have not acknowledged. */
   get lag(): number {
-    return this.#peers.lags().reduce((sum, { records }) => sum + records, 0);
+    return this.#replicator.lags().reduce((sum, { records }) => sum + records, 0);
   }
 
-  /** Bytes of changes that were kept for peers who did not take them. */
+  /** Bytes of hints stored for peers. */
   get hintBytes(): number {
-    return this.#peers.hintBytes;
+    return this.#replicator.hintBytes;
   }
 
   stop(): void {
-    this.#sweeping.cancel();
-    this.#peers.stop();
-    this.#switchboard.stop();
+    this.#sweepTimer.cancel();
+    this.#replicator.stop();
+    this.#pipeline.stop();
   }
 }

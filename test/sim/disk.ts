@@ -1,51 +1,51 @@
 import type { Random } from '../../src/base/random.js';
-import type { Agenda } from './agenda.js';
+import type { Scheduler } from './scheduler.js';
 
-/** How long a sync takes, in milliseconds, at the least and at the most. */
+/** Range of the sync latency, in milliseconds. */
 const SYNC_MS = { min: 0.1, max: 4 };
-/** The share of writes under way that reach the disk although the host crashes. */
-const LUCKY = 0.1;
+/** Probability that a write in flight during a crash still reaches the disk. */
+const UNSYNCED_SURVIVAL_RATE = 0.1;
 
 interface Write {
   readonly name: string;
   readonly bytes: Uint8Array;
 }
 
-/** The disk of a simulated host: small files that are replaced whole. */
+/** The disk of a simulated host. It holds small files that are replaced atomically. */
 export class Disk {
-  readonly #agenda: Agenda;
+  readonly #scheduler: Scheduler;
   readonly #random: Random;
   readonly #files = new Map<string, Uint8Array>();
-  readonly #under = new Set<Write>();
+  readonly #inFlight = new Set<Write>();
 
-  constructor(agenda: Agenda, random: Random) {
-    this.#agenda = agenda;
+  constructor(scheduler: Scheduler, random: Random) {
+    this.#scheduler = scheduler;
     this.#random = random;
   }
 
-  /** A file as it is on the disk. */
+  /** Returns the durable contents of a file. */
   read(name: string): Uint8Array | undefined {
     return this.#files.get(name);
   }
 
-  /** Replaces a file; `done` is called once that would survive a crash. */
+  /** Replaces a file and calls `done` once the write is durable. */
   write(name: string, bytes: Uint8Array, done: () => void): void {
     const write = { name, bytes: Uint8Array.from(bytes) };
-    this.#under.add(write);
+    this.#inFlight.add(write);
     const delayMs = SYNC_MS.min + this.#random.fraction() * (SYNC_MS.max - SYNC_MS.min);
-    this.#agenda.at(this.#agenda.nowMs + delayMs, () => {
-      if (!this.#under.delete(write)) return;
+    this.#scheduler.at(this.#scheduler.nowMs + delayMs, () => {
+      if (!this.#inFlight.delete(write)) return;
       this.#files.set(name, write.bytes);
       done();
     });
   }
 
-  /** Loses most of what is not synced; with `bare` everything. */
-  crash(bare: boolean): void {
-    for (const { name, bytes } of this.#under) {
-      if (this.#random.fraction() < LUCKY) this.#files.set(name, bytes);
+  /** Drops most unsynced writes. With `wipe`, erases all files. */
+  crash(wipe: boolean): void {
+    for (const { name, bytes } of this.#inFlight) {
+      if (this.#random.fraction() < UNSYNCED_SURVIVAL_RATE) this.#files.set(name, bytes);
     }
-    this.#under.clear();
-    if (bare) this.#files.clear();
+    this.#inFlight.clear();
+    if (wipe) this.#files.clear();
   }
 }

@@ -1,12 +1,11 @@
 /**
- * What goes wrong in a world, drawn from its seed. Each seed turns some kinds of fault on and the
- * others off: what is rare in a mixture of everything is frequent in some seeds.
+ * Seeded fault injection. Each seed enables a random subset of the fault kinds (swarm testing,
+ * Groce et al. 2012): states that are rare when all faults mix are common in some subsets.
  */
 import type { Random } from '../../src/base/random.js';
 import type { Host } from './host.js';
 import type { World } from './world.js';
 
-/** The kinds of fault. */
 export const FAULTS = [
   'loss',
   'duplication',
@@ -18,115 +17,112 @@ export const FAULTS = [
   'crash',
   'wipe',
 ] as const;
-/** A kind of fault. */
 export type Fault = (typeof FAULTS)[number];
 
-/** How often each kind that is on has happened. */
-export type Fired = Partial<Record<Fault, number>>;
+/** How often each enabled kind of fault fired. */
+export type FaultCounts = Partial<Record<Fault, number>>;
 
-/** What a storm is made from. */
-export interface StormDeps {
+export interface FaultInjectorDeps {
   readonly world: World;
   readonly random: Random;
-  /** The hosts it may strike. */
+  /** The hosts that faults may target. */
   readonly hosts: readonly Host[];
-  /** How many hosts may be down or cut off at a time. */
-  readonly victims: number;
-  /** Starts a host again. */
+  /** Maximum number of hosts that are crashed at the same time. */
+  readonly maxDown: number;
+  /** Restarts a crashed host. */
   readonly restart: (host: Host) => void;
-  /** The kinds that may be on; all of them by default. */
+  /** The kinds that may be enabled. Defaults to all. */
   readonly kinds?: readonly Fault[];
-  /** How long a host that crashed is down at most, in milliseconds; 25 s by default. */
+  /** Maximum downtime after a crash, in milliseconds. Defaults to 25 s. */
   readonly downMaxMs?: number;
-  /** Whether a host may lose everything now; always by default. */
+  /** Whether a host may be wiped now. Defaults to always. */
   readonly mayWipe?: () => boolean;
-  /** A host's clock was set wrong. */
+  /** Called after a host's clock is skewed. */
   readonly onSkew?: (host: Host) => void;
-  /** A host is about to crash. */
+  /** Called just before a host crashes. */
   readonly onCrash: (host: Host, wiped: boolean) => void;
 }
 
-/** The share of kinds that are on. */
-const ON = 0.6;
-/** How far clocks are set wrong at most, in milliseconds. */
+/** Probability that a kind of fault is enabled. */
+const ENABLE_PROBABILITY = 0.6;
+/** Maximum clock skew, in milliseconds. */
 export const SKEW_MAX_MS = 288_000;
 const PAUSE_MAX_MS = 20_000;
 const DOWN_MAX_MS = 25_000;
 const CUT_MAX_MS = 60_000;
-/** The mean time between two strikes, in milliseconds. */
-const STRIKE_MS = 6_000;
-/** When a first strike was not possible, it is tried again after this, in milliseconds. */
-const AGAIN_MS = 1_000;
+/** Mean time between faults, in milliseconds. */
+const FAULT_INTERVAL_MS = 6_000;
+/** Delay before retrying a first fault that could not be injected, in milliseconds. */
+const RETRY_MS = 1_000;
 
-/** Faults of the network that last through a storm are counted by the network. */
-const WEATHER: readonly Fault[] = ['loss', 'duplication', 'clogging'];
+/** These faults last for the whole fault phase, and the network counts them. */
+const CONTINUOUS_FAULTS: readonly Fault[] = ['loss', 'duplication', 'clogging'];
 
-/** A time in which anything may fail. */
-export class Storm {
-  readonly fired: Fired = {};
-  readonly #deps: StormDeps;
-  readonly #on: readonly Fault[];
+/** Injects random faults between `start()` and `stop()`. */
+export class FaultInjector {
+  readonly fired: FaultCounts = {};
+  readonly #deps: FaultInjectorDeps;
+  readonly #enabled: readonly Fault[];
   readonly #down = new Set<Host>();
-  #over = false;
+  #stopped = false;
 
-  constructor(deps: StormDeps) {
+  constructor(deps: FaultInjectorDeps) {
     this.#deps = deps;
     const { random } = deps;
-    const on = (deps.kinds ?? FAULTS).filter(() => random.fraction() < ON);
-    this.#on = on.length === 0 ? ['loss'] : on;
-    for (const fault of this.#on) this.fired[fault] = 0;
+    const enabled = (deps.kinds ?? FAULTS).filter(() => random.fraction() < ENABLE_PROBABILITY);
+    this.#enabled = enabled.length === 0 ? ['loss'] : enabled;
+    for (const fault of this.#enabled) this.fired[fault] = 0;
   }
 
-  /** Begins. */
-  begin(): void {
-    this.#makeWeather();
-    const strikes = this.#on.filter((fault) => !WEATHER.includes(fault));
-    // Each kind strikes once for certain, and then as it comes.
-    for (const fault of strikes) this.#after(this.#deps.random.fraction() * 20_000, fault);
-    if (strikes.length > 0) this.#next(strikes);
+  start(): void {
+    this.#degradeNetwork();
+    const discrete = this.#enabled.filter((fault) => !CONTINUOUS_FAULTS.includes(fault));
+    // Each kind fires at least once, and after that at random.
+    for (const fault of discrete) this.#scheduleFirst(this.#deps.random.fraction() * 20_000, fault);
+    if (discrete.length > 0) this.#scheduleNext(discrete);
   }
 
-  #makeWeather(): void {
+  #degradeNetwork(): void {
     const { world, random } = this.#deps;
-    const on = (fault: Fault, most: number): number =>
-      this.#on.includes(fault) ? most * (0.05 + 0.95 * random.fraction()) : 0;
-    world.network.weather = {
-      loss: on('loss', 0.3),
-      duplication: on('duplication', 0.3),
+    const rateOf = (fault: Fault, max: number): number =>
+      this.#enabled.includes(fault) ? max * (0.05 + 0.95 * random.fraction()) : 0;
+    world.network.conditions = {
+      loss: rateOf('loss', 0.3),
+      duplication: rateOf('duplication', 0.3),
       delayMs: 0.1 + random.fraction() * 5,
       jitterMs: 0.1 + random.fraction() * 20,
-      clogging: on('clogging', 0.05),
+      clogging: rateOf('clogging', 0.05),
       clogMs: 2_000,
     };
   }
 
-  #next(strikes: readonly Fault[]): void {
+  #scheduleNext(discrete: readonly Fault[]): void {
     const { world, random } = this.#deps;
-    const delayMs = -STRIKE_MS * Math.log(1 - random.fraction());
-    world.agenda.at(world.nowMs + delayMs, () => {
-      if (this.#over) return;
-      this.#strike(strikes[random.below(strikes.length)] as Fault);
-      this.#next(strikes);
+    const delayMs = -FAULT_INTERVAL_MS * Math.log(1 - random.fraction());
+    world.scheduler.at(world.nowMs + delayMs, () => {
+      if (this.#stopped) return;
+      this.#inject(discrete[random.below(discrete.length)] as Fault);
+      this.#scheduleNext(discrete);
     });
   }
 
-  #after(delayMs: number, fault: Fault): void {
+  #scheduleFirst(delayMs: number, fault: Fault): void {
     const { world } = this.#deps;
-    world.agenda.at(world.nowMs + delayMs, () => {
-      if (!this.#over && !this.#strike(fault)) this.#after(AGAIN_MS, fault);
+    world.scheduler.at(world.nowMs + delayMs, () => {
+      if (!this.#stopped && !this.#inject(fault)) this.#scheduleFirst(RETRY_MS, fault);
     });
   }
 
-  /** Strikes a random host; whether that was possible. */
-  #strike(fault: Fault): boolean {
+  /** Injects a fault on a random host. Returns false if that was not possible. */
+  #inject(fault: Fault): boolean {
     const { hosts, random } = this.#deps;
     const host = hosts[random.below(hosts.length)] as Host;
-    const struck = this.#work(fault, host);
-    if (struck) this.fired[fault] = (this.fired[fault] ?? 0) + 1;
-    return struck;
+    const injected = this.#injectOn(fault, host);
+    if (injected) this.fired[fault] = (this.fired[fault] ?? 0) + 1;
+    return injected;
   }
 
-  #work(fault: Fault, host: Host): boolean {
+  #injectOn(fault: Fault, host: Host): boolean {
     const { random } = this.#deps;
     switch (fault) {
       case 'oneWay':
@@ -150,20 +146,20 @@ export class Storm {
   }
 
   #crash(host: Host, wiped: boolean): boolean {
-    const { world, random, victims, restart, onCrash, downMaxMs = DOWN_MAX_MS } = this.#deps;
-    if (!host.running || this.#down.size >= victims) return false;
+    const { world, random, maxDown, restart, onCrash, downMaxMs = DOWN_MAX_MS } = this.#deps;
+    if (!host.running || this.#down.size >= maxDown) return false;
     if (wiped && this.#deps.mayWipe?.() === false) return false;
     onCrash(host, wiped);
     host.crash(wiped);
     this.#down.add(host);
-    world.agenda.at(world.nowMs + random.fraction() * downMaxMs, () => {
+    world.scheduler.at(world.nowMs + random.fraction() * downMaxMs, () => {
       this.#down.delete(host);
       if (!host.running) restart(host);
     });
     return true;
   }
 
-  /** Cuts a random part of the hosts off from the others, in one direction or both. */
+  /** Partitions a random subset of the hosts from the rest, in one or both directions. */
   #cut(first: Host, both: boolean): boolean {
     const { world, hosts, random } = this.#deps;
     const inside = hosts.filter((host) => host === first || random.fraction() < 0.3);
@@ -175,23 +171,24 @@ export class Storm {
         if (both) world.network.cut(endpointAt(there), endpointAt(here));
       }
     }
-    world.agenda.at(world.nowMs + random.fraction() * CUT_MAX_MS, () => world.network.mend());
+    world.scheduler.at(world.nowMs + random.fraction() * CUT_MAX_MS, () => world.network.heal());
     return true;
   }
 
-  /** Ends: everything works from now on, and every host runs. */
-  end(): void {
+  /** Heals the network, and resumes or restarts every host. Clocks stay skewed. */
+  stop(): void {
     const { world, hosts, restart } = this.#deps;
-    this.#over = true;
-    const { lost, doubled, clogged } = world.network.figures;
-    const figures: readonly [Fault, number][] = [
+    this.#stopped = true;
+    const { lost, duplicated, clogged } = world.network.stats;
+    const counts: readonly [Fault, number][] = [
       ['loss', lost],
-      ['duplication', doubled],
+      ['duplication', duplicated],
       ['clogging', clogged],
     ];
-    for (const [fault, count] of figures) if (this.#on.includes(fault)) this.fired[fault] = count;
-    world.network.mend();
-    world.network.weather = {
+    for (const [fault, count] of counts)
+      if (this.#enabled.includes(fault)) this.fired[fault] = count;
+    world.network.heal();
+    world.network.conditions = {
       loss: 0,
       duplication: 0,
       clogging: 0,
@@ -206,7 +203,7 @@ export class Storm {
   }
 }
 
-/** Cuts are between sockets; all simulated nodes gossip on one port. */
+/** Partitions are between endpoints, and all simulated nodes use the same gossip port. */
 function endpointAt({ address }: Host): string {
   return `${address}:7701`;
 }

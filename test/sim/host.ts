@@ -1,83 +1,79 @@
 /**
- * A simulated machine: it has the clock, the timers, the randomness, the network and the disk that
- * a node is given, and can stand still, crash and start again under its program.
+ * A simulated machine. It provides a node's clock, timers, randomness, network and disk, and can
+ * pause, crash and restart.
  */
 import type { Clock } from '../../src/base/clock.js';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Timer, Timers } from '../../src/base/timers.js';
 import type { Datagrams } from '../../src/cluster/transport/channel.js';
-import type { Agenda } from './agenda.js';
 import { Disk } from './disk.js';
 import type { Network } from './network.js';
+import type { Scheduler } from './scheduler.js';
 
-/** What runs on a host. */
-export interface Running {
-  /** Ends it as a kill would: nothing is said, nothing is saved. */
+/** A process running on a host. */
+export interface Process {
+  /** Stops it like SIGKILL: nothing is sent or saved. */
   stop(): void;
 }
 
-/** Starts what runs on a host. */
-export type Program = (host: Host) => Running;
+export type Program = (host: Host) => Process;
 
-/** Whether an endpoint is a port of the same machine, by whatever address. */
+/** Whether `endpoint` is `port` on a loopback address. */
 function isLoopback(endpoint: string, port: number): boolean {
   return endpoint.startsWith('127.') && endpoint.endsWith(`:${port}`);
 }
 
-/** Unix milliseconds at the beginning of virtual time. */
+/** Unix time at the start of the simulation, in milliseconds. */
 const EPOCH_MS = 1_800_000_000_000;
-/** Monotonic time differs from host to host. */
+/** Each host's monotonic clock starts at a random offset below this. */
 const UPTIME_MAX_MS = 1e9;
-/** After standing still a program sees its timers first, as Node does. */
+/** After a pause, timers fire before I/O, as in Node. */
 const AFTER_TIMERS_MS = 0.001;
 
-/** What a host is made from. */
 export interface HostDeps {
   readonly id: string;
-  readonly number: number;
-  readonly agenda: Agenda;
+  readonly index: number;
+  readonly scheduler: Scheduler;
   readonly network: Network;
   readonly seed: number;
 }
 
-/** One simulated machine. */
 export class Host {
   readonly id: string;
-  /** Its IP address; it may have another one at its next start. */
+  /** The IP address. It may change between restarts. */
   address: string;
   readonly random: Random;
   readonly disk: Disk;
-  /** How far its wall clock is off, in milliseconds. */
+  /** Offset of the wall clock, in milliseconds. */
   skewMs = 0;
   readonly #deps: HostDeps;
   readonly #uptimeMs: number;
-  /** Counts crashes: what was begun before the last one does not happen. */
-  #life = 0;
-  #heldUntilMs = 0;
-  #running: Running | undefined;
+  /** Incremented by each crash, which cancels the tasks scheduled before it. */
+  #generation = 0;
+  #pausedUntilMs = 0;
+  #process: Process | undefined;
 
   constructor(deps: HostDeps) {
     this.#deps = deps;
     this.id = deps.id;
-    this.address = `10.0.${deps.number >> 8}.${deps.number & 0xff}`;
+    this.address = `10.0.${deps.index >> 8}.${deps.index & 0xff}`;
     this.random = seededRandom(deps.seed);
     this.#uptimeMs = this.random.fraction() * UPTIME_MAX_MS;
-    this.disk = new Disk(deps.agenda, seededRandom(deps.seed ^ 0x5bd1e995));
+    this.disk = new Disk(deps.scheduler, seededRandom(deps.seed ^ 0x5bd1e995));
   }
 
-  /** What its program runs on. */
   get running(): boolean {
-    return this.#running !== undefined;
+    return this.#process !== undefined;
   }
 
-  /** Names the program from its start to its crash: 16 hex digits. */
-  get run(): string {
-    return (this.#life + 1).toString(16).padStart(16, '0');
+  /** The run id of the current process: 16 hex digits. */
+  get runId(): string {
+    return (this.#generation + 1).toString(16).padStart(16, '0');
   }
 
   readonly clock: Clock = {
-    nowMs: () => Math.floor(EPOCH_MS + this.#deps.agenda.nowMs + this.skewMs),
-    monotonicMs: () => this.#uptimeMs + this.#deps.agenda.nowMs,
+    nowMs: () => Math.floor(EPOCH_MS + this.#deps.scheduler.nowMs + this.skewMs),
+    monotonicMs: () => this.#uptimeMs + this.#deps.scheduler.nowMs,
   };
 
   readonly timers: Timers = {
@@ -89,10 +85,12 @@ export class Host {
   };
 
   #after(delayMs: number, task: () => void): Timer {
-    const { agenda } = this.#deps;
-    const life = this.#life;
-    const entry = agenda.at(agenda.nowMs + delayMs, () => this.#happen(life, timed, 0));
-    const timed = (): void => {
+    const { scheduler } = this.#deps;
+    const generation = this.#generation;
+    const entry = scheduler.at(scheduler.nowMs + delayMs, () =>
+      this.#dispatch(generation, fire, 0),
+    );
+    const fire = (): void => {
       if (entry.task === undefined) return;
       entry.task = undefined;
       task();
@@ -117,15 +115,16 @@ export class Host {
     return timer;
   }
 
-  /** Runs `task` now, or when the host moves again, unless it crashes before. */
-  #happen(life: number, task: () => void, afterMs: number): void {
-    if (life !== this.#life) return;
-    const { agenda } = this.#deps;
-    if (agenda.nowMs >= this.#heldUntilMs) task();
-    else agenda.at(this.#heldUntilMs + afterMs, () => this.#happen(life, task, afterMs));
+  /** Runs `task` now or when the pause ends, unless the host crashes first. */
+  #dispatch(generation: number, task: () => void, afterMs: number): void {
+    if (generation !== this.#generation) return;
+    const { scheduler } = this.#deps;
+    if (scheduler.nowMs >= this.#pausedUntilMs) task();
+    else
+      scheduler.at(this.#pausedUntilMs + afterMs, () => this.#dispatch(generation, task, afterMs));
   }
 
-  /** A socket on a port of this host. */
+  /** Opens a UDP socket on `port`. */
   datagrams(port: number): Datagrams {
     const { network } = this.#deps;
     const own = `${this.address}:${port}`;
@@ -133,9 +132,9 @@ export class Host {
       send: (endpoint, bytes) => network.send(own, endpoint, bytes),
       isOwn: (endpoint) => endpoint === own || isLoopback(endpoint, port),
       onDatagram: (handler) => {
-        const life = this.#life;
+        const generation = this.#generation;
         network.attach(own, (from, bytes) => {
-          this.#happen(life, () => handler(from, bytes), AFTER_TIMERS_MS);
+          this.#dispatch(generation, () => handler(from, bytes), AFTER_TIMERS_MS);
         });
         this.#sockets.add(own);
       },
@@ -144,29 +143,28 @@ export class Host {
 
   readonly #sockets = new Set<string>();
 
-  /** Starts a program. */
   start(program: Program): void {
-    this.#running = program(this);
+    this.#process = program(this);
   }
 
-  /** Crashes; with `bare` the disk is lost, too. */
-  crash(bare: boolean): void {
-    this.#running?.stop();
-    this.#running = undefined;
-    this.#life++;
-    this.#heldUntilMs = 0;
+  /** Crashes the host. With `wipe`, also erases its disk. */
+  crash(wipe: boolean): void {
+    this.#process?.stop();
+    this.#process = undefined;
+    this.#generation++;
+    this.#pausedUntilMs = 0;
     for (const endpoint of this.#sockets) this.#deps.network.detach(endpoint);
     this.#sockets.clear();
-    this.disk.crash(bare);
+    this.disk.crash(wipe);
   }
 
-  /** Stands still for so long. */
+  /** Suspends the process for `forMs`. */
   pause(forMs: number): void {
-    this.#heldUntilMs = Math.max(this.#heldUntilMs, this.#deps.agenda.nowMs + forMs);
+    this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.#deps.scheduler.nowMs + forMs);
   }
 
-  /** Moves on at once. */
+  /** Ends a pause immediately. */
   resume(): void {
-    this.#heldUntilMs = 0;
+    this.#pausedUntilMs = 0;
   }
 }

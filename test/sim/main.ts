@@ -1,15 +1,14 @@
 /**
- * `npm run sim -- --seed S --json`: runs seeds of the simulator. Ends with 0 when nothing is wrong,
- * 1 when something is, and 2 when the arguments make no sense.
+ * `npm run sim -- --seed S --json` runs simulator seeds. Exits with 0 if all pass, 1 if one fails,
+ * and 2 for an unknown planted bug.
  *
- *   --seed S         the first seed, or the only one; by default 1, or near where the planted bug
- *                    shows
- *   --seeds N        how many, one after the other (1)
- *   --scenario NAME  what is simulated (membership, council, moving, replication, leading,
- *                    stale); by default replication, or where the planted bug shows
- *   --planted NAME   with a known bug in it; `--planted list` lists them
- *   --once           without the second run that must have the same hash
- *   --json           one line of JSON for each seed
+ *   --seed S         the first seed (default: 1, or the planted bug's starting seed)
+ *   --seeds N        number of consecutive seeds (default: 1)
+ *   --scenario NAME  membership, consensus, rebalance, replication, failover or stale
+ *                    (default: replication, or the planted bug's scenario)
+ *   --planted NAME   plant a known bug; `--planted list` lists them
+ *   --once           skip the second run that checks determinism
+ *   --json           print one line of JSON per seed
  */
 import { register } from 'node:module';
 import { parseArgs } from 'node:util';
@@ -30,7 +29,8 @@ const { values } = parseArgs({
 function plant(name: string): boolean {
   const bug = PLANTED[name];
   if (bug === undefined) {
-    for (const [known, { what }] of Object.entries(PLANTED)) console.log(`${known}: ${what}`);
+    for (const [known, { description }] of Object.entries(PLANTED))
+      console.log(`${known}: ${description}`);
     return false;
   }
   register('./plantedHooks.js', { parentURL: import.meta.url, data: bug });
@@ -44,28 +44,29 @@ function print(scenario: string, report: Report, problems: readonly string[]): v
     console.log(`seed ${seed}: ${nodes} nodes, ${acked} acknowledged, trace ${hash}`);
     for (const problem of problems) console.log(`  ${problem}`);
     const planted = values.planted === undefined ? '' : ` --planted ${values.planted}`;
-    const again = `npm run sim -- --scenario ${scenario} --seed ${seed}${planted}`;
-    if (problems.length > 0) console.log(`  again: ${again}`);
+    const command = `npm run sim -- --scenario ${scenario} --seed ${seed}${planted}`;
+    if (problems.length > 0) console.log(`  again: ${command}`);
   }
 }
 
-/** Runs the seeds up to the first that shows something; whether none did. */
+/** Runs seeds until one fails. Returns true if all pass. */
 async function runAll(): Promise<boolean> {
-  // Loaded late, so that a bug is planted before its file is read.
-  const { scenarioNamed } = await import('./scenarios.js');
-  const { faultsOf } = await import('./report.js');
+  // Import late, so that the bug is planted before its file is loaded.
+  const { getScenario } = await import('./scenarios.js');
+  const { problemsOf } = await import('./report.js');
   const { freeWorlds } = await import('./world.js');
   const planted = PLANTED[values.planted ?? ''];
   const scenario =
     values.scenario ?? (planted ? (planted.scenario ?? 'membership') : 'replication');
-  const run = scenarioNamed(scenario);
+  const run = getScenario(scenario);
   const first = Number(values.seed ?? planted?.from ?? 1);
   for (let seed = first; seed < first + Number(values.seeds); seed++) {
     const report = run(seed);
-    // A planted bug is found by what it does, not by a seed that proves too little.
-    const problems = values.planted === undefined ? faultsOf(report) : [...report.violations];
-    const again = values.once || problems.length > 0 ? report : run(seed);
-    if (again.hash !== report.hash) problems.push(`a second run has the trace ${again.hash}`);
+    // Only a violated invariant detects a planted bug; a seed with too little coverage does not.
+    const problems = values.planted === undefined ? problemsOf(report) : [...report.violations];
+    const rerun = values.once || problems.length > 0 ? report : run(seed);
+    if (rerun.hash !== report.hash)
+      problems.push(`a second run has a different trace: ${rerun.hash}`);
     print(scenario, report, problems);
     if (problems.length > 0) return false;
     await freeWorlds();

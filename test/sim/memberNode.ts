@@ -1,68 +1,70 @@
-/**
- * The membership of a simulated node, put together as `src/cluster/clusterNode.ts` does it for a real one.
- */
+/** The membership layer of a simulated node, wired as in a production node. */
 
 import { Discovery } from '../../src/cluster/discovery/discovery.js';
 import { Gossip } from '../../src/cluster/membership/gossip.js';
 import type { Channel } from '../../src/cluster/transport/channel.js';
-import { GossipKeys } from '../../src/cluster/transport/gossipKeys.js';
+import { EncryptedChannel } from '../../src/cluster/transport/encryptedChannel.js';
+import { GossipKeyring } from '../../src/cluster/transport/gossipKeyring.js';
 import { PlainChannel } from '../../src/cluster/transport/plainChannel.js';
-import { SealedChannel } from '../../src/cluster/transport/sealedChannel.js';
 import type { Host } from './host.js';
 
-/** The port that simulated nodes gossip on. */
 export const GOSSIP_PORT = 7701;
 
-/** How nodes of a world are set up. */
 export interface MemberOptions {
   /** Addresses to join. */
   readonly join: readonly string[];
-  /** Whether the node still has that list; always by default. */
-  readonly hasList?: () => boolean;
-  /** What names stand for; a list that is changed later is looked up anew. */
+  /** Whether the join list is still available. Defaults to always. */
+  readonly hasJoinList?: () => boolean;
+  /** DNS records by name. Later changes are picked up by the next lookup. */
   readonly names?: Readonly<Record<string, readonly string[]>>;
-  /** The key of the cluster; without one datagrams are in the clear. */
+  /** The cluster key. Without it, datagrams are not encrypted. */
   readonly key?: Uint8Array | undefined;
   readonly zone?: string;
   readonly weight?: number;
 }
 
-/** A node of a world as far as membership goes. */
 export interface MemberNode {
   readonly gossip: Gossip;
-  readonly channel: PlainChannel | SealedChannel;
-  readonly boot: string;
+  readonly channel: PlainChannel | EncryptedChannel;
+  readonly bootId: string;
   readonly discovery: Discovery;
   stop(): void;
 }
 
-/** The address of a host in a list to join. */
+/** Returns a host's gossip address, as used in a join list. */
 export function addressOf(host: Host): string {
   return `${host.address}:${GOSSIP_PORT}`;
 }
 
-function channelOf(host: Host, boot: string, key: Uint8Array | undefined) {
+function createChannel(host: Host, bootId: string, key: Uint8Array | undefined) {
   const datagrams = host.datagrams(GOSSIP_PORT);
   const cluster = 'sim';
-  if (key === undefined) return new PlainChannel(datagrams, cluster, boot);
+  if (key === undefined) return new PlainChannel(datagrams, cluster, bootId);
   const { clock, random } = host;
-  const gossipKeys = new GossipKeys([key], cluster);
-  return new SealedChannel({ datagrams, gossipKeys, cluster, boot, clock, random });
+  const keyring = new GossipKeyring([key], cluster);
+  return new EncryptedChannel({
+    datagrams,
+    keyring,
+    cluster,
+    bootId,
+    clock,
+    random,
+  });
 }
 
-/** The list to join, which may be taken away. */
-function listFor({ join, hasList = () => true }: MemberOptions) {
-  return { addresses: () => (hasList() ? join : []) };
+/** A discovery source that is empty while `hasJoinList` returns false. */
+function joinSource({ join, hasJoinList = () => true }: MemberOptions) {
+  return { addresses: () => (hasJoinList() ? join : []) };
 }
 
-/** Makes the membership of a host, not yet started. */
-export function memberNode(host: Host, options: MemberOptions): MemberNode {
+/** Creates a host's membership layer without starting it. */
+export function createMemberNode(host: Host, options: MemberOptions): MemberNode {
   const { clock, timers, random } = host;
-  const boot = Buffer.from(random.bytes(8)).toString('hex');
-  const channel = channelOf(host, boot, options.key);
-  const facts = {
+  const bootId = Buffer.from(random.bytes(8)).toString('hex');
+  const channel = createChannel(host, bootId, options.key);
+  const info = {
     id: host.id,
-    boot,
+    bootId,
     host: host.address,
     port: 7700,
     gossipPort: GOSSIP_PORT,
@@ -70,10 +72,10 @@ export function memberNode(host: Host, options: MemberOptions): MemberNode {
     weight: options.weight ?? 1,
     version: '0.0.0',
   };
-  const source = listFor(options);
+  const source = joinSource(options);
   const { names = {} } = options;
   const discovery = new Discovery([source], (name, found) => found(names[name] ?? []), timers);
-  const parts = { facts, channel: channel as Channel, discovery, clock, timers, random };
-  const gossip = new Gossip(parts);
-  return { gossip, channel, boot, discovery, stop: () => gossip.stop() };
+  const deps = { info, channel: channel as Channel, discovery, clock, timers, random };
+  const gossip = new Gossip(deps);
+  return { gossip, channel, bootId, discovery, stop: () => gossip.stop() };
 }

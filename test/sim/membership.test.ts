@@ -1,24 +1,29 @@
-/** Membership in virtual time: what docs/membership.md promises, and seeds of storms. */
+/** Membership in virtual time: the guarantees of docs/internals/membership.md, and random faults. */
 import { describe, expect, it } from 'vitest';
-import { detections, peace, quantile, roundsToLearnOfAJoin } from './experiments.js';
-import { survivesAllSeeds } from './seeds.js';
+import {
+  measureDetection,
+  measureFalsePositives,
+  measureJoinRounds,
+  quantile,
+} from './membershipExperiments.js';
+import { testAllSeeds } from './seeds.js';
 
 const KILLS = 100;
 const HOUR_MS = 3_600_000;
 
 describe('a killed node', () => {
-  it.each([3, 7, 100])('among %i is held dead by all within 5 s at p99', (nodes) => {
-    const all = detections(1, nodes, KILLS).map(({ allMs }) => allMs);
+  it.each([3, 7, 100])('among %i is declared dead by all within 5 s at p99', (nodes) => {
+    const all = measureDetection(1, nodes, KILLS).map(({ allMs }) => allMs);
     expect(all.length).toBe(KILLS);
     expect(quantile(all, 0.99)).toBeLessThan(5_000);
   });
 });
 
 describe('a healthy node', () => {
-  it('is never held dead at 5 % loss, in two hours of seven', () => {
-    const { died, suspected, probes } = peace(2, 7, 0.05, 2 * HOUR_MS);
+  it('is never declared dead in two hours of seven nodes at 5 % loss', () => {
+    const { died, suspected, probes } = measureFalsePositives(2, 7, 0.05, 2 * HOUR_MS);
     expect(probes).toBeGreaterThan(100_000);
-    // The network does cause suspicions, or this would prove nothing.
+    // The loss must cause suspicions, or the test proves nothing.
     expect(suspected).toBeGreaterThan(0);
     expect(died).toBe(0);
   });
@@ -26,8 +31,8 @@ describe('a healthy node', () => {
 
 describe('a node that joins', () => {
   it.each([1, 2, 3, 4, 5])('is known to 100 others within 10 rounds (seed %i)', (seed) => {
-    expect(roundsToLearnOfAJoin(seed, 100)).toBeLessThan(10);
+    expect(measureJoinRounds(seed, 100)).toBeLessThan(10);
   });
 });
 
-describe('storms', () => survivesAllSeeds('membership'));
+describe('under random faults', () => testAllSeeds('membership'));

@@ -1,4 +1,4 @@
-/** Each planted bug is found: the simulator can fail, and its scenarios look where it matters. */
+/** Checks that the simulator detects every planted bug. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';

@@ -1,117 +1,115 @@
 /**
- * Known bugs, planted to show that the simulator finds them. A bug is a change to one compiled
- * file, made while the file is loaded; the shipped code knows nothing of it.
+ * Known bugs, planted to prove that the simulator detects them (mutation testing). Each one patches
+ * a compiled file as it is loaded, so production code needs no test hooks.
  */
 
-/** A bug: in `file` of `dist/`, `find` stands exactly once and becomes `replace`. */
+/** `find` must occur exactly once in `file`, under `dist/`, and is replaced with `replace`. */
 export interface Bug {
   readonly file: string;
   readonly find: string;
   readonly replace: string;
-  /** What it does. */
-  readonly what: string;
-  /** Where it shows; in membership, unless another scenario is named. */
+  readonly description: string;
+  /** The scenario that detects it. Defaults to `membership`. */
   readonly scenario?: string;
-  /** The seed that the search begins with: it shows seldom, and in none before that. */
+  /** The first seed to try, for a rare bug that no earlier seed detects. */
   readonly from?: number;
 }
 
-/** The bugs by name. */
 export const PLANTED: Readonly<Record<string, Bug>> = {
   'no-refutation': {
-    file: 'src/cluster/membership/roster.js',
+    file: 'src/cluster/membership/memberList.js',
     find: 'this.#raise(record.incarnation + 1);',
     replace: '',
-    what: 'a node does not contradict what is said of it',
+    description: 'a node does not refute suspicions about itself',
   },
   'old-incarnation-accepted': {
-    file: 'src/cluster/membership/roster.js',
+    file: 'src/cluster/membership/memberList.js',
     find: 'if (record.incarnation < known.incarnation)',
     replace: 'if (false)',
-    what: 'an older statement takes the place of a newer one',
+    description: 'an update with an older incarnation replaces a newer one',
   },
   'no-rejoin': {
     file: 'src/cluster/membership/joiner.js',
     find: "filter(({ state }) => state === 'dead')",
     replace: 'filter(() => false)',
-    what: 'nobody looks for dead members',
+    description: 'nodes never try to reconnect to dead members',
   },
   'join-once': {
     file: 'src/cluster/membership/joiner.js',
     find: 'attempt.rounds <= EAGER_ROUNDS || attempt.rounds % PATIENT_ROUNDS === 0',
     replace: 'attempt.rounds <= 1',
-    what: 'each endpoint of the list is asked once',
+    description: 'each address in the join list is tried only once',
   },
   'left-is-dead': {
     file: 'src/cluster/membership/gossip.js',
     find: "restate({ state: 'left' })",
     replace: "restate({ state: 'dead' })",
-    what: 'a node that leaves says that it is dead',
+    description: 'a leaving node announces itself as dead',
   },
   'refutation-too-low': {
-    file: 'src/cluster/membership/roster.js',
+    file: 'src/cluster/membership/memberList.js',
     find: 'this.#raise(record.incarnation + 1);',
     replace: 'this.#raise(record.incarnation);',
-    what: 'a node contradicts under the incarnation it contradicts',
+    description: 'a refutation does not increase the incarnation',
   },
   'suspect-for-ever': {
     file: 'src/cluster/membership/gossip.js',
     find: "this.#learn({ ...member, state: 'dead', accuser: this.self.id });",
     replace: '',
-    what: 'a suspect never dies',
+    description: 'a suspect is never declared dead',
   },
   'no-window': {
-    file: 'src/cluster/transport/sealedChannel.js',
+    file: 'src/cluster/transport/encryptedChannel.js',
     find: 'if (!session.admit(counter))',
     replace: 'if (false)',
-    what: 'a datagram counts as often as it arrives',
+    description: 'replayed datagrams are accepted',
   },
   'any-receiver': {
-    file: 'src/cluster/transport/sealedChannel.js',
+    file: 'src/cluster/transport/encryptedChannel.js',
     find: 'session === undefined || to !== this.#parts.boot',
     replace: 'session === undefined',
-    what: 'a datagram for another node counts',
+    description: 'a datagram addressed to another node is accepted',
   },
   'stranger-believed': {
-    file: 'src/cluster/transport/sealedChannel.js',
+    file: 'src/cluster/transport/encryptedChannel.js',
     find: 'const session = this.#sessions.get(from);',
     replace:
       'if (!this.#sessions.has(from)) this.#sessions.set(from, new ReplayWindow(counter - 1));' +
       'to = this.#parts.boot; const session = this.#sessions.get(from);',
-    what: 'a boot is believed without a proof that it lives',
+    description: 'an unknown boot id is accepted without a liveness challenge',
   },
   'request-handled-twice': {
-    file: 'src/cluster/membership/courier.js',
+    file: 'src/cluster/membership/udpRpc.js',
     find: '!asked.parcel.complete || asked.handled',
     replace: '!asked.parcel.complete',
-    what: 'a request that is sent again is handled again',
+    description: 'a retransmitted request is handled again',
   },
   'answer-parts-unordered': {
-    file: 'src/cluster/membership/shipment.js',
+    file: 'src/cluster/membership/fragmentation.js',
     find: 'this.#parts[part] = Uint8Array.from(bytes);',
     replace: 'this.#parts[this.#parts.indexOf(undefined)] = Uint8Array.from(bytes);',
-    what: 'parts are put together in the order of their arrival',
+    description: 'fragments are reassembled in arrival order',
   },
   'settle-unasked': {
-    file: 'src/cluster/rebalance/mover.js',
+    file: 'src/cluster/rebalance/rebalancer.js',
     find: 'if (arrived)',
     replace: 'if (true)',
-    what: 'moves are settled before they have arrived',
-    scenario: 'moving',
+    description: 'a migration is committed before its data has arrived',
+    scenario: 'rebalance',
   },
   'new-owners-only': {
     file: 'src/cluster/topology/view.js',
     find: '[this.#leaving, this.#now]',
     replace: '[this.#now]',
-    what: 'while partitions move, changes go to the new owners alone',
-    scenario: 'moving',
+    description: 'during a migration, writes go only to the new owners',
+    scenario: 'rebalance',
   },
   'hauled-from-one': {
-    file: 'src/cluster/rebalance/hauls.js',
+    file: 'src/cluster/rebalance/streamPlan.js',
     find: 'if (!mayCome && (',
     replace: 'if (hauled.size > 0 || (',
-    what: 'one old owner is enough to get everything from',
-    scenario: 'moving',
+    description: 'streaming from one old owner is considered enough',
+    scenario: 'rebalance',
   },
   'ring-from-gossip': {
     file: 'src/cluster/topology/view.js',
@@ -119,134 +117,134 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace:
       'return this.#maps.map((owners) =>' +
       ' owners.of(owners.partitionOf(key)).filter(({ id }) => this.isAlive(id)));',
-    what: 'who is held dead owns nothing',
-    scenario: 'moving',
+    description: 'nodes that gossip considers dead lose their ownership',
+    scenario: 'rebalance',
   },
   'acknowledged-early': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/claims.js',
+    file: 'src/cluster/coordinator/writeAcks.js',
     find: 'unmet.push(request);',
     replace: 'void request;',
-    what: 'a change at quorum is acknowledged before the others have it',
+    description: 'a quorum write is acknowledged before the replicas have it',
   },
   'minority-quorum': {
     scenario: 'replication',
-    file: 'src/cluster/replication/tally.js',
+    file: 'src/cluster/replication/consistencyLevel.js',
     find: 'Math.floor(group.length / 2) + 1',
     replace: 'Math.floor(group.length / 2)',
-    what: 'less than a majority is a quorum',
+    description: 'a minority counts as a quorum',
   },
   'first-answer': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/manyRead.js',
+    file: 'src/cluster/coordinator/quorumRead.js',
     find: 'return this.#said.find((said) => said === newest);',
     replace: 'return this.#said[0];',
-    what: 'a read at quorum is answered with what came first',
+    description: 'a quorum read returns the first response instead of the newest',
   },
   'no-tombstone': {
     scenario: 'replication',
-    file: 'src/cluster/replication/change.js',
+    file: 'src/cluster/replication/replicatedWrite.js',
     find: '(isRemoval ? FLAG_TOMBSTONE : 0)',
     replace: '0',
-    what: 'a removal is told as an empty value',
+    description: 'a delete is replicated as an empty value',
   },
   'wall-clock-version': {
     scenario: 'replication',
-    file: 'src/cluster/replication/change.js',
+    file: 'src/cluster/replication/replicatedWrite.js',
     find: 'record.version(), true',
     replace: 'BigInt(nowMs) << 22n, true',
-    what: 'a change is told under the time at which it is told',
+    description: 'a write is replicated with the send time as its version',
   },
   'no-resend': {
     scenario: 'replication',
     file: 'src/cluster/replication/sender.js',
     find: 'this.#outbox.restart();',
     replace: '',
-    what: 'what was lost with a connection is not sent again',
+    description: 'writes lost with a connection are not resent',
   },
   'mark-early': {
     scenario: 'replication',
     file: 'src/cluster/replication/sender.js',
     find: 'if (this.idle) {',
     replace: 'if (true) {',
-    what: 'a peer is held to have what it was not even sent',
+    description: 'replication progress advances past unsent writes',
   },
   'lost-hint': {
     scenario: 'replication',
-    file: 'src/cluster/replication/hints/hints.js',
+    file: 'src/cluster/replication/hints/hintBuffer.js',
     find: 'mine.set(hint.key, hint);',
     replace: '',
-    what: 'what a peer does not take for long is forgotten',
+    description: 'hints are dropped',
   },
   'old-hint': {
     scenario: 'replication',
-    file: 'src/cluster/replication/hints/hints.js',
+    file: 'src/cluster/replication/hints/hintBuffer.js',
     find: 'known.version >= hint.version',
     replace: 'known.version <= hint.version',
-    what: 'of two changes of a key the older one is kept',
+    description: 'the older of two hints for a key is kept',
   },
   'one-owner-told': {
     scenario: 'replication',
-    file: 'src/cluster/replication/distributor.js',
+    file: 'src/cluster/replication/fanOut.js',
     find: '?? ids.flatMap(',
     replace: '?? ids.slice(0, 2).flatMap(',
-    what: 'not all owners are told of a change',
+    description: 'a write is not replicated to all owners',
   },
   'token-ignored': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/switchboard.js',
+    file: 'src/cluster/coordinator/coordinator.js',
     find: 'this.sessions.hold(party, session, frame)',
     replace: 'false',
-    what: 'what a session has written elsewhere is not waited for',
+    description: 'reads do not wait for the read-your-writes token',
   },
   'generation-ignored': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/claims.js',
+    file: 'src/cluster/coordinator/writeAcks.js',
     find: 'reach.generation(row) === generations.get(id)',
     replace: 'true',
-    what: 'what was given up counts as told',
+    description: 'writes dropped from the stream count as acknowledged',
   },
   'lost-memory-counts': {
     scenario: 'replication',
-    file: 'src/cluster/repair/rejoin/recovery.js',
+    file: 'src/cluster/repair/rejoin/recoveryQuorum.js',
     find: 'if (sound > group.length - majority)',
     replace: 'if (true)',
-    what: 'who has lost everything answers reads at quorum at once',
+    description: 'a wiped node serves quorum reads immediately',
   },
   'recovered-from-one': {
     scenario: 'replication',
-    file: 'src/cluster/repair/rejoin/recovery.js',
+    file: 'src/cluster/repair/rejoin/recoveryQuorum.js',
     find: 'if (sound > group.length - majority)',
     replace: 'if (sound > 0)',
-    what: 'who has lost everything counts once it has compared itself with one other owner',
+    description: 'a wiped node finishes recovery after repairing from only one owner',
   },
   'refused-and-made': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/switchboard.js',
+    file: 'src/cluster/coordinator/coordinator.js',
     find: 'if (!isReached(owners, level, has))',
     replace:
       'if (!isReached(owners, level, has)) void this.#refuse(asked, STATUS.UNAVAILABLE);' +
       'if (false)',
-    what: 'a change is said not to be made, and made all the same',
+    description: 'a write is reported as rejected but still applied',
   },
   'ahead-accepted': {
     scenario: 'replication',
     from: 15,
-    file: 'src/cluster/replication/clocks.js',
+    file: 'src/cluster/replication/clockMonitor.js',
     find: '* UPPER_MS + lowerMs > limitMs',
     replace: '* UPPER_MS + lowerMs > Infinity',
-    what: 'changes are taken from however far ahead',
+    description: 'writes with future timestamps are accepted',
   },
   'witness-early': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/sessions.js',
+    file: 'src/cluster/coordinator/readYourWrites.js',
     find: 'row === undefined ? -1 : reach.attained(row)',
     replace: 'mark?.turn ?? 0',
-    what: 'a session is told that somebody has what was not even sent there',
+    description: 'a watermark check succeeds for writes that were never sent',
   },
   'merge-by-arrival': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/switchboard.js',
+    file: 'src/cluster/coordinator/coordinator.js',
     find: 'if (!this.#knows && !party.isPeer)',
     replace:
       'const bytes = new DataView(frame.buffer, frame.byteOffset, frame.length);' +
@@ -255,49 +253,49 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
       'const version = (BigInt(this.#parts.clock.nowMs()) << 22n) | BigInt(at);' +
       'bytes.setBigUint64(at + 20, version, true); }' +
       'if (!this.#knows && !party.isPeer)',
-    what: 'of two changes the one that comes last counts',
+    description: 'conflicts are resolved by arrival order instead of version',
   },
   'hauled-too-early': {
-    scenario: 'moving',
-    file: 'src/cluster/rebalance/mover.js',
+    scenario: 'rebalance',
+    file: 'src/cluster/rebalance/rebalancer.js',
     find: '?.lacking === false',
     replace: '?.lacking !== true',
-    what: 'who does not know yet where its changes go is hauled from',
+    description: 'a node streams from a source that has not learned the new topology',
     from: 160,
   },
   'lower-epoch-accepted': {
-    scenario: 'leading',
-    file: 'src/cluster/coordinator/fences.js',
+    scenario: 'failover',
+    file: 'src/cluster/coordinator/fenceCheck.js',
     find: 'fence.epoch >= epoch && view.isInGoodStanding(fence.from)',
     replace: 'true',
-    what: 'changes are taken from who tells them under a lower epoch',
+    description: 'replicated writes from a lower epoch are accepted',
   },
   'stale-counts': {
     scenario: 'stale',
-    file: 'src/cluster/coordinator/fences.js',
+    file: 'src/cluster/coordinator/fenceCheck.js',
     find: 'if (epoch < known.number) {',
     replace: 'if (false) {',
-    what: 'nobody tells an owner that knows an older configuration that it does',
+    description: 'an owner with a stale topology is not told that it is stale',
   },
   'stale-reads': {
     scenario: 'stale',
-    file: 'src/cluster/coordinator/switchboard.js',
+    file: 'src/cluster/coordinator/coordinator.js',
     find: 'if (isOutdated)',
     replace: 'if (false)',
-    what: 'who knows a later configuration answers reads under an older one',
+    description: 'a replica serves reads sent under an older topology',
   },
   'out-at-once': {
-    scenario: 'leading',
-    file: 'src/cluster/metadata/departure.js',
+    scenario: 'failover',
+    file: 'src/cluster/metadata/decommission.js',
     find: 'if (member.weight > 0)',
     replace: 'if (false)',
-    what: 'who leaves is taken out before the others have what it had',
+    description: 'a leaving node is removed before it has handed over its data',
   },
   'chain-unawaited': {
-    scenario: 'leading',
-    file: 'src/cluster/coordinator/ledWay.js',
+    scenario: 'failover',
+    file: 'src/cluster/coordinator/routing.js',
     find: '[view.chainOf(key).map(({ id }) => id)]',
     replace: '[[view.self]]',
-    what: 'the head of a chain acknowledges what the tail has not',
+    description: 'the head of a chain acknowledges a write before the tail has it',
   },
 };

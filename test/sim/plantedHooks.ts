@@ -1,6 +1,4 @@
-/**
- * Module hooks that plant a bug into one file while Node loads it; they run on a thread of theirs.
- */
+/** Module loader hooks that plant a bug in one file as Node loads it. */
 import type { InitializeHook, LoadHook } from 'node:module';
 import type { Bug } from './planted.js';
 
@@ -14,7 +12,8 @@ export const load: LoadHook = async (url, context, nextLoad) => {
   const loaded = await nextLoad(url, context);
   if (bug === undefined || !url.endsWith(`/${bug.file}`)) return loaded;
   const source = String(loaded.source);
-  const places = source.split(bug.find).length - 1;
-  if (places !== 1) throw new Error(`${bug.file} has ${places} places for this bug: ${bug.find}`);
+  const matches = source.split(bug.find).length - 1;
+  if (matches !== 1)
+    throw new Error(`expected one match in ${bug.file}, found ${matches}: ${bug.find}`);
   return { ...loaded, source: source.replace(bug.find, () => bug?.replace ?? '') };
 };

@@ -1,11 +1,11 @@
-/** Seeds of campaigns that showed a bug; they do only as long as their scenario stays the same. */
+/** Campaign seeds that exposed a bug. Each reproduces it only while its scenario is unchanged. */
 import { expect, it } from 'vitest';
-import { faultsOf } from './report.js';
-import { scenarioNamed } from './scenarios.js';
+import { problemsOf } from './report.js';
+import { getScenario } from './scenarios.js';
 
 it.each([
-  ['of two starts with one incarnation, all come to know the later', 'membership', 10716],
-  ['a wish to settle does not follow a node into another cluster', 'moving', 18976],
+  ['the later of two boots with one incarnation wins', 'membership', 10716],
+  ['a commit proposal is not carried into another cluster', 'rebalance', 18976],
 ])('%s: %s, seed %i', (_, name, seed) => {
-  expect(faultsOf(scenarioNamed(name)(seed))).toEqual([]);
+  expect(problemsOf(getScenario(name)(seed))).toEqual([]);
 });

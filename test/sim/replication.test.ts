@@ -1,5 +1,5 @@
-/** Replication in virtual time: the shipped modules over the release core, in storms. */
+/** Replication in virtual time: the production modules over the release core. */
 import { describe } from 'vitest';
-import { survivesAllSeeds } from './seeds.js';
+import { testAllSeeds } from './seeds.js';
 
-describe('storms', () => survivesAllSeeds('replication'));
+describe('under random faults', () => testAllSeeds('replication'));

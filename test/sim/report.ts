@@ -1,26 +1,26 @@
-/** What the run of a seed says. */
+/** The result of running one seed. */
 export interface Report {
   readonly seed: number;
   readonly nodes: number;
-  /** Operations that were acknowledged. */
+  /** Number of acknowledged operations. */
   readonly acked: number;
-  /** How often each kind of fault that was on has struck. */
+  /** How often each enabled kind of fault fired. */
   readonly faultsFired: Readonly<Record<string, number>>;
   readonly simulatedMs: number;
   readonly events: number;
-  /** Of everything that was delivered, in order. */
+  /** Hash of all delivered datagrams and their delivery times. */
   readonly hash: string;
   readonly violations: readonly string[];
 }
 
-/** Fewer acknowledged operations than this prove little. */
+/** A run with fewer acknowledged operations proves too little and fails. */
 export const ACKED_MIN = 1_000;
 
-/** What is wrong with a run; empty when all is well. */
-export function faultsOf({ acked, faultsFired, violations }: Report): string[] {
-  const idle = Object.entries(faultsFired)
+/** Lists the reasons why a run failed; empty if it passed. */
+export function problemsOf({ acked, faultsFired, violations }: Report): string[] {
+  const unfired = Object.entries(faultsFired)
     .filter(([, times]) => times === 0)
-    .map(([fault]) => `the fault ${fault} never struck`);
-  const few = acked < ACKED_MIN ? [`only ${acked} operations were acknowledged`] : [];
-  return [...violations, ...idle, ...few];
+    .map(([fault]) => `the fault ${fault} never fired`);
+  const tooFew = acked < ACKED_MIN ? [`only ${acked} operations were acknowledged`] : [];
+  return [...violations, ...unfired, ...tooFew];
 }

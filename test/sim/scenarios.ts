@@ -1,24 +1,23 @@
-import { runCouncil } from './councilRun.js';
-import { runLeading } from './leadingRun.js';
-import { runMembership } from './membershipRun.js';
-import { runMoving } from './movingRun.js';
-import { runReplication } from './replicationRun.js';
+import { runConsensus } from './consensusScenario.js';
+import { runFailover } from './failoverScenario.js';
+import { runMembership } from './membershipScenario.js';
+import { runRebalance } from './rebalanceScenario.js';
+import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
-import { runStale } from './staleRun.js';
+import { runStale } from './staleScenario.js';
 
-/** What can be simulated, by name. */
 export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   membership: runMembership,
-  council: runCouncil,
-  moving: runMoving,
+  consensus: runConsensus,
+  rebalance: runRebalance,
   replication: runReplication,
-  leading: runLeading,
+  failover: runFailover,
   stale: runStale,
 };
 
-/** The scenario of that name. Throws a `RangeError`. */
-export function scenarioNamed(name: string): (seed: number) => Report {
+/** Looks up a scenario. Throws a `RangeError` for an unknown name. */
+export function getScenario(name: string): (seed: number) => Report {
   const scenario = SCENARIOS[name];
   if (scenario !== undefined) return scenario;
-  throw new RangeError(`there are the scenarios ${Object.keys(SCENARIOS).join(', ')}`);
+  throw new RangeError(`unknown scenario; choose one of ${Object.keys(SCENARIOS).join(', ')}`);
 }

@@ -1,30 +1,30 @@
 import { expect, it } from 'vitest';
 import { effort } from '../support/seed.js';
-import { faultsOf } from './report.js';
+import { problemsOf } from './report.js';
 import { SCENARIOS } from './scenarios.js';
 import { freeWorlds } from './world.js';
 
-/** As many as each scenario has to survive: those that say the most for the time they take. */
+/** Seeds per scenario, weighted by coverage per second of run time. */
 const SEEDS: Readonly<Record<string, number>> = {
   membership: 100,
-  council: 100,
-  moving: 60,
+  consensus: 100,
+  rebalance: 60,
   replication: 40,
 };
 const AT_A_TIME = 10;
 
-/** Runs all seeds of a scenario, some in each test, the first of each twice. */
-export function survivesAllSeeds(name: string): void {
+/** Defines tests that run a scenario's seeds in batches, the first of each batch twice. */
+export function testAllSeeds(name: string): void {
   const run = SCENARIOS[name];
   const firsts = Array.from(
     { length: Math.ceil(((SEEDS[name] ?? 0) / AT_A_TIME) * Math.max(1, effort)) },
     (_, n) => 1 + n * AT_A_TIME,
   );
-  it.each(firsts)(`of ${AT_A_TIME} seeds from %i on violate nothing`, async (first) => {
+  it.each(firsts)(`${AT_A_TIME} seeds from %i keep all invariants`, async (first) => {
     for (let seed = first; seed < first + AT_A_TIME; seed++) {
       const report = run?.(seed);
       const again = `npm run sim -- --scenario ${name} --seed ${seed}`;
-      expect(report && faultsOf(report), again).toEqual([]);
+      expect(report && problemsOf(report), again).toEqual([]);
       if (seed === first) expect(run?.(seed).hash, again).toBe(report?.hash);
       await freeWorlds();
     }

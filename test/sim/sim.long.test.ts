@@ -1,11 +1,11 @@
-/** The long peace of the simulator. */
+/** A long simulation that checks the failure detector for false positives. */
 import { describe, expect, it } from 'vitest';
-import { peace } from './experiments.js';
+import { measureFalsePositives } from './membershipExperiments.js';
 
 const HOUR_MS = 3_600_000;
 
 describe('membership', () => {
-  it('holds no healthy node dead in 20 hours of seven at 5 % loss', () => {
-    expect(peace(1, 7, 0.05, 20 * HOUR_MS).died).toBe(0);
+  it('declares no healthy node dead in 20 hours of seven nodes at 5 % loss', () => {
+    expect(measureFalsePositives(1, 7, 0.05, 20 * HOUR_MS).died).toBe(0);
   });
 });

@@ -1,17 +1,17 @@
-/** A step that one owner does not learn of: what it makes counts where new owners hear of it. */
+/** One owner misses a topology change: its writes count only if the new owners receive them. */
 import { describe, expect, it } from 'vitest';
-import { faultsOf } from './report.js';
-import { runStale } from './staleRun.js';
+import { problemsOf } from './report.js';
+import { runStale } from './staleScenario.js';
 
 const SEEDS = Array.from({ length: 8 }, (_, seed) => seed + 1);
 
-describe('a step', () => {
-  it.each(SEEDS)('of seed %i loses nothing that a stale owner acknowledged', (seed) => {
+describe('a topology change', () => {
+  it.each(SEEDS)('loses no write that a stale owner acknowledged (seed %i)', (seed) => {
     const report = runStale(seed);
-    expect(faultsOf(report), `npm run sim -- --scenario stale --seed ${seed}`).toEqual([]);
+    expect(problemsOf(report), `npm run sim -- --scenario stale --seed ${seed}`).toEqual([]);
   });
 
-  it('is the same for the same seed', () => {
+  it('is deterministic for a seed', () => {
     expect(runStale(2)).toEqual(runStale(2));
   });
 });

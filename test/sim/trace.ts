@@ -1,16 +1,16 @@
-/** A running hash of everything that happens, so that two runs of a seed can be compared. */
+/** A running hash of a simulation's events, used to compare two runs of a seed. */
 export class Trace {
   #low = 0x811c9dc5;
   #high = 0x01000193;
 
-  /** Takes a whole number in. */
+  /** Mixes in an integer. */
   add(value: number): void {
     const word = value | 0;
     this.#low = Math.imul(this.#low ^ word, 0x9e3779b1) ^ (this.#high >>> 15);
     this.#high = Math.imul(this.#high ^ (word >>> 7) ^ this.#low, 0x85ebca6b);
   }
 
-  /** Takes bytes in. */
+  /** Mixes in bytes. */
   bytes(bytes: Uint8Array): void {
     let sum = bytes.length;
     for (let at = 0; at < bytes.length; at++)
@@ -18,7 +18,7 @@ export class Trace {
     this.add(sum);
   }
 
-  /** Takes a text in. */
+  /** Mixes in a string. */
   text(text: string): void {
     for (let at = 0; at < text.length; at++) this.add(text.charCodeAt(at));
   }

@@ -1,21 +1,21 @@
 import { setImmediate } from 'node:timers/promises';
 import { type Random, seededRandom } from '../../src/base/random.js';
-import { Agenda } from './agenda.js';
 import { Host } from './host.js';
 import { Network } from './network.js';
+import { Scheduler } from './scheduler.js';
 import { Trace } from './trace.js';
 
 /**
- * To be awaited between seeds. Nodes leave wake-ups behind that only the real event loop delivers,
- * and until it has, these keep their worlds in memory.
+ * Await this between seeds. Nodes leave wake-ups behind that only the real event loop delivers, and
+ * those keep their worlds in memory until then.
  */
 export function freeWorlds(): Promise<void> {
   return setImmediate();
 }
 
-/** Hosts and the network between them, all from one seed. */
+/** A set of hosts and their network, all derived from one seed. */
 export class World {
-  readonly agenda = new Agenda();
+  readonly scheduler = new Scheduler();
   readonly trace = new Trace();
   readonly network: Network;
   readonly random: Random;
@@ -25,33 +25,33 @@ export class World {
   constructor(seed: number) {
     this.#seed = seed;
     this.random = seededRandom(seed);
-    this.network = new Network(this.agenda, seededRandom(seed ^ 0x27d4eb2f), this.trace);
+    this.network = new Network(this.scheduler, seededRandom(seed ^ 0x27d4eb2f), this.trace);
   }
 
-  /** Virtual milliseconds since the beginning. */
+  /** Virtual milliseconds since the start. */
   get nowMs(): number {
-    return this.agenda.nowMs;
+    return this.scheduler.nowMs;
   }
 
-  /** A new host, called `n1`, `n2` and so on unless it is given a name. */
+  /** Adds a host, named `n1`, `n2` and so on by default. */
   addHost(id = `n${this.hosts.size + 1}`): Host {
-    const number = this.hosts.size + 1;
-    const seed = Math.imul(this.#seed ^ number, 0x2c1b3c6d) ^ Math.imul(number, 0x297a2d39);
-    const { agenda, network } = this;
-    const host = new Host({ id, number, agenda, network, seed });
+    const index = this.hosts.size + 1;
+    const seed = Math.imul(this.#seed ^ index, 0x2c1b3c6d) ^ Math.imul(index, 0x297a2d39);
+    const { scheduler, network } = this;
+    const host = new Host({ id, index, scheduler, network, seed });
     this.hosts.set(id, host);
     return host;
   }
 
-  /** The host of that name; throws when there is none. */
+  /** Looks up a host. Throws a `RangeError` for an unknown id. */
   host(id: string): Host {
     const host = this.hosts.get(id);
-    if (host === undefined) throw new RangeError(`there is no host ${id}`);
+    if (host === undefined) throw new RangeError(`unknown host ${id}`);
     return host;
   }
 
-  /** Lets so much virtual time pass. */
+  /** Advances virtual time by `forMs`. */
   run(forMs: number): void {
-    this.agenda.run(this.agenda.nowMs + forMs);
+    this.scheduler.run(this.scheduler.nowMs + forMs);
   }
 }

@@ -2,10 +2,10 @@ import { describe } from 'vitest';
 import type { StoreOptions } from '../../src/store/store.js';
 import { MIB, Rig } from './rig.js';
 
-/** Makes a rig over a fresh arena of the build under test. */
+/** Creates a rig on a fresh store of the build under test. */
 export type Open = (options?: Partial<StoreOptions>) => Rig;
 
-/** Like `describeBuilds`, and once more in a store of three arenas. */
+/** Like `describeBuilds`, plus a run on a store with three arenas. */
 export function describeStores(name: string, tests: (open: Open) => void): void {
   describeBuilds(name, tests);
   describe(`${name} (three arenas)`, () => {
@@ -13,7 +13,7 @@ export function describeStores(name: string, tests: (open: Open) => void): void 
   });
 }
 
-/** Describes the core twice: with its checks compiled in, and as it is shipped. */
+/** Runs a suite against both the debug build (with assertions) and the release build. */
 export function describeBuilds(name: string, tests: (open: Open) => void): void {
   for (const build of ['debug', 'release'] as const) {
     describe(`${name} (${build})`, () => {

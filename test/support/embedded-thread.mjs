@@ -1,4 +1,4 @@
-/** A thread that shares a cache, for one job. */
+/** Worker thread that attaches to a shared cache and runs the job named in `workerData`. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { attachCache } from '../../dist/src/embedded/index.js';
 
@@ -14,7 +14,7 @@ function count() {
   return workerData.amount;
 }
 
-/** Writes, reads and removes for ever; says when it has begun. */
+/** Writes, reads and deletes forever; posts a message once it is running. */
 function churn() {
   for (let n = 0; ; n++) {
     cache.set(`churn ${n % 500}`, 'c'.repeat((n * 37) % 3000), { ttl: 1 + (n % 50) });

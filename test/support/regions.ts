@@ -1,10 +1,10 @@
-/** What `tinylfu` keeps in an arena, read from outside: counts, ranks, the sketch, the climber. */
+/** Reads W-TinyLFU state from arena memory: region counts, the sketch and the hill climber. */
 import type { Arena } from '../../src/store/arena.js';
 
 const WORD_BYTES = 8;
 const LINE_BYTES = 64;
 
-/** Items in each region: out, window, probation, protected. */
+/** Item counts per region: none, window, probation, protected. */
 export type Regions = readonly number[];
 
 function words(arena: Arena): BigInt64Array {
@@ -15,19 +15,19 @@ function geometry(arena: Arena, name: string): number {
   return new Uint32Array(arena.handle.memory.buffer)[arena.constant(name) / 4] ?? 0;
 }
 
-/** Makes the first lane say that it brought so many more items into a region. */
+/** Adds `items` to the first lane's counter for a region. */
 export function addToRegion(arena: Arena, region: number, items: number): void {
   const at = geometry(arena, 'H_LANES_AT') + arena.constant('L_REGIONS');
   const all = words(arena);
   all[at / WORD_BYTES + region] = (all[at / WORD_BYTES + region] ?? 0n) + BigInt(items);
 }
 
-/** The tick of the clock that items on probation are stamped with. */
+/** The current tick of the clock that stamps items on probation. */
 export function probationTick(arena: Arena): number {
   return Number((words(arena)[arena.constant('H_PROBATION_CLOCK') / WORD_BYTES] ?? 0n) >> 32n);
 }
 
-/** How many items all lanes together say are in each region. */
+/** Region sizes according to the counters of all lanes. */
 export function countedRegions(arena: Arena): Regions {
   const lanes = geometry(arena, 'H_LANES');
   const all = words(arena);
@@ -41,16 +41,16 @@ export function countedRegions(arena: Arena): Regions {
   });
 }
 
-/** How many items the ranks of all items in the table say are in each region. */
-export function rankedRegions(arena: Arena): Regions {
+/** Region sizes according to the policy state of every item in the table. */
+export function scannedRegions(arena: Arena): Regions {
   const regions = Array.from({ length: arena.constant('REGIONS') }, () => 0);
   const bytes = new Uint8Array(arena.handle.memory.buffer);
   const bucketBytes = arena.constant('BUCKET_BYTES');
   const count = (entry: bigint): void => {
     if (entry === 0n) return;
     const item = Number(entry & BigInt(arena.constant('ENTRY_POINTER_MASK'))) * 2;
-    const rank = bytes[item + arena.constant('ITEM_RANK')] ?? 0;
-    const region = rank >> arena.constant('REGION_SHIFT');
+    const policyState = bytes[item + arena.constant('ITEM_POLICY_STATE')] ?? 0;
+    const region = policyState >> arena.constant('REGION_SHIFT');
     regions[region] = (regions[region] ?? 0) + 1;
   };
   const seen = new Set<number>();
@@ -61,42 +61,45 @@ export function rankedRegions(arena: Arena): Regions {
   return regions;
 }
 
-/** The entries of a bucket and of the overflow buckets behind it that were not seen in others. */
+/** The entries of a bucket and of its overflow buckets, skipping shared ones already in `seen`. */
 function* entriesOf(arena: Arena, bucket: number, seen: Set<number>): Generator<bigint> {
   const all = words(arena);
   const link = arena.constant('BUCKET_LINK');
   for (let at = 0; at < link; at += WORD_BYTES) yield all[(bucket + at) / WORD_BYTES] ?? 0n;
-  let over = Number(all[(bucket + link) / WORD_BYTES] ?? 0n);
-  while (over !== 0 && !seen.has(over)) {
-    seen.add(over);
-    for (let at = 0; at < link; at += WORD_BYTES) yield all[(over + at) / WORD_BYTES] ?? 0n;
-    over = Number(all[(over + link) / WORD_BYTES] ?? 0n);
+  let overflow = Number(all[(bucket + link) / WORD_BYTES] ?? 0n);
+  while (overflow !== 0 && !seen.has(overflow)) {
+    seen.add(overflow);
+    for (let at = 0; at < link; at += WORD_BYTES) yield all[(overflow + at) / WORD_BYTES] ?? 0n;
+    overflow = Number(all[(overflow + link) / WORD_BYTES] ?? 0n);
   }
 }
 
-/** The part of the cache that is the window's, as far as it has been climbed; 0 = not yet. */
+/** The window's share of the cache as set by hill climbing; 0 before the first adjustment. */
 export function windowShare(arena: Arena): number {
   const at = arena.constant('H_CLIMB') + arena.constant('CLIMB_SHARE');
   return new Float64Array(arena.handle.memory.buffer)[at / WORD_BYTES] ?? 0;
 }
 
-/** A counter of the sketch that is not 0, and where it is. */
+/** A non-zero sketch counter and its position. */
 export interface SketchCount {
   readonly block: number;
   readonly quarter: number;
   readonly count: number;
 }
 
-/** The counters of the sketch that are not 0. */
+/** All non-zero counters of the frequency sketch. */
 export function sketchCounts(arena: Arena): SketchCount[] {
   const from = Math.ceil(geometry(arena, 'H_GHOST_AT') / LINE_BYTES) * LINE_BYTES;
   const end = geometry(arena, 'H_GHOST_AT') + geometry(arena, 'H_GHOST_BUCKETS') * WORD_BYTES;
   const bytes = new Uint8Array(arena.handle.memory.buffer);
   const counts: SketchCount[] = [];
   for (let at = from; at < end; at++) {
-    const place = { block: Math.floor((at - from) / LINE_BYTES), quarter: ((at - from) % 64) >> 4 };
+    const position = {
+      block: Math.floor((at - from) / LINE_BYTES),
+      quarter: ((at - from) % 64) >> 4,
+    };
     const both = bytes[at] ?? 0;
-    for (const count of [both & 15, both >> 4]) if (count > 0) counts.push({ ...place, count });
+    for (const count of [both & 15, both >> 4]) if (count > 0) counts.push({ ...position, count });
   }
   return counts;
 }

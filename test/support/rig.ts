@@ -1,8 +1,8 @@
 import type { Arena } from '../../src/store/arena.js';
+import type { StoreLane } from '../../src/store/lane.js';
 import { DONE, type Lane, MORE } from '../../src/store/lane.js';
 import { Store, type StoreOptions } from '../../src/store/store.js';
-import type { StoreLane } from '../../src/store/storeLane.js';
-import { type Disk, PORTER, wantsOf } from '../model/support/disk.js';
+import { type Disk, pendingReadsOf, TIER_CONNECTION } from '../model/support/disk.js';
 import {
   decodeKeys,
   decodeResponses,
@@ -14,16 +14,16 @@ import {
   textOf,
 } from './wire.js';
 
-/** A time that versions and expiries start from, in Unix milliseconds. */
+/** Initial time of the test clock, in Unix milliseconds. */
 export const START_MS = 1_750_000_000_000;
 
 export const MIB = 1024 * 1024;
 
-/** Permission for everything a client may do, and for everything. */
-export const CLIENT_GRANTS = 0b1_1101_1111;
-export const ALL_GRANTS = 0b1_1111_1111;
+/** Permission masks: all client commands, and all commands including MERGE. */
+export const CLIENT_PERMISSIONS = 0b1_1101_1111;
+export const ALL_PERMISSIONS = 0b1_1111_1111;
 
-/** A key for the hash of the table, so that runs repeat. */
+/** A fixed SipHash key, so that runs are reproducible. */
 export const HASH_KEY = Uint8Array.from({ length: 16 }, (_, index) => index * 7 + 1);
 
 /** A copy of the current message of a lane. */
@@ -33,7 +33,7 @@ export function messageOf({ memory, messageAt, messageLength }: StoreLane): Uint
 
 function storeOf(shared: Arena | Store | undefined): Store | undefined {
   if (shared === undefined || shared instanceof Store) return shared;
-  return Store.attach({ run: '', arenas: [shared.handle] });
+  return Store.attach({ runId: '', arenas: [shared.handle] });
 }
 
 export interface Message {
@@ -43,8 +43,8 @@ export interface Message {
 }
 
 /**
- * One store, which has one arena unless `arenas` says otherwise, one lane, one clock that the test
- * turns: the core as a function from frames to answers.
+ * Test harness that drives the core synchronously: one store (with one arena by default), one lane,
+ * and a manual clock.
  */
 export class Rig {
   readonly store: Store;
@@ -52,8 +52,8 @@ export class Rig {
   readonly arena: Arena;
   readonly lane: StoreLane;
   nowMs = START_MS;
-  grants = ALL_GRANTS;
-  /** Where values are that were evicted, if the store has a tier. */
+  permissions = ALL_PERMISSIONS;
+  /** The fake disk that holds evicted values, if the store has a tier. */
   disk: Disk | undefined;
 
   constructor(options: Partial<StoreOptions> = {}, laneIndex = 0, shared?: Arena | Store) {
@@ -68,62 +68,62 @@ export class Rig {
         ...options,
       });
     const [arena] = this.store.arenas;
-    if (arena === undefined) throw new Error('a store has an arena');
+    if (arena === undefined) throw new Error('the store has no arena');
     this.arena = arena;
     this.lane = this.store.openLane(laneIndex);
   }
 
-  /** The lane of the first arena, with what only a lane of one arena has. */
+  /** The lane of the first arena, for methods that only a single-arena lane has. */
   get firstLane(): Lane {
-    const [lane] = this.lane.parts;
-    if (lane === undefined) throw new Error('a store has an arena');
+    const [lane] = this.lane.arenaLanes;
+    if (lane === undefined) throw new Error('the store has no arena');
     return lane;
   }
 
-  /** A second thread's view of the same arena, in this thread. */
-  beside(laneIndex: number): Rig {
+  /** A rig on another lane of the same store, standing in for a second thread. */
+  onLane(laneIndex: number): Rig {
     const rig = new Rig({}, laneIndex, this.store);
     rig.nowMs = this.nowMs;
     rig.disk = this.disk;
     return rig;
   }
 
-  /** Runs what is queued to the end and returns the messages in order. */
+  /** Executes all queued frames and returns the output messages in order. */
   drain(): Message[] {
     const messages: Message[] = [];
-    for (let turn = 0; turn < 100_000; turn++) {
+    for (let round = 0; round < 100_000; round++) {
       const result = this.lane.execute(this.nowMs);
-      // Before anything is pushed, and before the rest is taken back.
-      const wants = this.disk === undefined ? [] : wantsOf(this.lane);
+      // Pending reads must be taken before any push and before `takeUnexecuted`.
+      const reads = this.disk === undefined ? [] : pendingReadsOf(this.lane);
       while (this.lane.next()) {
-        if (this.lane.messageConnection === PORTER) continue;
+        if (this.lane.messageConnection === TIER_CONNECTION) continue;
         messages.push({
           connection: this.lane.messageConnection,
           closeCode: this.lane.closeCode,
           bytes: messageOf(this.lane),
         });
       }
-      if (wants.length > 0) {
-        this.disk?.serve(this, wants, result === DONE, messages);
+      if (reads.length > 0) {
+        this.disk?.serve(this, reads, result === DONE, messages);
         continue;
       }
       if (result === DONE) return messages;
       if (result !== MORE) this.nowMs += 10;
     }
-    throw new Error('the core never comes to an end');
+    throw new Error('the core did not finish executing');
   }
 
   /** Sends raw bytes as one frame. */
   send(bytes: Uint8Array, connection = 1): Message[] {
-    if (!this.lane.push(connection, this.grants, this.nowMs, bytes)) {
-      throw new Error(`a frame of ${bytes.length} bytes has no room`);
+    if (!this.lane.push(connection, this.permissions, this.nowMs, bytes)) {
+      throw new Error(`a frame of ${bytes.length} bytes does not fit into the inbox`);
     }
     return this.drain();
   }
 
-  /** The answers to `requests`, sent as one frame, in the order of the requests. */
+  /** Sends `requests` as one frame and returns the responses in request order. */
   run(requests: readonly Request[]): Response[] {
-    this.disk?.askedAgain.clear();
+    this.disk?.retried.clear();
     const frame = encodeFrame(requests.map((request, id) => ({ ...request, id })));
     const messages = this.send(frame);
     const closed = messages.find((message) => message.closeCode !== 0);
@@ -131,7 +131,7 @@ export class Rig {
     const responses = messages.flatMap((message) => decodeResponses(message.bytes));
     const byId = new Map(responses.map((response) => [response.id, response]));
     if (byId.size !== requests.length || responses.length !== requests.length) {
-      throw new Error(`${requests.length} requests got ${responses.length} answers`);
+      throw new Error(`${requests.length} requests got ${responses.length} responses`);
     }
     const inOrder = requests.map((_, id) => byId.get(id) as Response);
     this.disk?.write(this);
@@ -139,38 +139,38 @@ export class Rig {
     return inOrder;
   }
 
-  one(request: Request): Response {
+  call(request: Request): Response {
     const [response] = this.run([request]);
-    if (response === undefined) throw new Error('no answer');
+    if (response === undefined) throw new Error('no response');
     return response;
   }
 
   get(key: string | Uint8Array): string | undefined {
-    return textOf(this.one({ op: OP.GET, key }).value);
+    return textOf(this.call({ op: OP.GET, key }).value);
   }
 
   meta(key: string | Uint8Array): Response {
-    return this.one({ op: OP.GET, key, flags: FLAG.WITH_META });
+    return this.call({ op: OP.GET, key, flags: FLAG.WITH_META });
   }
 
   set(key: string | Uint8Array, value: string | Uint8Array, more: Partial<Request> = {}): Response {
     const flags = (more.flags ?? 0) | FLAG.WITH_META;
-    return this.one({ op: OP.SET, key, value, encoding: 1, ...more, flags });
+    return this.call({ op: OP.SET, key, value, encoding: 1, ...more, flags });
   }
 
   delete(key: string | Uint8Array, more: Partial<Request> = {}): Response {
-    return this.one({ op: OP.DELETE, key, ...more });
+    return this.call({ op: OP.DELETE, key, ...more });
   }
 
   incr(key: string, more: Partial<Request> = {}): Response {
-    return this.one({ op: OP.INCR, key, ...more });
+    return this.call({ op: OP.INCR, key, ...more });
   }
 
   clear(): Response {
-    return this.one({ op: OP.CLEAR });
+    return this.call({ op: OP.CLEAR });
   }
 
-  /** Every key that a whole scan returns, as text, with repetitions. */
+  /** The keys of a full scan, as text, including duplicates. */
   scan(prefix = '', limit?: number): string[] {
     const keys: string[] = [];
     let cursor: bigint | undefined;
@@ -178,8 +178,8 @@ export class Rig {
       const request: Request = { op: OP.SCAN, key: prefix };
       if (cursor !== undefined) request.cursor = cursor;
       if (limit !== undefined) request.limit = limit;
-      const response = this.one(request);
-      if (response.status !== 0) throw new Error(`scan answered ${response.status}`);
+      const response = this.call(request);
+      if (response.status !== 0) throw new Error(`scan returned status ${response.status}`);
       keys.push(...decodeKeys(response.body).map((key) => textOf(key) ?? ''));
       cursor = response.cursor;
     } while (cursor !== undefined && cursor !== 0n);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-/** The seed of this run: `SEED` from the environment, or a fresh one. */
+/** The seed of this run: `SEED` from the environment, or a random one. */
 export const seed =
   process.env.SEED === undefined
     ? Math.floor(Math.random() * 2 ** 31)
@@ -9,21 +9,22 @@ export const seed =
 /** How many times longer than usual to try: `EFFORT` from the environment, or 1. */
 export const effort = Number(process.env.EFFORT ?? 1);
 
-/** When tries end, and the search for a smaller one that fails: what was found has to be told. */
+/** Time limit for the runs and for shrinking, so that a counterexample is still reported. */
 const SHRINKING_MS = 60_000 * effort;
 
-/** How often the runs of a property are drawn at the most. */
+/** Maximum number of times that a property's runs are repeated. */
 const DRAWS_MAX = 10;
 
-/** What to type to run the same again. */
+/** The command that reproduces this run. */
 export function replayLine(file: string): string {
   return `replay with: SEED=${seed} npx vitest run ${file}`;
 }
 
 /**
- * Checks a property with the seed of this run and says how to replay it when it does not hold.
- * What a test has to have seen to be worth anything is a matter of luck: as long as `isEnough` says
- * no, as many more runs are drawn, and it fails if they never get there.
+ * Checks a property with the seed of this run; a failure includes the replay command.
+ *
+ * Coverage depends on the random inputs, so the runs are repeated with new seeds until `isEnough`
+ * returns true. Throws if it never does.
  */
 export function checkProperty<T>(
   file: string,
@@ -44,5 +45,5 @@ export function checkProperty<T>(
     }
     if (isEnough()) return;
   }
-  throw new Error(`too little was seen in ${DRAWS_MAX} draws\n${replayLine(file)}`);
+  throw new Error(`insufficient coverage after ${DRAWS_MAX} attempts\n${replayLine(file)}`);
 }

@@ -1,24 +1,23 @@
-/** Stores of several arenas as tests look at them: what lies where, and one call at a time. */
+/** Helpers for multi-arena stores: key placement and single-step execution. */
 import { WAIT } from '../../src/store/lane.js';
 import { MIB, messageOf, Rig } from './rig.js';
 import { decodeResponses, encodeFrame, OP, type Request, type Response } from './wire.js';
 
 export const ARENAS = 3;
-/** Longer than a request may have to wait for its feed or for memory. */
+/** Longer than the maximum time that a request waits for feed space or memory. */
 export const BUSY_MS = 1100;
 const FEED_BYTES = 4096;
 
-/** A rig over three arenas. */
+/** Opens a rig with three arenas. */
 export const openStore = (options = {}): Rig =>
   new Rig({ arenas: ARENAS, memoryBytes: 24 * MIB, lanes: 2, ...options });
 
-/** The numbers below `count`. */
+/** The integers 0..`count`-1. */
 export const upTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
-/** Text as the bytes of a key. */
 export const keyBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** The first `count` keys that one arena has. */
+/** The first `count` keys that map to `arena`. */
 export function keysOf(rig: Rig, arena: number, count: number): string[] {
   const keys: string[] = [];
   for (let n = 0; keys.length < count; n++) {
@@ -27,11 +26,11 @@ export function keysOf(rig: Rig, arena: number, count: number): string[] {
   return keys;
 }
 
-/** A key of each arena. */
-export const oneOfEach = (rig: Rig): string[] =>
+/** One key for each arena. */
+export const keyPerArena = (rig: Rig): string[] =>
   upTo(ARENAS).map((n) => keysOf(rig, n, 1)[0] ?? '');
 
-/** Pushes requests of a connection, with ids from `firstId` on. */
+/** Queues requests for a connection, with ids starting at `firstId`. */
 export function push(
   rig: Rig,
   connection: number,
@@ -39,10 +38,10 @@ export function push(
   firstId = 0,
 ): boolean {
   const frame = encodeFrame(requests.map((request, n) => ({ ...request, id: firstId + n })));
-  return rig.lane.push(connection, rig.grants, rig.nowMs, frame);
+  return rig.lane.push(connection, rig.permissions, rig.nowMs, frame);
 }
 
-/** Executes once; what it returned, and the messages there are. */
+/** Calls `execute` once and returns its result and the output messages. */
 export function execute(rig: Rig) {
   const result = rig.lane.execute(rig.nowMs);
   const messages: { connection: number; closeCode: number; responses: Response[] }[] = [];
@@ -53,19 +52,19 @@ export function execute(rig: Rig) {
   return { result, messages };
 }
 
-/** The ids of answers, in the order of numbers. */
+/** The response ids in ascending order. */
 export const idsOf = (responses: readonly Response[]): number[] =>
   responses.map(({ id }) => id).sort((a, b) => a - b);
 
-/** A store whose feeds are full for the keys of one arena: nobody reads them. */
-export function choked(arena: number): Rig {
+/** Opens a store in which the feed of `arena` is full because it has no reader. */
+export function openWithFullFeed(arena: number): Rig {
   const rig = openStore({ feedBytes: FEED_BYTES });
   rig.store.publish(true);
   const [key = ''] = keysOf(rig, arena, 1);
-  // Records of 40 bytes leave 16 of 4096, too few for any.
+  // 40-byte records leave 16 of 4096 bytes, too few for another record.
   for (let n = 0; n < 110; n++) {
     push(rig, 1, [{ op: OP.SET, key, value: '' }]);
     if (execute(rig).result === WAIT) return rig;
   }
-  throw new Error('the feed is never full');
+  throw new Error('the feed did not fill up');
 }

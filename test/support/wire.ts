@@ -1,6 +1,6 @@
 /**
- * The wire format, written a second time for the tests: what `src/protocol` encodes and what the
- * core answers is checked against this copy, which neither of them uses.
+ * An independent implementation of the wire format. Tests check both the protocol module and the
+ * core against it, so it must share no code with either.
  */
 
 export const OP = {
@@ -38,8 +38,8 @@ export const STATUS = {
   DISK_FULL: 28,
   DISK_FAILED: 29,
   UNAVAILABLE: 30,
-  UNDECIDED: 31,
-  AHEAD: 32,
+  OUTCOME_UNKNOWN: 31,
+  FUTURE_TIMESTAMP: 32,
 } as const;
 
 export const FLAG = {
@@ -71,7 +71,8 @@ export const RESPONSE_HEADER_BYTES = 12;
 export const CLOSE_MALFORMED = 4400;
 
 /**
- * A request; what is left out is left out on the wire. `size` and `keyLength` override the truth.
+ * Omitted fields are omitted on the wire. `size` and `keyLength` override the real lengths, to
+ * build malformed requests.
  */
 export interface Request {
   op: number;
@@ -90,7 +91,7 @@ export interface Request {
   cursor?: bigint;
   limit?: number | bigint;
   expiryMs?: number | bigint;
-  /** Modifier bits, and bits of fields that are then missing. */
+  /** Modifier flags. Setting a field's flag here announces the field without encoding it. */
   flags?: number;
   size?: number;
   keyLength?: number;
@@ -105,7 +106,7 @@ export interface Response {
   version: bigint | undefined;
   ttlMs: number | undefined;
   cursor: bigint | undefined;
-  /** The body; undefined when the answer carries no value. */
+  /** The body, or undefined if the response carries no value. */
   value: Uint8Array | undefined;
   body: Uint8Array;
 }
@@ -185,12 +186,12 @@ const KNOWN_RESPONSE_FLAGS = RESPONSE.VERSION | RESPONSE.TTL | RESPONSE.CURSOR |
 function decodeResponse(bytes: Uint8Array): Response {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const flags = view.getUint8(9);
-  if ((flags & ~KNOWN_RESPONSE_FLAGS) !== 0) throw new Error(`an answer has flags ${flags}`);
+  if ((flags & ~KNOWN_RESPONSE_FLAGS) !== 0) throw new Error(`response has unknown flags ${flags}`);
   let at = RESPONSE_HEADER_BYTES;
   const field = (bit: number): bigint | undefined => {
     if ((flags & bit) === 0) return undefined;
     at += 8;
-    if (at > bytes.length) throw new Error('an answer is shorter than its fields');
+    if (at > bytes.length) throw new Error('response is shorter than its fields');
     return view.getBigUint64(at - 8, true);
   };
   const version = field(RESPONSE.VERSION);
@@ -211,17 +212,17 @@ function decodeResponse(bytes: Uint8Array): Response {
   };
 }
 
-/** The answers of one message; throws when their sizes do not add up to it. */
+/** Decodes the responses of one message. Throws if their sizes do not add up to its length. */
 export function decodeResponses(message: Uint8Array): Response[] {
   const bytes = Uint8Array.from(message);
   const view = new DataView(bytes.buffer);
   const responses: Response[] = [];
   let at = 0;
   while (at < bytes.length) {
-    if (at + RESPONSE_HEADER_BYTES > bytes.length) throw new Error('an answer header is cut');
+    if (at + RESPONSE_HEADER_BYTES > bytes.length) throw new Error('truncated response header');
     const size = view.getUint32(at, true);
     if (size < RESPONSE_HEADER_BYTES || at + size > bytes.length) {
-      throw new Error(`an answer of size ${size} stands at ${at} of ${bytes.length}`);
+      throw new Error(`invalid response size ${size} at offset ${at} of ${bytes.length}`);
     }
     responses.push(decodeResponse(bytes.subarray(at, at + size)));
     at += size;
@@ -229,13 +230,13 @@ export function decodeResponses(message: Uint8Array): Response[] {
   return responses;
 }
 
-/** The keys of a scan's body. */
+/** Decodes the keys in the body of a SCAN response. */
 export function decodeKeys(body: Uint8Array): Uint8Array[] {
   const keys: Uint8Array[] = [];
   let at = 0;
   while (at < body.length) {
     const length = (body[at] ?? 0) | ((body[at + 1] ?? 0) << 8);
-    if (at + 2 + length > body.length) throw new Error('a scanned key is cut');
+    if (at + 2 + length > body.length) throw new Error('truncated key in scan response');
     keys.push(body.slice(at + 2, at + 2 + length));
     at += 2 + length;
   }

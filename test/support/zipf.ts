@@ -1,6 +1,6 @@
 import type { Random } from '../../src/base/random.js';
 
-/** Draws from 0..`count`-1 with weights 1/rank^`skew`. */
+/** Returns a Zipf sampler over 0..`count`-1, with weights 1/rank^`skew`. */
 export function zipf(count: number, skew: number, random: Random): () => number {
   const cumulative = new Float64Array(count);
   let sum = 0;
@@ -9,12 +9,12 @@ export function zipf(count: number, skew: number, random: Random): () => number 
     cumulative[rank] = sum;
   }
   return () => {
-    const wanted = random.fraction() * sum;
+    const target = random.fraction() * sum;
     let low = 0;
     let high = count - 1;
     while (low < high) {
       const middle = (low + high) >> 1;
-      if ((cumulative[middle] ?? 0) < wanted) low = middle + 1;
+      if ((cumulative[middle] ?? 0) < target) low = middle + 1;
       else high = middle;
     }
     return low;

@@ -5,7 +5,6 @@
 import { describe, expect, it } from 'vitest';
 import { bannedCalls } from './rules/bannedCalls.js';
 import { bannedModules } from './rules/bannedModules.js';
-import { importLaw } from './rules/importLaw.js';
 import {
   noAny,
   noDefaultExport,
@@ -13,6 +12,7 @@ import {
   noSkippedTests,
   noSpreadLiteral,
 } from './rules/language.js';
+import { importCycles, layering } from './rules/layers.js';
 import { linksResolve, oneTitle } from './rules/markdown.js';
 import { looseVersions, registryHosts } from './rules/packages.js';
 import { notForBrowsers, unreferenced } from './rules/reachable.js';
@@ -24,37 +24,48 @@ const lines = (count: number, line = 'f();'): string => `${line}\n`.repeat(count
 const marker = 'TO' + 'DO';
 
 const bad: readonly (readonly [string, Rule, string, string])[] = [
-  ['a room on the same step', importLaw, 'src/arena/a.ts', "import { b } from '../protocol/b.js';"],
-  ['a room on a higher step', importLaw, 'src/base/a.ts', "export { b } from '../net/b.js';"],
-  ['a type of a higher step', importLaw, 'src/base/a.ts', "import type { B } from '../net/b.js';"],
-  ['a late import', importLaw, 'src/base/a.ts', "const b = await import('../net/b.js');"],
-  ['an inline type', importLaw, 'src/base/a.ts', "let b: import('../net/b.js').B;"],
-  ['the composition root', importLaw, 'src/cli/a.ts', "import { startNode } from '../node.js';"],
-  ['a room without a step', importLaw, 'src/attic/a.ts', ''],
-  ['src from the core', importLaw, 'assembly/a.ts', "import { b } from '../src/base/b';"],
-  ['a package in the core', importLaw, 'assembly/a.ts', "import { b } from 'left-pad';"],
-  ['the core from src', importLaw, 'src/arena/a.ts', "import { b } from '../../assembly/b.js';"],
-  ['the core from a test', importLaw, 'test/unit/a.ts', "import { b } from '../../assembly/b.js';"],
-  ['tests from workers', importLaw, 'workers/a.ts', "import { b } from '../test/b.js';"],
+  ['a room on the same step', layering, 'src/server/http/a.ts', "import '../websocket/b.js';"],
+  ['a higher subfolder', layering, 'src/cluster/repair/a.ts', "import '../coordinator/b.js';"],
+  ['a higher folder of the core', layering, 'assembly/memory/a.ts', "import '../table/b';"],
+  ['server code in the client', layering, 'src/client/a.ts', "import '../store/b.js';"],
+  ['a room on a higher step', layering, 'src/base/a.ts', "export { b } from '../server/b.js';"],
+  [
+    'a type of a higher step',
+    layering,
+    'src/base/a.ts',
+    "import type { B } from '../server/b.js';",
+  ],
+  ['a late import', layering, 'src/base/a.ts', "const b = await import('../server/b.js');"],
+  ['an inline type', layering, 'src/base/a.ts', "let b: import('../server/b.js').B;"],
+  [
+    'the composition root',
+    layering,
+    'src/cli/a.ts',
+    "import { startNode } from '../node/node.js';",
+  ],
+  ['a room without a step', layering, 'src/attic/a.ts', ''],
+  ['src from the core', layering, 'assembly/a.ts', "import { b } from '../src/base/b';"],
+  ['a package in the core', layering, 'assembly/a.ts', "import { b } from 'left-pad';"],
+  ['the core from src', layering, 'src/store/a.ts', "import { b } from '../../assembly/b.js';"],
+  ['the core from a test', layering, 'test/unit/a.ts', "import { b } from '../../assembly/b.js';"],
+  ['tests from workers', layering, 'workers/a.ts', "import { b } from '../test/b.js';"],
   ['a long line', lineLength, 'src/base/a.ts', 'x'.repeat(101)],
-  ['a long file', fileLength({}), 'src/base/a.ts', lines(401)],
-  ['a longer file', fileLength({ 'src/a.ts': 'why' }), 'src/a.ts', lines(501)],
-  ['an idle excuse', fileLength({ 'src/a.ts': 'why' }), 'src/a.ts', lines(400)],
+  ['a long file', fileLength, 'src/base/a.ts', lines(701)],
   ['a long function', functionLength, 'src/a.ts', `function f() {\n${lines(69)}}`],
   ['a long test', functionLength, 'test/a.ts', `it('x', () => {\n${lines(69)}});`],
-  ['the clock', bannedCalls, 'src/net/a.ts', 'const t = Date.now();'],
-  ['the clock by new', bannedCalls, 'src/net/a.ts', 'const t = new Date();'],
-  ['the fine clock', bannedCalls, 'src/net/a.ts', 'performance.now()'],
-  ['chance', bannedCalls, 'src/net/a.ts', 'Math.random()'],
-  ['secure chance', bannedCalls, 'src/net/a.ts', 'globalThis.crypto.getRandomValues(a)'],
+  ['the clock', bannedCalls, 'src/server/a.ts', 'const t = Date.now();'],
+  ['the clock by new', bannedCalls, 'src/server/a.ts', 'const t = new Date();'],
+  ['the fine clock', bannedCalls, 'src/server/a.ts', 'performance.now()'],
+  ['chance', bannedCalls, 'src/server/a.ts', 'Math.random()'],
+  ['secure chance', bannedCalls, 'src/server/a.ts', 'globalThis.crypto.getRandomValues(a)'],
   ['a timer', bannedCalls, 'workers/a.ts', 'setTimeout(f, 1);'],
-  ['a timer by way of globalThis', bannedCalls, 'src/net/a.ts', 'globalThis.setImmediate(f);'],
-  ['a timer passed on', bannedCalls, 'src/net/a.ts', 'const later = setTimeout;'],
-  ['the terminal', bannedCalls, 'src/net/a.ts', "console.log('x');"],
+  ['a timer by way of globalThis', bannedCalls, 'src/server/a.ts', 'globalThis.setImmediate(f);'],
+  ['a timer passed on', bannedCalls, 'src/server/a.ts', 'const later = setTimeout;'],
+  ['the terminal', bannedCalls, 'src/server/a.ts', "console.log('x');"],
   ['an exit', bannedCalls, 'src/cli/a.ts', 'process.exit(1);'],
-  ['a socket', bannedModules, 'src/arena/a.ts', "import { connect } from 'node:net';"],
+  ['a socket', bannedModules, 'src/store/a.ts', "import { connect } from 'node:net';"],
   ['a file', bannedModules, 'src/protocol/a.ts', "import { readFileSync } from 'node:fs';"],
-  ['a logger', bannedModules, 'src/net/a.ts', "import { pino } from 'pino';"],
+  ['a logger', bannedModules, 'src/server/a.ts', "import { pino } from 'pino';"],
   ['any', noAny, 'src/a.ts', 'let a: any;'],
   ['any in a cast', noAny, 'src/a.ts', 'f(a as any);'],
   ['a default export', noDefaultExport, 'src/a.ts', 'export default function f() {}'],
@@ -71,22 +82,21 @@ const bad: readonly (readonly [string, Rule, string, string])[] = [
 ];
 
 const good: readonly (readonly [string, Rule, string, string])[] = [
-  ['its own room', importLaw, 'src/net/a.ts', "import { b } from './b.js';"],
-  ['a lower step', importLaw, 'src/net/a.ts', "import { b } from '../arena/b.js';"],
-  ['a package', importLaw, 'src/net/a.ts', "import { b } from 'ws';"],
-  ['the core itself', importLaw, 'assembly/verbs/a.ts', "import { b } from '../b';"],
-  ['anything in a test', importLaw, 'test/unit/a.ts', "import { b } from '../../src/net/b.js';"],
+  ['its own room', layering, 'src/server/a.ts', "import { b } from './b.js';"],
+  ['a lower step', layering, 'src/server/a.ts', "import { b } from '../store/b.js';"],
+  ['a package', layering, 'src/server/a.ts', "import { b } from 'ws';"],
+  ['the core itself', layering, 'assembly/table/a.ts', "import { b } from '../base/b';"],
+  ['anything in a test', layering, 'test/unit/a.ts', "import { b } from '../../src/server/b.js';"],
   ['a full line', lineLength, 'src/a.ts', 'é'.repeat(100)],
-  ['a full file', fileLength({}), 'src/a.ts', lines(400)],
-  ['an excused file', fileLength({ 'src/a.ts': 'why' }), 'src/a.ts', lines(500)],
+  ['a full file', fileLength, 'src/a.ts', lines(700)],
   ['a full function', functionLength, 'src/a.ts', `function f() {\n${lines(68)}}`],
   ['a group of tests', functionLength, 'test/a.ts', `describe('x', () => {\n${lines(99)}});`],
   ['the clock in its room', bannedCalls, 'src/base/clock.ts', 'Date.now()'],
-  ['a clock of one’s own', bannedCalls, 'src/net/a.ts', 'clock.now(); timers.setTimeout(f);'],
-  ['a given date', bannedCalls, 'src/net/a.ts', 'new Date(0);'],
-  ['a mention', bannedCalls, 'src/net/a.ts', "// Date.now()\nconst a = 'Math.random()';"],
-  ['a socket in its room', bannedModules, 'src/net/a.ts', "import { connect } from 'node:net';"],
-  ['a type of a logger', bannedModules, 'src/net/a.ts', "import type { Logger } from 'pino';"],
+  ['a clock of one’s own', bannedCalls, 'src/server/a.ts', 'clock.now(); timers.setTimeout(f);'],
+  ['a given date', bannedCalls, 'src/server/a.ts', 'new Date(0);'],
+  ['a mention', bannedCalls, 'src/server/a.ts', "// Date.now()\nconst a = 'Math.random()';"],
+  ['a socket in its room', bannedModules, 'src/server/a.ts', "import { connect } from 'node:net';"],
+  ['a type of a logger', bannedModules, 'src/server/a.ts', "import type { Logger } from 'pino';"],
   ['the word any', noAny, 'src/a.ts', "// any\nconst any = 'any';"],
   ['a spread of what has a name', noSpreadLiteral, 'src/a.ts', 'f({ ...a, b });'],
   ['a default clause', noDefaultExport, 'src/a.ts', 'switch (a) { default: f(); }'],
@@ -162,4 +172,15 @@ describe('a compiled module', () => {
     const bytes = new Uint8Array([...PREAMBLE, ...MEMORY, ...DATA]);
     expect(sectionsOf(bytes).map(({ id }) => id)).toEqual([5, 11]);
   });
+});
+
+it('reports an import cycle, but not two paths to the same file', () => {
+  const file = (name: string, ...imports: string[]) => ({
+    path: `src/base/${name}.ts`,
+    text: imports.map((to) => `import type { T } from './${to}.js';`).join(''),
+  });
+  expect(importCycles([file('a', 'b', 'c'), file('b', 'c'), file('c')])).toEqual([]);
+  expect(importCycles([file('a', 'b'), file('b', 'c'), file('c', 'b')])).toEqual([
+    'src/base/b.ts:1 import cycle: src/base/b.ts → src/base/c.ts → src/base/b.ts',
+  ]);
 });

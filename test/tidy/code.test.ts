@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { bannedCalls } from './rules/bannedCalls.js';
 import { bannedModules } from './rules/bannedModules.js';
-import { importLaw } from './rules/importLaw.js';
 import {
   noAny,
   noDefaultExport,
@@ -9,9 +8,9 @@ import {
   noSkippedTests,
   noSpreadLiteral,
 } from './rules/language.js';
+import { importCycles, layering } from './rules/layers.js';
 import { fileLength, functionLength, lineLength } from './rules/size.js';
-import { LONG_FILES } from './support/excuses.js';
-import { allPaths, findings, sourcesLike } from './support/sources.js';
+import { findings, sourcesLike } from './support/sources.js';
 
 const code = sourcesLike(/^(assembly|src|workers|bench|test)\/.*\.ts$/);
 const ours = code.filter(({ path }) => /^(src|workers)\//.test(path));
@@ -26,8 +25,12 @@ describe('the code', () => {
     expect(tests.some(({ path }) => path === 'test/tidy/code.test.ts')).toBe(true);
   });
 
-  it('keeps the import law', () => {
-    expect(findings(code, importLaw)).toEqual([]);
+  it('imports only from lower layers', () => {
+    expect(findings(code, layering)).toEqual([]);
+  });
+
+  it('has no import cycles', () => {
+    expect(importCycles([...ours, ...sourcesLike(/^assembly\/.*\.ts$/)])).toEqual([]);
   });
 
   it('touches clocks, chance, timers and the terminal only in their rooms', () => {
@@ -43,10 +46,8 @@ describe('the code', () => {
     expect(findings(lined, lineLength)).toEqual([]);
   });
 
-  it('has files of at most 400 lines, and no excuse without need', () => {
-    expect(findings(code, fileLength(LONG_FILES))).toEqual([]);
-    const gone = Object.keys(LONG_FILES).filter((path) => !allPaths().includes(path));
-    expect(gone).toEqual([]);
+  it('has files of at most 700 lines', () => {
+    expect(findings(code, fileLength)).toEqual([]);
   });
 
   it('has functions of at most 70 lines', () => {

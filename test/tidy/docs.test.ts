@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { EXIT } from '../../src/cli/exitCodes.js';
-import { type Machine, thisMachine } from '../../src/config/machine.js';
-import { SETTING_NAMES, type SettingName, settingNamed } from '../../src/config/settings.js';
+import { detectMachine, type Machine } from '../../src/config/machine.js';
+import { getSetting, SETTING_NAMES, type SettingName } from '../../src/config/settings.js';
 import { linksResolve, oneTitle } from './rules/markdown.js';
 import { findings, sourceAt, sourcesLike } from './support/sources.js';
 
@@ -41,7 +41,7 @@ describe('the README', () => {
   });
 
   it('states the defaults as they are', () => {
-    const machine: Machine = thisMachine();
+    const machine: Machine = detectMachine();
     const relative: SettingName[] = [
       'threads',
       'memory',
@@ -60,8 +60,8 @@ describe('the README', () => {
       'cluster-key-file',
     ];
     for (const name of SETTING_NAMES.filter((one) => !relative.includes(one))) {
-      const { fallback, show } = settingNamed(name);
-      expect(rows.get(name)).toContain(`\`${show(fallback(machine, 16 * 1024 * 1024))}\``);
+      const { defaultValue, format } = getSetting(name);
+      expect(rows.get(name)).toContain(`\`${format(defaultValue(machine, 16 * 1024 * 1024))}\``);
     }
   });
 

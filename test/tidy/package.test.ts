@@ -37,7 +37,7 @@ describe('the package', () => {
   });
 
   it('uses every file of assembly/', () => {
-    const roots = ['assembly/index.ts', 'assembly/limit/walk.ts'];
+    const roots = ['assembly/index.ts', 'bench/studies/limit/assembly/walk.ts'];
     expect(unreferenced(roots, sourcesLike(/^assembly\/.*\.ts$/))).toEqual([]);
   });
 

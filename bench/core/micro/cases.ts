@@ -1,4 +1,4 @@
-/** The verbs that the micro bench measures, and how their operations must end. */
+/** The commands that the microbenchmark measures, and their expected outcomes. */
 
 import type { Request } from '../../../src/protocol/request.js';
 import {
@@ -20,23 +20,23 @@ import type { Command } from '../../../src/store/stats.js';
 import { keyText, VALUE_BYTES, writeValue } from '../../lib/workload.js';
 
 const TTL_MS = 3_600_000;
-/** Keys that a page of the measured scan asks for. */
+/** Keys per SCAN page. */
 const PAGE_KEYS = 64;
 
-/** One measured verb. */
+/** One measured command. */
 export interface Case {
   readonly name: string;
-  /** What the core counts for each request, at the place in the frame where it stands. */
+  /** The counter that each request must increment; the list repeats across the frame. */
   readonly counted: readonly (readonly [Command, 'ok' | 'miss'])[];
-  /** The n-th request, about the given key. */
+  /** Builds the nth request of a frame. */
   request(key: number, n: number): Omit<Request, 'id'>;
 }
 
-const one = (command: Command, outcome: 'ok' | 'miss' = 'ok'): Case['counted'] => [
+const expectOutcome = (command: Command, outcome: 'ok' | 'miss' = 'ok'): Case['counted'] => [
   [command, outcome],
 ];
 
-/** All cases over a store of `keys` keys. */
+/** All cases for a store with `keys` keys. */
 export function casesOf(keys: number): Case[] {
   const value = new Uint8Array(VALUE_BYTES);
   const storedValue = (key: number): Uint8Array => {
@@ -52,22 +52,26 @@ export function casesOf(keys: number): Case[] {
   });
   const get = { opcode: OP_GET };
   return [
-    { name: 'PING', counted: one('ping'), request: () => ({ opcode: OP_PING }) },
-    { name: 'GET hit', counted: one('get'), request: (key) => ({ ...get, key: keyText(key) }) },
+    { name: 'PING', counted: expectOutcome('ping'), request: () => ({ opcode: OP_PING }) },
+    {
+      name: 'GET hit',
+      counted: expectOutcome('get'),
+      request: (key) => ({ ...get, key: keyText(key) }),
+    },
     {
       name: 'GET hit with meta',
-      counted: one('get'),
+      counted: expectOutcome('get'),
       request: (key) => ({ ...get, flags: FLAG_WITH_META, key: keyText(key) }),
     },
     {
       name: 'GET miss',
-      counted: one('get', 'miss'),
+      counted: expectOutcome('get', 'miss'),
       request: (key) => ({ ...get, key: keyText(keys + key) }),
     },
-    { name: 'SET overwriting', counted: one('set'), request: set },
+    { name: 'SET overwriting', counted: expectOutcome('set'), request: set },
     {
       name: 'TOUCH',
-      counted: one('touch'),
+      counted: expectOutcome('touch'),
       request: (key) => ({ opcode: OP_TOUCH, flags: FLAG_TTL, ttlMs: TTL_MS, key: keyText(key) }),
     },
     {
@@ -80,7 +84,7 @@ export function casesOf(keys: number): Case[] {
     },
     {
       name: 'INCR',
-      counted: one('incr'),
+      counted: expectOutcome('incr'),
       request: (key) => ({
         opcode: OP_INCR,
         flags: FLAG_DELTA,
@@ -90,7 +94,7 @@ export function casesOf(keys: number): Case[] {
     },
     {
       name: 'MERGE, not newer',
-      counted: one('merge', 'miss'),
+      counted: expectOutcome('merge', 'miss'),
       request: (key) => ({
         opcode: OP_MERGE,
         flags: FLAG_VERSION,
@@ -101,7 +105,7 @@ export function casesOf(keys: number): Case[] {
     },
     {
       name: `SCAN, pages of ${PAGE_KEYS}`,
-      counted: one('scan'),
+      counted: expectOutcome('scan'),
       request: () => ({ opcode: OP_SCAN, flags: FLAG_LIMIT, limit: PAGE_KEYS }),
     },
   ];

@@ -1,44 +1,43 @@
-/** One arena and 1..N threads: what the core does when no socket is in the way. */
+/** Measures how the core scales from 1 to N threads on one arena, without sockets. */
 import { Arena } from '../../../src/store/arena.js';
 import { evictions } from '../../lib/evictions.js';
 import { verdict } from '../../lib/goals.js';
 import { stolenSeconds } from '../../lib/processCpu.js';
 import { median, medianRatio, type Row, table } from '../../lib/report.js';
 import type { Settings } from '../../lib/settings.js';
-import type { Done } from './messages.js';
+import type { ThreadResult } from './messages.js';
 import { Threads } from './threads.js';
-import { FRAME_SIZES, GOALS, TWO_THREADS_GOAL, WORKS, type Work } from './works.js';
+import { FRAME_SIZES, GOALS, TWO_THREADS_GOAL, WORKLOADS, type Workload } from './workloads.js';
 
 const MIB = 1024 * 1024;
-/** Bytes of the arena per resident key: three times what a key takes, so that none is evicted and
- * overwriting still has to reclaim segments. */
+/** Three times an item's size: nothing is evicted, but overwrites still reclaim segments. */
 const RESIDENT_BYTES_PER_KEY = 512;
-/** Bytes per key of the arena that new keys overflow: it holds about as many. */
+/** Sizes the evicting arena to hold about `keys` items. */
 const FULL_BYTES_PER_KEY = 176;
 const ARENA_BYTES_MIN = 64 * MIB;
-/** The measured part of one run. */
+/** Duration of one run. */
 const MEASURED_MS = 350;
-/** A round is measured again, so many times at most, when the host took more of it than this. */
+/** A round is repeated, up to `TRIES_MAX` attempts, if steal time exceeds this fraction. */
 const STOLEN_SHARE_MAX = 0.015;
 const TRIES_MAX = 4;
 
-/** All runs of one work in frames of one size. */
+/** All runs of one workload and frame size. */
 interface Measured {
-  readonly work: Work;
+  readonly workload: Workload;
   readonly perFrame: number;
-  /** By number of threads, then by round: what the threads did. */
-  readonly runs: ReadonlyMap<number, readonly (readonly Done[])[]>;
+  /** Per-thread results, indexed by thread count and then by round. */
+  readonly runs: ReadonlyMap<number, readonly (readonly ThreadResult[])[]>;
 }
 
-const rateOf = (run: readonly Done[]): number =>
+const rateOf = (run: readonly ThreadResult[]): number =>
   run.reduce((sum, { operations, seconds }) => sum + operations / seconds, 0);
 
-const cpuUsOf = (run: readonly Done[]): number => {
+const cpuUsOf = (run: readonly ThreadResult[]): number => {
   const operations = run.reduce((sum, done) => sum + done.operations, 0);
   return (Math.max(...run.map(({ cpuSeconds }) => cpuSeconds)) * 1e6) / operations;
 };
 
-/** Runs all works on 1 and on all threads, prints tables and returns the rows. */
+/** Runs every workload on 1 to N threads, prints the table and returns the rows. */
 export async function benchScale(settings: Settings): Promise<Row[]> {
   const lanes = settings.scaleThreads;
   const resident = arenaOf(settings.keys * RESIDENT_BYTES_PER_KEY, lanes);
@@ -47,12 +46,12 @@ export async function benchScale(settings: Settings): Promise<Row[]> {
   try {
     await fillBoth(threads, settings, resident, full);
     const measured: Measured[] = [];
-    for (const work of WORKS) {
-      measured.push(...(await measureWork(threads, work, settings)));
-      if (work.fresh) await threads.each(() => ({ kind: 'verify' }));
+    for (const workload of WORKLOADS) {
+      measured.push(...(await measureWorkload(threads, workload, settings)));
+      if (workload.fresh) await threads.each(() => ({ kind: 'verify' }));
     }
     checkCounters(resident, full);
-    settings.say(scaleTable(measured, lanes));
+    settings.print(scaleTable(measured, lanes));
     return measured.flatMap(rowsOf);
   } finally {
     await threads.close();
@@ -63,47 +62,51 @@ function arenaOf(bytes: number, lanes: number): Arena {
   return Arena.create({ memoryBytes: Math.max(ARENA_BYTES_MIN, bytes), lanes });
 }
 
-/** Every key into the one arena, and so many new ones into the other that it evicts. */
+/** Stores all keys in the resident arena, and fills the other until it evicts. */
 async function fillBoth(
   threads: Threads,
   settings: Settings,
   resident: Arena,
   full: Arena,
 ): Promise<void> {
-  const { keys, say } = settings;
-  say(`scale: storing ${keys} keys, and more than fit into a second arena`);
+  const { keys, print } = settings;
+  print(`scale: storing ${keys} keys, and overfilling a second arena`);
   const share = (lane: number): number => Math.floor((keys * lane) / threads.count);
-  // Until every page of the arena has been written to: the first time costs a fault.
+  // Write until every page has been touched, so that page faults are not measured.
   do await threads.each((lane) => ({ kind: 'store', from: share(lane), to: share(lane + 1) }));
   while (resident.stats().segmentsReclaimed === 0);
   if (resident.stats().items !== keys)
-    throw new Error(`only ${resident.stats().items} keys stayed`);
+    throw new Error(`only ${resident.stats().items} keys remain after preloading`);
   do await threads.each(() => ({ kind: 'overflow', keys: Math.ceil(keys / threads.count) }));
   while (evictions(full) < keys);
-  say(`scale: ${full.stats().items} keys fit into the full arena`);
+  print(`scale: the full arena holds ${full.stats().items} keys`);
 }
 
-/** Every frame size; in each round the numbers of threads take turns. */
-async function measureWork(threads: Threads, work: Work, settings: Settings): Promise<Measured[]> {
-  await threads.each(() => ({ kind: 'prepare', work }));
+/** Measures every frame size. Thread counts alternate within each round. */
+async function measureWorkload(
+  threads: Threads,
+  workload: Workload,
+  settings: Settings,
+): Promise<Measured[]> {
+  await threads.each(() => ({ kind: 'prepare', workload }));
   const measured: Measured[] = [];
   for (const perFrame of FRAME_SIZES) {
-    const runs = new Map<number, Done[][]>();
+    const runs = new Map<number, ThreadResult[][]>();
     for (let round = 0; round < settings.rounds; round++) {
       for (const [index, done] of (await measureRound(threads, perFrame)).entries()) {
         runs.set(index + 1, [...(runs.get(index + 1) ?? []), done]);
       }
     }
-    measured.push({ work, perFrame, runs });
+    measured.push({ workload, perFrame, runs });
   }
   return measured;
 }
 
-/** One round on 1..N threads; again when the host took time away, for it judges nobody. */
-async function measureRound(threads: Threads, perFrame: number): Promise<Done[][]> {
+/** Runs one round on 1 to N threads, and repeats it if steal time distorted it. */
+async function measureRound(threads: Threads, perFrame: number): Promise<ThreadResult[][]> {
   for (let tries = 1; ; tries++) {
     const before = stolenSeconds();
-    const done: Done[][] = [];
+    const done: ThreadResult[][] = [];
     for (let count = 1; count <= threads.count; count++) {
       done.push(await threads.run(count, perFrame, MEASURED_MS));
     }
@@ -113,7 +116,7 @@ async function measureRound(threads: Threads, perFrame: number): Promise<Done[][
   }
 }
 
-/** The core counted nothing but hits and stored values, and kept every resident key. */
+/** Checks that the core counted no misses or errors and evicted no resident key. */
 function checkCounters(resident: Arena, full: Arena): void {
   for (const [name, arena] of Object.entries({ resident, full })) {
     const { get, set } = arena.stats().commands;
@@ -123,10 +126,10 @@ function checkCounters(resident: Arena, full: Arena): void {
   if (evictions(resident) > 0) throw new Error('the resident arena evicted keys');
 }
 
-function rowsOf({ work, perFrame, runs }: Measured): Row[] {
+function rowsOf({ workload, perFrame, runs }: Measured): Row[] {
   return [...runs].map(([count, rounds]) => ({
     system: 'orlop',
-    scenario: `scale ${work.name}, frames of ${perFrame}, ${count} thread${count === 1 ? '' : 's'}`,
+    scenario: `scale ${workload.name}, frames of ${perFrame}, ${count} thread${count === 1 ? '' : 's'}`,
     opsPerSecond: median(rounds.map(rateOf)),
     p50Us: null,
     p99Us: null,
@@ -139,40 +142,40 @@ function rowsOf({ work, perFrame, runs }: Measured): Row[] {
 function scaleTable(measured: readonly Measured[], lanes: number): string {
   const counts = Array.from({ length: lanes }, (_, index) => index + 1);
   const head = ['M/s per thread', 'frames of', ...counts.map((count) => `${count} thr`)];
-  const lines = measured.map((one) => [
-    one.work.name,
-    String(one.perFrame),
-    ...counts.map((count) => perThread(one, count)),
-    ...judged(one),
-    waitsOf(one, lanes),
+  const lines = measured.map((result) => [
+    result.workload.name,
+    String(result.perFrame),
+    ...counts.map((count) => perThread(result, count)),
+    ...goalCells(result),
+    waitsOf(result, lanes),
   ]);
-  const drawn = table([...head, 'must reach', '2 thr / 1', 'must reach', 'waits'], lines);
-  const waits = `turns per million operations on ${lanes} threads that found memory still held`;
+  const drawn = table([...head, 'goal', '2 thr / 1', 'goal', 'waits'], lines);
+  const waits = `pauses for memory held by another thread, per million operations on ${lanes} threads`;
   return `${drawn}\nwaits: ${waits}`;
 }
 
-/** How often a thread found the memory it needed held by another, per million operations. */
-function waitsOf(one: Measured, count: number): string {
-  const all = (one.runs.get(count) ?? []).flat();
-  const sum = (pick: (done: Done) => number): number =>
+/** Pauses for memory held by another thread, per million operations. */
+function waitsOf(result: Measured, count: number): string {
+  const all = (result.runs.get(count) ?? []).flat();
+  const sum = (pick: (done: ThreadResult) => number): number =>
     all.reduce((total, done) => total + pick(done), 0);
   return ((sum(({ waits }) => waits) * 1e6) / sum(({ operations }) => operations)).toFixed(1);
 }
 
-function ratesOf(one: Measured, count: number): number[] {
-  return (one.runs.get(count) ?? []).map(rateOf);
+function ratesOf(result: Measured, count: number): number[] {
+  return (result.runs.get(count) ?? []).map(rateOf);
 }
 
-function perThread(one: Measured, count: number): string {
-  return (median(ratesOf(one, count)) / count / 1e6).toFixed(2);
+function perThread(result: Measured, count: number): string {
+  return (median(ratesOf(result, count)) / count / 1e6).toFixed(2);
 }
 
-/** The goal of one thread, the ratio of two threads to one in the same round, and its goal. */
-function judged(one: Measured): string[] {
-  const single = ratesOf(one, 1);
-  const both = ratesOf(one, 2);
+/** Table cells: the single-thread goal, the two-thread speedup, and its goal. */
+function goalCells(result: Measured): string[] {
+  const single = ratesOf(result, 1);
+  const both = ratesOf(result, 2);
   const ratio = both.length === 0 ? undefined : medianRatio(both, single);
-  const goal = one.perFrame === FRAME_SIZES[0] ? GOALS.get(one.work.name) : undefined;
+  const goal = result.perFrame === FRAME_SIZES[0] ? GOALS.get(result.workload.name) : undefined;
   if (goal === undefined) return ['–', ratio?.toFixed(2) ?? '–', '–'];
   return [
     verdict(median(single) >= goal, `≥ ${goal / 1e6}`),

@@ -1,39 +1,39 @@
-/** What the scale bench and its threads say to each other. */
+/** Messages between the scale benchmark and its worker threads. */
 import type { ArenaHandle } from '../../../src/store/arena.js';
-import type { Work } from './works.js';
+import type { Workload } from './workloads.js';
 
-/** What a thread is born with. */
+/** A thread's `workerData`. */
 export interface ThreadData {
   readonly lane: number;
   readonly keys: number;
-  /** Where all the keys are. */
+  /** The arena that holds all keys. */
   readonly resident: ArenaHandle;
-  /** The smaller arena that new keys overflow. */
+  /** The smaller arena, in which new keys cause evictions. */
   readonly full: ArenaHandle;
-  /** One word: how many threads have come to the start of a run, over all runs. */
+  /** One word that counts arrivals at the start barrier over all runs. */
   readonly barrier: SharedArrayBuffer;
 }
 
-/** Store the keys from..to-1 in the resident arena. */
+/** Stores the keys from..to-1 in the resident arena. */
 export interface StoreCommand {
   readonly kind: 'store';
   readonly from: number;
   readonly to: number;
 }
 
-/** Store this many keys that were never there in the full arena. */
+/** Stores this many new keys in the full arena. */
 export interface OverflowCommand {
   readonly kind: 'overflow';
   readonly keys: number;
 }
 
-/** Encode the requests of a work and do all of them once, unmeasured. */
+/** Encodes a workload's requests and runs them once as a warm-up. */
 export interface PrepareCommand {
   readonly kind: 'prepare';
-  readonly work: Work;
+  readonly workload: Workload;
 }
 
-/** Work for a while, from the moment when the barrier's word has reached `startsAt`. */
+/** Runs for `measuredMs`, starting when the barrier count reaches `startsAt`. */
 export interface RunCommand {
   readonly kind: 'run';
   readonly startsAt: number;
@@ -41,20 +41,20 @@ export interface RunCommand {
   readonly measuredMs: number;
 }
 
-/** Read the newest keys of the full arena back. */
+/** Reads back the newest keys of the full arena. */
 export interface VerifyCommand {
   readonly kind: 'verify';
 }
 
-/** What a thread can be told. */
+/** A message to a worker thread. */
 export type Command = StoreCommand | OverflowCommand | PrepareCommand | RunCommand | VerifyCommand;
 
-/** What a thread did in a run; zeroes after the other commands. */
-export interface Done {
+/** A thread's result for a run; all zeros for other commands. */
+export interface ThreadResult {
   readonly operations: number;
   readonly seconds: number;
-  /** Of the whole process, in the same time. */
+  /** CPU time of the whole process during the run. */
   readonly cpuSeconds: number;
-  /** How often memory was held by other threads and the work had to be taken up again. */
+  /** Number of pauses for memory held by other threads. */
   readonly waits: number;
 }

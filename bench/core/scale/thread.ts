@@ -1,21 +1,21 @@
-/** One thread of the scale bench: a lane of each arena, and a pool of requests of its own. */
+/** A worker thread of the scale benchmark, with a lane in each arena and its own request pool. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Arena } from '../../../src/store/arena.js';
-import { waitForOthers } from '../../lib/barrier.js';
-import { draw, fill } from '../../lib/draws.js';
+import { awaitBarrier } from '../../lib/barrier.js';
 import { encodePool } from '../../lib/driver/pool.js';
 import { orlopEncoder } from '../../lib/orlopRequests.js';
-import { Job, TURN } from '../job.js';
+import { generateRequests, sequentialWrites } from '../../lib/requestSequence.js';
+import { Job, OPS_PER_TICK } from '../job.js';
 import { BenchLane } from '../lane.js';
 import { FreshKeys } from './freshKeys.js';
-import type { Command, Done, RunCommand, ThreadData } from './messages.js';
-import type { Work } from './works.js';
+import type { Command, RunCommand, ThreadData, ThreadResult } from './messages.js';
+import type { Workload } from './workloads.js';
 
-/** Each thread has its own order of the same keys, so that they do not march in step. */
+/** Offset by the lane, so that threads do not access the same keys in lockstep. */
 const SEED = 41;
-/** What is not measured is done in frames of this size. */
+/** Frame size for unmeasured work. */
 const PER_FRAME = 64;
-const NOTHING: Done = { operations: 0, seconds: 0, cpuSeconds: 0, waits: 0 };
+const EMPTY_RESULT: ThreadResult = { operations: 0, seconds: 0, cpuSeconds: 0, waits: 0 };
 
 const data = workerData as ThreadData;
 const barrier = new Int32Array(data.barrier);
@@ -27,30 +27,35 @@ const freshJob = new Job(full, fresh.pool, (from, to) => fresh.renew(from, to));
 let job = freshJob;
 
 function store(from: number, to: number): void {
-  new Job(resident, encodePool(fill(from, to), 1, orlopEncoder)).pass(PER_FRAME);
+  new Job(resident, encodePool(sequentialWrites(from, to), 1, orlopEncoder)).pass(PER_FRAME);
 }
 
 function overflow(keys: number): void {
-  for (let done = 0; done < keys; ) done += freshJob.turn(PER_FRAME);
+  for (let done = 0; done < keys; ) done += freshJob.tick(PER_FRAME);
 }
 
-function prepare(work: Work): void {
+function prepare(workload: Workload): void {
   job = freshJob;
-  if (work.fresh) return;
-  const draws = draw(data.keys, work.spread, work.setShare, SEED + data.lane);
-  job = new Job(resident, encodePool(draws, 1, orlopEncoder));
+  if (workload.fresh) return;
+  const sequence = generateRequests(
+    data.keys,
+    workload.distribution,
+    workload.setShare,
+    SEED + data.lane,
+  );
+  job = new Job(resident, encodePool(sequence, 1, orlopEncoder));
   job.pass(PER_FRAME);
 }
 
-/** The keys of the last turn are the newest of this thread, and have to be there. */
+/** Checks that the keys this thread wrote last are present. */
 function verify(): void {
-  fresh.renew(0, TURN);
-  new Job(full, fresh.pool).turn(PER_FRAME);
-  new Job(full, fresh.reads(0, TURN)).pass(PER_FRAME);
+  fresh.renew(0, OPS_PER_TICK);
+  new Job(full, fresh.pool).tick(PER_FRAME);
+  new Job(full, fresh.reads(0, OPS_PER_TICK)).pass(PER_FRAME);
 }
 
-function run(command: RunCommand): Done {
-  waitForOthers(barrier, command.startsAt);
+function run(command: RunCommand): ThreadResult {
+  awaitBarrier(barrier, command.startsAt);
   const cpuBefore = process.cpuUsage();
   const startMs = performance.now();
   const endMs = startMs + command.measuredMs;
@@ -58,7 +63,7 @@ function run(command: RunCommand): Done {
   let operations = 0;
   let nowMs = startMs;
   while (nowMs < endMs) {
-    operations += job.turn(command.perFrame);
+    operations += job.tick(command.perFrame);
     nowMs = performance.now();
   }
   const { user, system } = process.cpuUsage(cpuBefore);
@@ -70,13 +75,13 @@ function run(command: RunCommand): Done {
   };
 }
 
-function obey(command: Command): Done {
+function execute(command: Command): ThreadResult {
   if (command.kind === 'run') return run(command);
   if (command.kind === 'store') store(command.from, command.to);
   else if (command.kind === 'overflow') overflow(command.keys);
-  else if (command.kind === 'prepare') prepare(command.work);
+  else if (command.kind === 'prepare') prepare(command.workload);
   else verify();
-  return NOTHING;
+  return EMPTY_RESULT;
 }
 
-parentPort?.on('message', (command: Command) => parentPort?.postMessage(obey(command)));
+parentPort?.on('message', (command: Command) => parentPort?.postMessage(execute(command)));

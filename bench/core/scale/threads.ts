@@ -1,12 +1,12 @@
-/** The bench's end of its threads. */
+/** The main thread's handle to the scale benchmark's workers. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { Arena } from '../../../src/store/arena.js';
-import type { Command, Done, ThreadData } from './messages.js';
+import type { Command, ThreadData, ThreadResult } from './messages.js';
 
 const ENTRY = new URL('./thread.js', import.meta.url);
 
-/** Threads that work on the same two arenas, each on its own lane. */
+/** Worker threads that share two arenas, each on its own lane. */
 export class Threads {
   readonly #workers: readonly Worker[];
   readonly #barrier: SharedArrayBuffer;
@@ -30,16 +30,16 @@ export class Threads {
     return this.#workers.length;
   }
 
-  /** Tells each thread something and waits until all are done. */
+  /** Sends each thread a command and waits for all of them. */
   async each(command: (lane: number) => Command): Promise<void> {
-    await Promise.all(this.#workers.map((worker, lane) => tell(worker, command(lane))));
+    await Promise.all(this.#workers.map((worker, lane) => request(worker, command(lane))));
   }
 
-  /** Lets the first `count` threads work at the same time; what each of them did. */
-  run(count: number, perFrame: number, measuredMs: number): Promise<Done[]> {
+  /** Runs the first `count` threads concurrently and returns their results. */
+  run(count: number, perFrame: number, measuredMs: number): Promise<ThreadResult[]> {
     this.#arrivals += count;
     const command: Command = { kind: 'run', startsAt: this.#arrivals, perFrame, measuredMs };
-    return Promise.all(this.#workers.slice(0, count).map((worker) => tell(worker, command)));
+    return Promise.all(this.#workers.slice(0, count).map((worker) => request(worker, command)));
   }
 
   async close(): Promise<void> {
@@ -47,10 +47,10 @@ export class Threads {
   }
 }
 
-/** Rejects when the thread throws instead of answering. */
-async function tell(worker: Worker, command: Command): Promise<Done> {
+/** Rejects if the thread throws. */
+async function request(worker: Worker, command: Command): Promise<ThreadResult> {
   const response = once(worker, 'message');
   worker.postMessage(command);
-  const [done] = (await response) as [Done];
+  const [done] = (await response) as [ThreadResult];
   return done;
 }

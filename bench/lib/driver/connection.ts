@@ -1,44 +1,44 @@
 /**
- * One socket of the driver. It is as bare as Node allows, because at depth 1 the driver makes two
- * system calls per operation and anything else shows: all sockets read into one shared buffer, and
- * requests are written straight to the file descriptor, with the stream as a fallback when the
- * kernel's buffer is full. Writing around the stream is sound because the driver writes the next
- * batch only after every answer to the last one, when nothing can be left in the stream's queue.
+ * A load generator socket with minimal overhead. At depth 1 the driver makes two system calls per
+ * request, so any extra work shows in the results.
+ *
+ * All sockets read into one shared buffer. Requests are written directly to the file descriptor,
+ * falling back to the stream when the kernel buffer is full. Bypassing the stream is safe because a
+ * batch is sent only after all responses to the previous one, when the stream's queue is empty.
  */
 import { writeSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { codeOf } from '../../../src/base/errors.js';
 import { checkValue } from '../workload.js';
-import type { Dialect } from './dialect.js';
+import type { Protocol } from './protocol.js';
 
-/** All sockets read into this; a callback is done with it before it returns. */
+/** Size of the shared read buffer. Callbacks must not retain the buffer. */
 const READ_BYTES = 256 * 1024;
 const shared = Buffer.allocUnsafeSlow(READ_BYTES);
-/** Room for what one read leaves incomplete and the next read behind it. */
+/** Space for a partial response plus the next read. */
 const CARRY_BYTES = 2 * READ_BYTES;
-/** Every so many answers the value is compared byte for byte; prime, so that every place of a batch
- * has its turn. */
+/** Every Nth value is verified byte for byte. N is prime, to cover every position in a batch. */
 const CHECK_EVERY = 61;
 
-/** What listens to the bytes of a connection: those up to `length` of `bytes`. */
+/** Handles the first `length` bytes of `bytes`. */
 export type Receiver = (connection: Connection, bytes: Uint8Array, length: number) => void;
 
-/** One socket to the server and where it stands in the pool of requests. */
+/** A socket to the server and its position in the request pool. */
 export class Connection {
-  /** The unit of the pool to send next, and where this connection's share ends. */
+  /** The next pool unit to send, and the end of this connection's range. */
   unit = 0;
   unitEnd = 0;
-  /** The draws' entry that the first answer of the batch belongs to. */
+  /** Index in the request sequence of the current batch's first request. */
   entry = 0;
-  /** Answers that the batch in flight will bring, and how many are here. */
+  /** Responses expected for the batch in flight, and received so far. */
   expected = 0;
-  answered = 0;
+  received = 0;
   sentMs = 0;
-  /** Bytes of the current WebSocket message that are still to come. */
-  messageLeft = 0;
+  /** Remaining bytes of the current WebSocket message. */
+  messageRemaining = 0;
   hits = 0;
   stored = 0;
-  /** The numbers of the keys that the pool in use asks for, by entry. */
+  /** Key numbers of the current request sequence. */
   keys: Uint32Array = new Uint32Array(0);
 
   readonly port: number;
@@ -66,7 +66,7 @@ export class Connection {
     this.#socket.on('close', () => this.#fail(new Error('the server closed a connection')));
   }
 
-  /** A connected socket to `port` of this machine. */
+  /** Connects to `port` on localhost. */
   static open(port: number): Promise<Connection> {
     const connection = new Connection(port);
     return new Promise((resolve, reject) => {
@@ -78,26 +78,26 @@ export class Connection {
     });
   }
 
-  /** From now on bytes go to `receive`, and whatever it throws or the socket suffers to `fail`. */
+  /** Routes incoming bytes to `receive`, and its exceptions and socket errors to `fail`. */
   attach(receive: Receiver, fail: (error: Error) => void): void {
     this.#receive = receive;
     this.#fail = fail;
   }
 
-  /** Sends `request` and waits until `isWhole` accepts what has come back. */
-  exchange(request: Uint8Array, isWhole: (got: Buffer) => boolean): Promise<Buffer> {
+  /** Sends `request` and collects the response until `isComplete` accepts it. */
+  exchange(request: Uint8Array, isComplete: (got: Buffer) => boolean): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       let got = Buffer.alloc(0);
       const receive: Receiver = (_, bytes, length) => {
         got = Buffer.concat([got, bytes.subarray(0, length)]);
-        if (isWhole(got)) resolve(got);
+        if (isComplete(got)) resolve(got);
       };
       this.attach(receive, reject);
       this.#socket.write(request);
     });
   }
 
-  /** Sends from..to-1 of `bytes`, which must stay as they are until the answers are here. */
+  /** Sends bytes from..to-1, which must not change until the responses arrive. */
   send(bytes: Buffer, from: number, to: number): void {
     const written = this.#writeNow(bytes, from, to - from);
     if (written < to - from) this.#socket.write(bytes.subarray(from + written, to));
@@ -113,53 +113,50 @@ export class Connection {
     }
   }
 
-  /** Sends something small out of turn. */
-  sendAside(bytes: Uint8Array): void {
+  /** Sends a control message outside the batch. */
+  sendControl(bytes: Uint8Array): void {
     this.#socket.write(bytes);
   }
 
-  /** Hands the bytes to `take`, together with what the read before left incomplete. */
-  feed(bytes: Uint8Array, length: number, take: Dialect['take']): void {
+  /** Passes the bytes to `parse`, preceded by any partial response from the previous read. */
+  feed(bytes: Uint8Array, length: number, parse: Protocol['parse']): void {
     if (this.#carried > 0) {
-      this.#feedCarried(bytes, length, take);
+      this.#feedCarried(bytes, length, parse);
       return;
     }
-    const end = take(this, bytes, 0, length);
+    const end = parse(this, bytes, 0, length);
     if (end === length) return;
     this.#carry ??= Buffer.allocUnsafeSlow(CARRY_BYTES);
     this.#carry.set(bytes.subarray(end, length));
     this.#carried = length - end;
   }
 
-  #feedCarried(bytes: Uint8Array, length: number, take: Dialect['take']): void {
+  #feedCarried(bytes: Uint8Array, length: number, parse: Protocol['parse']): void {
     const carry = this.#carry as Buffer;
     carry.set(bytes.subarray(0, length), this.#carried);
     const to = this.#carried + length;
-    const end = take(this, carry, 0, to);
+    const end = parse(this, carry, 0, to);
     carry.copyWithin(0, end, to);
     this.#carried = to - end;
   }
 
-  /** The number of the key that the next answer belongs to, where answers keep the order. */
+  /** The key number of the next response, for protocols that respond in order. */
   nextKey(): number {
-    return this.keys[this.entry + this.answered] ?? 0;
+    return this.keys[this.entry + this.received] ?? 0;
   }
 
-  /**
-   * Counts a hit whose value lies at `at` and belongs to `key`; now and then compares the value.
-   */
+  /** Counts a hit for `key` whose value starts at `at`, and verifies a sample of values. */
   countHit(bytes: Uint8Array, at: number, key: number): void {
     this.hits++;
-    this.answered++;
+    this.received++;
     if (++this.#unchecked < CHECK_EVERY) return;
     this.#unchecked = 0;
     checkValue(bytes, at, key);
   }
 
-  /** Counts a value that was stored. */
   countStored(): void {
     this.stored++;
-    this.answered++;
+    this.received++;
   }
 
   close(): void {
@@ -168,7 +165,7 @@ export class Connection {
   }
 }
 
-/** The file descriptor of a socket; -1 where this Node does not tell. */
+/** The socket's file descriptor, or -1 if this Node.js version does not expose it. */
 function descriptorOf(socket: Socket): number {
   const { _handle } = socket as Socket & { readonly _handle?: { readonly fd?: number } };
   return _handle?.fd ?? -1;

@@ -1,16 +1,16 @@
 /**
- * The engine of the driver: every connection sends a batch of encoded requests in one write, waits
- * for all answers, and sends the next. Depth is the size of the batch. The phases of a measurement
- * are switched by the clock that each batch of answers reads anyway; no timer runs meanwhile.
+ * The closed-loop load generator. Each connection sends a batch of `depth` pre-encoded requests in
+ * one write, waits for all responses, and sends the next batch. Warm-up and measurement are
+ * switched using the timestamp that each read takes anyway, so no timer is involved.
  */
 import type { Histogram } from 'hdr-histogram-js';
 import { LatencyCounts } from '../latencies.js';
 import { cpuSecondsOf } from '../processCpu.js';
 import { Connection } from './connection.js';
-import type { Dialect } from './dialect.js';
 import type { Pool } from './pool.js';
+import type { Protocol } from './protocol.js';
 
-/** What happened in the measured part of a run. */
+/** Results of the measured phase of a run. */
 export interface Measured {
   readonly operations: number;
   readonly seconds: number;
@@ -19,25 +19,25 @@ export interface Measured {
   readonly latencies: Histogram;
 }
 
-/** How a run is measured. */
+/** Pipeline depth and phase durations of a run. */
 export interface Timing {
   readonly depth: number;
   readonly warmMs: number;
   readonly measuredMs: number;
 }
 
-/** No answer for this long means that the server hangs. */
-const SILENCE_MS = 10_000;
+/** The server is considered hung after this long without a response. */
+const STALL_TIMEOUT_MS = 10_000;
 
-interface Mark {
+interface Sample {
   readonly atMs: number;
   readonly serverCpuSeconds: number;
   readonly driverCpuSeconds: number;
 }
 
-/** Connections to one server, and the state of the run they are in. */
+/** Drives a set of connections to one server. */
 export class Engine {
-  readonly #dialect: Dialect;
+  readonly #protocol: Protocol;
   readonly #serverPid: number;
   readonly #connections: Connection[];
   #pool: Pool | undefined;
@@ -46,39 +46,39 @@ export class Engine {
   #measuring = false;
   #nextPhaseMs = 0;
   #measuredMs = 0;
-  #start: Mark | undefined;
-  #end: Mark | undefined;
+  #start: Sample | undefined;
+  #end: Sample | undefined;
   #operations = 0;
   #responses = 0;
   readonly #latencies = new LatencyCounts();
   #active = 0;
   #finish: () => void = () => undefined;
   #reject: (error: Error) => void = () => undefined;
-  /** The first failure; it ends the run it happens in, or the next one when it happens between. */
+  /** The first failure. It fails the current run, or the next one if none is active. */
   #failure: Error | undefined;
 
-  private constructor(dialect: Dialect, serverPid: number, connections: Connection[]) {
-    this.#dialect = dialect;
+  private constructor(protocol: Protocol, serverPid: number, connections: Connection[]) {
+    this.#protocol = protocol;
     this.#serverPid = serverPid;
     this.#connections = connections;
   }
 
-  /** An engine with `count` greeted connections to the server `pid` on `port`. */
-  static async open(dialect: Dialect, port: number, pid: number, count: number): Promise<Engine> {
+  /** Opens `count` connections to `port`. `pid` is the process whose CPU time is measured. */
+  static async open(protocol: Protocol, port: number, pid: number, count: number): Promise<Engine> {
     const connections: Connection[] = [];
     for (let i = 0; i < count; i++) {
       const connection = await Connection.open(port);
-      await dialect.open(connection);
+      await protocol.open(connection);
       connections.push(connection);
     }
-    const engine = new Engine(dialect, pid, connections);
+    const engine = new Engine(protocol, pid, connections);
     for (const connection of connections) {
       connection.attach(engine.#receive, engine.#fail);
     }
     return engine;
   }
 
-  /** Sends every unit of the pool once; resolves with the number of answers. */
+  /** Sends every unit of the pool once. Resolves with the number of responses. */
   async pass(pool: Pool, depth: number): Promise<number> {
     const units = pool.starts.length - 1;
     const count = this.#connections.length;
@@ -92,7 +92,7 @@ export class Engine {
     return this.#responses;
   }
 
-  /** Sends the pool round and round: first to warm up, then measured. */
+  /** Sends the pool in a loop, first to warm up and then to measure. */
   async measure(pool: Pool, timing: Timing): Promise<Measured> {
     const units = pool.starts.length - 1;
     const count = this.#connections.length;
@@ -118,16 +118,16 @@ export class Engine {
     this.#depth = depth;
     this.#responses = 0;
     this.#active = this.#connections.length;
-    const watch = this.#watchForSilence();
+    const watchdog = this.#startWatchdog();
     try {
       await new Promise<void>((resolve, reject) => {
         this.#finish = resolve;
         this.#reject = reject;
         if (this.#failure !== undefined) throw this.#failure;
-        for (const connection of this.#connections) this.#begin(connection);
+        for (const connection of this.#connections) this.#startConnection(connection);
       });
     } finally {
-      clearInterval(watch);
+      clearInterval(watchdog);
     }
   }
 
@@ -136,35 +136,35 @@ export class Engine {
     this.#reject(error);
   };
 
-  #watchForSilence(): NodeJS.Timeout {
+  #startWatchdog(): NodeJS.Timeout {
     let before = -1;
     return setInterval(() => {
       if (this.#responses === before) {
-        this.#fail(new Error(`the server answered nothing for ${SILENCE_MS / 1000} s`));
+        this.#fail(new Error(`no response from the server for ${STALL_TIMEOUT_MS / 1000} s`));
       }
       before = this.#responses;
-    }, SILENCE_MS);
+    }, STALL_TIMEOUT_MS);
   }
 
-  #begin(connection: Connection): void {
-    connection.keys = this.#pool?.draws.keys ?? connection.keys;
+  #startConnection(connection: Connection): void {
+    connection.keys = this.#pool?.sequence.keys ?? connection.keys;
     connection.expected = 0;
-    connection.answered = 0;
+    connection.received = 0;
     this.#sendNext(connection, performance.now());
   }
 
   readonly #receive = (connection: Connection, bytes: Uint8Array, length: number): void => {
     if (length <= 0) throw new Error('the server closed a connection');
-    const before = connection.answered;
-    connection.feed(bytes, length, this.#dialect.take);
-    const fresh = connection.answered - before;
-    if (fresh === 0) return;
-    if (connection.answered > connection.expected) throw new Error('more answers than requests');
+    const before = connection.received;
+    connection.feed(bytes, length, this.#protocol.parse);
+    const count = connection.received - before;
+    if (count === 0) return;
+    if (connection.received > connection.expected) throw new Error('more responses than requests');
     const nowMs = performance.now();
-    this.#responses += fresh;
+    this.#responses += count;
     if (nowMs >= this.#nextPhaseMs) this.#advance(nowMs);
-    if (this.#measuring) this.#record(nowMs - connection.sentMs, fresh);
-    if (connection.answered === connection.expected) this.#sendNext(connection, nowMs);
+    if (this.#measuring) this.#record(nowMs - connection.sentMs, count);
+    if (connection.received === connection.expected) this.#sendNext(connection, nowMs);
   };
 
   #record(ms: number, count: number): void {
@@ -172,24 +172,24 @@ export class Engine {
     this.#latencies.record(ms, count);
   }
 
-  /** Warming up ends and measuring begins, or measuring ends and the connections run dry. */
+  /** Moves from warm-up to measurement, or from measurement to draining the connections. */
   #advance(nowMs: number): void {
     if (this.#start === undefined) {
       this.#operations = 0;
       this.#latencies.clear();
       this.#measuring = true;
       this.#nextPhaseMs = nowMs + this.#measuredMs;
-      this.#start = this.#mark(nowMs);
+      this.#start = this.#sample(nowMs);
       return;
     }
-    this.#end = this.#mark(nowMs);
+    this.#end = this.#sample(nowMs);
     this.#measuring = false;
     this.#loops = false;
     this.#nextPhaseMs = Number.POSITIVE_INFINITY;
     for (const connection of this.#connections) connection.unitEnd = connection.unit;
   }
 
-  #mark(atMs: number): Mark {
+  #sample(atMs: number): Sample {
     const { user, system } = process.cpuUsage();
     return {
       atMs,
@@ -210,8 +210,8 @@ export class Engine {
     }
     connection.unit = to;
     connection.entry = from * pool.perUnit;
-    connection.expected = Math.min(pool.draws.keys.length, to * pool.perUnit) - connection.entry;
-    connection.answered = 0;
+    connection.expected = Math.min(pool.sequence.keys.length, to * pool.perUnit) - connection.entry;
+    connection.received = 0;
     connection.sentMs = nowMs;
     connection.send(pool.bytes, pool.starts[from] ?? 0, pool.starts[to] ?? 0);
   }
@@ -224,7 +224,8 @@ export class Engine {
   #measured(): Measured {
     const start = this.#start;
     const end = this.#end;
-    if (start === undefined || end === undefined) throw new Error('the run was not measured');
+    if (start === undefined || end === undefined)
+      throw new Error('the run ended before it was measured');
     return {
       operations: this.#operations,
       seconds: (end.atMs - start.atMs) / 1000,

@@ -1,12 +1,11 @@
 /**
- * The driver's process: it speaks one protocol to one server and does what its parent says, one
- * command after the other. One process per server keeps the machine code of the hot loop to one
- * protocol, and its processor time apart from the bench's.
+ * The load generator ("driver") process. It executes its parent's commands one at a time against
+ * one server. A process per server keeps the hot loop monomorphic for one protocol and separates
+ * its CPU time from the parent's.
  */
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { messageOf } from '../../../src/base/errors.js';
-import { churn, draw, fill } from '../draws.js';
-import type { Dialect } from './dialect.js';
+import { churn, generateRequests, sequentialWrites } from '../requestSequence.js';
 import { Engine } from './engine.js';
 import { memcached } from './memcached.js';
 import type {
@@ -20,64 +19,65 @@ import type {
 } from './messages.js';
 import { orlop } from './orlop.js';
 import { encodePool, type Pool } from './pool.js';
+import type { Protocol } from './protocol.js';
 import { resp } from './resp.js';
 
-const DIALECTS = { orlop, redis: resp, memcached, hollow: orlop } as const;
-/** Keys that are encoded at a time while preloading. */
+const PROTOCOLS = { orlop, redis: resp, memcached, noop: orlop } as const;
+/** Keys encoded at a time while preloading. */
 const PRELOAD_SLICE = 65_536;
-/** Requests in flight per connection while preloading. */
 const PRELOAD_DEPTH = 64;
-/** The order of the keys is random, but the same in every run. */
+/** Fixed, so that every run requests the keys in the same order. */
 const SEED = 20_240_229;
 
 let engine: Engine | undefined;
-let dialect: Dialect = resp;
+let protocol: Protocol = resp;
 const pools = new Map<string, Pool>();
 
 async function open(command: OpenCommand): Promise<void> {
-  dialect = DIALECTS[command.system];
-  engine = await Engine.open(dialect, command.port, command.pid, command.connections);
+  protocol = PROTOCOLS[command.system];
+  engine = await Engine.open(protocol, command.port, command.pid, command.connections);
 }
 
-function opened(): Engine {
-  if (engine === undefined) throw new Error('the driver has no connections yet');
+function requireEngine(): Engine {
+  if (engine === undefined) throw new Error('the driver is not connected');
   return engine;
 }
 
 async function preload(command: PreloadCommand): Promise<void> {
   for (let from = 0; from < command.keys; from += PRELOAD_SLICE) {
     const to = Math.min(command.keys, from + PRELOAD_SLICE);
-    const pool = encodePool(fill(from, to), 1, dialect.encoder);
-    const stored = await opened().pass(pool, PRELOAD_DEPTH);
+    const pool = encodePool(sequentialWrites(from, to), 1, protocol.encoder);
+    const stored = await requireEngine().pass(pool, PRELOAD_DEPTH);
     if (stored !== to - from) throw new Error(`stored ${stored} of ${to - from} keys`);
   }
   const all = poolOf(command.keys, 1, 0);
-  const hits = await opened().pass(all, PRELOAD_DEPTH);
-  if (hits !== command.keys) throw new Error(`${hits} of ${command.keys} keys are there`);
+  const hits = await requireEngine().pass(all, PRELOAD_DEPTH);
+  if (hits !== command.keys) throw new Error(`read back only ${hits} of ${command.keys} keys`);
 }
 
 async function write(command: ChurnCommand): Promise<void> {
-  const draws = churn(command, SEED + command.from);
-  const pool = encodePool(draws, 1, dialect.encoder);
-  const stored = await opened().pass(pool, PRELOAD_DEPTH);
+  const sequence = churn(command, SEED + command.from);
+  const pool = encodePool(sequence, 1, protocol.encoder);
+  const stored = await requireEngine().pass(pool, PRELOAD_DEPTH);
   if (stored !== command.writes) throw new Error(`stored ${stored} of ${command.writes} keys`);
 }
 
 function poolOf(keys: number, perFrame: number, setShare: number): Pool {
   const name = `${keys} ${perFrame} ${setShare}`;
   const pool =
-    pools.get(name) ?? encodePool(draw(keys, 'uniform', setShare, SEED), perFrame, dialect.encoder);
+    pools.get(name) ??
+    encodePool(generateRequests(keys, 'uniform', setShare, SEED), perFrame, protocol.encoder);
   pools.set(name, pool);
   return pool;
 }
 
 async function run(command: RunCommand): Promise<RunResult> {
   const pool = poolOf(command.keys, command.perFrame, command.setShare ?? 0);
-  const { latencies, ...measured } = await opened().measure(pool, command);
+  const { latencies, ...measured } = await requireEngine().measure(pool, command);
   return { ...measured, latencies: encodeIntoCompressedBase64(latencies) };
 }
 
-async function obey(command: Command): Promise<Reply> {
+async function execute(command: Command): Promise<Reply> {
   if (command.kind === 'run') return { kind: 'done', result: await run(command) };
   if (command.kind === 'open') await open(command);
   else if (command.kind === 'churn') await write(command);
@@ -86,7 +86,7 @@ async function obey(command: Command): Promise<Reply> {
 }
 
 process.on('message', (command: Command) => {
-  obey(command)
+  execute(command)
     .catch((error: unknown): Reply => ({ kind: 'failed', message: messageOf(error) }))
     .then((reply) => process.send?.(reply));
 });

@@ -1,10 +1,8 @@
 import { VALUE_BYTES } from '../workload.js';
-import { textDialect } from './text.js';
+import { textProtocol } from './text.js';
 
-/**
- * The dialect of memcached 1.6 and newer: its meta commands, the leaner of its two text protocols.
- */
-export const memcached = textDialect({
+/** The meta commands of memcached 1.6 and later, the more compact of its two text protocols. */
+export const memcached = textProtocol({
   get: ['mg ', ' v\r\n'],
   set: ['ms ', ` ${VALUE_BYTES}\r\n`],
   hit: `VA ${VALUE_BYTES}\r\n`,

@@ -1,12 +1,12 @@
-/** What the bench and its driver processes say to each other. */
+/** IPC messages between a benchmark and its driver processes. */
 
-/** The protocols that the driver speaks, by the name of the server. */
+/** The supported wire protocols, named by server. Valkey uses `redis`. */
 export type System = 'orlop' | 'redis' | 'memcached';
 
-/** What can be put under load: these, and the server without a store (`bench/studies/hollow.ts`). */
-export type Program = System | 'hollow';
+/** A system, or the no-op server that has no store. */
+export type Program = System | 'noop';
 
-/** Connect to the server `pid` on `port` of this machine. */
+/** Connects to the server with process id `pid` on `port` of localhost. */
 export interface OpenCommand {
   readonly kind: 'open';
   readonly system: Program;
@@ -15,51 +15,51 @@ export interface OpenCommand {
   readonly connections: number;
 }
 
-/** Store the keys 0..keys-1. */
+/** Stores the keys 0..keys-1. */
 export interface PreloadCommand {
   readonly kind: 'preload';
   readonly keys: number;
 }
 
-/** Write fresh keys and keys that were written before, in turn, and wait for all answers. */
+/** Sends a mix of inserts and overwrites, and waits for all responses. */
 export interface ChurnCommand {
   readonly kind: 'churn';
-  /** The first fresh key; all before it were written. */
+  /** The first new key; all lower keys have been written. */
   readonly from: number;
   readonly writes: number;
-  /** The share of writes that go to one of the last `recent` keys. */
+  /** The fraction of writes that overwrite one of the last `recent` keys. */
   readonly overwrites: number;
   readonly recent: number;
 }
 
-/** Ask for the keys 0..keys-1 in random order and measure. */
+/** Measures requests for the keys 0..keys-1 in random order. */
 export interface RunCommand {
   readonly kind: 'run';
   readonly keys: number;
-  /** The share of requests that are writes. */
+  /** The fraction of requests that are SETs. */
   readonly setShare?: number;
   /** Requests in flight on each connection. */
   readonly depth: number;
-  /** Requests in one frame; 1 where the protocol has no frames. */
+  /** Requests per frame. Makes no difference to protocols without frames. */
   readonly perFrame: number;
   readonly warmMs: number;
   readonly measuredMs: number;
 }
 
-/** What a driver can be told. */
+/** A message from the benchmark to a driver. */
 export type Command = OpenCommand | PreloadCommand | ChurnCommand | RunCommand;
 
-/** What a run measured, as it travels between the processes. */
+/** The serializable result of a run. */
 export interface RunResult {
   readonly operations: number;
   readonly seconds: number;
   readonly serverCpuSeconds: number;
   readonly driverCpuSeconds: number;
-  /** An HDR histogram, compressed, in base 64. */
+  /** A compressed, base64-encoded HDR histogram. */
   readonly latencies: string;
 }
 
-/** What a driver answers to each command. */
+/** A driver's reply to a command. */
 export type Reply =
   | { readonly kind: 'done'; readonly result?: RunResult }
   | { readonly kind: 'failed'; readonly message: string };

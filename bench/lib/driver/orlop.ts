@@ -1,6 +1,6 @@
 /**
- * Orlop's own protocol. The server may put the answers to many requests into one message, and they
- * carry the number of their key as id, so they are counted one by one inside of the messages.
+ * The driver's implementation of Orlop's protocol. A message may contain many responses, so they
+ * are counted individually. Each response's id is its key number.
  */
 
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
@@ -16,8 +16,8 @@ import {
 } from '../../../src/protocol/wire.js';
 import { HIT_BYTES, HIT_WORD, orlopEncoder, STORED_BYTES, STORED_WORD } from '../orlopRequests.js';
 import type { Connection } from './connection.js';
-import { type Dialect, refuse } from './dialect.js';
 import type { Encoder } from './pool.js';
+import { type Protocol, throwUnexpected } from './protocol.js';
 import {
   BINARY,
   CLOSE,
@@ -28,10 +28,10 @@ import {
   PING,
   PONG,
   payloadBytesAt,
-  sealMasked,
+  writeMaskedFrame,
 } from './websocket.js';
 
-const encoder: Encoder = { ...orlopEncoder, headBytes: maskedHeadBytes, seal: sealMasked };
+const encoder: Encoder = { ...orlopEncoder, headBytes: maskedHeadBytes, finish: writeMaskedFrame };
 
 function hello(): Buffer {
   const writer = new FrameWriter();
@@ -41,7 +41,7 @@ function hello(): Buffer {
   return maskedMessage(writer.frame());
 }
 
-function isWholeMessage(got: Buffer): boolean {
+function isCompleteMessage(got: Buffer): boolean {
   const head = headBytesAt(got, 0, got.length);
   return head > 0 && got.length >= head + payloadBytesAt(got, 0);
 }
@@ -49,10 +49,10 @@ function isWholeMessage(got: Buffer): boolean {
 async function open(connection: Connection): Promise<void> {
   const opening = handshake(SOCKET_PATH, connection.port, SUBPROTOCOL);
   opening.check(await connection.exchange(opening.request, opening.isWhole));
-  const response = await connection.exchange(hello(), isWholeMessage);
-  if (response[0] !== BINARY) refuseMessage(response, 0, response.length);
+  const response = await connection.exchange(hello(), isCompleteMessage);
+  if (response[0] !== BINARY) rejectMessage(response, 0, response.length);
   const status = response[headBytesAt(response, 0, response.length) + RESPONSE_STATUS_AT];
-  if (status !== 0) throw new Error(`hello was answered with status ${status}`);
+  if (status !== 0) throw new Error(`HELLO failed with status ${status}`);
 }
 
 function word(bytes: Uint8Array, at: number): number {
@@ -64,67 +64,65 @@ function word(bytes: Uint8Array, at: number): number {
   );
 }
 
-/** Takes the whole answers of the current message; returns where it stopped. */
-function takeResponses(
+/** Parses the complete responses of the current message. Returns the offset it stopped at. */
+function parseResponses(
   connection: Connection,
   bytes: Uint8Array,
   from: number,
   to: number,
 ): number {
   let at = from;
-  while (connection.messageLeft > 0 && to - at >= RESPONSE_HEADER_BYTES) {
+  while (connection.messageRemaining > 0 && to - at >= RESPONSE_HEADER_BYTES) {
     const size = word(bytes, at);
     const kind = word(bytes, at + RESPONSE_STATUS_AT);
     if (size === HIT_BYTES && kind === HIT_WORD) {
       if (to - at < HIT_BYTES) return at;
       connection.countHit(bytes, at + RESPONSE_HEADER_BYTES, word(bytes, at + ID_AT));
     } else if (size === STORED_BYTES && kind === STORED_WORD) connection.countStored();
-    else refuse(bytes, at, to);
+    else throwUnexpected(bytes, at, to);
     at += size;
-    connection.messageLeft -= size;
+    connection.messageRemaining -= size;
   }
   return at;
 }
 
-/**
- * Takes a message that carries no answers; returns where it ended, or `at` when it is not whole.
- */
-function takeControl(connection: Connection, bytes: Uint8Array, at: number, to: number): number {
+/** Parses a control frame. Returns its end, or `at` if it is incomplete. */
+function parseControl(connection: Connection, bytes: Uint8Array, at: number, to: number): number {
   const payloadAt = at + headBytesAt(bytes, at, to);
   const end = payloadAt + payloadBytesAt(bytes, at);
   if (end > to) return at;
-  if (bytes[at] !== PING) refuseMessage(bytes, at, to);
-  connection.sendAside(maskedMessage(bytes.subarray(payloadAt, end), PONG));
+  if (bytes[at] !== PING) rejectMessage(bytes, at, to);
+  connection.sendControl(maskedMessage(bytes.subarray(payloadAt, end), PONG));
   return end;
 }
 
-function refuseMessage(bytes: Uint8Array, at: number, to: number): never {
-  if (bytes[at] !== CLOSE) refuse(bytes, at, to);
+function rejectMessage(bytes: Uint8Array, at: number, to: number): never {
+  if (bytes[at] !== CLOSE) throwUnexpected(bytes, at, to);
   const payload = Buffer.from(bytes.subarray(at + 2, to));
   const reason =
     payload.length < 2 ? '' : `${payload.readUInt16BE(0)} ${payload.toString('utf8', 2)}`;
   throw new Error(`the server closed the connection: ${reason}`);
 }
 
-function take(connection: Connection, bytes: Uint8Array, from: number, to: number): number {
+function parse(connection: Connection, bytes: Uint8Array, from: number, to: number): number {
   let at = from;
   for (;;) {
-    if (connection.messageLeft > 0) {
-      at = takeResponses(connection, bytes, at, to);
-      if (connection.messageLeft > 0) return at;
+    if (connection.messageRemaining > 0) {
+      at = parseResponses(connection, bytes, at, to);
+      if (connection.messageRemaining > 0) return at;
     }
     const head = headBytesAt(bytes, at, to);
     if (head === 0) return at;
     if (bytes[at] === BINARY) {
-      connection.messageLeft = payloadBytesAt(bytes, at);
+      connection.messageRemaining = payloadBytesAt(bytes, at);
       at += head;
     } else {
-      const end = takeControl(connection, bytes, at, to);
+      const end = parseControl(connection, bytes, at, to);
       if (end === at) return at;
       at = end;
     }
   }
 }
 
-/** The dialect of an Orlop node. */
-export const orlop: Dialect = { encoder, open, take };
+/** Orlop's binary protocol over WebSocket. */
+export const orlop: Protocol = { encoder, open, parse };

@@ -1,33 +1,38 @@
-/** Requests that are encoded before the clock starts. */
-import type { Draws } from '../draws.js';
+/** Pools of requests that are encoded before the measurement starts. */
+import type { RequestSequence } from '../requestSequence.js';
 
 /**
- * Encoded requests. A *unit* is what is sent as a whole: one request, or a frame of them. Unit u
- * holds the bytes `starts[u]` to `starts[u + 1]` and the entries from `u * perUnit` of the draws.
+ * Encoded requests, grouped into units of `perUnit` that are never split (for Orlop, frames). Unit
+ * u spans the bytes `starts[u]` to `starts[u + 1]` and begins with request `u * perUnit`.
  */
 export interface Pool {
   readonly bytes: Buffer;
   readonly starts: Uint32Array;
   readonly perUnit: number;
-  readonly draws: Draws;
+  readonly sequence: RequestSequence;
 }
 
-/** How a protocol writes requests. */
+/** A protocol's request encoder. */
 export interface Encoder {
   readonly getBytes: number;
   readonly setBytes: number;
   writeGet(bytes: Buffer, at: number, key: number): void;
   writeSet(bytes: Buffer, at: number, key: number): void;
-  /** Bytes that come before the requests of a unit. */
+  /** Size of the header that precedes a unit's requests. */
   headBytes?(payloadBytes: number): number;
-  /** Writes those, and whatever depends on the requests behind them. */
-  seal?(bytes: Buffer, at: number, payloadAt: number, end: number): void;
+  /** Writes that header and applies any masking, once the requests are in place. */
+  finish?(bytes: Buffer, at: number, payloadAt: number, end: number): void;
 }
 
-function payloadBytes(draws: Draws, encoder: Encoder, from: number, to: number): number {
+function payloadBytes(
+  sequence: RequestSequence,
+  encoder: Encoder,
+  from: number,
+  to: number,
+): number {
   let bytes = 0;
   for (let i = from; i < to; i++) {
-    bytes += draws.sets[i] === 1 ? encoder.setBytes : encoder.getBytes;
+    bytes += sequence.sets[i] === 1 ? encoder.setBytes : encoder.getBytes;
   }
   return bytes;
 }
@@ -35,15 +40,15 @@ function payloadBytes(draws: Draws, encoder: Encoder, from: number, to: number):
 function writePayload(
   bytes: Buffer,
   payloadAt: number,
-  draws: Draws,
+  sequence: RequestSequence,
   encoder: Encoder,
   from: number,
   to: number,
 ): void {
   let at = payloadAt;
   for (let i = from; i < to; i++) {
-    const key = draws.keys[i] ?? 0;
-    if (draws.sets[i] === 1) {
+    const key = sequence.keys[i] ?? 0;
+    if (sequence.sets[i] === 1) {
       encoder.writeSet(bytes, at, key);
       at += encoder.setBytes;
     } else {
@@ -53,31 +58,31 @@ function writePayload(
   }
 }
 
-function unitStarts(draws: Draws, perUnit: number, encoder: Encoder): Uint32Array {
-  const count = draws.keys.length;
+function unitStarts(sequence: RequestSequence, perUnit: number, encoder: Encoder): Uint32Array {
+  const count = sequence.keys.length;
   const units = Math.ceil(count / perUnit);
   const starts = new Uint32Array(units + 1);
   for (let unit = 0; unit < units; unit++) {
     const from = unit * perUnit;
-    const payload = payloadBytes(draws, encoder, from, Math.min(count, from + perUnit));
+    const payload = payloadBytes(sequence, encoder, from, Math.min(count, from + perUnit));
     starts[unit + 1] = (starts[unit] ?? 0) + (encoder.headBytes?.(payload) ?? 0) + payload;
   }
   return starts;
 }
 
-/** Encodes the draws, in order, in units of `perUnit` requests; the last one may have fewer. */
-export function encodePool(draws: Draws, perUnit: number, encoder: Encoder): Pool {
-  const count = draws.keys.length;
-  const starts = unitStarts(draws, perUnit, encoder);
+/** Encodes the sequence in units of `perUnit` requests. The last unit may be shorter. */
+export function encodePool(sequence: RequestSequence, perUnit: number, encoder: Encoder): Pool {
+  const count = sequence.keys.length;
+  const starts = unitStarts(sequence, perUnit, encoder);
   const units = starts.length - 1;
   const bytes = Buffer.allocUnsafeSlow(starts[units] ?? 0);
   for (let unit = 0; unit < units; unit++) {
     const from = unit * perUnit;
     const to = Math.min(count, from + perUnit);
     const end = starts[unit + 1] ?? 0;
-    const payloadAt = end - payloadBytes(draws, encoder, from, to);
-    writePayload(bytes, payloadAt, draws, encoder, from, to);
-    encoder.seal?.(bytes, starts[unit] ?? 0, payloadAt, end);
+    const payloadAt = end - payloadBytes(sequence, encoder, from, to);
+    writePayload(bytes, payloadAt, sequence, encoder, from, to);
+    encoder.finish?.(bytes, starts[unit] ?? 0, payloadAt, end);
   }
-  return { bytes, starts, perUnit, draws };
+  return { bytes, starts, perUnit, sequence };
 }

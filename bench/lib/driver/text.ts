@@ -1,28 +1,28 @@
 /**
- * What the protocols of Redis and memcached have in common as far as the load uses them: requests
- * are words around a key and a value, a hit is a head and the value, and answers come in the order
- * of the requests.
+ * The common shape of the Redis and memcached protocols, as far as the load uses them: requests are
+ * fixed strings around a key and value, a hit is a header and the value, and responses are in
+ * order.
  */
 import { KEY_BYTES, VALUE_BYTES, writeKey, writeValue } from '../workload.js';
 import type { Connection } from './connection.js';
-import { type Dialect, expectHead, refuse } from './dialect.js';
 import type { Encoder } from './pool.js';
+import { expectHead, type Protocol, throwUnexpected } from './protocol.js';
 
-/** The words of one protocol. Each answer is known by its first letter. */
-export interface Words {
-  /** Before and behind the key of a GET. */
+/** The fixed strings of a protocol. Responses are distinguished by their first byte. */
+export interface Syntax {
+  /** Before and after the key of a GET. */
   readonly get: readonly [head: string, tail: string];
-  /** Before the key of a SET, and between it and the value. */
+  /** Before the key of a SET, and between key and value. */
   readonly set: readonly [head: string, middle: string];
   /** Before the value of a hit. */
   readonly hit: string;
-  /** The whole answer to a SET. */
+  /** The complete response to a SET. */
   readonly stored: string;
 }
 
 const END = Buffer.from('\r\n');
 
-function encoderOf({ get, set }: Words): Encoder {
+function encoderOf({ get, set }: Syntax): Encoder {
   const [getHead, getTail] = get.map((word) => Buffer.from(word)) as [Buffer, Buffer];
   const [setHead, setMiddle] = set.map((word) => Buffer.from(word)) as [Buffer, Buffer];
   const keyEnd = setHead.length + KEY_BYTES;
@@ -45,9 +45,9 @@ function encoderOf({ get, set }: Words): Encoder {
   };
 }
 
-function takerOf(words: Words): Dialect['take'] {
-  const hit = Buffer.from(words.hit);
-  const stored = Buffer.from(words.stored);
+function parserOf(syntax: Syntax): Protocol['parse'] {
+  const hit = Buffer.from(syntax.hit);
+  const stored = Buffer.from(syntax.stored);
   const hitBytes = hit.length + VALUE_BYTES + END.length;
   const [hitLetter] = hit;
   const [storedLetter] = stored;
@@ -57,7 +57,7 @@ function takerOf(words: Words): Dialect['take'] {
       if (bytes[at] === hitLetter) {
         expectHead(bytes, at, to, hit);
         if (to - at < hitBytes) break;
-        // The n-th answer belongs to the n-th key of the batch.
+        // The nth response belongs to the nth key of the batch.
         connection.countHit(bytes, at + hit.length, connection.nextKey());
         at += hitBytes;
       } else if (bytes[at] === storedLetter) {
@@ -65,13 +65,13 @@ function takerOf(words: Words): Dialect['take'] {
         if (to - at < stored.length) break;
         connection.countStored();
         at += stored.length;
-      } else refuse(bytes, at, to);
+      } else throwUnexpected(bytes, at, to);
     }
     return at;
   };
 }
 
-/** The dialect with these words. */
-export function textDialect(words: Words): Dialect {
-  return { encoder: encoderOf(words), open: () => Promise.resolve(), take: takerOf(words) };
+/** Builds a protocol from its fixed strings. */
+export function textProtocol(syntax: Syntax): Protocol {
+  return { encoder: encoderOf(syntax), open: () => Promise.resolve(), parse: parserOf(syntax) };
 }

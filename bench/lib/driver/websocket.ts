@@ -1,6 +1,6 @@
 /**
- * As much of RFC 6455 as a load driver needs: the opening handshake, masked binary messages of a
- * length known beforehand, and reading the headers of unmasked ones.
+ * The subset of RFC 6455 that the driver needs: the opening handshake, writing masked binary
+ * messages of known length, and parsing the headers of unmasked ones.
  *
  *     0                 1                2                      4 or 10
  *   +-----------------+----------------+----------------------+--------------+---------+
@@ -10,13 +10,13 @@
  */
 import { createHash, randomBytes } from 'node:crypto';
 
-/** The final frame of a binary message. */
+/** First header byte of a binary message: FIN and opcode. */
 export const BINARY = 0x82;
-/** The final frame of a close message. */
+/** First header byte of a close frame. */
 export const CLOSE = 0x88;
-/** The final frame of a ping. */
+/** First header byte of a ping. */
 export const PING = 0x89;
-/** The final frame of a pong. */
+/** First header byte of a pong. */
 export const PONG = 0x8a;
 
 const MASKED = 0x80;
@@ -27,17 +27,17 @@ const LENGTH_64 = 127;
 const MASK_BYTES = 4;
 const ACCEPT_SALT = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
 
-/** Bytes before the payload of a masked message. */
+/** Header size of a masked message. */
 export function maskedHeadBytes(payloadBytes: number): number {
   if (payloadBytes <= SHORT_MAX) return 2 + MASK_BYTES;
   return (payloadBytes <= 0xffff ? 4 : 10) + MASK_BYTES;
 }
 
 /**
- * Writes the header of a message at `at` and masks its payload, which lies behind it; with a mask
- * of 0 the payload stays as it is, and may be changed afterwards.
+ * Writes a message header at `at` and masks the payload that follows it. A mask of 0 leaves the
+ * payload unchanged, so that it can be modified later.
  */
-export function sealMasked(
+export function writeMaskedFrame(
   bytes: Buffer,
   at: number,
   payloadAt: number,
@@ -59,25 +59,25 @@ export function sealMasked(
   }
 }
 
-/** A masked message of its own. */
+/** Encodes `payload` as a masked message in a new buffer. */
 export function maskedMessage(payload: Uint8Array, opcode = BINARY): Buffer {
   const head = maskedHeadBytes(payload.length);
   const bytes = Buffer.alloc(head + payload.length);
   bytes.set(payload, head);
-  sealMasked(bytes, 0, head, bytes.length, opcode);
+  writeMaskedFrame(bytes, 0, head, bytes.length, opcode);
   return bytes;
 }
 
-/** Bytes before the payload of the unmasked message at `at`; 0 when its header is not all here. */
+/** Header size of the unmasked message at `at`, or 0 if the header is incomplete. */
 export function headBytesAt(bytes: Uint8Array, at: number, to: number): number {
   if (to - at < 2) return 0;
   const length = bytes[at + 1] ?? 0;
-  if (length & MASKED) throw new Error('the server masked a message');
+  if (length & MASKED) throw new Error('the server sent a masked frame');
   const head = length === LENGTH_64 ? 10 : length === LENGTH_16 ? 4 : 2;
   return to - at < head ? 0 : head;
 }
 
-/** The length of the payload behind the whole header at `at`. */
+/** Payload length of the message whose complete header is at `at`. */
 export function payloadBytesAt(bytes: Uint8Array, at: number): number {
   const length = (bytes[at + 1] ?? 0) & LENGTH_MASK;
   if (length <= SHORT_MAX) return length;
@@ -87,7 +87,7 @@ export function payloadBytesAt(bytes: Uint8Array, at: number): number {
   return long;
 }
 
-/** An opening handshake: what to send, and a check of what comes back. */
+/** Returns the opening handshake request and a validator for its response. */
 export function handshake(path: string, port: number, subprotocol: string) {
   const key = randomBytes(16).toString('base64');
   const accept = createHash('sha1')
@@ -109,8 +109,7 @@ export function handshake(path: string, port: number, subprotocol: string) {
       const head = got.toString('latin1');
       if (!head.startsWith('HTTP/1.1 101'))
         throw new Error(`no WebSocket: ${head.split('\r\n')[0]}`);
-      if (!head.includes(accept))
-        throw new Error('the server computed a wrong Sec-WebSocket-Accept');
+      if (!head.includes(accept)) throw new Error('the server sent a wrong Sec-WebSocket-Accept');
     },
   };
 }

@@ -1,31 +1,34 @@
 /**
- * The log bench's command line: `npm run bench:log`. Rows go to `bench/results/log.json`, the
- * circumstances beside them, tables to the terminal.
+ * Entry point of `npm run bench:log`. Prints tables, and writes the rows and run metadata to
+ * `bench/results/log.json`.
  */
 import { tmpdir } from 'node:os';
 import { Command } from 'commander';
+import { findPeers, type PeerFlags, withPeerOptions } from '../../lib/binaries.js';
 import {
-  begin,
-  namedOr,
+  createPrinter,
   oneOf,
-  positive,
+  positiveInteger,
+  positiveNumber,
   runBench,
-  sayBeside,
-  whole,
+  selectedOr,
+  startRun,
 } from '../../lib/commandLine.js';
-import { isInstalled } from '../../lib/servers.js';
 import { benchRecovery } from './recovery.js';
 import { type LogRow, logJson, writeLogReport } from './rows.js';
 import type { LogSettings } from './settings.js';
-import { benchMatch, matchesOf } from './throughput.js';
-import { benchWrites } from './writes.js';
+import { benchThroughput, comparisonsOf } from './throughput.js';
+import { benchWrites } from './writeAmplification.js';
 
 const PARTS = ['everysec', 'always', 'recovery', 'writes'] as const;
 type Part = (typeof PARTS)[number];
 
-interface Flags {
+/** memcached has no persistence to compare with. */
+const PEERS = ['redis', 'valkey'] as const;
+
+interface Flags extends PeerFlags {
   readonly json: boolean;
-  readonly place: string;
+  readonly dir: string;
   readonly keys: number;
   readonly records: number;
   readonly writes: number;
@@ -38,50 +41,56 @@ interface Flags {
 
 function commandLine(): Command {
   return new Command('bench:log')
-    .description('Measures what a log costs, beside the same node without one and redis-server.')
-    .argument('[parts...]', `which: ${PARTS.join(', ')}; all by default`, oneOf('parts', PARTS))
-    .option('--json', 'print only the rows, as JSON; tables go to standard error', false)
-    .option('--place <folder>', 'a folder on the disk to measure', tmpdir())
-    .option('--keys <number>', 'keys in the store under load', whole, 1_000_000)
-    .option('--records <number>', 'records that are read back', whole, 5_000_000)
-    .option('--writes <number>', 'writes of the part that compacts', whole, 8_000_000)
-    .option('--threads <number>', 'I/O threads of the node', whole, 1)
-    .option('--rounds <number>', 'rounds, of which the median counts', whole, 3)
-    .option('--seconds <number>', 'measured part of a round of load', positive, 5)
-    .option('--sync-ms <number>', 'how long the syncs of a slower disk take', positive, 1)
-    .option('--data-key-file <file>', 'measure nodes that encrypt their log with these keys');
+    .description('Compares the data log with no persistence and with the AOF of Redis and Valkey.')
+    .argument('[parts...]', `any of ${PARTS.join(', ')} (default: all)`, oneOf('parts', PARTS))
+    .option('--json', 'print the rows as JSON; tables go to stderr', false)
+    .option('--dir <path>', 'a directory on the disk under test', tmpdir())
+    .option('--keys <number>', 'number of keys in the throughput parts', positiveInteger, 1_000_000)
+    .option('--records <number>', 'number of records to recover', positiveInteger, 5_000_000)
+    .option(
+      '--writes <number>',
+      'number of writes in the write amplification part',
+      positiveInteger,
+      8_000_000,
+    )
+    .option('--threads <number>', 'I/O threads of each server', positiveInteger, 1)
+    .option('--rounds <number>', 'rounds; the median is reported', positiveInteger, 3)
+    .option('--seconds <number>', 'measured time per round', positiveNumber, 5)
+    .option('--sync-ms <number>', 'fsync latency of the simulated slow disk', positiveNumber, 1)
+    .option('--data-key-file <file>', 'encrypt the data log with the keys in this file');
 }
 
 function settingsOf(flags: Flags): LogSettings {
   const { dataKeyFile } = flags;
+  const print = createPrinter(flags.json);
   return {
     ...flags,
     measuredMs: flags.seconds * 1000,
     flags: dataKeyFile === undefined ? [] : ['--data-key-file', dataKeyFile],
-    say: sayBeside(flags.json),
+    peers: findPeers(flags, print, PEERS),
+    print,
   };
 }
 
 async function runPart(part: Part, settings: LogSettings): Promise<LogRow[]> {
-  settings.say(`\n${part}`);
+  settings.print(`\n${part}`);
   if (part === 'recovery') return benchRecovery(settings);
   if (part === 'writes') return benchWrites(settings);
   const rows: LogRow[] = [];
-  for (const match of matchesOf(part, settings.syncMs))
-    rows.push(...(await benchMatch(match, settings)));
+  for (const comparison of comparisonsOf(part, settings))
+    rows.push(...(await benchThroughput(comparison, settings)));
   return rows;
 }
 
 async function main(): Promise<void> {
-  const program = commandLine().parse();
+  const program = withPeerOptions(commandLine(), PEERS).parse();
   const flags = program.opts<Flags>();
   const settings = settingsOf(flags);
-  if (!isInstalled('redis')) throw new Error('redis-server is not installed here');
-  const { about, seconds } = begin(settings.say);
+  const { about, seconds } = startRun(settings.print);
   const rows: LogRow[] = [];
-  for (const part of namedOr(program, PARTS)) rows.push(...(await runPart(part, settings)));
+  for (const part of selectedOr(program, PARTS)) rows.push(...(await runPart(part, settings)));
   writeLogReport(rows, about);
-  settings.say(`\n${rows.length} rows in bench/results/log.json after ${seconds()} s`);
+  settings.print(`\nwrote ${rows.length} rows to bench/results/log.json in ${seconds()} s`);
   if (flags.json) process.stdout.write(logJson(rows));
 }
 

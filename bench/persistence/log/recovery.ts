@@ -1,12 +1,12 @@
 /**
- * How long a start takes that reads everything back: Orlop from its log, redis-server from its log
- * of commands and from its snapshot, of the same data. Measured from the start of the process until
- * it serves, with the files in the page cache, in turns.
+ * Measures recovery time for the same data: Orlop from its data log, Redis and Valkey from their
+ * AOF and from an RDB snapshot. The time runs from process start until the server is ready, with
+ * the files in the page cache. The servers alternate in each round.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import type { System } from '../../lib/driver/messages.js';
+import { type Binary, ORLOP } from '../../lib/binaries.js';
 import { verdict } from '../../lib/goals.js';
 import { cpuSecondsOf } from '../../lib/processCpu.js';
 import { median, rateText, table, usText } from '../../lib/report.js';
@@ -15,71 +15,60 @@ import type { LogRow } from './rows.js';
 import type { LogSettings } from './settings.js';
 import { preload } from './throughput.js';
 
-const START_LIMIT_MS = 300_000;
+const START_TIMEOUT_MS = 300_000;
 const MEMORY_MB = 2048;
-/** Of the time that Redis takes from its log, and from its snapshot: at most. */
-const GOALS = [
-  ['redis log', 0.5],
-  ['redis snapshot', 1],
-] as const;
+/** Goals for Orlop's recovery time relative to a peer's, by the file the peer loads. */
+const MAX_TIME_RATIO = { log: 0.5, snapshot: 1 } as const;
 
-/** A start that is measured. */
-interface Start {
-  readonly name: string;
-  readonly system: System;
+/** A server and the data it recovers from. */
+interface Subject {
+  readonly binary: Binary;
+  readonly source: 'log' | 'snapshot';
   readonly options: ServerOptions;
 }
 
-/** One measured start. */
-interface Took {
+interface Timing {
   readonly seconds: number;
   readonly cpuSeconds: number;
 }
 
-/** Measures the starts, prints them, and returns their rows. */
+/** Measures recovery times, prints them and returns the rows. */
 export async function benchRecovery(settings: LogSettings): Promise<LogRow[]> {
-  const place = mkdtempSync(join(settings.place, 'orlop-bench-'));
+  const root = mkdtempSync(join(settings.dir, 'orlop-bench-'));
   try {
-    const starts = await prepare(place, settings);
-    const took = new Map<string, Took[]>(starts.map(({ name }) => [name, []]));
-    for (let round = 0; round < settings.rounds; round++) {
-      for (const start of starts) took.get(start.name)?.push(await measure(start));
+    const timings = new Map<Subject, Timing[]>();
+    for (const binary of [ORLOP, ...settings.peers]) {
+      for (const subject of await prepare(binary, root, settings)) timings.set(subject, []);
     }
-    return report(took, settings);
+    for (let round = 0; round < settings.rounds; round++) {
+      for (const [subject, rounds] of timings) rounds.push(await measure(subject));
+    }
+    return report(timings, settings);
   } finally {
-    rmSync(place, { recursive: true, force: true });
+    rmSync(root, { recursive: true, force: true });
   }
 }
 
-/** Stores the records with each server, and ends it. */
-async function prepare(place: string, settings: LogSettings): Promise<Start[]> {
-  const { threads, records, say, flags } = settings;
-  const optionsOf = (data: DataOptions): ServerOptions => ({
-    threads,
-    memoryMb: MEMORY_MB,
-    startLimitMs: START_LIMIT_MS,
-    data,
-    flags,
-  });
-  const folderOf = (system: System): string => mkdtempSync(join(place, `${system}-`));
-  const ours = optionsOf({ folder: folderOf('orlop'), fsync: 'everysec' });
-  const log = { folder: folderOf('redis'), fsync: 'everysec' } as const;
-  say(`storing ${records} records with orlop and redis`);
-  const node = await Server.start('orlop', ours);
-  await preload(node, records);
-  await node.stop();
-  const redis = await Server.start('redis', optionsOf(log));
-  await preload(redis, records);
-  await save(redis.port);
-  await redis.stop();
-  return [
-    { name: 'orlop log', system: 'orlop', options: ours },
-    { name: 'redis log', system: 'redis', options: optionsOf(log) },
-    { name: 'redis snapshot', system: 'redis', options: optionsOf({ ...log, kind: 'snapshot' }) },
-  ];
+/** Stores the records in a server and stops it. Redis and Valkey also write a snapshot. */
+async function prepare(binary: Binary, root: string, settings: LogSettings): Promise<Subject[]> {
+  const { threads, records, print, flags } = settings;
+  const directory = mkdtempSync(join(root, `${binary.id}-`));
+  const subjectFor = (source: Subject['source']): Subject => {
+    const data: DataOptions = { directory, fsync: 'everysec', kind: source };
+    const limits = { threads, memoryMb: MEMORY_MB, startTimeoutMs: START_TIMEOUT_MS };
+    return { binary, source, options: { path: binary.path, ...limits, data, flags } };
+  };
+  const fromLog = subjectFor('log');
+  const hasSnapshot = binary.system === 'redis';
+  print(`${binary.name}: storing ${records} records`);
+  const server = await Server.start(binary.system, fromLog.options);
+  await preload(server, records);
+  if (hasSnapshot) await save(server.port);
+  await server.stop();
+  return hasSnapshot ? [fromLog, subjectFor('snapshot')] : [fromLog];
 }
 
-/** Has Redis write its snapshot. */
+/** Makes Redis write an RDB snapshot. */
 function save(port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, '127.0.0.1', () => socket.write('SAVE\r\n'));
@@ -87,47 +76,49 @@ function save(port: number): Promise<void> {
     socket.once('data', (data) => {
       socket.destroy();
       if (data.toString().startsWith('+OK')) resolve();
-      else reject(new Error(`redis did not save: ${data}`));
+      else reject(new Error(`SAVE failed: ${data}`));
     });
   });
 }
 
-async function measure({ system, options }: Start): Promise<Took> {
+async function measure({ binary, options }: Subject): Promise<Timing> {
   const startMs = performance.now();
-  const server = await Server.start(system, options);
+  const server = await Server.start(binary.system, options);
   const seconds = (performance.now() - startMs) / 1000;
   const cpuSeconds = cpuSecondsOf(server.pid);
   await server.stop();
   return { seconds, cpuSeconds };
 }
 
-function report(took: ReadonlyMap<string, readonly Took[]>, settings: LogSettings): LogRow[] {
-  const { records, say } = settings;
-  const secondsOf = (name: string): number =>
-    median((took.get(name) ?? []).map(({ seconds }) => seconds));
-  const rows = [...took].map(([name, rounds]): LogRow => {
-    const cpuSeconds = median(rounds.map((round) => round.cpuSeconds));
-    const latencies = { p50Us: null, p99Us: null, p999Us: null };
-    return {
-      system: name.startsWith('redis') ? 'redis' : 'orlop',
-      scenario: `log recovery of ${records} records, ${name}`,
-      opsPerSecond: records / secondsOf(name),
-      ...latencies,
-      cpuUsPerOp: (cpuSeconds * 1e6) / records,
-      driverCpu: null,
-      writtenPerByte: null,
-    };
+function report(timings: ReadonlyMap<Subject, readonly Timing[]>, settings: LogSettings): LogRow[] {
+  const { records, print } = settings;
+  const results = [...timings].map(([{ binary, source }, rounds]) => ({
+    binary,
+    source,
+    name: `${binary.name} from its ${source}`,
+    seconds: median(rounds.map(({ seconds }) => seconds)),
+    cpuUs: (median(rounds.map(({ cpuSeconds }) => cpuSeconds)) * 1e6) / records,
+  }));
+  const lines = results.map(({ name, seconds, cpuUs }) => {
+    return [name, `${seconds.toFixed(2)} s`, rateText(records / seconds), usText(cpuUs)];
   });
-  const lines = rows.map((row, n) => {
-    const seconds = secondsOf([...took.keys()][n] ?? '');
-    const cpu = usText(row.cpuUsPerOp);
-    return [row.scenario, `${seconds.toFixed(2)} s`, rateText(row.opsPerSecond), cpu];
-  });
-  say(table(['start', 'time', 'records', 'CPU per record, µs'], lines));
-  for (const [against, atMost] of GOALS) {
-    const ratio = secondsOf('orlop log') / secondsOf(against);
-    const goal = verdict(ratio <= atMost, `≤ ${atMost}`);
-    say(`orlop log / ${against}: time ${ratio.toFixed(2)}, ${goal}`);
+  print(table(['recovery', 'time', 'records', 'CPU per record, µs'], lines));
+  const [ours, ...others] = results;
+  for (const { name, source, seconds } of others) {
+    const ratio = (ours?.seconds ?? Number.NaN) / seconds;
+    const max = MAX_TIME_RATIO[source];
+    print(`Orlop / ${name}: time ${ratio.toFixed(2)}, ${verdict(ratio <= max, `≤ ${max}`)}`);
   }
-  return rows;
+  return results.map(({ binary, source, seconds, cpuUs }) => ({
+    system: binary.id,
+    server: binary.name,
+    scenario: `log recovery of ${records} records, from the ${source}`,
+    opsPerSecond: records / seconds,
+    p50Us: null,
+    p99Us: null,
+    p999Us: null,
+    cpuUsPerOp: cpuUs,
+    driverCpu: null,
+    writtenPerByte: null,
+  }));
 }

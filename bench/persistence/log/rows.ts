@@ -1,20 +1,20 @@
-/** The rows of the log's bench: those of the others, and what is written for each byte. */
+/** Result rows of the data log benchmark, which add write amplification to the common fields. */
 import { type Row, rounded, writeResult } from '../../lib/report.js';
 
-/** One figure; what does not apply is null. */
+/** One result. Fields that do not apply are null. */
 export interface LogRow extends Row {
-  /** Bytes that went to the disk for each byte of keys and values that was written. */
+  /** Write amplification: bytes written to disk per byte of keys and values. */
   readonly writtenPerByte: number | null;
 }
 
-/** The JSON of a report: an array with one row on each line. */
+/** Formats rows as a JSON array with one row per line. */
 export function logJson(rows: readonly LogRow[]): string {
   const line = (row: LogRow): string =>
     JSON.stringify({ ...rounded(row), writtenPerByte: row.writtenPerByte });
   return `[\n${rows.map((row) => `  ${line(row)}`).join(',\n')}\n]\n`;
 }
 
-/** Writes `bench/results/log.json`, and how it came about beside it. */
+/** Writes `bench/results/log.json` and its run metadata. */
 export function writeLogReport(rows: readonly LogRow[], about: object): void {
   writeResult('log.json', logJson(rows));
   writeResult('log.about.json', `${JSON.stringify(about, undefined, 2)}\n`);

@@ -1,20 +1,24 @@
-/** How long and how much the log's bench measures. */
+import type { Binary } from '../../lib/binaries.js';
+
+/** Settings of the data log benchmark. */
 export interface LogSettings {
-  /** A folder on the disk that is measured; everything goes into folders in it. */
-  readonly place: string;
-  /** Keys in the store while throughput is measured. */
+  /** The available Redis and Valkey binaries. */
+  readonly peers: readonly Binary[];
+  /** A directory on the disk under test. Temporary data directories are created in it. */
+  readonly dir: string;
+  /** Number of keys in the throughput parts. */
   readonly keys: number;
-  /** Records that are read back. */
+  /** Number of records to recover. */
   readonly records: number;
-  /** Writes of the workload that is to be compacted. */
+  /** Number of writes in the write amplification part. */
   readonly writes: number;
   readonly threads: number;
   readonly rounds: number;
   readonly measuredMs: number;
-  /** Under `always`, all servers are measured once more with syncs that take at least so long. */
+  /** Minimum fsync latency of the simulated slow disk in the `always` part. */
   readonly syncMs: number;
-  /** Further flags of Orlop's nodes with a log, such as a file of keys. */
+  /** Extra flags for Orlop nodes with a data log, such as an encryption key file. */
   readonly flags: readonly string[];
-  /** Prints for people: standard output, or standard error when JSON goes to the former. */
-  readonly say: (text: string) => void;
+  /** Prints human-readable output. */
+  readonly print: (text: string) => void;
 }

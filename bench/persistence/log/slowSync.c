@@ -1,7 +1,6 @@
 /*
- * Loaded into a server by LD_PRELOAD: a sync returns when it is done, but not before SYNC_US
- * microseconds have passed since it was asked for, as on a disk that takes so long. The thread that
- * syncs sleeps meanwhile; nothing else of the server is touched.
+ * LD_PRELOAD shim that simulates a slower disk: fsync and fdatasync do their work, then sleep until
+ * at least SYNC_US microseconds have passed since the call. Only the calling thread is delayed.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -10,7 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
-static struct timespec later(long us) {
+static struct timespec deadline_after(long us) {
   struct timespec time;
   clock_gettime(CLOCK_MONOTONIC, &time);
   time.tv_nsec += us % 1000000 * 1000;
@@ -19,9 +18,9 @@ static struct timespec later(long us) {
   return time;
 }
 
-static int slowly(long call, int descriptor) {
+static int slow_sync(long call, int descriptor) {
   const char *us = getenv("SYNC_US");
-  const struct timespec end = later(us == NULL ? 0 : atol(us));
+  const struct timespec end = deadline_after(us == NULL ? 0 : atol(us));
   const int result = syscall(call, descriptor);
   const int error = errno;
   while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &end, NULL) == EINTR) {
@@ -30,6 +29,6 @@ static int slowly(long call, int descriptor) {
   return result;
 }
 
-int fdatasync(int descriptor) { return slowly(SYS_fdatasync, descriptor); }
+int fdatasync(int descriptor) { return slow_sync(SYS_fdatasync, descriptor); }
 
-int fsync(int descriptor) { return slowly(SYS_fsync, descriptor); }
+int fsync(int descriptor) { return slow_sync(SYS_fsync, descriptor); }

@@ -1,15 +1,16 @@
 /**
- * What a log costs while a node is under load, beside the same node without one and redis-server
- * with its log of commands. A tenth of the requests are writes. All servers hold the same keys and
- * take turns, so that a machine that grows slower or faster does so for all of them.
+ * Measures the data log's cost under a load of 90 % GET and 10 % SET, compared with a node without
+ * persistence and with the AOF of Redis and Valkey. All servers hold the same keys and alternate in
+ * each round, so that drift in machine speed affects all of them alike.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { RunResult, System } from '../../lib/driver/messages.js';
+import { type Binary, ORLOP } from '../../lib/binaries.js';
+import type { RunResult } from '../../lib/driver/messages.js';
 import { DriverProcess } from '../../lib/driverProcess.js';
 import { verdict } from '../../lib/goals.js';
-import { merged, percentilesOf } from '../../lib/latencies.js';
-import { figuresOf, median, medianRatio, table } from '../../lib/report.js';
+import { mergeHistograms, percentilesOf } from '../../lib/latencies.js';
+import { median, medianRatio, metricCells, table } from '../../lib/report.js';
 import { type DataOptions, Server } from '../../lib/servers.js';
 import { cpuUsOf, driverCpuOf, rateOf } from '../../server/loadTest.js';
 import type { LogRow } from './rows.js';
@@ -18,65 +19,72 @@ import { slowSync } from './slowSync.js';
 
 const SET_SHARE = 0.1;
 const WARM_MS = 1000;
-const CLOSE_LIMIT_MS = 60_000;
+const START_TIMEOUT_MS = 60_000;
 
-/** A server that is loaded, and how. */
+/** A server and its fsync policy; undefined means no persistence. */
 interface Subject {
-  readonly name: string;
-  readonly system: System;
+  readonly binary: Binary;
   readonly fsync: DataOptions['fsync'] | undefined;
 }
 
-/** What is measured side by side, and what the ratios of throughput must reach. */
-interface Match {
+/** Servers that are measured side by side under one load. */
+interface Comparison {
   readonly name: string;
   readonly connections: number;
   readonly depth: number;
-  /** Syncs take at least so long; as long as the disk takes where it is not given. */
+  /** Minimum fsync latency. Undefined uses the disk as it is. */
   readonly syncMs?: number;
   readonly subjects: readonly Subject[];
-  /** The first subject's throughput as a share of another's. */
-  readonly goals: readonly { readonly against: string; readonly atLeast: number }[];
+  /** Goals for the first subject's throughput relative to another's. */
+  readonly goals: readonly { readonly against: Subject; readonly minRatio: number }[];
 }
 
-const LOGGED: Subject = { name: 'orlop everysec', system: 'orlop', fsync: 'everysec' };
-const SAFE: Subject = { name: 'orlop always', system: 'orlop', fsync: 'always' };
-const PLAIN: Subject = { name: 'orlop without a log', system: 'orlop', fsync: undefined };
-const AOF: Subject = { name: 'redis everysec', system: 'redis', fsync: 'everysec' };
-const SAFE_AOF: Subject = { name: 'redis always', system: 'redis', fsync: 'always' };
+const NO_PERSISTENCE: Subject = { binary: ORLOP, fsync: undefined };
 
-const EVERYSEC: Match = {
-  name: 'depth 64',
-  connections: 50,
-  depth: 64,
-  subjects: [LOGGED, PLAIN, AOF],
-  goals: [
-    { against: PLAIN.name, atLeast: 0.85 },
-    { against: AOF.name, atLeast: 1.5 },
-  ],
-};
+const modeOf = ({ fsync }: Subject): string => (fsync ? `fsync ${fsync}` : 'no persistence');
+const nameOf = (subject: Subject): string => `${subject.binary.name}, ${modeOf(subject)}`;
 
-/** With 50 connections and with 200, throughput must reach so much of that of Redis. */
+function everysec(peers: readonly Binary[]): Comparison {
+  const others = peers.map((binary): Subject => ({ binary, fsync: 'everysec' }));
+  return {
+    name: 'depth 64',
+    connections: 50,
+    depth: 64,
+    subjects: [{ binary: ORLOP, fsync: 'everysec' }, NO_PERSISTENCE, ...others],
+    goals: [
+      { against: NO_PERSISTENCE, minRatio: 0.85 },
+      ...others.map((against) => ({ against, minRatio: 1.5 })),
+    ],
+  };
+}
+
+/** Connection counts under `always`, each with the goal for throughput relative to a peer. */
 const ALWAYS = [
   [50, 1.1],
   [200, 1.3],
 ] as const;
 
-const always = (depth: number, syncMs?: number): readonly Match[] =>
-  ALWAYS.map(([connections, atLeast]) => ({
-    name: `${connections} connections, depth ${depth}${syncMs ? `, syncs of ${syncMs} ms` : ''}`,
+function always(peers: readonly Binary[], depth: number, syncMs?: number): Comparison[] {
+  const others = peers.map((binary): Subject => ({ binary, fsync: 'always' }));
+  // A node without persistence gives the upper bound for any data log.
+  const bound = syncMs === undefined ? [NO_PERSISTENCE] : [];
+  return ALWAYS.map(([connections, minRatio]) => ({
+    name: `${connections} connections, depth ${depth}${syncMs ? `, ${syncMs} ms syncs` : ''}`,
     connections,
     depth,
     ...(syncMs === undefined ? {} : { syncMs }),
-    // No log can be faster than none: that shows how much of a goal the disk leaves to be reached.
-    subjects: syncMs === undefined ? [SAFE, SAFE_AOF, PLAIN] : [SAFE, SAFE_AOF],
-    goals: [{ against: SAFE_AOF.name, atLeast }],
+    subjects: [{ binary: ORLOP, fsync: 'always' }, ...others, ...bound],
+    goals: others.map((against) => ({ against, minRatio })),
   }));
+}
 
-/** What a part of the bench measures; `syncMs` is what a sync of a slower disk takes. */
-export function matchesOf(part: 'everysec' | 'always', syncMs: number): readonly Match[] {
-  if (part === 'everysec') return [EVERYSEC];
-  return [...always(EVERYSEC.depth), ...always(1), ...always(1, syncMs)];
+/** The comparisons that make up one part of the benchmark. */
+export function comparisonsOf(
+  part: 'everysec' | 'always',
+  { peers, syncMs }: LogSettings,
+): Comparison[] {
+  if (part === 'everysec') return [everysec(peers)];
+  return [...always(peers, 64), ...always(peers, 1), ...always(peers, 1, syncMs)];
 }
 
 interface Runner {
@@ -85,103 +93,116 @@ interface Runner {
   readonly driver: DriverProcess;
 }
 
-/** Measures one match, prints it, and returns its rows. */
-export async function benchMatch(match: Match, settings: LogSettings): Promise<LogRow[]> {
-  const place = mkdtempSync(join(settings.place, 'orlop-bench-'));
+/** Runs one comparison, prints it and returns its rows. */
+export async function benchThroughput(
+  comparison: Comparison,
+  settings: LogSettings,
+): Promise<LogRow[]> {
+  const root = mkdtempSync(join(settings.dir, 'orlop-bench-'));
   const runners: Runner[] = [];
   try {
-    for (const subject of match.subjects) {
-      runners.push(await startRunner(place, match, subject, settings));
+    for (const subject of comparison.subjects) {
+      runners.push(await startRunner(root, comparison, subject, settings));
     }
-    const rounds = await measure(runners, match, settings);
-    return report(match, rounds, settings);
+    const rounds = await measure(runners, comparison, settings);
+    return report(comparison, rounds, settings);
   } finally {
     for (const { driver, server } of runners) {
       await driver.close();
       await server.stop();
     }
-    rmSync(place, { recursive: true, force: true });
+    rmSync(root, { recursive: true, force: true });
   }
 }
 
 async function startRunner(
-  place: string,
-  { connections, syncMs }: Match,
+  root: string,
+  { connections, syncMs }: Comparison,
   subject: Subject,
-  { threads, keys, flags, say }: LogSettings,
+  { threads, keys, flags, print }: LogSettings,
 ): Promise<Runner> {
-  const { name, system, fsync } = subject;
-  const folder = mkdtempSync(join(place, `${system}-`));
-  const options = { threads, startLimitMs: CLOSE_LIMIT_MS };
-  // The keys are stored without waiting for the disk; a start with the log then reads them.
-  const loading = fsync && { data: { folder, fsync: 'everysec' } as const, flags };
+  const { binary, fsync } = subject;
+  const { system, path } = binary;
+  const directory = mkdtempSync(join(root, `${system}-`));
+  const options = { path, threads, startTimeoutMs: START_TIMEOUT_MS };
+  // Preload under `everysec` for speed; a restart under `always` then recovers the keys.
+  const loading = fsync && { data: { directory, fsync: 'everysec' } as const, flags };
   const server = await Server.start(system, { ...options, ...loading });
-  say(`${name}: storing ${keys} keys and reading them back`);
+  print(`${nameOf(subject)}: storing ${keys} keys and reading them back`);
   await preload(server, keys);
-  if (fsync !== 'always') return { subject, server, driver: await open(server, connections) };
+  if (fsync !== 'always') return { subject, server, driver: await openDriver(server, connections) };
   await server.stop();
-  const env = syncMs === undefined ? {} : slowSync(place, syncMs);
-  const safe = await Server.start(system, { ...options, data: { folder, fsync }, flags, env });
-  return { subject, server: safe, driver: await open(safe, connections) };
+  const env = syncMs === undefined ? {} : slowSync(root, syncMs);
+  const restarted = await Server.start(system, {
+    ...options,
+    data: { directory, fsync },
+    flags,
+    env,
+  });
+  return { subject, server: restarted, driver: await openDriver(restarted, connections) };
 }
 
-/** A driver with connections to a server. */
-export function open({ system, port, pid }: Server, connections: number): Promise<DriverProcess> {
+/** Starts a driver connected to `server`. */
+export function openDriver(
+  { system, port, pid }: Server,
+  connections: number,
+): Promise<DriverProcess> {
   return DriverProcess.open({ system, port, pid, connections });
 }
 
-/** Stores keys by a driver of its own. */
+/** Stores `keys` keys using a temporary driver. */
 export async function preload(server: Server, keys: number): Promise<void> {
-  const driver = await open(server, 10);
+  const driver = await openDriver(server, 10);
   await driver.preload(keys);
   await driver.close();
 }
 
 async function measure(
   runners: readonly Runner[],
-  { depth }: Match,
+  { depth }: Comparison,
   { rounds, measuredMs, keys }: LogSettings,
-): Promise<Map<string, RunResult[]>> {
-  const results = new Map<string, RunResult[]>();
+): Promise<Map<Subject, RunResult[]>> {
+  const results = new Map<Subject, RunResult[]>();
   const run = { keys, depth, perFrame: 1, setShare: SET_SHARE, warmMs: WARM_MS, measuredMs };
   for (let round = 0; round < rounds; round++) {
     for (const { subject, driver } of runners) {
       const result = await driver.run(run);
-      results.set(subject.name, [...(results.get(subject.name) ?? []), result]);
+      results.set(subject, [...(results.get(subject) ?? []), result]);
     }
   }
   return results;
 }
 
 function report(
-  match: Match,
-  results: ReadonlyMap<string, readonly RunResult[]>,
-  { say }: LogSettings,
+  comparison: Comparison,
+  results: ReadonlyMap<Subject, readonly RunResult[]>,
+  { print }: LogSettings,
 ): LogRow[] {
-  const rows = match.subjects.map((subject) => rowOf(match, subject, results));
+  const rows = comparison.subjects.map((subject) => rowOf(comparison, subject, results));
   const head = ['90 % GET, 10 % SET', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU', 'driver'];
-  say(table(head, rows.map(lineOf)));
-  say('latencies and server CPU per operation in µs');
-  const [first] = match.subjects;
-  const rate = (name: string): readonly number[] => (results.get(name) ?? []).map(rateOf);
-  for (const { against, atLeast } of match.goals) {
-    const ratio = medianRatio(rate(first?.name ?? ''), rate(against));
-    const goal = verdict(ratio >= atLeast, `≥ ${atLeast}`);
-    say(`${first?.name} / ${against}: throughput ${ratio.toFixed(2)}, ${goal}`);
+  print(table(head, rows.map(lineOf)));
+  print('latencies and server CPU per operation in µs');
+  const [first = NO_PERSISTENCE] = comparison.subjects;
+  const rates = (subject: Subject): number[] => (results.get(subject) ?? []).map(rateOf);
+  for (const { against, minRatio } of comparison.goals) {
+    const ratio = medianRatio(rates(first), rates(against));
+    const goal = verdict(ratio >= minRatio, `≥ ${minRatio}`);
+    print(`${nameOf(first)} / ${nameOf(against)}: throughput ${ratio.toFixed(2)}, ${goal}`);
   }
   return rows;
 }
 
 function rowOf(
-  match: Match,
-  { name, system }: Subject,
-  results: ReadonlyMap<string, readonly RunResult[]>,
+  comparison: Comparison,
+  subject: Subject,
+  results: ReadonlyMap<Subject, readonly RunResult[]>,
 ): LogRow {
-  const rounds = results.get(name) ?? [];
-  const latencies = merged(rounds.map((round) => round.latencies));
+  const rounds = results.get(subject) ?? [];
+  const latencies = mergeHistograms(rounds.map((round) => round.latencies));
   return {
-    system,
-    scenario: `log ${match.name}, ${name}`,
+    system: subject.binary.id,
+    server: subject.binary.name,
+    scenario: `log ${comparison.name}, ${modeOf(subject)}`,
     opsPerSecond: median(rounds.map(rateOf)),
     ...percentilesOf(latencies),
     cpuUsPerOp: median(rounds.map(cpuUsOf)),
@@ -192,5 +213,5 @@ function rowOf(
 
 function lineOf(row: LogRow): string[] {
   const driver = `${((row.driverCpu ?? 0) * 100).toFixed(0)} %`;
-  return [row.scenario, ...figuresOf(row), driver];
+  return [`${row.server}: ${row.scenario}`, ...metricCells(row), driver];
 }

@@ -1,27 +1,27 @@
-/** Load for a node with a tier: keys of 16 bytes with values of any length, over plain sockets. */
+/** A simple WebSocket load generator for the tier benchmark, with configurable value size. */
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 import { systemClock } from '../../../src/base/clock.js';
-import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
+import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { OP_GET, OP_HELLO, OP_SET, SUBPROTOCOL } from '../../../src/protocol/wire.js';
 import { newLatencies, TICKS_PER_MS } from '../../lib/latencies.js';
 import { keyText } from '../../lib/workload.js';
 
-/** What came of a run. */
-export interface Ran {
+/** The result of a read run. */
+export interface ReadResult {
   readonly operations: number;
   readonly misses: number;
   readonly seconds: number;
   readonly latencies: ReturnType<typeof newLatencies>;
 }
 
-/** Which key comes next. */
+/** Returns the next key number. */
 export type NextKey = () => number;
 
-/** One socket with one frame under way. */
-class Line {
+/** A connection with one frame in flight. */
+class FrameConnection {
   readonly #socket: WebSocket;
   readonly #reader = new ResponseReader();
   #onMessage: (message: Uint8Array) => void = () => {};
@@ -31,32 +31,32 @@ class Line {
     socket.on('message', (message: Uint8Array) => this.#onMessage(message));
   }
 
-  static async open(port: number): Promise<Line> {
+  static async open(port: number): Promise<FrameConnection> {
     const socket = new WebSocket(`ws://127.0.0.1:${port}/v1`, SUBPROTOCOL, {
       perMessageDeflate: false,
     });
     await once(socket, 'open');
-    const line = new Line(socket);
-    await line.ask(
+    const connection = new FrameConnection(socket);
+    await connection.send(
       [{ id: 0, opcode: OP_HELLO, key: 'bench', value: Buffer.of(1, 0, 0, 0) }],
       () => {},
     );
-    return line;
+    return connection;
   }
 
-  /** Sends a frame; resolves when all of it is answered. */
-  ask(requests: readonly Request[], onResponse: (reader: ResponseReader) => void): Promise<void> {
+  /** Sends a frame and resolves once all its responses have arrived. */
+  send(requests: readonly Request[], onResponse: (reader: ResponseReader) => void): Promise<void> {
     const writer = new FrameWriter();
     for (const request of requests) encodeRequest(writer, request);
-    let left = requests.length;
+    let remaining = requests.length;
     return new Promise((resolve) => {
       this.#onMessage = (message) => {
         this.#reader.reset(message);
         while (this.#reader.next()) {
           onResponse(this.#reader);
-          left--;
+          remaining--;
         }
-        if (left === 0) resolve();
+        if (remaining === 0) resolve();
       };
       this.#socket.send(writer.frame());
     });
@@ -67,20 +67,22 @@ class Line {
   }
 }
 
-/** Sockets to one node. */
+/** A set of connections to one node. */
 export class TierLoad {
-  readonly #lines: readonly Line[];
+  readonly #connections: readonly FrameConnection[];
   readonly #valueBytes: number;
 
-  private constructor(lines: readonly Line[], valueBytes: number) {
-    this.#lines = lines;
+  private constructor(connections: readonly FrameConnection[], valueBytes: number) {
+    this.#connections = connections;
     this.#valueBytes = valueBytes;
   }
 
-  /** Connects so many sockets. */
+  /** Opens `sockets` connections. */
   static async open(port: number, sockets: number, valueBytes: number): Promise<TierLoad> {
-    const lines = await Promise.all(Array.from({ length: sockets }, () => Line.open(port)));
-    return new TierLoad(lines, valueBytes);
+    const connections = await Promise.all(
+      Array.from({ length: sockets }, () => FrameConnection.open(port)),
+    );
+    return new TierLoad(connections, valueBytes);
   }
 
   #valueOf(key: number): Buffer {
@@ -93,45 +95,45 @@ export class TierLoad {
     return this.write(() => next++, keys, perFrame);
   }
 
-  /** So many writes, with so many in a frame and one frame on each socket. */
+  /** Sends `writes` SETs in frames of `perFrame`, with one frame in flight per connection. */
   async write(nextKey: NextKey, writes: number, perFrame: number): Promise<void> {
-    let left = writes;
+    let remaining = writes;
     await Promise.all(
-      this.#lines.map(async (line) => {
-        while (left > 0) {
-          const count = Math.min(perFrame, left);
-          left -= count;
+      this.#connections.map(async (connection) => {
+        while (remaining > 0) {
+          const count = Math.min(perFrame, remaining);
+          remaining -= count;
           const requests = Array.from({ length: count }, (): Request => {
             const key = nextKey();
             return { id: key, opcode: OP_SET, key: keyText(key), value: this.#valueOf(key) };
           });
-          await line.ask(requests, (reader) => {
-            if (reader.status !== 0) throw new Error(`a write was answered ${reader.status}`);
+          await connection.send(requests, (reader) => {
+            if (reader.status !== 0) throw new Error(`SET failed with status ${reader.status}`);
           });
         }
       }),
     );
   }
 
-  /** Reads for a while, with so many requests in a frame and one frame on each socket. */
-  async read(nextKey: NextKey, perFrame: number, measuredMs: number): Promise<Ran> {
+  /** Sends GETs for `measuredMs` in frames of `perFrame`, one frame in flight per connection. */
+  async read(nextKey: NextKey, perFrame: number, measuredMs: number): Promise<ReadResult> {
     const latencies = newLatencies();
     let [operations, misses] = [0, 0];
     const startMs = systemClock.monotonicMs();
     const endMs = startMs + measuredMs;
     await Promise.all(
-      this.#lines.map(async (line) => {
+      this.#connections.map(async (connection) => {
         while (systemClock.monotonicMs() < endMs) {
           const requests = Array.from({ length: perFrame }, (): Request => {
             const key = nextKey();
             return { id: key, opcode: OP_GET, key: keyText(key) };
           });
-          const askedMs = systemClock.monotonicMs();
-          await line.ask(requests, (reader) => {
+          const sentMs = systemClock.monotonicMs();
+          await connection.send(requests, (reader) => {
             if (reader.hasValue) this.#check(reader);
             else misses++;
-            const tookMs = systemClock.monotonicMs() - askedMs;
-            latencies.recordValue(Math.max(1, Math.round(tookMs * TICKS_PER_MS)));
+            const latencyMs = systemClock.monotonicMs() - sentMs;
+            latencies.recordValue(Math.max(1, Math.round(latencyMs * TICKS_PER_MS)));
           });
           operations += perFrame;
         }
@@ -141,16 +143,16 @@ export class TierLoad {
     return { operations, misses, seconds, latencies };
   }
 
-  /** Nothing is faster than a wrong answer. */
+  /** Verifies the value's length and prefix. */
   #check(reader: ResponseReader): void {
     const body = reader.body();
     const key = keyText(reader.id);
     const starts = Buffer.from(body.buffer, body.byteOffset, key.length).toString('latin1');
     if (body.length === this.#valueBytes && starts === key) return;
-    throw new Error(`${key} answered another value`);
+    throw new Error(`wrong value for ${key}`);
   }
 
   close(): void {
-    for (const line of this.#lines) line.close();
+    for (const connection of this.#connections) connection.close();
   }
 }

@@ -1,23 +1,28 @@
 /**
- * The tier bench's command line: `npm run bench:tier`. Two nodes of the same memory with a log, one
- * of them with a tier of ten times that, hold the same keys. Measured in turns: reads of keys that
- * both have in memory, and reads of any key, which the one with the tier gets from its files:
- * out of the page cache, and with that emptied.
+ * Entry point of `npm run bench:tier`. Two nodes with a data log and the same memory are loaded
+ * with ten times as much data as fits; one of them has an SSD tier. It measures reads of hot keys
+ * that both have in memory, and uniform reads from the tier with a warm and a cold page cache.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { seededRandom } from '../../../src/base/random.js';
-import { begin, positive, runBench, sayBeside, whole } from '../../lib/commandLine.js';
+import {
+  createPrinter,
+  positiveInteger,
+  positiveNumber,
+  runBench,
+  startRun,
+} from '../../lib/commandLine.js';
 import { verdict } from '../../lib/goals.js';
 import { percentilesOf } from '../../lib/latencies.js';
 import { cpuSecondsOf } from '../../lib/processCpu.js';
 import { readBytesOf } from '../../lib/processDisk.js';
 import {
-  figuresOf,
   median,
   medianRatio,
+  metricCells,
   type Row,
   rowsJson,
   table,
@@ -25,21 +30,21 @@ import {
   writeReport,
 } from '../../lib/report.js';
 import { Server } from '../../lib/servers.js';
-import { type Ran, TierLoad } from './load.js';
+import { type ReadResult, TierLoad } from './load.js';
 import { dropFromPageCache } from './pageCache.js';
-import { benchTierWrites } from './writes.js';
+import { benchTierWrites } from './writeAmplification.js';
 
-/** A tier is so many times the memory. */
-const TIMES = 10;
-/** Bytes of a record beyond key and value, about. */
+/** Data set size as a multiple of the memory. */
+const DATA_TO_MEMORY = 10;
+/** Approximate record overhead beyond key and value. */
 const RECORD_EXTRA_BYTES = 32;
 const KEY_BYTES = 16;
-/** Of the memory, that the hot keys have. */
+/** Fraction of the memory taken by hot keys. */
 const HOT_SHARE = 0.05;
 const SOCKETS = 16;
-/** Of those that ask for one key after the other. */
+/** Connections for the uniform reads at depth 1. */
 const COLD_SOCKETS = 8;
-/** The page cache is emptied so often meanwhile: too soon for many to find their block there. */
+/** Interval between page cache drops; short enough that few reads find their block cached. */
 const UNCACHED_MS = 500;
 const PER_FRAME = 16;
 const MIB = 1024 * 1024;
@@ -48,7 +53,7 @@ const P99_GOAL_US = 5000;
 
 interface Flags {
   readonly json: boolean;
-  readonly place: string;
+  readonly dir: string;
   readonly memory: number;
   readonly value: number;
   readonly rounds: number;
@@ -59,42 +64,45 @@ interface Flags {
 interface Target {
   readonly server: Server;
   readonly load: TierLoad;
-  readonly folder: string;
+  readonly directory: string;
 }
 
 interface Measured {
-  readonly ran: Ran;
+  readonly result: ReadResult;
   readonly cpuUs: number;
 }
 
 async function openTarget(flags: Flags, tiered: boolean): Promise<Target> {
-  const folder = mkdtempSync(join(flags.place, 'orlop-tier-'));
-  const tier = ['--tier', `ssd:${flags.memory * TIMES * 2}mb`];
+  const directory = mkdtempSync(join(flags.dir, 'orlop-tier-'));
+  const tier = ['--tier', `ssd:${flags.memory * DATA_TO_MEMORY * 2}mb`];
   const server = await Server.start('orlop', {
     threads: 1,
     memoryMb: flags.memory,
-    data: { folder, fsync: 'everysec' },
+    data: { directory, fsync: 'everysec' },
     flags: ['--max-value', '1mb', '--data-file-size', '16mb', ...(tiered ? tier : [])],
   });
   const load = await TierLoad.open(server.port, SOCKETS, flags.value);
-  return { server, load, folder };
+  return { server, load, directory };
 }
 
-async function measure(target: Target, work: (load: TierLoad) => Promise<Ran>): Promise<Measured> {
+async function measure(
+  target: Target,
+  work: (load: TierLoad) => Promise<ReadResult>,
+): Promise<Measured> {
   const before = cpuSecondsOf(target.server.pid);
-  const ran = await work(target.load);
-  const cpuUs = ((cpuSecondsOf(target.server.pid) - before) * 1e6) / ran.operations;
-  return { ran, cpuUs };
+  const result = await work(target.load);
+  const cpuUs = ((cpuSecondsOf(target.server.pid) - before) * 1e6) / result.operations;
+  return { result, cpuUs };
 }
 
-const rateOf = ({ ran }: Measured): number => ran.operations / ran.seconds;
+const rateOf = ({ result }: Measured): number => result.operations / result.seconds;
 const cpuUsOf = ({ cpuUs }: Measured): number => cpuUs;
 
 function rowOf(scenario: string, all: readonly Measured[]): Row {
   const [first] = all;
-  if (first === undefined) throw new Error('nothing was measured');
-  const { latencies } = first.ran;
-  for (const { ran } of all.slice(1)) latencies.add(ran.latencies);
+  if (first === undefined) throw new Error('no measurements');
+  const { latencies } = first.result;
+  for (const { result } of all.slice(1)) latencies.add(result.latencies);
   return {
     system: 'orlop',
     scenario,
@@ -105,57 +113,58 @@ function rowOf(scenario: string, all: readonly Measured[]): Row {
   };
 }
 
-/** How many reads a node has answered from its tier. */
-async function foundBy({ server }: Target): Promise<number> {
+/** The number of reads a node has served from its tier. */
+async function tierHitsOf({ server }: Target): Promise<number> {
   const response = await fetch(`http://127.0.0.1:${server.port}/v1/stats`);
-  return ((await response.json()) as { tier: { found: number } }).tier.found;
+  return ((await response.json()) as { tier: { hits: number } }).tier.hits;
 }
 
-type Say = (text: string) => void;
+type Print = (text: string) => void;
 
 const random = seededRandom(7);
 const below = (limit: number) => (): number => random.below(limit);
 
-async function run(flags: Flags, say: Say): Promise<Row[]> {
+async function run(flags: Flags, print: Print): Promise<Row[]> {
   const bytes = flags.value + KEY_BYTES + RECORD_EXTRA_BYTES;
-  const keys = Math.floor((flags.memory * MIB * TIMES) / bytes);
-  const hot = Math.floor((keys / TIMES) * HOT_SHARE);
+  const keys = Math.floor((flags.memory * MIB * DATA_TO_MEMORY) / bytes);
+  const hot = Math.floor((keys / DATA_TO_MEMORY) * HOT_SHARE);
   const plain = await openTarget(flags, false);
   const tiered = await openTarget(flags, true);
   try {
-    say(`storing ${keys} keys with values of ${flags.value} bytes in ${flags.memory} MiB`);
+    print(`storing ${keys} keys with values of ${flags.value} bytes in ${flags.memory} MiB`);
     for (const { load } of [plain, tiered]) {
       await load.store(keys, PER_FRAME);
-      // The hot ones are stored anew, and read twice, so that both nodes have them in memory.
+      // Rewrite and read the hot keys, so that both nodes have them in memory.
       await load.store(hot, PER_FRAME);
       for (let pass = 0; pass < 3; pass++) await load.read(below(hot), PER_FRAME, 300);
     }
     const rows = [
-      ...(await readHot(plain, tiered, hot, flags, say)),
-      await readAny(tiered, keys, 'cached', flags, say),
-      await readAny(tiered, keys, 'uncached', flags, say),
+      ...(await readHot(plain, tiered, hot, flags, print)),
+      await readUniform(tiered, keys, 'cached', flags, print),
+      await readUniform(tiered, keys, 'uncached', flags, print),
     ];
-    const lines = rows.map((row) => [row.scenario, ...figuresOf(row)]);
-    say(table(['reads', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'], lines));
+    const lines = rows.map((row) => [row.scenario, ...metricCells(row)]);
+    print(table(['reads', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'], lines));
     return rows;
   } finally {
-    for (const { server, load, folder } of [plain, tiered]) {
+    for (const { server, load, directory } of [plain, tiered]) {
       load.close();
       await server.stop();
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     }
   }
 }
 
-/** Reads of the first `hot` keys from both nodes in turns. */
+/** Reads the first `hot` keys from the two nodes alternately. */
 async function readHot(
   plain: Target,
   tiered: Target,
   hot: number,
   { rounds, seconds }: Flags,
-  say: Say,
+  print: Print,
 ): Promise<Row[]> {
-  const read = (load: TierLoad): Promise<Ran> => load.read(below(hot), PER_FRAME, seconds * 1000);
+  const read = (load: TierLoad): Promise<ReadResult> =>
+    load.read(below(hot), PER_FRAME, seconds * 1000);
   const ofPlain: Measured[] = [];
   const ofTiered: Measured[] = [];
   for (let round = 0; round < rounds; round++) {
@@ -165,61 +174,63 @@ async function readHot(
   const ratio = medianRatio(ofTiered.map(rateOf), ofPlain.map(rateOf));
   const cpu = medianRatio(ofPlain.map(cpuUsOf), ofTiered.map(cpuUsOf));
   const met = verdict(ratio >= SHARE_GOAL, '≥ 0.9');
-  say(`hot reads with a tier to without: ${ratio.toFixed(2)} ${met}, by CPU ${cpu.toFixed(2)}`);
-  return [rowOf('tier hot reads, without', ofPlain), rowOf('tier hot reads, with', ofTiered)];
+  print(
+    `hot reads, tier / no tier: throughput ${ratio.toFixed(2)} ${met}, by CPU ${cpu.toFixed(2)}`,
+  );
+  return [rowOf('tier hot reads, no tier', ofPlain), rowOf('tier hot reads, with tier', ofTiered)];
 }
 
-/** Reads of any key, one at a time on each socket; the files are in the page cache, or not. */
-async function readAny(
+/** Reads uniformly random keys at depth 1, with a warm or cold page cache. */
+async function readUniform(
   tiered: Target,
   keys: number,
   files: 'cached' | 'uncached',
   { rounds, seconds, value }: Flags,
-  say: Say,
+  print: Print,
 ): Promise<Row> {
-  const { server, folder } = tiered;
-  const turnMs = files === 'cached' ? seconds * 1000 : UNCACHED_MS;
+  const { server, directory } = tiered;
+  const runMs = files === 'cached' ? seconds * 1000 : UNCACHED_MS;
   const alone = { ...tiered, load: await TierLoad.open(server.port, COLD_SOCKETS, value) };
-  const [foundBefore, bytesBefore] = [await foundBy(tiered), readBytesOf(server.pid)];
-  const turns: Measured[] = [];
-  for (let ms = 0; ms < rounds * seconds * 1000; ms += turnMs) {
-    if (files === 'uncached') dropFromPageCache(folder);
-    turns.push(await measure(alone, (load) => load.read(below(keys), 1, turnMs)));
+  const [hitsBefore, bytesBefore] = [await tierHitsOf(tiered), readBytesOf(server.pid)];
+  const runs: Measured[] = [];
+  for (let ms = 0; ms < rounds * seconds * 1000; ms += runMs) {
+    if (files === 'uncached') dropFromPageCache(directory);
+    runs.push(await measure(alone, (load) => load.read(below(keys), 1, runMs)));
   }
   alone.load.close();
-  const reads = turns.reduce((sum, { ran }) => sum + ran.operations, 0);
-  const misses = turns.reduce((sum, { ran }) => sum + ran.misses, 0);
+  const reads = runs.reduce((sum, { result }) => sum + result.operations, 0);
+  const misses = runs.reduce((sum, { result }) => sum + result.misses, 0);
   const share = (part: number): string => `${((part / reads) * 100).toFixed(1)} %`;
-  const found = share((await foundBy(tiered)) - foundBefore);
+  const found = share((await tierHitsOf(tiered)) - hitsBefore);
   const kib = ((readBytesOf(server.pid) - bytesBefore) / reads / 1024).toFixed(1);
-  const row = rowOf(`tier any reads, depth 1, ${files}`, turns);
+  const row = rowOf(`tier uniform reads, depth 1, ${files}`, runs);
   const p99 = row.p99Us ?? Number.POSITIVE_INFINITY;
-  say(`${reads} reads of any key, ${files}: ${found} from the tier, ${share(misses)} missed`);
+  print(`${reads} uniform reads, ${files}: ${found} from the tier, ${share(misses)} missed`);
   const met = verdict(p99 <= P99_GOAL_US, '≤ 5 ms');
-  say(`  ${kib} KiB from the device for each; p99 ${usText(p99)} µs ${met}`);
+  print(`  ${kib} KiB read from disk per request; p99 ${usText(p99)} µs ${met}`);
   return row;
 }
 
 async function main(): Promise<void> {
   const program = new Command('bench:tier')
-    .description('Measures reads of what only the disk has, and of what memory has beside that.')
-    .option('--json', 'print only the rows, as JSON; tables go to standard error', false)
-    .option('--place <folder>', 'a folder on the disk to measure', tmpdir())
-    .option('--memory <mib>', 'memory of each node', whole, 64)
-    .option('--value <bytes>', 'bytes of a value', whole, 1024)
-    .option('--rounds <number>', 'rounds, of which the median counts', whole, 3)
-    .option('--seconds <number>', 'measured part of a round', positive, 2)
-    .option('--writes-only', 'only what is written to the disk', false)
+    .description('Measures reads from the SSD tier, and its effect on reads from memory.')
+    .option('--json', 'print the rows as JSON; tables go to stderr', false)
+    .option('--dir <path>', 'a directory on the disk under test', tmpdir())
+    .option('--memory <mib>', 'memory of each node', positiveInteger, 64)
+    .option('--value <bytes>', 'value size', positiveInteger, 1024)
+    .option('--rounds <number>', 'rounds; the median is reported', positiveInteger, 3)
+    .option('--seconds <number>', 'measured time per round', positiveNumber, 2)
+    .option('--writes-only', 'measure only write amplification', false)
     .parse();
   const flags = program.opts<Flags>();
-  const say = sayBeside(flags.json);
-  const { about } = begin(say);
+  const print = createPrinter(flags.json);
+  const { about } = startRun(print);
   if (flags.writesOnly) {
-    await benchTierWrites(flags.place, flags.value, say);
+    await benchTierWrites(flags.dir, flags.value, print);
     return;
   }
-  const rows = await run(flags, say);
-  await benchTierWrites(flags.place, flags.value, say);
+  const rows = await run(flags, print);
+  await benchTierWrites(flags.dir, flags.value, print);
   writeReport('tier', rows, about);
   if (flags.json) process.stdout.write(rowsJson(rows));
 }

@@ -1,15 +1,15 @@
-/** A tier is for machines whose memory does not hold it; that of a bench's machine usually does. */
+/** A benchmark machine can usually cache the whole tier in RAM, which a production one cannot. */
 import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * Has the kernel forget what it keeps of a folder's files, as far as that is on disk. Node lacks
- * `posix_fadvise`; GNU `dd` calls it, and needs no privileges. A file may be gone meanwhile.
+ * Evicts the clean pages of a directory's files from the page cache. Node.js has no
+ * `posix_fadvise`; GNU `dd` calls it and needs no privileges. Files may be deleted concurrently.
  */
-export function dropFromPageCache(folder: string): void {
-  for (const name of readdirSync(folder)) {
-    const { error } = spawnSync('dd', [`if=${join(folder, name)}`, 'iflag=nocache', 'count=0']);
+export function dropFromPageCache(directory: string): void {
+  for (const name of readdirSync(directory)) {
+    const { error } = spawnSync('dd', [`if=${join(directory, name)}`, 'iflag=nocache', 'count=0']);
     if (error !== undefined) throw error;
   }
 }

@@ -1,36 +1,36 @@
-/** What `pairs.ts` and its threads say to each other. */
+/** Messages between `pairs.ts` and its worker threads. */
 import type { Access, Share } from './walk.js';
 
-/** What a thread is born with. */
+/** A thread's `workerData`. */
 export interface PairData {
   readonly memoryBytes: number;
   readonly keys: number;
   readonly access: Access;
   readonly share: Share;
-  /** How many threads have come to the start of a run, over all runs; and a word to pass. */
+  /** Holds the barrier's arrival count and the ping-pong word. */
   readonly barrier: SharedArrayBuffer;
 }
 
-/** Where the word that is passed lies behind the barrier: in a cache line of its own. */
-export const PASSED_WORD = 32;
-/** Bytes of the barrier and the word. */
+/** Index of the ping-pong word, on a different cache line than the barrier. */
+export const PING_PONG_WORD = 32;
+/** Size of the shared buffer for both words. */
 export const BARRIER_BYTES = 256;
 
-/** Walk for a while, from the moment when the barrier's word has reached `startsAt`. */
+/** Accesses memory for `measuredMs`, starting when the barrier count reaches `startsAt`. */
 export interface WalkCommand {
   readonly kind: 'walk';
   readonly startsAt: number;
   readonly measuredMs: number;
-  /** Multiplications for each operation. */
+  /** Multiplications per operation. */
   readonly rounds: number;
 }
 
-/** Pass a word back and forth for a while; the thread with index 0 begins. */
+/** Bounces a word between the threads for `measuredMs`. Thread 0 starts. */
 export interface PassCommand {
   readonly kind: 'pass';
   readonly startsAt: number;
   readonly measuredMs: number;
 }
 
-/** What a thread can be told; it answers with operations a second, of `pass` round trips. */
+/** A message to a thread, which replies with operations or round trips per second. */
 export type PairCommand = WalkCommand | PassCommand;

@@ -1,12 +1,11 @@
 /**
- * How far two threads can scale on this machine: the accesses of the core's operations in plain
- * WebAssembly (`assembly/walk.ts`), on one thread and on two over the same memory. They share
- * no word that one of them writes and the other reads, and no instruction of theirs is atomic, so
- * what two threads do not do twice as fast is the memory's. The same again with as much computing
- * beside each operation as makes one thread about as fast as the core.
+ * Measures how well two threads can scale on this machine, by running the core's memory accesses
+ * (`assembly/walk.ts`) on one and two threads over the same memory. The threads use no atomics and
+ * neither reads what the other writes, so any shortfall is due to the memory system. A second
+ * variant adds enough computation to make one thread about as fast as the core.
  *
- * Beside it, how long a word takes from one thread to the other and back: a host may run them on
- * processors that share a cache or on some that do not, and change that at any time.
+ * It also measures the core-to-core round trip: a hypervisor may place the threads on CPUs that do
+ * or do not share a cache, and may change that at any time.
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
@@ -21,11 +20,11 @@ const MEASURED_MS = 350;
 const PASS_MS = 30;
 const THREADS = 2;
 
-/** One line of the table. */
+/** One row of the table. */
 interface Pair {
   readonly name: string;
   readonly access: Access;
-  /** Multiplications for each operation, of about a nanosecond. */
+  /** Multiplications per operation, about a nanosecond each. */
   readonly rounds: number;
 }
 
@@ -36,25 +35,25 @@ const PAIRS: readonly Pair[] = [
   { name: 'write, and 70 multiplications', access: 'write', rounds: 70 },
 ];
 
-/** Rates of one thread and of two, by round, in operations a second. */
+/** Operations per second on one and two threads, by round. */
 interface Measured {
   readonly pair: Pair;
   readonly one: readonly number[];
   readonly two: readonly number[];
-  /** How long a word takes from one thread to the other and back, in nanoseconds. */
+  /** Core-to-core round trip time. */
   readonly tripNs: readonly number[];
 }
 
-/** Measures the pairs, prints the table and returns the rows. */
-export async function benchPairs({ keys, rounds, say }: Settings): Promise<Row[]> {
+/** Measures all variants, prints the table and returns the rows. */
+export async function benchPairs({ keys, rounds, print }: Settings): Promise<Row[]> {
   const measured: Measured[] = [];
   for (const pair of PAIRS) measured.push(await measure(pair, keys, rounds));
-  say(tableOf(measured));
+  print(tableOf(measured));
   return measured.flatMap(rowsOf);
 }
 
-/** Two threads, and how to let them work at the same time. */
-class Pairing {
+/** Two worker threads that start together. */
+class ThreadPair {
   readonly #workers: readonly Worker[];
   #arrivals = 0;
 
@@ -69,11 +68,13 @@ class Pairing {
     });
   }
 
-  /** What each of the first `count` threads answers. */
+  /** Runs a command on the first `count` threads and returns their rates. */
   run(count: number, command: (startsAt: number) => PairCommand): Promise<number[]> {
     this.#arrivals += count;
     const startsAt = this.#arrivals;
-    return Promise.all(this.#workers.slice(0, count).map((one) => tell(one, command(startsAt))));
+    return Promise.all(
+      this.#workers.slice(0, count).map((worker) => request(worker, command(startsAt))),
+    );
   }
 
   async close(): Promise<void> {
@@ -82,9 +83,9 @@ class Pairing {
 }
 
 async function measure(pair: Pair, keys: number, rounds: number): Promise<Measured> {
-  const pairing = new Pairing(pair.access, keys);
+  const threads = new ThreadPair(pair.access, keys);
   const walk = async (count: number): Promise<number> => {
-    const rates = await pairing.run(count, (startsAt) => {
+    const rates = await threads.run(count, (startsAt) => {
       return { kind: 'walk', startsAt, measuredMs: MEASURED_MS, rounds: pair.rounds };
     });
     return rates.reduce((sum, rate) => sum + rate, 0);
@@ -97,19 +98,19 @@ async function measure(pair: Pair, keys: number, rounds: number): Promise<Measur
     for (let round = 0; round < rounds; round++) {
       one.push(await walk(1));
       two.push(await walk(THREADS));
-      const [trips = Number.NaN] = await pairing.run(THREADS, (startsAt) => {
+      const [trips = Number.NaN] = await threads.run(THREADS, (startsAt) => {
         return { kind: 'pass', startsAt, measuredMs: PASS_MS };
       });
       tripNs.push(1e9 / trips);
     }
     return { pair, one, two, tripNs };
   } finally {
-    await pairing.close();
+    await threads.close();
   }
 }
 
-/** Rejects when the thread throws instead of answering. */
-async function tell(worker: Worker, command: PairCommand): Promise<number> {
+/** Rejects if the thread throws. */
+async function request(worker: Worker, command: PairCommand): Promise<number> {
   const response = once(worker, 'message');
   worker.postMessage(command);
   const [rate] = (await response) as [number];

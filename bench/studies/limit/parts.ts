@@ -1,39 +1,43 @@
 /**
- * Where the time of a GET and of a SET goes. Each line does a little more than another one, so the
- * difference is what that costs; `partsOf` says what it is. Few keys stay in the processor's cache,
- * so they show the work without the waits for memory.
+ * Breaks down the cost of GET and SET. Each row does slightly more than another row, so the
+ * difference is the cost of that step. "Few keys" fit in the CPU cache and show the work without
+ * memory stalls.
  */
 
 import { LEVEL_ALL, REQUEST_LEVEL_AT } from '../../../src/protocol/wire.js';
 import { Arena } from '../../../src/store/arena.js';
 import { BenchLane } from '../../core/lane.js';
-import { type Draws, draw, fill } from '../../lib/draws.js';
 import { type Encoder, encodePool, type Pool } from '../../lib/driver/pool.js';
 import { orlopEncoder, writeGet, writeSet } from '../../lib/orlopRequests.js';
 import { cpuRow, median, type Row, table } from '../../lib/report.js';
+import {
+  generateRequests,
+  type RequestSequence,
+  sequentialWrites,
+} from '../../lib/requestSequence.js';
 import type { Settings } from '../../lib/settings.js';
-import { EVICTING_BYTES_PER_KEY, evictingTurns, nsOf, PER_FRAME } from './work.js';
+import { cpuNsPerOp, EVICTING_BYTES_PER_KEY, PER_FRAME, prepareEvicting } from './work.js';
 
 const MIB = 1024 * 1024;
 const BYTES_PER_KEY = 512;
-const TURN_MS = 250;
+const RUN_MS = 250;
 const SEED = 53;
-/** Added to the number of a key it gives one that is not there. */
+/** Added to a key number to get a key that is not stored. */
 const ABSENT = 1_000_000_000;
 const FEW_KEYS = 256;
 const FEED_BYTES = 8 * MIB;
-/** Frames between two looks at the clock. */
-const TURN_FRAMES = 256;
-/** About the least arena whose segments are still worth taking: all of it stays near. */
+/** Frames between clock reads. */
+const FRAMES_PER_TICK = 256;
+/** About the smallest arena with useful segments; it fits in the CPU cache. */
 const SMALL_ARENA = { memoryBytes: 3 * MIB, segmentBytes: 65_536, lanes: 1, maxValueBytes: 4096 };
 
-/** One line of the table, and what it is compared with. */
+/** One row of the table, the row it is compared with, and the work it adds. */
 interface Part {
   readonly name: string;
-  readonly above: string | undefined;
+  readonly baseline: string | undefined;
   readonly adds: string;
-  /** Does some of its requests; how many. */
-  readonly turn: () => number;
+  /** Runs some requests and returns their count. */
+  readonly tick: () => number;
 }
 
 const absent: Encoder = {
@@ -41,7 +45,7 @@ const absent: Encoder = {
   writeGet: (bytes, at, key) => writeGet(bytes, at, key + ABSENT),
 };
 
-/** A level means nothing to the core, but a request with one is not plain. */
+/** The core ignores the consistency level, but setting one bypasses the fast path. */
 const withLevel =
   (write: Encoder['writeGet']): Encoder['writeGet'] =>
   (bytes, at, key) => {
@@ -55,48 +59,60 @@ const general: Encoder = {
   writeSet: withLevel(writeSet),
 };
 
-const few = ({ keys, sets }: Draws): Draws => ({ keys: keys.map((key) => key % FEW_KEYS), sets });
+const few = ({ keys, sets }: RequestSequence): RequestSequence => ({
+  keys: keys.map((key) => key % FEW_KEYS),
+  sets,
+});
 
-/** The lines of requests for `keys` keys, over one arena that has them all. */
+/** The rows that run on an arena holding all `keys` keys. */
 function residentParts(keys: number): readonly Part[] {
   const memoryBytes = keys * BYTES_PER_KEY;
   const arena = Arena.create({ memoryBytes, lanes: 1, feedBytes: FEED_BYTES });
   const lane = new BenchLane(arena, 0);
-  const stored = encodePool(fill(0, keys), PER_FRAME, orlopEncoder);
+  const stored = encodePool(sequentialWrites(0, keys), PER_FRAME, orlopEncoder);
   do for (let unit = 0; unit < stored.starts.length - 1; unit++) lane.frame(unitOf(stored, unit));
   while (arena.stats().segmentsReclaimed === 0);
-  const [reads, writes] = [draw(keys, 'uniform', 0, SEED), draw(keys, 'uniform', 1, SEED)];
+  const [reads, writes] = [
+    generateRequests(keys, 'uniform', 0, SEED),
+    generateRequests(keys, 'uniform', 1, SEED),
+  ];
   const part = (
     name: string,
-    above: string | undefined,
+    baseline: string | undefined,
     adds: string,
-    draws: Draws,
+    sequence: RequestSequence,
     encoder: Encoder,
-    fed = false,
+    withFeed = false,
   ): Part => {
-    const pool = encodePool(draws, PER_FRAME, encoder);
-    return { name, above, adds, turn: turnsOver(arena, lane, pool, fed) };
+    const pool = encodePool(sequence, PER_FRAME, encoder);
+    return { name, baseline, adds, tick: tickerFor(arena, lane, pool, withFeed) };
   };
   return [
     part(
-      'GET, absent, few keys',
+      'GET, miss, few keys',
       undefined,
-      'frame, hash, search, answer, epoch',
+      'frame, hash, lookup, response, epoch',
       few(reads),
       absent,
     ),
-    part('GET, absent', 'GET, absent, few keys', 'waiting for the table', reads, absent),
-    part('GET, few keys', undefined, 'one search less; comparing, copy', few(reads), orlopEncoder),
-    part('GET', 'GET, few keys', 'waiting for table and item', reads, orlopEncoder),
-    part('GET, not plain', 'GET', 'the general way', reads, general),
-    part('SET, few keys', 'GET, few keys', 'allocation, swap', few(writes), orlopEncoder),
-    part('SET', 'SET, few keys', 'waiting for table and item', writes, orlopEncoder),
-    part('SET, not plain', 'SET', 'the general way', writes, general),
-    part('SET, fed', 'SET', 'feed', writes, orlopEncoder, true),
+    part('GET, miss', 'GET, miss, few keys', 'table cache misses', reads, absent),
+    part(
+      'GET, few keys',
+      undefined,
+      'one less lookup; key compare, copy',
+      few(reads),
+      orlopEncoder,
+    ),
+    part('GET', 'GET, few keys', 'table and item cache misses', reads, orlopEncoder),
+    part('GET, general path', 'GET', 'no fast path', reads, general),
+    part('SET, few keys', 'GET, few keys', 'allocation, entry swap', few(writes), orlopEncoder),
+    part('SET', 'SET, few keys', 'table and item cache misses', writes, orlopEncoder),
+    part('SET, general path', 'SET', 'no fast path', writes, general),
+    part('SET, with change feed', 'SET', 'feed', writes, orlopEncoder, true),
   ];
 }
 
-/** The lines of SETs that evict, each over an arena of its own. */
+/** The rows for evicting SETs, each on its own arena. */
 function evictingParts(keys: number): readonly Part[] {
   const small = Arena.create(SMALL_ARENA);
   const large = Arena.create({ memoryBytes: keys * EVICTING_BYTES_PER_KEY, lanes: 1 });
@@ -104,23 +120,28 @@ function evictingParts(keys: number): readonly Part[] {
   return [
     {
       name: near,
-      above: 'SET, few keys',
+      baseline: 'SET, few keys',
       adds: 'insert, cleaner, ghost',
-      turn: evictingTurns(small),
+      tick: prepareEvicting(small),
     },
-    { name: far, above: near, adds: 'waiting for table and ghost', turn: evictingTurns(large) },
+    {
+      name: far,
+      baseline: near,
+      adds: 'table and ghost cache misses',
+      tick: prepareEvicting(large),
+    },
   ];
 }
 
-/** Measures the parts, prints the table and returns the rows. */
-export function benchParts({ keys, rounds, say }: Settings): Row[] {
+/** Measures all rows, prints the table and returns them. */
+export function benchParts({ keys, rounds, print }: Settings): Row[] {
   const parts = [...residentParts(keys), ...evictingParts(keys)];
   const measured = new Map(parts.map(({ name }): [string, number[]] => [name, []]));
   for (let round = 0; round < rounds; round++) {
-    for (const { name, turn } of parts) measured.get(name)?.push(nsOf(turn, TURN_MS));
+    for (const { name, tick } of parts) measured.get(name)?.push(cpuNsPerOp(tick, RUN_MS));
   }
   const nsNamed = (name: string): number => median(measured.get(name) ?? []);
-  say(tableOf(parts, nsNamed));
+  print(tableOf(parts, nsNamed));
   return parts.map(({ name }) => {
     return cpuRow('orlop', `parts ${name}, frames of ${PER_FRAME}`, nsNamed(name));
   });
@@ -130,28 +151,28 @@ function unitOf({ bytes, starts }: Pool, unit: number): Uint8Array {
   return bytes.subarray(starts[unit] ?? 0, starts[unit + 1] ?? 0);
 }
 
-/** Turns of the frames of a pool, round and round; changes are published if they are `fed`. */
-function turnsOver(arena: Arena, lane: BenchLane, pool: Pool, fed: boolean): () => number {
+/** Returns a tick function that loops over a pool, publishing to the feed if `withFeed`. */
+function tickerFor(arena: Arena, lane: BenchLane, pool: Pool, withFeed: boolean): () => number {
   const units = pool.starts.length - 1;
   const feed = arena.openFeed(0);
   let frames = 0;
   return () => {
-    arena.publish(fed);
-    for (const end = frames + TURN_FRAMES; frames < end; frames++) {
+    arena.publish(withFeed);
+    for (const end = frames + FRAMES_PER_TICK; frames < end; frames++) {
       lane.frame(unitOf(pool, frames % units));
-      if (!fed || !feed.mark()) continue;
-      while (feed.run(FEED_BYTES));
+      if (!withFeed || !feed.mark()) continue;
+      while (feed.nextSpan(FEED_BYTES));
       feed.release();
     }
-    return TURN_FRAMES * PER_FRAME;
+    return FRAMES_PER_TICK * PER_FRAME;
   };
 }
 
 function tableOf(parts: readonly Part[], nsNamed: (name: string) => number): string {
-  const lines = parts.map(({ name, above, adds }) => {
+  const lines = parts.map(({ name, baseline, adds }) => {
     const ns = nsNamed(name);
-    const more = above === undefined ? ns : ns - nsNamed(above);
-    return [name, ns.toFixed(0), more.toFixed(0), above ?? '–', adds];
+    const more = baseline === undefined ? ns : ns - nsNamed(baseline);
+    return [name, ns.toFixed(0), more.toFixed(0), baseline ?? '–', adds];
   });
-  return table(['CPU, ns', 'all', 'more', 'than', 'for'], lines);
+  return table(['request', 'CPU, ns', 'extra', 'relative to', 'cause'], lines);
 }

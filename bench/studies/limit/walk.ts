@@ -1,5 +1,5 @@
-/** Runs the plain accesses of `assembly/walk.ts` over a memory as large as an arena. */
-import { askForHugePages } from '../../../src/store/hugePages.js';
+/** Runs the raw memory accesses of `assembly/walk.ts` over a memory the size of an arena. */
+import { adviseHugePages } from '../../../src/store/hugePages.js';
 import {
   createMemory,
   instantiate,
@@ -9,30 +9,30 @@ import {
 } from '../../../src/store/wasm.js';
 import { KEY_BYTES, VALUE_BYTES } from '../../lib/workload.js';
 
-/** What an operation does to memory. */
+/** An operation's memory access pattern. */
 export type Access = 'read' | 'write' | 'replace';
 
 const LINE_BYTES = 64;
 const BUCKET_BYTES = 128;
 /**
- * The base table's part of a memory, and the ghost's. An arena that is full of the bench's items
- * has about as much again of each.
+ * Fractions of the memory used by the base table and the ghost. An arena full of the benchmark's
+ * items has about as much again of each.
  */
 const TABLE_SHARE = 0.044;
 const GHOST_SHARE = 0.01;
 const HEADER_BYTES = 18;
 const ITEM_BYTES = HEADER_BYTES + KEY_BYTES + VALUE_BYTES;
-/** Answers go to a buffer of this size, and requests come from one, round and round. */
+/** Size of the ring buffer that requests are read from and responses are written to. */
 const BUFFER_BYTES = 1 << 20;
-/** The last of a buffer may reach beyond its end. */
+/** The last record may extend past the end of the buffer. */
 const SLACK_BYTES = 4096;
-const PLACE_WORDS = 4;
-const PLACE_BYTES = 4 * PLACE_WORDS;
-/** Operations of one turn, and of a group, which the core takes at once. */
-const TURN = 65_536;
-const GROUP = 64;
+const TARGET_WORDS = 4;
+const TARGET_BYTES = 4 * TARGET_WORDS;
+/** Operations per tick, and per prefetch batch as in the core. */
+const OPS_PER_TICK = 65_536;
+const BATCH = 64;
 
-/** A place for one of several walks in one memory: each fills a part of the store. */
+/** One of several walks that share a memory. Each writes its own part of the store. */
 export interface Share {
   readonly memory: WasmMemory;
   readonly index: number;
@@ -41,13 +41,20 @@ export interface Share {
 
 interface Exports {
   compute(rounds: number): void;
-  read(places: number, count: number, bytes: number, head: number, out: number, mask: number): void;
+  read(
+    targets: number,
+    count: number,
+    bytes: number,
+    head: number,
+    out: number,
+    mask: number,
+  ): void;
   write: Writer;
   replace: Writer;
 }
 
 type Writer = (
-  places: number,
+  targets: number,
   count: number,
   bytes: number,
   requests: number,
@@ -55,18 +62,18 @@ type Writer = (
   storeFrom: number,
   storeEnd: number,
   storeAt: number,
-  apart: number,
+  gap: number,
 ) => number;
 
-/** A well spread number below `limit` for each key. */
+/** Hashes a key to a number below `limit`. */
 function scattered(key: number, salt: number, limit: number): number {
   let word = Math.imul(key ^ salt, 0x9e3779b1);
   word = Math.imul(word ^ (word >>> 15), 0x85ebca6b);
   return Math.floor((((word ^ (word >>> 13)) >>> 0) / 2 ** 32) * limit);
 }
 
-/** Where things lie in the memory of walks over `memoryBytes`. */
-function partsOf(memoryBytes: number): { tableBytes: number; ghostBytes: number; end: number } {
+/** The layout of a memory of `memoryBytes`. */
+function layoutOf(memoryBytes: number): { tableBytes: number; ghostBytes: number; end: number } {
   return {
     tableBytes: alignDown(memoryBytes * TABLE_SHARE, BUCKET_BYTES),
     ghostBytes: alignDown(memoryBytes * GHOST_SHARE, LINE_BYTES),
@@ -74,94 +81,98 @@ function partsOf(memoryBytes: number): { tableBytes: number; ghostBytes: number;
   };
 }
 
-/** What a walk of so many requests has beside the memory it walks over. */
+/** Memory that a walk needs for its buffer and precomputed addresses. */
 function privateBytes(requests: number): number {
-  return BUFFER_BYTES + 2 * SLACK_BYTES + requests * PLACE_BYTES;
+  return BUFFER_BYTES + 2 * SLACK_BYTES + requests * TARGET_BYTES;
 }
 
-/** A memory for `count` walks of `requests` requests each, every page of it written to. */
+/** Creates and prefaults a memory for `count` walks of `requests` requests each. */
 export function walkMemory(memoryBytes: number, requests: number, count: number): WasmMemory {
-  const { end } = partsOf(memoryBytes);
+  const { end } = layoutOf(memoryBytes);
   const bytes = end + SLACK_BYTES + count * privateBytes(requests);
   const memory = createMemory(Math.ceil(bytes / PAGE_BYTES) + 1);
-  // As for the core's own memory, or the limit would be another machine's.
-  askForHugePages(memory);
+  // Use huge pages like the core does, or the comparison would be unfair.
+  adviseHugePages(memory);
   new Uint8Array(memory.buffer).fill(1);
   return memory;
 }
 
-/** Places of requests in a memory, and the walk over them. */
+/** Precomputed addresses for a request sequence, and the loop that accesses them. */
 export class Walk {
   readonly #exports: Exports;
   readonly #access: Access;
   readonly #count: number;
   readonly #storeFrom: number;
   readonly #storeEnd: number;
-  readonly #apart: number;
+  readonly #gap: number;
   readonly #bufferAt: number;
-  readonly #placesAt: number;
+  readonly #targetsAt: number;
   #storeAt: number;
   #next = 0;
 
   /**
-   * Requests for `drawn` of `keys` keys, which lie scattered over `memoryBytes`, in a memory of
-   * their own or in a share of one from `walkMemory`.
+   * Scatters `keys` keys over `memoryBytes` and prepares requests for `requestedKeys`. Uses its own
+   * memory unless given a share of one from `walkMemory`.
    */
   constructor(
     memoryBytes: number,
     keys: number,
-    drawn: Uint32Array,
+    requestedKeys: Uint32Array,
     access: Access,
-    share: Share = { memory: walkMemory(memoryBytes, drawn.length, 1), index: 0, count: 1 },
+    share: Share = { memory: walkMemory(memoryBytes, requestedKeys.length, 1), index: 0, count: 1 },
   ) {
-    const { tableBytes, ghostBytes, end } = partsOf(memoryBytes);
+    const { tableBytes, ghostBytes, end } = layoutOf(memoryBytes);
     const { memory, index, count } = share;
-    this.#apart = alignDown(tableBytes + ghostBytes, BUCKET_BYTES);
-    const storeFrom = tableBytes + ghostBytes + (access === 'replace' ? this.#apart : 0);
+    this.#gap = alignDown(tableBytes + ghostBytes, BUCKET_BYTES);
+    const storeFrom = tableBytes + ghostBytes + (access === 'replace' ? this.#gap : 0);
     const filled = (part: number): number =>
       storeFrom + alignDown(((end - storeFrom) / count) * part, LINE_BYTES);
     this.#access = access;
-    this.#count = drawn.length;
+    this.#count = requestedKeys.length;
     this.#storeFrom = filled(index);
     this.#storeEnd = filled(index + 1);
     this.#storeAt = this.#storeFrom;
-    this.#bufferAt = end + SLACK_BYTES + index * privateBytes(drawn.length);
-    this.#placesAt = this.#bufferAt + BUFFER_BYTES + SLACK_BYTES;
+    this.#bufferAt = end + SLACK_BYTES + index * privateBytes(requestedKeys.length);
+    this.#targetsAt = this.#bufferAt + BUFFER_BYTES + SLACK_BYTES;
     this.#exports = load(memory);
-    const places = new Uint32Array(memory.buffer, this.#placesAt, drawn.length * PLACE_WORDS);
+    const targets = new Uint32Array(
+      memory.buffer,
+      this.#targetsAt,
+      requestedKeys.length * TARGET_WORDS,
+    );
     const stride = (end - 3 * LINE_BYTES - storeFrom) / keys;
-    drawn.forEach((key, index) => {
-      const at = index * PLACE_WORDS;
+    requestedKeys.forEach((key, index) => {
+      const at = index * TARGET_WORDS;
       const lines = tableBytes / LINE_BYTES;
-      places[at] = scattered(key, 1, lines) * LINE_BYTES;
-      places[at + 1] = storeFrom + alignDown(scattered(key, 2, keys) * stride, 2);
-      places[at + 2] = scattered(key, 3, lines) * LINE_BYTES;
-      places[at + 3] = tableBytes + scattered(key, 4, ghostBytes / 8) * 8;
+      targets[at] = scattered(key, 1, lines) * LINE_BYTES;
+      targets[at + 1] = storeFrom + alignDown(scattered(key, 2, keys) * stride, 2);
+      targets[at + 2] = scattered(key, 3, lines) * LINE_BYTES;
+      targets[at + 3] = tableBytes + scattered(key, 4, ghostBytes / 8) * 8;
     });
   }
 
-  /** Does a group of 64, and so much computing for each; returns how many there were. */
-  group(rounds: number): number {
-    const count = this.turn(GROUP);
+  /** Runs a batch of 64 with `rounds` multiplications each. Returns the operation count. */
+  batch(rounds: number): number {
+    const count = this.tick(BATCH);
     this.#exports.compute(count * rounds);
     return count;
   }
 
-  /** Does some operations, `most` at most; returns how many. */
-  turn(most = TURN): number {
+  /** Runs up to `maxCount` operations and returns their count. */
+  tick(maxCount = OPS_PER_TICK): number {
     const from = this.#next >= this.#count ? 0 : this.#next;
-    const count = Math.min(most, this.#count - from);
-    const places = this.#placesAt + from * PLACE_BYTES;
+    const count = Math.min(maxCount, this.#count - from);
+    const targets = this.#targetsAt + from * TARGET_BYTES;
     const head = HEADER_BYTES + KEY_BYTES;
     const mask = BUFFER_BYTES - 1;
     this.#next = from + count;
     if (this.#access === 'read') {
-      this.#exports.read(places, count, VALUE_BYTES, head, this.#bufferAt, mask);
+      this.#exports.read(targets, count, VALUE_BYTES, head, this.#bufferAt, mask);
       return count;
     }
     this.#storeAt =
       this.#exports[this.#access](
-        places,
+        targets,
         count,
         ITEM_BYTES,
         this.#bufferAt,
@@ -169,7 +180,7 @@ export class Walk {
         this.#storeFrom,
         this.#storeEnd,
         this.#storeAt,
-        this.#apart,
+        this.#gap,
       ) >>> 0;
     return count;
   }

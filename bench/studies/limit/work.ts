@@ -1,32 +1,32 @@
-/** Work on one thread, and what it takes of a processor. */
+/** Single-threaded workloads and CPU timing for the limit benchmarks. */
 import type { Arena } from '../../../src/store/arena.js';
 import { Job } from '../../core/job.js';
 import { BenchLane } from '../../core/lane.js';
 import { FreshKeys } from '../../core/scale/freshKeys.js';
 import { evictions } from '../../lib/evictions.js';
 
-/** Requests in a frame. */
+/** Requests per frame. */
 export const PER_FRAME = 64;
-/** Memory for each key where they are to be evicted: a little more than one takes. */
+/** Memory per key in evicting scenarios: slightly more than one item takes. */
 export const EVICTING_BYTES_PER_KEY = 176;
-/** An arena has long been full when it has evicted so many times what it holds. */
+/** An arena is in steady state once it has evicted this many times its item count. */
 const FULL_ROUNDS = 3;
 
-/** Takes turns for a while, each of so many operations; nanoseconds of processor time for one. */
-export function nsOf(turn: () => number, forMs: number): number {
+/** Calls `tick`, which returns its operation count, for `forMs`. Returns CPU ns per operation. */
+export function cpuNsPerOp(tick: () => number, forMs: number): number {
   const before = process.cpuUsage();
   const endMs = performance.now() + forMs;
   let operations = 0;
-  while (performance.now() < endMs) operations += turn();
+  while (performance.now() < endMs) operations += tick();
   const { user, system } = process.cpuUsage(before);
   return ((user + system) * 1000) / operations;
 }
 
-/** Fills an empty arena until it has long been full; turns of SETs of new keys into it. */
-export function evictingTurns(arena: Arena): () => number {
+/** Fills an empty arena to steady state. Returns a tick function that inserts new keys. */
+export function prepareEvicting(arena: Arena): () => number {
   const fresh = new FreshKeys(0);
   const job = new Job(new BenchLane(arena, 0), fresh.pool, (from, to) => fresh.renew(from, to));
-  do job.turn(PER_FRAME);
+  do job.tick(PER_FRAME);
   while (evictions(arena) < FULL_ROUNDS * arena.stats().items);
-  return () => job.turn(PER_FRAME);
+  return () => job.tick(PER_FRAME);
 }

@@ -1,12 +1,12 @@
 /** Orlop and its peers on the same stream with the same memory, and what Orlop saves. */
 
+import { type Binary, ORLOP as OWN_BUILD } from '../../lib/binaries.js';
 import { verdict } from '../../lib/goals.js';
 import { table } from '../../lib/report.js';
-import { isInstalled } from '../../lib/servers.js';
 import { replayInMemory } from '../store/storeReplay.js';
 import type { Stream } from '../stream.js';
 import { type Budget, budgetFor, type Limits } from './budget.js';
-import { type MemoryReplay, PEERS, type Peer, replayOnPeer, systemOf } from './peerReplay.js';
+import { type MemoryReplay, PEERS, type Peer, replayOnPeer } from './peerReplay.js';
 
 const ORLOP = 'orlop';
 
@@ -20,6 +20,8 @@ const GOALS: Readonly<Partial<Record<Peer, number>>> = {
 export interface MemoryRow extends MemoryReplay {
   readonly trace: string;
   readonly system: typeof ORLOP | Peer;
+  /** Name and version: `Redis 8.8.0`. */
+  readonly server: string;
   /** Items of each copy that the memory was chosen for. */
   readonly capacity: number;
   readonly copies: number;
@@ -27,32 +29,31 @@ export interface MemoryRow extends MemoryReplay {
   readonly memoryBytes: number;
 }
 
-/** The peers that can be started here. */
-export function installedPeers(): Peer[] {
-  return PEERS.filter((peer) => isInstalled(systemOf(peer)));
-}
-
-/** The programs that can't. */
-export function absentPeers(): string[] {
-  return [...new Set(PEERS.map(systemOf))].filter((system) => !isInstalled(system));
+/** The server's name and version, followed by its eviction policy if that is configurable. */
+export function labelOf({ system, server }: MemoryRow): string {
+  return system.replace(/^\w+/, server);
 }
 
 /** Replays a stream on Orlop and on `peers`, one after the other. */
 export async function compareMemory(
   stream: Stream,
   capacity: number,
-  peers: readonly Peer[],
+  peers: readonly Binary[],
   limits: Limits,
 ): Promise<MemoryRow[]> {
   const budget = budgetFor(stream, capacity, limits);
   const { copies, memoryBytes } = budget;
   const rows: MemoryRow[] = [];
-  const add = (system: MemoryRow['system'], replay: MemoryReplay): void => {
-    const about = { trace: stream.name, system, capacity, copies: copies.count, memoryBytes };
+  const add = (system: MemoryRow['system'], server: string, replay: MemoryReplay): void => {
+    const about = { trace: stream.name, system, server, capacity, copies: copies.count, memoryBytes };
     rows.push({ ...about, ...replay });
   };
-  add(ORLOP, await replayOrlop(stream, budget));
-  for (const peer of peers) add(peer, await replayOnPeer(stream, peer, budget));
+  add(ORLOP, OWN_BUILD.name, await replayOrlop(stream, budget));
+  for (const binary of peers) {
+    for (const peer of PEERS.filter((name) => name.startsWith(binary.id))) {
+      add(peer, binary.name, await replayOnPeer(stream, binary, peer, budget));
+    }
+  }
   return rows;
 }
 
@@ -82,7 +83,7 @@ export function memoryTable(rows: readonly MemoryRow[]): string {
   if (first === undefined) return '';
   const { trace, capacity, copies, memoryBytes, requests } = first;
   const lines = rows.map((row) => [
-    row.system,
+    labelOf(row),
     String(row.misses),
     (row.misses / row.requests).toFixed(4),
     String(row.items),
@@ -111,12 +112,14 @@ export function memoryTable(rows: readonly MemoryRow[]): string {
 export function memoryVerdicts(rows: readonly MemoryRow[]): string[] {
   return PEERS.flatMap((peer) => {
     const own = rows.filter(({ system }) => system === peer);
-    if (own.length === 0) return [];
+    const [first] = own;
+    if (first === undefined) return [];
+    const label = labelOf(first);
     const mean = own.reduce((sum, row) => sum + savedOver(row, rows), 0) / own.length;
     const goal = GOALS[peer];
     const must = goal === undefined ? '' : `, ${verdict(mean >= goal, `at least ${goal * 100} %`)}`;
     return [
-      `orlop under ${peer} at equal memory: ${percent(mean)} fewer misses in the mean${must}`,
+      `orlop under ${label} at equal memory: ${percent(mean)} fewer misses in the mean${must}`,
     ];
   });
 }

@@ -5,7 +5,7 @@
  * key is asked for again, as the peers execute a connection's requests in order.
  */
 import type { Connection } from '../../lib/driver/connection.js';
-import { refuse } from '../../lib/driver/dialect.js';
+import { throwUnexpected } from '../../lib/driver/protocol.js';
 import { isValueOf, Requests, type Response, type Speech, tagAt } from './speech.js';
 
 /** GETs of a batch at most. */
@@ -112,7 +112,7 @@ export class Lookaside {
     const { hit } = this.#speech;
     let at = from;
     while (to - at >= TAG_BYTES) {
-      const response = this.#responseAt(bytes, at) ?? refuse(bytes, at, to);
+      const response = this.#responseAt(bytes, at) ?? throwUnexpected(bytes, at, to);
       if (to - at < response.bytes) break;
       if (this.#storing > 0) this.#takeStored(response);
       else this.#takeRead(response === hit, bytes, at + hit.valueAt);

@@ -1,5 +1,6 @@
 /** A stream through redis-server or memcached with as much memory as Orlop has. */
 import { systemClock } from '../../../src/base/clock.js';
+import type { Binary } from '../../lib/binaries.js';
 import { Connection } from '../../lib/driver/connection.js';
 import { Server } from '../../lib/servers.js';
 import type { Stream } from '../stream.js';
@@ -8,7 +9,7 @@ import { BATCH, Lookaside, type Share } from './lookaside.js';
 import { memcachedSpeech, Requests, redisSpeech, type Speech } from './speech.js';
 
 /** The peers, by what they evict. */
-export const PEERS = ['redis allkeys-lru', 'redis allkeys-lfu', 'memcached'] as const;
+export const PEERS = ['redis allkeys-lru', 'redis allkeys-lfu', 'valkey allkeys-lru', 'valkey allkeys-lfu', 'memcached'] as const;
 /** The name of a peer. */
 export type Peer = (typeof PEERS)[number];
 
@@ -29,20 +30,15 @@ const SERVER_THREADS = 1;
 /** A key that no stream has. */
 const ABSENT_KEY = 999_999_999_999;
 
-/** The server program of a peer. */
-export function systemOf(peer: Peer): 'redis' | 'memcached' {
-  return peer === 'memcached' ? 'memcached' : 'redis';
-}
-
 /** Replays copies of a stream on a peer that is started for it and stopped after it. */
 export async function replayOnPeer(
   stream: Stream,
+  { system, path }: Binary,
   peer: Peer,
   budget: Budget,
 ): Promise<MemoryReplay> {
-  const system = systemOf(peer);
   const { pages: memoryMb, hashPower } = budget;
-  const server = await Server.start(system, { threads: SERVER_THREADS, memoryMb, hashPower });
+  const server = await Server.start(system, { path, threads: SERVER_THREADS, memoryMb, hashPower });
   const connections: Connection[] = [];
   try {
     const count = Math.min(CONNECTIONS_MAX, budget.copies.count);
@@ -120,7 +116,7 @@ async function limitRedis(
   const info = await ask(first, 'INFO memory', isBulk);
   const used = Number(/used_memory:(\d+)/.exec(info)?.[1]);
   if (!(used > 0)) throw new Error('redis does not tell its used_memory');
-  await configure(first, 'maxmemory-policy', peer.replace('redis ', ''));
+  await configure(first, 'maxmemory-policy', peer.replace(/^\w+ /, ''));
   await configure(first, 'maxmemory', String(used + memoryBytes));
 }
 

@@ -12,7 +12,7 @@ export interface ThreadData {
 
 const { arena: handle, lane, shared } = workerData as ThreadData;
 const arena = Arena.attach(handle);
-const replayer = new Replayer(arena.openLane(lane), arena.constant('GRANTS_CLIENT'), shared);
+const replayer = new Replayer(arena.openLane(lane), arena.constant('PERMISSIONS_CLIENT'), shared);
 
 // The first message says that this thread is ready, the second what it did.
 parentPort?.once('message', () => parentPort?.postMessage(replayer.run()));

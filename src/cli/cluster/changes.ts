@@ -1,139 +1,144 @@
-/** What `orlop cluster` changes: each is a request to the node, which brings it about. */
+/** The `orlop cluster` subcommands that change the cluster, each through one admin API request. */
 import { InputError } from '../../base/errors.js';
 import { formatSize, parseSize } from '../../base/sizes.js';
-import { MAX_WEIGHT } from '../../cluster/topology/configuration.js';
-import { MOVE_RATE_MAX, MOVE_RATE_MIN } from '../../config/clusterSettings.js';
-import { type AccessFlags, accessOf } from '../access.js';
-import { type Shell, say } from '../context.js';
-import { askNode, type Question, withOneNode } from '../nodeHttp.js';
+import { MAX_WEIGHT } from '../../cluster/topology/topology.js';
+import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../../config/clusterSettings.js';
+import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
+import { print, type Shell } from '../context.js';
+import { jsonText } from '../formatValue.js';
+import { fetchFromNode, type NodeRequest, pickReachableNode } from '../nodeHttp.js';
 import { parseCount } from '../numbers.js';
-import { jsonText } from '../shownValue.js';
-import { NODES, type Seen } from './views.js';
+import { type MembersResponse, NODES_PATH } from './views.js';
 
-/** How far above its share a node may be at most, in percent. */
+/** Upper bound of the rebalance threshold, in percent. */
 const MAX_THRESHOLD = 1000;
 
-/** The members as the node sees them that changes go to, and no other. */
-async function nodesSeen(flags: AccessFlags, shell: Shell): Promise<Seen> {
-  return (await askNode(NODES, flags, shell)) as unknown as Seen;
+/** The member list of the node that will receive the change, without failover. */
+async function fetchMembers(flags: ConnectionFlags, shell: Shell): Promise<MembersResponse> {
+  return (await fetchFromNode(NODES_PATH, flags, shell)) as unknown as MembersResponse;
 }
 
-/** Sends a change to one node that is there: another one might make it once more. */
+/** Sends a change to one reachable node. It is never retried elsewhere: it could apply twice. */
 async function send(
   path: string,
-  request: Question,
-  flags: AccessFlags,
+  request: NodeRequest,
+  flags: ConnectionFlags,
   shell: Shell,
 ): Promise<Readonly<Record<string, unknown>>> {
-  return askNode(path, await withOneNode(NODES, flags, shell), shell, request);
+  return fetchFromNode(path, await pickReachableNode(NODES_PATH, flags, shell), shell, request);
 }
 
-/** Sends a change, and says what came of it. */
-async function change(
+/** Sends a change and prints the result. */
+async function applyChange(
   path: string,
-  request: Question,
-  flags: AccessFlags,
+  request: NodeRequest,
+  flags: ConnectionFlags,
   shell: Shell,
 ): Promise<void> {
   const response = await send(path, request, flags, shell);
   if (flags.json) {
-    say(shell, jsonText(response));
+    print(shell, jsonText(response));
     return;
   }
-  const { message, number, moving } = response;
-  if (typeof message === 'string') say(shell, message);
-  else say(shell, `configuration ${number}${moving === true ? ', and partitions move' : ''}`);
+  const { message, topology_version: version, migrating } = response;
+  if (typeof message === 'string') print(shell, message);
+  else print(shell, `topology ${version}${migrating === true ? ', migrating' : ''}`);
 }
 
-const pathOf = (id: string): string => `${NODES}/${encodeURIComponent(id)}`;
+const nodePath = (id: string): string => `${NODES_PATH}/${encodeURIComponent(id)}`;
 
-/** Has the node at `address` join. */
-export async function addNode(address: string, flags: AccessFlags, shell: Shell): Promise<void> {
+/** Adds the standalone node at `address` to the cluster. */
+export async function addNode(
+  address: string,
+  flags: ConnectionFlags,
+  shell: Shell,
+): Promise<void> {
   if (!/.:\d{1,5}$/.test(address)) {
-    throw new InputError(`"${address}" is no address: write HOST:GOSSIP_PORT`);
+    throw new InputError(`"${address}" is not an address: expected HOST:GOSSIP_PORT`);
   }
-  await change(NODES, { method: 'POST', body: { address } }, flags, shell);
+  await applyChange(NODES_PATH, { method: 'POST', body: { address } }, flags, shell);
 }
 
-/** Gives a member another weight. */
-export async function weighNode(
+export async function setWeight(
   id: string,
   text: string,
-  flags: AccessFlags,
+  flags: ConnectionFlags,
   shell: Shell,
 ): Promise<void> {
   if (!/^\d{1,4}$/.test(text) || Number(text) > MAX_WEIGHT)
-    throw new InputError(`"${text}" is no weight: 0 to ${MAX_WEIGHT}`);
+    throw new InputError(`"${text}" is not a weight: expected 0 to ${MAX_WEIGHT}`);
   const body = { id, weight: Number(text) };
-  await change(NODES, { method: 'POST', body }, flags, shell);
+  await applyChange(NODES_PATH, { method: 'POST', body }, flags, shell);
 }
 
-/** Begins a new range at a key. */
-export function splitRange(key: string, flags: AccessFlags, shell: Shell): Promise<void> {
+/** Splits a range so that a new one starts at `key`. */
+export function splitRange(key: string, flags: ConnectionFlags, shell: Shell): Promise<void> {
   const body = { split: key };
-  return change('/cache/partitioning', { method: 'POST', body }, flags, shell);
+  return applyChange('/cache/partitioning', { method: 'POST', body }, flags, shell);
 }
 
-/** Gives members the weights that they were started with. */
-export function rebalance(flags: AccessFlags, shell: Shell): Promise<void> {
-  return change('/cache/cluster/rebalance', { method: 'POST' }, flags, shell);
+/** Resets members to the weights they were started with. */
+export function rebalance(flags: ConnectionFlags, shell: Shell): Promise<void> {
+  return applyChange('/cache/cluster/rebalance', { method: 'POST' }, flags, shell);
 }
 
-/** Bytes that a node may take over in a second. */
-function rateOf(size: string): number {
+/** Parses a migration rate in bytes per second. */
+function parseRate(size: string): number {
   const rate = parseSize(size);
-  if (rate >= MOVE_RATE_MIN && rate <= MOVE_RATE_MAX) return rate;
-  const range = `${formatSize(MOVE_RATE_MIN)} to ${formatSize(MOVE_RATE_MAX)}`;
-  throw new InputError(`the rate must be from ${range} a second, not ${size}`);
+  if (rate >= MIGRATION_RATE_MIN && rate <= MIGRATION_RATE_MAX) return rate;
+  const range = `${formatSize(MIGRATION_RATE_MIN)} to ${formatSize(MIGRATION_RATE_MAX)}`;
+  throw new InputError(`the rate must be from ${range} per second, got ${size}`);
 }
 
-/** Changes how fast partitions move, and when shares count as uneven. */
-export async function setPace(
+/** Sets the migration rate limit and, optionally, the rebalance threshold. */
+export async function setRate(
   size: string,
   percent: string | undefined,
-  flags: AccessFlags,
+  flags: ConnectionFlags,
   shell: Shell,
 ): Promise<void> {
-  const rate = rateOf(size);
+  const rate = parseRate(size);
   const threshold =
     percent === undefined ? undefined : parseCount(percent, 'the threshold', MAX_THRESHOLD);
   const request = { method: 'POST', body: { rate, threshold } };
   const response = await send('/cache/cluster/rebalance', request, flags, shell);
-  const unheard = Array.isArray(response.unheard) ? response.unheard.join(', ') : '';
-  if (flags.json) say(shell, jsonText(response));
+  const unconfirmed = Array.isArray(response.unconfirmed) ? response.unconfirmed.join(', ') : '';
+  if (flags.json) print(shell, jsonText(response));
   else {
-    const missed = unheard === '' ? '' : `; not heard by ${unheard}`;
-    say(shell, `${formatSize(rate)} a second, threshold ${response.threshold} %${missed}`);
+    const missed = unconfirmed === '' ? '' : `; not acknowledged by ${unconfirmed}`;
+    print(shell, `${formatSize(rate)} per second, threshold ${response.threshold} %${missed}`);
   }
 }
 
-/** Puts a member that stands by in the place of another. */
+/** Replaces a member with a standby member. */
 export function replaceNode(
   id: string,
   by: string,
-  flags: AccessFlags,
+  flags: ConnectionFlags,
   shell: Shell,
 ): Promise<void> {
   const body = { id: by, replaces: id };
-  return change(NODES, { method: 'POST', body }, flags, shell);
+  return applyChange(NODES_PATH, { method: 'POST', body }, flags, shell);
 }
 
-/** Takes out a member that is away. */
-export async function forgetNode(id: string, flags: AccessFlags, shell: Shell): Promise<void> {
-  const one = await withOneNode(NODES, flags, shell);
-  const { nodes } = await nodesSeen(one, shell);
+/** Removes a member that is down. */
+export async function forgetNode(id: string, flags: ConnectionFlags, shell: Shell): Promise<void> {
+  const nodeFlags = await pickReachableNode(NODES_PATH, flags, shell);
+  const { nodes } = await fetchMembers(nodeFlags, shell);
   const state = nodes.find((node) => node.id === id)?.state;
   if (state === 'alive' || state === 'suspect') {
-    throw new InputError(`${id} is ${state}: have it leave (orlop cluster leave --url …) instead`);
+    throw new InputError(
+      `${id} is ${state}: decommission it with "orlop cluster leave --url …" instead`,
+    );
   }
-  await change(pathOf(id), { method: 'DELETE' }, one, shell);
+  await applyChange(nodePath(id), { method: 'DELETE' }, nodeFlags, shell);
 }
 
-/** Has the node that is asked leave. */
-export async function leaveCluster(flags: AccessFlags, shell: Shell): Promise<void> {
-  if (accessOf(flags, shell).urls.length > 1) {
-    throw new InputError('say with --url which node is to leave');
+/** Decommissions the node at `--url`. */
+export async function leaveCluster(flags: ConnectionFlags, shell: Shell): Promise<void> {
+  if (resolveConnection(flags, shell).urls.length > 1) {
+    throw new InputError('--url must name exactly one node to leave');
   }
-  const { self } = await nodesSeen(flags, shell);
-  await change(pathOf(self), { method: 'DELETE' }, flags, shell);
+  const { self } = await fetchMembers(flags, shell);
+  await applyChange(nodePath(self), { method: 'DELETE' }, flags, shell);
 }

@@ -1,32 +1,48 @@
-/** What `orlop cluster` shows. */
+/** The read-only `orlop cluster` subcommands. */
 
+import progress from 'cli-progress';
 import { formatDuration } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
 import { formatSize } from '../../base/sizes.js';
 import { SLOTS } from '../../base/slot.js';
 import { sleep, systemTimers } from '../../base/timers.js';
-import type { AccessFlags } from '../access.js';
-import { type Shell, say } from '../context.js';
-import { askAnyNode } from '../nodeHttp.js';
-import { jsonText } from '../shownValue.js';
-import { columns } from '../table.js';
-import { barOf } from './bar.js';
+import type { ConnectionFlags } from '../connectionFlags.js';
+import { print, type Shell } from '../context.js';
+import { jsonText } from '../formatValue.js';
+import { fetchFromAnyNode } from '../nodeHttp.js';
+import { formatTable } from '../table.js';
 
-interface SeenNode {
+const BAR_WIDTH = 40;
+
+/** Renders a progress bar followed by counts. */
+function progressBar(done: number, total: number, bytes: number): string {
+  const share = total === 0 ? 1 : done / total;
+  const { Format, Presets } = progress;
+  const options = { ...Presets.shades_classic, barsize: BAR_WIDTH };
+  const { barCompleteChar = '#', barIncompleteChar = '.' } = options;
+  const strings = {
+    barCompleteString: barCompleteChar.repeat(BAR_WIDTH),
+    barIncompleteString: barIncompleteChar.repeat(BAR_WIDTH),
+  };
+  const bar = Format.BarFormat(share, { ...options, ...strings });
+  return `${bar} ${Math.floor(100 * share)} % | ${done} of ${total} | ${formatSize(bytes)}`;
+}
+
+interface MemberInfo {
   readonly id: string;
   readonly state: string;
   readonly host: string;
   readonly port: number;
   readonly zone: string;
   readonly weight: number;
-  readonly sinceMs: number;
+  readonly state_age_ms: number;
   readonly version: string;
 }
 
-/** The members as a node sees them. */
-export interface Seen {
+/** The member list as seen by one node. */
+export interface MembersResponse {
   readonly self: string;
-  readonly nodes: readonly SeenNode[];
+  readonly nodes: readonly MemberInfo[];
 }
 
 interface Status {
@@ -60,12 +76,12 @@ interface Status {
 }
 
 interface Partitioning {
-  readonly number: number;
+  readonly topology_version: number;
   readonly partitions: number;
   readonly copies: number;
   readonly distribution: Readonly<Record<string, number>>;
   readonly owners: readonly { from: number; to: number; owners: readonly string[] }[];
-  readonly moves?: {
+  readonly migration?: {
     readonly total: number;
     readonly done: number;
     readonly stuck: number;
@@ -73,30 +89,29 @@ interface Partitioning {
   };
 }
 
-/** Where a node tells whom it sees. */
-export const NODES = '/cache/cluster/nodes';
-/** How often `watch` looks, in milliseconds. */
+export const NODES_PATH = '/cache/cluster/nodes';
+/** Refresh interval of `watch`. */
 const WATCH_MS = 1_000;
-const CLEAR = '\u001b[2J\u001b[H';
+const CLEAR_SCREEN = '\u001b[2J\u001b[H';
 
-/** Any node can tell of the cluster, and the first may be the one that is away. */
-async function ask<T>(path: string, flags: AccessFlags, shell: Shell): Promise<T> {
-  return (await askAnyNode(path, flags, shell)) as unknown as T;
+/** Tries each address in turn: any node can report on the cluster, and the first may be down. */
+async function fetchDocument<T>(path: string, flags: ConnectionFlags, shell: Shell): Promise<T> {
+  return (await fetchFromAnyNode(path, flags, shell)) as unknown as T;
 }
 
-const shown = <T>(value: T | null, show: (value: T) => string): string =>
+const formatOptional = <T>(value: T | null, show: (value: T) => string): string =>
   value === null ? '-' : show(value);
 
-function summaryOf({ partitioning, replication }: Status): string {
+function summaryText({ partitioning, replication }: Status): string {
   const { factor, copies, strategy, sync_status: sync } = replication;
-  const made = copies === factor ? copies : `${copies} of ${factor}`;
-  return `${partitioning.algorithm}, ${strategy}, ${made} copies, ${sync}`;
+  const copiesText = copies === factor ? copies : `${copies} of ${factor}`;
+  return `${partitioning.algorithm}, ${strategy}, ${copiesText} copies, ${sync}`;
 }
 
 function rangesText({ splitting }: Status['partitioning']): string[] {
   if (splitting === undefined) return [];
   const { ranges, largest_bytes: bytes, hottest_requests_per_second: requests } = splitting;
-  return [`${ranges} ranges, the largest ${formatSize(bytes)}, the hottest ${requests} requests/s`];
+  return [`${ranges} ranges, largest ${formatSize(bytes)}, hottest ${requests} requests/s`];
 }
 
 function statusText(status: Status): string {
@@ -107,92 +122,95 @@ function statusText(status: Status): string {
     node.status,
     node.role,
     `${partitioning.distribution[node.id] ?? 0} %`,
-    shown(node.keys, String),
-    shown(node.memory_usage, formatSize),
-    shown(node.uptime, (seconds) => formatDuration(seconds * 1000)),
+    formatOptional(node.keys, String),
+    formatOptional(node.memory_usage, formatSize),
+    formatOptional(node.uptime, (seconds) => formatDuration(seconds * 1000)),
   ]);
   const head = ['node', 'address', 'status', 'role', 'share', 'keys', 'memory', 'uptime'];
   return [
     `cluster ${status.cluster_name}: ${health.overall}`,
-    summaryOf(status),
+    summaryText(status),
     ...rangesText(partitioning),
     '',
-    columns([head, ...rows]),
+    formatTable([head, ...rows]),
     ...health.issues.map((issue) => `! ${issue}`),
   ].join('\n');
 }
 
 /** `orlop cluster status` */
-export async function showStatus(flags: AccessFlags, shell: Shell): Promise<void> {
-  const status = await ask<Status>('/cache/cluster/status', flags, shell);
-  say(shell, flags.json ? jsonText(status) : statusText(status));
+export async function showStatus(flags: ConnectionFlags, shell: Shell): Promise<void> {
+  const status = await fetchDocument<Status>('/cache/cluster/status', flags, shell);
+  print(shell, flags.json ? jsonText(status) : statusText(status));
 }
 
 /** `orlop cluster nodes` */
-export async function showNodes(flags: AccessFlags, shell: Shell): Promise<void> {
-  const seen = await ask<Seen>(NODES, flags, shell);
+export async function showNodes(flags: ConnectionFlags, shell: Shell): Promise<void> {
+  const members = await fetchDocument<MembersResponse>(NODES_PATH, flags, shell);
   if (flags.json) {
-    say(shell, jsonText(seen));
+    print(shell, jsonText(members));
     return;
   }
-  const rows = seen.nodes.map((node) => [
-    node.id === seen.self ? `${node.id} *` : node.id,
+  const rows = members.nodes.map((node) => [
+    node.id === members.self ? `${node.id} *` : node.id,
     `${node.host}:${node.port}`,
     node.state,
     node.zone || '-',
     String(node.weight),
-    formatDuration(node.sinceMs),
+    formatDuration(node.state_age_ms),
     node.version,
   ]);
-  say(
+  print(
     shell,
-    columns([['node', 'address', 'state', 'zone', 'weight', 'since', 'version'], ...rows]),
+    formatTable([['node', 'address', 'state', 'zone', 'weight', 'since', 'version'], ...rows]),
   );
 }
 
 /** `orlop cluster slots` */
 export async function showSlots(
   slot: string | undefined,
-  flags: AccessFlags,
+  flags: ConnectionFlags,
   shell: Shell,
 ): Promise<void> {
-  const document = await ask<Partitioning>('/cache/partitioning', flags, shell);
+  const document = await fetchDocument<Partitioning>('/cache/partitioning', flags, shell);
   if (slot !== undefined) {
-    const owners = ownersIn(document, slot);
-    say(shell, flags.json ? jsonText({ slot: Number(slot), owners }) : owners.join(' '));
+    const owners = ownersOfSlot(document, slot);
+    print(shell, flags.json ? jsonText({ slot: Number(slot), owners }) : owners.join(' '));
     return;
   }
   if (flags.json) {
-    say(shell, jsonText(document));
+    print(shell, jsonText(document));
     return;
   }
   const rows = Object.entries(document.distribution).map(([id, percent]) => {
-    return [id, String(ownedBy(id, document)), `${percent} %`];
+    return [id, String(countOwned(id, document)), `${percent} %`];
   });
-  say(shell, columns([['node', 'owned', 'share'], ...rows]));
+  print(shell, formatTable([['node', 'owned', 'share'], ...rows]));
 }
 
-function ownedBy(id: string, { owners }: Partitioning): number {
-  const stretches = owners.filter((stretch) => stretch.owners.includes(id));
-  return stretches.reduce((sum, { from, to }) => sum + to - from + 1, 0);
+function countOwned(id: string, { owners }: Partitioning): number {
+  const ranges = owners.filter((range) => range.owners.includes(id));
+  return ranges.reduce((sum, { from, to }) => sum + to - from + 1, 0);
 }
 
-function ownersIn({ owners, partitions }: Partitioning, slot: string): readonly string[] {
+function ownersOfSlot({ owners, partitions }: Partitioning, slot: string): readonly string[] {
   const number = /^\d{1,5}$/.test(slot) ? Number(slot) : SLOTS;
   if (number >= partitions) throw new InputError(`"${slot}" is not 0 to ${partitions - 1}`);
   return owners.find(({ from, to }) => from <= number && number <= to)?.owners ?? [];
 }
 
-/** `orlop cluster watch`; ends with the process. */
-export async function watchStatus(flags: AccessFlags, shell: Shell): Promise<void> {
-  const clear = shell.stdout.isTTY === true ? CLEAR : '';
+/** `orlop cluster watch`; runs until the process is interrupted. */
+export async function watchStatus(flags: ConnectionFlags, shell: Shell): Promise<void> {
+  const clear = shell.stdout.isTTY === true ? CLEAR_SCREEN : '';
   for (;;) {
-    const status = await ask<Status>('/cache/cluster/status', flags, shell);
-    if (flags.json) say(shell, jsonText(status));
+    const status = await fetchDocument<Status>('/cache/cluster/status', flags, shell);
+    if (flags.json) print(shell, jsonText(status));
     else {
-      const { moves } = await ask<Partitioning>('/cache/partitioning', flags, shell);
-      const bar = moves === undefined ? '' : `\n${barOf(moves.done, moves.total, moves.bytes)}`;
-      say(shell, `${clear}${statusText(status)}${bar}`);
+      const { migration } = await fetchDocument<Partitioning>('/cache/partitioning', flags, shell);
+      const bar =
+        migration === undefined
+          ? ''
+          : `\n${progressBar(migration.done, migration.total, migration.bytes)}`;
+      print(shell, `${clear}${statusText(status)}${bar}`);
     }
     await sleep(systemTimers, WATCH_MS);
   }

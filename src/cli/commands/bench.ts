@@ -1,3 +1,4 @@
+/** `orlop bench`: runs the bundled benchmarks. */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
@@ -6,47 +7,46 @@ import { packageFile } from '../../base/packageRoot.js';
 import type { Shell } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 
-/** A few seconds of load on a small store: enough to see whether something is badly wrong. */
+/** The default: a short load test on a small store, enough to reveal gross problems. */
 const QUICK = ['load', '--keys', '100000', '--rounds', '1', '--seconds', '1'];
 
 const EXAMPLES = `
 Examples:
-  orlop bench                                 a quick load on a node of its own
+  orlop bench                                 a quick load test on a temporary node
   orlop bench --connections 200               the same, with more connections
   orlop bench load --connections 100 --seconds 5
   orlop bench scale --scale-threads 2
-  orlop bench peers --json                    beside redis-server and memcached
-  orlop bench -- --help                       all that the benches can do
+  orlop bench peers --json                    compare with redis-server and memcached
+  orlop bench -- --help                       list all benchmarks and flags
 
-Ratios within one run tell something; figures of different runs or machines do not.`;
+Compare results within one run only, not across runs or machines.`;
 
-/** commander ends with 1 when it does not understand what it was given. */
-function exitCodeOf(code: number | null): ExitCode {
+/** Commander exits with 1 on a usage error. */
+function toExitCode(code: number | null): ExitCode {
   if (code === 0) return EXIT.ok;
   return code === 1 ? EXIT.usage : EXIT.server;
 }
 
-/** The benches run in a process of their own, so that the command line weighs nothing in them. */
+/** Benchmarks run in a separate process, so that the CLI does not affect the results. */
 function bench(args: readonly string[], shell: Shell): Promise<void> {
   const main = packageFile('dist', 'bench', 'main.js');
-  if (!existsSync(main)) throw new InputError(`the benches are not built: ${main} is missing`);
+  if (!existsSync(main)) throw new InputError(`the benchmarks are not built: ${main} is missing`);
   const isNamed = args[0] !== undefined && !args[0].startsWith('-');
-  const given = isNamed ? args : [...QUICK, ...args];
-  const child = spawn(process.execPath, [main, ...given], { stdio: 'inherit' });
+  const benchArgs = isNamed ? args : [...QUICK, ...args];
+  const child = spawn(process.execPath, [main, ...benchArgs], { stdio: 'inherit' });
   return new Promise((resolve, reject) => {
     child.once('error', reject);
     child.once('exit', (code) => {
-      shell.exitCode = exitCodeOf(code);
+      shell.exitCode = toExitCode(code);
       resolve();
     });
   });
 }
 
-/** `orlop bench` */
 export function define(command: Command, shell: Shell): void {
   command
-    .description('Starts a node of its own, loads it, and prints what it did.')
-    .argument('[args...]', 'which bench, and its flags')
+    .description('Starts a temporary node, runs a benchmark against it and prints the results.')
+    .argument('[args...]', 'benchmark name and its flags')
     .allowUnknownOption()
     .addHelpText('after', EXAMPLES)
     .action((args: string[]) => bench(args, shell));

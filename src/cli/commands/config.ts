@@ -1,29 +1,30 @@
+/** `orlop config`: prints the effective configuration. */
 import type { Command } from 'commander';
-import { printSettings } from '../../config/print.js';
-import { type Context, say } from '../context.js';
-import { configFrom, type SettingFlags, withSettings } from '../settingFlags.js';
-import { jsonText } from '../shownValue.js';
-import { columns } from '../table.js';
+import { formatSettings } from '../../config/load.js';
+import { type Context, print } from '../context.js';
+import { jsonText } from '../formatValue.js';
+import { addSettingFlags, loadCliConfig, type SettingFlags } from '../settingFlags.js';
+import { formatTable } from '../table.js';
 
 const EXAMPLES = `
 Examples:
-  orlop config                                what a node would run with here
+  orlop config                                the settings a node would use here
   orlop config --config config/prod.yaml
   ORLOP_MEMORY=2gb orlop config --json
 
-Flags win over variables (ORLOP_MAX_VALUE), variables over the file, the file over the defaults.`;
+Precedence: flags, then environment variables (ORLOP_MAX_VALUE), then the file, then defaults.`;
 
 function show(flags: SettingFlags & { readonly json?: boolean }, context: Context): void {
-  const settings = printSettings(configFrom(flags, context).settings);
-  if (flags.json) say(context, jsonText(settings));
-  else say(context, columns(settings.map(({ name, value, origin }) => [name, value, origin])));
+  const settings = formatSettings(loadCliConfig(flags, context).settings);
+  if (flags.json) print(context, jsonText(settings));
+  else
+    print(context, formatTable(settings.map(({ name, value, origin }) => [name, value, origin])));
 }
 
-/** `orlop config` */
 export function define(command: Command, context: Context): void {
-  withSettings(command)
-    .description('Shows each setting of a node as it would be in force, and where it comes from.')
-    .option('--json', 'print JSON, for programs')
+  addSettingFlags(command)
+    .description('Shows the effective value of each node setting and its origin.')
+    .option('--json', 'print JSON')
     .addHelpText('after', EXAMPLES)
     .action((flags: SettingFlags) => show(flags, context));
 }

@@ -1,13 +1,18 @@
+/** `orlop del`: deletes keys. */
 import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
-import { type AccessFlags, withAccess, withLevel } from '../access.js';
-import { type Shell, say, warn } from '../context.js';
+import {
+  addConnectionFlags,
+  addConsistencyFlags,
+  type ConnectionFlags,
+} from '../connectionFlags.js';
+import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
+import { jsonText } from '../formatValue.js';
 import { parseVersion } from '../numbers.js';
-import { jsonText } from '../shownValue.js';
 import { withClient } from '../withClient.js';
 
-interface DelFlags extends AccessFlags {
+interface DelFlags extends ConnectionFlags {
   readonly ifVersion?: string;
 }
 
@@ -17,27 +22,26 @@ Examples:
   orlop del session:7 session:8
   orlop scan --prefix session: | tr '\\n' '\\0' | xargs -0 orlop del --
 
-Prints how many keys were there; ends with 1 when none was.`;
+Prints the number of keys deleted; exits with 1 if none existed.`;
 
 async function del(keys: readonly string[], flags: DelFlags, shell: Shell): Promise<void> {
   const ifVersion = parseVersion(flags.ifVersion);
   if (ifVersion !== undefined && keys.length > 1) {
-    throw new InputError('--if-version makes sense for one key only');
+    throw new InputError('--if-version requires exactly one key');
   }
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
     const deleted = await Promise.all(keys.map((key) => client.del(key, { ifVersion })));
     const count = deleted.filter(Boolean).length;
-    if (flags.json) say(shell, jsonText({ deleted: count }));
-    else if (shell.stdout.isTTY || keys.length > 1) say(shell, String(count));
+    if (flags.json) print(shell, jsonText({ deleted: count }));
+    else if (shell.stdout.isTTY || keys.length > 1) print(shell, String(count));
     if (count > 0) return EXIT.ok;
     if (!flags.json) warn(shell, 'orlop: nothing was deleted');
     return EXIT.negative;
   });
 }
 
-/** `orlop del KEY…` */
 export function define(command: Command, shell: Shell): void {
-  withLevel(withAccess(command))
+  addConsistencyFlags(addConnectionFlags(command))
     .description('Deletes keys.')
     .argument('<keys...>', 'the keys')
     .option('--if-version <version>', 'only if the item has this version')

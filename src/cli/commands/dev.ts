@@ -1,21 +1,21 @@
+/** `orlop dev`: runs a local cluster for development. */
 import type { Command } from 'commander';
 import type { Shell } from '../context.js';
-import { type SettingFlags, withSettings } from '../settingFlags.js';
-import { serveLocally, withNodes } from './serve.js';
+import { addSettingFlags, type SettingFlags } from '../settingFlags.js';
+import { addNodesFlag, serveLocalCluster } from './serve.js';
 
 const EXAMPLES = `
 Examples:
   orlop dev                                   three nodes on 127.0.0.1:7700, 7710 and 7720
   orlop dev --nodes 5 --memory 64mb
-  orlop dev --data-dir /tmp/orlop             each node with its log in a folder of its own
+  orlop dev --data-dir /tmp/orlop             each node gets its own subdirectory
   orlop cluster status                        in another terminal
 
-Ctrl-C stops all nodes in order; a second time, at once.`;
+Ctrl-C stops all nodes gracefully; a second Ctrl-C kills them.`;
 
-/** `orlop dev` */
 export function define(command: Command, shell: Shell): void {
-  withNodes(withSettings(command), '3')
-    .description('Runs a cluster of several nodes on this machine, in one terminal.')
+  addNodesFlag(addSettingFlags(command), '3')
+    .description('Runs a multi-node cluster on this machine, in one terminal.')
     .addHelpText('after', EXAMPLES)
-    .action((flags: SettingFlags) => serveLocally(flags, shell));
+    .action((flags: SettingFlags) => serveLocalCluster(flags, shell));
 }

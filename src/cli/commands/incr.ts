@@ -1,12 +1,17 @@
+/** `orlop incr`: increments a counter. */
 import type { Command } from 'commander';
-import { type AccessFlags, withAccess, withLevel } from '../access.js';
-import { type Shell, say, warn } from '../context.js';
+import {
+  addConnectionFlags,
+  addConsistencyFlags,
+  type ConnectionFlags,
+} from '../connectionFlags.js';
+import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
-import { parseWhole } from '../numbers.js';
-import { jsonText } from '../shownValue.js';
+import { jsonText } from '../formatValue.js';
+import { parseInteger } from '../numbers.js';
 import { withClient } from '../withClient.js';
 
-interface IncrFlags extends AccessFlags {
+interface IncrFlags extends ConnectionFlags {
   readonly initial?: string;
   readonly ttl?: string;
   readonly ifPresent?: boolean;
@@ -14,33 +19,33 @@ interface IncrFlags extends AccessFlags {
 
 const EXAMPLES = `
 Examples:
-  orlop incr visits                           prints what the counter is now
+  orlop incr visits                           prints the new value
   orlop incr visits 10
   orlop incr stock:7 -1 --if-present
-  orlop incr limit:7 --ttl 1m                 the first call starts the minute`;
+  orlop incr limit:7 --ttl 1m                 expires one minute after the first call`;
 
 async function incr(key: string, by: string, flags: IncrFlags, shell: Shell): Promise<void> {
-  const delta = parseWhole(by, 'what is added');
-  const initial = flags.initial === undefined ? undefined : parseWhole(flags.initial, '--initial');
+  const delta = parseInteger(by, 'the increment');
+  const initial =
+    flags.initial === undefined ? undefined : parseInteger(flags.initial, '--initial');
   const { ttl, ifPresent } = flags;
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
     const value = await client.incr(key, delta, { initial, ttl, ifPresent });
-    if (flags.json) say(shell, jsonText({ key, value: value ?? null }));
-    else if (value === undefined) warn(shell, `orlop: there is no counter "${key}"`);
-    else say(shell, String(value));
+    if (flags.json) print(shell, jsonText({ key, value: value ?? null }));
+    else if (value === undefined) warn(shell, `orlop: counter "${key}" not found`);
+    else print(shell, String(value));
     return value === undefined ? EXIT.negative : EXIT.ok;
   });
 }
 
-/** `orlop incr KEY [BY]` */
 export function define(command: Command, shell: Shell): void {
-  withLevel(withAccess(command))
-    .description('Adds to a counter and prints what it is then; an absent one starts from 0.')
+  addConsistencyFlags(addConnectionFlags(command))
+    .description('Increments a counter and prints its new value. A missing counter starts at 0.')
     .argument('<key>', 'the key')
-    .argument('[by]', 'what is added; may be negative', '1')
-    .option('--initial <number>', 'what an absent counter starts from')
-    .option('--ttl <time>', 'time to live of a counter that this creates')
-    .option('--if-present', 'only if the counter is present')
+    .argument('[by]', 'the increment; may be negative', '1')
+    .option('--initial <number>', 'starting value of a missing counter')
+    .option('--ttl <time>', 'time to live, if the counter is created')
+    .option('--if-present', 'only if the counter exists')
     .addHelpText('after', EXAMPLES)
     .action((key: string, by: string, flags: IncrFlags) => incr(key, by, flags, shell));
 }

@@ -1,140 +1,182 @@
+/** `orlop log`: inspects, verifies and salvages a data directory without connecting to a node. */
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
-import { timeOf } from '../../base/versionTime.js';
-import { readKeyFile } from '../../config/keyFile.js';
-import { DataKeys } from '../../persistence/disk/dataKeys.js';
+import { versionTimeMs } from '../../base/versionTime.js';
+import { readKeyFile } from '../../config/keys.js';
 import { type Device, encryptedDevice, systemDevice } from '../../persistence/disk/device.js';
+import { DataKeys } from '../../persistence/disk/encryption.js';
 import { lockFolder } from '../../persistence/disk/lock.js';
-import type { Survey } from '../../persistence/format/survey.js';
-import { type FolderReport, reportOn, stateOf } from '../../persistence/recovery/report.js';
+import type { FileReport } from '../../persistence/format/verify.js';
 import {
-  type Salvaged,
+  describeCondition,
+  type FolderReport,
+  inspectFolder,
+} from '../../persistence/recovery/inspect.js';
+import {
+  type SalvagedFile,
   type SalvageReport,
   salvageFolder,
 } from '../../persistence/recovery/salvage.js';
-import { type Shell, say } from '../context.js';
+import { print, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
-import { jsonText } from '../shownValue.js';
-import { columns } from '../table.js';
+import { jsonText } from '../formatValue.js';
+import { formatTable } from '../table.js';
 
 const EXAMPLES = `
 Examples:
   orlop log inspect /var/lib/orlop            files, records and times; no keys
-  orlop log verify /var/lib/orlop && echo ok  checks everything, ends with 1 if anything is damaged
-  orlop log salvage /var/lib/orlop            makes a damaged log usable again, without its node
+  orlop log verify /var/lib/orlop && echo ok  checks all blocks; exits with 1 on damage
+  orlop log salvage /var/lib/orlop            repairs a damaged log; stop the node first
 
-The first two change nothing and may run beside a node. The third keeps each damaged file under
-another name and puts what is whole of it in its place.`;
+inspect and verify are read-only and safe while the node is running. salvage keeps each damaged file
+under a new name and replaces it with its intact records.`;
 
 interface LogFlags {
   readonly json?: boolean;
   readonly dataKeyFile?: string;
 }
 
-/** The files of this machine, read and written with the keys that were given. */
-function deviceOf({ dataKeyFile }: LogFlags): Device {
+/** The local file system, with encryption if a key file was given. */
+function openDevice({ dataKeyFile }: LogFlags): Device {
   if (dataKeyFile === undefined) return systemDevice;
   return encryptedDevice(new DataKeys(readKeyFile(dataKeyFile)));
 }
 
-const HEADS = ['FILE', 'PURPOSE', 'BYTES', 'BLOCKS', 'PUTS', 'REMOVES', 'CLEARS', 'FROM', 'TO'];
+const HEADINGS = ['FILE', 'PURPOSE', 'BYTES', 'BLOCKS', 'PUTS', 'REMOVES', 'CLEARS', 'FROM', 'TO'];
 
-function dateOf(version: bigint): string {
-  return version === 0n ? '-' : new Date(timeOf(version)).toISOString();
+function formatVersionTime(version: bigint): string {
+  return version === 0n ? '-' : new Date(versionTimeMs(version)).toISOString();
 }
 
-function rowOf(survey: Survey): string[] {
-  const { summary } = survey;
-  const counts = [summary.puts, summary.removes, summary.clears].map(String);
-  const times = [dateOf(summary.lowest), dateOf(summary.highest)];
-  const sizes = [String(survey.fileBytes), String(survey.blocks)];
-  return [survey.name, survey.purpose ?? '?', ...sizes, ...counts, ...times, stateOf(survey)];
+function toRow(file: FileReport): string[] {
+  const { footer } = file;
+  const counts = [footer.puts, footer.removes, footer.clears].map(String);
+  const times = [formatVersionTime(footer.minVersion), formatVersionTime(footer.maxVersion)];
+  const sizes = [String(file.fileBytes), String(file.blocks)];
+  return [file.name, file.purpose ?? '?', ...sizes, ...counts, ...times, describeCondition(file)];
 }
 
-function documentOf(survey: Survey): object {
-  const { summary, beyond, name, purpose, condition, fileBytes, end, problem, blocks } = survey;
-  const { records, puts, removes, clears, bytes } = summary;
+function toJson(file: FileReport): object {
+  const { footer, trailingBlocks, name, purpose, condition, fileBytes, end, problem, blocks } =
+    file;
+  const { records, puts, removes, clears, bytes } = footer;
   const versions = {
-    lowest: String(summary.lowest),
-    highest: String(summary.highest),
-    cleared: String(summary.cleared),
+    lowest: String(footer.minVersion),
+    highest: String(footer.maxVersion),
+    cleared: String(footer.clearVersion),
   };
   const counts = { blocks, records, puts, removes, clears, bytes };
-  return { name, purpose, condition, fileBytes, end, problem, ...counts, versions, beyond };
+  return {
+    name,
+    purpose,
+    condition,
+    file_bytes: fileBytes,
+    end,
+    problem,
+    ...counts,
+    versions,
+    trailing_blocks: trailingBlocks,
+  };
 }
 
 function show(report: FolderReport, flags: LogFlags, shell: Shell): void {
-  const { folder, node, manifestProblem, surveys, strangers } = report;
+  const { folder, node, manifestProblem, files, orphans } = report;
   if (flags.json) {
-    say(
+    print(
       shell,
-      jsonText({ folder, node, manifestProblem, strangers, files: surveys.map(documentOf) }),
+      jsonText({
+        directory: folder,
+        node,
+        manifest_problem: manifestProblem,
+        orphans,
+        files: files.map(toJson),
+      }),
     );
     return;
   }
-  say(shell, `log of node ${node} in ${folder}`);
-  if (manifestProblem !== undefined) say(shell, `MANIFEST is damaged: ${manifestProblem}`);
-  say(shell, columns([[...HEADS, 'STATE'], ...surveys.map(rowOf)]));
-  for (const name of strangers) say(shell, `${name} is left over and does not count`);
+  print(shell, `data log of node ${node} in ${folder}`);
+  if (manifestProblem !== undefined) print(shell, `MANIFEST is damaged: ${manifestProblem}`);
+  print(shell, formatTable([[...HEADINGS, 'STATE'], ...files.map(toRow)]));
+  for (const name of orphans) print(shell, `${name} is not in the manifest and is ignored`);
 }
 
 function inspect(folder: string, flags: LogFlags, shell: Shell): void {
-  show(reportOn(deviceOf(flags), folder), flags, shell);
+  show(inspectFolder(openDevice(flags), folder), flags, shell);
 }
 
 function verify(folder: string, flags: LogFlags, shell: Shell): void {
-  const report = reportOn(deviceOf(flags), folder);
+  const report = inspectFolder(openDevice(flags), folder);
   show(report, flags, shell);
-  const damaged = report.surveys.filter(({ condition }) => condition === 'damaged');
+  const damaged = report.files.filter(({ condition }) => condition === 'damaged');
   if (damaged.length > 0 || report.manifestProblem !== undefined) shell.exitCode = EXIT.negative;
 }
 
 function salvage(folder: string, flags: LogFlags, shell: Shell): void {
   const lock = lockFolder(folder);
   try {
-    const parts = { device: deviceOf(flags), clock: systemClock, random: systemRandom };
-    const report = salvageFolder(parts, folder);
-    if (flags.json) say(shell, jsonText(report));
-    else for (const line of linesOf(report)) say(shell, line);
+    const deps = { device: openDevice(flags), clock: systemClock, random: systemRandom };
+    const report = salvageFolder(deps, folder);
+    if (flags.json) print(shell, jsonText(salvageReportToJson(report)));
+    else for (const line of formatSalvageReport(report)) print(shell, line);
   } finally {
     lock.release();
   }
 }
 
-function linesOf({ manifestProblem, files }: SalvageReport): string[] {
-  const lines = files.map(lineOf);
-  if (manifestProblem !== undefined) lines.unshift(`MANIFEST made anew: ${manifestProblem}`);
-  if (lines.length === 0) return ['nothing is damaged'];
-  return [...lines, 'keys that were changed in the lost part may show older values'];
+function salvageReportToJson({ manifestProblem, files }: SalvageReport): object {
+  return {
+    manifest_problem: manifestProblem,
+    files: files.map(({ name, problem, into, keptRecords, lostBytes, keptAs }) => ({
+      name,
+      problem,
+      into,
+      kept_records: keptRecords,
+      lost_bytes: lostBytes,
+      kept_as: keptAs,
+    })),
+  };
 }
 
-function lineOf({ name, problem, into, keptRecords, lostBytes, keptAs }: Salvaged): string {
-  const kept = `${keptRecords} records are now in ${into}, at least ${lostBytes} bytes are lost`;
-  const parts = [problem, into === undefined ? 'nothing takes its place' : kept];
-  if (keptAs !== undefined) parts.push(`the file is kept as ${keptAs}`);
+function formatSalvageReport({ manifestProblem, files }: SalvageReport): string[] {
+  const lines = files.map(formatSalvagedFile);
+  if (manifestProblem !== undefined) lines.unshift(`MANIFEST rebuilt: ${manifestProblem}`);
+  if (lines.length === 0) return ['no damage found'];
+  return [...lines, 'keys written in the lost part may revert to older values'];
+}
+
+function formatSalvagedFile({
+  name,
+  problem,
+  into,
+  keptRecords,
+  lostBytes,
+  keptAs,
+}: SalvagedFile): string {
+  const kept = `${keptRecords} records salvaged into ${into}, at least ${lostBytes} bytes lost`;
+  const parts = [problem, into === undefined ? 'no records salvaged' : kept];
+  if (keptAs !== undefined) parts.push(`original kept as ${keptAs}`);
   return `${name}: ${parts.join('; ')}`;
 }
 
-/** `orlop log …` */
 export function define(command: Command, shell: Shell): void {
-  command.description('Looks into the folder of a log.').addHelpText('after', EXAMPLES);
+  command.description('Inspects and repairs a data log.').addHelpText('after', EXAMPLES);
   command
-    .command('inspect <folder>')
-    .description('Lists the files of a log and what they hold.')
-    .option('--json', 'print JSON, for programs')
-    .option('--data-key-file <file>', 'the keys of an encrypted log')
+    .command('inspect <directory>')
+    .description('Lists the files of a data log and summarizes their contents.')
+    .option('--json', 'print JSON')
+    .option('--data-key-file <file>', 'key file of an encrypted data log')
     .action((folder: string, flags: LogFlags) => inspect(folder, flags, shell));
   command
-    .command('verify <folder>')
-    .description('Checks every block of a log.')
-    .option('--json', 'print JSON, for programs')
-    .option('--data-key-file <file>', 'the keys of an encrypted log')
+    .command('verify <directory>')
+    .description('Verifies every block of a data log.')
+    .option('--json', 'print JSON')
+    .option('--data-key-file <file>', 'key file of an encrypted data log')
     .action((folder: string, flags: LogFlags) => verify(folder, flags, shell));
   command
-    .command('salvage <folder>')
-    .description('Replaces what is damaged of a log by what can still be read of it.')
-    .option('--json', 'print JSON, for programs')
-    .option('--data-key-file <file>', 'the keys of an encrypted log')
+    .command('salvage <directory>')
+    .description('Replaces damaged files with the records that can still be read.')
+    .option('--json', 'print JSON')
+    .option('--data-key-file <file>', 'key file of an encrypted data log')
     .action((folder: string, flags: LogFlags) => salvage(folder, flags, shell));
 }

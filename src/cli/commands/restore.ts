@@ -1,3 +1,4 @@
+/** `orlop restore`: verifies a backup and sends its items to a node in batches. */
 import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -7,19 +8,19 @@ import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { InputError, messageOf } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
-import { BackupReader, GZIP } from '../../persistence/backup/backupReader.js';
+import { BackupReader, GZIP_FIRST_BYTE } from '../../persistence/backup/backupReader.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
-import type { DataKeys } from '../../persistence/disk/dataKeys.js';
+import type { DataKeys } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
-import type { RecordWalk } from '../../persistence/format/record.js';
+import type { RecordCursor } from '../../persistence/format/record.js';
 import { OrlopError } from '../../protocol/errors.js';
-import { type AccessFlags, withAccess } from '../access.js';
-import { type Shell, say } from '../context.js';
-import { askNode } from '../nodeHttp.js';
-import { jsonText } from '../shownValue.js';
-import { keysOf } from './backup.js';
+import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { print, type Shell } from '../context.js';
+import { jsonText } from '../formatValue.js';
+import { fetchFromNode } from '../nodeHttp.js';
+import { loadDataKeys } from './backup.js';
 
-interface RestoreFlags extends AccessFlags {
+interface RestoreFlags extends ConnectionFlags {
   readonly merge?: boolean;
   readonly check?: boolean;
   readonly dataKeyFile?: string;
@@ -29,86 +30,86 @@ const EXAMPLES = `
 Examples:
   orlop restore cache.orlop
   orlop restore cache.orlop.gz --url cache-2:7700
-  orlop restore cache.orlop --merge           leaves alone what was changed after the backup
-  orlop restore cache.orlop --check           says whether the backup is whole, and asks no node
+  orlop restore cache.orlop --merge           keeps items written after the backup
+  orlop restore cache.orlop --check           verifies the backup without contacting a node
 
-Keys that are not in the backup stay as they are. A file is checked before anything is sent, what
-comes through a pipe as it comes. A node with less memory than the items need evicts as always.
+Keys that are not in the backup are left unchanged. A file is verified before anything is sent;
+piped input is verified as it arrives. A node with too little memory evicts items as usual.
 
-A node that is alone does not remember what was deleted. With --merge, such keys come back, too; but
-if the node keeps a log, they may be gone again after its next start. Without --merge they stay.`;
+A standalone node keeps no tombstones, so --merge also restores keys deleted since the backup. If
+the node has a data log, those keys may disappear again on restart. Without --merge they persist.`;
 
-/** A part of a backup that is sent at once: the node sees to others between two of them. */
-const PART_BYTES = 512 * 1024;
+/** Size of one restore request. The node serves other clients between requests. */
+const BATCH_BYTES = 512 * 1024;
 
-/** The backup in a file, or from standard input (`-`), unpacked. */
-async function streamOf(file: string, shell: Shell): Promise<Readable> {
+/** Opens a backup file, or standard input for `-`, decompressing it if it is gzipped. */
+async function openBackup(file: string, shell: Shell): Promise<Readable> {
   const source = file === '-' ? shell.stdin : createReadStream(file);
   await once(source, 'readable');
   const first: Buffer | null = source.read();
   if (first === null) return source;
   source.unshift(first);
-  return first[0] === GZIP ? pipeline(source, createGunzip(), () => undefined) : source;
+  return first[0] === GZIP_FIRST_BYTE ? pipeline(source, createGunzip(), () => undefined) : source;
 }
 
-/** Only a file can be read twice. */
+/** Only a regular file can be read twice. */
 async function isFile(file: string): Promise<boolean> {
   return file !== '-' && (await stat(file)).isFile();
 }
 
-/** Sends the items of a backup on in parts, each of which is a backup of its own. */
-class Parts {
-  readonly #send: (part: Uint8Array) => Promise<void>;
-  #pieces: Uint8Array[] = [];
+/** Sends items in batches, each encoded as a complete backup. */
+class Batcher {
+  readonly #send: (batch: Uint8Array) => Promise<void>;
+  #chunks: Uint8Array[] = [];
   #bytes = 0;
   #writer: BackupWriter | undefined;
 
-  constructor(send: (part: Uint8Array) => Promise<void>) {
+  constructor(send: (batch: Uint8Array) => Promise<void>) {
     this.#send = send;
   }
 
-  /** Takes the put that a walk is at. */
-  add(walk: RecordWalk): void {
+  /** Adds the record at the cursor. */
+  add(record: RecordCursor): void {
     this.#writer ??= new BackupWriter(
       systemRandom.bytes(SALT_BYTES),
       systemClock.nowMs(),
       (bytes) => {
-        this.#pieces.push(bytes.slice());
+        this.#chunks.push(bytes.slice());
         this.#bytes += bytes.length;
       },
     );
-    const { encoding, expiryMs } = walk;
-    const fields = { kind: 'put', encoding, expiryMs, version: walk.version() } as const;
-    this.#writer.put(fields, walk.key(), walk.value());
+    const { encoding, expiryMs } = record;
+    const fields = { kind: 'put', encoding, expiryMs, version: record.version() } as const;
+    this.#writer.put(fields, record.key(), record.value());
   }
 
-  /** Sends what has come together, if that is enough for a part. */
-  async flush(leastBytes: number): Promise<void> {
-    if (this.#writer === undefined || this.#bytes < leastBytes) return;
+  /** Sends the current batch if it has at least `minBytes`. */
+  async flush(minBytes: number): Promise<void> {
+    if (this.#writer === undefined || this.#bytes < minBytes) return;
     this.#writer.finish();
-    const part = Buffer.concat(this.#pieces);
+    const batch = Buffer.concat(this.#chunks);
     this.#writer = undefined;
-    this.#pieces = [];
+    this.#chunks = [];
     this.#bytes = 0;
-    await this.#send(part);
+    await this.#send(batch);
   }
 }
 
 /**
- * Reads a whole backup, hands on each item, and waits after each piece; how many items it has.
- * Throws `InputError` when the backup is damaged or can't be read.
+ * Reads a backup, calling `onRecord` for each item and awaiting `afterChunk` after each chunk.
+ * Returns the item count. Throws `InputError` if the backup is damaged or unreadable.
  */
-async function read(
+async function readBackup(
   source: { readonly file: string; readonly keys: DataKeys; readonly shell: Shell },
-  take: (walk: RecordWalk) => void = () => undefined,
-  wait: () => Promise<void> = async () => undefined,
+  onRecord: (record: RecordCursor) => void = () => undefined,
+  afterChunk: () => Promise<void> = async () => undefined,
 ): Promise<number> {
   const { file, keys, shell } = source;
-  const reader = new BackupReader(Number.POSITIVE_INFINITY, take, keys);
+  const reader = new BackupReader(Number.POSITIVE_INFINITY, onRecord, keys);
   try {
-    for await (const piece of await streamOf(file, shell)) {
-      reader.take(piece as Buffer);
-      await wait();
+    for await (const chunk of await openBackup(file, shell)) {
+      reader.push(chunk as Buffer);
+      await afterChunk();
     }
     reader.finish();
   } catch (error) {
@@ -121,48 +122,47 @@ async function read(
 const OUTCOMES = ['items', 'restored', 'older', 'expired', 'refused'] as const;
 type Outcome = Readonly<Record<(typeof OUTCOMES)[number], number>>;
 
-function sentenceOf({ items, restored, older, expired, refused }: Outcome): string {
+function formatOutcome({ items, restored, older, expired, refused }: Outcome): string {
   const rest = [
-    [older, 'are older than what is there'],
-    [expired, 'have expired'],
-    [refused, 'are larger than the node takes, or from the future'],
+    [older, 'older than the stored version'],
+    [expired, 'expired'],
+    [refused, 'rejected as too large or with a future timestamp'],
   ] as const;
   const others = rest.filter(([count]) => count > 0).map(([count, why]) => `${count} ${why}`);
   return [`${restored} of ${items} items restored`, ...others].join('; ');
 }
 
 async function restore(file: string, flags: RestoreFlags, shell: Shell): Promise<void> {
-  const source = { file, keys: keysOf(flags), shell };
+  const source = { file, keys: loadDataKeys(flags), shell };
   if (flags.check) {
-    const items = await read(source);
-    if (flags.json) say(shell, jsonText({ file, items }));
-    else say(shell, `${file} is whole: ${items} items`);
+    const items = await readBackup(source);
+    if (flags.json) print(shell, jsonText({ file, items }));
+    else print(shell, `${file} is valid: ${items} items`);
     return;
   }
-  if (await isFile(file)) await read(source);
+  if (await isFile(file)) await readBackup(source);
   const total = { items: 0, restored: 0, older: 0, expired: 0, refused: 0 };
   const path = flags.merge ? '/cache/restore?merge' : '/cache/restore';
-  const parts = new Parts(async (body) => {
-    const outcome = await askNode(path, flags, shell, { method: 'POST', body });
+  const batcher = new Batcher(async (body) => {
+    const outcome = await fetchFromNode(path, flags, shell, { method: 'POST', body });
     for (const name of OUTCOMES) total[name] += Number(outcome[name]);
   });
-  await read(
+  await readBackup(
     source,
-    (walk) => parts.add(walk),
-    () => parts.flush(PART_BYTES),
+    (record) => batcher.add(record),
+    () => batcher.flush(BATCH_BYTES),
   );
-  await parts.flush(0);
-  say(shell, flags.json ? jsonText(total) : sentenceOf(total));
+  await batcher.flush(0);
+  print(shell, flags.json ? jsonText(total) : formatOutcome(total));
 }
 
-/** `orlop restore` */
 export function define(command: Command, shell: Shell): void {
-  withAccess(command)
-    .description('Sets every item of a backup on a node.')
-    .argument('<file>', 'a backup, compressed or not, or - for standard input')
-    .option('--merge', 'keep the versions of the backup: what is newer on the node stays')
-    .option('--check', 'only check the file')
-    .option('--data-key-file <file>', 'the keys of an encrypted backup')
+  addConnectionFlags(command)
+    .description('Restores all items of a backup to a node.')
+    .argument('<file>', 'backup file, optionally gzipped, or - for standard input')
+    .option('--merge', 'keep the backup’s versions, so that newer items on the node win')
+    .option('--check', 'only verify the backup')
+    .option('--data-key-file <file>', 'key file of an encrypted backup')
     .addHelpText('after', EXAMPLES)
     .action((file: string, flags: RestoreFlags) => restore(file, flags, shell));
 }

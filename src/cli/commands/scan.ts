@@ -1,50 +1,50 @@
+/** `orlop scan`: lists keys. */
 import type { Command } from 'commander';
-import { type AccessFlags, withAccess } from '../access.js';
-import { keepPace, type Shell, say } from '../context.js';
+import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { print, type Shell, waitForDrain } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
+import { escapeControls, jsonText } from '../formatValue.js';
 import { parseCount } from '../numbers.js';
-import { harmless, jsonText } from '../shownValue.js';
 import { withClient } from '../withClient.js';
 
-interface ScanFlags extends AccessFlags {
+interface ScanFlags extends ConnectionFlags {
   readonly prefix?: string;
   readonly count?: string;
 }
 
 const EXAMPLES = `
 Examples:
-  orlop scan                                  every key, one on each line
+  orlop scan                                  every key, one per line
   orlop scan --prefix session: --count 20
   orlop scan --json | jq -r .key
 
-Keys that stay during the whole scan are printed; one that moves may be printed twice.`;
+Every key that exists throughout the scan is printed; a key that moves may be printed twice.`;
 
 const PAGE_KEYS = 1_000;
 
 async function scan(flags: ScanFlags, shell: Shell): Promise<void> {
-  const most =
+  const limit =
     flags.count === undefined
       ? Number.POSITIVE_INFINITY
       : parseCount(flags.count, '--count', Number.MAX_SAFE_INTEGER);
   const isTerminal = shell.stdout.isTTY === true;
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    let seen = 0;
-    const pageSize = Math.min(most, PAGE_KEYS);
+    let printed = 0;
+    const pageSize = Math.min(limit, PAGE_KEYS);
     for await (const key of client.scan({ prefix: flags.prefix, pageSize })) {
-      say(shell, flags.json ? jsonText({ key }) : isTerminal ? harmless(key) : key);
-      await keepPace(shell);
-      seen += 1;
-      if (seen >= most) break;
+      print(shell, flags.json ? jsonText({ key }) : isTerminal ? escapeControls(key) : key);
+      await waitForDrain(shell);
+      printed += 1;
+      if (printed >= limit) break;
     }
     return EXIT.ok;
   });
 }
 
-/** `orlop scan` */
 export function define(command: Command, shell: Shell): void {
-  withAccess(command)
-    .description('Lists keys, in no order, while others go on reading and writing.')
-    .option('--prefix <text>', 'only keys that begin with this')
+  addConnectionFlags(command)
+    .description('Lists keys in no particular order, without blocking other clients.')
+    .option('--prefix <text>', 'only keys with this prefix')
     .option('--count <number>', 'stop after this many keys')
     .addHelpText('after', EXAMPLES)
     .action((flags: ScanFlags) => scan(flags, shell));

@@ -1,3 +1,4 @@
+/** `orlop serve`: runs one node, or a local cluster with `--nodes`. */
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { InputError } from '../../base/errors.js';
@@ -6,11 +7,16 @@ import { systemTimers } from '../../base/timers.js';
 import { VERSION } from '../../base/version.js';
 import type { Config } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
-import { type Context, type RunningNode, type Shell, say } from '../context.js';
+import { type Context, print, type RunningNode, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
+import { jsonText } from '../formatValue.js';
 import { runLocalCluster } from '../localCluster.js';
-import { configFrom, flagsIn, type SettingFlags, withSettings } from '../settingFlags.js';
-import { jsonText } from '../shownValue.js';
+import {
+  addSettingFlags,
+  extractSettings,
+  loadCliConfig,
+  type SettingFlags,
+} from '../settingFlags.js';
 import { serveUntilSignal } from '../shutdown.js';
 
 const EXAMPLES = `
@@ -21,92 +27,96 @@ Examples:
   ORLOP_AUTH_TOKEN=… orlop serve --host 0.0.0.0
   orlop serve --nodes 3                       a cluster of three on this machine, see orlop dev
 
-SIGTERM, SIGINT and SIGHUP finish requests in work and end with 0; after that, SIGTERM and SIGINT
-stop at once.
-"orlop config" takes the same flags and shows what would be in force.`;
+SIGTERM, SIGINT and SIGHUP drain in-flight requests and exit with 0. A further SIGTERM or SIGINT
+exits immediately.
+"orlop config" takes the same flags and shows the effective settings.`;
 
-function urlOf(config: Config, port: number): string {
+function nodeUrl(config: Config, port: number): string {
   const host = config.host.includes(':') ? `[${config.host.replace(/[[\]]/g, '')}]` : config.host;
   return `ws://${host}:${port}`;
 }
 
-function textMode(config: Config, context: Context): boolean {
+function isTextLog(config: Config, context: Context): boolean {
   if (config.logFormat === 'auto') return context.stdout.isTTY === true;
   return config.logFormat === 'text';
 }
 
-/** Settings that a local cluster chooses for each of its nodes. */
-const CHOSEN: readonly SettingName[] = ['name', 'gossip-port', 'join'];
-/** Those, and what it derives for each from what is given. */
-const OWN: readonly SettingName[] = [...CHOSEN, 'port', 'data-dir'];
+/** Settings that a local cluster assigns to each node; the user may not set them. */
+const ASSIGNED_SETTINGS: readonly SettingName[] = ['name', 'gossip-port', 'join'];
+/** Settings that differ per node, including those derived from the user's values. */
+const PER_NODE_SETTINGS: readonly SettingName[] = [...ASSIGNED_SETTINGS, 'port', 'data-dir'];
 
-/** The flags that were given for all nodes; text for people where people look. */
-function localFlags(given: SettingFlags, context: Context): string[] {
-  const flags = Object.entries(flagsIn(given)).filter(([name]) => !isOwn(name));
-  const text = given.logFormat === undefined && context.stdout.isTTY === true;
+/** The flags passed to every node. Logs default to text if this process has a terminal. */
+function sharedFlags(options: SettingFlags, context: Context): string[] {
+  const flags = Object.entries(extractSettings(options)).filter(([name]) => !isPerNode(name));
+  const text = options.logFormat === undefined && context.stdout.isTTY === true;
   return [
     ...flags.flatMap(([name, value]) => [`--${name}`, value]),
-    ...(given.config === undefined ? [] : ['--config', given.config]),
+    ...(options.config === undefined ? [] : ['--config', options.config]),
     ...(text ? ['--log-format', 'text'] : []),
   ];
 }
 
-function isOwn(name: string): boolean {
-  return OWN.includes(name as SettingName);
+function isPerNode(name: string): boolean {
+  return PER_NODE_SETTINGS.includes(name as SettingName);
 }
 
-/** Text for people; where the log is JSON lines this is one more of them. */
+/** Prints the startup line, as text or as a JSON log line depending on the log format. */
 function announce(config: Config, node: RunningNode, context: Context): void {
-  const url = urlOf(config, node.port);
+  const url = nodeUrl(config, node.port);
   const { threads } = node;
   const { policy } = config;
   const memory = formatSizeExactly(config.memoryBytes);
-  if (textMode(config, context)) {
+  if (isTextLog(config, context)) {
     const served = threads === 0 ? 'main thread' : `${threads} I/O thread${threads > 1 ? 's' : ''}`;
-    say(context, `orlop ${VERSION} listens on ${url} (${served}, ${memory}, ${policy})`);
+    print(context, `orlop ${VERSION} listening on ${url} (${served}, ${memory}, ${policy})`);
     return;
   }
   const time = systemClock.nowMs();
-  const facts = { version: VERSION, url, port: node.port, threads, memory, policy };
-  say(context, jsonText({ level: 'info', time, ...facts, msg: 'listening' }));
+  const fields = { version: VERSION, url, port: node.port, threads, memory, policy };
+  print(context, jsonText({ level: 'info', time, ...fields, msg: 'listening' }));
 }
 
-/** Adds the number of nodes that are to run on this machine. */
-export function withNodes(command: Command, fallback?: string): Command {
-  return command.option('--nodes <number>', 'nodes to run here, as one cluster', fallback);
+export function addNodesFlag(command: Command, defaultValue?: string): Command {
+  return command.option(
+    '--nodes <number>',
+    'number of nodes to run as a local cluster',
+    defaultValue,
+  );
 }
 
-/** Nodes go on when nobody reads what they say, or the disk it goes to is full. */
-function speakFreely({ stdout }: Context): void {
-  // Other commands end when their results can't be written.
+/** A node must keep running if its stdout is closed or the disk it goes to is full. */
+function ignoreStdoutErrors({ stdout }: Context): void {
+  // Remove the handler that makes other commands exit on a write error.
   stdout.removeAllListeners('error');
   stdout.on('error', () => {});
 }
 
-/** A local cluster of as many nodes as `--nodes` says, with the other flags for each of them. */
-export async function serveLocally(given: SettingFlags, shell: Shell): Promise<void> {
-  const { config } = configFrom(given, shell);
-  const chosen = CHOSEN.find((name) => name in flagsIn(given));
-  if (chosen !== undefined) throw new InputError(`a local cluster chooses --${chosen} itself`);
-  speakFreely(shell);
+/** Runs a local cluster of `--nodes` nodes, passing the other flags to each. */
+export async function serveLocalCluster(options: SettingFlags, shell: Shell): Promise<void> {
+  const { config } = loadCliConfig(options, shell);
+  const assigned = ASSIGNED_SETTINGS.find((name) => name in extractSettings(options));
+  if (assigned !== undefined)
+    throw new InputError(`--${assigned} cannot be set for a local cluster`);
+  ignoreStdoutErrors(shell);
   const main = process.argv[1] ?? '';
-  const well = await runLocalCluster(
+  const succeeded = await runLocalCluster(
     {
-      nodes: Number(given.nodes),
+      nodes: Number(options.nodes),
       port: config.port,
-      flags: localFlags(given, shell),
+      flags: sharedFlags(options, shell),
       dataDir: config.dataDir,
       command: [process.execPath, ...process.execArgv, main],
     },
     shell,
   );
-  if (!well) shell.exitCode = EXIT.server;
+  if (!succeeded) shell.exitCode = EXIT.server;
 }
 
-async function serve(given: SettingFlags, context: Shell): Promise<void> {
-  if (given.nodes !== undefined) return serveLocally(given, context);
-  const { config } = configFrom(given, context);
-  speakFreely(context);
+async function serve(options: SettingFlags, context: Shell): Promise<void> {
+  if (options.nodes !== undefined) return serveLocalCluster(options, context);
+  const { config } = loadCliConfig(options, context);
+  ignoreStdoutErrors(context);
   const start = async (): Promise<RunningNode> => {
     const node = await context.startNode(config);
     announce(config, node, context);
@@ -115,10 +125,9 @@ async function serve(given: SettingFlags, context: Shell): Promise<void> {
   await serveUntilSignal(start, config.drainMs, systemTimers, context);
 }
 
-/** `orlop serve` */
 export function define(command: Command, context: Shell): void {
-  withNodes(withSettings(command))
-    .description('Starts a node that serves WebSocket and HTTP on one port, until it is stopped.')
+  addNodesFlag(addSettingFlags(command))
+    .description('Runs a node that serves WebSocket and HTTP on one port.')
     .addHelpText('after', EXAMPLES)
     .action((flags: SettingFlags) => serve(flags, context));
 }

@@ -1,15 +1,20 @@
+/** `orlop set`: stores a value. */
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { InputError, messageOf } from '../../base/errors.js';
-import type { Refusal, SetOptions } from '../../protocol/verbs.js';
-import { type AccessFlags, withAccess, withLevel } from '../access.js';
-import { type Input, type Shell, say, warn } from '../context.js';
+import type { FailedCondition, SetOptions } from '../../protocol/apiTypes.js';
+import {
+  addConnectionFlags,
+  addConsistencyFlags,
+  type ConnectionFlags,
+} from '../connectionFlags.js';
+import { type Input, print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
+import { jsonText } from '../formatValue.js';
 import { parseVersion } from '../numbers.js';
-import { jsonText } from '../shownValue.js';
 import { withClient } from '../withClient.js';
 
-interface SetFlags extends AccessFlags {
+interface SetFlags extends ConnectionFlags {
   readonly file?: string;
   readonly as?: string;
   readonly ttl?: string;
@@ -25,14 +30,14 @@ Examples:
   orlop set session:7 '{"user":7}' --as data --ttl 30m
   orlop set photo:7 --file photo.jpg
   date | orlop set now - --as text
-  orlop set lock me --if-absent --ttl 10s || echo "somebody else has it"
+  orlop set lock me --if-absent --ttl 10s || echo "already locked"
 
-A value from a file or from standard input (-) is kept as bytes, one on the command line as text.`;
+A value from a file or standard input (-) is stored as bytes; an argument is stored as text.`;
 
-const REFUSALS: Readonly<Record<Refusal, string>> = {
-  exists: 'the key is there already',
-  absent: 'there is no such key',
-  version: 'the item has another version',
+const REFUSALS: Readonly<Record<FailedCondition, string>> = {
+  exists: 'the key already exists',
+  absent: 'the key does not exist',
+  version: 'the version does not match',
 };
 
 async function readAll(input: Input): Promise<Buffer> {
@@ -41,21 +46,21 @@ async function readAll(input: Input): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-/** The value as it was given, and the form it is kept in unless `--as` says otherwise. */
-async function givenValue(
+/** Reads the value, and returns it with its default type, which `--as` overrides. */
+async function readValue(
   value: string | undefined,
   flags: SetFlags,
   shell: Shell,
 ): Promise<{ bytes: Buffer; as: string }> {
   if ((value === undefined) === (flags.file === undefined)) {
-    throw new InputError('give a value, or - for standard input, or --file FILE');
+    throw new InputError('specify exactly one of: a value, - for standard input, or --file FILE');
   }
   if (flags.file !== undefined) return { bytes: readFileSync(flags.file), as: 'bytes' };
   if (value === '-') return { bytes: await readAll(shell.stdin), as: 'bytes' };
   return { bytes: Buffer.from(value ?? ''), as: 'text' };
 }
 
-function inForm(bytes: Buffer, as: string): unknown {
+function convertValue(bytes: Buffer, as: string): unknown {
   if (as === 'bytes') return bytes;
   if (as !== 'text' && as !== 'data') {
     throw new InputError(`--as must be text, bytes or data, not "${as}"`);
@@ -69,7 +74,7 @@ function inForm(bytes: Buffer, as: string): unknown {
   }
 }
 
-function optionsOf(flags: SetFlags): SetOptions {
+function toSetOptions(flags: SetFlags): SetOptions {
   return {
     ttl: flags.ttl,
     keepTtl: flags.keepTtl,
@@ -81,34 +86,33 @@ function optionsOf(flags: SetFlags): SetOptions {
 
 async function set(
   key: string,
-  given: string | undefined,
+  argument: string | undefined,
   flags: SetFlags,
   shell: Shell,
 ): Promise<void> {
-  const { bytes, as } = await givenValue(given, flags, shell);
-  const value = inForm(bytes, flags.as ?? as);
+  const { bytes, as } = await readValue(argument, flags, shell);
+  const value = convertValue(bytes, flags.as ?? as);
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    const result = await client.setWithMeta(key, value, optionsOf(flags));
-    const { stored, refusal, version, ttlMs = null } = result;
-    if (flags.json) say(shell, jsonText({ key, stored, refusal, version, ttlMs }));
-    else if (refusal !== undefined) warn(shell, `orlop: not stored: ${REFUSALS[refusal]}`);
-    else if (shell.stdout.isTTY) say(shell, 'OK');
+    const result = await client.setWithMeta(key, value, toSetOptions(flags));
+    const { stored, reason, version, ttlMs = null } = result;
+    if (flags.json) print(shell, jsonText({ key, stored, reason, version, ttl_ms: ttlMs }));
+    else if (reason !== undefined) warn(shell, `orlop: not stored: ${REFUSALS[reason]}`);
+    else if (shell.stdout.isTTY) print(shell, 'OK');
     return stored ? EXIT.ok : EXIT.negative;
   });
 }
 
-/** `orlop set KEY VALUE` */
 export function define(command: Command, shell: Shell): void {
-  withLevel(withAccess(command))
+  addConsistencyFlags(addConnectionFlags(command))
     .description('Stores a value under a key.')
     .argument('<key>', 'the key')
     .argument('[value]', 'the value, or - to read it from standard input')
     .option('--file <file>', 'read the value from a file')
-    .option('--as <form>', 'keep it as text, bytes or data (the value is JSON)')
-    .option('--ttl <time>', 'time to live, such as 10s; without it the item never expires')
-    .option('--keep-ttl', 'leave the time to live of a present item as it is')
-    .option('--if-absent', 'only if the key is absent')
-    .option('--if-present', 'only if the key is present')
+    .option('--as <form>', 'store as text, bytes or data (parsed as JSON)')
+    .option('--ttl <time>', 'time to live, such as 10s; by default the item never expires')
+    .option('--keep-ttl', 'keep the time to live of an existing item')
+    .option('--if-absent', 'only if the key does not exist')
+    .option('--if-present', 'only if the key exists')
     .option('--if-version <version>', 'only if the item has this version')
     .addHelpText('after', EXAMPLES)
     .action((key: string, value: string | undefined, flags: SetFlags) =>

@@ -1,10 +1,11 @@
+/** `orlop stats`: prints a node's statistics. */
 import type { Command } from 'commander';
 import { formatSize } from '../../base/sizes.js';
-import { type AccessFlags, withAccess } from '../access.js';
-import { type Shell, say } from '../context.js';
-import { askNode } from '../nodeHttp.js';
-import { jsonText } from '../shownValue.js';
-import { columns } from '../table.js';
+import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { print, type Shell } from '../context.js';
+import { jsonText } from '../formatValue.js';
+import { fetchFromNode } from '../nodeHttp.js';
+import { formatTable } from '../table.js';
 
 const EXAMPLES = `
 Examples:
@@ -14,35 +15,29 @@ Examples:
 
 type Row = readonly [string, string];
 
-/** `usedBytes` as `used_bytes`: as they are called in `/metrics`, and as people grep for them. */
-function nameOf(path: readonly string[]): string {
-  return path.join('.').replace(/([a-z\d])([A-Z])/g, (_, a: string, b: string) => `${a}_${b}`);
-}
-
-function shown(name: string, value: unknown): string {
+function formatStat(name: string, value: unknown): string {
   if (typeof value !== 'number' || !/bytes$/i.test(name)) return String(value ?? '');
   return value < 1024 ? String(value) : `${value} (${formatSize(value)})`;
 }
 
-/** One row for each leaf of the document. */
-function rowsOf(value: unknown, path: readonly string[]): Row[] {
+/** Flattens the document to one row per leaf. */
+function flatten(value: unknown, path: readonly string[]): Row[] {
   if (typeof value === 'object' && value !== null) {
-    return Object.entries(value).flatMap(([name, part]) => rowsOf(part, [...path, name]));
+    return Object.entries(value).flatMap(([name, part]) => flatten(part, [...path, name]));
   }
-  const name = nameOf(path).toLowerCase();
-  return [[name, shown(name, value)]];
+  const name = path.join('.');
+  return [[name, formatStat(name, value)]];
 }
 
-async function stats(flags: AccessFlags, shell: Shell): Promise<void> {
-  const document = await askNode('/v1/stats', flags, shell);
-  if (flags.json) say(shell, jsonText(document));
-  else say(shell, columns(rowsOf(document, [])));
+async function stats(flags: ConnectionFlags, shell: Shell): Promise<void> {
+  const document = await fetchFromNode('/v1/stats', flags, shell);
+  if (flags.json) print(shell, jsonText(document));
+  else print(shell, formatTable(flatten(document, [])));
 }
 
-/** `orlop stats` */
 export function define(command: Command, shell: Shell): void {
-  withAccess(command)
-    .description('Prints what the node counts: operations, hits, memory, connections.')
+  addConnectionFlags(command)
+    .description('Prints the node’s statistics: operations, hits, memory, connections.')
     .addHelpText('after', EXAMPLES)
-    .action((flags: AccessFlags) => stats(flags, shell));
+    .action((flags: ConnectionFlags) => stats(flags, shell));
 }

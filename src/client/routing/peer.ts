@@ -1,48 +1,49 @@
-import type { Configuration } from '../../cluster/topology/configuration.js';
-import type { ResponseReader } from '../../protocol/answerReader.js';
-import type { Greeting } from '../../protocol/hello.js';
+/** The client's view of one node: its identity, health and lazily opened connection. */
+import type { Topology } from '../../cluster/topology/topology.js';
+import type { HelloResponse } from '../../protocol/hello.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Call } from '../call.js';
 import { Dispatcher } from '../dispatcher.js';
 import type { Settings } from '../options.js';
+import { SESSION_ID, type SessionTracker } from '../readYourWrites.js';
 import type { Runtime } from '../runtime.js';
-import { type ClientSession, SESSION_ID } from '../session.js';
 
-/** Whoever leads calls to peers. */
+/** Receives the events of peers; implemented by the router. */
 export interface PeerOwner {
-  /** The only one, as long as nothing is known of a cluster. */
+  /** The only peer, as long as no multi-node cluster is known. */
   readonly single: Peer | undefined;
-  /** The node greeted us. */
-  peerGreeted(peer: Peer, greeting: Greeting): void;
-  /** The node told of a configuration, or that it has none to tell of. */
-  peerTold(peer: Peer, response: ResponseReader): void;
-  /** The connection is lost, or did not come about. */
-  peerLost(peer: Peer): void;
+  /** The handshake completed. */
+  onPeerConnected(peer: Peer, hello: HelloResponse): void;
+  /** The node sent a topology, or reported that it has none. */
+  onPeerTopology(peer: Peer, response: ResponseReader): void;
+  /** The connection was lost, or the attempt failed. */
+  onPeerDisconnected(peer: Peer): void;
 }
 
-/** How promising it is to ask a node now: the lowest is asked first. */
+/** Peer health for routing; the lowest rank is preferred. */
 export const RANK = {
-  /** It is connected and speaks, or is being connected to for the first time. */
+  /** Connected and responsive, or not yet known to have failed. */
   ready: 0,
-  /** It owes answers and says nothing. */
+  /** Connected, but not responding to in-flight requests. */
   silent: 1,
-  /** It was away, and an attempt to reach it is under way. */
-  doubtful: 2,
-  /** Nothing that is submitted now would be served. */
-  away: 3,
+  /** Reconnecting after a failure. */
+  reconnecting: 2,
+  /** Cannot serve a call now. */
+  down: 3,
 } as const;
 
-/** One node of the cluster, as the client sees it. Connects when it is first asked for anything. */
+/** One node of the cluster. Connects on first use. */
 export class Peer {
-  /** The name of the node; nothing while it has not told it. */
+  /** The node's name, once known. */
   id: string | undefined;
-  /** Its run as it said when it greeted last: another one after each start. */
-  run: string | undefined;
-  /** It belongs to another cluster than the one the client knows, with this configuration. */
-  foreign: Configuration | undefined;
-  /** Nothing was heard of it for long although it owes answers; looked at now and then. */
+  /** The run id from the last handshake, which changes when the node restarts. */
+  runId: string | undefined;
+  /** The node's topology, if it belongs to a different cluster than the client's. */
+  foreignTopology: Topology | undefined;
+  /** Whether the node is not responding to in-flight requests. Updated by `poll`. */
   silent = false;
   readonly urls: readonly string[];
-  readonly #make: () => Dispatcher;
+  readonly #createDispatcher: () => Dispatcher;
   #dispatcher: Dispatcher | undefined;
 
   constructor(
@@ -50,74 +51,74 @@ export class Peer {
     urls: readonly string[],
     settings: Settings,
     runtime: Runtime,
-    { id, session }: { readonly id?: string; readonly session?: ClientSession | undefined } = {},
+    { id, session }: { readonly id?: string; readonly session?: SessionTracker | undefined } = {},
   ) {
     this.id = id;
     this.urls = urls;
-    const voice = session?.voice();
-    const isAlone = (): boolean => owner.single === this;
-    const onlooker = {
-      get alone() {
-        return isAlone();
+    const sync = session?.createSync();
+    const isSingle = (): boolean => owner.single === this;
+    const observer = {
+      get isOnlyNode() {
+        return isSingle();
       },
-      greeted: (greeting: Greeting) => {
-        this.run = greeting.run;
-        voice?.begin(greeting.session === true);
-        owner.peerGreeted(this, greeting);
+      onConnected: (hello: HelloResponse) => {
+        this.runId = hello.run;
+        sync?.reset(hello.session === true);
+        owner.onPeerConnected(this, hello);
       },
-      told: (response: ResponseReader) => {
-        if (response.id === SESSION_ID) voice?.hear(response);
-        else owner.peerTold(this, response);
+      onControlResponse: (response: ResponseReader) => {
+        if (response.id === SESSION_ID) sync?.onResponse(response);
+        else owner.onPeerTopology(this, response);
       },
-      lost: () => owner.peerLost(this),
-      news: voice?.news,
+      onDisconnected: () => owner.onPeerDisconnected(this),
+      nextControlRequest: sync?.nextRequest,
     };
-    this.#make = () => new Dispatcher(urls, settings, runtime, onlooker);
+    this.#createDispatcher = () => new Dispatcher(urls, settings, runtime, observer);
   }
 
-  /** The connection; it is opened when it is first asked for. */
+  /** The dispatcher, which connects on first access. */
   get dispatcher(): Dispatcher {
-    this.#dispatcher ??= this.#make();
+    this.#dispatcher ??= this.#createDispatcher();
     return this.#dispatcher;
   }
 
-  /** Whether it is connected. */
+  /** Whether the node is connected. */
   get up(): boolean {
     return this.#dispatcher?.connected === true;
   }
 
-  /** Whether anything is under way there. */
+  /** Whether any call is in flight or queued. */
   get busy(): boolean {
     return this.#dispatcher?.busy === true;
   }
 
-  /** See `RANK`. */
+  /** A `RANK` value. */
   get rank(): number {
-    if (this.foreign !== undefined) return RANK.away;
+    if (this.foreignTopology !== undefined) return RANK.down;
     const dispatcher = this.#dispatcher;
-    if (dispatcher === undefined || dispatcher.coming) return RANK.ready;
+    if (dispatcher === undefined || dispatcher.isFirstAttempt) return RANK.ready;
     if (dispatcher.connected) return this.silent ? RANK.silent : RANK.ready;
-    return dispatcher.reachable ? RANK.doubtful : RANK.away;
+    return dispatcher.reachable ? RANK.reconnecting : RANK.down;
   }
 
-  /** Hands a call over. */
+  /** Submits a call to this node. */
   submit(call: Call, nowMs: number): void {
     this.dispatcher.submit(call, nowMs);
   }
 
-  /** Looks at what is open here: calls that linger may go elsewhere, too. */
-  look(nowMs: number, patienceMs: number): void {
+  /** Updates `silent` and lets slow calls hedge on other nodes. */
+  poll(nowMs: number, hedgeMs: number): void {
     const dispatcher = this.#dispatcher;
     if (dispatcher === undefined || !dispatcher.busy) {
       this.silent = false;
       return;
     }
-    this.silent = dispatcher.silentMs(nowMs) >= patienceMs;
+    this.silent = dispatcher.silentMs(nowMs) >= hedgeMs;
     const stuck = this.silent || !dispatcher.connected;
-    for (const call of dispatcher.openCalls()) if (!call.done) call.linger?.(nowMs, stuck);
+    for (const call of dispatcher.pendingCalls()) if (!call.done) call.maybeHedge?.(nowMs, stuck);
   }
 
-  /** Closes the connection, if there is one, after what is under way or `drainMs`. */
+  /** Closes the connection, if any, after waiting up to `drainMs` for pending calls. */
   async close(drainMs: number): Promise<void> {
     await this.#dispatcher?.close(drainMs);
   }

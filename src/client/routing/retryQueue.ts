@@ -1,81 +1,82 @@
+/** Holds calls that no node can serve at the moment, and retries them with backoff. */
 import { type OrlopError, QueueFullError, TimeoutError } from '../../protocol/errors.js';
 import type { Call } from '../call.js';
 import type { Settings } from '../options.js';
 
-/** What waits until a node can be asked again. */
-export interface Parked {
+/** A call, or part of a batch, that waits for a node to become available. */
+export interface ParkedCall {
   readonly call: Call;
-  /** Tries again. */
+  /** Retries the call. */
   resume(nowMs: number): void;
-  /** There is no use in waiting any longer. */
+  /** Gives up on the call. */
   fail(error: OrlopError): void;
 }
 
-/** One that waits, and when its turn comes on the monotonic clock. */
-interface Place {
-  readonly parked: Parked;
+/** A parked call and its retry time on the monotonic clock. */
+interface Entry {
+  readonly parked: ParkedCall;
   readonly dueMs: number;
 }
 
-type Bounds = Pick<Settings, 'maxQueuedCalls' | 'maxQueuedBytes'>;
+type QueueLimits = Pick<Settings, 'maxQueuedCalls' | 'maxQueuedBytes'>;
 
-/** The longest pause between two attempts, in milliseconds. */
+/** Maximum delay between attempts, in milliseconds. */
 const MAX_PAUSE_MS = 400;
 
-/** Calls that no node can take now, within bounds. */
+/** A bounded queue of parked calls. */
 export class RetryQueue {
-  readonly #bounds: Bounds;
-  #places: Place[] = [];
+  readonly #limits: QueueLimits;
+  #entries: Entry[] = [];
   #bytes = 0;
 
-  constructor(bounds: Bounds) {
-    this.#bounds = bounds;
+  constructor(limits: QueueLimits) {
+    this.#limits = limits;
   }
 
-  /** How many wait. */
+  /** The number of parked calls. */
   get length(): number {
-    return this.#places.length;
+    return this.#entries.length;
   }
 
-  /** Lets one wait, or fails it when too many do. */
-  add(parked: Parked, nowMs: number): void {
-    const { maxQueuedCalls, maxQueuedBytes } = this.#bounds;
-    const { length } = this.#places;
-    const { deadlineMs, timeoutMs, waitingBytes } = parked.call;
-    if (length >= maxQueuedCalls || this.#bytes + waitingBytes > maxQueuedBytes) {
-      parked.fail(new QueueFullError(`${length} calls wait for a node already`));
+  /** Parks a call, or fails it with `QueueFullError`. */
+  add(parked: ParkedCall, nowMs: number): void {
+    const { maxQueuedCalls, maxQueuedBytes } = this.#limits;
+    const { length } = this.#entries;
+    const { deadlineMs, timeoutMs, queuedBytes } = parked.call;
+    if (length >= maxQueuedCalls || this.#bytes + queuedBytes > maxQueuedBytes) {
+      parked.fail(new QueueFullError(`queue full: ${length} calls are waiting for a node`));
       return;
     }
-    // A pause as long as the call has taken so far: each is twice as long as the one before.
-    const takenMs = nowMs - (deadlineMs - timeoutMs);
-    this.#keep({ parked, dueMs: nowMs + Math.min(takenMs, MAX_PAUSE_MS) });
+    // Waiting as long as the call has taken so far doubles the delay on each attempt.
+    const elapsedMs = nowMs - (deadlineMs - timeoutMs);
+    this.#push({ parked, dueMs: nowMs + Math.min(elapsedMs, MAX_PAUSE_MS) });
   }
 
-  #keep(place: Place): void {
-    this.#places.push(place);
-    this.#bytes += place.parked.call.waitingBytes;
+  #push(entry: Entry): void {
+    this.#entries.push(entry);
+    this.#bytes += entry.parked.call.queuedBytes;
   }
 
-  #take(): Place[] {
-    const places = this.#places;
-    this.#places = [];
+  #takeAll(): Entry[] {
+    const entries = this.#entries;
+    this.#entries = [];
     this.#bytes = 0;
-    return places.filter(({ parked }) => !parked.call.done);
+    return entries.filter(({ parked }) => !parked.call.done);
   }
 
-  /** Lets those try again that are due by `untilMs`, or all; fails whose deadline has passed. */
-  resume(nowMs: number, untilMs = Number.POSITIVE_INFINITY): void {
-    for (const place of this.#take()) {
-      const { parked, dueMs } = place;
+  /** Retries the calls due by `dueByMs` (default: all), and fails those past their deadline. */
+  resume(nowMs: number, dueByMs = Number.POSITIVE_INFINITY): void {
+    for (const entry of this.#takeAll()) {
+      const { parked, dueMs } = entry;
       if (parked.call.deadlineMs <= nowMs) {
-        parked.fail(new TimeoutError('no node of the cluster took the call in time'));
-      } else if (dueMs <= untilMs) parked.resume(nowMs);
-      else this.#keep(place);
+        parked.fail(new TimeoutError('no cluster node accepted the call before its deadline'));
+      } else if (dueMs <= dueByMs) parked.resume(nowMs);
+      else this.#push(entry);
     }
   }
 
-  /** Fails all. */
+  /** Fails all parked calls. */
   fail(error: OrlopError): void {
-    for (const { parked } of this.#take()) parked.fail(error);
+    for (const { parked } of this.#takeAll()) parked.fail(error);
   }
 }

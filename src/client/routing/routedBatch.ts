@@ -1,52 +1,58 @@
 /**
- * Many requests of one call, on their way through a cluster: taken apart by node, one part for
- * each, and put together again. What a node could not take goes on to the next owners of its keys,
- * key by key; what a silent one has not answered is read from another one besides.
+ * Scatter-gather for a multi-key call: the batch is split into one sub-batch per node. Requests
+ * that a node cannot serve fail over, key by key, to the next owners. Reads that a silent node has
+ * not answered are hedged on another node.
  */
-import type { ResponseReader } from '../../protocol/answerReader.js';
+
 import { errorOfStatus, type OrlopError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
-import { type Batch, type BatchCall, TURN } from '../batchCall.js';
-import type { Call, Outlet } from '../call.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { BATCH_SLICE, type Batch, type BatchCall } from '../batchCall.js';
+import type { Call, RequestSink } from '../call.js';
+import type { CallRouter } from './callRouter.js';
 import { type Peer, RANK } from './peer.js';
-import type { Parked } from './retryQueue.js';
-import type { Guide } from './router.js';
-import type { Intent } from './topology.js';
-import { mayAskElsewhere, mayGoElsewhere, mayPass } from './verdict.js';
+import { canFailOverOnError, canFailOverOnStatus, isTransient } from './retryPolicy.js';
+import type { ParkedCall } from './retryQueue.js';
+import type { Intent } from './routingTable.js';
 
-/** The places of a call by the node that is to be asked, in their order. */
+/** Groups request indexes by target node, preserving their order. */
 export function scatter<N>(
-  places: Iterable<number>,
-  nodeOf: (place: number) => N,
+  indexes: Iterable<number>,
+  nodeOf: (index: number) => N,
 ): Map<N, number[]> {
   const byNode = new Map<N, number[]>();
-  for (const place of places) {
-    const node = nodeOf(place);
+  for (const index of indexes) {
+    const node = nodeOf(index);
     const known = byNode.get(node);
-    if (known === undefined) byNode.set(node, [place]);
-    else known.push(place);
+    if (known === undefined) byNode.set(node, [index]);
+    else known.push(index);
   }
   return byNode;
 }
 
-/** Some places of a call at one node. */
-class Part implements Call {
-  readonly waitingBytes = 0;
+/** The requests of a batch that go to one node. */
+class SubBatch implements Call {
+  readonly queuedBytes = 0;
   sent = false;
   readonly #routedBatch: RoutedBatch;
   readonly #tried: readonly Peer[];
   readonly #startMs: number;
-  #places: number[];
-  /** Where the next place to put is in `#places`. */
+  #indexes: number[];
+  /** The position in `#indexes` of the next request to write. */
   #next = 0;
   #unanswered = 0;
-  #refused: number[] = [];
-  #over = false;
-  #lingered = false;
+  #rejected: number[] = [];
+  #finished = false;
+  #hedged = false;
 
-  constructor(routedBatch: RoutedBatch, places: number[], tried: readonly Peer[], startMs: number) {
+  constructor(
+    routedBatch: RoutedBatch,
+    indexes: number[],
+    tried: readonly Peer[],
+    startMs: number,
+  ) {
     this.#routedBatch = routedBatch;
-    this.#places = places;
+    this.#indexes = indexes;
     this.#tried = tried;
     this.#startMs = startMs;
   }
@@ -60,25 +66,25 @@ class Part implements Call {
   }
 
   get done(): boolean {
-    return this.#over || this.#routedBatch.done;
+    return this.#finished || this.#routedBatch.done;
   }
 
-  /** Nothing is copied: the arguments of a batch must not change until its promise settles. */
-  keep(): void {}
+  /** Copies nothing: the arguments of a batch must not change until its promise settles. */
+  copyArguments(): void {}
 
-  feed(outlet: Outlet): boolean {
-    const end = Math.min(this.#places.length, this.#next + TURN);
-    while (this.#next < end && outlet.hasRoom() && !this.done) {
-      const place = this.#places[this.#next] as number;
-      if (this.#routedBatch.isOpen(place)) this.#put(outlet, place);
+  writeTo(outlet: RequestSink): boolean {
+    const end = Math.min(this.#indexes.length, this.#next + BATCH_SLICE);
+    while (this.#next < end && outlet.hasCapacity() && !this.done) {
+      const index = this.#indexes[this.#next] as number;
+      if (this.#routedBatch.isPending(index)) this.#put(outlet, index);
       this.#next++;
     }
-    if (this.#next === this.#places.length) this.#checkEnd();
-    return this.done || this.#next === this.#places.length;
+    if (this.#next === this.#indexes.length) this.#checkFinished();
+    return this.done || this.#next === this.#indexes.length;
   }
 
-  #put(outlet: Outlet, place: number): void {
-    outlet.put(this, this.#next, this.#routedBatch.request(place));
+  #put(outlet: RequestSink, index: number): void {
+    outlet.put(this, this.#next, this.#routedBatch.request(index));
     this.sent = true;
     this.#routedBatch.call.sent = true;
     this.#unanswered++;
@@ -86,58 +92,58 @@ class Part implements Call {
 
   settle(at: number, response: ResponseReader): void {
     this.#unanswered--;
-    const place = this.#places[at] as number;
-    if (this.#routedBatch.mustGoOn(response)) this.#refused.push(place);
-    else this.#routedBatch.accept(place, response);
-    this.#checkEnd();
+    const index = this.#indexes[at] as number;
+    if (this.#routedBatch.shouldFailOver(response)) this.#rejected.push(index);
+    else this.#routedBatch.accept(index, response);
+    this.#checkFinished();
   }
 
-  #checkEnd(): void {
-    if (this.#unanswered > 0 || this.#next < this.#places.length || this.done) return;
-    this.#over = true;
-    this.#goOn(this.#refused);
+  #checkFinished(): void {
+    if (this.#unanswered > 0 || this.#next < this.#indexes.length || this.done) return;
+    this.#finished = true;
+    this.#failOver(this.#rejected);
   }
 
-  #goOn(places: readonly number[]): void {
-    const open = places.filter((place) => this.#routedBatch.isOpen(place));
-    if (open.length > 0) this.#routedBatch.spread(open, this.#tried);
+  #failOver(indexes: readonly number[]): void {
+    const pending = indexes.filter((index) => this.#routedBatch.isPending(index));
+    if (pending.length > 0) this.#routedBatch.dispatch(pending, this.#tried);
   }
 
   fail(error: OrlopError): void {
     if (this.done) return;
-    this.#over = true;
-    const open = this.#places.filter((place) => this.#routedBatch.isOpen(place));
-    if (open.length === 0) return;
-    if (this.#routedBatch.mayGoOn(error, this.#unanswered === 0))
-      this.#routedBatch.spread(open, this.#tried);
-    else this.#routedBatch.end(error);
+    this.#finished = true;
+    const pending = this.#indexes.filter((index) => this.#routedBatch.isPending(index));
+    if (pending.length === 0) return;
+    if (this.#routedBatch.canFailOver(error, this.#unanswered === 0))
+      this.#routedBatch.dispatch(pending, this.#tried);
+    else this.#routedBatch.fail(error);
   }
 
-  /** Silence is no reason to send a write again, but what was not sent may go elsewhere. */
-  linger(nowMs: number, stuck: boolean): void {
+  /** Moves unsent requests off a stuck node. Sent ones are duplicated only if idempotent. */
+  maybeHedge(nowMs: number, stuck: boolean): void {
     const routedBatch = this.#routedBatch;
-    if (this.#lingered || !stuck || nowMs - this.#startMs < routedBatch.patienceMs) return;
-    const mayMove = (place: number): boolean => routedBatch.isAskable(place, this.#tried);
-    const unsent = this.#places.slice(this.#next);
-    const sent = this.#places.slice(0, this.#next);
+    if (this.#hedged || !stuck || nowMs - this.#startMs < routedBatch.hedgeMs) return;
+    const mayMove = (index: number): boolean => routedBatch.canReroute(index, this.#tried);
+    const unsent = this.#indexes.slice(this.#next);
+    const sent = this.#indexes.slice(0, this.#next);
     const moving = new Set(unsent.filter(mayMove));
-    const doubled = routedBatch.again ? sent.filter(mayMove) : [];
-    if (moving.size + doubled.length === 0) return;
-    this.#lingered = true;
-    this.#places = [...sent, ...unsent.filter((place) => !moving.has(place))];
-    routedBatch.spread([...doubled, ...moving], this.#tried);
-    this.#checkEnd();
+    const duplicated = routedBatch.idempotent ? sent.filter(mayMove) : [];
+    if (moving.size + duplicated.length === 0) return;
+    this.#hedged = true;
+    this.#indexes = [...sent, ...unsent.filter((index) => !moving.has(index))];
+    routedBatch.dispatch([...duplicated, ...moving], this.#tried);
+    this.#checkFinished();
   }
 }
 
-/** Places that no node can take now. */
-class Stranded implements Parked {
+/** Requests of a batch that no node can serve at the moment. */
+class ParkedRequests implements ParkedCall {
   readonly #routedBatch: RoutedBatch;
-  readonly #places: readonly number[];
+  readonly #indexes: readonly number[];
 
-  constructor(routedBatch: RoutedBatch, places: readonly number[]) {
+  constructor(routedBatch: RoutedBatch, indexes: readonly number[]) {
     this.#routedBatch = routedBatch;
-    this.#places = places;
+    this.#indexes = indexes;
   }
 
   get call(): Call {
@@ -145,26 +151,26 @@ class Stranded implements Parked {
   }
 
   resume(): void {
-    const open = this.#places.filter((place) => this.#routedBatch.isOpen(place));
-    if (open.length > 0) this.#routedBatch.spread(open, []);
+    const pending = this.#indexes.filter((index) => this.#routedBatch.isPending(index));
+    if (pending.length > 0) this.#routedBatch.dispatch(pending, []);
   }
 
   fail(error: OrlopError): void {
-    this.#routedBatch.end(error);
+    this.#routedBatch.fail(error);
   }
 }
 
-/** A call about many keys. */
+/** Routes one multi-key call. */
 export class RoutedBatch {
   readonly call: BatchCall<unknown>;
-  readonly #guide: Guide;
+  readonly #router: CallRouter;
   readonly #batch: Batch<unknown>;
   readonly #answered: Uint8Array;
   #lastError: OrlopError | undefined;
 
-  /** Of `call` nothing was sent. */
-  constructor(guide: Guide, call: BatchCall<unknown>, batch: Batch<unknown>) {
-    this.#guide = guide;
+  /** `call` must not have sent anything yet. */
+  constructor(router: CallRouter, call: BatchCall<unknown>, batch: Batch<unknown>) {
+    this.#router = router;
     this.call = call;
     this.#batch = batch;
     this.#answered = new Uint8Array(batch.count);
@@ -178,82 +184,82 @@ export class RoutedBatch {
     return this.call.done;
   }
 
-  get patienceMs(): number {
-    return this.#guide.patienceMs;
+  get hedgeMs(): number {
+    return this.#router.hedgeMs;
   }
 
-  /** Whether requests may be sent again although they may have been executed. */
-  get again(): boolean {
-    return this.call.passage.again;
+  /** Whether requests may be resent even if they may have run. */
+  get idempotent(): boolean {
+    return this.call.policy.idempotent;
   }
 
   get #intent(): Intent {
-    return this.#batch.reads ? 'read' : 'write';
+    return this.#batch.readOnly ? 'read' : 'write';
   }
 
-  #peerOf(place: number, tried: readonly Peer[]): Peer | undefined {
-    return this.#guide.pick(this.#batch.keyAt(place), this.#intent, tried);
+  #peerOf(index: number, tried: readonly Peer[]): Peer | undefined {
+    return this.#router.pick(this.#batch.keyAt(index), this.#intent, tried);
   }
 
-  /** Whether a place is open and a node that was not tried is ready for it. */
-  isAskable(place: number, tried: readonly Peer[]): boolean {
-    return this.isOpen(place) && this.#peerOf(place, tried)?.rank === RANK.ready;
+  /** Whether a request is unanswered and an untried node is ready for it. */
+  canReroute(index: number, tried: readonly Peer[]): boolean {
+    return this.isPending(index) && this.#peerOf(index, tried)?.rank === RANK.ready;
   }
 
-  /** Sends everything on its way. */
-  go(): void {
-    this.spread(this.#answered.keys(), []);
+  /** Dispatches all requests. */
+  start(): void {
+    this.dispatch(this.#answered.keys(), []);
   }
 
-  /** Sends places on their way to nodes that were not tried. */
-  spread(places: Iterable<number>, tried: readonly Peer[]): void {
-    const nowMs = this.#guide.nowMs();
-    for (const [peer, some] of scatter(places, (place) => this.#peerOf(place, tried))) {
+  /** Dispatches requests to nodes that are not in `tried`. */
+  dispatch(indexes: Iterable<number>, tried: readonly Peer[]): void {
+    const nowMs = this.#router.nowMs();
+    for (const [peer, group] of scatter(indexes, (index) => this.#peerOf(index, tried))) {
       if (this.call.done) return;
-      if (peer === undefined) this.#strand(some);
-      else peer.submit(new Part(this, some, [...tried, peer], nowMs), nowMs);
+      if (peer === undefined) this.#park(group);
+      else peer.submit(new SubBatch(this, group, [...tried, peer], nowMs), nowMs);
     }
   }
 
-  #strand(places: readonly number[]): void {
-    if (mayPass(this.#lastError)) this.#guide.park(new Stranded(this, places));
-    else this.end(this.#lastError as OrlopError);
+  #park(indexes: readonly number[]): void {
+    if (isTransient(this.#lastError)) this.#router.park(new ParkedRequests(this, indexes));
+    else this.fail(this.#lastError as OrlopError);
   }
 
-  /** Whether a place has no answer yet. */
-  isOpen(place: number): boolean {
-    return this.#answered[place] === 0;
+  /** Whether a request has no response yet. */
+  isPending(index: number): boolean {
+    return this.#answered[index] === 0;
   }
 
-  /** The request of a place; used before the next one is asked for. */
-  request(place: number): Request {
-    const request = this.#batch.request(place);
-    request.level = this.call.passage.level;
+  /** The request at `index`, valid until the next call. */
+  request(index: number): Request {
+    const request = this.#batch.request(index);
+    request.level = this.call.policy.level;
     return request;
   }
 
-  /** Whether an answer is none yet, since another node may answer otherwise. */
-  mustGoOn(response: ResponseReader): boolean {
-    if (!mayAskElsewhere(response.status, this.again)) return false;
+  /** Whether to retry on another node instead of accepting this response. Records the error. */
+  shouldFailOver(response: ResponseReader): boolean {
+    if (!canFailOverOnStatus(response.status, this.idempotent)) return false;
     this.#lastError = errorOfStatus(response.status);
     return true;
   }
 
-  /** Whether what failed at one node may be tried at another; `unsent` if all sent is answered. */
-  mayGoOn(error: OrlopError, unsent: boolean): boolean {
+  /** Whether to retry on another node after `error`; `unsent` if no request is in flight. */
+  canFailOver(error: OrlopError, unsent: boolean): boolean {
     this.#lastError = error;
-    return !this.#guide.closed && mayGoElsewhere(error, unsent || this.again);
+    return !this.#router.closed && canFailOverOnError(error, unsent || this.idempotent);
   }
 
-  /** The answer of a place; only the first one counts. */
-  accept(place: number, response: ResponseReader): void {
-    if (this.#answered[place] !== 0 || this.call.done) return;
-    this.#answered[place] = 1;
-    this.call.settle(place, response);
+  /** Delivers a response; only the first one for each index counts. */
+  accept(index: number, response: ResponseReader): void {
+    if (this.#answered[index] !== 0 || this.call.done) return;
+    this.#answered[index] = 1;
+    this.call.settle(index, response);
   }
 
-  /** Ends the call. */
-  end(error: OrlopError): void {
+  /** Fails the call. */
+  fail(error: OrlopError): void {
     this.call.fail(error);
   }
 }

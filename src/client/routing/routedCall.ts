@@ -1,11 +1,12 @@
 /**
- * One request on its way through a cluster. It is made at the first owner of its key that is worth
- * asking. Where that one is gone or refuses, and nothing can have been changed, it is made at the
- * next; so is a read that was under way there. A read that lingers is asked of a second owner
- * besides, and the first answer counts. A write that was sent is not, unless the program asked for
- * that: it may have been executed.
+ * Routes a single request, with failover and hedging. It goes to the first healthy owner of its
+ * key. If that node is down or rejects the request without applying it, the next owner is tried; so
+ * is a read that was in flight. A slow read is hedged on a second owner, and the first response
+ * wins (Dean and Barroso, "The Tail at Scale"). A write that was sent may have been applied, so it
+ * is resent only with `retryWrites`.
  */
-import type { ResponseReader } from '../../protocol/answerReader.js';
+
+import { isRead } from '../../protocol/commands.js';
 import {
   DisconnectedError,
   errorOfStatus,
@@ -14,28 +15,28 @@ import {
   UnavailableError,
 } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR } from '../../protocol/status.js';
-import { OP_GET } from '../../protocol/wire.js';
-import type { Call, Outlet } from '../call.js';
+import type { Call, RequestSink } from '../call.js';
 import type { SingleCall } from '../singleCall.js';
+import type { CallRouter } from './callRouter.js';
 import type { Peer } from './peer.js';
-import type { Parked } from './retryQueue.js';
-import type { Guide } from './router.js';
-import { mayAskElsewhere, mayGoElsewhere, mayPass } from './verdict.js';
+import { canFailOverOnError, canFailOverOnStatus, isTransient } from './retryPolicy.js';
+import type { ParkedCall } from './retryQueue.js';
 
-/** The request at one node. */
+/** One attempt at the request, on one node. */
 class Attempt implements Call {
-  readonly waitingBytes: number;
+  readonly queuedBytes: number;
   sent = false;
   readonly #routedCall: RoutedCall;
   readonly #startMs: number;
-  #over = false;
-  #lingered = false;
+  #finished = false;
+  #hedged = false;
 
   constructor(routedCall: RoutedCall, startMs: number) {
     this.#routedCall = routedCall;
     this.#startMs = startMs;
-    this.waitingBytes = routedCall.call.waitingBytes;
+    this.queuedBytes = routedCall.call.queuedBytes;
   }
 
   get deadlineMs(): number {
@@ -47,15 +48,15 @@ class Attempt implements Call {
   }
 
   get done(): boolean {
-    return this.#over || this.#routedCall.call.done;
+    return this.#finished || this.#routedCall.call.done;
   }
 
-  /** The routed call keeps its own copy. */
-  keep(): void {}
+  /** The routed call has already copied the arguments. */
+  copyArguments(): void {}
 
-  feed(outlet: Outlet): boolean {
+  writeTo(outlet: RequestSink): boolean {
     if (this.done) return true;
-    if (!outlet.hasRoom()) return false;
+    if (!outlet.hasCapacity()) return false;
     outlet.put(this, 0, this.#routedCall.request);
     this.sent = true;
     this.#routedCall.call.sent = true;
@@ -63,147 +64,147 @@ class Attempt implements Call {
   }
 
   settle(_place: number, response: ResponseReader): void {
-    this.#over = true;
-    this.#routedCall.answered(this, response);
+    this.#finished = true;
+    this.#routedCall.onResponse(this, response);
   }
 
   fail(error: OrlopError): void {
     if (this.done) return;
-    this.#over = true;
-    this.#routedCall.failed(this, error);
+    this.#finished = true;
+    this.#routedCall.onFailure(this, error);
   }
 
-  linger(nowMs: number, stuck: boolean): void {
+  maybeHedge(nowMs: number, stuck: boolean): void {
     const routedCall = this.#routedCall;
-    if (this.#lingered || nowMs - this.#startMs < routedCall.patienceMs) return;
+    if (this.#hedged || nowMs - this.#startMs < routedCall.hedgeMs) return;
     if (this.sent) {
-      if (routedCall.mayHedge(stuck)) this.#lingered = routedCall.hedge(nowMs);
+      if (routedCall.mayHedge(stuck)) this.#hedged = routedCall.hedge(nowMs);
     } else if (stuck && routedCall.hedge(nowMs)) {
-      this.#over = true;
-      routedCall.left(this);
+      this.#finished = true;
+      routedCall.abandon(this);
     }
   }
 }
 
-/** One request, until it has its answer. */
-export class RoutedCall implements Parked {
+/** Tracks the attempts of one request until it settles. */
+export class RoutedCall implements ParkedCall {
   readonly call: SingleCall<unknown>;
   readonly request: Request;
-  readonly #guide: Guide;
+  readonly #router: CallRouter;
   readonly #tried: Peer[] = [];
-  readonly #open = new Set<Attempt>();
-  /** Some attempt that is over may have been executed. */
-  #unknown = false;
+  readonly #attempts = new Set<Attempt>();
+  /** A finished attempt may have been applied. */
+  #outcomeUnknown = false;
   #lastError: OrlopError | undefined;
 
-  /** `call` was not sent anywhere. */
-  constructor(guide: Guide, call: SingleCall<unknown>, request: Request) {
-    this.#guide = guide;
+  /** `call` must not have been sent yet. */
+  constructor(router: CallRouter, call: SingleCall<unknown>, request: Request) {
+    this.#router = router;
     this.call = call;
     this.request = request;
-    request.level = call.passage.level;
-    // It may be sent again after the program has changed what it passed.
-    call.keep();
+    request.level = call.policy.level;
+    // The request may be resent after the caller has modified its buffers.
+    call.copyArguments();
   }
 
-  get patienceMs(): number {
-    return this.#guide.patienceMs;
+  get hedgeMs(): number {
+    return this.#router.hedgeMs;
   }
 
-  /** Goes to the next node that is worth asking, or waits for one. */
-  go(nowMs: number): void {
-    const peer = this.#next();
+  /** Tries the next eligible node, or parks the call if there is none. */
+  dispatch(nowMs: number): void {
+    const peer = this.#nextPeer();
     if (peer !== undefined) this.#attempt(peer, nowMs);
-    else if (this.#open.size === 0) this.#rest();
+    else if (this.#attempts.size === 0) this.#parkOrFail();
   }
 
-  #next(): Peer | undefined {
+  #nextPeer(): Peer | undefined {
     const { key, opcode } = this.request;
-    const intent = opcode === OP_GET ? 'read' : 'write';
-    return this.#guide.pick(key, intent, this.#tried);
+    const intent = isRead(opcode) ? 'read' : 'write';
+    return this.#router.pick(key, intent, this.#tried);
   }
 
   #attempt(peer: Peer, nowMs: number): void {
     this.#tried.push(peer);
     const attempt = new Attempt(this, nowMs);
-    this.#open.add(attempt);
+    this.#attempts.add(attempt);
     peer.submit(attempt, nowMs);
   }
 
-  #rest(): void {
-    if (!mayPass(this.#lastError)) {
-      this.#end(this.#lastError as OrlopError);
+  #parkOrFail(): void {
+    if (!isTransient(this.#lastError)) {
+      this.#reject(this.#lastError as OrlopError);
       return;
     }
     this.#tried.length = 0;
-    this.#guide.park(this);
+    this.#router.park(this);
   }
 
   resume(nowMs: number): void {
-    this.go(nowMs);
+    this.dispatch(nowMs);
   }
 
-  /** Whether a second node may be asked while the first has the request. */
+  /** Whether the request may be sent to a second node while it is in flight on the first. */
   mayHedge(stuck: boolean): boolean {
-    return this.request.opcode === OP_GET || (stuck && this.call.passage.again);
+    return isRead(this.request.opcode) || (stuck && this.call.policy.idempotent);
   }
 
-  /** Asks another node, too; false when there is none. */
+  /** Starts an additional attempt; false if no other node is ready. */
   hedge(nowMs: number): boolean {
-    const peer = this.#next();
+    const peer = this.#nextPeer();
     if (peer === undefined || peer.rank > 0) return false;
     this.#attempt(peer, nowMs);
     return true;
   }
 
-  /** An attempt of which nothing was sent was given up for another one. */
-  left(attempt: Attempt): void {
-    this.#open.delete(attempt);
+  /** Drops an unsent attempt that was replaced by another. */
+  abandon(attempt: Attempt): void {
+    this.#attempts.delete(attempt);
   }
 
-  /** An attempt has its answer. */
-  answered(attempt: Attempt, response: ResponseReader): void {
-    this.#open.delete(attempt);
+  /** Handles the response to an attempt. */
+  onResponse(attempt: Attempt, response: ResponseReader): void {
+    this.#attempts.delete(attempt);
     if (this.call.done) return;
     const { status } = response;
-    if (mayAskElsewhere(status, this.call.passage.again)) {
+    if (canFailOverOnStatus(status, this.call.policy.idempotent)) {
       this.#lastError = errorOfStatus(status);
-      this.#unknown ||= this.#lastError.outcome === 'unknown';
-      this.go(this.#guide.nowMs());
-    } else if (status >= FIRST_ERROR && this.#mayBeDone) this.#end(errorOfStatus(status));
+      this.#outcomeUnknown ||= this.#lastError.outcome === 'unknown';
+      this.dispatch(this.#router.nowMs());
+    } else if (status >= FIRST_ERROR && this.#mayBeApplied) this.#reject(errorOfStatus(status));
     else this.call.settle(0, response);
   }
 
-  /** Whether a change may have been made, whatever the attempt says that ended last. */
-  get #mayBeDone(): boolean {
-    if (this.request.opcode === OP_GET) return false;
-    return this.#unknown || [...this.#open].some(({ sent }) => sent);
+  /** Whether a write may have been applied by an earlier or concurrent attempt. */
+  get #mayBeApplied(): boolean {
+    if (isRead(this.request.opcode)) return false;
+    return this.#outcomeUnknown || [...this.#attempts].some(({ sent }) => sent);
   }
 
-  /** An attempt has failed. */
-  failed(attempt: Attempt, error: OrlopError): void {
-    this.#open.delete(attempt);
-    const { again } = this.call.passage;
-    if (!mayGoElsewhere(error, again) || this.#guide.closed) {
-      this.#end(error);
+  /** Handles the failure of an attempt. */
+  onFailure(attempt: Attempt, error: OrlopError): void {
+    this.#attempts.delete(attempt);
+    const { idempotent } = this.call.policy;
+    if (!canFailOverOnError(error, idempotent) || this.#router.closed) {
+      this.#reject(error);
       return;
     }
-    this.#unknown ||= error.outcome === 'unknown';
+    this.#outcomeUnknown ||= error.outcome === 'unknown';
     this.#lastError = error;
-    this.go(this.#guide.nowMs());
+    this.dispatch(this.#router.nowMs());
   }
 
-  /** Its deadline passed while it waited, or there is no use in waiting. */
+  /** Fails the parked call, because it timed out or cannot wait any longer. */
   fail(error: OrlopError): void {
-    this.#end(this.#lastError instanceof UnavailableError ? this.#lastError : error);
+    this.#reject(this.#lastError instanceof UnavailableError ? this.#lastError : error);
   }
 
-  #end(error: OrlopError): void {
-    if (!this.#mayBeDone || error.outcome === 'unknown') {
+  #reject(error: OrlopError): void {
+    if (!this.#mayBeApplied || error.outcome === 'unknown') {
       this.call.fail(error);
       return;
     }
-    // The error may be shared with calls that were not sent.
+    // Copy the error: it may be shared with calls that were never sent.
     const { code, message } = error;
     const details = { outcome: 'unknown', cause: error } as const;
     if (error instanceof TimeoutError) this.call.fail(new TimeoutError(message, details));

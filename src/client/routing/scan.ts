@@ -1,81 +1,84 @@
 /**
- * Goes through the keys of all nodes. A cursor means something to its node alone, and each node
- * lists all that it has; so every node is gone through, and of what it lists those keys are taken
- * whose first owner it is. When a node is lost on the way, the next owners of its keys are gone
- * through for them. When the configuration changes meanwhile, keys may have moved between two
- * looks, and everything is gone through again: then keys come twice, which they always may.
+ * Cluster-wide scan. A cursor is local to one node, and each node lists every key that it stores,
+ * so all nodes are scanned and a key is taken only from its first owner. If a node fails, the
+ * others are scanned again for its keys. If the topology changes, keys may have migrated between
+ * pages, so the whole scan repeats; the API allows duplicates.
  */
 import type { ScanPage } from '../../protocol/results.js';
 import type { Peer } from './peer.js';
 import type { Router } from './router.js';
 
-/** Asks a node for a page; `undefined` for the first. */
-export type AskPage<K> = (peer: Peer, cursor: bigint | undefined) => Promise<ScanPage<K>>;
+/** Fetches one page from a node; `cursor` is undefined for the first page. */
+export type FetchPage<K> = (peer: Peer, cursor: bigint | undefined) => Promise<ScanPage<K>>;
 
 /**
- * All pages of a node. A cursor holds for one run of it. Whether it was started again meanwhile is
- * certain only with the answer, as the question may have waited for it.
+ * Yields all pages of one node. A cursor is valid for only one run of the node, so the scan starts
+ * over after a restart. The run id is checked after the response, because the request may have been
+ * queued across the restart.
  */
-async function* pagesOf<K>(peer: Peer, ask: AskPage<K>): AsyncGenerator<K[], void, undefined> {
+async function* pagesOf<K>(
+  peer: Peer,
+  fetchPage: FetchPage<K>,
+): AsyncGenerator<K[], void, undefined> {
   let cursor: bigint | undefined;
-  let run: string | undefined;
+  let runId: string | undefined;
   do {
-    const page: ScanPage<K> = await ask(peer, cursor);
-    const holds = cursor === undefined || peer.run === run;
-    run = peer.run;
-    cursor = holds ? page.cursor : undefined;
+    const page: ScanPage<K> = await fetchPage(peer, cursor);
+    const cursorValid = cursor === undefined || peer.runId === runId;
+    runId = peer.runId;
+    cursor = cursorValid ? page.cursor : undefined;
     yield page.keys;
   } while (cursor !== 0n);
 }
 
-/** A page of a node, that it has no more, or why it can't be asked. */
-interface Step {
+/** The next result from a node: a page, an error, or neither when it has finished. */
+interface NodeResult {
   readonly id: string;
   readonly keys?: Uint8Array[];
   readonly error?: unknown;
 }
 
-/** Goes through several nodes at a time: what comes first is handed on first. */
+/** Scans several nodes concurrently, yielding pages as they arrive. */
 async function* allPages(
   nodes: readonly (readonly [string, Peer])[],
-  ask: AskPage<Uint8Array>,
-): AsyncGenerator<Step, void, undefined> {
-  const steps = new Map<string, Promise<Step>>();
-  const follow = (id: string, pages: AsyncGenerator<Uint8Array[], void, undefined>): void => {
-    const step = pages.next().then(
-      ({ done, value }): Step => {
+  fetchPage: FetchPage<Uint8Array>,
+): AsyncGenerator<NodeResult, void, undefined> {
+  const pending = new Map<string, Promise<NodeResult>>();
+  const fetchNext = (id: string, pages: AsyncGenerator<Uint8Array[], void, undefined>): void => {
+    const result = pages.next().then(
+      ({ done, value }): NodeResult => {
         if (done === true || value === undefined) return { id };
         return { id, keys: value };
       },
-      (error: unknown): Step => ({ id, error }),
+      (error: unknown): NodeResult => ({ id, error }),
     );
-    steps.set(id, step);
+    pending.set(id, result);
   };
-  const walks = new Map(nodes.map(([id, peer]) => [id, pagesOf(peer, ask)]));
-  for (const [id, pages] of walks) follow(id, pages);
-  while (steps.size > 0) {
-    const step = await Promise.race(steps.values());
-    steps.delete(step.id);
-    const pages = walks.get(step.id);
-    if (step.keys !== undefined && pages !== undefined) follow(step.id, pages);
-    yield step;
+  const scans = new Map(nodes.map(([id, peer]) => [id, pagesOf(peer, fetchPage)]));
+  for (const [id, pages] of scans) fetchNext(id, pages);
+  while (pending.size > 0) {
+    const result = await Promise.race(pending.values());
+    pending.delete(result.id);
+    const pages = scans.get(result.id);
+    if (result.keys !== undefined && pages !== undefined) fetchNext(result.id, pages);
+    yield result;
   }
 }
 
-/** One walk through the cluster as it is now. */
+/** One pass over the cluster under the current topology. */
 class ClusterScan {
   readonly #router: Router;
-  readonly #ask: AskPage<Uint8Array>;
-  /** Whom nothing more is expected from. */
+  readonly #fetchPage: FetchPage<Uint8Array>;
+  /** Nodes that failed during this scan. */
   readonly #failed = new Set<string>();
   #error: unknown;
 
-  constructor(router: Router, ask: AskPage<Uint8Array>) {
+  constructor(router: Router, fetchPage: FetchPage<Uint8Array>) {
     this.#router = router;
-    this.#ask = ask;
+    this.#fetchPage = fetchPage;
   }
 
-  /** All keys; fails when a key has no owner left. */
+  /** Yields all keys. Throws if some keys may have no reachable owner. */
   async *keys(): AsyncGenerator<Uint8Array, void, undefined> {
     let before: ReadonlySet<string> | undefined;
     for (;;) {
@@ -87,8 +90,8 @@ class ClusterScan {
   }
 
   /**
-   * Goes through the nodes that have not failed. After the first round only those keys are taken
-   * that were missed: whose node failed since `before`.
+   * Scans the nodes that have not failed. Later rounds yield only keys whose responsible node has
+   * failed since `before`.
    */
   async *#round(
     failed: ReadonlySet<string>,
@@ -96,50 +99,50 @@ class ClusterScan {
   ): AsyncGenerator<Uint8Array, void, undefined> {
     const nodes = this.#router.owners().filter(([id]) => !failed.has(id));
     if (nodes.length === 0) throw this.#error;
-    for await (const { id, keys, error } of allPages(nodes, this.#ask)) {
-      if (error !== undefined) this.#lose(id, error);
+    for await (const { id, keys, error } of allPages(nodes, this.#fetchPage)) {
+      if (error !== undefined) this.#markFailed(id, error);
       for (const key of keys ?? []) {
-        if (this.#router.listerOf(key, failed) !== id) continue;
-        const missed = before === undefined || failed.has(this.#router.listerOf(key, before) ?? '');
+        if (this.#router.scanOwnerOf(key, failed) !== id) continue;
+        const missed =
+          before === undefined || failed.has(this.#router.scanOwnerOf(key, before) ?? '');
         if (missed) yield key;
       }
     }
   }
 
-  #lose(id: string, error: unknown): void {
+  #markFailed(id: string, error: unknown): void {
     this.#error = error;
     this.#failed.add(id);
-    if (this.#router.canLose(this.#failed)) return;
+    if (this.#router.canTolerate(this.#failed)) return;
     throw error;
   }
 }
 
-/** How a scan asks. */
 export interface ScanDeps<K> {
-  /** Asks the one node there is. */
-  readonly askOne: AskPage<K>;
-  /** Asks one of several: it takes the bytes of a key to know its owner. */
-  readonly askAny: AskPage<Uint8Array>;
+  /** Fetches a page from a standalone node. */
+  readonly fetchDecoded: FetchPage<K>;
+  /** Fetches a page as bytes, which are needed to compute each key's owner. */
+  readonly fetchRaw: FetchPage<Uint8Array>;
   readonly keyOf: (key: Uint8Array) => K;
-  /** Resolves when it is known how many nodes there are. */
-  readonly greeted: () => Promise<unknown>;
+  /** Resolves once the client has found out if it is talking to a cluster. */
+  readonly discover: () => Promise<unknown>;
 }
 
-/** All keys of the cluster, or of the one node there is. */
+/** Yields all keys of the cluster, or of the standalone node. */
 export async function* scanCluster<K>(
   router: Router,
-  { askOne, askAny, keyOf, greeted }: ScanDeps<K>,
+  { fetchDecoded, fetchRaw, keyOf, discover }: ScanDeps<K>,
 ): AsyncGenerator<K, void, undefined> {
-  if (!router.greeted) await greeted();
+  if (!router.discovered) await discover();
   const { single } = router;
   if (single !== undefined) {
-    for await (const keys of pagesOf(single, askOne)) yield* keys;
-    // If it is one of several by now, keys may have moved from it to others.
+    for await (const keys of pagesOf(single, fetchDecoded)) yield* keys;
+    // If the node has since joined a cluster, keys may have migrated to other nodes.
     if (router.single === single) return;
   }
   for (;;) {
-    const { configuration } = router;
-    for await (const key of new ClusterScan(router, askAny).keys()) yield keyOf(key);
-    if (router.configuration === configuration) return;
+    const { topology } = router;
+    for await (const key of new ClusterScan(router, fetchRaw).keys()) yield keyOf(key);
+    if (router.topology === topology) return;
   }
 }

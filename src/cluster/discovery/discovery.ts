@@ -1,39 +1,34 @@
 /**
- * Where other nodes may be found. Sources list addresses as people write them, `HOST:GOSSIP_PORT`;
- * every few seconds they are asked again and names are resolved again, so that a changed file or a
- * changed name is noticed without a restart.
+ * Seed discovery. Sources list addresses as `HOST:GOSSIP_PORT`. They are polled and their names
+ * resolved every few seconds, so changes to a file or to DNS take effect without a restart.
  */
+import { endpointOf, isIp } from '../../base/hosts.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import { endpointOf } from '../membership/member.js';
 
-/** Lists addresses, as they are now. */
+/** Provides the current seed addresses. */
 export interface SeedSource {
   addresses(): readonly string[];
 }
 
-/**
- * Resolves a host name; `found` is called once, with IP addresses, or with none when there is no
- * answer.
- */
-export type Resolve = (name: string, found: (hosts: readonly string[]) => void) => void;
+/** Resolves a host name. `callback` runs once, with no addresses on failure. */
+export type Resolve = (name: string, callback: (hosts: readonly string[]) => void) => void;
 
-/** An address and where its datagrams go. */
-export interface Place {
+/** A seed address and the endpoints it resolves to. */
+export interface ResolvedSeed {
   readonly address: string;
   readonly endpoints: readonly string[];
 }
 
-/** How often sources and names are asked again, in milliseconds. */
-export const LOOK_EVERY_MS = 5_000;
-/** Addresses beyond this many are not looked at. */
+/** How often sources are polled and names resolved. */
+export const REFRESH_INTERVAL_MS = 5_000;
+/** Addresses beyond this limit are ignored. */
 const ADDRESSES_MAX = 64;
-/** IP addresses of one name beyond this many are not looked at. */
+/** IP addresses per name beyond this limit are ignored. */
 const HOSTS_MAX = 64;
 
-const IP = /^(\d{1,3}(\.\d{1,3}){3}|[0-9A-Fa-f]*:[0-9A-Fa-f:.]*)$/;
 const ADDRESS = /^(?:\[([0-9A-Fa-f:.]+)\]|([^\s:[\]/]{1,255})):(\d{1,5})$/;
 
-/** The host and the port in an address such as `node-1:7701` or `[::1]:7701`. */
+/** Parses an address such as `node-1:7701` or `[::1]:7701`; undefined if it is invalid. */
 export function splitAddress(address: string): { host: string; port: number } | undefined {
   const match = ADDRESS.exec(address);
   const host = match?.[1] ?? match?.[2];
@@ -42,49 +37,44 @@ export function splitAddress(address: string): { host: string; port: number } | 
   return { host: host.toLowerCase() === 'localhost' ? '127.0.0.1' : host, port };
 }
 
-/** An address as every node writes it, however it was given. */
-export function plainAddress(address: string): string {
+/** The canonical form of an address, which is the same on every node. */
+export function normalizeAddress(address: string): string {
   const parts = splitAddress(address);
   return parts === undefined ? address : endpointOf(parts.host, parts.port);
 }
 
-/** Whether a host is an IP address and not a name. */
-export function isIp(host: string): boolean {
-  return IP.test(host);
-}
-
-/** Addresses that never change. */
-export function fixedSource(addresses: readonly string[]): SeedSource {
+/** A static list of addresses. */
+export function staticSource(addresses: readonly string[]): SeedSource {
   return { addresses: () => addresses };
 }
 
 /**
- * Addresses in a text that is read again each time: one on each line or divided by commas, with
- * comments from `#` on. While it can't be read, what was in it last holds.
+ * Addresses from a text that is reread on every poll, separated by whitespace or commas, with `#`
+ * comments. If a read fails, the last list is kept.
  */
 export function textSource(read: () => string | undefined): SeedSource {
   let last: readonly string[] = [];
   return {
     addresses: () => {
       const text = read();
-      if (text !== undefined) last = addressesIn(text);
+      if (text !== undefined) last = parseAddresses(text);
       return last;
     },
   };
 }
 
-function addressesIn(text: string): string[] {
+function parseAddresses(text: string): string[] {
   const bare = text.replace(/#.*/g, '');
   return bare.split(/[\s,]+/).filter((address) => splitAddress(address) !== undefined);
 }
 
-/** Watches sources and names. */
+/** Polls seed sources and resolves their addresses. */
 export class Discovery {
   readonly #sources: readonly SeedSource[];
   readonly #resolve: Resolve;
   readonly #timers: Timers;
-  /** By address; what was found last stays when a name can't be resolved. */
-  #places = new Map<string, Place>();
+  /** Keyed by address. The last result is kept if resolution fails. */
+  #seeds = new Map<string, ResolvedSeed>();
   readonly #added = new Set<string>();
   #timer: Timer | undefined;
 
@@ -94,62 +84,62 @@ export class Discovery {
     this.#timers = timers;
   }
 
-  /** All addresses; one whose name is not resolved yet has no endpoints. */
-  places(): Place[] {
-    return [...this.#places.values()];
+  /** All seeds. One that is not resolved yet has no endpoints. */
+  seeds(): ResolvedSeed[] {
+    return [...this.#seeds.values()];
   }
 
-  /** Where datagrams for an address go, as far as is known. */
+  /** The first resolved endpoint of an address, or else the address itself. */
   endpointAt(address: string): string | undefined {
-    const found = this.#places.get(address)?.endpoints[0];
+    const found = this.#seeds.get(address)?.endpoints[0];
     const parts = splitAddress(address);
     return found ?? (parts && endpointOf(parts.host, parts.port));
   }
 
-  /** Adds addresses that no source lists, for as long as this process runs. */
+  /** Adds addresses at run time. They are not persisted. */
   add(addresses: readonly string[]): void {
     for (const address of addresses) this.#added.add(address);
-    this.#look();
+    this.#refresh();
   }
 
-  /** Takes back an address that was added. */
+  /** Removes an address added with `add`. */
   remove(address: string): void {
     this.#added.delete(address);
-    this.#look();
+    this.#refresh();
   }
 
-  /** Looks now, and again and again. */
+  /** Refreshes now and then periodically. */
   start(): void {
-    this.#look();
-    this.#timer = this.#timers.every(LOOK_EVERY_MS, () => this.#look());
+    this.#refresh();
+    this.#timer = this.#timers.every(REFRESH_INTERVAL_MS, () => this.#refresh());
   }
 
-  /** Ends. */
+  /** Stops refreshing. */
   stop(): void {
     this.#timer?.cancel();
   }
 
-  #look(): void {
+  #refresh(): void {
     const listed = this.#sources.flatMap((source) => source.addresses());
     const all = new Set([...listed, ...this.#added]);
-    const before = this.#places;
-    this.#places = new Map();
+    const before = this.#seeds;
+    this.#seeds = new Map();
     for (const address of [...all].slice(0, ADDRESSES_MAX)) {
-      this.#places.set(address, before.get(address) ?? { address, endpoints: [] });
-      this.#locate(address);
+      this.#seeds.set(address, before.get(address) ?? { address, endpoints: [] });
+      this.#resolveAddress(address);
     }
   }
 
-  #locate(address: string): void {
+  #resolveAddress(address: string): void {
     const parts = splitAddress(address);
     if (parts === undefined) return;
     const { host, port } = parts;
-    const settle = (hosts: readonly string[]): void => {
-      if (hosts.length === 0 || !this.#places.has(address)) return;
+    const onResolved = (hosts: readonly string[]): void => {
+      if (hosts.length === 0 || !this.#seeds.has(address)) return;
       const endpoints = hosts.slice(0, HOSTS_MAX).map((host) => endpointOf(host, port));
-      this.#places.set(address, { address, endpoints });
+      this.#seeds.set(address, { address, endpoints });
     };
-    if (isIp(host)) settle([host]);
-    else this.#resolve(host, settle);
+    if (isIp(host)) onResolved([host]);
+    else this.#resolve(host, onResolved);
   }
 }

@@ -1,16 +1,13 @@
 /**
- * Local health (Lifeguard): a node that is slow itself sees others miss its deadlines. It counts
- * what speaks against itself and takes more time for its judgements while that is much.
+ * Lifeguard's local health multiplier. A slow node sees healthy peers miss its deadlines, so it
+ * scores evidence of its own slowness and lengthens its probe timeouts accordingly.
  */
 
-/**
- * The score that stands for the worst health; timeouts are at most `1 + SCORE_MAX` times longer.
- */
+/** The worst score. Timeouts are scaled by at most `1 + SCORE_MAX`. */
 export const SCORE_MAX = 8;
 
-/** How far a node trusts its own sense of time. */
+/** This node's local health score. */
 export class Awareness {
-  /** 0 is healthy. */
   #score = 0;
 
   /** 0 (healthy) to `SCORE_MAX`. */
@@ -18,13 +15,13 @@ export class Awareness {
     return this.#score;
   }
 
-  /** Counts `points` against this node's health, or in its favour when negative. */
-  blame(points: number): void {
-    this.#score = Math.min(SCORE_MAX, Math.max(0, this.#score + points));
+  /** Adds `delta` to the score. Positive values mean worse health. */
+  applyDelta(delta: number): void {
+    this.#score = Math.min(SCORE_MAX, Math.max(0, this.#score + delta));
   }
 
-  /** A span as long as this node needs for it now. */
-  scaled(spanMs: number): number {
-    return spanMs * (1 + this.#score);
+  /** Scales a timeout by the current score. */
+  scaleTimeout(timeoutMs: number): number {
+    return timeoutMs * (1 + this.#score);
   }
 }

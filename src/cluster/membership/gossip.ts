@@ -1,17 +1,17 @@
 /**
- * Membership: who is there, as every node comes to know it, without anybody in charge. This file
- * only joins the parts together; each has its own page:
+ * Decentralized membership and failure detection: SWIM (Das, Gupta and Motivala) with the Lifeguard
+ * extensions (Dadgar, Phillips and Currey). This file connects the components:
  *
- *   member, roster       what is known, and which of two statements holds
- *   prober, awareness    finding out who does not answer, and doubting oneself
- *   suspects, suspicion  from suspect to dead
- *   rumours, post        telling everybody, in datagrams that are sent anyway
- *   joiner, discovery    getting in, and back in
- *   exchange, courier    exchanging all that is known, in requests and answers
- *   heralds              one small fact for each topic, for other rooms
+ *   member, memberList             member states and the precedence of updates
+ *   prober, awareness              failure detection and local health
+ *   suspects, suspicion            timeouts from suspect to dead
+ *   broadcastQueue, packetWriter   dissemination, piggybacked on other datagrams
+ *   joiner                         joining through seeds, and healing partitions
+ *   pushPull, udpRpc               full state sync
+ *   appStates                      small versioned values for other subsystems
  *
- * Gossip says who can be reached. It never says who owns what: two halves of a cut cluster believe
- * different things, and both are right.
+ * Gossip determines reachability, never ownership, because the two sides of a network partition
+ * legitimately disagree.
  */
 import type { Clock } from '../../base/clock.js';
 import { FormatError } from '../../base/fields.js';
@@ -19,48 +19,47 @@ import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Discovery } from '../discovery/discovery.js';
 import type { Channel } from '../transport/channel.js';
-import type { Links } from '../transport/rpc.js';
+import type { Rpc } from '../transport/rpc.js';
+import { type AppStateListener, AppStates } from './appStates.js';
 import { Awareness } from './awareness.js';
-import { Courier } from './courier.js';
-import { Exchange } from './exchange.js';
-import { Figures } from './figures.js';
-import { type HeraldListener, Heralds } from './heralds.js';
+import { BroadcastQueue } from './broadcastQueue.js';
+import { GossipStats } from './gossipStats.js';
 import { Joiner } from './joiner.js';
 import {
   areTied,
   endpointOfMember,
   isPresent,
   type Member,
-  type MemberFacts,
   type MemberRecord,
   type MemberState,
+  type NodeInfo,
   type Seed,
 } from './member.js';
-import { type Herald, type Message, type Ping, readMessages } from './message.js';
-import { encodeMessage, Post } from './post.js';
-import { Prober, someOf } from './prober.js';
-import { Roster } from './roster.js';
-import { Rumours } from './rumours.js';
+import { MemberList } from './memberList.js';
+import { type AppState, type Message, type Ping, readMessages } from './message.js';
+import { encodeMessage, PacketWriter } from './packetWriter.js';
+import { Prober, sample } from './prober.js';
+import { PushPull } from './pushPull.js';
 import { Suspects } from './suspects.js';
+import { UdpRpc } from './udpRpc.js';
 
-/** How often rumours are told beside other datagrams, in milliseconds. */
-export const SPREAD_EVERY_MS = 200;
-/** To how many others each time. */
-const SPREAD_TO = 3;
-/** For so long after its death a member is told what is new, in case it lives. */
-const WAKE_MS = 30_000;
-/** So long a member that left is kept, so that late rumours do not revive it, in milliseconds. */
+/** Interval between dedicated gossip rounds, in addition to piggybacking. */
+export const GOSSIP_INTERVAL_MS = 200;
+/** Members contacted per gossip round. */
+const GOSSIP_FANOUT = 3;
+/** How long a dead member still receives gossip, in case it is alive. */
+const GOSSIP_TO_DEAD_MS = 30_000;
+/** How long a member that left is retained, so that late updates cannot revive it. */
 const KEEP_LEFT_MS = 600_000;
-/** So long a dead member is looked for, in milliseconds. */
+/** How long a dead member is retained and pinged. */
 export const KEEP_DEAD_MS = 86_400_000;
-/** How often members that are long gone are dropped, in milliseconds. */
-const SWEEP_EVERY_MS = 60_000;
-/** How long a leaving node tells the others, in milliseconds. */
-const FAREWELL_MS = 1_000;
+/** How often expired members are removed. */
+const REAP_INTERVAL_MS = 60_000;
+/** How long a leaving node keeps gossiping its departure. */
+const LEAVE_DELAY_MS = 1_000;
 
-/** What membership works with. */
 export interface GossipDeps {
-  readonly facts: MemberFacts;
+  readonly info: NodeInfo;
   readonly channel: Channel;
   readonly discovery: Discovery;
   readonly clock: Clock;
@@ -68,105 +67,105 @@ export interface GossipDeps {
   readonly random: Random;
 }
 
-/** Is told of a member that is new or changed, and the state it had before. */
+/** Receives a new or changed member and its previous state. */
 export type MemberListener = (member: Member, before: MemberState | undefined) => void;
 
-/** The membership of one node; see the top of this file. */
+/** One node's instance of the membership protocol. */
 export class Gossip {
-  readonly figures = new Figures();
+  readonly stats = new GossipStats();
   readonly #deps: GossipDeps;
-  readonly #roster: Roster;
-  readonly #rumours = new Rumours();
+  readonly #memberList: MemberList;
+  readonly #broadcasts = new BroadcastQueue();
   readonly #awareness = new Awareness();
-  readonly #heralds = new Heralds();
-  readonly #post: Post;
-  readonly #courier: Courier;
+  readonly #appStates = new AppStates();
+  readonly #packets: PacketWriter;
+  readonly #rpc: UdpRpc;
   readonly #prober: Prober;
-  readonly #exchange: Exchange;
+  readonly #pushPull: PushPull;
   readonly #joiner: Joiner;
   readonly #suspects: Suspects;
   readonly #listeners: MemberListener[] = [];
-  #spreading: Timer | undefined;
-  #sweeping: Timer | undefined;
+  #gossipTimer: Timer | undefined;
+  #reapTimer: Timer | undefined;
   #running = false;
 
   constructor(deps: GossipDeps) {
-    const { facts, channel, discovery, clock, timers, random } = deps;
+    const { info, channel, discovery, clock, timers, random } = deps;
     this.#deps = deps;
-    this.#roster = new Roster(facts, clock);
-    const roster = this.#roster;
-    this.#post = new Post(channel, this.#rumours, roster);
-    const post = this.#post;
+    this.#memberList = new MemberList(info, clock);
+    const memberList = this.#memberList;
+    this.#packets = new PacketWriter(channel, this.#broadcasts, memberList);
+    const packets = this.#packets;
     const endpoint = (to: string): string | undefined => this.#endpointOf(to);
-    this.#courier = new Courier({
-      post,
+    this.#rpc = new UdpRpc({
+      packets,
       clock,
       timers,
       random,
-      self: facts.id,
+      self: info.id,
       endpointOf: endpoint,
     });
     const awareness = this.#awareness;
-    const onFailed = (member: Member): void => this.#accuse(member);
-    const onAnswered = (tookMs: number): void => this.figures.probed(tookMs);
-    const shared = { roster, clock, timers, random };
-    this.#prober = new Prober({ ...shared, post, awareness, onFailed, onAnswered });
-    const onEnd = (member: Member): void => this.#bury(member);
+    const onFailed = (member: Member): void => this.#suspect(member);
+    const onAck = (tookMs: number): void => this.stats.recordProbe(tookMs);
+    const shared = { memberList, clock, timers, random };
+    this.#prober = new Prober({ ...shared, packets, awareness, onFailed, onAck });
+    const onTimeout = (member: Member): void => this.#declareDead(member);
     const remind = (member: Member): void => this.#prober.remind(member);
-    this.#suspects = new Suspects({ roster, clock, timers, onEnd, remind });
-    const links = this.#courier;
-    this.#exchange = new Exchange({
+    this.#suspects = new Suspects({ memberList, clock, timers, onTimeout, remind });
+    const rpc = this.#rpc;
+    this.#pushPull = new PushPull({
       ...shared,
-      heralds: this.#heralds,
-      links,
-      learn: (record) => this.#learn(record),
-      learnFact: (fact) => this.#learnFact(fact, true),
+      appStates: this.#appStates,
+      rpc,
+      applyUpdate: (record) => this.#applyUpdate(record),
+      applyAppState: (appState) => this.#applyAppState(appState, true),
       onMalformed: () => {
-        this.figures.malformed++;
+        this.stats.malformed++;
       },
     });
     this.#joiner = new Joiner({
       ...shared,
       discovery,
-      links,
-      exchange: this.#exchange,
-      knock: remind,
+      rpc,
+      pushPull: this.#pushPull,
+      ping: remind,
       isOwn: (endpoint) => channel.isOwn(endpoint),
     });
   }
 
-  /** Takes part from now on. */
+  /** Starts probing, joining and gossiping. */
   start(): void {
     const { channel, timers } = this.#deps;
     this.#running = true;
-    channel.onBody((boot, endpoint, body) => this.#receive(boot, endpoint, body));
-    this.#tell(this.#roster.self);
+    channel.onBody((bootId, endpoint, body) => this.#receive(bootId, endpoint, body));
+    this.#broadcast(this.#memberList.self);
     this.#prober.start();
     this.#joiner.start();
-    this.#exchange.start();
-    this.#sweeping = timers.every(SWEEP_EVERY_MS, () => this.#sweep());
+    this.#pushPull.start();
+    this.#reapTimer = timers.every(REAP_INTERVAL_MS, () => this.#reap());
   }
 
-  /** Ends without a word, as if killed. */
+  /** Stops without notifying other nodes, which see a failure. */
   stop(): void {
     this.#running = false;
     this.#prober.stop();
     this.#joiner.stop();
-    this.#courier.stop();
-    this.#spreading?.cancel();
-    this.#sweeping?.cancel();
-    this.#exchange.stop();
+    this.#rpc.stop();
+    this.#gossipTimer?.cancel();
+    this.#reapTimer?.cancel();
+    this.#pushPull.stop();
     this.#suspects.stop();
   }
 
-  /** Says goodbye; `done` is called when there was time for it to be heard. */
+  /** Announces that this node is leaving, waits for that to spread, stops, and calls `done`. */
   leave(done: () => void): void {
-    const record = this.#roster.restate({ state: 'left' });
-    const others = this.#roster.others();
+    const record = this.#memberList.updateSelf({ state: 'left' });
+    const others = this.#memberList.others();
     for (const other of others)
-      this.#post.send(endpointOfMember(other), { kind: 'rumour', record });
-    this.#changed(record, 'alive');
-    this.#deps.timers.after(others.length === 0 ? 0 : FAREWELL_MS, () => {
+      this.#packets.send(endpointOfMember(other), { kind: 'update', record });
+    this.#notifyChange(record, 'alive');
+    this.#deps.timers.after(others.length === 0 ? 0 : LEAVE_DELAY_MS, () => {
       this.stop();
       done();
     });
@@ -174,226 +173,230 @@ export class Gossip {
 
   /** This node. */
   get self(): Member {
-    return this.#roster.self;
+    return this.#memberList.self;
   }
 
-  /** All members, this node included. */
+  /** All members, including this node. */
   members(): Member[] {
-    return this.#roster.all();
+    return this.#memberList.all();
   }
 
-  /** The member of that name. */
+  /** Finds a member by id. */
   member(id: string): Member | undefined {
-    return this.#roster.get(id);
+    return this.#memberList.get(id);
   }
 
-  /** The list to join, and who answered there. */
+  /** The seeds, and the node found at each. */
   seeds(): Seed[] {
     return this.#joiner.seeds();
   }
 
-  /** Requests to other nodes. */
-  get links(): Links {
-    return this.#courier;
+  /** RPC to other nodes. */
+  get rpc(): Rpc {
+    return this.#rpc;
   }
 
-  /** 0 while this node trusts its own sense of time, up to 8. */
+  /** The local health score, from 0 (healthy) to 8. */
   get healthScore(): number {
     return this.#awareness.score;
   }
 
-  /** The last other process that has insisted on this node's name. */
-  get rival(): MemberRecord | undefined {
-    return this.#roster.rival;
+  /** The latest other process that persistently claimed this node's name. */
+  get conflictingNode(): MemberRecord | undefined {
+    return this.#memberList.conflictingNode;
   }
 
-  /** Adds a listener for members that are new or changed. */
+  /** Subscribes to new and changed members. */
   onChange(listener: MemberListener): void {
     this.#listeners.push(listener);
   }
 
-  /** Tells everybody a small fact; of one topic the highest version holds. */
-  herald(topic: number, version: number, bytes: Uint8Array): void {
-    this.#learnFact({ kind: 'herald', topic, version, bytes, from: this.self.id }, false);
+  /** Gossips a small value. Within a topic, the highest version wins. */
+  publishState(topic: number, version: number, bytes: Uint8Array): void {
+    this.#applyAppState({ kind: 'appState', topic, version, bytes, from: this.self.id }, false);
   }
 
-  /** Sets who is told of a fact with a higher version than before, heard from another node. */
-  onHerald(topic: number, listener: HeraldListener): void {
-    this.#heralds.listen(topic, listener);
+  /** Sets the listener for newer values of a topic received from other nodes. */
+  onAppState(topic: number, listener: AppStateListener): void {
+    this.#appStates.listen(topic, listener);
   }
 
   #endpointOf(to: string): string | undefined {
-    const member = this.#roster.get(to);
+    const member = this.#memberList.get(to);
     if (member !== undefined) return endpointOfMember(member);
     return to.startsWith('@') ? this.#deps.discovery.endpointAt(to.slice(1)) : undefined;
   }
 
-  #receive(boot: string, endpoint: string, body: Uint8Array): void {
+  #receive(bootId: string, endpoint: string, body: Uint8Array): void {
     if (!this.#running) return;
     let messages: Message[];
     try {
       messages = readMessages(body);
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
-      this.figures.malformed++;
+      this.stats.malformed++;
       return;
     }
-    for (const message of messages) this.#take(boot, endpoint, message);
+    for (const message of messages) this.#handle(bootId, endpoint, message);
   }
 
-  #take(boot: string, endpoint: string, message: Message): void {
+  #handle(bootId: string, endpoint: string, message: Message): void {
     switch (message.kind) {
       case 'ping':
-        this.#pinged(boot, endpoint, message);
+        this.#onPing(bootId, endpoint, message);
         break;
       case 'ack':
       case 'nack':
-        this.#prober.answered(message);
+        this.#prober.handleAck(message);
         break;
-      case 'relay':
-        this.#correct(endpoint, message.target, message.incarnation);
-        this.#prober.relay(endpoint, message);
+      case 'indirectPing':
+        this.#correctStale(endpoint, message.target, message.incarnation);
+        this.#prober.handleIndirectPing(endpoint, message);
         break;
-      case 'rumour':
-        this.#heard(endpoint, message.record);
+      case 'update':
+        this.#onUpdate(endpoint, message.record);
         break;
-      case 'herald':
-        this.#learnFact(message, true);
+      case 'appState':
+        this.#applyAppState(message, true);
         break;
       case 'request':
-        this.#courier.asked(boot, endpoint, message);
+        this.#rpc.onRequest(bootId, endpoint, message);
         break;
-      case 'answer':
-        this.#courier.answered(endpoint, message);
+      case 'response':
+        this.#rpc.onResponse(endpoint, message);
         break;
-      case 'receipt':
-        this.#courier.received(boot, message);
+      case 'fragmentAck':
+        this.#rpc.onAck(bootId, message);
     }
   }
 
   /**
-   * Answers, and sets right what is believed of this node, and tells what is believed of theirs.
+   * Acks a ping. Also corrects a stale view of this node, and tells the sender if it is not
+   * considered alive, so that it can refute.
    */
-  #pinged(boot: string, endpoint: string, ping: Ping): void {
+  #onPing(bootId: string, endpoint: string, ping: Ping): void {
     if (ping.target !== this.self.id) return;
     const { state, incarnation, seq } = ping;
-    this.#learn({ ...this.self, state, incarnation, accuser: '' });
+    this.#applyUpdate({ ...this.self, state, incarnation, suspectedBy: '' });
     const messages: Message[] = [{ kind: 'ack', seq }];
     const { self } = this;
-    if (incarnation < self.incarnation) messages.push({ kind: 'rumour', record: self });
-    const sender = this.#roster.byBoot(boot);
+    if (incarnation < self.incarnation) messages.push({ kind: 'update', record: self });
+    const sender = this.#memberList.byBootId(bootId);
     if (sender !== undefined && sender.state !== 'alive') {
-      messages.push({ kind: 'rumour', record: sender });
+      messages.push({ kind: 'update', record: sender });
     }
-    this.#post.send(endpoint, ...messages);
+    this.#packets.send(endpoint, ...messages);
   }
 
-  /** A probe failed. */
-  #accuse(target: Member): void {
-    const member = this.#roster.get(target.id);
-    if (member === undefined || !isPresent(member) || member.boot !== target.boot) return;
-    this.figures.failedProbes++;
+  /** Marks a member as suspect after a failed probe. */
+  #suspect(target: Member): void {
+    const member = this.#memberList.get(target.id);
+    if (member === undefined || !isPresent(member) || member.bootId !== target.bootId) return;
+    this.stats.failedProbes++;
     const { incarnation } = target;
     if (incarnation < member.incarnation) return;
-    this.#learn({ ...member, state: 'suspect', accuser: this.self.id });
-    this.#suspects.remind(member.id, member.boot);
+    this.#applyUpdate({ ...member, state: 'suspect', suspectedBy: this.self.id });
+    this.#suspects.remind(member.id, member.bootId);
   }
 
-  #heard(endpoint: string, record: MemberRecord): void {
-    if (record.state !== 'alive') this.#correct(endpoint, record.id, record.incarnation);
-    this.#learn(record);
+  #onUpdate(endpoint: string, record: MemberRecord): void {
+    if (record.state !== 'alive') this.#correctStale(endpoint, record.id, record.incarnation);
+    this.#applyUpdate(record);
   }
 
-  /** Weighs a statement, and acts on it. */
-  #learn(record: MemberRecord): void {
-    const before = this.#roster.get(record.id);
-    switch (this.#roster.merge(record)) {
+  /** Merges an update and acts on the outcome. */
+  #applyUpdate(record: MemberRecord): void {
+    const before = this.#memberList.get(record.id);
+    switch (this.#memberList.merge(record)) {
       case 'accepted':
-        this.#accepted(record.id, before);
+        this.#onAccepted(record.id, before);
         break;
-      case 'accusation':
-        if (this.#suspects.confirm(record.id, record.accuser)) this.#tell(record);
+      case 'confirmation':
+        if (this.#suspects.confirm(record.id, record.suspectedBy)) this.#broadcast(record);
         break;
       case 'refuted':
-        this.figures.refutations++;
-        if (record.boot === this.self.boot) this.#awareness.blame(1);
-        this.#changed(this.self, this.self.state);
+        this.stats.refutations++;
+        if (record.bootId === this.self.bootId) this.#awareness.applyDelta(1);
+        this.#notifyChange(this.self, this.self.state);
         break;
       case 'stale':
         if (before !== undefined && areTied(before, record)) {
-          // The one that lives outbids the other as soon as it hears of it.
-          this.#post.send(endpointOfMember(before), { kind: 'rumour', record });
-          this.#post.send(endpointOfMember(record), { kind: 'rumour', record: before });
+          // Send each boot the other's record, so the live one refutes with a higher incarnation.
+          this.#packets.send(endpointOfMember(before), { kind: 'update', record });
+          this.#packets.send(endpointOfMember(record), { kind: 'update', record: before });
         }
     }
   }
 
-  /** Who holds something against a member under an incarnation that is over has missed a word. */
-  #correct(endpoint: string, id: string, incarnation: number): void {
-    const known = this.#roster.get(id);
+  /** Sends the current record to a node that used an outdated incarnation. */
+  #correctStale(endpoint: string, id: string, incarnation: number): void {
+    const known = this.#memberList.get(id);
     if (known === undefined || known.incarnation <= incarnation) return;
-    this.#post.send(endpoint, { kind: 'rumour', record: known });
+    this.#packets.send(endpoint, { kind: 'update', record: known });
   }
 
-  #accepted(id: string, before: Member | undefined): void {
-    const member = this.#roster.get(id);
+  #onAccepted(id: string, before: Member | undefined): void {
+    const member = this.#memberList.get(id);
     if (member === undefined) return;
     if (member.state === 'suspect') this.#suspects.begin(member);
     else this.#suspects.end(id);
-    if (isPresent(member) && member.boot !== before?.boot) this.#exchange.welcome(member);
-    this.#changed(member, before?.state);
+    if (isPresent(member) && member.bootId !== before?.bootId)
+      this.#pushPull.onMemberJoined(member);
+    this.#notifyChange(member, before?.state);
   }
 
-  /** The time to object is over. */
-  #bury(member: Member): void {
-    this.#learn({ ...member, state: 'dead', accuser: this.self.id });
+  /** The suspicion timed out without a refutation. */
+  #declareDead(member: Member): void {
+    this.#applyUpdate({ ...member, state: 'dead', suspectedBy: this.self.id });
   }
 
-  #changed(member: Member, before: MemberState | undefined): void {
-    this.#tell(member);
+  #notifyChange(member: Member, before: MemberState | undefined): void {
+    this.#broadcast(member);
     for (const listener of this.#listeners) listener(member, before);
   }
 
-  #tell(record: MemberRecord): void {
-    this.#rumours.add(record.id, encodeMessage({ kind: 'rumour', record }));
-    this.#spreadSoon();
+  #broadcast(record: MemberRecord): void {
+    this.#broadcasts.add(record.id, encodeMessage({ kind: 'update', record }));
+    this.#scheduleGossip();
   }
 
-  #learnFact(fact: Herald, announce: boolean): void {
-    if (!this.#heralds.learn(fact)) return;
-    this.#rumours.add(`#${fact.topic}`, encodeMessage(fact));
-    this.#spreadSoon();
-    if (announce) this.#heralds.announce(fact);
+  #applyAppState(appState: AppState, notify: boolean): void {
+    if (!this.#appStates.merge(appState)) return;
+    this.#broadcasts.add(`#${appState.topic}`, encodeMessage(appState));
+    this.#scheduleGossip();
+    if (notify) this.#appStates.notify(appState);
   }
 
-  /** Rumours are told in rounds as long as there are any. */
-  #spreadSoon(): void {
-    if (this.#spreading !== undefined || !this.#running) return;
-    this.#spreading = this.#deps.timers.after(SPREAD_EVERY_MS, () => {
-      this.#spreading = undefined;
-      this.#spread();
-      if (this.#rumours.size > 0) this.#spreadSoon();
+  /** Schedules gossip rounds until the broadcast queue is empty. */
+  #scheduleGossip(): void {
+    if (this.#gossipTimer !== undefined || !this.#running) return;
+    this.#gossipTimer = this.#deps.timers.after(GOSSIP_INTERVAL_MS, () => {
+      this.#gossipTimer = undefined;
+      this.#gossip();
+      if (this.#broadcasts.size > 0) this.#scheduleGossip();
     });
   }
 
-  #spread(): void {
+  #gossip(): void {
     const { clock, random } = this.#deps;
     const nowMs = clock.monotonicMs();
-    const listeners = this.#roster.all().filter((member) => {
+    const targets = this.#memberList.all().filter((member) => {
       if (member === this.self) return false;
-      return isPresent(member) || (member.state === 'dead' && nowMs - member.sinceMs < WAKE_MS);
+      return (
+        isPresent(member) || (member.state === 'dead' && nowMs - member.sinceMs < GOSSIP_TO_DEAD_MS)
+      );
     });
-    for (const member of someOf(listeners, SPREAD_TO, random)) {
-      this.#post.send(endpointOfMember(member));
+    for (const member of sample(targets, GOSSIP_FANOUT, random)) {
+      this.#packets.send(endpointOfMember(member));
     }
   }
 
-  #sweep(): void {
+  #reap(): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    for (const { id, state, sinceMs } of this.#roster.all()) {
-      const keptMs = state === 'left' ? KEEP_LEFT_MS : KEEP_DEAD_MS;
+    for (const { id, state, sinceMs } of this.#memberList.all()) {
+      const retentionMs = state === 'left' ? KEEP_LEFT_MS : KEEP_DEAD_MS;
       const gone = state === 'left' || state === 'dead';
-      if (gone && nowMs - sinceMs > keptMs) this.#roster.forget(id);
+      if (gone && nowMs - sinceMs > retentionMs) this.#memberList.remove(id);
     }
   }
 }

@@ -1,47 +1,45 @@
 /**
- * Getting in, and back in. Each endpoint of the list to join that is neither this node nor a
- * present member is asked for its state, again and again: so nodes find each other in whatever
- * order they start. Members that are dead are pinged now and then, so that two halves of a cluster
- * that was cut find each other again without a list, too.
+ * Joining and rejoining. The node repeatedly tries a push/pull with every seed endpoint that is
+ * neither itself nor a live member, so nodes find each other in any start order. It also pings dead
+ * members, so a network partition heals even without seeds.
  */
 
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Discovery } from '../discovery/discovery.js';
-import { LINK_TOPICS, type Links } from '../transport/rpc.js';
-import type { Exchange } from './exchange.js';
+import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { endpointOfMember, type Member, type Seed } from './member.js';
-import type { Roster } from './roster.js';
+import type { MemberList } from './memberList.js';
+import type { PushPull } from './pushPull.js';
 
-/** How often the list is gone through, in milliseconds. */
-export const JOIN_EVERY_MS = 1_000;
-/** After so many rounds without success an endpoint is asked every `PATIENT_ROUNDS` only. */
-const EAGER_ROUNDS = 30;
-const PATIENT_ROUNDS = 10;
-/** How long one attempt takes, in milliseconds. */
-const ATTEMPT_MS = 3_000;
+/** Interval between join rounds. */
+export const JOIN_INTERVAL_MS = 1_000;
+/** After this many failed rounds, an endpoint is tried only every `SLOW_RETRY_ROUNDS`. */
+const FAST_RETRY_ROUNDS = 30;
+const SLOW_RETRY_ROUNDS = 10;
+/** Timeout of one join attempt. */
+const ATTEMPT_TIMEOUT_MS = 3_000;
 
-/** What a joiner works with. */
 export interface JoinerDeps {
   readonly discovery: Discovery;
-  readonly roster: Roster;
-  readonly links: Links;
+  readonly memberList: MemberList;
+  readonly rpc: Rpc;
   readonly timers: Timers;
   readonly random: Random;
-  readonly exchange: Exchange;
-  /** Pings a member that is dead as far as is known. */
-  readonly knock: (member: Member) => void;
-  /** Whether what is sent there comes back: a machine may call itself by an address of its own. */
+  readonly pushPull: PushPull;
+  /** Pings a member that is considered dead. */
+  readonly ping: (member: Member) => void;
+  /** Whether an endpoint is this node, which may be listed under any of its addresses. */
   readonly isOwn: (endpoint: string) => boolean;
 }
 
 interface Attempt {
   rounds: number;
-  open: boolean;
+  inFlight: boolean;
   id: string | undefined;
 }
 
-/** Asks who is on the list, and knocks at the dead. */
+/** Contacts seeds and dead members periodically. */
 export class Joiner {
   readonly #deps: JoinerDeps;
   readonly #attempts = new Map<string, Attempt>();
@@ -50,39 +48,39 @@ export class Joiner {
 
   constructor(deps: JoinerDeps) {
     this.#deps = deps;
-    this.#own.add(endpointOfMember(deps.roster.self));
+    this.#own.add(endpointOfMember(deps.memberList.self));
   }
 
-  /** Begins at once. */
+  /** Starts discovery, with a first join round right away. */
   start(): void {
     const { timers, discovery } = this.#deps;
     discovery.start();
-    this.#timer = timers.every(JOIN_EVERY_MS, () => this.#round());
+    this.#timer = timers.every(JOIN_INTERVAL_MS, () => this.#round());
     timers.soon(() => this.#round());
   }
 
-  /** Ends. */
+  /** Stops joining and discovery. */
   stop(): void {
     this.#timer?.cancel();
     this.#deps.discovery.stop();
   }
 
-  /** The list to join, and who answered. */
+  /** The seeds, and the node found at each. */
   seeds(): Seed[] {
-    return this.#deps.discovery.places().map(({ address, endpoints }) => {
+    return this.#deps.discovery.seeds().map(({ address, endpoints }) => {
       const self = this.#isOwn(endpoints);
-      const id = self ? this.#deps.roster.self.id : this.#idAt(endpoints);
+      const id = self ? this.#deps.memberList.self.id : this.#idAt(endpoints);
       return { address, id, endpoints, self };
     });
   }
 
   /**
-   * Whether all that can be reached there is this node. A machine may have addresses of both
-   * families, of which it gossips on one.
+   * Whether all reachable endpoints are this node. A host may have IPv4 and IPv6 addresses, but
+   * gossips on only one family.
    */
   #isOwn(endpoints: readonly string[]): boolean {
     const isV6 = (endpoint: string): boolean => endpoint.startsWith('[');
-    const family = isV6(endpointOfMember(this.#deps.roster.self));
+    const family = isV6(endpointOfMember(this.#deps.memberList.self));
     const reachable = endpoints.filter((endpoint) => isV6(endpoint) === family);
     return reachable.length > 0 && reachable.every((endpoint) => this.#own.has(endpoint));
   }
@@ -96,19 +94,19 @@ export class Joiner {
   }
 
   #memberAt(endpoint: string): Member | undefined {
-    return this.#deps.roster.others().find((member) => endpointOfMember(member) === endpoint);
+    return this.#deps.memberList.others().find((member) => endpointOfMember(member) === endpoint);
   }
 
   #round(): void {
-    this.#knock();
-    for (const { endpoints } of this.#deps.discovery.places()) {
-      for (const endpoint of endpoints) this.#consider(endpoint);
+    this.#pingDeadMember();
+    for (const { endpoints } of this.#deps.discovery.seeds()) {
+      for (const endpoint of endpoints) this.#joinIfDue(endpoint);
     }
   }
 
-  #consider(endpoint: string): void {
+  #joinIfDue(endpoint: string): void {
     if (this.#own.has(endpoint)) return;
-    const attempt = this.#attempts.get(endpoint) ?? { rounds: 0, open: false, id: undefined };
+    const attempt = this.#attempts.get(endpoint) ?? { rounds: 0, inFlight: false, id: undefined };
     this.#attempts.set(endpoint, attempt);
     const member = this.#memberAt(endpoint);
     if (member !== undefined) {
@@ -117,25 +115,31 @@ export class Joiner {
       return;
     }
     attempt.rounds++;
-    const due = attempt.rounds <= EAGER_ROUNDS || attempt.rounds % PATIENT_ROUNDS === 0;
-    if (!due || attempt.open) return;
+    const due = attempt.rounds <= FAST_RETRY_ROUNDS || attempt.rounds % SLOW_RETRY_ROUNDS === 0;
+    if (!due || attempt.inFlight) return;
     if (this.#deps.isOwn(endpoint)) this.#own.add(endpoint);
-    else this.#ask(endpoint, attempt);
+    else this.#join(endpoint, attempt);
   }
 
-  #ask(endpoint: string, attempt: Attempt): void {
-    const { links, exchange } = this.#deps;
-    attempt.open = true;
-    links.request(`@${endpoint}`, LINK_TOPICS.members, exchange.state(), ATTEMPT_MS, (response) => {
-      attempt.open = false;
-      if (response !== undefined) attempt.id = exchange.learn(response)?.id;
-    });
+  #join(endpoint: string, attempt: Attempt): void {
+    const { rpc, pushPull } = this.#deps;
+    attempt.inFlight = true;
+    rpc.request(
+      `@${endpoint}`,
+      RPC_TOPICS.members,
+      pushPull.localState(),
+      ATTEMPT_TIMEOUT_MS,
+      (response) => {
+        attempt.inFlight = false;
+        if (response !== undefined) attempt.id = pushPull.learn(response)?.id;
+      },
+    );
   }
 
-  #knock(): void {
-    const { roster, random, knock } = this.#deps;
-    const dead = roster.all().filter(({ state }) => state === 'dead');
+  #pingDeadMember(): void {
+    const { memberList, random, ping } = this.#deps;
+    const dead = memberList.all().filter(({ state }) => state === 'dead');
     const member = dead[random.below(Math.max(1, dead.length))];
-    if (member !== undefined) knock(member);
+    if (member !== undefined) ping(member);
   }
 }

@@ -1,86 +1,82 @@
 /**
- * What is known of a node. Each statement about a node bears an incarnation, which only the node
- * itself raises; of two statements the one with the higher incarnation holds, and at the same
- * incarnation the graver one:
+ * Member records and their states. Every update about a node carries an incarnation number, which
+ * only that node increments. The update with the higher incarnation wins, and ties are broken by
+ * state precedence:
  *
  *   alive < suspect < dead < left
  *
- * So a node that hears that it is dead answers with a higher incarnation, and nobody else can.
+ * So only the node itself can refute a suspicion or its death, by raising its incarnation.
  */
+import { endpointOf } from '../../base/hosts.js';
 
-/** The states of a member, from the lightest to the gravest; their numbers are in datagrams. */
+/** Member states in increasing precedence. The indexes are used on the wire. */
 export const MEMBER_STATES = ['alive', 'suspect', 'dead', 'left'] as const;
-/** The state of a member. */
+/** A member's state in the SWIM protocol. */
 export type MemberState = (typeof MEMBER_STATES)[number];
 
-/** The gravity of a state. */
-export function gravityOf(state: MemberState): number {
+/** A state's precedence, which is also its wire value. */
+export function precedenceOf(state: MemberState): number {
   return MEMBER_STATES.indexOf(state);
 }
 
-/** What a node says of itself; it changes with its incarnation only. */
-export interface MemberFacts {
-  /** The name of the node, unique in its cluster: 1 to 64 of `A-Z a-z 0-9 . _ -`. */
+/** The attributes that a node advertises. They change only with its incarnation. */
+export interface NodeInfo {
+  /** The node name, unique in its cluster: 1 to 64 characters of `A-Z a-z 0-9 . _ -`. */
   readonly id: string;
-  /** Drawn at each start: 16 hex digits. */
-  readonly boot: string;
-  /** The address others reach it at, an IP address without brackets. */
+  /** Random for each process start: 16 hex digits. */
+  readonly bootId: string;
+  /** The advertised IP address, without brackets. */
   readonly host: string;
-  /** The port for clients. */
+  /** TCP port for clients. */
   readonly port: number;
-  /** The port for datagrams. */
+  /** UDP port for gossip. */
   readonly gossipPort: number;
-  /** What fails together; may be empty. */
+  /** Failure domain; may be empty. */
   readonly zone: string;
-  /** Its share of the data: 0 to 1000. */
+  /** Relative share of the data: 0 to 1000. */
   readonly weight: number;
-  /** The version of the package it runs. */
+  /** The Orlop version that the node runs. */
   readonly version: string;
 }
 
-/** A statement about a node. */
-export interface MemberRecord extends MemberFacts {
+/** A membership update. */
+export interface MemberRecord extends NodeInfo {
   readonly incarnation: number;
   readonly state: MemberState;
-  /** Who says that it is suspect or dead; empty otherwise. */
-  readonly accuser: string;
+  /** The node that reported it suspect or dead; otherwise empty. */
+  readonly suspectedBy: string;
 }
 
-/** A node as it is known here. */
+/** An entry of the local member list. */
 export interface Member extends MemberRecord {
-  /** When its state changed last, in monotonic milliseconds. */
+  /** Monotonic time of the last state change. */
   readonly sinceMs: number;
 }
 
-/** An entry of the list of nodes to join. */
+/** The status of a seed address. */
 export interface Seed {
-  /** As it was given: `HOST:GOSSIP_PORT`. */
+  /** As configured: `HOST:GOSSIP_PORT`. */
   readonly address: string;
-  /** The node that answered there last. */
+  /** The node that last responded at this address. */
   readonly id: string | undefined;
-  /** Where its datagrams go; none while its name has no address. */
+  /** Empty until the name resolves. */
   readonly endpoints: readonly string[];
-  /** Whether this node is there, and nobody else. */
+  /** Whether the address refers only to this node. */
   readonly self: boolean;
 }
 
-/** Where datagrams go: `10.0.0.1:7701` or `[fd00::1]:7701`. */
-export function endpointOf(host: string, port: number): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
-/** Where the datagrams for a member go. */
-export function endpointOfMember({ host, gossipPort }: MemberFacts): string {
+/** A member's gossip endpoint. */
+export function endpointOfMember({ host, gossipPort }: NodeInfo): string {
   return endpointOf(host, gossipPort);
 }
 
-/** Whether a member takes part, as far as is known. */
+/** Whether a member is alive or suspect. */
 export function isPresent({ state }: MemberRecord): boolean {
   return state === 'alive' || state === 'suspect';
 }
 
-/** Whether two starts of a node are alive under one incarnation: neither statement is news then. */
-export function areTied(one: MemberRecord, other: MemberRecord): boolean {
-  const areAlive = one.state === 'alive' && other.state === 'alive';
-  return areAlive && one.incarnation === other.incarnation && one.boot !== other.boot;
+/** Whether two boots of a node are alive with the same incarnation, so neither update wins. */
+export function areTied(a: MemberRecord, b: MemberRecord): boolean {
+  const areAlive = a.state === 'alive' && b.state === 'alive';
+  return areAlive && a.incarnation === b.incarnation && a.bootId !== b.bootId;
 }

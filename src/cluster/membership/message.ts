@@ -1,6 +1,6 @@
 /**
- * What is in a datagram once it is opened: messages one behind the other, each with its kind and
- * length, so that a kind that is not known here is skipped.
+ * Gossip messages. A datagram body is a sequence of messages, each with a kind and a length, so
+ * unknown kinds can be skipped.
  *
  *   0      1        3
  *   +------+--------+---------+
@@ -8,46 +8,46 @@
  *   +------+--------+---------+
  *    u8     u16
  *
- *   ping      seq u32, state u8, incarnation u32, id of the target
- *   ack, nack seq u32
- *   relay     seq u32, state u8, incarnation u32, id of the target, its endpoint
- *   rumour    a record
- *   herald    topic u8, version u53, id of the sender, bytes to the end
- *   request   call u53, part u16, parts u16, topic u8, id of the sender, bytes to the end
- *   answer    call u53, part u16, parts u16, bytes to the end
- *   receipt   call u53, part u16, of u8 (0 a request, 1 an answer)
+ *   ping           seq u32, state u8, incarnation u32, target id
+ *   ack, nack      seq u32
+ *   indirectPing   seq u32, state u8, incarnation u32, target id, target endpoint
+ *   update         a member record
+ *   appState       topic u8, version u53, sender id, remaining bytes
+ *   request        call u53, part u16, parts u16, topic u8, sender id, remaining bytes
+ *   response       call u53, part u16, parts u16, remaining bytes
+ *   fragmentAck    call u53, part u16, of u8 (0 request, 1 response)
  *
- * The state and the incarnation in a ping are what the sender believes of the target, so that it
- * can object in its answer.
+ * A ping carries the sender's view of the target's state and incarnation, so that the target can
+ * refute it along with its ack.
  */
 import { FieldReader, type FieldWriter, FormatError } from '../../base/fields.js';
 import { splitAddress } from '../discovery/discovery.js';
-import { gravityOf, MEMBER_STATES, type MemberRecord, type MemberState } from './member.js';
-import { ID_SHAPE, readRecord, writeRecord } from './record.js';
+import { MEMBER_STATES, type MemberRecord, type MemberState, precedenceOf } from './member.js';
+import { ID_PATTERN, readRecord, writeRecord } from './recordCodec.js';
 
-/** The numbers of the kinds. */
+/** Wire values of the message kinds. */
 export const KINDS = {
   ping: 1,
   ack: 2,
   nack: 3,
-  relay: 4,
-  rumour: 5,
-  herald: 6,
+  indirectPing: 4,
+  update: 5,
+  appState: 6,
   request: 7,
-  answer: 8,
-  receipt: 9,
+  response: 8,
+  fragmentAck: 9,
 } as const;
 
-/** Bytes before a payload. */
+/** Size of the kind and length fields. */
 export const MESSAGE_HEADER_BYTES = 3;
-/** The longest fact of a herald, in bytes. */
-export const HERALD_MAX = 512;
-/** The longest part of a request or an answer, in bytes. */
-export const PART_BYTES = 1_200;
-/** The most parts. */
-export const PARTS_MAX = 256;
+/** Maximum size of an application state value, in bytes. */
+export const APP_STATE_MAX = 512;
+/** Maximum size of an RPC fragment. */
+export const FRAGMENT_BYTES = 1_200;
+/** Maximum fragments per request or response. */
+export const FRAGMENTS_MAX = 256;
 
-/** Asks whether the target is there. */
+/** A liveness probe. */
 export interface Ping {
   readonly kind: 'ping';
   readonly seq: number;
@@ -56,15 +56,15 @@ export interface Ping {
   readonly target: string;
 }
 
-/** Says that it is, or that it did not answer. */
+/** The response to a ping. A nack reports that an indirect ping timed out. */
 export interface Ack {
   readonly kind: 'ack' | 'nack';
   readonly seq: number;
 }
 
-/** Asks for a ping on one's behalf. */
-export interface Relay {
-  readonly kind: 'relay';
+/** Asks the receiver to ping the target on the sender's behalf (SWIM's ping-req). */
+export interface IndirectPing {
+  readonly kind: 'indirectPing';
   readonly seq: number;
   readonly state: MemberState;
   readonly incarnation: number;
@@ -72,23 +72,23 @@ export interface Relay {
   readonly endpoint: string;
 }
 
-/** A statement about a node. */
-export interface RumourMessage {
-  readonly kind: 'rumour';
+/** A membership update. */
+export interface UpdateMessage {
+  readonly kind: 'update';
   readonly record: MemberRecord;
 }
 
-/** A small fact, of which the highest version holds. */
-export interface Herald {
-  readonly kind: 'herald';
+/** A small versioned value. The highest version wins. */
+export interface AppState {
+  readonly kind: 'appState';
   readonly topic: number;
   readonly version: number;
   readonly from: string;
   readonly bytes: Uint8Array;
 }
 
-/** A part of a request. */
-export interface RequestPart {
+/** A fragment of an RPC request. */
+export interface RequestFragment {
   readonly kind: 'request';
   readonly call: number;
   readonly part: number;
@@ -98,72 +98,71 @@ export interface RequestPart {
   readonly bytes: Uint8Array;
 }
 
-/** A part of an answer. */
-export interface ResponsePart {
-  readonly kind: 'answer';
+/** A fragment of an RPC response. */
+export interface ResponseFragment {
+  readonly kind: 'response';
   readonly call: number;
   readonly part: number;
   readonly parts: number;
   readonly bytes: Uint8Array;
 }
 
-/** Says that a part arrived. */
-export interface Receipt {
-  readonly kind: 'receipt';
+/** Acknowledges one fragment. */
+export interface FragmentAck {
+  readonly kind: 'fragmentAck';
   readonly call: number;
   readonly part: number;
-  readonly of: 'request' | 'answer';
+  readonly of: 'request' | 'response';
 }
 
-/** Anything in a datagram. */
+/** Any gossip message. */
 export type Message =
   | Ping
   | Ack
-  | Relay
-  | RumourMessage
-  | Herald
-  | RequestPart
-  | ResponsePart
-  | Receipt;
+  | IndirectPing
+  | UpdateMessage
+  | AppState
+  | RequestFragment
+  | ResponseFragment
+  | FragmentAck;
 
 const ENDPOINT_SHAPE = /^([0-9.]{7,15}|\[[0-9A-Fa-f.:]{2,45}\]):\d{1,5}$/;
 
-/** Writes the payload of a message. */
 function writePayload(to: FieldWriter, message: Message): void {
   switch (message.kind) {
     case 'ping':
-    case 'relay':
+    case 'indirectPing':
       to.u32(message.seq);
-      to.u8(gravityOf(message.state));
+      to.u8(precedenceOf(message.state));
       to.u32(message.incarnation);
       to.text(message.target);
-      if (message.kind === 'relay') to.text(message.endpoint);
+      if (message.kind === 'indirectPing') to.text(message.endpoint);
       break;
     case 'ack':
     case 'nack':
       to.u32(message.seq);
       break;
-    case 'rumour':
+    case 'update':
       writeRecord(to, message.record);
       break;
-    case 'herald':
+    case 'appState':
       to.u8(message.topic);
       to.count(message.version);
       to.text(message.from);
       to.raw(message.bytes);
       break;
     case 'request':
-    case 'answer':
-      writePart(to, message);
+    case 'response':
+      writeFragment(to, message);
       break;
-    case 'receipt':
+    case 'fragmentAck':
       to.count(message.call);
       to.u16(message.part);
       to.u8(message.of === 'request' ? 0 : 1);
   }
 }
 
-function writePart(to: FieldWriter, message: RequestPart | ResponsePart): void {
+function writeFragment(to: FieldWriter, message: RequestFragment | ResponseFragment): void {
   to.count(message.call);
   to.u16(message.part);
   to.u16(message.parts);
@@ -174,47 +173,48 @@ function writePart(to: FieldWriter, message: RequestPart | ResponsePart): void {
   to.raw(message.bytes);
 }
 
-/** Writes a message. */
+/** Writes a message with its header. */
 export function writeMessage(to: FieldWriter, message: Message): void {
   to.u8(KINDS[message.kind]);
   to.sized(() => writePayload(to, message));
 }
 
-function stateIn(from: FieldReader): MemberState {
+function readMemberState(from: FieldReader): MemberState {
   const state = MEMBER_STATES[from.u8()];
-  if (state === undefined) throw new FormatError('no such state');
+  if (state === undefined) throw new FormatError('invalid member state');
   return state;
 }
 
 function readPing(from: FieldReader): Omit<Ping, 'kind'> {
   const seq = from.u32();
-  const state = stateIn(from);
-  return { seq, state, incarnation: from.u32(), target: from.text(ID_SHAPE) };
+  const state = readMemberState(from);
+  return { seq, state, incarnation: from.u32(), target: from.text(ID_PATTERN) };
 }
 
 function readEndpoint(from: FieldReader): string {
   const endpoint = from.text(ENDPOINT_SHAPE);
-  if (splitAddress(endpoint) === undefined) throw new FormatError('no such port');
+  if (splitAddress(endpoint) === undefined) throw new FormatError('invalid port');
   return endpoint;
 }
 
-function readHerald(from: FieldReader): Herald {
+function readAppState(from: FieldReader): AppState {
   const topic = from.u8();
   const version = from.count();
-  const sender = from.text(ID_SHAPE);
-  if (from.left > HERALD_MAX) throw new FormatError('a fact is too long');
-  return { kind: 'herald', topic, version, from: sender, bytes: from.raw(from.left) };
+  const sender = from.text(ID_PATTERN);
+  if (from.remaining > APP_STATE_MAX) throw new FormatError('application state is too long');
+  return { kind: 'appState', topic, version, from: sender, bytes: from.raw(from.remaining) };
 }
 
-function readPartNumbers(from: FieldReader): { call: number; part: number; parts: number } {
-  const numbers = { call: from.count(), part: from.u16(), parts: from.u16() };
-  if (numbers.parts > PARTS_MAX || numbers.part >= numbers.parts) throw new FormatError('no part');
-  return numbers;
+function readFragmentHeader(from: FieldReader): { call: number; part: number; parts: number } {
+  const header = { call: from.count(), part: from.u16(), parts: from.u16() };
+  if (header.parts > FRAGMENTS_MAX || header.part >= header.parts)
+    throw new FormatError('invalid fragment number');
+  return header;
 }
 
-function partBytes(from: FieldReader): Uint8Array {
-  if (from.left > PART_BYTES) throw new FormatError('a part is too long');
-  return from.raw(from.left);
+function readFragmentBytes(from: FieldReader): Uint8Array {
+  if (from.remaining > FRAGMENT_BYTES) throw new FormatError('fragment is too long');
+  return from.raw(from.remaining);
 }
 
 function readPayload(kind: number, from: FieldReader): Message | undefined {
@@ -225,34 +225,34 @@ function readPayload(kind: number, from: FieldReader): Message | undefined {
       return { kind: 'ack', seq: from.u32() };
     case KINDS.nack:
       return { kind: 'nack', seq: from.u32() };
-    case KINDS.relay:
-      return { kind: 'relay', ...readPing(from), endpoint: readEndpoint(from) };
-    case KINDS.rumour:
-      return { kind: 'rumour', record: readRecord(from) };
-    case KINDS.herald:
-      return readHerald(from);
+    case KINDS.indirectPing:
+      return { kind: 'indirectPing', ...readPing(from), endpoint: readEndpoint(from) };
+    case KINDS.update:
+      return { kind: 'update', record: readRecord(from) };
+    case KINDS.appState:
+      return readAppState(from);
     case KINDS.request: {
-      const numbers = readPartNumbers(from);
+      const header = readFragmentHeader(from);
       const topic = from.u8();
-      const sender = from.text(ID_SHAPE);
-      return { kind: 'request', ...numbers, topic, from: sender, bytes: partBytes(from) };
+      const sender = from.text(ID_PATTERN);
+      return { kind: 'request', ...header, topic, from: sender, bytes: readFragmentBytes(from) };
     }
-    case KINDS.answer:
-      return { kind: 'answer', ...readPartNumbers(from), bytes: partBytes(from) };
-    case KINDS.receipt: {
+    case KINDS.response:
+      return { kind: 'response', ...readFragmentHeader(from), bytes: readFragmentBytes(from) };
+    case KINDS.fragmentAck: {
       const [call, part] = [from.count(), from.u16()];
-      return { kind: 'receipt', call, part, of: from.u8() === 0 ? 'request' : 'answer' };
+      return { kind: 'fragmentAck', call, part, of: from.u8() === 0 ? 'request' : 'response' };
     }
     default:
       return undefined;
   }
 }
 
-/** The messages of an opened datagram. Throws `FormatError`, and then none of them counts. */
+/** Parses a datagram body. Throws `FormatError` if any message is malformed. */
 export function readMessages(body: Uint8Array): Message[] {
   const from = new FieldReader(body);
   const messages: Message[] = [];
-  while (from.left > 0) {
+  while (from.remaining > 0) {
     const kind = from.u8();
     const payload = new FieldReader(from.raw(from.u16()));
     const message = readPayload(kind, payload);

@@ -1,72 +1,71 @@
 /**
- * Finding out who is there (SWIM). Every `PROBE_EVERY_MS` a node pings the next of a shuffled list,
- * so that each is probed at least once in two rounds. Without an answer in time it pings again and
- * asks others to ping for it; without an answer to any of that the target has failed the probe.
+ * The SWIM failure detector. Every `PROBE_INTERVAL_MS` a node pings the next member of a shuffled
+ * list, so each is probed at least once in two passes. If no ack arrives in time, it pings again
+ * and requests indirect pings from other members. With still no ack, the probe fails.
  *
- *   0           direct              total
- *   ping ------>|                    |
- *               |ping, relays ------>| failed
+ *   0           direct timeout               probe timeout
+ *   ping ------>|                            |
+ *               |ping, indirect pings ------>| failed
  *
- * Those asked say so when the target does not answer them (nack): who gets no nacks either has
- * reason to doubt itself. Both times stretch with this node's doubt, see `Awareness`.
+ * Helpers send a nack if the target does not respond (Lifeguard). Missing nacks suggest that this
+ * node is the unhealthy one. Both timeouts scale with its `Awareness` score.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Awareness } from './awareness.js';
 import { endpointOfMember, type Member } from './member.js';
-import type { Ack, Ping, Relay } from './message.js';
-import type { Post } from './post.js';
-import type { Roster } from './roster.js';
+import type { MemberList } from './memberList.js';
+import type { Ack, IndirectPing, Ping } from './message.js';
+import type { PacketWriter } from './packetWriter.js';
 import { LATE_MS } from './suspicion.js';
 
-/** How far apart probes start, in milliseconds. */
-export const PROBE_EVERY_MS = 250;
-/** How long the first ping has for itself, in milliseconds. */
-export const DIRECT_MS = 200;
-/** How long a probe takes at most, in milliseconds. */
-export const PROBE_MS = 600;
-/** How long a relayed ping has, in milliseconds: the nack has to be back before the probe ends. */
-const RELAYED_MS = 220;
-/** How many others are asked to ping. */
-const RELAYS = 3;
-/** Relayed pings under way at most. */
-const RELAYS_MAX = 1_024;
+/** Interval between probes. */
+export const PROBE_INTERVAL_MS = 250;
+/** Timeout of the first, direct ping. */
+export const DIRECT_TIMEOUT_MS = 200;
+/** Timeout of the whole probe. */
+export const PROBE_TIMEOUT_MS = 600;
+/** Timeout of an indirect ping, short enough for the nack to arrive before the probe ends. */
+const INDIRECT_TIMEOUT_MS = 220;
+/** Members asked to ping indirectly. */
+const INDIRECT_CHECKS = 3;
+/** Maximum indirect pings in flight on behalf of other nodes. */
+const INDIRECT_PINGS_MAX = 1_024;
 const SEQ_LIMIT = 2 ** 32;
 
-/** What a prober works with. */
 export interface ProberDeps {
-  readonly roster: Roster;
-  readonly post: Post;
+  readonly memberList: MemberList;
+  readonly packets: PacketWriter;
   readonly awareness: Awareness;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
-  /** A probe of this member failed. */
+  /** Called when a probe fails. */
   readonly onFailed: (member: Member) => void;
-  /** A probe was answered after so many milliseconds. */
-  readonly onAnswered: (tookMs: number) => void;
+  /** Called with the latency of a successful probe. */
+  readonly onAck: (tookMs: number) => void;
 }
 
 interface Probe {
   readonly target: Member;
   readonly sentMs: number;
   timer: Timer;
-  asked: number;
+  expectedNacks: number;
   nacks: number;
 }
 
-interface RelayedPing {
+interface PendingIndirectPing {
   readonly endpoint: string;
   readonly seq: number;
   readonly timer: Timer;
 }
 
-/** Probes members, one after the other. */
+/** Probes members in randomized round-robin order. */
 export class Prober {
   readonly #deps: ProberDeps;
   readonly #probes = new Map<number, Probe>();
-  readonly #relays = new Map<number, RelayedPing>();
+  readonly #indirectPings = new Map<number, PendingIndirectPing>();
   #seq: number;
   #round: string[] = [];
   #timer: Timer | undefined;
@@ -77,17 +76,18 @@ export class Prober {
     this.#seq = deps.random.below(SEQ_LIMIT);
   }
 
-  /** Begins, at a random moment of the first period. */
+  /** Starts probing at a random offset within the first interval. */
   start(): void {
-    this.#schedule(this.#deps.random.fraction() * PROBE_EVERY_MS);
+    this.#schedule(this.#deps.random.fraction() * PROBE_INTERVAL_MS);
   }
 
-  /** Ends; nothing is reported any more. */
+  /** Stops probing and cancels pending probes. */
   stop(): void {
     this.#timer?.cancel();
-    for (const { timer } of [...this.#probes.values(), ...this.#relays.values()]) timer.cancel();
+    for (const { timer } of [...this.#probes.values(), ...this.#indirectPings.values()])
+      timer.cancel();
     this.#probes.clear();
-    this.#relays.clear();
+    this.#indirectPings.clear();
   }
 
   #schedule(delayMs: number): void {
@@ -98,28 +98,28 @@ export class Prober {
 
   #tick(): void {
     const { clock, awareness } = this.#deps;
-    if (clock.monotonicMs() - this.#dueMs > LATE_MS) this.#pardon();
-    this.#schedule(awareness.scaled(PROBE_EVERY_MS));
+    if (clock.monotonicMs() - this.#dueMs > LATE_MS) this.#discardProbes();
+    this.#schedule(awareness.scaleTimeout(PROBE_INTERVAL_MS));
     const target = this.#next();
     if (target !== undefined) this.#probe(target);
   }
 
-  /** This node stood still: what it waited for in that time proves nothing against others. */
-  #pardon(): void {
-    this.#deps.awareness.blame(1);
+  /** This process was paused, so its pending probes say nothing about their targets. */
+  #discardProbes(): void {
+    this.#deps.awareness.applyDelta(1);
     for (const { timer } of this.#probes.values()) timer.cancel();
     this.#probes.clear();
   }
 
   #next(): Member | undefined {
-    const { roster, random } = this.#deps;
-    const others = roster.others();
+    const { memberList, random } = this.#deps;
+    const others = memberList.others();
     if (others.length === 0) return undefined;
-    // Members that went since the list was made are skipped, those that came wait for the next.
+    // Skip members that have gone since the shuffle. New ones wait for the next pass.
     for (;;) {
       const id = this.#round.pop();
       if (id === undefined) this.#round = shuffled(others, random);
-      const member = id === undefined ? undefined : roster.get(id);
+      const member = id === undefined ? undefined : memberList.get(id);
       if (member !== undefined && others.includes(member)) return member;
     }
   }
@@ -132,26 +132,26 @@ export class Prober {
   #probe(target: Member): void {
     const { clock, timers, awareness } = this.#deps;
     const seq = this.#nextSeq();
-    const directMs = awareness.scaled(DIRECT_MS);
+    const directMs = awareness.scaleTimeout(DIRECT_TIMEOUT_MS);
     const sentMs = clock.monotonicMs();
-    const timer = timers.after(directMs, () => this.#insist(seq, sentMs + directMs));
-    this.#probes.set(seq, { target, sentMs, timer, asked: 0, nacks: 0 });
+    const timer = timers.after(directMs, () => this.#onDirectTimeout(seq, sentMs + directMs));
+    this.#probes.set(seq, { target, sentMs, timer, expectedNacks: 0, nacks: 0 });
     this.#ping(target, seq);
   }
 
   #ping(target: Member, seq: number): void {
-    const { state, incarnation, id } = this.#deps.roster.get(target.id) ?? target;
+    const { state, incarnation, id } = this.#deps.memberList.get(target.id) ?? target;
     const ping: Ping = { kind: 'ping', seq, state, incarnation, target: id };
-    this.#deps.post.send(endpointOfMember(target), ping);
+    this.#deps.packets.send(endpointOfMember(target), ping);
   }
 
-  /** Pings a member without judging the answer, so that it learns what is said of it. */
+  /** Pings a member without awaiting an ack, so that it learns its state and can refute. */
   remind(member: Member): void {
     this.#ping(member, this.#nextSeq());
   }
 
-  /** The first ping was not answered in time. */
-  #insist(seq: number, dueMs: number): void {
+  /** The direct ping timed out. */
+  #onDirectTimeout(seq: number, dueMs: number): void {
     const { clock, timers, awareness } = this.#deps;
     const probe = this.#probes.get(seq);
     if (probe === undefined) return;
@@ -160,32 +160,41 @@ export class Prober {
       this.#abandon(seq);
       return;
     }
-    const restMs = awareness.scaled(PROBE_MS - DIRECT_MS);
-    probe.timer = timers.after(restMs, () => this.#conclude(seq, nowMs + restMs));
+    const restMs = awareness.scaleTimeout(PROBE_TIMEOUT_MS - DIRECT_TIMEOUT_MS);
+    probe.timer = timers.after(restMs, () => this.#onProbeTimeout(seq, nowMs + restMs));
     this.#ping(probe.target, seq);
-    this.#askOthers(probe, seq);
+    this.#requestIndirectPings(probe, seq);
   }
 
   #abandon(seq: number): void {
     this.#probes.delete(seq);
-    this.#deps.awareness.blame(1);
+    this.#deps.awareness.applyDelta(1);
   }
 
-  #askOthers(probe: Probe, seq: number): void {
-    const { roster, post, random } = this.#deps;
+  #requestIndirectPings(probe: Probe, seq: number): void {
+    const { memberList, packets, random } = this.#deps;
     const { id: target } = probe.target;
-    const { state, incarnation } = roster.get(target) ?? probe.target;
+    const { state, incarnation } = memberList.get(target) ?? probe.target;
     const endpoint = endpointOfMember(probe.target);
-    const relay: Relay = { kind: 'relay', seq, state, incarnation, target, endpoint };
-    const helpers = roster.others().filter(({ id, state }) => id !== target && state === 'alive');
-    for (const helper of someOf(helpers, RELAYS, random)) {
-      probe.asked++;
-      post.send(endpointOfMember(helper), relay);
+    const indirect: IndirectPing = {
+      kind: 'indirectPing',
+      seq,
+      state,
+      incarnation,
+      target,
+      endpoint,
+    };
+    const helpers = memberList
+      .others()
+      .filter(({ id, state }) => id !== target && state === 'alive');
+    for (const helper of sample(helpers, INDIRECT_CHECKS, random)) {
+      probe.expectedNacks++;
+      packets.send(endpointOfMember(helper), indirect);
     }
   }
 
-  /** Nobody reached the target. */
-  #conclude(seq: number, dueMs: number): void {
+  /** The probe timed out. */
+  #onProbeTimeout(seq: number, dueMs: number): void {
     const { clock, awareness, onFailed } = this.#deps;
     const probe = this.#probes.get(seq);
     if (probe === undefined) return;
@@ -194,17 +203,17 @@ export class Prober {
       return;
     }
     this.#probes.delete(seq);
-    awareness.blame(probe.asked === 0 ? 1 : probe.asked - probe.nacks);
+    awareness.applyDelta(probe.expectedNacks === 0 ? 1 : probe.expectedNacks - probe.nacks);
     onFailed(probe.target);
   }
 
-  /** An answer to a ping: for a probe of this node, or for one it relayed. */
-  answered({ kind, seq }: Ack): void {
-    const { clock, awareness, post, onAnswered } = this.#deps;
-    const relay = this.#relays.get(seq);
-    if (relay !== undefined && kind === 'ack') {
-      this.#drop(seq, relay);
-      post.send(relay.endpoint, { kind: 'ack', seq: relay.seq });
+  /** Handles an ack or nack for a local probe or for an indirect ping. */
+  handleAck({ kind, seq }: Ack): void {
+    const { clock, awareness, packets, onAck } = this.#deps;
+    const indirect = this.#indirectPings.get(seq);
+    if (indirect !== undefined && kind === 'ack') {
+      this.#drop(seq, indirect);
+      packets.send(indirect.endpoint, { kind: 'ack', seq: indirect.seq });
       return;
     }
     const probe = this.#probes.get(seq);
@@ -215,26 +224,29 @@ export class Prober {
     }
     probe.timer.cancel();
     this.#probes.delete(seq);
-    awareness.blame(-1);
-    onAnswered(clock.monotonicMs() - probe.sentMs);
+    awareness.applyDelta(-1);
+    onAck(clock.monotonicMs() - probe.sentMs);
   }
 
-  /** Pings on behalf of the node at `endpoint`. */
-  relay(endpoint: string, { seq: theirs, state, incarnation, target, endpoint: to }: Relay): void {
-    const { post, timers } = this.#deps;
-    if (this.#relays.size >= RELAYS_MAX) return;
+  /** Pings a target on behalf of the node at `endpoint`. */
+  handleIndirectPing(
+    endpoint: string,
+    { seq: originSeq, state, incarnation, target, endpoint: to }: IndirectPing,
+  ): void {
+    const { packets, timers } = this.#deps;
+    if (this.#indirectPings.size >= INDIRECT_PINGS_MAX) return;
     const seq = this.#nextSeq();
-    const timer = timers.after(RELAYED_MS, () => {
-      this.#relays.delete(seq);
-      post.send(endpoint, { kind: 'nack', seq: theirs });
+    const timer = timers.after(INDIRECT_TIMEOUT_MS, () => {
+      this.#indirectPings.delete(seq);
+      packets.send(endpoint, { kind: 'nack', seq: originSeq });
     });
-    this.#relays.set(seq, { endpoint, seq: theirs, timer });
-    post.send(to, { kind: 'ping', seq, state, incarnation, target });
+    this.#indirectPings.set(seq, { endpoint, seq: originSeq, timer });
+    packets.send(to, { kind: 'ping', seq, state, incarnation, target });
   }
 
-  #drop(seq: number, { timer }: RelayedPing): void {
+  #drop(seq: number, { timer }: PendingIndirectPing): void {
     timer.cancel();
-    this.#relays.delete(seq);
+    this.#indirectPings.delete(seq);
   }
 }
 
@@ -249,10 +261,10 @@ function shuffled(members: readonly Member[], random: Random): string[] {
   return ids;
 }
 
-/** Up to `count` different ones, at random. */
-export function someOf<Thing>(things: readonly Thing[], count: number, random: Random): Thing[] {
-  if (things.length <= count) return [...things];
+/** Picks up to `count` distinct items at random. */
+export function sample<T>(items: readonly T[], count: number, random: Random): T[] {
+  if (items.length <= count) return [...items];
   const chosen = new Set<number>();
-  while (chosen.size < count) chosen.add(random.below(things.length));
-  return [...chosen].map((at) => things[at] as Thing);
+  while (chosen.size < count) chosen.add(random.below(items.length));
+  return [...chosen].map((at) => items[at] as T);
 }

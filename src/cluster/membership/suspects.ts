@@ -1,24 +1,27 @@
+/**
+ * Runs a suspicion timer for each suspect member. Suspects whose probe failed here are also pinged
+ * directly, so that they can refute early (Lifeguard's buddy system).
+ */
 import type { Clock } from '../../base/clock.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Member } from './member.js';
-import type { Roster } from './roster.js';
-import { Suspicion, termFor } from './suspicion.js';
+import type { MemberList } from './memberList.js';
+import { Suspicion, suspicionBounds } from './suspicion.js';
 
-/** How often an accuser tells the suspect, in milliseconds. */
-const REMIND_EVERY_MS = 300;
+/** How often a suspect is pinged by a node whose probe of it failed. */
+const REMIND_INTERVAL_MS = 300;
 
-/** What is needed to keep track of suspects. */
 export interface SuspectsDeps {
-  readonly roster: Roster;
+  readonly memberList: MemberList;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** The time to object is over. */
-  readonly onEnd: (member: Member) => void;
-  /** Tells a suspect what is said of it. */
+  /** Called when a suspicion times out without a refutation. */
+  readonly onTimeout: (member: Member) => void;
+  /** Pings a suspect to inform it of the suspicion. */
   readonly remind: (member: Member) => void;
 }
 
-/** The suspicions that run, and whom this node accuses itself. */
+/** The active suspicions. */
 export class Suspects {
   readonly #deps: SuspectsDeps;
   readonly #suspicions = new Map<string, Suspicion>();
@@ -28,40 +31,40 @@ export class Suspects {
     this.#deps = deps;
   }
 
-  /** A member has become suspect. */
+  /** Starts or restarts the suspicion of a member. */
   begin(member: Member): void {
-    const { roster, clock, timers, onEnd } = this.#deps;
+    const { memberList, clock, timers, onTimeout } = this.#deps;
     this.end(member.id);
-    const term = termFor(roster.presentCount);
-    const deps = { term, clock, timers, onEnd: () => onEnd(member) };
-    this.#suspicions.set(member.id, new Suspicion(deps, member.accuser));
+    const bounds = suspicionBounds(memberList.presentCount);
+    const deps = { bounds, clock, timers, onTimeout: () => onTimeout(member) };
+    this.#suspicions.set(member.id, new Suspicion(deps, member.suspectedBy));
   }
 
-  /** One more accuser; whether that is news. */
-  confirm(id: string, accuser: string): boolean {
-    return this.#suspicions.get(id)?.confirm(accuser) ?? false;
+  /** Records an independent confirmation, and returns whether it counted. */
+  confirm(id: string, suspectedBy: string): boolean {
+    return this.#suspicions.get(id)?.confirm(suspectedBy) ?? false;
   }
 
-  /** A member is not suspect any more. */
+  /** Cancels the suspicion of a member. */
   end(id: string): void {
     this.#suspicions.get(id)?.cancel();
     this.#suspicions.delete(id);
   }
 
-  /** As long as this node accuses it, the suspect hears of it from this node directly. */
-  remind(id: string, boot: string): void {
-    const { roster, timers, remind } = this.#deps;
-    const member = roster.get(id);
-    if (member?.state !== 'suspect' || member.boot !== boot || this.#reminders.has(id)) return;
+  /** Pings a member repeatedly for as long as it is suspect. */
+  remind(id: string, bootId: string): void {
+    const { memberList, timers, remind } = this.#deps;
+    const member = memberList.get(id);
+    if (member?.state !== 'suspect' || member.bootId !== bootId || this.#reminders.has(id)) return;
     remind(member);
-    const timer = timers.after(REMIND_EVERY_MS, () => {
+    const timer = timers.after(REMIND_INTERVAL_MS, () => {
       this.#reminders.delete(id);
-      this.remind(id, boot);
+      this.remind(id, bootId);
     });
     this.#reminders.set(id, timer);
   }
 
-  /** Ends everything. */
+  /** Cancels all timers. */
   stop(): void {
     for (const suspicion of this.#suspicions.values()) suspicion.cancel();
     for (const timer of this.#reminders.values()) timer.cancel();

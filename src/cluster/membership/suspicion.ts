@@ -1,89 +1,89 @@
 /**
- * How long a node stays suspect before it is dead. A single accuser may be the one with the bad
- * connection, so its word alone takes long; each further node that failed to reach the suspect by
- * itself shortens the time, the first ones most (Lifeguard):
+ * Lifeguard's dynamic suspicion timeout. A single report may come from a node with a bad
+ * connection, so the timeout starts long. Each independent confirmation shortens it, the first ones
+ * most:
  *
- *   timeout = longest - (longest - shortest) * log(accusers + 1) / log(wanted + 1)
+ *   timeout = max - (max - min) * log(confirmations + 1) / log(expected + 1)
  *
- * where `accusers` are those after the first one and `wanted` as many as make it the shortest.
+ * `confirmations` excludes the first report, and `expected` confirmations give the minimum.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Timer, Timers } from '../../base/timers.js';
 
-/** The shortest suspicion among up to ten nodes, in milliseconds. */
+/** The minimum timeout in a cluster of up to ten nodes. */
 export const SUSPICION_MS = 1_500;
-/** What each further factor of ten in nodes adds, since news need longer to get round. */
+/** Added per tenfold increase in nodes, because updates take longer to spread. */
 const PER_DECADE_MS = 500;
-/** How many times the shortest an unconfirmed suspicion lasts. */
-const LONGEST = 3;
-/** Where there is nobody who could confirm it, it lasts so many times the shortest. */
-const ALONE = 2;
-/** Accusers after the first that make it the shortest. */
-const WANTED = 3;
-/** A timer that is later than this was held up by this node itself, in milliseconds. */
+/** Ratio of the unconfirmed timeout to the minimum. */
+const MAX_MULTIPLIER = 3;
+/** The same ratio if no other node could confirm. */
+const UNCONFIRMABLE_MULTIPLIER = 2;
+/** Confirmations needed to reach the minimum timeout. */
+const EXPECTED_CONFIRMATIONS = 3;
+/** A timer that fires later than this indicates that this process was paused. */
 export const LATE_MS = 300;
 
-/** How long a suspicion lasts. */
-export interface Term {
-  readonly shortestMs: number;
-  readonly longestMs: number;
-  /** Accusers after the first that make it the shortest. */
-  readonly wanted: number;
+/** The range of a suspicion timeout. */
+export interface SuspicionBounds {
+  readonly minMs: number;
+  readonly maxMs: number;
+  /** Confirmations needed to reach the minimum timeout. */
+  readonly expected: number;
 }
 
-/** The term of a suspicion in a cluster of `nodes` present nodes, the suspect included. */
-export function termFor(nodes: number): Term {
-  const shortestMs = SUSPICION_MS + PER_DECADE_MS * Math.log10(Math.max(10, nodes) / 10);
-  // Neither this node nor the suspect can confirm what this node says.
-  const wanted = Math.min(WANTED, Math.max(0, nodes - 2));
-  const longestMs = shortestMs * (wanted === 0 ? ALONE : LONGEST);
-  return { shortestMs, longestMs, wanted };
+/** The bounds for a cluster of `nodes` live nodes, including the suspect. */
+export function suspicionBounds(nodes: number): SuspicionBounds {
+  const minMs = SUSPICION_MS + PER_DECADE_MS * Math.log10(Math.max(10, nodes) / 10);
+  // Neither this node nor the suspect can confirm.
+  const expected = Math.min(EXPECTED_CONFIRMATIONS, Math.max(0, nodes - 2));
+  const maxMs = minMs * (expected === 0 ? UNCONFIRMABLE_MULTIPLIER : MAX_MULTIPLIER);
+  return { minMs, maxMs, expected };
 }
 
-/** How long a suspicion lasts in all with so many accusers after the first, in milliseconds. */
-export function suspicionMs(term: Term, accusers: number): number {
-  if (term.wanted === 0) return term.longestMs;
-  const share = Math.log(accusers + 1) / Math.log(term.wanted + 1);
-  return Math.max(term.shortestMs, term.longestMs - share * (term.longestMs - term.shortestMs));
+/** The total timeout after the given number of confirmations. */
+export function suspicionMs(bounds: SuspicionBounds, confirmations: number): number {
+  if (bounds.expected === 0) return bounds.maxMs;
+  const share = Math.log(confirmations + 1) / Math.log(bounds.expected + 1);
+  return Math.max(bounds.minMs, bounds.maxMs - share * (bounds.maxMs - bounds.minMs));
 }
 
-/** What a suspicion is made from. */
 export interface SuspicionDeps {
-  readonly term: Term;
+  readonly bounds: SuspicionBounds;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** The time is up. */
-  readonly onEnd: () => void;
+  /** Called when the suspicion times out. */
+  readonly onTimeout: () => void;
 }
 
-/** Before the verdict whatever has arrived is read, in milliseconds. */
+/** A final delay, so that datagrams already received are processed first. */
 const GRACE_MS = 50;
 
-/** One running suspicion. */
+/** The timer for one suspect. */
 export class Suspicion {
   readonly #deps: SuspicionDeps;
   readonly #startedMs: number;
-  readonly #accusers = new Set<string>();
+  readonly #suspectedBy = new Set<string>();
   #endMs = 0;
   #timer: Timer | undefined;
 
-  constructor(deps: SuspicionDeps, accuser: string) {
+  constructor(deps: SuspicionDeps, suspectedBy: string) {
     this.#deps = deps;
     this.#startedMs = deps.clock.monotonicMs();
-    this.#accusers.add(accuser);
-    this.#arm(this.#startedMs + deps.term.longestMs);
+    this.#suspectedBy.add(suspectedBy);
+    this.#arm(this.#startedMs + deps.bounds.maxMs);
   }
 
-  /** Counts a further accuser; whether that was news. */
-  confirm(accuser: string): boolean {
-    const { term } = this.#deps;
-    if (this.#accusers.has(accuser) || this.#accusers.size > term.wanted) return false;
-    this.#accusers.add(accuser);
-    this.#arm(this.#startedMs + suspicionMs(term, this.#accusers.size - 1));
+  /** Records a confirmation, and returns whether it counted. */
+  confirm(suspectedBy: string): boolean {
+    const { bounds } = this.#deps;
+    if (this.#suspectedBy.has(suspectedBy) || this.#suspectedBy.size > bounds.expected)
+      return false;
+    this.#suspectedBy.add(suspectedBy);
+    this.#arm(this.#startedMs + suspicionMs(bounds, this.#suspectedBy.size - 1));
     return true;
   }
 
-  /** Ends it without a verdict. */
+  /** Cancels the timer without calling `onTimeout`. */
   cancel(): void {
     this.#timer?.cancel();
   }
@@ -93,14 +93,14 @@ export class Suspicion {
     const nowMs = clock.monotonicMs();
     this.#timer?.cancel();
     this.#endMs = Math.max(nowMs, endMs);
-    this.#timer = timers.after(this.#endMs - nowMs, () => this.#end());
+    this.#timer = timers.after(this.#endMs - nowMs, () => this.#expire());
   }
 
-  /** A node that stood still hears refutations only after its timers: it grants the time again. */
-  #end(): void {
-    const { clock, timers, term, onEnd } = this.#deps;
+  /** After a pause, timers fire before queued refutations are read, so the timeout is extended. */
+  #expire(): void {
+    const { clock, timers, bounds, onTimeout } = this.#deps;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#endMs > LATE_MS) this.#arm(nowMs + term.shortestMs);
-    else this.#timer = timers.after(GRACE_MS, onEnd);
+    if (nowMs - this.#endMs > LATE_MS) this.#arm(nowMs + bounds.minMs);
+    else this.#timer = timers.after(GRACE_MS, onTimeout);
   }
 }

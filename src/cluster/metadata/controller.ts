@@ -1,253 +1,262 @@
 /**
- * The council of a node over its gossip: requests go by the links that gossip has, the number of
- * the newest configuration is spread by it, and who is alive decides whom the steward replaces.
- * Gossip itself never decides who owns what.
+ * Runs the metadata service on top of gossip. Consensus messages use the gossip RPC, the latest
+ * topology version is spread as application state, and member liveness drives the reconcile actions
+ * of the node that is currently the controller. Gossip itself never decides ownership.
  *
- * Heralds say the highest number there is, and two clusters that meet have numbers of their own; so
- * every few seconds somebody is asked directly, too.
+ * Application state carries only the highest version, and two clusters that meet number their
+ * versions independently, so every few seconds a random peer is also polled directly.
  */
 import type { Clock } from '../../base/clock.js';
-import { FieldReader, FieldWriter, soundly } from '../../base/fields.js';
+import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent, type Seed } from '../membership/member.js';
+import type { Bootstrap } from '../topology/bootstrap.js';
 import type { Change } from '../topology/change.js';
-import { type Configuration, type Member, memberOf } from '../topology/configuration.js';
-import { digestOfConfiguration } from '../topology/configurationCodec.js';
-import type { Founding } from '../topology/founding.js';
-import { LINK_TOPICS } from '../transport/rpc.js';
-import { Council, type MemoryStore } from './council.js';
-import { type Custody, dutiesOf, type Sighting, stewardOf } from './custody.js';
-import { obstacleTo, ownEntryIn } from './founders.js';
+import { type Member, memberOf, type Topology } from '../topology/topology.js';
+import { topologyDigest } from '../topology/topologyCodec.js';
+import { RPC_TOPICS } from '../transport/rpc.js';
+import { bootstrapWaitReason, findOwnSeed } from './bootstrap.js';
+import { type HardStateStore, MetadataService } from './metadataService.js';
+import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
 
-/** What a council is seated with. */
-export interface CouncilSeat {
+export interface ControllerDeps {
   readonly gossip: Gossip;
-  readonly founding: Founding;
-  readonly store: MemoryStore;
+  readonly bootstrap: Bootstrap;
+  readonly store: HardStateStore;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
-  readonly custody: Custody;
-  /** Nothing is remembered of the cluster that is learned of next, if there is one. */
-  readonly blank?: () => void;
-  readonly learned: (configuration: Configuration) => void;
-  readonly refused: (change: Change, why: string) => void;
-  /** There is no cluster yet, and why; told now and then while it lasts. */
-  readonly waiting?: (why: string) => void;
-  readonly failed: (error: Error) => void;
+  readonly policy: ReconcilePolicy;
+  /** Called when this node has no state for the cluster that it learns of next. */
+  readonly onEmptyState?: () => void;
+  readonly onTopology: (topology: Topology) => void;
+  readonly onRejected: (change: Change, reason: string) => void;
+  /** Called periodically, with the reason, while this node has no cluster. */
+  readonly onWaiting?: (reason: string) => void;
+  readonly onFailure: (error: Error) => void;
 }
 
-/** A council that runs. */
-export interface SeatedCouncil {
-  readonly council: Council;
-  /** Whether this node looks after the configuration, as far as it sees. */
-  readonly isSteward: boolean;
-  /** Why this node has no cluster yet, in words for people; nothing once it has. */
-  readonly obstacle: string | undefined;
-  /** This node asks nobody any more to be taken in. */
-  depart(): void;
-  /** It does again. */
-  stay(): void;
+/** A running metadata service and its reconcile loop. */
+export interface Controller {
+  readonly metadata: MetadataService;
+  /** Whether this node is the active controller, according to its own view of liveness. */
+  readonly isActive: boolean;
+  /** Why this node has no cluster yet, for operators; undefined once it has one. */
+  readonly waitReason: string | undefined;
+  /** Stops sending join requests, so that a decommissioned node is not readmitted. */
+  suspendJoining(): void;
+  resumeJoining(): void;
   stop(): void;
 }
 
-/** How often the steward looks, in milliseconds. */
-const DUTY_MS = 1000;
-/** So long after a start members may be missing before they count as away, in milliseconds. */
-const MEETING_MS = 15_000;
-/** Every so many times somebody is asked for what is new. */
-const ASK_EVERY = 5;
-/** So many times a node that is alone waits for the first of its list, and then for others. */
-const PATIENCE = 15;
-/** After so many times without a cluster it is said why, and from then on every `SAY_EVERY`. */
-const SAY_AFTER = 10;
-const SAY_EVERY = 300;
+const TICK_MS = 1000;
+/** Grace period before a member that gossip has never seen counts as down. */
+const FIRST_CONTACT_GRACE_MS = 15_000;
+/** A random peer is polled for a newer topology once in this many ticks. */
+const POLL_EVERY_TICKS = 5;
+/** Ticks that a lone node waits for the first seed before it considers the others. */
+const FIRST_SEED_TIMEOUT_TICKS = 15;
+/** Ticks without a cluster before the first warning. */
+const WARN_AFTER_TICKS = 10;
+const WARN_EVERY_TICKS = 300;
 
-function heraldOf(configuration: Configuration): Uint8Array {
+function encodeAnnouncement(topology: Topology): Uint8Array {
   const writer = new FieldWriter();
-  writer.hex64(configuration.cluster);
-  writer.hex64(digestOfConfiguration(configuration));
-  return writer.done();
+  writer.hex64(topology.cluster);
+  writer.hex64(topologyDigest(topology));
+  return writer.toBytes();
 }
 
 function selfOf(gossip: Gossip): Member {
-  const { id, boot, host, port, gossipPort, zone, weight } = gossip.self;
-  return { id, boot, host, port, gossipPort, zone, weight, passedOver: false };
+  const { id, bootId, host, port, gossipPort, zone, weight } = gossip.self;
+  return { id, instanceId: bootId, host, port, gossipPort, zone, weight, demoted: false };
 }
 
-/** Living members, and the addresses where somebody was expected. */
+/** Ids of live peers, followed by the seed addresses. */
 function peersOf(gossip: Gossip): string[] {
-  const living = gossip.members().filter(isPresent);
-  const others = living.filter(({ id }) => id !== gossip.self.id);
+  const live = gossip.members().filter(isPresent);
+  const others = live.filter(({ id }) => id !== gossip.self.id);
   const seeds = gossip.seeds().filter(({ self }) => !self);
   return [...others.map(({ id }) => id), ...seeds.map(({ address }) => `@${address}`)];
 }
 
-/** What a herald says, or nothing when it is none. */
-function readHerald(bytes: Uint8Array): { cluster: string; digest: string } | undefined {
-  return soundly(() => {
+/** Returns undefined for malformed input. */
+function decodeAnnouncement(bytes: Uint8Array): { cluster: string; digest: string } | undefined {
+  return tryDecode(() => {
     const reader = new FieldReader(bytes);
-    const herald = { cluster: reader.hex64(), digest: reader.hex64() };
+    const announcement = { cluster: reader.hex64(), digest: reader.hex64() };
     reader.end();
-    return herald;
+    return announcement;
   });
 }
 
-/** A council at its place; see the top of this file. */
-class Seat implements SeatedCouncil {
-  readonly council: Council;
-  readonly #parts: CouncilSeat;
-  readonly #founders: readonly string[];
-  /** Since when members are missed whom nobody has met, in monotonic milliseconds. */
-  readonly #missed = new Map<string, number>();
-  readonly #duties;
-  #departing = false;
-  #rounds = 0;
-  /** Whether there is a cluster somewhere. */
-  #isFounded = false;
+class GossipController implements Controller {
+  readonly metadata: MetadataService;
+  readonly #deps: ControllerDeps;
+  readonly #seeds: readonly string[];
+  /** When each member unknown to gossip was first missed, in monotonic milliseconds. */
+  readonly #missingSinceMs = new Map<string, number>();
+  readonly #timer;
+  #joiningSuspended = false;
+  #ticks = 0;
+  /** Whether gossip has shown that a cluster exists. */
+  #clusterExists = false;
 
-  constructor(parts: CouncilSeat) {
-    this.#parts = parts;
-    const { gossip, founding, timers } = parts;
-    this.#founders = founding.list;
-    const { links } = gossip;
-    const topic = LINK_TOPICS.ring;
+  constructor(deps: ControllerDeps) {
+    this.#deps = deps;
+    const { gossip, bootstrap, timers } = deps;
+    this.#seeds = bootstrap.seeds;
+    const { rpc } = gossip;
+    const topic = RPC_TOPICS.metadata;
     let cluster: string | undefined;
-    const learned = (configuration: Configuration): void => {
-      // It may have been a member there once, and it has only what it got elsewhere.
-      if (cluster !== undefined && cluster !== configuration.cluster) parts.blank?.();
-      cluster = configuration.cluster;
-      this.#announce(configuration);
-      parts.learned(configuration);
+    const onTopology = (topology: Topology): void => {
+      // This node may once have been a member of that cluster, but has none of its data.
+      if (cluster !== undefined && cluster !== topology.cluster) deps.onEmptyState?.();
+      cluster = topology.cluster;
+      this.#announce(topology);
+      deps.onTopology(topology);
     };
-    const peers = (): string[] => (this.#departing ? [] : peersOf(gossip));
-    const { store, random, refused, failed } = parts;
-    const own = { links, topic, peers, learned, refused, failed };
-    this.council = new Council({ store, timers, random, ...own }, selfOf(gossip), founding);
-    gossip.onHerald(topic, (number, bytes, from) => {
-      const herald = readHerald(bytes);
-      this.#isFounded ||= herald !== undefined;
-      if (herald !== undefined) this.council.heard(herald.cluster, number, herald.digest, from);
+    const peers = (): string[] => (this.#joiningSuspended ? [] : peersOf(gossip));
+    const { store, random, onRejected, onFailure } = deps;
+    const wiring = { rpc, topic, peers, onTopology, onRejected, onFailure };
+    this.metadata = new MetadataService(
+      { store, timers, random, ...wiring },
+      selfOf(gossip),
+      bootstrap,
+    );
+    gossip.onAppState(topic, (version, bytes, from) => {
+      const announcement = decodeAnnouncement(bytes);
+      this.#clusterExists ||= announcement !== undefined;
+      if (announcement !== undefined)
+        this.metadata.onAnnouncement(announcement.cluster, version, announcement.digest, from);
     });
     gossip.onChange((member, before) => {
       const isBack = before !== undefined && before !== 'alive' && member.state === 'alive';
-      if (isBack) this.council.returned(member.id);
+      if (isBack) this.metadata.onMemberAlive(member.id);
     });
-    const known = this.council.configuration;
-    if (this.council.wasBlank) parts.blank?.();
-    if (known !== undefined) learned(known);
-    this.council.start();
-    this.#duties = timers.every(DUTY_MS, () => this.#attend());
+    const known = this.metadata.topology;
+    if (this.metadata.startedEmpty) deps.onEmptyState?.();
+    if (known !== undefined) onTopology(known);
+    this.metadata.start();
+    this.#timer = timers.every(TICK_MS, () => this.#tick());
   }
 
-  #announce(configuration: Configuration): void {
-    this.#parts.gossip.herald(LINK_TOPICS.ring, configuration.number, heraldOf(configuration));
+  #announce(topology: Topology): void {
+    this.#deps.gossip.publishState(
+      RPC_TOPICS.metadata,
+      topology.version,
+      encodeAnnouncement(topology),
+    );
   }
 
-  /** What has to be looked after again and again. */
-  #attend(): void {
-    this.council.recognise(ownEntryIn(this.#founders, this.#parts.gossip), this.#first());
-    const { configuration, isMember } = this.council;
-    const round = this.#rounds++;
-    if (configuration === undefined) {
-      if (round % SAY_EVERY === SAY_AFTER) this.#parts.waiting?.(this.obstacle ?? '');
+  #tick(): void {
+    this.metadata.resolveSeeds(findOwnSeed(this.#seeds, this.#deps.gossip), this.#preferredSeed());
+    const { topology, isMember } = this.metadata;
+    const tick = this.#ticks++;
+    if (topology === undefined) {
+      if (tick % WARN_EVERY_TICKS === WARN_AFTER_TICKS)
+        this.#deps.onWaiting?.(this.waitReason ?? '');
       return;
     }
-    if (round % ASK_EVERY === 0) this.#ask();
-    if (this.council.isAlone) this.#seek();
+    if (tick % POLL_EVERY_TICKS === 0) this.#pollRandomPeer();
+    if (this.metadata.isAlone) this.#pollPreferredSeed();
     if (!isMember) return;
-    if (!this.#departing) this.#moveIn(configuration);
-    const { gossip, clock, custody } = this.#parts;
+    if (!this.#joiningSuspended) this.#updateOwnEntry(topology);
+    const { gossip, clock, policy } = this.#deps;
     const nowMs = clock.monotonicMs();
-    const sightings = this.#sightings(configuration, nowMs);
-    this.council.attend(dutiesOf(gossip.self.id, configuration, sightings, nowMs, custody));
+    const liveness = this.#liveness(topology, nowMs);
+    this.metadata.setReconcileActions(reconcile(gossip.self.id, topology, liveness, nowMs, policy));
   }
 
-  #ask(): void {
-    const peers = peersOf(this.#parts.gossip);
-    const peer = peers[this.#parts.random.below(Math.max(1, peers.length))];
-    if (peer !== undefined) this.council.ask(peer);
+  #pollRandomPeer(): void {
+    const peers = peersOf(this.#deps.gossip);
+    const peer = peers[this.#deps.random.below(Math.max(1, peers.length))];
+    if (peer !== undefined) this.metadata.fetchTopology(peer);
   }
 
-  /** One that runs alone may have to join the first of its list. */
-  #seek(): void {
-    const first = this.#first();
-    if (first !== undefined && peersOf(this.#parts.gossip).includes(first)) this.council.ask(first);
+  /** A one-node cluster may have to join its preferred seed. */
+  #pollPreferredSeed(): void {
+    const first = this.#preferredSeed();
+    if (first !== undefined && peersOf(this.#deps.gossip).includes(first))
+      this.metadata.fetchTopology(first);
   }
 
   /**
-   * Of several that run alone and are to be one cluster, all join the first of their list, and
-   * after a while the first that is there. One that nobody has joined by then goes itself.
+   * The seed that one-node clusters merge into: the first in the list or, after a timeout, the
+   * first that is alive. A node that is still alone after a second timeout skips itself.
    */
-  #first(): string | undefined {
-    if (this.#rounds < PATIENCE) return this.#founders[0];
-    const { gossip } = this.#parts;
-    const isThere = ({ id, self }: Seed): boolean => {
+  #preferredSeed(): string | undefined {
+    if (this.#ticks < FIRST_SEED_TIMEOUT_TICKS) return this.#seeds[0];
+    const { gossip } = this.#deps;
+    const isAvailable = ({ id, self }: Seed): boolean => {
       const member = id === undefined ? undefined : gossip.member(id);
-      return self ? this.#rounds < 2 * PATIENCE : member !== undefined && isPresent(member);
+      return self
+        ? this.#ticks < 2 * FIRST_SEED_TIMEOUT_TICKS
+        : member !== undefined && isPresent(member);
     };
-    const there = gossip.seeds().filter(isThere);
-    return this.#founders.find((entry) => there.some(({ address }) => entry === `@${address}`));
+    const available = gossip.seeds().filter(isAvailable);
+    return this.#seeds.find((entry) => available.some(({ address }) => entry === `@${address}`));
   }
 
-  /** A member that came back may have another address or zone. */
-  #moveIn({ layout }: Configuration): void {
-    const { me } = this.council;
-    const known = memberOf(layout, me.id);
+  /** Proposes an update if this node restarted with another address or zone. */
+  #updateOwnEntry({ target }: Topology): void {
+    const { self } = this.metadata;
+    const known = memberOf(target, self.id);
     const keys = ['host', 'port', 'gossipPort', 'zone'] as const;
-    if (known === undefined || keys.every((key) => known[key] === me[key])) return;
-    this.council.wish({ kind: 'admit', member: me });
+    if (known === undefined || keys.every((key) => known[key] === self[key])) return;
+    this.metadata.propose({ kind: 'admit', member: self });
   }
 
-  /** A member whom this node has never met is away since it was first missed. */
-  #sightings({ layout }: Configuration, nowMs: number): Map<string, Sighting> {
-    const sightings = new Map<string, Sighting>(
-      this.#parts.gossip.members().map((member) => [member.id, member]),
+  /** A member that gossip has never seen counts as dead since it was first missed. */
+  #liveness({ target }: Topology, nowMs: number): Map<string, Liveness> {
+    const liveness = new Map<string, Liveness>(
+      this.#deps.gossip.members().map((member) => [member.id, member]),
     );
-    for (const { id } of layout.members) {
-      if (sightings.has(id)) {
-        this.#missed.delete(id);
+    for (const { id } of target.members) {
+      if (liveness.has(id)) {
+        this.#missingSinceMs.delete(id);
         continue;
       }
-      const sinceMs = this.#missed.get(id) ?? nowMs;
-      this.#missed.set(id, sinceMs);
-      if (nowMs - sinceMs >= MEETING_MS) sightings.set(id, { state: 'dead', sinceMs });
+      const sinceMs = this.#missingSinceMs.get(id) ?? nowMs;
+      this.#missingSinceMs.set(id, sinceMs);
+      if (nowMs - sinceMs >= FIRST_CONTACT_GRACE_MS) liveness.set(id, { state: 'dead', sinceMs });
     }
-    return sightings;
+    return liveness;
   }
 
-  get obstacle(): string | undefined {
-    if (this.council.configuration !== undefined) return undefined;
-    // It would be a mistake to found another one, whatever keeps this node out.
-    if (this.#isFounded) return 'there is a cluster, and a majority of it has to take this node in';
-    return obstacleTo(this.#founders, this.#parts.gossip);
+  get waitReason(): string | undefined {
+    if (this.metadata.topology !== undefined) return undefined;
+    // Do not give bootstrap advice here: a second cluster would be a mistake.
+    if (this.#clusterExists)
+      return 'a cluster already exists; waiting for a majority of its members to admit this node';
+    return bootstrapWaitReason(this.#seeds, this.#deps.gossip);
   }
 
-  get isSteward(): boolean {
-    const { configuration } = this.council;
-    if (configuration === undefined) return false;
-    const { gossip, clock } = this.#parts;
-    const sightings = this.#sightings(configuration, clock.monotonicMs());
-    return stewardOf(configuration, sightings) === gossip.self.id;
+  get isActive(): boolean {
+    const { topology } = this.metadata;
+    if (topology === undefined) return false;
+    const { gossip, clock } = this.#deps;
+    const liveness = this.#liveness(topology, clock.monotonicMs());
+    return controllerOf(topology, liveness) === gossip.self.id;
   }
 
-  depart(): void {
-    this.#departing = true;
+  suspendJoining(): void {
+    this.#joiningSuspended = true;
   }
 
-  stay(): void {
-    this.#departing = false;
+  resumeJoining(): void {
+    this.#joiningSuspended = false;
   }
 
   stop(): void {
-    this.#duties.cancel();
-    this.council.stop();
+    this.#timer.cancel();
+    this.metadata.stop();
   }
 }
 
-/** Starts the council of a node whose gossip is about to start. Throws what its store throws. */
-export function startCouncil(parts: CouncilSeat): SeatedCouncil {
-  return new Seat(parts);
+/** Call before gossip starts. Throws the errors of the hard state store. */
+export function startController(deps: ControllerDeps): Controller {
+  return new GossipController(deps);
 }

@@ -1,143 +1,139 @@
 /**
- * What this node knows of the ranges, where the cluster is divided into some: how large they are,
- * from a sample of its keys, and how hot, from a sample of the requests that clients sent to it.
+ * Estimates this node's range loads under range partitioning: sizes from a sample of its keys, and
+ * request rates from a sample of client requests.
  *
- * A scan goes through a store in the order of hashes, so a part of it is a fair sample of the keys,
- * wherever it begins: each round goes on where the last one stopped, and costs the same however
- * much the node holds. Figures are those of whole windows, and of the newest configuration only.
+ * A scan visits the store in hash order, so any part of it is an unbiased sample. Each round
+ * resumes where the last one stopped, and its cost is independent of the store size. Estimates
+ * always cover a complete window under the current topology.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import { type Ask, entriesOf, type Page, walk } from '../../pipeline/scan.js';
-import { question } from '../replication/said.js';
+import { entriesOf, type Page, type SendRequest, scanPages } from '../../pipeline/scan.js';
+import { peekRequest } from '../replication/replicaRequests.js';
 import type { ClusterView } from '../topology/view.js';
-import type { HeatReader } from './heat.js';
-import { loadsFrom, type NodeLoads } from './loads.js';
-import type { Weighed } from './middle.js';
+import { estimateLoads, type NodeLoads } from './rangeLoad.js';
+import type { RequestSampleReader } from './requestSampler.js';
+import type { WeightedKey } from './splitPoint.js';
 
-/** What a reporter works with. */
 export interface RangeReporterDeps {
   readonly view: ClusterView;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
-  readonly heat: Pick<HeatReader, 'take'>;
-  /** Asks this node's own store. */
-  readonly askOwn: Ask;
-  /** How many keys this node has. */
+  readonly requestSamples: Pick<RequestSampleReader, 'take'>;
+  /** Sends a request to the local store. */
+  readonly requestLocal: SendRequest;
+  /** The number of keys on this node. */
   readonly items: () => number;
 }
 
-/** How often requests are collected, in milliseconds. */
-const LOOK_MS = 500;
-/** For how long they are, before they say something. */
+/** How often request samples are collected. */
+const TICK_MS = 500;
+/** Minimum time that an estimate covers. */
 const WINDOW_MS = 5_000;
 const PAGE_KEYS = 256;
-const PAGES = 16;
+const PAGES_PER_ROUND = 16;
 const PAGE_PAUSE_MS = 5;
 
-/** One node's; see the top of this file. */
 export class RangeReporter {
   readonly #deps: RangeReporterDeps;
   #timer: Timer | undefined;
-  /** The configuration of the window, and when that began in monotonic milliseconds. */
-  #number = -1;
+  /** Topology version and monotonic start time of the current window. */
+  #version = -1;
   #sinceMs = 0;
-  #requests: Weighed[] = [];
+  #requests: WeightedKey[] = [];
   #loads: NodeLoads | undefined;
   #cursor = 0n;
-  /** What the last round found. */
+  /** The sample from the last scan. */
   #keys: readonly Uint8Array[] = [];
-  #values: readonly Weighed[] = [];
-  #walking = false;
+  #values: readonly WeightedKey[] = [];
+  #scanning = false;
   #stopped = false;
 
   constructor(deps: RangeReporterDeps) {
     this.#deps = deps;
   }
 
-  /** Begins to look. */
   start(): void {
-    this.#timer = this.#deps.timers.every(LOOK_MS, () => this.#look()).unref();
+    this.#timer = this.#deps.timers.every(TICK_MS, () => this.#tick()).unref();
   }
 
-  /** Ends at once. */
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
   }
 
-  /** What it knows under the newest configuration; nothing while that is too new. */
+  /** Undefined until a full window has passed under the current topology. */
   get loads(): NodeLoads | undefined {
-    return this.#loads?.number === this.#deps.view.configuration?.number ? this.#loads : undefined;
+    return this.#loads?.version === this.#deps.view.topology?.version ? this.#loads : undefined;
   }
 
-  #look(): void {
-    const { view, clock, heat, items } = this.#deps;
-    const { configuration } = view;
-    if (configuration?.partitioner !== 'range') return;
-    const requests = heat.take();
+  #tick(): void {
+    const { view, clock, requestSamples, items } = this.#deps;
+    const { topology } = view;
+    if (topology?.partitioner !== 'range') return;
+    const requests = requestSamples.take();
     const nowMs = clock.monotonicMs();
-    if (this.#number !== configuration.number) {
-      // What came in before belongs to other ranges.
-      this.#begin(configuration.number, nowMs);
+    if (this.#version !== topology.version) {
+      // Earlier samples belong to different ranges.
+      this.#startWindow(topology.version, nowMs);
       return;
     }
-    for (const one of requests) this.#requests.push(one);
+    for (const sample of requests) this.#requests.push(sample);
     const windowMs = nowMs - this.#sinceMs;
-    if (windowMs < WINDOW_MS || this.#walking) return;
+    if (windowMs < WINDOW_MS || this.#scanning) return;
     const store = { keys: this.#keys, values: this.#values, items: items() };
-    const ranges = loadsFrom(configuration.layout.ranges, store, this.#requests, windowMs);
-    this.#loads = { number: configuration.number, ranges };
-    this.#begin(configuration.number, nowMs);
+    const ranges = estimateLoads(topology.target.ranges, store, this.#requests, windowMs);
+    this.#loads = { version: topology.version, ranges };
+    this.#startWindow(topology.version, nowMs);
   }
 
-  #begin(number: number, nowMs: number): void {
-    this.#number = number;
+  #startWindow(version: number, nowMs: number): void {
+    this.#version = version;
     this.#sinceMs = nowMs;
     this.#requests = [];
-    if (!this.#walking) this.#walk();
+    if (!this.#scanning) this.#sampleStore();
   }
 
   /** Samples the keys of the store. */
-  #walk(): void {
-    const { timers, askOwn } = this.#deps;
+  #sampleStore(): void {
+    const { timers, requestLocal } = this.#deps;
     const keys: Uint8Array[] = [];
-    const values: Weighed[] = [];
+    const values: WeightedKey[] = [];
     let pages = 0;
-    this.#walking = true;
-    walk({
+    this.#scanning = true;
+    scanPages({
       timers,
-      ask: askOwn,
+      send: requestLocal,
       cursor: this.#cursor,
       pageKeys: PAGE_KEYS,
-      wanted: () => pages < PAGES && !this.#stopped,
+      shouldContinue: () => pages < PAGES_PER_ROUND && !this.#stopped,
       onPage: (page, next) => {
         pages++;
         for (const { key } of entriesOf(page)) keys.push(key);
-        this.#weigh(page, (value) => {
+        this.#sampleValue(page, (value) => {
           if (value !== undefined) values.push(value);
           next(PAGE_PAUSE_MS);
         });
       },
       done: (_, cursor) => {
-        this.#walking = false;
+        this.#scanning = false;
         this.#cursor = cursor;
         [this.#keys, this.#values] = [keys, values];
       },
     });
   }
 
-  /** How long the value of one key of a page is; the tombstone of a key has none. */
-  #weigh(page: Page, settle: (value: Weighed | undefined) => void): void {
-    const { random, askOwn } = this.#deps;
+  /** Reads the value size of one random key of the page. A tombstone has an empty value. */
+  #sampleValue(page: Page, callback: (value: WeightedKey | undefined) => void): void {
+    const { random, requestLocal } = this.#deps;
     const entries = entriesOf(page);
     const key = entries[random.below(Math.max(1, entries.length))]?.key;
-    if (key === undefined) settle(undefined);
+    if (key === undefined) callback(undefined);
     else {
-      askOwn(question(key, true), (response) => {
-        settle(response && { key, weight: response.bodyEnd - response.bodyAt });
+      requestLocal(peekRequest(key, true), (response) => {
+        callback(response && { key, weight: response.bodyEnd - response.bodyAt });
       });
     }
   }

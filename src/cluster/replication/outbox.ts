@@ -1,146 +1,144 @@
 /**
- * The changes for one peer, in order, until the peer has applied them.
+ * The ordered queue of records for one peer, held until the peer acknowledges them.
  *
  *        base              sent                 end
- *   ──────┴─────────────────┴────────────────────┴──────  positions, one for each record
- *         acknowledged      on the way           waiting
+ *   ──────┴─────────────────┴────────────────────┴──────  positions, one per record
+ *   acked     in flight            waiting
  *
- * Records go out in batches with the position of their first one. The peer acknowledges up to a
- * position, and all above it goes out again over a new connection. No more than a window of bytes
- * is on the way, so that a slow peer slows nobody else. What a peer does not take for long would
- * fill the memory, so beyond a number of bytes the oldest are given up, and handed back to whoever
- * keeps them as hints.
+ * Records are sent in batches labelled with their first position. Acknowledgements are cumulative,
+ * and everything unacknowledged is resent after a reconnect. A window limits the bytes in flight,
+ * so a slow peer does not affect the others. Beyond the capacity the oldest records are dropped and
+ * returned to the caller, which stores them as hints.
  */
 
-/** Records for the peer. */
 export interface OutboxBatch {
-  /** The position of the first one. */
+  /** Position of the first record. */
   readonly first: number;
   readonly records: readonly Uint8Array[];
 }
 
-/** How much an outbox holds and sends, in bytes. */
+/** Maximum bytes in flight (`window`) and queued in total (`capacity`). */
 export interface OutboxLimits {
   readonly window: number;
   readonly capacity: number;
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
-/** Changes on their way to one peer. */
 export class Outbox {
   readonly #limits: OutboxLimits;
-  /** The records from `base` on, behind `#dropped` places that are empty already. */
+  /** The records from `base` on, preceded by `#head` cleared elements. */
   #records: Uint8Array[] = [];
-  #dropped = 0;
+  #head = 0;
   #base = 1;
   #sent = 1;
-  #onTheWayBytes = 0;
-  #heldBytes = 0;
-  #givenUp: Uint8Array[] = [];
+  #inFlightBytes = 0;
+  #queuedBytes = 0;
+  #overflow: Uint8Array[] = [];
 
   constructor(limits: OutboxLimits) {
     this.#limits = limits;
   }
 
-  /** The position that the next record gets. */
+  /** The position of the next record to be added. */
   get end(): number {
     return this.#base + this.lag;
   }
 
-  /** Records that the peer has not acknowledged: how far it lags. */
+  /** Number of unacknowledged records. */
   get lag(): number {
-    return this.#records.length - this.#dropped;
+    return this.#records.length - this.#head;
   }
 
-  /** Bytes that are held. */
   get bytes(): number {
-    return this.#heldBytes;
+    return this.#queuedBytes;
   }
 
-  /** Takes a record on; it must not change from now on. Returns its position. */
+  /** Queues a record and returns its position. The caller must not modify it afterwards. */
   add(record: Uint8Array): number {
     const position = this.end;
     this.#records.push(record);
-    this.#heldBytes += record.length;
-    while (this.#heldBytes > this.#limits.capacity && this.lag > 1) this.#giveUp();
+    this.#queuedBytes += record.length;
+    while (this.#queuedBytes > this.#limits.capacity && this.lag > 1) this.#dropOldest();
     return position;
   }
 
-  #giveUp(): void {
-    this.#givenUp.push(this.at(this.#base));
-    this.#dropTo(this.#base + 1);
+  #dropOldest(): void {
+    this.#overflow.push(this.at(this.#base));
+    this.#freeUpTo(this.#base + 1);
   }
 
-  /** Gives everything up. */
-  giveUpAll(): void {
-    while (this.lag > 0) this.#giveUp();
+  dropAll(): void {
+    while (this.lag > 0) this.#dropOldest();
   }
 
-  /** What was given up since this was asked last. */
-  takeGivenUp(): Uint8Array[] {
-    const givenUp = this.#givenUp;
-    if (givenUp.length > 0) this.#givenUp = [];
-    return givenUp;
+  /** Returns the records dropped since the last call. */
+  takeDropped(): Uint8Array[] {
+    const dropped = this.#overflow;
+    if (dropped.length > 0) this.#overflow = [];
+    return dropped;
   }
 
-  /** The oldest position that is held. */
+  /** The position of the oldest queued record. */
   get base(): number {
     return this.#base;
   }
 
-  /** The record at a position from `base` on. */
+  /** `position` must be at least `base`. */
   at(position: number): Uint8Array {
-    return this.#records[this.#dropped + position - this.#base] as Uint8Array;
+    return this.#records[this.#head + position - this.#base] as Uint8Array;
   }
 
-  /** Lets go of everything below a position. */
-  #dropTo(position: number): void {
+  /** Frees all records below `position`. */
+  #freeUpTo(position: number): void {
     for (; this.#base < position; this.#base++) {
       const { length } = this.at(this.#base);
-      this.#heldBytes -= length;
-      if (this.#base < this.#sent) this.#onTheWayBytes -= length;
-      this.#records[this.#dropped++] = NOTHING;
+      this.#queuedBytes -= length;
+      if (this.#base < this.#sent) this.#inFlightBytes -= length;
+      this.#records[this.#head++] = EMPTY;
     }
     this.#sent = Math.max(this.#sent, position);
-    if (this.#dropped < 1024 || 2 * this.#dropped < this.#records.length) return;
-    this.#records = this.#records.slice(this.#dropped);
-    this.#dropped = 0;
+    if (this.#head < 1024 || 2 * this.#head < this.#records.length) return;
+    this.#records = this.#records.slice(this.#head);
+    this.#head = 0;
   }
 
-  /** Lets go of all that is held, for good. */
+  /** Frees all records without reporting them as dropped. */
   discard(): void {
-    this.#dropTo(this.end);
+    this.#freeUpTo(this.end);
   }
 
-  /** The next batch of at most so many bytes, at least one record; nothing when it has to wait. */
+  /**
+   * Returns the next batch: up to `maxBytes`, but at least one record. Undefined if there is
+   * nothing to send or the window is full.
+   */
   take(maxBytes: number): OutboxBatch | undefined {
     const first = this.#sent;
     const records: Uint8Array[] = [];
     let bytes = 0;
     for (let position = first; position < this.end; position++) {
       const record = this.at(position);
-      const over = bytes + record.length > maxBytes;
-      const full = this.#onTheWayBytes + bytes + record.length > this.#limits.window;
-      const alone = bytes === 0 && this.#onTheWayBytes === 0;
-      if ((over && bytes > 0) || (full && !alone)) break;
+      const exceedsBatch = bytes + record.length > maxBytes;
+      const exceedsWindow = this.#inFlightBytes + bytes + record.length > this.#limits.window;
+      const alone = bytes === 0 && this.#inFlightBytes === 0;
+      if ((exceedsBatch && bytes > 0) || (exceedsWindow && !alone)) break;
       records.push(record);
       bytes += record.length;
     }
     if (records.length === 0) return undefined;
     this.#sent += records.length;
-    this.#onTheWayBytes += bytes;
+    this.#inFlightBytes += bytes;
     return { first, records };
   }
 
-  /** The peer has applied everything below `position`. */
+  /** Records that the peer has applied everything below `position`. */
   acknowledge(position: number): void {
-    if (position > this.#base && position <= this.#sent) this.#dropTo(position);
+    if (position > this.#base && position <= this.#sent) this.#freeUpTo(position);
   }
 
-  /** A connection is there again: all that the peer has not acknowledged goes out once more. */
-  restart(): void {
-    this.#onTheWayBytes = 0;
+  /** Marks all unacknowledged records as unsent, after a reconnect. */
+  rewind(): void {
+    this.#inFlightBytes = 0;
     this.#sent = this.#base;
   }
 }

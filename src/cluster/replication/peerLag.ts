@@ -1,22 +1,22 @@
-import type { Hints } from './hints/hints.js';
+/** Replication lag per peer, for metrics and the admin API. */
+import type { HintBuffer } from './hints/hintBuffer.js';
 import type { Sender } from './sender.js';
 
-/** How far a peer is behind this node. */
 export interface PeerLag {
   readonly id: string;
   readonly connected: boolean;
-  /** Changes that it has not acknowledged, hints among them. */
+  /** Unacknowledged writes, including hints. */
   readonly records: number;
-  /** For how long the oldest of them has waited, in milliseconds. */
+  /** Age of the oldest unacknowledged write. */
   readonly ageMs: number;
   readonly hints: number;
   readonly hintBytes: number;
 }
 
-/** The lags of peers in the order of their ids; `nowMs` is on the monotonic clock. */
+/** Returns the lag of each peer, sorted by id. `nowMs` is monotonic. */
 export function lagsOf(
   senders: Iterable<readonly [string, Sender]>,
-  hints: Hints,
+  hints: HintBuffer,
   nowMs: number,
 ): PeerLag[] {
   const peers = [...senders].sort(([a], [b]) => (a < b ? -1 : 1));

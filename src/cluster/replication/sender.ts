@@ -1,55 +1,54 @@
 /**
- * The changes for one peer as frames of requests: filled, sent, answered, and sent again where that
- * is needed. What it knows of the peer's connection is whether there is one.
+ * Batches the writes for one peer into frames, sends them, and retries until they are acknowledged.
  *
- *   put ─▶ open frame ─▶ outbox ─▶ on the way ─▶ answered ─▶ marks: "applied up to here"
- *                          │           │ refused for now: the same frame again, later
- *                          │           └ connection lost: all of them again
- *                          └ too much: given up, for hints and repair to make up for
+ *   put ─▶ open frame ─▶ outbox ─▶ in flight ─▶ acknowledged ─▶ `whenApplied` callbacks
+ *                          │           │ transient error: resend the frame after a delay
+ *                          │           └ connection lost: resend all frames
+ *                          └ over capacity: dropped, left to hints and repair
  *
- * All requests of a frame carry the frame's position as their id, so a frame is done when as many
- * answers with that id have come as it has requests. One with changes that are too far ahead of the
- * peer's clock is handed back, to keep those as hints. Frames may be done in another order than
- * they were sent; what is told to have been applied is always all of it up to a point. A peer that
- * knows a later configuration than the one that a frame was begun under says so before it answers.
+ * Every request in a frame has the frame's position as its id, so the frame is complete when it has
+ * as many responses as requests. A frame with future timestamps is handed back to be stored as
+ * hints. Frames may complete out of order, but callbacks fire only for a contiguous prefix. A peer
+ * whose topology is newer than the frame's reports that before its other responses.
  */
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { type FeedRecord, renumber, writeChange } from './change.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
+import { encodeReplicatedWrite, type FeedRecord, setRequestId } from './replicatedWrite.js';
 
-/** What a sender needs from outside. */
 export interface SenderDeps {
   readonly limits: OutboxLimits;
-  /** Frames that the peer will not get from here any more. */
-  readonly givenUp: (frames: readonly Uint8Array[]) => void;
-  /** The peer does not take yet what a frame has from a version on: that is too far ahead. */
-  readonly ahead: (frame: Uint8Array, tooNew: bigint) => void;
-  /** The peer refuses a change for good. */
-  readonly refused: (status: number) => void;
-  /** What to send in front of a frame, if anything: its id, and the number it was begun under. */
-  readonly fence?: (id: number, number: number) => FrontFence | undefined;
-  /** The number of the configuration that changes are told under now. */
-  readonly number?: () => number;
-  /** The peer has taken a frame that was begun under an older configuration than it knows. */
-  readonly outdated?: () => void;
+  /** Called with frames that were dropped from the stream. */
+  readonly onDropped: (frames: readonly Uint8Array[]) => void;
+  /**
+   * Called when the peer rejects a frame's writes from `minFutureVersion` up as future timestamps.
+   */
+  readonly onFutureTimestamp: (frame: Uint8Array, minFutureVersion: bigint) => void;
+  /** Called when the peer permanently rejects a write. */
+  readonly onRejected: (status: number) => void;
+  /** Builds the prefix for a frame, given its id and the topology version it was opened under. */
+  readonly fence?: (id: number, topologyVersion: number) => FencePrefix | undefined;
+  /** The topology version under which writes are currently routed. */
+  readonly topologyVersion?: () => number;
+  /** Called when the peer accepted a frame opened under an older topology than its own. */
+  readonly onOutdatedTopology?: () => void;
 }
 
-/** A request in front of a frame. */
-export interface FrontFence {
+/** An encoded epoch fence that precedes a frame. */
+export interface FencePrefix {
   readonly bytes: Uint8Array;
-  /** Whether it is answered in any case, as each change is. */
-  readonly isAnswered: boolean;
+  /** Whether the fence always gets a response of its own. */
+  readonly expectsResponse: boolean;
 }
 
-/** A frame is sealed when it has so many bytes. */
+/** A frame is closed once it reaches this size. */
 const FRAME_BYTES = 64 * 1024;
-/** A frame that was refused for now is sent again after so many milliseconds ... */
+/** Retry delay after a transient error. */
 const RETRY_MS = 100;
-/** ... and where somebody has to see to a disk first, after so many. */
+/** Retry delay after a disk error, which usually needs an operator. */
 const DISK_RETRY_MS = 1_000;
-/** What a peer may say now and take back later, with the pause; everything else is for good. */
-const PASSING: ReadonlyMap<number, number> = new Map([
+/** Transient statuses and their retry delays. All other errors are permanent. */
+const RETRY_DELAYS: ReadonlyMap<number, number> = new Map([
   [STATUS.BUSY, RETRY_MS],
   [STATUS.TIMEOUT, RETRY_MS],
   [STATUS.SHUTTING_DOWN, RETRY_MS],
@@ -59,45 +58,42 @@ const PASSING: ReadonlyMap<number, number> = new Map([
   [STATUS.DISK_FAILED, DISK_RETRY_MS],
 ]);
 
-/** Above all versions. */
-const NEVER = 2n ** 64n;
+const ABOVE_ALL_VERSIONS = 2n ** 64n;
 
-interface Mark {
+interface AckWaiter {
   readonly frame: number;
-  readonly source: number | undefined;
+  readonly feedIndex: number | undefined;
   done: () => void;
 }
 
-/** What is known of a frame that is held. */
-interface Held {
-  /** How many requests it has. */
+interface FrameState {
   readonly count: number;
-  /** Under which configuration it was begun: others may have become owners since. */
-  readonly number: number;
-  /** Answers that are to come; 0 while it is not on the way. */
-  left: number;
-  /** How long it is to wait before it is sent again; 0 when nothing of it was refused for now. */
-  pauseMs: number;
-  /** From which version on the peer does not take it yet. */
-  tooNew: bigint;
-  /** The peer has it, though perhaps not all before it. */
+  /** The topology version when the frame was opened. Ownership may have changed since. */
+  readonly topologyVersion: number;
+  /** Outstanding responses; 0 unless the frame is in flight. */
+  pendingResponses: number;
+  /** Delay before resending; 0 if no request had a transient error. */
+  retryDelayMs: number;
+  /** The lowest version that the peer rejected as a future timestamp. */
+  minFutureVersion: bigint;
+  /** Whether this frame is complete. Earlier frames may not be. */
   isDone: boolean;
 }
 
 const idOf = (frame: number): number => frame >>> 0;
 
-/** Sends changes to one peer; see the top of this file. */
+/** Sends writes to one peer. */
 export class Sender {
   readonly #deps: SenderDeps;
   readonly #outbox: Outbox;
   readonly #open = new FrameWriter(2 * FRAME_BYTES);
   #openCount = 0;
-  #openNumber = 0;
-  readonly #held = new Map<number, Held>();
-  /** When frames are to be sent again that were refused for now. */
-  readonly #again = new Map<number, number>();
-  #marks: Mark[] = [];
-  /** When frames were first there, the oldest that is held first: below `end` since `sinceMs`. */
+  #openTopologyVersion = 0;
+  readonly #frames = new Map<number, FrameState>();
+  /** Retry times by frame position. */
+  readonly #retryAtMs = new Map<number, number>();
+  #waiters: AckWaiter[] = [];
+  /** Oldest first: the frames below `end` have been queued since `sinceMs`. */
   #ages: { readonly end: number; readonly sinceMs: number }[] = [];
   #send: ((frame: Uint8Array) => void) | undefined;
   #maxFrameBytes = Number.POSITIVE_INFINITY;
@@ -107,107 +103,117 @@ export class Sender {
     this.#outbox = new Outbox(deps.limits);
   }
 
-  /** Whether the peer has applied everything. */
+  /** Whether no writes are queued or in flight. */
   get idle(): boolean {
     return this.#openCount === 0 && this.#outbox.lag === 0;
   }
 
-  /** The position behind the last frame that has changes, be it the open one. */
+  /** The position after the last non-empty frame, including the open one. */
   get #end(): number {
     return this.#outbox.end + (this.#openCount > 0 ? 1 : 0);
   }
 
-  /** Bytes that wait or are on the way. */
+  /** Bytes queued or in flight. */
   get bytes(): number {
     return this.#outbox.bytes + this.#open.at;
   }
 
-  /** Changes that the peer has not acknowledged. */
+  /** Number of unacknowledged writes. */
   get lag(): number {
     let lag = this.#openCount;
-    for (const { count } of this.#held.values()) lag += count;
+    for (const { count } of this.#frames.values()) lag += count;
     return lag;
   }
 
-  /** For how long the oldest of them has waited, in milliseconds; as exact as `tick` is called. */
+  /** Age of the oldest unacknowledged write. Its resolution is the interval between ticks. */
   lagMs(nowMs: number): number {
     return this.idle ? 0 : Math.max(0, nowMs - (this.#ages[0]?.sinceMs ?? nowMs));
   }
 
-  /** Whether there is a connection. */
   get connected(): boolean {
     return this.#send !== undefined;
   }
 
-  /** Takes a change on. */
+  /** Queues a feed record. */
   put(record: FeedRecord, nowMs: number): void {
-    this.#part(record.keyLength + record.valueLength);
-    writeChange(this.#open, idOf(this.#outbox.end), record, nowMs);
-    this.#added();
+    this.#closeFrameIfNeeded(record.keyLength + record.valueLength);
+    encodeReplicatedWrite(this.#open, idOf(this.#outbox.end), record, nowMs);
+    this.#afterAppend();
   }
 
-  /** Takes a change on that is a request already. */
+  /** Queues a write that is already encoded as a request. */
   putRequest(request: Uint8Array): void {
-    this.#part(request.length);
+    this.#closeFrameIfNeeded(request.length);
     const { at } = this.#open;
     this.#open.data(request);
-    renumber(this.#open, at, idOf(this.#outbox.end));
-    this.#added();
+    setRequestId(this.#open, at, idOf(this.#outbox.end));
+    this.#afterAppend();
   }
 
-  /** What is long has a frame to itself: the peer may refuse it, and nothing else is to suffer. */
-  #part(bytes: number): void {
-    if (bytes >= FRAME_BYTES) this.#seal();
-    // A frame that stays open must not take changes under a configuration that is over.
-    else if (!this.connected && this.#openNumber !== (this.#deps.number?.() ?? 0)) this.#seal();
+  /** A large write gets its own frame, so that its rejection does not affect other writes. */
+  #closeFrameIfNeeded(bytes: number): void {
+    if (bytes >= FRAME_BYTES) this.#closeFrame();
+    // A frame stays open while disconnected, but must not span two topology versions.
+    else if (!this.connected && this.#openTopologyVersion !== (this.#deps.topologyVersion?.() ?? 0))
+      this.#closeFrame();
   }
 
-  #added(): void {
-    if (this.#openCount++ === 0) this.#openNumber = this.#deps.number?.() ?? 0;
-    if (this.#open.at >= FRAME_BYTES) this.#seal();
+  #afterAppend(): void {
+    if (this.#openCount++ === 0) this.#openTopologyVersion = this.#deps.topologyVersion?.() ?? 0;
+    if (this.#open.at >= FRAME_BYTES) this.#closeFrame();
   }
 
-  #seal(): void {
+  #closeFrame(): void {
     if (this.#openCount === 0) return;
     const frame = this.#outbox.add(this.#open.frame().slice());
-    const [count, number] = [this.#openCount, this.#openNumber];
-    this.#held.set(frame, { count, number, left: 0, pauseMs: 0, tooNew: NEVER, isDone: false });
+    const [count, topologyVersion] = [this.#openCount, this.#openTopologyVersion];
+    this.#frames.set(frame, {
+      count,
+      topologyVersion,
+      pendingResponses: 0,
+      retryDelayMs: 0,
+      minFutureVersion: ABOVE_ALL_VERSIONS,
+      isDone: false,
+    });
     this.#openCount = 0;
     this.#open.clear(4 * FRAME_BYTES);
-    this.#forgetGivenUp();
+    this.#reportDropped();
   }
 
-  #forgetGivenUp(): void {
-    const givenUp = this.#outbox.takeGivenUp();
-    if (givenUp.length === 0) return;
+  #reportDropped(): void {
+    const dropped = this.#outbox.takeDropped();
+    if (dropped.length === 0) return;
     const { base } = this.#outbox;
-    for (let frame = base - givenUp.length; frame < base; frame++) {
-      this.#held.delete(frame);
-      this.#again.delete(frame);
+    for (let frame = base - dropped.length; frame < base; frame++) {
+      this.#frames.delete(frame);
+      this.#retryAtMs.delete(frame);
     }
-    const kept = this.#marks.findIndex(({ frame }) => frame >= base);
-    this.#marks.splice(0, kept < 0 ? this.#marks.length : kept);
-    this.#deps.givenUp(givenUp);
+    const kept = this.#waiters.findIndex(({ frame }) => frame >= base);
+    this.#waiters.splice(0, kept < 0 ? this.#waiters.length : kept);
+    this.#deps.onDropped(dropped);
   }
 
   /**
-   * Calls back once the peer has applied everything that was put so far; not if it is given up. Of
-   * those for one `source` that wait for the same, only the last is: a peer may be away for ever.
+   * Calls back once the peer has applied everything queued so far; never if those writes are
+   * dropped. Of the callbacks for the same `feedIndex` and frame only the last is kept, which
+   * bounds memory while a peer is down.
    */
-  whenApplied(done: () => void, source?: number): void {
+  whenApplied(done: () => void, feedIndex?: number): void {
     if (this.idle) {
       done();
       return;
     }
     const frame = this.#end - 1;
-    const last = this.#marks.findLast((mark) => mark.frame < frame || mark.source === source);
-    if (source !== undefined && last?.frame === frame) last.done = done;
-    else this.#marks.push({ frame, source, done });
+    const last = this.#waiters.findLast(
+      (waiter) => waiter.frame < frame || waiter.feedIndex === feedIndex,
+    );
+    if (feedIndex !== undefined && last?.frame === frame) last.done = done;
+    else this.#waiters.push({ frame, feedIndex, done });
   }
 
   /**
-   * There is a connection: what is not acknowledged goes out again. The peer takes frames of at
-   * most `maxFrameBytes`.
+   * Attaches a connection and resends all unacknowledged frames. `maxFrameBytes` is the peer's
+   * frame size limit.
    */
   connect(
     send: (frame: Uint8Array) => void,
@@ -215,29 +221,31 @@ export class Sender {
   ): void {
     this.#send = send;
     this.#maxFrameBytes = maxFrameBytes;
-    for (const held of this.#held.values()) held.left = 0;
-    this.#again.clear();
-    this.#outbox.restart();
+    for (const state of this.#frames.values()) state.pendingResponses = 0;
+    this.#retryAtMs.clear();
+    this.#outbox.rewind();
     this.flush();
   }
 
-  /** The connection is lost. */
   disconnect(): void {
     this.#send = undefined;
   }
 
-  /** Gives up what waits and what is on the way: nobody is there to take it. */
-  giveUp(): void {
-    this.#seal();
-    this.#outbox.giveUpAll();
-    this.#forgetGivenUp();
+  /** Drops all queued and in-flight frames and passes them to `onDropped`. */
+  dropAll(): void {
+    this.#closeFrame();
+    this.#outbox.dropAll();
+    this.#reportDropped();
   }
 
-  /** Sends what may be sent. Without a connection frames fill up: each one that waits costs. */
+  /**
+   * Sends as much as the window allows. While disconnected the open frame keeps filling, because
+   * each queued frame has overhead.
+   */
   flush(): void {
     const send = this.#send;
     if (send === undefined) return;
-    this.#seal();
+    this.#closeFrame();
     for (;;) {
       const batch = this.#outbox.take(FRAME_BYTES);
       if (batch === undefined) break;
@@ -249,75 +257,78 @@ export class Sender {
   }
 
   #transmit(frame: number, bytes: Uint8Array, send: (frame: Uint8Array) => void): void {
-    const held = this.#held.get(frame);
-    if (held === undefined || held.isDone) return;
-    const fence = this.#deps.fence?.(idOf(frame), held.number);
+    const state = this.#frames.get(frame);
+    if (state === undefined || state.isDone) return;
+    const fence = this.#deps.fence?.(idOf(frame), state.topologyVersion);
     if (bytes.length + (fence?.bytes.length ?? 0) > this.#maxFrameBytes) {
-      // The peer would end the connection for it, each time anew.
-      held.isDone = true;
-      this.#deps.refused(STATUS.TOO_LARGE);
+      // The peer would close the connection on every attempt.
+      state.isDone = true;
+      this.#deps.onRejected(STATUS.TOO_LARGE);
       return;
     }
-    held.left = held.count + (fence?.isAnswered === true ? 1 : 0);
-    held.pauseMs = 0;
-    held.tooNew = NEVER;
+    state.pendingResponses = state.count + (fence?.expectsResponse === true ? 1 : 0);
+    state.retryDelayMs = 0;
+    state.minFutureVersion = ABOVE_ALL_VERSIONS;
     send(fence === undefined ? bytes : Buffer.concat([fence.bytes, bytes]));
   }
 
-  /** Lets go of all that the peer has not acknowledged: it is not to get it any more. */
+  /** Discards all unacknowledged frames without passing them to `onDropped`. */
   discard(): void {
-    this.#seal();
+    this.#closeFrame();
     this.#outbox.discard();
-    this.#held.clear();
-    this.#again.clear();
-    this.#marks = [];
+    this.#frames.clear();
+    this.#retryAtMs.clear();
+    this.#waiters = [];
   }
 
-  #noteAges(nowMs: number): void {
+  #updateAges(nowMs: number): void {
     const { base } = this.#outbox;
     const end = this.#end;
-    const young = this.#ages.findIndex((age) => age.end > base);
-    this.#ages.splice(0, young < 0 ? this.#ages.length : young);
+    const firstLive = this.#ages.findIndex((age) => age.end > base);
+    this.#ages.splice(0, firstLive < 0 ? this.#ages.length : firstLive);
     const last = this.#ages.at(-1)?.end ?? base;
     if (end > last) this.#ages.push({ end, sinceMs: nowMs });
   }
 
-  /** Sends again what was refused for now, when it is time. */
+  /** Resends frames whose retry delay has elapsed. */
   tick(nowMs: number): void {
-    this.#noteAges(nowMs);
+    this.#updateAges(nowMs);
     const send = this.#send;
     if (send === undefined) return;
-    for (const [frame, dueMs] of this.#again) {
+    for (const [frame, dueMs] of this.#retryAtMs) {
       if (nowMs < dueMs) continue;
-      this.#again.delete(frame);
+      this.#retryAtMs.delete(frame);
       this.#transmit(frame, this.#outbox.at(frame), send);
     }
   }
 
-  /** An answer came; with AHEAD, a version that says from where on. */
-  answered(id: number, status: number, nowMs: number, version = 0n): void {
+  /** Handles one response. With FUTURE_TIMESTAMP, `version` is the lowest rejected version. */
+  onResponse(id: number, status: number, nowMs: number, version = 0n): void {
     const frame = this.#frameOf(id);
-    const held = this.#held.get(frame);
-    if (held === undefined || held.left === 0) return;
+    const state = this.#frames.get(frame);
+    if (state === undefined || state.pendingResponses === 0) return;
     if (status === STATUS.VERSION_MISMATCH) {
-      this.#deps.outdated?.();
+      this.#deps.onOutdatedTopology?.();
       return;
     }
-    const pauseMs = PASSING.get(status);
-    if (status === STATUS.AHEAD) held.tooNew = version < held.tooNew ? version : held.tooNew;
-    else if (pauseMs !== undefined) held.pauseMs = Math.max(held.pauseMs, pauseMs);
-    else if (status >= FIRST_ERROR) this.#deps.refused(status);
-    if (--held.left > 0) return;
-    if (held.pauseMs > 0) this.#again.set(frame, nowMs + held.pauseMs);
+    const retryDelayMs = RETRY_DELAYS.get(status);
+    if (status === STATUS.FUTURE_TIMESTAMP)
+      state.minFutureVersion = version < state.minFutureVersion ? version : state.minFutureVersion;
+    else if (retryDelayMs !== undefined)
+      state.retryDelayMs = Math.max(state.retryDelayMs, retryDelayMs);
+    else if (status >= FIRST_ERROR) this.#deps.onRejected(status);
+    if (--state.pendingResponses > 0) return;
+    if (state.retryDelayMs > 0) this.#retryAtMs.set(frame, nowMs + state.retryDelayMs);
     else {
-      // It must not hold up what comes behind it, so it is kept elsewhere.
-      if (held.tooNew < NEVER) this.#deps.ahead(this.#outbox.at(frame), held.tooNew);
-      held.isDone = true;
+      // Hand the frame over as hints so that it does not block later frames.
+      if (state.minFutureVersion < ABOVE_ALL_VERSIONS)
+        this.#deps.onFutureTimestamp(this.#outbox.at(frame), state.minFutureVersion);
+      state.isDone = true;
       this.#acknowledge();
     }
   }
 
-  /** The frame that has an id: the one at or behind `base`. */
+  /** Maps a 32-bit request id back to the frame position at or after `base`. */
   #frameOf(id: number): number {
     const { base } = this.#outbox;
     return base + ((id - idOf(base)) >>> 0);
@@ -325,11 +336,11 @@ export class Sender {
 
   #acknowledge(): void {
     let { base } = this.#outbox;
-    while (this.#held.get(base)?.isDone === true) this.#held.delete(base++);
+    while (this.#frames.get(base)?.isDone === true) this.#frames.delete(base++);
     if (base === this.#outbox.base) return;
     this.#outbox.acknowledge(base);
-    const open = this.#marks.findIndex(({ frame }) => frame >= base);
-    const reached = this.#marks.splice(0, open < 0 ? this.#marks.length : open);
+    const open = this.#waiters.findIndex(({ frame }) => frame >= base);
+    const reached = this.#waiters.splice(0, open < 0 ? this.#waiters.length : open);
     for (const { done } of reached) done();
     this.flush();
   }

@@ -1,42 +1,42 @@
 /**
- * What can be changed about a configuration, as data, so that a change can be sent to another node
- * and applied again on top of a step that somebody else made in the meantime.
+ * Topology changes. A change is plain data, so it can be reapplied if a
+ * concurrent change was committed first.
  */
-import { isHost } from '../../base/hosts.js';
+import { isValidHost } from '../../base/hosts.js';
+import { rangeOf } from './partition.js';
+import { hasPrimaries } from './roles.js';
 import {
-  type Configuration,
   compareKeys,
-  flawOf,
   type KeyRange,
   type Layout,
   type Member,
   memberOf,
   type Strategy,
-} from './configuration.js';
-import { digestOfConfiguration } from './configurationCodec.js';
-import { rangeOf } from './partition.js';
-import { isLed } from './roles.js';
+  type Topology,
+  validateTopology,
+} from './topology.js';
+import { topologyDigest } from './topologyCodec.js';
 
-/** One wish. */
+/** A proposed topology change. */
 export type Change =
   /**
-   * A node joins, or is there again with another address, zone or boot. One that is known keeps its
-   * weight, which is the configuration's to say; one with another boot has lost what it had, and is
-   * passed over where there are primaries.
+   * Adds a node, or updates its address, zone or instance id. An existing member keeps its weight.
+   * A new instance id means that the node lost its data, so under a strategy with primaries it is
+   * demoted.
    */
   | { readonly kind: 'admit'; readonly member: Member }
   | { readonly kind: 'remove'; readonly id: string }
-  /** `member` takes the place of a node that does not come back. */
+  /** Replaces a permanently failed node with `member`. */
   | { readonly kind: 'replace'; readonly id: string; readonly member: Member }
-  | { readonly kind: 'weigh'; readonly id: string; readonly weight: number }
-  /** A node is to be no primary, or may be one again. */
-  | { readonly kind: 'pass'; readonly id: string; readonly passedOver: boolean }
-  /** The range that has `from` ends there, and a new one begins. */
+  | { readonly kind: 'setWeight'; readonly id: string; readonly weight: number }
+  /** Revokes or restores a node's eligibility to be a primary. */
+  | { readonly kind: 'setDemoted'; readonly id: string; readonly demoted: boolean }
+  /** Splits the range containing `from` at that key. */
   | { readonly kind: 'split'; readonly from: Uint8Array }
-  /** All that the configuration `number` moves has arrived; void once there is a later one. */
-  | { readonly kind: 'settle'; readonly number: number };
+  /** Commits the migration of topology `version`. Ignored if the topology has changed since. */
+  | { readonly kind: 'commit'; readonly version: number };
 
-/** A change that the configuration can't take; the message says why. */
+/** The change is not valid for the current topology. */
 export class ChangeError extends Error {
   override readonly name = 'ChangeError';
 }
@@ -46,7 +46,7 @@ function sameMember(a: Member, b: Member): boolean {
   return keys.every((key) => a[key] === b[key]);
 }
 
-/** The members with `member` in its place, instead of any with its id. */
+/** Inserts or replaces `member`, keeping the members sorted by id. */
 function withMember(layout: Layout, member: Member): Layout {
   const others = layout.members.filter(({ id }) => id !== member.id);
   const at = others.findIndex(({ id }) => id > member.id);
@@ -54,18 +54,18 @@ function withMember(layout: Layout, member: Member): Layout {
   return { ...layout, members: [...others.slice(0, place), member, ...others.slice(place)] };
 }
 
-function without(layout: Layout, id: string): Layout {
+function withoutMember(layout: Layout, id: string): Layout {
   return { ...layout, members: layout.members.filter((member) => member.id !== id) };
 }
 
-function required(layout: Layout, id: string): Member {
+function requireMember(layout: Layout, id: string): Member {
   const member = memberOf(layout, id);
   if (member === undefined) throw new ChangeError(`${id} is not a member`);
   return member;
 }
 
-function divided(ranges: readonly KeyRange[], from: Uint8Array): readonly KeyRange[] {
-  if (ranges.length === 0) throw new ChangeError('slots are not split; only ranges are');
+function splitRange(ranges: readonly KeyRange[], from: Uint8Array): readonly KeyRange[] {
+  if (ranges.length === 0) throw new ChangeError('only ranges can be split, not slots');
   const at = rangeOf(ranges, from) + 1;
   if (ranges.some((range) => compareKeys(range.from, from) === 0)) return ranges;
   const id = 1 + ranges.reduce((highest, range) => Math.max(highest, range.id), 0);
@@ -73,134 +73,134 @@ function divided(ranges: readonly KeyRange[], from: Uint8Array): readonly KeyRan
 }
 
 /**
- * The member, if there can be a node at its host: clients would fail at any other. Configurations
- * are not checked for that, because those that are kept have to be read.
+ * Rejects a host that clients could not connect to. This is checked on changes and not in
+ * `validateTopology`, because stored topologies must remain readable.
  */
-function reachable(member: Member): Member {
+function requireValidHost(member: Member): Member {
   const { id, host } = member;
-  if (isHost(host)) return member;
-  throw new ChangeError(`${JSON.stringify(host)}, where ${id} is said to be, is no host`);
+  if (isValidHost(host)) return member;
+  throw new ChangeError(`invalid host ${JSON.stringify(host)} for member ${id}`);
 }
 
-function admitted(layout: Layout, member: Member, strategy: Strategy): Layout {
-  const known = memberOf(layout, member.id);
-  if (known === undefined) return withMember(layout, reachable(member));
-  const blank = known.boot !== member.boot && strategy !== 'multi-master';
-  const { weight } = known;
-  const returned = { ...member, weight, passedOver: known.passedOver || blank };
-  return sameMember(known, returned) ? layout : withMember(layout, reachable(returned));
+function admitMember(layout: Layout, member: Member, strategy: Strategy): Layout {
+  const existing = memberOf(layout, member.id);
+  if (existing === undefined) return withMember(layout, requireValidHost(member));
+  const lostData = existing.instanceId !== member.instanceId && strategy !== 'multi-master';
+  const { weight } = existing;
+  const updated = { ...member, weight, demoted: existing.demoted || lostData };
+  return sameMember(existing, updated) ? layout : withMember(layout, requireValidHost(updated));
 }
 
-/** The layout after a change; the same object when there is nothing to change. */
-function changed(before: Configuration, change: Exclude<Change, { kind: 'settle' }>): Layout {
-  const { layout, strategy } = before;
+/** Returns the layout after a change, or the same object if the change is a no-op. */
+function changeLayout(before: Topology, change: Exclude<Change, { kind: 'commit' }>): Layout {
+  const { target, strategy } = before;
   switch (change.kind) {
     case 'admit':
-      return admitted(layout, change.member, strategy);
+      return admitMember(target, change.member, strategy);
     case 'remove':
-      return memberOf(layout, change.id) === undefined ? layout : without(layout, change.id);
+      return memberOf(target, change.id) === undefined ? target : withoutMember(target, change.id);
     case 'replace': {
-      if (memberOf(layout, change.id) === undefined) {
-        return admitted(layout, change.member, strategy);
+      if (memberOf(target, change.id) === undefined) {
+        return admitMember(target, change.member, strategy);
       }
-      return withMember(without(layout, change.id), reachable(change.member));
+      return withMember(withoutMember(target, change.id), requireValidHost(change.member));
     }
-    case 'weigh': {
-      const member = required(layout, change.id);
-      if (member.weight === change.weight) return layout;
-      return withMember(layout, { ...member, weight: change.weight });
+    case 'setWeight': {
+      const member = requireMember(target, change.id);
+      if (member.weight === change.weight) return target;
+      return withMember(target, { ...member, weight: change.weight });
     }
-    case 'pass': {
-      const isLeaving = before.leaving && memberOf(before.leaving, change.id) !== undefined;
-      if (isLeaving && memberOf(layout, change.id) === undefined) return layout;
-      const member = required(layout, change.id);
-      if (member.passedOver === change.passedOver) return layout;
-      return withMember(layout, { ...member, passedOver: change.passedOver });
+    case 'setDemoted': {
+      const inPrevious = before.previous && memberOf(before.previous, change.id) !== undefined;
+      if (inPrevious && memberOf(target, change.id) === undefined) return target;
+      const member = requireMember(target, change.id);
+      if (member.demoted === change.demoted) return target;
+      return withMember(target, { ...member, demoted: change.demoted });
     }
     case 'split': {
-      const ranges = divided(layout.ranges, change.from);
-      return ranges === layout.ranges ? layout : { ...layout, ranges };
+      const ranges = splitRange(target.ranges, change.from);
+      return ranges === target.ranges ? target : { ...target, ranges };
     }
   }
 }
 
-/** What of a layout decides who owns a partition, apart from who comes first. */
-export function ownershipOf({ members, replicas, ranges }: Layout): string {
+/** A comparable key of the layout fields that determine ownership, ignoring owner order. */
+export function ownershipKey({ members, replicas, ranges }: Layout): string {
   const owners = members.flatMap(({ id, weight, zone }) =>
     weight > 0 ? [[id, weight, zone]] : [],
   );
   return JSON.stringify([owners, replicas, ranges.map(({ id, from }) => [id, ...from])]);
 }
 
-function order({ members }: Layout): string {
-  return JSON.stringify(members.map(({ id, passedOver }) => [id, passedOver]));
+function ownerOrderKey({ members }: Layout): string {
+  return JSON.stringify(members.map(({ id, demoted }) => [id, demoted]));
 }
 
-/** The layout that is being left, with what is new about the addresses of its members. */
-function followed(leaving: Layout, layout: Layout): Layout {
-  const members = leaving.members.map((old) => {
+/** Refreshes the previous layout's members from the target, keeping their weight and zone. */
+function refreshMembers(previous: Layout, layout: Layout): Layout {
+  const members = previous.members.map((old) => {
     const now = memberOf(layout, old.id);
     return now === undefined ? old : { ...now, weight: old.weight, zone: old.zone };
   });
-  return { ...leaving, members };
+  return { ...previous, members };
 }
 
-function stepped(before: Configuration, layout: Layout): Configuration {
-  const moves = ownershipOf(before.layout) !== ownershipOf(layout);
-  const number = before.number + 1;
-  const { leaving: older, ...head } = before;
-  const from = older ?? (moves ? before.layout : undefined);
-  const arrived = from === undefined || ownershipOf(from) === ownershipOf(layout);
-  const turned = moves || order(before.layout) !== order(layout);
-  const epoch = turned ? number : before.epoch;
-  const next = { ...head, number, previous: digestOfConfiguration(before), epoch, layout };
-  return arrived ? next : { ...next, leaving: followed(from, layout) };
+function nextTopology(before: Topology, layout: Layout): Topology {
+  const ownershipChanged = ownershipKey(before.target) !== ownershipKey(layout);
+  const version = before.version + 1;
+  const { previous: older, ...head } = before;
+  const from = older ?? (ownershipChanged ? before.target : undefined);
+  const migrationDone = from === undefined || ownershipKey(from) === ownershipKey(layout);
+  const ownersChanged = ownershipChanged || ownerOrderKey(before.target) !== ownerOrderKey(layout);
+  const epoch = ownersChanged ? version : before.epoch;
+  const next = { ...head, version, previousDigest: topologyDigest(before), epoch, target: layout };
+  return migrationDone ? next : { ...next, previous: refreshMembers(from, layout) };
 }
 
-function settled(before: Configuration, number: number): Configuration {
-  const { leaving, ...head } = before;
-  if (leaving === undefined || before.number !== number) return before;
-  const next = before.number + 1;
-  // Until now the first owners were those of the layout that is being left.
-  const epoch = isLed(before.strategy) ? next : before.epoch;
-  return { ...head, number: next, previous: digestOfConfiguration(before), epoch };
+function commitMigration(before: Topology, version: number): Topology {
+  const { previous, ...head } = before;
+  if (previous === undefined || before.version !== version) return before;
+  const next = before.version + 1;
+  // Primaries came from the previous layout until now, so committing starts a new epoch.
+  const epoch = hasPrimaries(before.strategy) ? next : before.epoch;
+  return { ...head, version: next, previousDigest: topologyDigest(before), epoch };
 }
 
-/** Passes a member over, or no longer, that owns something only until the moves are done. */
-function passedWhileLeaving(
-  before: Configuration,
-  { id, passedOver }: { readonly id: string; readonly passedOver: boolean },
-): Configuration | undefined {
-  const { leaving, layout } = before;
-  if (leaving === undefined || memberOf(layout, id) !== undefined) return undefined;
-  const member = memberOf(leaving, id);
-  if (member === undefined || member.passedOver === passedOver) return undefined;
-  const number = before.number + 1;
-  const previous = digestOfConfiguration(before);
-  const left = withMember(leaving, { ...member, passedOver });
-  return { ...before, number, previous, epoch: number, leaving: left };
+/** Handles demotion of a member that exists only in the previous layout. */
+function demoteInPrevious(
+  before: Topology,
+  { id, demoted }: { readonly id: string; readonly demoted: boolean },
+): Topology | undefined {
+  const { previous, target } = before;
+  if (previous === undefined || memberOf(target, id) !== undefined) return undefined;
+  const member = memberOf(previous, id);
+  if (member === undefined || member.demoted === demoted) return undefined;
+  const version = before.version + 1;
+  const previousDigest = topologyDigest(before);
+  const updated = withMember(previous, { ...member, demoted });
+  return { ...before, version, previousDigest, epoch: version, previous: updated };
 }
 
 /**
- * The configuration after a change; the same object when the change is made already. Throws
- * `ChangeError` when it can't be made.
+ * Returns the topology after a change, or the same object if the change is a no-op. Throws
+ * `ChangeError` if the change is invalid.
  */
-export function applied(before: Configuration, change: Change): Configuration {
-  if (change.kind === 'settle') return settled(before, change.number);
-  const passed = change.kind === 'pass' ? passedWhileLeaving(before, change) : undefined;
-  if (passed !== undefined) return passed;
-  const layout = changed(before, change);
-  if (layout === before.layout) return before;
-  const after = stepped(before, layout);
-  const flaw = flawOf(after);
-  if (flaw !== undefined) throw new ChangeError(flaw);
+export function applyChange(before: Topology, change: Change): Topology {
+  if (change.kind === 'commit') return commitMigration(before, change.version);
+  const withDemotion = change.kind === 'setDemoted' ? demoteInPrevious(before, change) : undefined;
+  if (withDemotion !== undefined) return withDemotion;
+  const layout = changeLayout(before, change);
+  if (layout === before.target) return before;
+  const after = nextTopology(before, layout);
+  const problem = validateTopology(after);
+  if (problem !== undefined) throw new ChangeError(problem);
   return after;
 }
 
-/** Why a change can't be made, if that is so. */
-export function objectionTo(before: Configuration, change: Change): string | undefined {
+/** Returns the reason a change is invalid, or undefined if it is valid. */
+export function validateChange(before: Topology, change: Change): string | undefined {
   try {
-    applied(before, change);
+    applyChange(before, change);
     return undefined;
   } catch (error) {
     if (error instanceof ChangeError) return error.message;

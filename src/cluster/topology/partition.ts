@@ -1,11 +1,11 @@
 /**
- * Which partition a key belongs to: its slot, or the range that it lies in. Ranges order keys by
- * their bytes, so those of one range are neighbours, and a hot or large one can be divided.
+ * Maps a key to its partition: a hash slot or a key range. Ranges order keys bytewise, so adjacent
+ * keys stay together and a hot or large range can be split.
  */
 import { slotOf } from '../../base/slot.js';
-import { compareKeys, type KeyRange, type Layout, type Partitioner } from './configuration.js';
+import { compareKeys, type KeyRange, type Layout, type Partitioner } from './topology.js';
 
-/** The index of the range that has `key`: the last one that begins at or before it. */
+/** The index of the range containing `key`. */
 export function rangeOf(ranges: readonly KeyRange[], key: Uint8Array): number {
   let low = 0;
   let high = ranges.length - 1;
@@ -17,7 +17,7 @@ export function rangeOf(ranges: readonly KeyRange[], key: Uint8Array): number {
   return low;
 }
 
-/** The partition of the key that is in `bytes` from `at` up to `end`: 0 and up. */
+/** The zero-based partition of the key in `bytes[at, end)`. */
 export function partitionOf(
   layout: Layout,
   partitioner: Partitioner,

@@ -1,61 +1,61 @@
 /**
- * Who owns each partition, computed from a layout and from nothing else.
+ * Replica placement: computes the owners of every partition from a layout, using consistent hashing
+ * with bounded loads (Mirrokni, Thorup and Zadimoghaddam).
  *
- * The plain circle gives each node a share that differs by 8 % from the next, and with fifty nodes
- * the fullest has a quarter more than the mean. So loads are bounded: round by round each
- * partition, in their order, takes its next owner by walking on from its place to the first member
- * that
+ * On a plain ring, shares vary by about 8 %, and with fifty nodes the largest is 25 % above the
+ * mean. So replicas are assigned in rounds. In each round every partition, in order, walks the ring
+ * from its position to the first member that
  *
- *   1. does not own it already,
- *   2. is in a zone that has no copy yet, as long as there is such a zone,
- *   3. is below the bound of this round (`bounds.ts`),
+ *   1. does not already own it,
+ *   2. is in a zone without a replica, if such a zone exists,
+ *   3. is below this round's load bound (`loadBounds.ts`).
  *
- * and if all members of 1 and 2 have reached their bound, the first of them. Slots lie evenly on
- * the circle, slot by slot, rather than hashed: hashing them would add their own noise to that of
- * the points. Since a full member keeps the partitions that came first, a node more or less moves
- * little besides its own share. Members that are passed over go behind the other owners.
+ * If every member satisfying 1 and 2 is at its bound, the first of them is used. Slots are spaced
+ * evenly on the ring, because hashing them would add variance to that of the virtual nodes. A full
+ * member keeps its earliest partitions, so adding or removing a node moves little more than that
+ * node's share. Demoted members are ordered after the other owners.
  */
 import { SLOTS } from '../../base/slot.js';
-import { boundsOf, zonesOf } from './bounds.js';
-import type { Layout, Member, Partitioner } from './configuration.js';
+import { countZones, loadBounds } from './loadBounds.js';
 import { murmur3 } from './murmur.js';
-import { type Circle, circleOf, PLACES, pointAt } from './ring.js';
+import { buildRing, RING_SIZE, type Ring, vnodeAt } from './ring.js';
+import type { Layout, Member, Partitioner } from './topology.js';
 
-/** The owners of all partitions of a layout. */
+/** The owners of every partition of a layout. */
 export interface Placement {
   readonly members: readonly Member[];
   readonly partitions: number;
-  /** How many owners each partition has. */
+  /** Owners per partition. */
   readonly copies: number;
-  /** Indexes into `members`: those of partition p are at p * copies and behind, the first first. */
+  /** Indexes into `members`. The owners of partition p start at p * copies, in preference order. */
   readonly owners: Uint16Array;
 }
 
-/** How far slots are from each other on the circle. */
-const SLOT_PLACES = PLACES / SLOTS;
+/** Distance between adjacent slots on the ring. */
+const SLOT_SPACING = RING_SIZE / SLOTS;
 
-/** Ranges are few, and any number of them may be neighbours; their places are hashed. */
-function placeOfRange(id: number): number {
+/** Ranges are few and are created by arbitrary splits, so their positions are hashed. */
+function rangePosition(id: number): number {
   return murmur3(Uint8Array.of(id & 0xff, (id >> 8) & 0xff, (id >> 16) & 0xff, id >>> 24), 0);
 }
 
-/** The point at which the walk of each partition begins: the first at or behind its place. */
-function startsOf(circle: Circle, { ranges }: Layout, partitioner: Partitioner): Uint32Array {
+/** For each partition, the first virtual node at or after its position. */
+function startNodes(ring: Ring, { ranges }: Layout, partitioner: Partitioner): Uint32Array {
   if (partitioner === 'range') {
-    return Uint32Array.from(ranges, ({ id }) => pointAt(circle, placeOfRange(id)));
+    return Uint32Array.from(ranges, ({ id }) => vnodeAt(ring, rangePosition(id)));
   }
-  // Behind the last point it is the first one again.
+  // Slots past the last virtual node wrap around to index 0.
   const starts = new Uint32Array(SLOTS);
   let from = 0;
-  for (let point = 0; point < circle.places.length; point++) {
-    const to = Math.floor((circle.places[point] as number) / SLOT_PLACES) + 1;
-    starts.fill(point, from, to);
+  for (let vnode = 0; vnode < ring.positions.length; vnode++) {
+    const to = Math.floor((ring.positions[vnode] as number) / SLOT_SPACING) + 1;
+    starts.fill(vnode, from, to);
     from = to;
   }
   return starts;
 }
 
-/** The zones of the members as numbers, in the order in which they are met. */
+/** Maps each member's zone to an index, in order of first appearance. */
 function zoneNumbers(members: readonly Member[]): Uint16Array {
   const numbers = new Map<string, number>();
   return Uint16Array.from(members, ({ zone }) => {
@@ -66,44 +66,44 @@ function zoneNumbers(members: readonly Member[]): Uint16Array {
 }
 
 /**
- * The walk that gives partitions their owners. Every thread of every node takes it at each step of
- * the configuration, while its clients wait, so it makes no objects on its way.
+ * Walks the ring to assign owners. Every thread runs this on a topology change while its clients
+ * wait, so the walk does not allocate.
  */
-class Walk {
-  readonly #circle: Circle;
+class RingWalker {
+  readonly #ring: Ring;
   readonly #zones: Uint16Array;
   readonly #loads: Uint32Array;
   readonly #weighted: number;
   readonly #owners: Uint16Array;
-  /** The walk in which a member was last met. */
-  readonly #met: Uint32Array;
+  /** For each member, the last walk that visited it. */
+  readonly #lastVisit: Uint32Array;
   #walks = 0;
 
-  /** `owners` is where the owners of each partition stand that it has so far. */
-  constructor(circle: Circle, members: readonly Member[], zones: Uint16Array, owners: Uint16Array) {
+  /** `owners` is the table being filled in by the caller. */
+  constructor(ring: Ring, members: readonly Member[], zones: Uint16Array, owners: Uint16Array) {
     this.#owners = owners;
-    this.#circle = circle;
+    this.#ring = ring;
     this.#zones = zones;
     this.#loads = new Uint32Array(members.length);
     this.#weighted = members.filter(({ weight }) => weight > 0).length;
-    this.#met = new Uint32Array(members.length);
+    this.#lastVisit = new Uint32Array(members.length);
   }
 
   /**
-   * The next owner of a partition whose others stand from `from` up to `to`; `fresh` asks for a
-   * zone without a copy.
+   * Picks the next owner of a partition whose current owners are `owners[from, to)`. With
+   * `newZone`, it must be in a zone without a replica.
    */
-  next(start: number, from: number, to: number, fresh: boolean, bounds: Uint32Array): number {
-    const { members } = this.#circle;
+  next(start: number, from: number, to: number, newZone: boolean, bounds: Uint32Array): number {
+    const { members } = this.#ring;
     this.#walks += 1;
     let first = -1;
-    let left = this.#weighted;
-    for (let at = start; left > 0; at = at + 1 === members.length ? 0 : at + 1) {
+    let remaining = this.#weighted;
+    for (let at = start; remaining > 0; at = at + 1 === members.length ? 0 : at + 1) {
       const member = members[at] as number;
-      if (this.#met[member] === this.#walks) continue;
-      this.#met[member] = this.#walks;
-      left -= 1;
-      if (!this.#fits(member, from, to, fresh)) continue;
+      if (this.#lastVisit[member] === this.#walks) continue;
+      this.#lastVisit[member] = this.#walks;
+      remaining -= 1;
+      if (!this.#fits(member, from, to, newZone)) continue;
       if ((this.#loads[member] as number) < (bounds[member] as number)) return this.#take(member);
       if (first < 0) first = member;
     }
@@ -115,90 +115,89 @@ class Walk {
     return member;
   }
 
-  #fits(member: number, from: number, to: number, fresh: boolean): boolean {
+  #fits(member: number, from: number, to: number, newZone: boolean): boolean {
     const zone = this.#zones[member];
     for (let at = from; at < to; at++) {
       const other = this.#owners[at] as number;
-      if (other === member || (fresh && this.#zones[other] === zone)) return false;
+      if (other === member || (newZone && this.#zones[other] === zone)) return false;
     }
     return true;
   }
 }
 
-/** Puts owners that are passed over behind the others, and leaves the order as it is otherwise. */
-function demote(owners: Uint16Array, copies: number, members: readonly Member[]): void {
-  const rank = (owner: number): number => (members[owner]?.passedOver === true ? 1 : 0);
+/** Moves demoted owners to the end of each owner list, otherwise preserving order. */
+function moveDemotedLast(owners: Uint16Array, copies: number, members: readonly Member[]): void {
+  const rank = (owner: number): number => (members[owner]?.demoted === true ? 1 : 0);
   for (let at = 0; at < owners.length; at += copies) {
-    const some = owners.subarray(at, at + copies);
-    some.set([...some].sort((a, b) => rank(a) - rank(b)));
+    const list = owners.subarray(at, at + copies);
+    list.set([...list].sort((a, b) => rank(a) - rank(b)));
   }
 }
 
-/** How many lists of owners are kept for layouts to come. */
-const KEPT = 4;
-/** The lists that were needed last, by all that decides them. */
-const kept = new Map<string, Uint16Array>();
-const known = new WeakMap<Layout, Map<Partitioner, Placement>>();
+/** Capacity of `ownersCache`. */
+const CACHE_SIZE = 4;
+/** LRU cache of owner tables, keyed by all placement inputs. */
+const ownersCache = new Map<string, Uint16Array>();
+const placementsByLayout = new WeakMap<Layout, Map<Partitioner, Placement>>();
 
 /**
- * The owners of a layout without flaws. Computing them takes each thread of each node some
- * milliseconds, in which its clients wait. So it is done once for each layout, and not at all where
- * a step of the configuration has one that was there before: the one that is being left, or the one
- * that moves have come to.
+ * The placement of a valid layout. Computing it blocks a thread for several milliseconds, so
+ * results are cached by layout object and by content. The latter covers a target layout that
+ * becomes the previous one, and the commit of a migration.
  */
 export function placementOf(layout: Layout, partitioner: Partitioner): Placement {
-  let placements = known.get(layout);
+  let placements = placementsByLayout.get(layout);
   if (placements === undefined) {
     placements = new Map();
-    known.set(layout, placements);
+    placementsByLayout.set(layout, placements);
   }
   let placement = placements.get(partitioner);
   if (placement === undefined) {
-    placement = place(layout, partitioner);
+    placement = computePlacement(layout, partitioner);
     placements.set(partitioner, placement);
   }
   return placement;
 }
 
-function place(layout: Layout, partitioner: Partitioner): Placement {
+function computePlacement(layout: Layout, partitioner: Partitioner): Placement {
   const { members, replicas, ranges } = layout;
   const copies = Math.min(replicas, members.filter(({ weight }) => weight > 0).length);
-  const deciding = members.map(({ id, weight, zone, passedOver }) => {
-    return [id, weight, zone, passedOver];
+  const inputs = members.map(({ id, weight, zone, demoted }) => {
+    return [id, weight, zone, demoted];
   });
-  const name = JSON.stringify([partitioner, copies, deciding, ranges.map(({ id }) => id)]);
-  const owners = kept.get(name) ?? distribute(layout, partitioner, copies);
-  kept.delete(name);
-  kept.set(name, owners);
-  for (const old of kept.keys()) if (kept.size > KEPT) kept.delete(old);
+  const cacheKey = JSON.stringify([partitioner, copies, inputs, ranges.map(({ id }) => id)]);
+  const owners = ownersCache.get(cacheKey) ?? assignOwners(layout, partitioner, copies);
+  ownersCache.delete(cacheKey);
+  ownersCache.set(cacheKey, owners);
+  for (const old of ownersCache.keys()) if (ownersCache.size > CACHE_SIZE) ownersCache.delete(old);
   const partitions = partitioner === 'hash' ? SLOTS : ranges.length;
   return { members, partitions, copies, owners };
 }
 
-/** The owners of all partitions, as a placement has them. */
-function distribute(layout: Layout, partitioner: Partitioner, copies: number): Uint16Array {
+/** Computes `Placement.owners`. */
+function assignOwners(layout: Layout, partitioner: Partitioner, copies: number): Uint16Array {
   const { members } = layout;
-  const circle = circleOf(members);
-  const starts = startsOf(circle, layout, partitioner);
+  const ring = buildRing(members);
+  const starts = startNodes(ring, layout, partitioner);
   const zones = zoneNumbers(members);
   const weighted = members.map(({ weight }, at) => ({ weight, zone: zones[at] as number }));
-  const zoneCount = zonesOf(weighted);
+  const zoneCount = countZones(weighted);
   const owners = new Uint16Array(starts.length * copies);
-  const walk = new Walk(circle, members, zones, owners);
+  const walker = new RingWalker(ring, members, zones, owners);
   for (let copy = 0; copy < copies; copy++) {
-    const bounds = boundsOf(weighted, starts.length, copy + 1);
+    const bounds = loadBounds(weighted, starts.length, copy + 1);
     for (let partition = 0; partition < starts.length; partition++) {
       const from = partition * copies;
       const to = from + copy;
       const start = starts[partition] as number;
-      owners[to] = walk.next(start, from, to, copy < zoneCount, bounds);
+      owners[to] = walker.next(start, from, to, copy < zoneCount, bounds);
     }
   }
-  if (members.some(({ passedOver }) => passedOver)) demote(owners, copies, members);
+  if (members.some(({ demoted }) => demoted)) moveDemotedLast(owners, copies, members);
   return owners;
 }
 
-/** The owners of a partition, the first first. */
+/** The owners of a partition, in preference order. */
 export function ownersOf(placement: Placement, partition: number): Member[] {
   const { owners, copies, members } = placement;
   const list: Member[] = [];
@@ -208,19 +207,19 @@ export function ownersOf(placement: Placement, partition: number): Member[] {
   return list;
 }
 
-/** How many partitions each member owns, in their order. */
+/** The number of partitions each member owns, in member order. */
 export function loadsOf(placement: Placement): Uint32Array {
   const loads = new Uint32Array(placement.members.length);
   for (const owner of placement.owners) loads[owner] = (loads[owner] as number) + 1;
   return loads;
 }
 
-/** Whether there are partitions all of whose owners are passed over: then the first one is. */
-export function isOrphaned({ members, owners, copies }: Placement): boolean {
-  return owners.some((owner, at) => at % copies === 0 && members[owner]?.passedOver === true);
+/** Whether some partition has only demoted owners. Checking its first owner is sufficient. */
+export function hasFullyDemotedPartition({ members, owners, copies }: Placement): boolean {
+  return owners.some((owner, at) => at % copies === 0 && members[owner]?.demoted === true);
 }
 
-/** Tells whether a member is one of the owners of a partition, and makes no list of them. */
+/** Returns an allocation-free test of whether member `id` owns a partition. */
 export function ownedBy(placement: Placement, id: string): (partition: number) => boolean {
   const { owners, copies, members } = placement;
   const index = members.findIndex((member) => member.id === id);

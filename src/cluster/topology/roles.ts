@@ -1,39 +1,37 @@
 /**
- * Which of a partition's owners take changes and which answer reads: what the strategies differ in.
- * Owners come in the order of the placement, those that are passed over last.
+ * Which owners of a partition serve writes and reads under each replication strategy. Owners are in
+ * placement order, with demoted owners last.
  *
- *   multi-master      changes: any            reads: any
- *   primary-replica   changes: the first      reads: any that is not passed over
- *   chain             changes: the first      reads: the last that is not passed over
+ *   multi-master      writes: any            reads: any
+ *   primary-replica   writes: the first      reads: any in-sync owner
+ *   chain             writes: the first      reads: the last in-sync owner
  *
- * An owner that is passed over was away, or has come back and may have what its successors lack, or
- * lack what they have. It has no role until a step of the configuration gives it one again.
+ * A demoted owner was down, so its data may have diverged from its successors'. It has no role
+ * until a topology change restores it.
  */
-import type { Member, Strategy } from './configuration.js';
+import type { Member, Strategy } from './topology.js';
 
-/** What somebody is needed for: to change a key, or to read it. */
+/** The kind of access an owner serves. */
 export type Role = 'write' | 'read';
 
-/** Whether one owner of a partition leads the others. */
-export function isLed(strategy: Strategy | undefined): boolean {
+/** Whether the strategy gives each partition a primary. */
+export function hasPrimaries(strategy: Strategy | undefined): boolean {
   return strategy !== undefined && strategy !== 'multi-master';
 }
 
-/** The owners that are not passed over, in their order. */
-export function inGoodStanding(owners: readonly Member[]): readonly Member[] {
-  return owners.some(({ passedOver }) => passedOver)
-    ? owners.filter(({ passedOver }) => !passedOver)
-    : owners;
+/** The owners that are not demoted, in order. */
+export function inSyncOwners(owners: readonly Member[]): readonly Member[] {
+  return owners.some(({ demoted }) => demoted) ? owners.filter(({ demoted }) => !demoted) : owners;
 }
 
-/** Those of a partition's owners that have a role, the first to ask first; perhaps nobody. */
+/** The owners that serve a role, in preference order; may be empty. */
 export function ownersFor(
   role: Role,
   strategy: Strategy,
   owners: readonly Member[],
 ): readonly Member[] {
   if (strategy === 'multi-master') return owners;
-  const standing = inGoodStanding(owners);
-  if (role === 'write') return standing.slice(0, 1);
-  return strategy === 'chain' ? standing.slice(-1) : standing;
+  const inSync = inSyncOwners(owners);
+  if (role === 'write') return inSync.slice(0, 1);
+  return strategy === 'chain' ? inSync.slice(-1) : inSync;
 }

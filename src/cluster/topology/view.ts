@@ -1,35 +1,35 @@
 /**
- * Who owns what and who is there, as one thread of a node knows it: the newest configuration with
- * its placements, and the members that can't be reached. Whoever needs to know looks here, and is
- * told of changes; only the owner of a view changes it.
+ * One thread's view of the cluster: the latest topology, its placements, and the members that are
+ * down. Other components read it and subscribe to changes; only its creator updates it.
  *
- * Being away changes the order in which owners are asked, and never who they are. Where a strategy
- * gives owners roles, a node takes up one that it did not have before only when that is confirmed:
- * when all others in good standing have learned of it and have given it what they had.
+ * Liveness affects the order in which owners are tried, never ownership. Under a strategy with
+ * primaries, a node assumes a new role only after confirmation: every other in-sync member has
+ * learned the topology and has sent this node its pending writes.
  */
+
+import { partitionOf } from './partition.js';
+import { ownersOf, type Placement, placementOf } from './placement.js';
+import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
 import {
-  type Configuration,
   type Layout,
   type Member,
   memberOf,
   membersOf,
   type Partitioner,
   type Strategy,
-} from './configuration.js';
-import { partitionOf } from './partition.js';
-import { ownersOf, type Placement, placementOf } from './placement.js';
-import { inGoodStanding, isLed, ownersFor, type Role } from './roles.js';
+  type Topology,
+} from './topology.js';
 
-/** So many steps without being confirmed, and this node begins anew. */
+/** After this many unconfirmed topology changes, all roles need confirmation again. */
 const MAX_UNCONFIRMED = 8;
 
 const ROLES_KNOWN = 1;
 const ROLE_BITS = { read: 2, write: 4, hold: 8 } as const;
 
-/** Ends what a listener was told of. */
-export type Unlisten = () => void;
+/** Removes a listener. */
+export type Unsubscribe = () => void;
 
-/** The owners that follow from one layout, each list made when it is first asked for. */
+/** The owners under one layout. Per-partition lists are built lazily. */
 class Owners {
   readonly layout: Layout;
   readonly placement: Placement;
@@ -39,10 +39,10 @@ class Owners {
   #self: string;
   readonly #lists: (readonly Member[] | undefined)[] = [];
   readonly #chains: (readonly Member[] | undefined)[] = [];
-  /** What this node may do in each partition, as bits; 0 where nobody has asked yet. */
+  /** This node's `ROLE_BITS` per partition; 0 if not computed yet. */
   readonly #roles: Uint8Array;
 
-  constructor(layout: Layout, { partitioner, strategy }: Configuration, self: string) {
+  constructor(layout: Layout, { partitioner, strategy }: Topology, self: string) {
     this.layout = layout;
     this.placement = placementOf(layout, partitioner);
     this.selfIndex = layout.members.findIndex(({ id }) => id === self);
@@ -56,7 +56,7 @@ class Owners {
     return partitionOf(this.layout, this.#partitioner, bytes, at, end);
   }
 
-  /** Whether this node, which goes by the name `self`, owns a partition, or has a role there. */
+  /** Whether the node `self` has a role in a partition, or for `hold`, owns it. */
   has(role: Role | 'hold', partition: number, self: string): boolean {
     if (self !== this.#self) {
       this.#self = self;
@@ -72,122 +72,122 @@ class Owners {
   }
 
   #bitOf(role: Role, partition: number): number {
-    const able = ownersFor(role, this.#strategy, this.of(partition));
-    return able.some(({ id }) => id === this.#self) ? ROLE_BITS[role] : 0;
+    const eligible = ownersFor(role, this.#strategy, this.of(partition));
+    return eligible.some(({ id }) => id === this.#self) ? ROLE_BITS[role] : 0;
   }
 
-  /** The owners of a partition that are in good standing. */
+  /** The in-sync owners of a partition. */
   chain(partition: number): readonly Member[] {
-    const known = this.#chains[partition];
-    if (known !== undefined) return known;
-    const chain = inGoodStanding(this.of(partition));
+    const cached = this.#chains[partition];
+    if (cached !== undefined) return cached;
+    const chain = inSyncOwners(this.of(partition));
     this.#chains[partition] = chain;
     return chain;
   }
 
   of(partition: number): readonly Member[] {
-    const known = this.#lists[partition];
-    if (known !== undefined) return known;
+    const cached = this.#lists[partition];
+    if (cached !== undefined) return cached;
     const owners = ownersOf(this.placement, partition);
     this.#lists[partition] = owners;
     return owners;
   }
 }
 
-/** The cluster as one thread sees it; see the top of this file. */
+/** Topology, ownership and liveness as seen by one thread. */
 export class ClusterView {
   #self = '';
-  #boot = '';
-  #configuration: Configuration | undefined;
-  #now: Owners | undefined;
-  #leaving: Owners | undefined;
-  /** The owners under which this node took up its roles last. */
+  #instanceId = '';
+  #topology: Topology | undefined;
+  #target: Owners | undefined;
+  #previous: Owners | undefined;
+  /** The owners under which this node's roles were last confirmed. */
   #confirmed: Owners | undefined;
-  /** Those since then: a role that was lost in between is a new one. */
+  /** The layouts since then. A role lost in any of them needs confirmation again. */
   #unconfirmed: Owners[] = [];
-  #away: ReadonlySet<string> = new Set();
-  #isCutOff = false;
-  readonly #onConfiguration = new Set<() => void>();
+  #down: ReadonlySet<string> = new Set();
+  #isInMinority = false;
+  readonly #onTopology = new Set<() => void>();
   readonly #onLiveness = new Set<() => void>();
 
-  /** The id of this node; empty while it keeps to itself. */
+  /** This node's id; empty while it is standalone. */
   get self(): string {
     return this.#self;
   }
 
-  /** The boot in which this node's memory of agreements began; empty while that is not known. */
-  get boot(): string {
-    return this.#boot;
+  /** This node's instance id; empty until known. */
+  get instanceId(): string {
+    return this.#instanceId;
   }
 
-  /** This node takes part in a cluster under this id, with the memory that began in a boot. */
-  identify(self: string, boot = ''): void {
-    if (self === this.#self && boot === this.#boot) return;
+  /** Sets this node's id and instance id, and notifies liveness listeners. */
+  identify(self: string, instanceId = ''): void {
+    if (self === this.#self && instanceId === this.#instanceId) return;
     this.#self = self;
-    this.#boot = boot;
+    this.#instanceId = instanceId;
     for (const listener of [...this.#onLiveness]) listener();
   }
 
-  /** The newest configuration; none while the node has not found its cluster. */
-  get configuration(): Configuration | undefined {
-    return this.#configuration;
+  /** The latest topology; undefined until the node has joined a cluster. */
+  get topology(): Topology | undefined {
+    return this.#topology;
   }
 
-  /** The owners under the layout that is to be. */
+  /** Placement under the target layout. */
   get placement(): Placement | undefined {
-    return this.#now?.placement;
+    return this.#target?.placement;
   }
 
-  /** The owners under the layout that is being left, while partitions move. */
-  get leaving(): Placement | undefined {
-    return this.#leaving?.placement;
+  /** Placement under the previous layout, during a migration. */
+  get previousPlacement(): Placement | undefined {
+    return this.#previous?.placement;
   }
 
-  /** Where this node stands among the members of `placement`; -1 when it is none of them. */
+  /** This node's index in `placement.members`, or -1. */
   get selfIndex(): number {
-    return this.#now?.selfIndex ?? -1;
+    return this.#target?.selfIndex ?? -1;
   }
 
-  /** The slot or range of a key under the layout that is to be; 0 without a configuration. */
+  /** The slot or range of a key under the target layout; 0 without a topology. */
   partitionOf(key: Uint8Array): number {
-    return this.#now?.partitionOf(key) ?? 0;
+    return this.#target?.partitionOf(key) ?? 0;
   }
 
   /**
-   * The owners of a key: one group, or two while partitions move, of which the one that is being
-   * left comes first. A quorum is a majority of each. None without a configuration.
+   * The replica groups of a key: one, or two during a migration, with the previous owners first. A
+   * quorum needs a majority of each. Empty without a topology.
    */
   groupsOf(key: Uint8Array): (readonly Member[])[] {
-    return this.#maps.map((owners) => owners.of(owners.partitionOf(key)));
+    return this.#layouts.map((owners) => owners.of(owners.partitionOf(key)));
   }
 
-  /** The same for a slot, under the partitioner `hash`. */
+  /** Like `groupsOf`, for a slot of the `hash` partitioner. */
   groupsOfSlot(slot: number): (readonly Member[])[] {
-    return this.#maps.map((owners) => owners.of(slot));
+    return this.#layouts.map((owners) => owners.of(slot));
   }
 
-  /** The owners of each partition that have what there is of it, as `groupsOf` names them first. */
+  /** For each partition, the owners that hold its data: the first group of `groupsOf`. */
   *holders(): Iterable<readonly Member[]> {
-    const [first] = this.#maps;
+    const [first] = this.#layouts;
     const { partitions = 0 } = first?.placement ?? {};
     for (let at = 0; at < partitions; at++) yield first?.of(at) ?? [];
   }
 
-  /** Whether this node has what there is of a key: an owner to be may still be getting it. */
+  /** Whether this node holds a key's data. A target owner may still be receiving it. */
   holds(bytes: Uint8Array, at = 0, end = bytes.length): boolean {
-    const first = this.#first;
+    const first = this.#holders;
     return first?.has('hold', first.partitionOf(bytes, at, end), this.#self) ?? false;
   }
 
-  /** Whether this node is an owner of a key, be it one that is to be or one that was. */
+  /** Whether this node owns a key under either layout. */
   owns(key: Uint8Array): boolean {
     return this.groupsOf(key).some((group) => group.some(({ id }) => id === this.#self));
   }
 
-  /** Whom to ask about a key: those who have it before those who get it, whoever is away last. */
+  /** A key's owners in the order to try: live before down, then previous before target. */
   route(key: Uint8Array): Member[] {
     const owners = new Map(
-      this.groupsOf(key).flatMap((group) => group.map((one) => [one.id, one])),
+      this.groupsOf(key).flatMap((group) => group.map((member) => [member.id, member])),
     );
     const all = [...owners.values()];
     return [
@@ -196,176 +196,178 @@ export class ClusterView {
     ];
   }
 
-  /** Whether one owner of each key leads the others: see `roles.ts`. */
-  get isLed(): boolean {
-    return isLed(this.#configuration?.strategy);
+  /** Whether the replication strategy gives each partition a primary. */
+  get hasPrimaries(): boolean {
+    return hasPrimaries(this.#topology?.strategy);
   }
 
-  /** Whether this node may have what its successors lack, and has to tell nobody. */
-  get isDeposed(): boolean {
-    return this.isLed && !this.isInGoodStanding(this.#self);
+  /** Whether this node is demoted. It may hold divergent writes and must not replicate them. */
+  get isDemoted(): boolean {
+    return this.hasPrimaries && !this.isInSync(this.#self);
   }
 
-  /** Whether this node has no role yet where owners have some: others do without it for now. */
-  get isReturning(): boolean {
-    return this.isLed && (this.isDeposed || this.#confirmed === undefined);
+  /** Whether the strategy has primaries and this node is demoted or not yet confirmed. */
+  get isRejoining(): boolean {
+    return this.hasPrimaries && (this.isDemoted || this.#confirmed === undefined);
   }
 
-  /** The member with this id, be it one that is about to leave. */
+  /** Finds a member in either layout. */
   memberOf(id: string): Member | undefined {
-    const { layout, leaving } = this.#configuration ?? {};
-    return (layout && memberOf(layout, id)) ?? (leaving && memberOf(leaving, id));
+    const { target, previous } = this.#topology ?? {};
+    return (target && memberOf(target, id)) ?? (previous && memberOf(previous, id));
   }
 
-  /** Whether a member is not passed over. */
-  isInGoodStanding(id: string): boolean {
-    return this.memberOf(id)?.passedOver === false;
+  /** Whether `id` is a member and is not demoted. */
+  isInSync(id: string): boolean {
+    return this.memberOf(id)?.demoted === false;
   }
 
-  /** Whether what a member has may be taken over here to make up for what is missing. */
-  mayTakeFrom(id: string): boolean {
-    return !this.isLed || (!this.isDeposed && this.isInGoodStanding(id));
+  /** Whether this node may copy a member's data to repair its own. */
+  canRepairFrom(id: string): boolean {
+    return !this.hasPrimaries || (!this.isDemoted && this.isInSync(id));
   }
 
-  /** The members that are not passed over, those that are about to leave included. */
-  get standing(): Member[] {
-    return membersOf(this.#configuration).filter(({ id }) => this.isInGoodStanding(id));
+  /** The members of either layout that are not demoted. */
+  get inSyncMembers(): Member[] {
+    return membersOf(this.#topology).filter(({ id }) => this.isInSync(id));
   }
 
   /**
-   * Who has a role for a key, the first to ask first. Who is still getting what there is has none,
-   * but where all are alike it takes changes.
+   * The owners that serve a role for a key, live ones first. A target owner still receiving data
+   * has no role, except that it accepts writes under multi-master.
    */
-  askedFor(role: Role, key: Uint8Array): readonly Member[] {
-    const { strategy = 'multi-master' } = this.#configuration ?? {};
-    if (role === 'write' && !this.isLed) return this.route(key);
-    const able = ownersFor(role, strategy, this.groupsOf(key)[0] ?? []);
+  candidatesFor(role: Role, key: Uint8Array): readonly Member[] {
+    const { strategy = 'multi-master' } = this.#topology ?? {};
+    if (role === 'write' && !this.hasPrimaries) return this.route(key);
+    const eligible = ownersFor(role, strategy, this.groupsOf(key)[0] ?? []);
     return [
-      ...able.filter(({ id }) => this.isAlive(id)),
-      ...able.filter(({ id }) => !this.isAlive(id)),
+      ...eligible.filter(({ id }) => this.isAlive(id)),
+      ...eligible.filter(({ id }) => !this.isAlive(id)),
     ];
   }
 
   /**
-   * Whether this node may carry out what a role allows for the key that is in `bytes` from `at` up
-   * to `end`, where owners have roles. A leader that sees so few others that they may have chosen
-   * another one changes nothing.
+   * Whether this node may serve a role for the key in `bytes[at, end)`, under a strategy with
+   * primaries. In a minority partition it refuses writes and chain reads, because the majority may
+   * have failed over.
    */
-  mayDo(role: Role, bytes: Uint8Array, at = 0, end = bytes.length): boolean {
-    const now = this.#first;
-    if (now === undefined) return false;
-    const partition = now.partitionOf(bytes, at, end);
-    if (!now.has(role, partition, this.#self)) return false;
-    const isSole = role === 'write' || this.#configuration?.strategy === 'chain';
-    if (isSole && this.isCutOff) return false;
-    if (this.#confirmed === now) return true;
+  canServe(role: Role, bytes: Uint8Array, at = 0, end = bytes.length): boolean {
+    const holders = this.#holders;
+    if (holders === undefined) return false;
+    const partition = holders.partitionOf(bytes, at, end);
+    if (!holders.has(role, partition, this.#self)) return false;
+    const isExclusive = role === 'write' || this.#topology?.strategy === 'chain';
+    if (isExclusive && this.isInMinority) return false;
+    if (this.#confirmed === holders) return true;
     if (this.#confirmed === undefined) return false;
-    const range = now.layout.ranges[partition]?.id;
+    const range = holders.layout.ranges[partition]?.id;
     return [this.#confirmed, ...this.#unconfirmed].every((owners) => {
-      // The same range may have been wider, and never narrower.
+      // A range keeps its id when split, so it can only have shrunk since.
       const before = owners.partitionOf(bytes, at, end);
       return range === owners.layout.ranges[before]?.id && owners.has(role, before, this.#self);
     });
   }
 
-  /** Whether it sees so few others that they may go on without it. */
-  get isCutOff(): boolean {
-    return this.#isCutOff;
+  /** Whether a majority of members is unreachable, and so may proceed without this node. */
+  get isInMinority(): boolean {
+    return this.#isInMinority;
   }
 
-  /** Those who are only leaving have no vote. */
-  #countAway(): void {
-    const voters = this.#configuration?.layout.members ?? [];
-    this.#isCutOff = 2 * voters.filter(({ id }) => this.#away.has(id)).length > voters.length;
+  /** Only members of the target layout vote. */
+  #updateMinority(): void {
+    const voters = this.#topology?.target.members ?? [];
+    this.#isInMinority = 2 * voters.filter(({ id }) => this.#down.has(id)).length > voters.length;
   }
 
-  /** Owners of a key that are in good standing, in the order of the chain; each once. */
+  /** The in-sync owners of a key in chain order, without duplicates. */
   chainOf(key: Uint8Array): readonly Member[] {
-    if (this.#leaving === undefined && this.#now !== undefined) {
-      return this.#now.chain(this.#now.partitionOf(key));
+    if (this.#previous === undefined && this.#target !== undefined) {
+      return this.#target.chain(this.#target.partitionOf(key));
     }
     const chain = new Map(
-      this.groupsOf(key).flatMap((group) => inGoodStanding(group).map((one) => [one.id, one])),
+      this.groupsOf(key).flatMap((group) =>
+        inSyncOwners(group).map((member) => [member.id, member]),
+      ),
     );
     return [...chain.values()];
   }
 
-  /** Whether this node has taken up the roles that the newest configuration gives it. */
+  /** Whether this node's roles under the latest topology are confirmed. */
   get isConfirmed(): boolean {
-    return this.#confirmed !== undefined && this.#confirmed === this.#first;
+    return this.#confirmed !== undefined && this.#confirmed === this.#holders;
   }
 
-  /** The number of the configuration under which this node took up its roles last; 0 for none. */
-  get confirmedNumber(): number {
-    return this.isConfirmed ? (this.#configuration?.number ?? 0) : 0;
+  /** The latest topology version if it is confirmed, otherwise 0. */
+  get confirmedVersion(): number {
+    return this.isConfirmed ? (this.#topology?.version ?? 0) : 0;
   }
 
-  /** All others in good standing know the configuration `number`, and have given what they had. */
-  confirm(number: number): void {
-    if (this.isConfirmed || this.#configuration?.number !== number) return;
-    this.#confirmed = this.#first;
+  /** Records that all other in-sync members know `version` and have sent their pending writes. */
+  confirm(version: number): void {
+    if (this.isConfirmed || this.#topology?.version !== version) return;
+    this.#confirmed = this.#holders;
     this.#unconfirmed = [];
     for (const listener of [...this.#onLiveness]) listener();
   }
 
-  /** Whether a member can be reached, as far as this node knows. */
+  /** Whether a member is believed to be reachable. */
   isAlive(id: string): boolean {
-    return !this.#away.has(id);
+    return !this.#down.has(id);
   }
 
-  /** The members that can't be reached. */
-  get away(): readonly string[] {
-    return [...this.#away];
+  /** The ids of unreachable members. */
+  get down(): readonly string[] {
+    return [...this.#down];
   }
 
-  /** Calls back whenever another configuration holds, until it is ended. */
-  onConfiguration(listener: () => void): Unlisten {
-    this.#onConfiguration.add(listener);
-    return () => this.#onConfiguration.delete(listener);
+  /** Subscribes to topology changes. */
+  onTopology(listener: () => void): Unsubscribe {
+    this.#onTopology.add(listener);
+    return () => this.#onTopology.delete(listener);
   }
 
-  /** Calls back whenever other members are away, or this one is another, until it is ended. */
-  onLiveness(listener: () => void): Unlisten {
+  /** Subscribes to changes of liveness, of this node's identity and of role confirmation. */
+  onLiveness(listener: () => void): Unsubscribe {
     this.#onLiveness.add(listener);
     return () => this.#onLiveness.delete(listener);
   }
 
-  /** From now on this configuration holds. */
-  learn(configuration: Configuration): void {
-    const { layout, leaving, cluster } = configuration;
-    this.#outlive(cluster, configuration.number);
-    this.#configuration = configuration;
-    this.#now = new Owners(layout, configuration, this.self);
-    this.#leaving = leaving && new Owners(leaving, configuration, this.self);
-    this.#countAway();
-    for (const listener of [...this.#onConfiguration]) listener();
+  /** Installs a topology and notifies listeners. */
+  setTopology(topology: Topology): void {
+    const { target, previous, cluster } = topology;
+    this.#carryOverRoles(cluster, topology.version);
+    this.#topology = topology;
+    this.#target = new Owners(target, topology, this.self);
+    this.#previous = previous && new Owners(previous, topology, this.self);
+    this.#updateMinority();
+    for (const listener of [...this.#onTopology]) listener();
   }
 
-  /** What holds of the roles that this node has, now that a configuration follows. */
-  #outlive(cluster: string, number: number): void {
-    const before = this.#configuration;
-    const follows = before?.cluster === cluster && number === before.number + 1;
-    const last = this.#first;
+  /** Carries confirmed roles over to a consecutive version; a gap in versions resets them. */
+  #carryOverRoles(cluster: string, version: number): void {
+    const before = this.#topology;
+    const follows = before?.cluster === cluster && version === before.version + 1;
+    const last = this.#holders;
     if (!follows || this.#unconfirmed.length >= MAX_UNCONFIRMED) {
       this.#confirmed = undefined;
       this.#unconfirmed = [];
     } else if (!this.isConfirmed && last !== undefined) this.#unconfirmed.push(last);
   }
 
-  /** From now on these members are away, and no others. */
-  setAway(ids: readonly string[]): void {
-    if (ids.length === this.#away.size && ids.every((id) => this.#away.has(id))) return;
-    this.#away = new Set(ids);
-    this.#countAway();
+  /** Replaces the set of unreachable members. */
+  setDown(ids: readonly string[]): void {
+    if (ids.length === this.#down.size && ids.every((id) => this.#down.has(id))) return;
+    this.#down = new Set(ids);
+    this.#updateMinority();
     for (const listener of [...this.#onLiveness]) listener();
   }
 
-  /** The owners that have what there is: those that are being left, while partitions move. */
-  get #first(): Owners | undefined {
-    return this.#leaving ?? this.#now;
+  /** The owners that hold the data: the previous ones during a migration. */
+  get #holders(): Owners | undefined {
+    return this.#previous ?? this.#target;
   }
 
-  get #maps(): Owners[] {
-    return [this.#leaving, this.#now].filter((owners) => owners !== undefined);
+  get #layouts(): Owners[] {
+    return [this.#previous, this.#target].filter((owners) => owners !== undefined);
   }
 }

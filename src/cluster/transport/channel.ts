@@ -1,49 +1,52 @@
-/** How bodies get from node to node; below are datagrams, in the clear or sealed. */
+/**
+ * Interfaces for datagram transport. A `Channel` wraps message bodies in plain or encrypted
+ * envelopes and sends them over `Datagrams`.
+ */
 
-/** Datagrams of the operating system or of a simulator. */
+/** A UDP socket, real or simulated. */
 export interface Datagrams {
-  /** Sends bytes to an endpoint such as `10.0.0.1:7701`; they may be lost. */
+  /** Sends to an endpoint such as `10.0.0.1:7701`, without a delivery guarantee. */
   send(endpoint: string, bytes: Uint8Array): void;
-  /** Sets who gets what arrives: from which endpoint, and bytes to keep. */
+  /** Sets the receive handler, which may retain `bytes`. */
   onDatagram(handler: (from: string, bytes: Uint8Array) => void): void;
-  /** Whether this endpoint is one of this socket: nobody else sends from there, or gets any. */
+  /** Whether the endpoint is an address of this socket. */
   isOwn(endpoint: string): boolean;
 }
 
-/** The longest datagram, in bytes: it passes everywhere in one piece. */
+/** Maximum datagram size in bytes, small enough to avoid IP fragmentation. */
 export const DATAGRAM_MAX = 1_400;
 
-/** What a body is from: the boot id of the sender, and where it came from. */
-export type BodyHandler = (boot: string, endpoint: string, body: Uint8Array) => void;
+/** Receives a body with its sender's boot id and endpoint. */
+export type BodyHandler = (bootId: string, endpoint: string, body: Uint8Array) => void;
 
-/** Datagrams with their senders' boot ids. */
+/** Datagram transport that identifies each sender by boot id. */
 export interface Channel {
-  /** Sends a body of at most `BODY_MAX` bytes, which need hold only during the call. */
+  /** Sends at most `BODY_MAX` bytes. `body` may be reused after the call. */
   send(endpoint: string, body: Uint8Array): void;
-  /** Sets who gets bodies. */
+  /** Sets the receive handler. */
   onBody(handler: BodyHandler): void;
-  /** Whether what is sent to this endpoint comes back to this node. */
+  /** Whether the endpoint is an address of this node. */
   isOwn(endpoint: string): boolean;
 }
 
-/** What a channel counts. */
-export interface ChannelFigures {
+/** Traffic and error counters of a channel. */
+export interface ChannelStats {
   sent: number;
   sentBytes: number;
   received: number;
   receivedBytes: number;
-  /** Datagrams that were not understood, not for this cluster, or longer than they may be. */
+  /** Datagrams that were unparsable, oversized or for another cluster. */
   malformed: number;
-  /** Datagrams with a wrong key or none, or changed on their way. */
+  /** Datagrams that failed authentication. */
   forged: number;
-  /** Datagrams that arrived before, or that are older than what is remembered. */
+  /** Datagrams that were duplicates or older than the replay window. */
   replayed: number;
-  /** Greetings sent to strangers. */
-  greetings: number;
+  /** Handshake datagrams sent. */
+  handshakes: number;
 }
 
-/** Figures of a channel that has done nothing yet. */
-export function noFigures(): ChannelFigures {
+/** Zeroed counters. */
+export function emptyChannelStats(): ChannelStats {
   return {
     sent: 0,
     sentBytes: 0,
@@ -52,6 +55,6 @@ export function noFigures(): ChannelFigures {
     malformed: 0,
     forged: 0,
     replayed: 0,
-    greetings: 0,
+    handshakes: 0,
   };
 }

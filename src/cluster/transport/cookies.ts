@@ -1,54 +1,56 @@
+/** Single-use, expiring challenges for the handshake of `EncryptedChannel`. */
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 
-/** Bytes of a cookie. */
+/** Size of a cookie. */
 export const COOKIE_BYTES = 16;
-/** How long a cookie may be brought back, in milliseconds. */
-const LIFE_MS = 3_000;
-/** Cookies that are out at once; beyond that, strangers wait. */
+/** How long a cookie can be redeemed. */
+const TTL_MS = 3_000;
+/** Maximum outstanding cookies. Further handshakes wait for one to expire. */
 const COOKIES_MAX = 512;
 
 interface Cookie {
   readonly hex: string;
-  readonly untilMs: number;
+  readonly expiresMs: number;
 }
 
-/** Random words that only who gets them can bring back, each once. */
+/** Issues and redeems random cookies. */
 export class Cookies {
   readonly #clock: Clock;
   readonly #random: Random;
-  /** By what they were given out for. */
-  readonly #out = new Map<string, Cookie>();
+  /** Keyed by recipient. */
+  readonly #outstanding = new Map<string, Cookie>();
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock;
     this.#random = random;
   }
 
-  /** The cookie for `whom`, the same until it is used or too old; nothing when too many are out. */
-  bake(whom: string): string | undefined {
+  /** Returns the recipient's outstanding cookie or a new one; undefined if at capacity. */
+  issue(recipient: string): string | undefined {
     const nowMs = this.#clock.monotonicMs();
-    const known = this.#out.get(whom);
-    if (known !== undefined && nowMs < known.untilMs) return known.hex;
-    this.#out.delete(whom);
-    if (this.#out.size >= COOKIES_MAX) this.#expire(nowMs);
-    if (this.#out.size >= COOKIES_MAX) return undefined;
+    const existing = this.#outstanding.get(recipient);
+    if (existing !== undefined && nowMs < existing.expiresMs) return existing.hex;
+    this.#outstanding.delete(recipient);
+    if (this.#outstanding.size >= COOKIES_MAX) this.#expire(nowMs);
+    if (this.#outstanding.size >= COOKIES_MAX) return undefined;
     const hex = Buffer.from(this.#random.bytes(COOKIE_BYTES)).toString('hex');
-    this.#out.set(whom, { hex, untilMs: nowMs + LIFE_MS });
+    this.#outstanding.set(recipient, { hex, expiresMs: nowMs + TTL_MS });
     return hex;
   }
 
-  /** Whether this cookie is out for one of `whom`; from then on it is not. */
-  redeem(hex: string, ...whom: string[]): boolean {
+  /** Consumes the cookie if it is valid for one of the recipients, and returns whether it was. */
+  redeem(hex: string, ...recipients: string[]): boolean {
     const nowMs = this.#clock.monotonicMs();
-    const owner = whom.find((name) => {
-      const cookie = this.#out.get(name);
-      return cookie !== undefined && cookie.hex === hex && nowMs < cookie.untilMs;
+    const owner = recipients.find((name) => {
+      const cookie = this.#outstanding.get(name);
+      return cookie !== undefined && cookie.hex === hex && nowMs < cookie.expiresMs;
     });
-    return owner !== undefined && this.#out.delete(owner);
+    return owner !== undefined && this.#outstanding.delete(owner);
   }
 
   #expire(nowMs: number): void {
-    for (const [whom, { untilMs }] of this.#out) if (nowMs >= untilMs) this.#out.delete(whom);
+    for (const [recipient, { expiresMs }] of this.#outstanding)
+      if (nowMs >= expiresMs) this.#outstanding.delete(recipient);
   }
 }

@@ -1,35 +1,35 @@
 /**
- * The envelope of a datagram:
+ * The datagram envelope:
  *
  *   0       2         3      4         8            16
- *   +-------+---------+------+---------+------------+---------------------------------------------+
- *   | 'og'  | version | form | cluster | from: boot | in the clear: the body                      |
- *   +-------+---------+------+---------+------------+---------------------------------------------+
+ *   +-------+---------+------+---------+------------+--------------------------------+
+ *   | 'og'  | version | type | cluster | from: boot | body, if plain                 |
+ *   +-------+---------+------+---------+------------+--------------------------------+
  *
  *   16          24          30        32
- *   +-----------+-----------+---------+---------------------+-------------------------------------+
- *   | to: boot  | counter   | key tag | sealed body         | tag of AES-256-GCM, 16 bytes        |
- *   +-----------+-----------+---------+---------------------+-------------------------------------+
+ *   +-----------+-----------+---------+----------------+-----------------------------+
+ *   | to: boot  | counter   | key tag | encrypted body | AES-256-GCM tag, 16 bytes   |
+ *   +-----------+-----------+---------+----------------+-----------------------------+
  *
- * `cluster` is the start of the SHA-256 of the cluster's name, so that clusters which meet by
- * mistake do not mix. The first 32 bytes of a sealed datagram are authenticated with it. `to` is
- * zero while the receiver's boot is not known; such a datagram can only greet.
+ * `cluster` is a prefix of the SHA-256 of the cluster name, which keeps clusters from merging by
+ * accident. The first 32 bytes of an encrypted datagram are authenticated as associated data. `to`
+ * is zero while the receiver's boot id is unknown, which is valid only in a handshake.
  */
 import { createHash } from 'node:crypto';
 import { DATAGRAM_MAX } from './channel.js';
 
-/** `o`, `g`, little-endian. */
+/** ASCII `og`, little-endian. */
 export const MAGIC = 0x676f;
-/** The version of the layout. */
+/** The envelope format version. */
 export const ENVELOPE_VERSION = 1;
-/** What an envelope holds. */
-export const FORMS = { plain: 0, sealed: 1, greeting: 2 } as const;
+/** Values of the type byte. */
+export const PACKET_TYPES = { plain: 0, encrypted: 1, handshake: 2 } as const;
 
-/** Where the fields are. */
+/** Field offsets. */
 export const ENVELOPE = {
   magic: 0,
   version: 2,
-  form: 3,
+  type: 3,
   cluster: 4,
   from: 8,
   to: 16,
@@ -37,43 +37,43 @@ export const ENVELOPE = {
   keyTag: 30,
 } as const;
 
-/** Bytes before a body in the clear. */
+/** Header size of a plain datagram. */
 export const PLAIN_HEADER_BYTES = 16;
-/** Bytes before a sealed body. */
-export const SEALED_HEADER_BYTES = 32;
-/** Bytes after a sealed body. */
-export const SEAL_BYTES = 16;
-/** The longest body, in bytes, the same in both forms. */
-export const BODY_MAX = DATAGRAM_MAX - SEALED_HEADER_BYTES - SEAL_BYTES;
+/** Header size of an encrypted datagram. */
+export const ENCRYPTED_HEADER_BYTES = 32;
+/** Size of the authentication tag after an encrypted body. */
+export const AUTH_TAG_BYTES = 16;
+/** Maximum body size in bytes, plain or encrypted. */
+export const BODY_MAX = DATAGRAM_MAX - ENCRYPTED_HEADER_BYTES - AUTH_TAG_BYTES;
 
-/** What tells clusters apart in an envelope. */
+/** The value of the envelope's `cluster` field. */
 export function clusterTag(cluster: string): number {
   return createHash('sha256').update(cluster).digest().readUInt32LE(0);
 }
 
-/** Writes the first 16 bytes. */
-export function writeEnvelope(to: Buffer, form: number, cluster: number, boot: string): void {
+/** Writes the 16-byte common header. */
+export function writeEnvelope(to: Buffer, type: number, cluster: number, bootId: string): void {
   to.writeUInt16LE(MAGIC, ENVELOPE.magic);
   to.writeUInt8(ENVELOPE_VERSION, ENVELOPE.version);
-  to.writeUInt8(form, ENVELOPE.form);
+  to.writeUInt8(type, ENVELOPE.type);
   to.writeUInt32LE(cluster, ENVELOPE.cluster);
-  to.write(boot, ENVELOPE.from, 'hex');
+  to.write(bootId, ENVELOPE.from, 'hex');
 }
 
-/** The form of a datagram of this cluster, or nothing when it is none. */
-export function formOf(datagram: Buffer, cluster: number): number | undefined {
+/** The type of a datagram; undefined if it is malformed or from another cluster. */
+export function packetTypeOf(datagram: Buffer, cluster: number): number | undefined {
   const { length } = datagram;
   if (length < PLAIN_HEADER_BYTES || length > DATAGRAM_MAX) return undefined;
   if (datagram.readUInt16LE(ENVELOPE.magic) !== MAGIC) return undefined;
   if (datagram[ENVELOPE.version] !== ENVELOPE_VERSION) return undefined;
   if (datagram.readUInt32LE(ENVELOPE.cluster) !== cluster) return undefined;
-  const form = datagram[ENVELOPE.form] ?? -1;
-  if (form === FORMS.plain) return form;
-  const sealed = form === FORMS.sealed || form === FORMS.greeting;
-  return sealed && length >= SEALED_HEADER_BYTES + SEAL_BYTES ? form : undefined;
+  const type = datagram[ENVELOPE.type] ?? -1;
+  if (type === PACKET_TYPES.plain) return type;
+  const encrypted = type === PACKET_TYPES.encrypted || type === PACKET_TYPES.handshake;
+  return encrypted && length >= ENCRYPTED_HEADER_BYTES + AUTH_TAG_BYTES ? type : undefined;
 }
 
-/** The boot id of the sender. */
+/** The sender's boot id. */
 export function senderOf(datagram: Buffer): string {
   return datagram.toString('hex', ENVELOPE.from, ENVELOPE.from + 8);
 }

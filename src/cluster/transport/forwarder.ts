@@ -1,70 +1,67 @@
 /**
- * Requests of one thread on their way to other nodes. Each node that is asked anything has a link
- * of this thread; what is asked of it in one turn of the event loop goes as one frame, but for what
- * is long: the other side takes frames that are little longer than a value may be. Requests get ids
- * of the link's, and each is settled once: by its answer, or by nothing when the connection is lost
- * or its time is over.
+ * Forwards one thread's requests to other nodes, over one link per node. Requests made in the same
+ * event-loop iteration are batched into frames of limited size, because the peer's frame limit is
+ * only slightly above the maximum value size. Each request gets a per-link id, and its callback
+ * runs exactly once: with the response, or with undefined on disconnect or timeout.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import type { Settle } from '../../pipeline/localClient.js';
-import { responseMessage } from '../../protocol/answer.js';
-import { ResponseReader } from '../../protocol/answerReader.js';
+import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import { responseMessage } from '../../protocol/response.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { ID_AT, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
-import type { Member } from '../topology/configuration.js';
-import { type Link, type LinkMaker, overWebSocket } from './peerLink.js';
-import type { PeerPass } from './secret.js';
+import type { Member } from '../topology/topology.js';
+import type { PeerCredentials } from './peerCredentials.js';
+import { createWebSocketLink, type Link, type LinkFactory } from './peerLink.js';
 
-/** What a forwarder works with. */
 export interface ForwarderDeps {
   readonly self: () => string;
-  /** What this node proves itself with. */
-  readonly pass: PeerPass;
+  readonly credentials: PeerCredentials;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
-  /** Over WebSockets by default. */
-  readonly makeLink?: LinkMaker;
+  /** Defaults to WebSocket links. */
+  readonly makeLink?: LinkFactory;
 }
 
-interface Asked {
-  readonly settle: Settle;
-  readonly untilMs: number;
+interface PendingRequest {
+  readonly callback: ResponseCallback;
+  readonly deadlineMs: number;
 }
 
-interface Road {
-  /** As the newest configuration knows it. */
+interface PeerConnection {
+  /** The member's entry in the latest topology. */
   member: Member;
   readonly link: Link;
-  /** What is being packed, and frames that wait for a connection, with their bytes. */
+  /** The frame being built. Finished frames wait in `waiting` until the link is up. */
   readonly frame: FrameWriter;
   waiting: Uint8Array[];
   waitingBytes: number;
-  /** What the other side takes, as it said last. */
+  /** The peer's frame limit, from its last handshake. */
   maxFrameBytes: number;
-  readonly asked: Map<number, Asked>;
+  readonly pending: Map<number, PendingRequest>;
   nextId: number;
   send: ((frame: Uint8Array) => void) | undefined;
 }
 
-/** How often it is looked for what takes too long. */
-const LOOK_MS = 20;
-/** A frame has at most so many bytes, or one request. */
+/** How often deadlines are checked. */
+const TIMEOUT_CHECK_MS = 20;
+/** Maximum frame size, unless a single request is larger. */
 const FRAME_BYTES = 256 * 1024;
-/** What may wait for a connection to one node, in bytes; one request may in any case. */
+/** Maximum bytes queued per node. A single request is always accepted. */
 const WAITING_MAX = 8 * 1024 * 1024;
-/** What may wait in the socket to a node that reads slowly, in bytes. */
+/** Maximum bytes buffered in the socket to a slow peer. */
 const UNSENT_MAX = 64 * 1024 * 1024;
 
-/** One thread's; see the top of this file. */
+/** Sends requests to other nodes and matches their responses. One per thread. */
 export class Forwarder {
-  /** Told in which run a member is that is connected, before anything that it answers. */
+  /** Called with a member's run id on connect, before any of its responses. */
   onRun: (id: string, run: string) => void = () => {};
   readonly #deps: ForwarderDeps;
-  readonly #roads = new Map<string, Road>();
+  readonly #peers = new Map<string, PeerConnection>();
   #timer: Timer | undefined;
   #scheduled = false;
 
@@ -72,76 +69,81 @@ export class Forwarder {
     this.#deps = deps;
   }
 
-  /** Whether nobody waits for an answer. */
+  /** Whether no requests are in flight. */
   get idle(): boolean {
-    for (const { asked } of this.#roads.values()) if (asked.size > 0) return false;
+    for (const { pending } of this.#peers.values()) if (pending.size > 0) return false;
     return true;
   }
 
-  /** Whether a member can be asked, as far as is known; a link to it is begun if there is none. */
-  reaches(member: Member): boolean {
-    return !this.#roadTo(member).link.failed;
+  /** Whether the link to a member has not failed. Opens the link if there is none. */
+  canReach(member: Member): boolean {
+    return !this.#peerFor(member).link.failed;
   }
 
-  /** Asks a member; `untilMs` is on the monotonic clock. */
-  ask(member: Member, request: Uint8Array, untilMs: number, settle: Settle): void {
-    const road = this.#roadTo(member);
-    const { frame } = road;
-    if (frame.at + request.length > FRAME_BYTES) this.#seal(road);
-    const heldBytes = road.waitingBytes + frame.at;
-    const refusal = refusalOf(road, request);
-    if (refusal !== undefined || (heldBytes > 0 && heldBytes + request.length > WAITING_MAX)) {
-      this.#deps.timers.soon(() => settle(refusal));
+  /** Sends a request to a member. `deadlineMs` is on the monotonic clock. */
+  request(
+    member: Member,
+    request: Uint8Array,
+    deadlineMs: number,
+    callback: ResponseCallback,
+  ): void {
+    const peer = this.#peerFor(member);
+    const { frame } = peer;
+    if (frame.at + request.length > FRAME_BYTES) this.#finishFrame(peer);
+    const heldBytes = peer.waitingBytes + frame.at;
+    const rejection = rejectionFor(peer, request);
+    if (rejection !== undefined || (heldBytes > 0 && heldBytes + request.length > WAITING_MAX)) {
+      this.#deps.timers.soon(() => callback(rejection));
       return;
     }
     const { at } = frame;
-    const id = road.nextId;
-    road.nextId = (id + 1) >>> 0;
+    const id = peer.nextId;
+    peer.nextId = (id + 1) >>> 0;
     frame.data(request);
     frame.view.setUint32(at + ID_AT, id, true);
-    road.asked.set(id, { settle, untilMs });
+    peer.pending.set(id, { callback, deadlineMs });
     this.#schedule();
-    this.#timer ??= this.#deps.timers.every(LOOK_MS, () => this.#look());
+    this.#timer ??= this.#deps.timers.every(TIMEOUT_CHECK_MS, () => this.#expireRequests());
   }
 
-  #roadTo(member: Member): Road {
-    const known = this.#roads.get(member.id);
-    if (known?.member.host === member.host && known.member.port === member.port) {
-      known.member = member;
-      return known;
+  #peerFor(member: Member): PeerConnection {
+    const existing = this.#peers.get(member.id);
+    if (existing?.member.host === member.host && existing.member.port === member.port) {
+      existing.member = member;
+      return existing;
     }
-    if (known !== undefined) this.#end(known);
-    const { self, pass, timers, random, makeLink = overWebSocket } = this.#deps;
-    const road: Road = {
+    if (existing !== undefined) this.#close(existing);
+    const { self, credentials, timers, random, makeLink = createWebSocketLink } = this.#deps;
+    const peer: PeerConnection = {
       member,
       link: makeLink({
         host: member.host,
         port: member.port,
-        pass,
+        credentials,
         timers,
         random,
         name: `peer ${self()}`,
-        expected: () => road.member,
+        expected: () => peer.member,
         onUp: (send, run, maxFrameBytes = Number.POSITIVE_INFINITY) => {
-          road.send = send;
-          road.maxFrameBytes = maxFrameBytes;
-          if (run !== undefined) this.onRun(road.member.id, run);
-          this.#flush(road);
+          peer.send = send;
+          peer.maxFrameBytes = maxFrameBytes;
+          if (run !== undefined) this.onRun(peer.member.id, run);
+          this.#flush(peer);
         },
-        onDown: () => this.#lost(road),
-        onResponses: (responses) => this.#answered(road, responses),
+        onDown: () => this.#failPending(peer),
+        onResponses: (responses) => this.#onResponses(peer, responses),
       }),
       frame: new FrameWriter(),
       waiting: [],
       waitingBytes: 0,
       maxFrameBytes: Number.POSITIVE_INFINITY,
-      asked: new Map(),
+      pending: new Map(),
       nextId: 1,
       send: undefined,
     };
-    this.#roads.set(member.id, road);
-    road.link.start();
-    return road;
+    this.#peers.set(member.id, peer);
+    peer.link.start();
+    return peer;
   }
 
   #schedule(): void {
@@ -149,64 +151,66 @@ export class Forwarder {
     this.#scheduled = true;
     this.#deps.timers.soon(() => {
       this.#scheduled = false;
-      for (const road of this.#roads.values()) this.#flush(road);
+      for (const peer of this.#peers.values()) this.#flush(peer);
     });
   }
 
-  #flush(road: Road): void {
-    if (road.send === undefined) return;
-    for (const frame of road.waiting) road.send(frame);
-    this.#forget(road);
-    this.#seal(road);
+  #flush(peer: PeerConnection): void {
+    if (peer.send === undefined) return;
+    for (const frame of peer.waiting) peer.send(frame);
+    this.#clearWaiting(peer);
+    this.#finishFrame(peer);
   }
 
-  /** Sends what was packed, or lays it aside until there is a connection. */
-  #seal(road: Road): void {
-    if (road.frame.at === 0) return;
-    const frame = road.frame.frame().slice();
-    road.frame.clear(FRAME_BYTES);
-    if (road.send !== undefined) road.send(frame);
+  /** Sends the current frame, or queues it until the link is up. */
+  #finishFrame(peer: PeerConnection): void {
+    if (peer.frame.at === 0) return;
+    const frame = peer.frame.frame().slice();
+    peer.frame.clear(FRAME_BYTES);
+    if (peer.send !== undefined) peer.send(frame);
     else {
-      road.waiting.push(frame);
-      road.waitingBytes += frame.length;
+      peer.waiting.push(frame);
+      peer.waitingBytes += frame.length;
     }
   }
 
-  #forget(road: Road): void {
-    road.waiting = [];
-    road.waitingBytes = 0;
+  #clearWaiting(peer: PeerConnection): void {
+    peer.waiting = [];
+    peer.waitingBytes = 0;
   }
 
-  #answered({ asked }: Road, responses: ResponseReader): void {
+  #onResponses({ pending }: PeerConnection, responses: ResponseReader): void {
     while (responses.next()) {
-      const one = asked.get(responses.id);
-      asked.delete(responses.id);
-      one?.settle(responses);
+      const entry = pending.get(responses.id);
+      pending.delete(responses.id);
+      entry?.callback(responses);
     }
   }
 
-  #lost(road: Road): void {
-    road.send = undefined;
-    const lost = [...road.asked.values()];
-    road.asked.clear();
-    road.frame.clear(FRAME_BYTES);
-    this.#forget(road);
-    for (const { settle } of lost) settle(undefined);
+  #failPending(peer: PeerConnection): void {
+    peer.send = undefined;
+    const failed = [...peer.pending.values()];
+    peer.pending.clear();
+    peer.frame.clear(FRAME_BYTES);
+    this.#clearWaiting(peer);
+    for (const { callback } of failed) callback(undefined);
   }
 
-  /** Who waits is told: a link that is between two attempts to connect says nothing any more. */
-  #end(road: Road): void {
-    road.link.stop();
-    this.#deps.timers.soon(() => this.#lost(road));
+  /**
+   * Fails pending requests explicitly: a link stopped between reconnects does not call `onDown`.
+   */
+  #close(peer: PeerConnection): void {
+    peer.link.stop();
+    this.#deps.timers.soon(() => this.#failPending(peer));
   }
 
-  #look(): void {
+  #expireRequests(): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    for (const { asked } of this.#roads.values()) {
-      for (const [id, { settle, untilMs }] of asked) {
-        if (nowMs < untilMs) continue;
-        asked.delete(id);
-        settle(undefined);
+    for (const { pending } of this.#peers.values()) {
+      for (const [id, { callback, deadlineMs }] of pending) {
+        if (nowMs < deadlineMs) continue;
+        pending.delete(id);
+        callback(undefined);
       }
     }
     if (!this.idle) return;
@@ -214,24 +218,27 @@ export class Forwarder {
     this.#timer = undefined;
   }
 
-  /** Ends the links to members that there are no more. */
-  keep(ids: ReadonlySet<string>): void {
-    for (const [id, road] of [...this.#roads]) {
+  /** Closes the links to all members not in `ids`. */
+  retain(ids: ReadonlySet<string>): void {
+    for (const [id, peer] of [...this.#peers]) {
       if (ids.has(id)) continue;
-      this.#roads.delete(id);
-      this.#end(road);
+      this.#peers.delete(id);
+      this.#close(peer);
     }
   }
 
-  /** Ends all links. */
+  /** Closes all links. */
   stop(): void {
     this.#timer?.cancel();
-    this.keep(new Set());
+    this.retain(new Set());
   }
 }
 
-/** The answer to a request that is not sent: the other side would hang up, or is far behind. */
-function refusalOf({ maxFrameBytes, link }: Road, request: Uint8Array): ResponseReader | undefined {
+/** A local error response if the request exceeds the peer's limit or the socket is backed up. */
+function rejectionFor(
+  { maxFrameBytes, link }: PeerConnection,
+  request: Uint8Array,
+): ResponseReader | undefined {
   if (request.length > maxFrameBytes) return responseTo(request, STATUS.TOO_LARGE);
   return (link.unsentBytes ?? 0) > UNSENT_MAX ? responseTo(request, STATUS.BUSY) : undefined;
 }

@@ -1,17 +1,16 @@
+/** Reloads the cluster key file when it changes, so that keys can be rotated without a restart. */
 import { messageOf } from '../../base/errors.js';
-import type { Log } from '../../base/logger.js';
+import type { Logger } from '../../base/logger.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import { parseKeys } from '../../config/clusterKeys.js';
+import { parseKeys } from '../../config/keys.js';
 import { readSecretFile } from '../../config/readFile.js';
 
-/** How often the file is read again, in milliseconds. */
-const EVERY_MS = 2_000;
+const POLL_INTERVAL_MS = 2_000;
 
-/** What a file of keys is watched with. */
 export interface KeyWatchDeps {
-  readonly log: Pick<Log, 'info' | 'warn'>;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly timers: Timers;
-  readonly changed: (keys: readonly Uint8Array[]) => void;
+  readonly onChange: (keys: readonly Uint8Array[]) => void;
 }
 
 function read(file: string): { readonly text?: string; readonly problem?: string } {
@@ -22,21 +21,23 @@ function read(file: string): { readonly text?: string; readonly problem?: string
   }
 }
 
-/** Reads a file of cluster keys again and again, so that a key is changed without a restart. */
-export function watchKeys(file: string, { log, timers, changed }: KeyWatchDeps): Timer {
+/**
+ * Polls a key file and calls `onChange` with the new keys. An invalid file is logged and ignored.
+ */
+export function watchKeys(file: string, { log, timers, onChange }: KeyWatchDeps): Timer {
   let last = read(file);
-  const look = (): void => {
-    const now = read(file);
-    if (now.text === last.text && now.problem === last.problem) return;
-    last = now;
-    const keys = now.text === undefined ? undefined : parseKeys(now.text);
+  const poll = (): void => {
+    const current = read(file);
+    if (current.text === last.text && current.problem === last.problem) return;
+    last = current;
+    const keys = current.text === undefined ? undefined : parseKeys(current.text);
     if (keys === undefined) {
-      const { problem = 'the file makes no sense' } = now;
-      log.warn({ file, problem }, 'the cluster keys stay as they are');
+      const { problem = 'invalid key file' } = current;
+      log.warn({ file, problem }, 'failed to reload cluster keys; keeping the current keys');
       return;
     }
-    changed(keys);
-    log.info({ file, keys: keys.length }, 'cluster keys read again');
+    onChange(keys);
+    log.info({ file, keys: keys.length }, 'cluster keys reloaded');
   };
-  return timers.every(EVERY_MS, look).unref();
+  return timers.every(POLL_INTERVAL_MS, poll).unref();
 }

@@ -1,24 +1,23 @@
 /**
- * A connection from this node to another one, over the protocol that clients speak: opened by this
- * side, made again when it is lost, and sealed with a key of the cluster, which gives the right to
- * merge; on loopback, where there may be no key, a token does. Whoever answers has to be the node
- * that is meant, with the memory that the configuration knows: an address may have come to belong
- * to another one. What goes over the link is somebody else's business.
+ * An outbound connection to another node, using the client protocol, with automatic reconnect. It
+ * is encrypted with a cluster key, which also grants peer permissions; on loopback without keys, a
+ * token does. The remote node id and instance id must match the topology, because an address can be
+ * reassigned. The link does not interpret its traffic.
  *
- *   connecting ─open─▶ sealing ─reply─▶ greeting ─hello OK─▶ up ─closed─▶ waiting ─▶ connecting
+ *   connecting ─open─▶ key exchange ─reply─▶ HELLO ─OK─▶ up ─closed─▶ backoff ─▶ connecting
  *
- * Where the network is cut, nothing is closed, and TCP tries again after ever longer pauses. So who
- * is silent is pinged, and a connection on which nothing comes is given up. It is reset then: what
- * was sent over it counts as lost, and must not arrive when the network is back.
+ * A network partition closes nothing, and TCP retransmits with growing delays. So an idle peer is
+ * pinged, and a silent connection is aborted with a TCP reset: data sent on it is treated as lost
+ * and must not arrive after the partition heals.
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import { ResponseReader } from '../../protocol/answerReader.js';
 import { ProtocolError } from '../../protocol/errors.js';
-import { decodeGreeting, encodeHello, type Greeting } from '../../protocol/hello.js';
+import { decodeHelloResponse, encodeHello, type HelloResponse } from '../../protocol/hello.js';
 import { requestFrame } from '../../protocol/request.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
 import {
@@ -28,259 +27,260 @@ import {
   SOCKET_PATH,
   SUBPROTOCOL,
 } from '../../protocol/wire.js';
-import { NO_FRAME, OpenerSeal } from './linkSeal.js';
-import type { PeerPass } from './secret.js';
+import { InitiatorCipher, NO_FRAME } from './linkCipher.js';
+import type { PeerCredentials } from './peerCredentials.js';
 
-/** A link as those see it who use it. */
+/** A reconnecting link to a peer. */
 export interface Link {
-  /** Whether the other side has let us in. */
+  /** Whether the handshake has completed. */
   readonly up: boolean;
-  /** Whether the last attempt has failed, and none has succeeded since. */
+  /** Whether the link has been down since its last failure. */
   readonly failed: boolean;
-  /** Bytes that were sent and have not left yet, if any can wait. */
+  /** Bytes buffered for sending, if the transport buffers. */
   readonly unsentBytes?: number;
-  /** Begins to connect. */
+  /** Starts connecting. */
   start(): void;
-  /** Gives the present connection up, to make another. */
+  /** Resets the current connection, then reconnects. */
   drop(): void;
-  /** Ends it. */
+  /** Closes the link permanently. */
   stop(): void;
 }
 
-/** Makes a link. */
-export type LinkMaker = (deps: PeerLinkDeps) => Link;
+/** Creates a link; replaceable in tests and simulations. */
+export type LinkFactory = (deps: PeerLinkDeps) => Link;
 
-/** What a link needs. */
+/** The target, credentials and callbacks of a link. */
 export interface PeerLinkDeps {
   readonly host: string;
   readonly port: number;
-  /** What this side calls itself. */
+  /** The client name sent in HELLO. */
   readonly name: string;
-  /** Who is meant, by the newest configuration; nothing when that knows it no more. */
-  readonly expected: () => { readonly id: string; readonly boot: string } | undefined;
-  /** Somebody else answers: a link to a node that is not meant is refused. */
-  readonly onStranger?: (greeting: Greeting) => void;
-  /** The other side does not take this node's key; told once for as long as that is so. */
-  readonly onRefused?: () => void;
-  /** What proves that it belongs to the cluster. */
-  readonly pass: PeerPass;
+  /** The peer's identity in the latest topology; undefined if it was removed. */
+  readonly expected: () => { readonly id: string; readonly instanceId: string } | undefined;
+  /** Called when a different node responds. The connection is then closed. */
+  readonly onWrongPeer?: (hello: HelloResponse) => void;
+  /** Called when the peer rejects this node's key, once until the next successful handshake. */
+  readonly onKeyRejected?: () => void;
+  readonly credentials: PeerCredentials;
   readonly timers: Timers;
   readonly random: Random;
-  /** The other side has let us in; `send` holds until `onDown`. */
+  /** The handshake completed. `send` is valid until `onDown`. */
   readonly onUp: (
     send: (frame: Uint8Array) => void,
     run: string | undefined,
     maxFrameBytes?: number,
   ) => void;
-  /** The connection is lost, or did not come about. */
+  /** The connection was lost or could not be established. */
   readonly onDown: () => void;
-  /** A message of answers; the reader holds during the call. */
+  /** Receives a frame of responses. The reader is valid only during the call. */
   readonly onResponses: (responses: ResponseReader) => void;
 }
 
-const FIRST_WAIT_MS = 50;
-const MAX_WAIT_MS = 1000;
-const CONNECT_MS = 3000;
-const LOOK_EVERY_MS = 1000;
-/** A connection on which nothing comes for so long is given up ... */
-const SILENT_MS = 5000;
-/** ... and later where pings wait behind what is yet to be sent, by this many bytes in each ms. */
+const INITIAL_BACKOFF_MS = 50;
+const MAX_BACKOFF_MS = 1000;
+const CONNECT_TIMEOUT_MS = 3000;
+const KEEPALIVE_INTERVAL_MS = 1000;
+/** A connection that receives nothing for this long is reset. */
+const IDLE_TIMEOUT_MS = 5000;
+/** Assumed send rate in bytes per ms. Extends the timeout when pings queue behind other data. */
 const SENT_PER_MS = 10_000;
-/** No node sends more than a mebibyte or one answer. */
+/** A message holds at most 1 MiB or a single response. */
 const MAX_MESSAGE_BYTES = 2 ** 30;
-/** What those close with who have no such key, or none at all. */
-const REFUSALS = [CLOSE_UNAUTHENTICATED, CLOSE_MALFORMED];
+/** Close codes of a peer that lacks this key, or has no keys at all. */
+const KEY_REJECTED_CODES = [CLOSE_UNAUTHENTICATED, CLOSE_MALFORMED];
 
-/** One connection; see the top of this file. */
+/** A `Link` over a WebSocket. */
 export class PeerLink implements Link {
   readonly #deps: PeerLinkDeps;
   readonly #reader = new ResponseReader();
-  readonly #unlisten: (() => void) | undefined;
+  readonly #unsubscribe: (() => void) | undefined;
   #socket: WebSocket | undefined;
-  /** What is below it, once there is a connection. */
+  /** The underlying TCP socket, once connected. */
   #stream: Socket | undefined;
-  #seal: OpenerSeal | undefined;
-  #refused = false;
+  #cipher: InitiatorCipher | undefined;
+  #keyRejected = false;
   #up = false;
   #failed = false;
-  #ended = false;
-  #waitMs = FIRST_WAIT_MS;
+  #stopped = false;
+  #backoffMs = INITIAL_BACKOFF_MS;
   #timer: Timer | undefined;
 
   constructor(deps: PeerLinkDeps) {
     this.#deps = deps;
-    this.#unlisten = deps.pass.keys?.onChange(() => this.#rekey());
+    this.#unsubscribe = deps.credentials.keys?.onChange(() => this.#rekey());
   }
 
-  /** Whether the other side has let us in. */
+  /** Whether the handshake has completed. */
   get up(): boolean {
     return this.#up;
   }
 
-  /** Whether the last attempt has failed, and none has succeeded since. */
+  /** Whether the link has been down since its last failure. */
   get failed(): boolean {
     return this.#failed;
   }
 
-  /** Bytes that were sent and have not left yet. */
+  /** Bytes buffered for sending. */
   get unsentBytes(): number {
     return this.#socket?.bufferedAmount ?? 0;
   }
 
-  /** Begins to connect. */
+  /** Starts connecting. */
   start(): void {
     const { host, port } = this.#deps;
     const address = host.includes(':') ? `[${host}]` : host;
     const url = `ws://${address}:${port}${SOCKET_PATH}`;
     if (!URL.canParse(url)) {
-      // Another node may have joined with any address; it is given a new link with a better one.
+      // A peer may have joined with an invalid address. A corrected one gets a new link.
       this.#failed = true;
       return;
     }
     const socket = new WebSocket(url, [SUBPROTOCOL], {
       perMessageDeflate: false,
       maxPayload: MAX_MESSAGE_BYTES,
-      handshakeTimeout: CONNECT_MS,
-      // Masks keep chosen bytes from proxies (RFC 6455, 10.3), and beyond loopback the seal does
-      // that. With zeros, `ws` neither copies a frame nor goes over each of its bytes.
+      handshakeTimeout: CONNECT_TIMEOUT_MS,
+      // Masking protects proxies from chosen bytes (RFC 6455, 10.3), which encryption already does
+      // beyond loopback. With a zero mask, `ws` skips copying and masking the frame.
       generateMask: (mask) => void mask.fill(0),
     });
     this.#socket = socket;
     this.#stream = undefined;
-    this.#seal = undefined;
-    socket.on('upgrade', ({ socket: stream }) => this.#watch(socket, stream));
-    socket.on('open', () => this.#opened(socket));
+    this.#cipher = undefined;
+    socket.on('upgrade', ({ socket: stream }) => this.#startKeepalive(socket, stream));
+    socket.on('open', () => this.#onOpen(socket));
     socket.on('message', (data) => {
-      // A Buffer's own `slice` would be a view.
+      // Convert to a plain Uint8Array, because `Buffer.slice` does not copy.
       if (!(data instanceof Uint8Array)) socket.terminate();
-      else this.#received(socket, new Uint8Array(data.buffer, data.byteOffset, data.length));
+      else this.#onMessage(socket, new Uint8Array(data.buffer, data.byteOffset, data.length));
     });
     socket.on('error', () => socket.terminate());
-    socket.on('close', (code) => this.#closed(socket, code));
+    socket.on('close', (code) => this.#onClose(socket, code));
   }
 
-  /** Sees to it that silence ends a connection. */
-  #watch(socket: WebSocket, stream: Socket): void {
+  /** Pings an idle connection and resets a silent one. */
+  #startKeepalive(socket: WebSocket, stream: Socket): void {
     this.#stream = stream;
-    let [heardBytes, silentMs] = [0, 0];
-    // Looks are counted, so that time for which this process itself was stopped is not.
-    const timer = this.#deps.timers.every(LOOK_EVERY_MS, () => {
-      silentMs = stream.bytesRead > heardBytes ? 0 : silentMs + LOOK_EVERY_MS;
-      heardBytes = stream.bytesRead;
-      if (silentMs > SILENT_MS + socket.bufferedAmount / SENT_PER_MS) stream.resetAndDestroy();
+    let [receivedBytes, silentMs] = [0, 0];
+    // Count ticks instead of elapsed time, so a pause of this process is not a timeout.
+    const timer = this.#deps.timers.every(KEEPALIVE_INTERVAL_MS, () => {
+      silentMs = stream.bytesRead > receivedBytes ? 0 : silentMs + KEEPALIVE_INTERVAL_MS;
+      receivedBytes = stream.bytesRead;
+      if (silentMs > IDLE_TIMEOUT_MS + socket.bufferedAmount / SENT_PER_MS)
+        stream.resetAndDestroy();
       else if (silentMs > 0) socket.ping();
     });
     timer.unref();
     socket.on('close', () => timer.cancel());
   }
 
-  #opened(socket: WebSocket): void {
-    const { pass, random } = this.#deps;
-    const { keys } = pass;
+  #onOpen(socket: WebSocket): void {
+    const { credentials, random } = this.#deps;
+    const { keys } = credentials;
     if (socket !== this.#socket) return;
     if (keys === undefined) {
-      this.#greet(socket);
+      this.#sendHello(socket);
       return;
     }
-    const tell = (message: Uint8Array): void => socket.send(message);
-    this.#seal = new OpenerSeal({ keys, random, tell }, () => this.#greet(socket));
-    this.#seal.open();
+    const send = (message: Uint8Array): void => socket.send(message);
+    this.#cipher = new InitiatorCipher({ keys, random, send }, () => this.#sendHello(socket));
+    this.#cipher.startHandshake();
   }
 
-  #greet(socket: WebSocket): void {
-    const { name, pass } = this.#deps;
-    const value = encodeHello(pass.token);
+  #sendHello(socket: WebSocket): void {
+    const { name, credentials } = this.#deps;
+    const value = encodeHello(credentials.token);
     this.#send(socket, requestFrame({ id: 0, opcode: OP_HELLO, key: name, value }));
   }
 
-  /** Nothing goes out on a connection that there is no more: its seal is gone. */
+  /** Drops frames for a stale socket, whose cipher state is gone. */
   #send(socket: WebSocket, frame: Uint8Array): void {
     if (socket !== this.#socket) return;
-    socket.send(this.#seal === undefined ? frame : this.#seal.seal(frame));
+    socket.send(this.#cipher === undefined ? frame : this.#cipher.encrypt(frame));
   }
 
-  /** Other keys: goes over to the first, or ends what is sealed with one that is none any more. */
+  /** Switches to the new primary key, or resets the connection if its key was removed. */
   #rekey(): void {
-    if (this.#seal?.current === false) this.drop();
-    else this.#seal?.renew();
+    if (this.#cipher?.hasValidKey === false) this.drop();
+    else this.#cipher?.rekey();
   }
 
-  #received(socket: WebSocket, data: Uint8Array): void {
+  #onMessage(socket: WebSocket, data: Uint8Array): void {
     if (socket !== this.#socket) return;
-    const frame = this.#seal === undefined ? data : this.#seal.take(data);
+    const frame = this.#cipher === undefined ? data : this.#cipher.receive(data);
     if (frame === undefined) socket.terminate();
-    else if (frame !== NO_FRAME) this.#answered(socket, frame);
+    else if (frame !== NO_FRAME) this.#onFrame(socket, frame);
   }
 
-  #answered(socket: WebSocket, frame: Uint8Array): void {
+  #onFrame(socket: WebSocket, frame: Uint8Array): void {
     const reader = this.#reader;
     reader.reset(frame);
     if (this.#up) this.#deps.onResponses(reader);
-    else if (reader.next() && reader.status === STATUS.OK) this.#greeted(socket, reader);
+    else if (reader.next() && reader.status === STATUS.OK) this.#onHello(socket, reader);
     else socket.terminate();
     reader.release();
   }
 
-  #greeted(socket: WebSocket, { bytes, bodyAt, bodyEnd }: ResponseReader): void {
-    const greeting = greetingIn(readText(bytes, bodyAt, bodyEnd));
+  #onHello(socket: WebSocket, { bytes, bodyAt, bodyEnd }: ResponseReader): void {
+    const hello = parseHello(readText(bytes, bodyAt, bodyEnd));
     const expected = this.#deps.expected();
-    const isMeant = greeting?.node === expected?.id && greeting?.boot === expected?.boot;
-    if (greeting === undefined || expected === undefined || !isMeant) {
-      if (greeting !== undefined) this.#deps.onStranger?.(greeting);
+    const isExpected = hello?.node === expected?.id && hello?.boot === expected?.instanceId;
+    if (hello === undefined || expected === undefined || !isExpected) {
+      if (hello !== undefined) this.#deps.onWrongPeer?.(hello);
       socket.terminate();
       return;
     }
     this.#up = true;
     this.#failed = false;
-    this.#refused = false;
-    this.#waitMs = FIRST_WAIT_MS;
-    const { run, maxFrame } = greeting;
+    this.#keyRejected = false;
+    this.#backoffMs = INITIAL_BACKOFF_MS;
+    const { run, maxFrame } = hello;
     this.#deps.onUp((bytes) => this.#send(socket, bytes), run, maxFrame);
   }
 
-  #closed(socket: WebSocket, code: number): void {
+  #onClose(socket: WebSocket, code: number): void {
     if (socket !== this.#socket) return;
     this.#socket = undefined;
-    this.#noteRefusal(code);
-    this.#seal = undefined;
+    this.#reportKeyRejection(code);
+    this.#cipher = undefined;
     this.#failed = true;
     this.#up = false;
     this.#deps.onDown();
-    if (this.#ended) return;
-    const waitMs = this.#waitMs * (0.5 + this.#deps.random.fraction());
-    this.#waitMs = Math.min(MAX_WAIT_MS, this.#waitMs * 2);
+    if (this.#stopped) return;
+    const waitMs = this.#backoffMs * (0.5 + this.#deps.random.fraction());
+    this.#backoffMs = Math.min(MAX_BACKOFF_MS, this.#backoffMs * 2);
     this.#timer = this.#deps.timers.after(waitMs, () => this.start());
     this.#timer.unref();
   }
 
-  #noteRefusal(code: number): void {
-    if (this.#refused || this.#seal === undefined || !REFUSALS.includes(code)) return;
-    this.#refused = true;
-    this.#deps.onRefused?.();
+  #reportKeyRejection(code: number): void {
+    if (this.#keyRejected || this.#cipher === undefined || !KEY_REJECTED_CODES.includes(code))
+      return;
+    this.#keyRejected = true;
+    this.#deps.onKeyRejected?.();
   }
 
-  /** Gives the present connection up, to make another. */
+  /** Resets the current connection, then reconnects. */
   drop(): void {
     this.#stream?.resetAndDestroy();
   }
 
-  /** Ends it. */
+  /** Closes the link permanently. */
   stop(): void {
-    this.#ended = true;
-    this.#unlisten?.();
+    this.#stopped = true;
+    this.#unsubscribe?.();
     this.#timer?.cancel();
     this.#socket?.terminate();
   }
 }
 
-function greetingIn(text: string): Greeting | undefined {
+function parseHello(text: string): HelloResponse | undefined {
   try {
-    return decodeGreeting(text);
+    return decodeHelloResponse(text);
   } catch (error) {
     if (error instanceof ProtocolError) return undefined;
     throw error;
   }
 }
 
-/** Makes a link over a WebSocket. */
-export const overWebSocket: LinkMaker = (deps) => new PeerLink(deps);
+/** The default `LinkFactory`. */
+export const createWebSocketLink: LinkFactory = (deps) => new PeerLink(deps);

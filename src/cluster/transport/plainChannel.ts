@@ -1,31 +1,32 @@
+/** The gossip channel used when the cluster has no keys. */
 import {
   type BodyHandler,
   type Channel,
-  type ChannelFigures,
+  type ChannelStats,
   type Datagrams,
-  noFigures,
+  emptyChannelStats,
 } from './channel.js';
 import {
   clusterTag,
-  FORMS,
-  formOf,
+  PACKET_TYPES,
   PLAIN_HEADER_BYTES,
+  packetTypeOf,
   senderOf,
   writeEnvelope,
 } from './envelope.js';
 
-/** Datagrams in the clear, for nodes that only programs of one machine can reach. */
+/** An unencrypted channel, for nodes that are reachable only over loopback. */
 export class PlainChannel implements Channel {
-  readonly figures: ChannelFigures = noFigures();
+  readonly stats: ChannelStats = emptyChannelStats();
   readonly #datagrams: Datagrams;
   readonly #cluster: number;
   readonly #boot: string;
   #onBody: BodyHandler = () => {};
 
-  constructor(datagrams: Datagrams, cluster: string, boot: string) {
+  constructor(datagrams: Datagrams, cluster: string, bootId: string) {
     this.#datagrams = datagrams;
     this.#cluster = clusterTag(cluster);
-    this.#boot = boot;
+    this.#boot = bootId;
     datagrams.onDatagram((from, bytes) => this.#receive(from, bytes));
   }
 
@@ -39,22 +40,23 @@ export class PlainChannel implements Channel {
 
   send(endpoint: string, body: Uint8Array): void {
     const datagram = Buffer.allocUnsafe(PLAIN_HEADER_BYTES + body.length);
-    writeEnvelope(datagram, FORMS.plain, this.#cluster, this.#boot);
+    writeEnvelope(datagram, PACKET_TYPES.plain, this.#cluster, this.#boot);
     datagram.set(body, PLAIN_HEADER_BYTES);
-    this.figures.sent++;
-    this.figures.sentBytes += datagram.length;
+    this.stats.sent++;
+    this.stats.sentBytes += datagram.length;
     this.#datagrams.send(endpoint, datagram);
   }
 
   #receive(endpoint: string, bytes: Uint8Array): void {
     const datagram = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    this.figures.received++;
-    this.figures.receivedBytes += datagram.length;
-    if (formOf(datagram, this.#cluster) !== FORMS.plain) {
-      this.figures.malformed++;
+    this.stats.received++;
+    this.stats.receivedBytes += datagram.length;
+    if (packetTypeOf(datagram, this.#cluster) !== PACKET_TYPES.plain) {
+      this.stats.malformed++;
       return;
     }
-    const boot = senderOf(datagram);
-    if (boot !== this.#boot) this.#onBody(boot, endpoint, datagram.subarray(PLAIN_HEADER_BYTES));
+    const bootId = senderOf(datagram);
+    if (bootId !== this.#boot)
+      this.#onBody(bootId, endpoint, datagram.subarray(PLAIN_HEADER_BYTES));
   }
 }

@@ -1,29 +1,29 @@
 /**
- * Which of a sender's datagrams have been seen. Counters only grow at the sender, but datagrams
- * overtake each other, so the last `WINDOW` counters are remembered one by one; what is older
+ * Sliding-window replay protection, as in IPsec (RFC 4303). A sender's counter only increases, but
+ * datagrams can be reordered, so the last `WINDOW` counters are tracked in a bitmap. Anything older
  * counts as seen.
  *
  *            top - WINDOW                        top
  *   seen ... |  bits: seen or not               | not seen ...
  */
 
-/** How many counters are remembered. */
+/** Number of counters tracked. */
 export const WINDOW = 1_024;
 const WORD = 32;
 
-/** The window of one sender. */
+/** The replay window for one sender. */
 export class ReplayWindow {
   readonly #bits = new Uint32Array(WINDOW / WORD);
   /** The highest counter seen. */
   #top: number;
 
-  /** Everything up to `floor` counts as seen. */
+  /** Counters up to and including `floor` count as seen. */
   constructor(floor: number) {
     this.#top = floor;
     this.#bits.fill(0xffff_ffff);
   }
 
-  /** Whether the counter is seen for the first time; from then on it is seen. */
+  /** Marks the counter as seen, and returns whether it was new. */
   admit(counter: number): boolean {
     if (counter > this.#top) {
       this.#advance(counter);

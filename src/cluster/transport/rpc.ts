@@ -1,45 +1,49 @@
 /**
- * Requests and answers between nodes, as every room of the cluster sees them. Who carries them is
- * decided where a node is put together: datagrams in `src/gossip`, later the peer links.
- *
- * Everything is told by calls back and nothing by promises, so that a simulator needs no microtasks
- * between two events.
+ * The request/response interface between nodes, implemented over the gossip channel by `UdpRpc`. It
+ * uses callbacks instead of promises so that the simulator need not drain microtasks between
+ * events.
  */
 
-/** What requests are about: each topic has one handler. A byte. */
-export const LINK_TOPICS = {
+/** Request topics, one byte on the wire. Each has one handler. */
+export const RPC_TOPICS = {
   members: 1,
-  ring: 2,
+  metadata: 2,
   replication: 3,
   rebalance: 4,
-  nodes: 5,
-  standing: 6,
+  admin: 5,
+  failover: 6,
 } as const;
 
-/** The longest body of a request or an answer, in bytes. */
-export const LINK_BODY_MAX = 256 * 1024;
+/** Maximum request or response body, in bytes. */
+export const RPC_BODY_MAX = 256 * 1024;
 
-/** Gets the answer, or nothing when there was none in time. */
-export type Settle = (response: Uint8Array | undefined) => void;
+/** Receives the response, or undefined on timeout. */
+export type RpcCallback = (response: Uint8Array | undefined) => void;
 
 /**
- * Answers requests on a topic: `from` is the id of the node that asks. `reply` is called at most
- * once, at once or later; without it, or with a body that is too long, the asker waits in vain.
+ * Handles requests on a topic; `from` is the caller's node id. Call `reply` at most once, now or
+ * later. If it is not called, or the body is too long, the caller times out.
  */
-export type LinkHandler = (
+export type RpcHandler = (
   from: string,
   body: Uint8Array,
   reply: (response: Uint8Array) => void,
 ) => void;
 
-/** Whole messages between nodes; a request reaches its handler at most once, in no set order. */
-export interface Links {
+/** RPC between nodes. Requests are delivered at most once, in no particular order. */
+export interface Rpc {
   /**
-   * Asks the node with the id `to`, or whoever listens at `@HOST:GOSSIP_PORT`. `settle` is called
-   * exactly once and never before `request` returns; without an answer after `timeoutMs`
-   * milliseconds it is called with nothing. Throws a `RangeError` when the body is too long.
+   * Sends a request to `to`, a node id or `@HOST:GOSSIP_PORT`. `callback` runs exactly once, always
+   * asynchronously, with undefined if `timeoutMs` elapses. Throws `RangeError` if the body is too
+   * long.
    */
-  request(to: string, topic: number, body: Uint8Array, timeoutMs: number, settle: Settle): void;
-  /** Sets the handler of a topic. */
-  serve(topic: number, handler: LinkHandler): void;
+  request(
+    to: string,
+    topic: number,
+    body: Uint8Array,
+    timeoutMs: number,
+    callback: RpcCallback,
+  ): void;
+  /** Registers the handler of a topic. */
+  serve(topic: number, handler: RpcHandler): void;
 }

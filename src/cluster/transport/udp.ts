@@ -1,16 +1,14 @@
-/** Datagrams of the operating system: the thin rim around everything else in this room. */
+/** `Datagrams` over a real UDP socket. */
 import { createSocket, type Socket } from 'node:dgram';
-import { lookup, Resolver } from 'node:dns';
 import { networkInterfaces } from 'node:os';
 import { codeOf, InputError, messageOf } from '../../base/errors.js';
-import { isIp, type Resolve } from '../discovery/discovery.js';
-import { endpointOf } from '../membership/member.js';
+import { endpointOf } from '../../base/hosts.js';
 import type { Datagrams } from './channel.js';
 
-/** Bytes the system keeps for this socket while the node is busy. */
+/** Kernel receive buffer size, which absorbs bursts while the node is busy. */
 const RECEIVE_BUFFER_BYTES = 1024 * 1024;
 
-/** A bound socket. */
+/** A bound UDP socket. */
 export interface UdpSocket extends Datagrams {
   readonly port: number;
   close(): Promise<void>;
@@ -22,51 +20,53 @@ function splitEndpoint(endpoint: string): { host: string; port: number } {
   return { host, port: Number(endpoint.slice(colon + 1)) };
 }
 
-function refusal(error: unknown, host: string, port: number): Error {
+function bindError(error: unknown, host: string, port: number): Error {
   const code = codeOf(error);
   if (code === 'EADDRINUSE') {
     return new InputError(
-      `the gossip port ${port} of ${host} is taken: set gossip-port to another one`,
+      `gossip port ${port} on ${host} is already in use: set gossip-port to another port`,
     );
   }
-  return new InputError(`can't gossip on ${host}, port ${port}: ${messageOf(error)}`);
+  return new InputError(
+    `failed to bind the gossip socket to ${host}, port ${port}: ${messageOf(error)}`,
+  );
 }
 
 function bind(socket: Socket, host: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
-    const refuse = (error: unknown): void => reject(refusal(error, host, port));
-    socket.once('error', refuse);
+    const fail = (error: unknown): void => reject(bindError(error, host, port));
+    socket.once('error', fail);
     socket.bind(port, host, () => {
-      socket.off('error', refuse);
+      socket.off('error', fail);
       resolve();
     });
   });
 }
 
-/** Whether a socket that is bound to `bound` sends from `host`. */
+/** Whether `host` is a source address of a socket bound to `bound`. */
 function sendsFrom(bound: string, host: string): boolean {
   if (bound !== '0.0.0.0' && bound !== '::') return host === bound;
   const plain = host.replace(/^::ffff:/, '');
   if (plain.startsWith('127.')) return true;
-  // Asked each time: a machine may get another address while it runs.
+  // Not cached, because interface addresses can change at run time.
   const all = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
   return all.some(({ address }) => address === plain);
 }
 
 /**
- * Opens a socket on an IP address and a port, 0 for any free one. Datagrams that can't be sent are
- * lost, as they may be anyway. So is one that the handler fails at: what others send must not be
- * able to end a node. `failed` is told. Throws `InputError`.
+ * Binds a socket to an IP address and port (0 for any). Send errors are treated as packet loss.
+ * Handler exceptions go to `onError`, so that remote input cannot crash the node. Throws
+ * `InputError` if binding fails.
  */
 export async function openUdp(
   host: string,
   port: number,
-  failed: (error: unknown) => void,
+  onError: (error: unknown) => void,
 ): Promise<UdpSocket> {
   const type = host.includes(':') ? 'udp6' : 'udp4';
   const socket = createSocket({ type, recvBufferSize: RECEIVE_BUFFER_BYTES });
   await bind(socket, host, port);
-  // An unreachable peer may show as an error of the socket; who it is shows by its silence.
+  // An unreachable peer can surface as a socket error. The failure detector handles it.
   socket.on('error', () => {});
   let open = true;
   const bound = socket.address();
@@ -78,7 +78,7 @@ export async function openUdp(
     },
     send: (endpoint, bytes) => {
       const { host, port } = splitEndpoint(endpoint);
-      // Datagrams may come from port 0, and nothing can be sent there: the socket would throw.
+      // A datagram can come from port 0, and sending to that port would throw.
       if (open && port >= 1 && port <= 65_535) socket.send(bytes, port, host, () => {});
     },
     onDatagram: (handler) => {
@@ -87,7 +87,7 @@ export async function openUdp(
         try {
           handler(endpointOf(from.address, from.port), bytes);
         } catch (error) {
-          failed(error);
+          onError(error);
         }
       });
     },
@@ -96,34 +96,4 @@ export async function openUdp(
       return new Promise((resolve) => socket.close(() => resolve()));
     },
   };
-}
-
-/** Resolves names as this machine does, its hosts file included. */
-export const systemResolve: Resolve = (name, found) => {
-  lookup(name, { all: true }, (error, addresses) => {
-    found(error ? [] : addresses.map(({ address }) => address).sort());
-  });
-};
-
-/** Resolves names by asking one DNS server, `IP` or `IP:PORT`. */
-export function resolveAt(server: string): Resolve {
-  const resolver = new Resolver({ timeout: 2_000, tries: 2 });
-  resolver.setServers([server]);
-  return (name, found) => {
-    resolver.resolve4(name, (error, addresses) => {
-      if (!error) found([...addresses].sort());
-      else resolver.resolve6(name, (error, addresses) => found(error ? [] : [...addresses].sort()));
-    });
-  };
-}
-
-/** The IP address that a host, a name or an address, has on this machine. Throws `InputError`. */
-export function addressOfHost(host: string): Promise<string> {
-  if (isIp(host)) return Promise.resolve(host);
-  return new Promise((resolve, reject) => {
-    systemResolve(host, ([address]) => {
-      if (address !== undefined) resolve(address);
-      else reject(new InputError(`there is no address for ${host}: set host to an IP address`));
-    });
-  });
 }

@@ -1,16 +1,15 @@
 /**
- * Reads a backup as it arrives, in pieces of any size, and hands on its records once the block they
- * stand in has been checked. What is wrong with it is found at the latest at its end: a backup
- * without its last block is not complete.
+ * Streaming backup parser. Accepts chunks of any size and emits a block's records once the block is
+ * verified. A backup without its footer is incomplete, which `finish` reports.
  */
 import { InputError } from '../../base/errors.js';
-import { type DataKeys, type FileCipher, NO_KEYS, TAG_BYTES } from '../disk/dataKeys.js';
+import { type DataKeys, type FileCipher, NO_KEYS, TAG_BYTES } from '../disk/encryption.js';
 import {
   BLOCK_HEADER_BYTES,
   type BlockHeader,
   blockLength,
   FLAG_LAST,
-  openBlock,
+  verifyBlock,
 } from '../format/block.js';
 import {
   decodeFileHeader,
@@ -18,84 +17,82 @@ import {
   type FileHeader,
   seedOf,
 } from '../format/fileHeader.js';
-import { RecordWalk } from '../format/record.js';
-import { Summary } from '../format/summary.js';
+import { Footer } from '../format/footer.js';
+import { RecordCursor } from '../format/record.js';
 
-/** So many bytes of a piece are taken at once, and there is room for twice as many at first. */
+/** Input is processed in slices of this size. */
 const STEP_BYTES = 64 * 1024;
-/** Bytes of memory that reading needs, unless blocks are longer. */
-export const READ_BYTES = 2 * STEP_BYTES;
-/** What gzip begins with, and a backup does not. */
-export const GZIP = 0x1f;
-/** Where in a block's header the number of its records stands. */
+/** Initial size of the read buffer, which grows only for large blocks. */
+export const READ_BUFFER_BYTES = 2 * STEP_BYTES;
+/** First byte of a gzip stream. A backup never starts with it. */
+export const GZIP_FIRST_BYTE = 0x1f;
+/** Offset of the record count in a block header. */
 const RECORDS_AT = 20;
 
-/** A backup that is not as it was written, or none at all. */
-export class BackupDamage extends InputError {
+/** The input is corrupt, truncated, or not a backup. */
+export class BackupDamageError extends InputError {
   constructor(offset: number, reason: string) {
     super(`the backup is damaged at offset ${offset}: ${reason}`);
   }
 }
 
-/** What is done with each put; `bytes` are what the walk counts in, and hold only meanwhile. */
-export type OnPut = (walk: RecordWalk, bytes: Uint8Array) => void;
+/** Receives each put. The cursor's offsets refer to `bytes`, valid only during the call. */
+export type OnPut = (cursor: RecordCursor, bytes: Uint8Array) => void;
 
-/** Reads one backup; see the top of this file. */
 export class BackupReader {
-  /** Records in blocks that are longer than what was to be taken; nobody has looked at them. */
+  /** Number of records in oversized blocks, which are skipped without verification. */
   skipped = 0;
   readonly #maxBlockBytes: number;
   readonly #onPut: OnPut;
-  readonly #keys: DataKeys | 'unopened';
-  #cipher: FileCipher | 'unopened' | undefined;
-  /** Items that are encrypted with a key that nobody asked for. */
-  #sealed = 0;
-  readonly #walk = new RecordWalk();
-  readonly #counted = new Summary();
-  /** What has come and was not read yet, from a multiple of eight on. */
+  readonly #keys: DataKeys | 'verify-only';
+  #cipher: FileCipher | 'verify-only' | undefined;
+  /** Number of items in blocks that were verified but not decrypted. */
+  #encryptedItems = 0;
+  readonly #cursor = new RecordCursor();
+  readonly #totals = new Footer();
+  /** Unparsed input. Starts at a backup offset that is a multiple of 8. */
   #bytes: Uint8Array<ArrayBuffer>;
   #end = 0;
-  /** Where in the backup `#bytes` begins. */
+  /** Offset of `#bytes` in the backup. */
   #offset = 0;
   #seed: number | undefined;
   #blocks = 0;
-  /** Bytes to come of a block that is passed over. */
-  #passing = 0;
+  /** Remaining bytes of the oversized block being skipped. */
+  #skipBytes = 0;
   #complete = false;
 
   /**
-   * Blocks of more than `maxBlockBytes` are passed over. Those of an encrypted backup that is to
-   * stay unopened are checked, and not read. `room` is used by nobody else.
+   * Blocks larger than `maxBlockBytes` are skipped. If `keys` is 'verify-only', the blocks of an
+   * encrypted backup are checksummed but not decrypted. The reader takes ownership of `buffer`.
    */
   constructor(
     maxBlockBytes: number,
     onPut: OnPut,
-    keys: DataKeys | 'unopened' = NO_KEYS,
-    room: Uint8Array<ArrayBuffer> = new Uint8Array(READ_BYTES),
+    keys: DataKeys | 'verify-only' = NO_KEYS,
+    buffer: Uint8Array<ArrayBuffer> = new Uint8Array(READ_BUFFER_BYTES),
   ) {
     this.#maxBlockBytes = maxBlockBytes;
     this.#onPut = onPut;
     this.#keys = keys;
-    this.#bytes = room;
+    this.#bytes = buffer;
   }
 
-  /** Items read so far. */
   get items(): number {
-    return this.#counted.puts + this.#sealed;
+    return this.#totals.puts + this.#encryptedItems;
   }
 
-  /** Takes the next piece, which is copied. Throws `InputError`. */
-  take(piece: Uint8Array): void {
-    for (let at = 0; at < piece.length; at += STEP_BYTES) {
-      this.#take(piece.subarray(at, at + STEP_BYTES));
+  /** Copies and parses the next chunk. Throws `InputError`. */
+  push(chunk: Uint8Array): void {
+    for (let at = 0; at < chunk.length; at += STEP_BYTES) {
+      this.#push(chunk.subarray(at, at + STEP_BYTES));
     }
   }
 
-  #take(piece: Uint8Array): void {
-    const passed = Math.min(piece.length, this.#passing);
-    this.#passing -= passed;
-    this.#offset += passed;
-    const rest = piece.subarray(passed);
+  #push(chunk: Uint8Array): void {
+    const skippedBytes = Math.min(chunk.length, this.#skipBytes);
+    this.#skipBytes -= skippedBytes;
+    this.#offset += skippedBytes;
+    const rest = chunk.subarray(skippedBytes);
     if (this.#end + rest.length > this.#bytes.length) this.#grow(this.#end + rest.length);
     this.#bytes.set(rest, this.#end);
     this.#end += rest.length;
@@ -108,7 +105,7 @@ export class BackupReader {
     this.#bytes = bytes;
   }
 
-  /** Reads as much as has come. */
+  /** Parses all complete blocks in the buffer. */
   #read(): void {
     let at = 0;
     for (let length = this.#next(at); length > 0; length = this.#next(at)) at += length;
@@ -116,44 +113,45 @@ export class BackupReader {
     this.#end -= at;
     this.#offset += at;
     if (this.#end >= 0) return;
-    // A block that is passed over has not come as a whole.
-    this.#passing = -this.#end;
+    // The rest of a skipped block has not arrived yet.
+    this.#skipBytes = -this.#end;
     this.#offset += this.#end;
     this.#end = 0;
   }
 
-  /** Reads what starts at `at`, if it is there; its length. */
+  /** Parses the header or block at `at`. Returns its length, or 0 if more input is needed. */
   #next(at: number): number {
     const left = this.#end - at;
     if (this.#seed === undefined) return left < FILE_HEADER_BYTES ? 0 : this.#readHeader();
     if (left <= 0) return 0;
-    if (this.#complete) this.#refuse(at, 'there are bytes behind its end');
+    if (this.#complete) this.#fail(at, 'unexpected data after the footer');
     if (left < BLOCK_HEADER_BYTES) return 0;
     const length = blockLength(this.#bytes, at);
-    if (length === 0) this.#refuse(at, 'there is no block');
-    if (length > this.#maxBlockBytes) return this.#passOver(at, length);
+    if (length === 0) this.#fail(at, 'invalid block header');
+    if (length > this.#maxBlockBytes) return this.#skipBlock(at, length);
     if (left < length) return 0;
     this.#readBlock(at);
     return length;
   }
 
   #readHeader(): number {
-    const head = this.#bytes.subarray(0, FILE_HEADER_BYTES);
-    if (head[0] === GZIP) throw new InputError('the backup is compressed: unpack it first');
-    const header = decodeFileHeader(head);
-    if (typeof header === 'string') this.#refuse(0, header);
-    else if (header.purpose !== 'backup') this.#refuse(0, 'this is a file of a log, not a backup');
+    const headerBytes = this.#bytes.subarray(0, FILE_HEADER_BYTES);
+    if (headerBytes[0] === GZIP_FIRST_BYTE)
+      throw new InputError('the backup is compressed; decompress it first');
+    const header = decodeFileHeader(headerBytes);
+    if (typeof header === 'string') this.#fail(0, header);
+    else if (header.purpose !== 'backup') this.#fail(0, 'this is a log file, not a backup');
     else this.#cipher = this.#cipherOf(header);
-    this.#seed = seedOf(head);
+    this.#seed = seedOf(headerBytes);
     return FILE_HEADER_BYTES;
   }
 
-  #cipherOf({ keyId, salt }: FileHeader): FileCipher | 'unopened' | undefined {
-    if (this.#keys !== 'unopened') return this.#keys.cipherOf(keyId, salt, 'the backup');
-    return NO_KEYS.isStale(keyId) ? 'unopened' : undefined;
+  #cipherOf({ keyId, salt }: FileHeader): FileCipher | 'verify-only' | undefined {
+    if (this.#keys !== 'verify-only') return this.#keys.cipherOf(keyId, salt, 'the backup');
+    return NO_KEYS.isStale(keyId) ? 'verify-only' : undefined;
   }
 
-  #passOver(at: number, length: number): number {
+  #skipBlock(at: number, length: number): number {
     const view = new DataView(this.#bytes.buffer, at, BLOCK_HEADER_BYTES);
     this.skipped += view.getUint32(RECORDS_AT, true);
     this.#blocks++;
@@ -161,14 +159,14 @@ export class BackupReader {
   }
 
   #readBlock(at: number): void {
-    const block = openBlock(this.#bytes, at, this.#seed ?? 0, this.#offset + at);
-    if (typeof block === 'string') throw this.#damage(at, block);
-    if (block.number !== this.#blocks) this.#refuse(at, 'a block is out of turn');
+    const block = verifyBlock(this.#bytes, at, this.#seed ?? 0, this.#offset + at);
+    if (typeof block === 'string') throw this.#damageError(at, block);
+    if (block.number !== this.#blocks) this.#fail(at, 'block out of sequence');
     this.#blocks++;
     this.#complete = (block.flags & FLAG_LAST) !== 0;
-    // The last has the summary alone.
-    if (this.#cipher !== 'unopened') this.#readRecords(at, block, this.#cipher);
-    else if (!this.#complete) this.#sealed += block.records;
+    // The last block holds only the footer.
+    if (this.#cipher !== 'verify-only') this.#readRecords(at, block, this.#cipher);
+    else if (!this.#complete) this.#encryptedItems += block.records;
   }
 
   #readRecords(
@@ -176,39 +174,38 @@ export class BackupReader {
     { bytes: length, number }: BlockHeader,
     cipher: FileCipher | undefined,
   ): void {
-    const walk = this.#walk;
+    const cursor = this.#cursor;
     const from = at + BLOCK_HEADER_BYTES;
     const [bytes, to] = [this.#bytes, from + length];
-    if (cipher === undefined) walk.reset(bytes, from, to);
-    else if (cipher.open(bytes, at, from, to, number)) walk.reset(bytes, from, to - TAG_BYTES);
-    else this.#refuse(at, 'a block was not made with the key of its file');
-    while (walk.next()) {
-      if (walk.kind === 'summary') this.#compare(at, Summary.decode(walk.value()));
-      else if (walk.kind !== 'put') this.#refuse(at, `a backup has no ${walk.kind}`);
+    if (cipher === undefined) cursor.reset(bytes, from, to);
+    else if (cipher.decrypt(bytes, at, from, to, number)) cursor.reset(bytes, from, to - TAG_BYTES);
+    else this.#fail(at, 'block authentication failed');
+    while (cursor.next()) {
+      if (cursor.kind === 'footer') this.#checkFooter(at, Footer.decode(cursor.value()));
+      else if (cursor.kind !== 'put') this.#fail(at, `unexpected ${cursor.kind} record`);
       else {
-        this.#counted.note(walk);
-        this.#onPut(walk, bytes);
+        this.#totals.add(cursor);
+        this.#onPut(cursor, bytes);
       }
     }
-    if (walk.problem !== undefined) this.#refuse(at, walk.problem);
+    if (cursor.problem !== undefined) this.#fail(at, cursor.problem);
   }
 
-  /** The summary at the end must say what was read. */
-  #compare(at: number, summary: Summary | undefined): void {
-    if (summary?.puts === this.#counted.puts + this.skipped) return;
-    this.#refuse(at, 'it says that it has another number of items');
+  #checkFooter(at: number, footer: Footer | undefined): void {
+    if (footer?.puts === this.#totals.puts + this.skipped) return;
+    this.#fail(at, 'the item count does not match the footer');
   }
 
-  #refuse(at: number, reason: string): never {
-    throw this.#damage(at, reason);
+  #fail(at: number, reason: string): never {
+    throw this.#damageError(at, reason);
   }
 
-  #damage(at: number, reason: string): BackupDamage {
-    return new BackupDamage(this.#offset + at, reason);
+  #damageError(at: number, reason: string): BackupDamageError {
+    return new BackupDamageError(this.#offset + at, reason);
   }
 
-  /** There are no more pieces. Throws `BackupDamage` when something is missing. */
+  /** Signals the end of input. Throws `BackupDamageError` if the backup is incomplete. */
   finish(): void {
-    if (!this.#complete) this.#refuse(this.#end, 'its end is missing');
+    if (!this.#complete) this.#fail(this.#end, 'the footer is missing');
   }
 }

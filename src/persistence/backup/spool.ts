@@ -1,28 +1,27 @@
 /**
- * What has come of a backup before there is room for it, first in, first out. Its file is never
- * synced: as a rule it lives in the kernel's cache alone.
+ * FIFO byte queue in a temporary file, for a backup upload that arrives faster than it can be
+ * restored. The file is never synced, so it normally stays in the page cache.
  */
 import { tmpdir } from 'node:os';
-import { namelessFile, systemDevice, writeFully } from '../disk/device.js';
+import { createTempFile, systemDevice, writeFully } from '../disk/device.js';
 
-const PIECE_BYTES = 128 * 1024;
-/** Of what is free on its disk, a spool takes so much at most: the log may be there, too. */
-const ROOM_SHARE = 0.5;
+const CHUNK_BYTES = 128 * 1024;
+/** Maximum share of the free disk space, because the log may be on the same disk. */
+const MAX_DISK_SHARE = 0.5;
 
-/** See the top of this file. Throws what its file throws. */
+/** Methods propagate I/O errors. */
 export class Spool {
-  readonly #maxBytes = ROOM_SHARE * systemDevice.freeBytes(tmpdir());
-  readonly #piece = new Uint8Array(PIECE_BYTES);
-  readonly #file = namelessFile();
+  readonly #maxBytes = MAX_DISK_SHARE * systemDevice.freeBytes(tmpdir());
+  readonly #chunk = new Uint8Array(CHUNK_BYTES);
+  readonly #file = createTempFile();
   #from = 0;
   #to = 0;
 
-  /** Whether all that was added was taken. */
   get isEmpty(): boolean {
     return this.#from === this.#to;
   }
 
-  /** Adds bytes at the end. Throws `ENOSPC` when they are more than its share of the disk. */
+  /** Appends bytes. Throws `ENOSPC` if the spool would exceed its share of the disk. */
   add(bytes: Uint8Array): void {
     if (this.isEmpty) [this.#from, this.#to] = [0, 0];
     if (this.#to + bytes.length > this.#maxBytes) {
@@ -32,15 +31,14 @@ export class Spool {
     this.#to += bytes.length;
   }
 
-  /** Takes some of the oldest bytes, as a view that holds until the next call. */
+  /** Dequeues the next chunk, as a view that is valid until the next call. */
   take(): Uint8Array {
-    const wanted = Math.min(PIECE_BYTES, this.#to - this.#from);
-    const length = this.#file.read(this.#piece, 0, wanted, this.#from);
+    const wanted = Math.min(CHUNK_BYTES, this.#to - this.#from);
+    const length = this.#file.read(this.#chunk, 0, wanted, this.#from);
     this.#from += length;
-    return this.#piece.subarray(0, length);
+    return this.#chunk.subarray(0, length);
   }
 
-  /** Closes the file. */
   close(): void {
     this.#file.close();
   }

@@ -1,18 +1,18 @@
 /**
- * Compaction, on a thread of the job pool: of the oldest files of a log, what still counts is
- * copied into a new file, and the old ones are then dropped.
+ * The copy phase of log compaction, run on the job pool: copies the live records of the oldest
+ * files into a new file, after which the old files can be dropped.
  *
- * A record counts if the store holds the very version it has; anything else was overwritten,
- * deleted, evicted or has expired. That a key's newest record can be dropped at all is owed to the
- * order of the files: of a key, no file holds a version older than one in a file before it. Before
- * compaction begins, the log has begun a new file for what comes (`Writer.divide`), and the copies
- * go before that one. So what is dropped from the oldest files hides nothing anywhere.
+ * A record is live if the store holds exactly its version; any other record was overwritten,
+ * deleted, evicted or has expired. Dropping even the newest record of a key is safe because of the
+ * file order invariant: no file holds an older version of a key than an earlier file does. The log
+ * is rotated before compaction starts (`WalWriter.forceRotate`) and the output is placed before the
+ * new active file, so dropping a record never uncovers an older version.
  *
- * A removal counts only among peers, as long as the store remembers it: one that was away may still
- * have the key.
+ * A remove record is live only in a cluster, while the store keeps its tombstone: a replica that
+ * was down may still have the key.
  *
- * Clears are the exception: what they removed may have been written behind them, by a thread that
- * was slower. So the highest clear is copied always.
+ * Clears are the exception. A slower thread may log a write after the clear that removed it, so the
+ * highest clear is always copied.
  */
 
 import type { Clock } from '../../base/clock.js';
@@ -30,55 +30,52 @@ import {
   RESPONSE_STATUS_AT,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
+import type { StoreLane } from '../../store/lane.js';
 import { DONE } from '../../store/lane.js';
 import { Store, type StoreHandle } from '../../store/store.js';
-import type { StoreLane } from '../../store/storeLane.js';
-import { type Device, isShortage } from '../disk/device.js';
-import { logName, logPath } from '../disk/names.js';
+import { type Device, isResourceExhausted } from '../disk/device.js';
+import { logFileName, logPath } from '../disk/fileNames.js';
 import { Throttle } from '../disk/throttle.js';
-import type { DamagePlace } from '../format/damage.js';
+import type { DamageLocation } from '../format/damage.js';
 import { FileScan } from '../format/fileScan.js';
 import { LogFile, type NewFileHeader } from '../format/logFile.js';
-import { encodeRecord, type RecordWalk } from '../format/record.js';
-import { scanBlocks } from '../format/survey.js';
-import { judge } from '../format/tail.js';
+import { encodeRecord, type RecordCursor } from '../format/record.js';
+import { classifyFile } from '../format/tornWrite.js';
+import { scanBlocks } from '../format/verify.js';
 import type { LoadFile } from '../recovery/load.js';
 
-/** So much is copied between two syncs, so that no sync of the log has to wait for a large one. */
+/** The output is synced in steps of this size, so that a WAL sync never waits for a large one. */
 const SYNC_BYTES = 4 << 20;
 const WRITE_BYTES = 256 * 1024;
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
-/** What is to be compacted. */
 export interface CompactTask {
   readonly folder: string;
-  /** The oldest files of the log, in their order. */
+  /** The oldest files of the log, in manifest order. */
   readonly files: readonly LoadFile[];
-  /** The header of the file that takes their place. */
+  /** Header of the output file. */
   readonly header: NewFileHeader;
   readonly store: StoreHandle;
-  /** A lane that is this thread's. */
+  /** A lane reserved for this job. */
   readonly lane: number;
-  /** The highest clear of the whole log; what is not above it does not count. */
-  readonly cleared: bigint;
-  /** Bytes of old files that are read in a second at most. */
+  /** The highest clear version in the input files, which is copied to the output. */
+  readonly clearVersion: bigint;
+  /** Read rate limit. */
   readonly bytesPerSecond: number;
-  /** Its first word is not 0 once the work is to be given up. */
+  /** Cancellation flag: a nonzero first word stops the job. */
   readonly stop: SharedArrayBuffer;
 }
 
-/** What came of it. */
 export interface CompactResult {
-  /** Nothing was done, because an old file is damaged. */
-  readonly damage: DamagePlace | undefined;
-  /** It was given up, because it was told to or the disk is full. */
+  /** Set if an input file is damaged, in which case the output must be discarded. */
+  readonly damage: DamageLocation | undefined;
+  /** The job was cancelled, or ran out of disk space or file descriptors. */
   readonly stopped: boolean;
   readonly records: number;
-  /** Bytes of the new file. */
+  /** Size of the output file. */
   readonly bytes: number;
 }
 
-/** What compaction needs from outside. */
 export interface CompactDeps {
   readonly device: Device;
   readonly clock: Clock;
@@ -86,7 +83,7 @@ export interface CompactDeps {
   readonly pause: (ms: number) => void;
 }
 
-/** Copies what counts; the new file is on disk when it returns, but not part of the log. */
+/** Copies the live records. On success the output is durable but not yet in the manifest. */
 export function compactFiles(task: CompactTask, deps: CompactDeps): CompactResult {
   try {
     const file = LogFile.create(deps.device, task.folder, task.header);
@@ -96,8 +93,8 @@ export function compactFiles(task: CompactTask, deps: CompactDeps): CompactResul
       file.close();
     }
   } catch (error) {
-    // Errors lose their codes on the way to another thread.
-    if (!isShortage(error)) throw error;
+    // Classify the error here, because its code is lost when it crosses threads.
+    if (!isResourceExhausted(error)) throw error;
     return { damage: undefined, stopped: true, records: 0, bytes: 0 };
   }
 }
@@ -107,7 +104,7 @@ class Compaction {
   readonly #deps: CompactDeps;
   readonly #file: LogFile;
   readonly #stop: Int32Array;
-  readonly #living: Living;
+  readonly #liveness: LivenessFilter;
   readonly #throttle: Throttle;
   #unsynced = 0;
 
@@ -117,14 +114,14 @@ class Compaction {
     this.#file = file;
     this.#stop = new Int32Array(task.stop);
     const store = Store.attach(task.store);
-    const grants = store.constant('GRANTS_ALL');
+    const permissions = store.constant('PERMISSIONS_ALL');
     const lane = store.openLane(task.lane);
-    this.#living = new Living(lane, grants, deps);
+    this.#liveness = new LivenessFilter(lane, permissions, deps);
     this.#throttle = new Throttle(deps.clock, deps.pause, task.bytesPerSecond);
   }
 
   run(): CompactResult {
-    this.#keepClear();
+    this.#copyClear();
     for (const file of this.#task.files) {
       const damage = this.#copy(file);
       if (damage !== undefined || this.#stopped) return this.#result(damage);
@@ -137,38 +134,39 @@ class Compaction {
     return Atomics.load(this.#stop, 0) !== 0;
   }
 
-  #result(damage: DamagePlace | undefined): CompactResult {
-    const { summary, length } = this.#file;
-    return { damage, stopped: this.#stopped, records: summary.records, bytes: length };
+  #result(damage: DamageLocation | undefined): CompactResult {
+    const { footer, length } = this.#file;
+    return { damage, stopped: this.#stopped, records: footer.records, bytes: length };
   }
 
-  #keepClear(): void {
-    const { cleared } = this.#task;
-    if (cleared === 0n) return;
-    const fields = { kind: 'clear', encoding: 0, version: cleared, expiryMs: 0 } as const;
-    this.#file.add(encodeRecord({ ...fields, key: NOTHING, value: NOTHING }));
+  #copyClear(): void {
+    const { clearVersion } = this.#task;
+    if (clearVersion === 0n) return;
+    const fields = { kind: 'clear', encoding: 0, version: clearVersion, expiryMs: 0 } as const;
+    this.#file.add(encodeRecord({ ...fields, key: EMPTY, value: EMPTY }));
   }
 
-  #copy({ number, end }: LoadFile): DamagePlace | undefined {
+  #copy({ number, end }: LoadFile): DamageLocation | undefined {
     const { folder } = this.#task;
     const scan = new FileScan(this.#deps.device, logPath(folder, number), end);
     try {
-      scanBlocks(scan, (walk) => {
-        this.#copyBlock(scan, walk);
-        this.#throttle.took(scan.recordsEnd - scan.recordsAt);
-        if (this.#stopped) scan.refuse('it was given up');
+      scanBlocks(scan, (cursor) => {
+        this.#copyBlock(scan, cursor);
+        this.#throttle.consume(scan.recordsEnd - scan.recordsAt);
+        if (this.#stopped) scan.abort('cancelled');
       });
-      if (this.#stopped || judge(scan, false, end !== undefined) === 'whole') return undefined;
-      const reason = scan.problem || 'the end of the file is missing';
-      return { folder, file: logName(number), offset: scan.next, reason };
+      if (this.#stopped || classifyFile(scan, false, end !== undefined) === 'intact')
+        return undefined;
+      const reason = scan.problem || 'the footer is missing';
+      return { folder, file: logFileName(number), offset: scan.next, reason };
     } finally {
       scan.close();
     }
   }
 
-  #copyBlock(scan: FileScan, walk: RecordWalk): void {
-    const places = this.#living.among(scan.bytes, walk);
-    for (const { at, size } of places) {
+  #copyBlock(scan: FileScan, cursor: RecordCursor): void {
+    const live = this.#liveness.findLive(scan.bytes, cursor);
+    for (const { at, size } of live) {
       this.#file.add(scan.bytes.subarray(at, at + size));
       this.#unsynced += size;
     }
@@ -180,61 +178,68 @@ class Compaction {
   }
 }
 
-/** Where a record lies in the bytes of its block. */
-interface Place {
+/** A record to check, with its position in the block and its version. */
+interface Candidate {
   readonly at: number;
   readonly size: number;
   readonly high: number;
   readonly low: number;
-  /** What the store says of the key if the record counts. */
+  /** The response status that the store returns if the record is live. */
   readonly status: number;
 }
 
-/** Asks the store which records hold the versions that it has. */
-class Living {
+/** Finds the live records of a block by looking up their keys in the store. */
+class LivenessFilter {
   readonly #lane: StoreLane;
-  readonly #grants: number;
+  readonly #permissions: number;
   readonly #deps: CompactDeps;
   readonly #frame = new FrameWriter(1 << 16);
-  #places: Place[] = [];
-  #found: Place[] = [];
+  #candidates: Candidate[] = [];
+  #live: Candidate[] = [];
 
-  constructor(lane: StoreLane, grants: number, deps: CompactDeps) {
+  constructor(lane: StoreLane, permissions: number, deps: CompactDeps) {
     this.#lane = lane;
-    this.#grants = grants;
+    this.#permissions = permissions;
     this.#deps = deps;
   }
 
-  /** Those of the records that `walk` comes by which the store has. */
-  among(bytes: Uint8Array, walk: RecordWalk): readonly Place[] {
-    this.#places = [];
-    this.#found = [];
+  /** Returns the cursor's remaining records whose version the store still holds. */
+  findLive(bytes: Uint8Array, cursor: RecordCursor): readonly Candidate[] {
+    this.#candidates = [];
+    this.#live = [];
     this.#frame.clear();
     const nowMs = this.#deps.clock.nowMs();
-    while (walk.next()) {
-      const { kind, expiryMs } = walk;
-      if (kind === 'put') this.#ask(bytes, walk, STATUS.OK);
-      else if (kind === 'remove' && expiryMs > nowMs) this.#ask(bytes, walk, STATUS.NOT_FOUND);
+    while (cursor.next()) {
+      const { kind, expiryMs } = cursor;
+      if (kind === 'put') this.#addLookup(bytes, cursor, STATUS.OK);
+      else if (kind === 'remove' && expiryMs > nowMs)
+        this.#addLookup(bytes, cursor, STATUS.NOT_FOUND);
     }
-    if (this.#places.length > 0) this.#execute();
-    return this.#found;
+    if (this.#candidates.length > 0) this.#execute();
+    return this.#live;
   }
 
-  #ask(bytes: Uint8Array, walk: RecordWalk, status: number): void {
-    const { at, size, keyAt, keyLength } = walk;
+  #addLookup(bytes: Uint8Array, cursor: RecordCursor, status: number): void {
+    const { at, size, keyAt, keyLength } = cursor;
     encodeRequest(this.#frame, {
-      id: this.#places.length,
+      id: this.#candidates.length,
       opcode: OP_GET,
       flags: FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META,
       key: bytes.subarray(keyAt, keyAt + keyLength),
     });
-    this.#places.push({ at, size, high: walk.versionHigh(), low: walk.versionLow(), status });
+    this.#candidates.push({
+      at,
+      size,
+      high: cursor.versionHigh(),
+      low: cursor.versionLow(),
+      status,
+    });
   }
 
   #execute(): void {
     const nowMs = this.#deps.clock.nowMs();
-    if (!this.#lane.push(0, this.#grants, nowMs, this.#frame.frame())) {
-      throw new Error('a block of the log has more keys than a frame takes');
+    if (!this.#lane.push(0, this.#permissions, nowMs, this.#frame.frame())) {
+      throw new Error('a log block has more keys than fit in one request frame');
     }
     for (let result = -1; result !== DONE; ) {
       result = this.#lane.execute(this.#deps.clock.nowMs());
@@ -246,12 +251,12 @@ class Living {
     const { memory, messageAt, messageLength } = this.#lane;
     const view = new DataView(memory.buffer, messageAt, messageLength);
     for (let at = 0; at < messageLength; at += view.getUint32(at, true)) {
-      const place = this.#places[view.getUint32(at + ID_AT, true)];
-      if (place?.status !== view.getUint8(at + RESPONSE_STATUS_AT)) continue;
+      const candidate = this.#candidates[view.getUint32(at + ID_AT, true)];
+      if (candidate?.status !== view.getUint8(at + RESPONSE_STATUS_AT)) continue;
       if ((view.getUint8(at + RESPONSE_FLAGS_AT) & RESPONSE_VERSION) === 0) continue;
       const low = view.getUint32(at + RESPONSE_HEADER_BYTES, true);
       const high = view.getUint32(at + RESPONSE_HEADER_BYTES + 4, true);
-      if (place.low === low && place.high === high) this.#found.push(place);
+      if (candidate.low === low && candidate.high === high) this.#live.push(candidate);
     }
   }
 }

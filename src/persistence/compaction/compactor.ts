@@ -1,20 +1,20 @@
 /**
- * Decides when a log is compacted, and sees to it: the steps below.
+ * Schedules log compaction and drives its steps:
  *
- *   files, oldest first   │ 3 │ 4 │ 5 │ 6 │ 7*        * is being written
- *   divide                │ 3 │ 4 │ 5 │ 6 │ 7 │ 8*    9 is reserved
- *   copy what counts of     3   4 into 9
- *   replace               │ 5 │ 6 │ 7 │ 9 │ 8*
- *   relocate                with a tier, tell the store where in 9 the values lie
+ *   files, oldest first   │ 3 │ 4 │ 5 │ 6 │ 7*        * = active file
+ *   rotate                │ 3 │ 4 │ 5 │ 6 │ 7 │ 8*    number 9 is reserved
+ *   copy live records of    3   4 into 9
+ *   install               │ 5 │ 6 │ 7 │ 9 │ 8*
+ *   relocate                with a disk tier, point the store at the values in 9
  *   remove                  3   4
  *
- * The oldest files go first, always: that what is dropped hides nothing depends on it. When the log
- * may be `GROWTH` times what the store holds, each file is read once in a turn of the log, and what
- * is still alive then is written once more. In the worst case, all of it, that is `GROWTH` to
- * `GROWTH` - 1 bytes written for each byte of changes: 1.67.
+ * Files are always compacted oldest first; otherwise dropping a record could uncover an older
+ * version. The log may grow to `SPACE_AMPLIFICATION` (S) times the live data. Each pass over the
+ * log reads every file once and rewrites the live records, so the worst-case write amplification is
+ * S / (S - 1) = 1.67.
  *
- * With a tier the log may have its size besides, of which values that only the disk has get
- * `TIER_VALUES_SHARE`; that much of it then still counts, too, and the worst case is 2.5.
+ * With a disk tier the log may also use the tier's size, of which `TIER_VALUES_SHARE` holds live
+ * disk-only values. The worst-case write amplification is then 2.5.
  */
 
 import type { Clock } from '../../base/clock.js';
@@ -22,63 +22,67 @@ import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Store } from '../../store/store.js';
-import { type Device, isShortage } from '../disk/device.js';
-import { logPath } from '../disk/names.js';
-import { readEnding } from '../format/ending.js';
+import { type Device, isResourceExhausted } from '../disk/device.js';
+import { logPath } from '../disk/fileNames.js';
 import { SALT_BYTES } from '../format/fileHeader.js';
-import { readManifest } from '../format/folder.js';
+import { readFooter } from '../format/fileScan.js';
 import type { NewFileHeader } from '../format/logFile.js';
-import { decodeManifest, type Manifest, type ManifestFile } from '../format/manifest.js';
-import type { Jobs } from '../jobs.js';
-import type { Replacement } from '../wal/replacement.js';
-import { batchBytes, reserveBytes } from '../wal/reserve.js';
-import { RUNNING, type Signals } from '../wal/signals.js';
+import {
+  decodeManifest,
+  type Manifest,
+  type ManifestFile,
+  readManifest,
+} from '../format/manifest.js';
+import { batchBytes, reserveBytes } from '../wal/diskReserve.js';
+import type { ManifestEdit, Rotation } from '../wal/manifestEdit.js';
+import { RUNNING, type WalState } from '../wal/walState.js';
+import type { CompactResult, CompactTask } from './compact.js';
+import type { RelocateTask } from './relocate.js';
 
-/** The log may be so many times what the store holds … */
-const GROWTH = 2.5;
-/** … and have this share of the tier besides; the rest is for what is being written anew. */
+/** Size limit of the log, as a multiple of the live data in memory. */
+const SPACE_AMPLIFICATION = 2.5;
+/** Share of the tier size added to the limit. The rest is headroom for compaction output. */
 const TIER_SHARE = 0.9;
-/** A log of fewer files than this is left alone, unless the disk has no room for them … */
-const LEAST_FILES = 3;
-/** … and one that has hardly more than this beside what is alive always is. */
-const LEAST_BYTES = 1 << 20;
+/** The limit is at least this many files, unless disk space is low. */
+const MIN_FILES = 3;
+/** Even when disk space is low, this much garbage is tolerated. */
+const MIN_GARBAGE_BYTES = 1 << 20;
 /**
- * Never more than this is compacted at once, which is then the longest that a file gets: where a
- * value lies has to be less than 32 GiB from the start of its file (`LOCATION_BLOCK_SHIFT` in the
- * core).
+ * Maximum input of one compaction, which also bounds the output file. A location must be within 32
+ * GiB of the start of its file (`LOCATION_BLOCK_SHIFT` in the core).
  */
-const BATCH_BYTES_MAX = 8 * 2 ** 30;
-/** Each start begins a file, however little comes into it: so many more than … */
+const MAX_BATCH_BYTES = 8 * 2 ** 30;
+/**
+ * Every restart adds a file, however small. Compaction also runs when the file count exceeds
+ * `SPARE_FILES` plus `FILE_COUNT_FACTOR` times the count that the log's size requires.
+ */
 const SPARE_FILES = 32;
-/** … so many times what their bytes would fill are too many. */
-const SPARE_SHARE = 2;
-/** A compaction was worth it if it left at most this share. */
-const GAIN = 0.8;
+const FILE_COUNT_FACTOR = 2;
+/** A compaction counts as productive if its output is below this share of its input. */
+const PRODUCTIVE_RATIO = 0.8;
 const PERIOD_MS = 1000;
-/** So long nothing is done after a shortage: the next time may copy as much in vain. */
-const REST_MS = 180_000;
-/** Old files are read at this rate, unless changes are refused or the log is far too large. */
+/** Backoff after running out of space or descriptors, since a retry may waste as much I/O. */
+const BACKOFF_MS = 180_000;
+/** Read rate limit, lifted while writes are rejected or the log is far above its limit. */
 const BYTES_PER_SECOND = 64 << 20;
-const HURRY = 1.5;
-/** What a record has beyond the bytes that the store counts for its item. */
-const RECORD_EXTRA_BYTES = 14;
+const URGENT_SIZE_RATIO = 1.5;
+/** Size of a record beyond the item bytes that the store reports. */
+const RECORD_OVERHEAD_BYTES = 14;
 
-/** A log that was divided: files before `before` may be compacted into one of that number. */
-export interface Divided {
-  /** The text of the manifest. */
-  readonly manifest: string;
-  readonly before: number;
-  readonly number: number;
+/** The part of the job pool that compaction uses. */
+export interface CompactionJobs {
+  compact(task: CompactTask): Promise<CompactResult>;
+  relocate(task: RelocateTask): Promise<void>;
+  remove(paths: readonly string[]): Promise<void>;
 }
 
-/** The thread of the log, as far as compaction asks it. */
-export interface LogThreadLink {
-  /** Nothing when the log can't be divided now. */
-  divide(): Promise<Divided | undefined>;
-  install(change: Replacement): Promise<boolean>;
+/** The operations that compaction requests from the log thread. */
+export interface WalControl {
+  /** Resolves to undefined if the log cannot rotate at present. */
+  rotate(): Promise<Rotation | undefined>;
+  install(edit: ManifestEdit): Promise<boolean>;
 }
 
-/** What the compactor works with. */
 export interface CompactorDeps {
   readonly folder: string;
   readonly fileBytes: number;
@@ -86,53 +90,51 @@ export interface CompactorDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly timers: Timers;
-  readonly signals: Signals;
+  readonly walState: WalState;
   readonly store: Store;
-  /** What the log may have, in bytes, for values that memory evicted, if there is a tier. */
+  /** Log space in bytes for evicted values, if the disk tier is enabled. */
   readonly tierBytes?: number | undefined;
-  /** A lane that nobody else uses. */
+  /** A lane reserved for compaction jobs. */
   readonly lane: number;
-  /** Files up to this number were written without the key that is to be written with now. */
+  /** The highest number of a file that does not use the active key, or 0. */
   readonly staleUpTo: number;
-  readonly jobs: Pick<Jobs, 'compact' | 'relocate' | 'remove'>;
-  readonly log: LogThreadLink;
-  readonly news: {
+  readonly jobs: CompactionJobs;
+  readonly log: WalControl;
+  readonly logger: {
     info(fields: object, message: string): void;
     error(fields: object, message: string): void;
   };
 }
 
-/** Files that are to be compacted together. */
+/** The input files of one compaction. */
 interface Batch {
   readonly files: readonly ManifestFile[];
   readonly bytes: number;
-  readonly cleared: bigint;
-  readonly highest: bigint;
+  readonly clearVersion: bigint;
+  readonly maxVersion: bigint;
 }
 
-/** What a compaction came to. */
-interface Figures {
+interface CompactionStats {
   readonly files: number;
   readonly bytesDropped: number;
   readonly bytesAdded: number;
   readonly tookMs: number;
 }
 
-/** See the top of this file. */
 export class Compactor {
   readonly #deps: CompactorDeps;
   readonly #stop = new SharedArrayBuffer(4);
   #timer: Timer | undefined;
   #work: Promise<void> = Promise.resolve();
   #busy = false;
-  /** What was compacted since that last gained anything. */
-  #vainBytes = 0;
-  /** Nothing is done before the log has this size, as a whole turn of it gained little. */
-  #enoughBytes = 0;
-  /** That holds while so much is alive: on a full disk the log can't grow, but items expire. */
-  #vainAliveBytes = 0;
-  /** Nothing is done before this time, as the last time came to nothing. */
-  #restUntilMs = 0;
+  /** Input bytes compacted since the last productive compaction. */
+  #unproductiveBytes = 0;
+  /** After an unproductive pass over the whole log, wait until it grows to this size. */
+  #resumeAtLogBytes = 0;
+  /** Also resume if live data falls below this: on a full disk the log cannot grow. */
+  #resumeBelowLiveBytes = 0;
+  /** End of the backoff after a failed compaction. */
+  #backoffUntilMs = 0;
   #staleUpTo: number;
 
   constructor(deps: CompactorDeps) {
@@ -140,141 +142,148 @@ export class Compactor {
     this.#staleUpTo = deps.staleUpTo;
   }
 
-  /** Looks every second whether there is something to do. */
+  /** Checks once a second whether compaction is due. */
   start(): void {
-    this.#timer = this.#deps.timers.every(PERIOD_MS, () => this.look()).unref();
+    this.#timer = this.#deps.timers.every(PERIOD_MS, () => this.maybeCompact()).unref();
   }
 
-  /** Gives up what it is at, and does no more. */
+  /** Cancels a running compaction and schedules no more. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
     Atomics.store(new Int32Array(this.#stop), 0, 1);
     await this.#work;
   }
 
-  /** Begins to compact if that is due and not under way. */
-  look(): void {
+  /** Starts a compaction if one is due and none is running. */
+  maybeCompact(): void {
     const stopped = Atomics.load(new Int32Array(this.#stop), 0) !== 0;
     if (stopped || this.#busy || !this.#isDue()) return;
     this.#busy = true;
     this.#work = this.compact().then(
       (done) => {
         this.#busy = false;
-        if (done) this.look();
+        if (done) this.maybeCompact();
       },
       (error) => {
-        if (isShortage(error)) {
+        if (isResourceExhausted(error)) {
           this.#busy = false;
-          this.#rest();
+          this.#backOff();
           return;
         }
-        // What was damaged stays so: it is not tried again until the node is started anew.
+        // Damage is permanent, so do not retry until the node restarts.
         this.#timer?.cancel();
-        this.#deps.news.error({ reason: messageOf(error) }, 'the log is not compacted any more');
+        this.#deps.logger.error(
+          { reason: messageOf(error) },
+          'log compaction failed; disabled until restart',
+        );
       },
     );
   }
 
-  #rest(): void {
-    this.#restUntilMs = this.#deps.clock.monotonicMs() + REST_MS;
+  #backOff(): void {
+    this.#backoffUntilMs = this.#deps.clock.monotonicMs() + BACKOFF_MS;
   }
 
-  /** Whether the log is too large, in too many files, or partly written with another key. */
+  /** Whether the log is too large, has too many files, or needs re-encryption. */
   #isDue(): boolean {
-    if (this.#deps.clock.monotonicMs() < this.#restUntilMs) return false;
+    if (this.#deps.clock.monotonicMs() < this.#backoffUntilMs) return false;
     if (this.#staleUpTo > 0) return true;
-    const few = this.#deps.signals.figure('logBytes') < this.#enoughBytes;
-    if (few && this.#aliveBytes() >= this.#vainAliveBytes) return false;
-    return this.#excess() > 1 || this.#hasManyFiles();
+    const belowResumeSize = this.#deps.walState.counter('logBytes') < this.#resumeAtLogBytes;
+    if (belowResumeSize && this.#liveBytes() >= this.#resumeBelowLiveBytes) return false;
+    return this.#sizeRatio() > 1 || this.#hasTooManyFiles();
   }
 
-  #aliveBytes(): number {
+  #liveBytes(): number {
     const { itemBytes, tier } = this.#deps.store.stats();
     return itemBytes + tier.bytes;
   }
 
-  /** Whether the log has far more files than its bytes need; a start opens each of them. */
-  #hasManyFiles(): boolean {
-    const { signals, fileBytes } = this.#deps;
-    const filled = signals.figure('logBytes') / fileBytes;
-    return signals.figure('files') > SPARE_FILES + SPARE_SHARE * filled;
+  /** Too many small files slow down startup, which opens each of them. */
+  #hasTooManyFiles(): boolean {
+    const { walState, fileBytes } = this.#deps;
+    const filled = walState.counter('logBytes') / fileBytes;
+    return walState.counter('files') > SPARE_FILES + FILE_COUNT_FACTOR * filled;
   }
 
-  /** The size of the log, as a share of what it may have; above 1 it is to be compacted. */
-  #excess(): number {
-    return this.#deps.signals.figure('logBytes') / this.#mayBytes();
+  /** Log size divided by its limit. Compaction is due above 1. */
+  #sizeRatio(): number {
+    return this.#deps.walState.counter('logBytes') / this.#limitBytes();
   }
 
   /**
-   * What the log may have, in bytes. Where the disk has less room than that, compaction begins
-   * before changes are refused, unless there is little to gain.
+   * The log's size limit. It is lowered when disk space is short, so that compaction starts before
+   * writes are rejected, unless there is little garbage to reclaim.
    */
-  #mayBytes(): number {
-    const { store, fileBytes, tierBytes = 0, signals, device, folder } = this.#deps;
+  #limitBytes(): number {
+    const { store, fileBytes, tierBytes = 0, walState, device, folder } = this.#deps;
     const { items, itemBytes, tier } = store.stats();
-    const aliveBytes = itemBytes + items * RECORD_EXTRA_BYTES;
-    const cheap = Math.max(aliveBytes * GROWTH, LEAST_FILES * fileBytes) + tierBytes * TIER_SHARE;
-    const logBytes = signals.figure('logBytes');
-    const kept = reserveBytes(logBytes, fileBytes) + batchBytes(logBytes, fileBytes);
-    const least = (aliveBytes + tier.bytes) / GAIN + LEAST_BYTES;
-    return Math.min(cheap, Math.max(least, logBytes + device.freeBytes(folder) - kept));
+    const liveBytes = itemBytes + items * RECORD_OVERHEAD_BYTES;
+    const normalLimit =
+      Math.max(liveBytes * SPACE_AMPLIFICATION, MIN_FILES * fileBytes) + tierBytes * TIER_SHARE;
+    const logBytes = walState.counter('logBytes');
+    const reserved = reserveBytes(logBytes, fileBytes) + batchBytes(logBytes, fileBytes);
+    const minLimit = (liveBytes + tier.bytes) / PRODUCTIVE_RATIO + MIN_GARBAGE_BYTES;
+    return Math.min(
+      normalLimit,
+      Math.max(minLimit, logBytes + device.freeBytes(folder) - reserved),
+    );
   }
 
-  /** Compacts the oldest files once; whether that was possible. Throws when one is damaged. */
+  /** Compacts one batch of the oldest files. Returns whether it completed; throws on damage. */
   async compact(): Promise<boolean> {
-    const divided = await this.#deps.log.divide();
-    if (divided === undefined) return false;
-    const manifest = decodeManifest(divided.manifest);
+    const rotation = await this.#deps.log.rotate();
+    if (rotation === undefined) return false;
+    const manifest = decodeManifest(rotation.manifest);
     if (typeof manifest === 'string') throw new Error(manifest);
-    const batch = this.#choose(manifest, divided.before);
-    if (batch.files.length === 0 || !(await this.#replace(batch, manifest, divided))) return false;
-    this.#noteKeys(manifest, batch);
+    const batch = this.#selectBatch(manifest, rotation.before);
+    if (batch.files.length === 0 || !(await this.#compactBatch(batch, manifest, rotation)))
+      return false;
+    this.#trackKeyRotation(manifest, batch);
     return true;
   }
 
-  /** What was compacted was written with the key to write with. */
-  #noteKeys({ files }: Manifest, batch: Batch): void {
-    const left = files.filter((file) => !batch.files.includes(file));
-    if (this.#staleUpTo === 0 || left.some(({ number }) => number <= this.#staleUpTo)) return;
+  /** Compaction output uses the active key, so key rotation ends with the last stale file. */
+  #trackKeyRotation({ files }: Manifest, batch: Batch): void {
+    const remaining = files.filter((file) => !batch.files.includes(file));
+    if (this.#staleUpTo === 0 || remaining.some(({ number }) => number <= this.#staleUpTo)) return;
     this.#staleUpTo = 0;
-    const key = this.#deps.device.keys?.writingName;
-    this.#deps.news.info({ key }, 'all files of the log are written with the first key');
+    const key = this.#deps.device.keys?.activeKeyHex;
+    this.#deps.logger.info({ key }, 'key rotation complete; all log files use the first key');
   }
 
-  /** The oldest files, as many as make a batch. */
-  #choose(manifest: Manifest, before: number): Batch {
+  #selectBatch(manifest: Manifest, before: number): Batch {
     const { device, folder } = this.#deps;
     const files: ManifestFile[] = [];
-    const enough = batchBytes(this.#mayBytes(), this.#deps.fileBytes);
-    const most = Math.min(2 * enough, BATCH_BYTES_MAX, device.freeBytes(folder));
-    let [bytes, cleared, highest] = [0, 0n, 0n];
+    const targetBytes = batchBytes(this.#limitBytes(), this.#deps.fileBytes);
+    const maxBytes = Math.min(2 * targetBytes, MAX_BATCH_BYTES, device.freeBytes(folder));
+    let [bytes, clearVersion, maxVersion] = [0, 0n, 0n];
     for (const file of manifest.files) {
-      if (file.number === before || bytes >= enough) break;
+      if (file.number === before || bytes >= targetBytes) break;
       const fileBytes = file.end ?? sizeOf(device, folder, file.number);
-      if (files.length > 0 && bytes + fileBytes > most) break;
-      const summary = file.summary ?? readEnding(device, folder, file);
-      if (summary === undefined) throw new Error(`log file ${file.number} has no end`);
+      if (files.length > 0 && bytes + fileBytes > maxBytes) break;
+      const footer = file.footer ?? readFooter(device, folder, file);
+      if (footer === undefined) throw new Error(`log file ${file.number} has no footer`);
       files.push(file);
       bytes += fileBytes;
-      cleared = summary.cleared > cleared ? summary.cleared : cleared;
-      highest = summary.highest > highest ? summary.highest : highest;
+      clearVersion = footer.clearVersion > clearVersion ? footer.clearVersion : clearVersion;
+      maxVersion = footer.maxVersion > maxVersion ? footer.maxVersion : maxVersion;
     }
-    return { files, bytes, cleared, highest };
+    return { files, bytes, clearVersion, maxVersion };
   }
 
-  async #replace(batch: Batch, manifest: Manifest, divided: Divided): Promise<boolean> {
-    const { folder, jobs, log, store, lane, clock, signals } = this.#deps;
-    const { number, before } = divided;
-    const { files, cleared, highest } = batch;
+  async #compactBatch(batch: Batch, manifest: Manifest, rotation: Rotation): Promise<boolean> {
+    const { folder, jobs, log, store, lane, clock, walState } = this.#deps;
+    const { number, before } = rotation;
+    const { files, clearVersion, maxVersion } = batch;
     const startMs = clock.monotonicMs();
-    const hurries = signals.state !== RUNNING || this.#excess() > HURRY;
-    const bytesPerSecond = hurries ? Number.MAX_SAFE_INTEGER : BYTES_PER_SECOND;
+    const isUrgent = walState.status !== RUNNING || this.#sizeRatio() > URGENT_SIZE_RATIO;
+    const bytesPerSecond = isUrgent ? Number.MAX_SAFE_INTEGER : BYTES_PER_SECOND;
     const shared = { folder, store: store.handle, lane, bytesPerSecond, stop: this.#stop };
     const result = await jobs.compact({
       ...shared,
       files: files.map((file) => ({ number: file.number, end: file.end })),
       header: this.#header(number, manifest.node),
-      cleared,
+      clearVersion,
     });
     const { damage, stopped, records, bytes } = result;
     const added = records > 0 ? number : undefined;
@@ -283,41 +292,42 @@ export class Compactor {
     const done =
       damage === undefined &&
       !stopped &&
-      (await log.install({ dropped, added, before, floor: highest, ...sizes }));
-    const moved = done && added !== undefined && this.#deps.tierBytes !== undefined;
-    if (moved) await jobs.relocate({ ...shared, file: number });
-    const gone = [...(done ? dropped : []), ...(this.#mayBeListed(number) ? [] : [number])];
-    await jobs.remove(gone.map((each) => logPath(folder, each)));
+      (await log.install({ dropped, added, before, floor: maxVersion, ...sizes }));
+    const needsRelocation = done && added !== undefined && this.#deps.tierBytes !== undefined;
+    if (needsRelocation) await jobs.relocate({ ...shared, file: number });
+    const obsolete = [...(done ? dropped : []), ...(this.#mayBeListed(number) ? [] : [number])];
+    await jobs.remove(obsolete.map((each) => logPath(folder, each)));
     if (damage !== undefined) throw new Error(`${damage.file}, ${damage.offset}: ${damage.reason}`);
     if (!done) {
-      this.#rest();
+      this.#backOff();
       return false;
     }
     const tookMs = Math.round(clock.monotonicMs() - startMs);
-    this.#noteDone({ files: files.length, ...sizes, tookMs });
+    this.#recordResult({ files: files.length, ...sizes, tookMs });
     return true;
   }
 
-  #noteDone(figures: Figures): void {
-    const { signals, news } = this.#deps;
-    const { bytesAdded, bytesDropped } = figures;
-    const logBytes = signals.figure('logBytes');
-    // Behind old files that are all alive there may be others that are not. Only when the whole log
-    // was copied in vain, as much has to be written before it is copied again.
-    this.#vainBytes = bytesAdded < GAIN * bytesDropped ? 0 : this.#vainBytes + bytesDropped;
-    const isTurned = this.#vainBytes >= logBytes;
-    this.#enoughBytes = isTurned ? logBytes + bytesDropped : 0;
-    this.#vainAliveBytes = GAIN * this.#aliveBytes();
-    if (isTurned) this.#vainBytes = 0;
-    signals.add('compactions', 1);
-    signals.add('compactedBytes', bytesAdded);
-    signals.add('droppedBytes', bytesDropped);
-    news.info(figures, 'compacted the log');
+  #recordResult(stats: CompactionStats): void {
+    const { walState, logger } = this.#deps;
+    const { bytesAdded, bytesDropped } = stats;
+    const logBytes = walState.counter('logBytes');
+    // Fully live old files may be followed by files with garbage, so back off only after an
+    // unproductive pass over the entire log.
+    this.#unproductiveBytes =
+      bytesAdded < PRODUCTIVE_RATIO * bytesDropped ? 0 : this.#unproductiveBytes + bytesDropped;
+    const isFullPass = this.#unproductiveBytes >= logBytes;
+    this.#resumeAtLogBytes = isFullPass ? logBytes + bytesDropped : 0;
+    this.#resumeBelowLiveBytes = PRODUCTIVE_RATIO * this.#liveBytes();
+    if (isFullPass) this.#unproductiveBytes = 0;
+    walState.add('compactions', 1);
+    walState.add('compactedBytes', bytesAdded);
+    walState.add('droppedBytes', bytesDropped);
+    logger.info(stats, 'log compaction finished');
   }
 
   /**
-   * Whether the manifest on disk may list a file. After a failed installation it may, or may not:
-   * if only the sync of the folder failed, the new manifest is there, and needs the new file.
+   * Whether the manifest on disk may list a file. A failed install is ambiguous: if only the folder
+   * sync failed, the new manifest is in place and needs the new file.
    */
   #mayBeListed(number: number): boolean {
     const { device, folder } = this.#deps;
@@ -325,7 +335,7 @@ export class Compactor {
       const manifest = readManifest(device, folder);
       return manifest === undefined || manifest.files.some((file) => file.number === number);
     } catch {
-      // What is left over is removed by the next start.
+      // Keep the file. If it is an orphan, the next start removes it.
       return true;
     }
   }
@@ -333,7 +343,7 @@ export class Compactor {
   #header(number: number, node: Uint8Array): NewFileHeader {
     const { random, clock } = this.#deps;
     const salt = random.bytes(SALT_BYTES);
-    return { purpose: 'compacted', number, node, salt, madeMs: clock.nowMs() };
+    return { purpose: 'compacted', number, node, salt, createdMs: clock.nowMs() };
   }
 }
 

@@ -1,45 +1,48 @@
 /**
- * The last step of a compaction with a tier, on a thread of the job pool: tells the store where the
- * values lie now that were copied.
+ * The last compaction step when the disk tier is enabled, run on the job pool: reports the new
+ * locations of the copied values to the store.
  *
- * Not while they are copied: a compaction may come to nothing, and then they lie where they were.
- * So the old files stay until the new one is part of the log and this is done. The new file is read
- * once more for it, as it may have more values than memory has room to note.
+ * This cannot happen during the copy, because a compaction may be abandoned. The old files are
+ * therefore kept until the output is in the manifest and this step has finished. The output is read
+ * a second time, since the list of its values may not fit in memory.
  */
 import { Store } from '../../store/store.js';
-import { isShortage } from '../disk/device.js';
-import { logName, logPath } from '../disk/names.js';
+import { isResourceExhausted } from '../disk/device.js';
+import { logFileName, logPath } from '../disk/fileNames.js';
 import { Throttle } from '../disk/throttle.js';
 import { FileScan } from '../format/fileScan.js';
-import { scanBlocks } from '../format/survey.js';
-import { judge } from '../format/tail.js';
+import { classifyFile } from '../format/tornWrite.js';
+import { scanBlocks } from '../format/verify.js';
 import { Locator } from '../tier/locator.js';
 import type { CompactDeps, CompactTask } from './compact.js';
 
-/** Which values have moved. */
 export interface RelocateTask
   extends Pick<CompactTask, 'folder' | 'store' | 'lane' | 'bytesPerSecond' | 'stop'> {
-  /** The number of the file that has them. */
+  /** Number of the compaction's output file. */
   readonly file: number;
 }
 
-/** Until a file is opened again of which there were too many. */
-const AGAIN_MS = 100;
+/** Retry interval when out of file descriptors. */
+const RETRY_MS = 100;
 
-/** Opens a file; nothing if it is stopped while the process may open no more. */
-function openSoon(path: string, deps: CompactDeps, stopped: () => boolean): FileScan | undefined {
+/** Retries while out of file descriptors. Returns undefined if cancelled meanwhile. */
+function openWithRetry(
+  path: string,
+  deps: CompactDeps,
+  stopped: () => boolean,
+): FileScan | undefined {
   while (!stopped()) {
     try {
       return new FileScan(deps.device, path);
     } catch (error) {
-      if (!isShortage(error)) throw error;
-      deps.pause(AGAIN_MS);
+      if (!isResourceExhausted(error)) throw error;
+      deps.pause(RETRY_MS);
     }
   }
   return undefined;
 }
 
-/** Tells of all values of a file, or of some if it is stopped. Throws if it can't be read. */
+/** Reports the location of every value in a file, until cancelled. Throws if it is damaged. */
 export function relocate(task: RelocateTask, deps: CompactDeps): void {
   const { folder, file, bytesPerSecond } = task;
   const { clock, pause } = deps;
@@ -47,17 +50,17 @@ export function relocate(task: RelocateTask, deps: CompactDeps): void {
   const stopped = (): boolean => Atomics.load(stop, 0) !== 0;
   const locator = Locator.open(Store.attach(task.store), task.lane, clock);
   const throttle = new Throttle(clock, pause, bytesPerSecond);
-  const scan = openSoon(logPath(folder, file), deps, stopped);
+  const scan = openWithRetry(logPath(folder, file), deps, stopped);
   if (scan === undefined) return;
   try {
-    scanBlocks(scan, (walk) => {
-      while (walk.next()) locator.note(walk, file, scan.offset);
-      locator.settle();
-      throttle.took(scan.recordsEnd - scan.recordsAt);
-      if (stopped()) scan.refuse('it was given up');
+    scanBlocks(scan, (cursor) => {
+      while (cursor.next()) locator.add(cursor, file, scan.offset);
+      locator.flush();
+      throttle.consume(scan.recordsEnd - scan.recordsAt);
+      if (stopped()) scan.abort('cancelled');
     });
-    if (stopped() || judge(scan, false, false) === 'whole') return;
-    throw new Error(`${logName(file)}, ${scan.next}: ${scan.problem}`);
+    if (stopped() || classifyFile(scan, false, false) === 'intact') return;
+    throw new Error(`${logFileName(file)}, ${scan.next}: ${scan.problem}`);
   } finally {
     scan.close();
   }

@@ -1,17 +1,16 @@
 /**
- * Files that are read without blocking the thread: the part of a device that threads use which have
- * others to serve. Errors are those of Node, with a `code`.
+ * Non-blocking file reads, for threads that also serve requests and so cannot use `Device`. Errors
+ * are Node system errors with a `code`.
  */
 import { close, open, read } from 'node:fs';
 
-/** A file that is open. Offsets and lengths are in bytes. */
+/** An open file. Offsets and lengths are in bytes. */
 export interface AsyncFile {
-  /** Reads up to `length` bytes from `offset` into the front of `bytes`; 0 at the end. */
+  /** Reads up to `length` bytes at `offset` into the start of `bytes`. Resolves to 0 at EOF. */
   read(bytes: Uint8Array, length: number, offset: number): Promise<number>;
   close(): void;
 }
 
-/** A place for files. */
 export interface AsyncDevice {
   openToRead(path: string): Promise<AsyncFile>;
 }
@@ -33,12 +32,12 @@ class SystemAsyncFile implements AsyncFile {
   }
 
   close(): void {
-    // Nothing was written: there is nothing that could be lost by not closing it well.
+    // The file is read-only, so a failed close cannot lose data.
     close(this.#descriptor, () => {});
   }
 }
 
-/** The files of this machine. */
+/** The real file system. */
 export const systemAsyncDevice: AsyncDevice = {
   openToRead(path) {
     return new Promise((resolve, reject) => {

@@ -1,22 +1,23 @@
+/** Atomic file replacement: write a temporary file, sync it, rename it, sync the folder. */
 import { join } from 'node:path';
 import { type Device, writeFully } from './device.js';
 
-/** What a file that will replace `NAME` is called until it does. */
-export const FRESH_SUFFIX = '.new';
+/** Suffix of the temporary file. */
+export const TEMP_SUFFIX = '.new';
 
 /**
- * Puts a file in the place of the one of that name: whatever happens, afterwards there is the one
- * or the other. When it returns, the new one survives a loss of power.
+ * Creates or replaces a file. A crash leaves either the old or the new contents; once the call
+ * returns, the new contents survive a power loss.
  */
 export function replaceFile(device: Device, folder: string, name: string, bytes: Uint8Array): void {
-  const fresh = join(folder, `${name}${FRESH_SUFFIX}`);
-  const file = device.create(fresh);
+  const tempPath = join(folder, `${name}${TEMP_SUFFIX}`);
+  const file = device.create(tempPath);
   try {
     writeFully(file, bytes, 0);
     file.sync();
   } finally {
     file.close();
   }
-  device.rename(fresh, join(folder, name));
+  device.rename(tempPath, join(folder, name));
   device.syncFolder(folder);
 }

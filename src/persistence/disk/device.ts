@@ -1,7 +1,7 @@
 /**
- * Every access to the files of a log goes through a device, so that tests can let any call fail.
- * Calls block their thread: they are made by threads that have nothing else to do. Errors are those
- * of Node, with a `code`.
+ * File system abstraction. All access to the data folder goes through a `Device`, so that tests can
+ * inject a fault into any call. Calls block, and are meant for background threads. Errors are Node
+ * system errors with a `code`.
  */
 import {
   closeSync,
@@ -24,39 +24,37 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { codeOf, messageOf } from '../../base/errors.js';
-import type { DataKeys } from './dataKeys.js';
+import type { DataKeys } from './encryption.js';
 
-/** A file that is open. Offsets and lengths are in bytes. */
+/** An open file. Offsets and lengths are in bytes. */
 export interface DeviceFile {
   size(): number;
-  /** Reads up to `length` bytes from `offset` to `at` in `bytes`; 0 at the end of the file. */
+  /** Reads up to `length` bytes at file `offset` into `bytes` at `at`. Returns 0 at EOF. */
   read(bytes: Uint8Array, at: number, length: number, offset: number): number;
-  /** Writes up to `length` bytes; how many it took, which may be fewer. */
+  /** Returns the number of bytes written, which may be less than `length`. */
   write(bytes: Uint8Array, at: number, length: number, offset: number): number;
-  /** Returns when everything written so far survives a loss of power. */
+  /** Makes all earlier writes durable (fdatasync). */
   sync(): void;
   truncate(bytes: number): void;
   close(): void;
 }
 
-/** A place for files. */
 export interface Device {
-  /** What log files are encrypted with; without it they are not. */
+  /** Keys for encrypting log files. If absent, files are unencrypted. */
   readonly keys?: DataKeys;
-  /** Makes a folder and those above it; without effect when it is there. */
+  /** Like `mkdir -p`. */
   makeFolder(folder: string): void;
-  /** How many bytes can still be written to the files of a folder, as far as the device says. */
+  /** Free space on the folder's file system; infinite if unknown. */
   freeBytes(folder: string): number;
-  /** The names in a folder; none when it is not there. */
+  /** Returns an empty list if the folder does not exist. */
   list(folder: string): string[];
-  /** Opens a file that is there. */
   openToRead(path: string): DeviceFile;
   openToWrite(path: string): DeviceFile;
-  /** Makes a file, empty also if it was there. */
+  /** Creates a file, truncating an existing one. */
   create(path: string): DeviceFile;
   rename(from: string, to: string): void;
   remove(path: string): void;
-  /** Returns when names that were made, changed or removed in a folder survive a loss of power. */
+  /** Makes creations, renames and removals in the folder durable. */
   syncFolder(folder: string): void;
 }
 
@@ -92,14 +90,14 @@ class SystemFile implements DeviceFile {
   }
 }
 
-/** Only its owner reads what is in the log. */
+/** The log contains user data, so only the owner may read it. */
 const FILE_MODE = 0o600;
 const FOLDER_MODE = 0o700;
 
-/** What file systems say that have no sync for folders, such as those shared with a host. */
-const NO_SUCH_SYNC: ReadonlySet<string> = new Set(['EINVAL', 'ENOTSUP']);
+/** Errors from file systems that cannot sync a folder, such as VM shared folders. */
+const SYNC_UNSUPPORTED_CODES: ReadonlySet<string> = new Set(['EINVAL', 'ENOTSUP']);
 
-/** The files of this machine. */
+/** The real file system. */
 export const systemDevice: Device = {
   makeFolder(folder) {
     mkdirSync(folder, { recursive: true, mode: FOLDER_MODE });
@@ -107,10 +105,10 @@ export const systemDevice: Device = {
   freeBytes(folder) {
     try {
       const { bavail, bsize, blocks } = statfsSync(folder);
-      // Some file systems have no size.
+      // Some file systems report no size.
       return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize;
     } catch {
-      // What is wrong will show when something is written.
+      // A real problem will surface on the next write.
       return Number.POSITIVE_INFINITY;
     }
   },
@@ -135,20 +133,20 @@ export const systemDevice: Device = {
     try {
       fsyncSync(descriptor);
     } catch (error) {
-      if (!NO_SUCH_SYNC.has(codeOf(error) ?? '')) throw error;
+      if (!SYNC_UNSUPPORTED_CODES.has(codeOf(error) ?? '')) throw error;
     } finally {
       closeSync(descriptor);
     }
   },
 };
 
-/** The files of this machine, encrypted with these keys where the log writes them. */
+/** The real file system, with keys for encrypting log files. */
 export function encryptedDevice(keys: DataKeys): Device {
   return { ...systemDevice, keys };
 }
 
-/** A file under `TMPDIR` without a name: nobody else opens it, and closing removes it. */
-export function namelessFile(): DeviceFile {
+/** Creates an unlinked file under `TMPDIR`, which disappears when closed. */
+export function createTempFile(): DeviceFile {
   const folder = mkdtempSync(join(tmpdir(), 'orlop-'));
   try {
     return systemDevice.create(join(folder, 'file'));
@@ -157,7 +155,7 @@ export function namelessFile(): DeviceFile {
   }
 }
 
-/** Removes those of the files that are there. */
+/** Removes files, ignoring those that do not exist. */
 export function removeFiles(device: Device, paths: readonly string[]): void {
   for (const path of paths) {
     try {
@@ -168,23 +166,23 @@ export function removeFiles(device: Device, paths: readonly string[]): void {
   }
 }
 
-/** No room on the device; no more open files for the process or the machine. */
-const SHORTAGES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE']);
+/** Out of disk space, quota, or file descriptors. */
+const EXHAUSTION_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE']);
 
 /**
- * Whether a call failed for want of something that may be there again later. Only opening a file
- * fails for want of open files, so what was written is not in doubt.
+ * Whether an error is a transient lack of disk space or file descriptors. Only `open` can run out
+ * of descriptors, so that error never puts written data in doubt.
  */
-export function isShortage(error: unknown): boolean {
-  return SHORTAGES.has(codeOf(error) ?? '');
+export function isResourceExhausted(error: unknown): boolean {
+  return EXHAUSTION_CODES.has(codeOf(error) ?? '');
 }
 
-/** Why a part of a file is damaged of which the device said this when it was to be read. */
-export function unreadable(error: unknown): string {
-  return `the device can't read it: ${messageOf(error)}`;
+/** Formats a read error as a damage reason. */
+export function describeReadError(error: unknown): string {
+  return `read failed: ${messageOf(error)}`;
 }
 
-/** Reads `length` bytes, or as many as the file has; how many those were. */
+/** Reads until `length` bytes or EOF. Returns the number of bytes read. */
 export function readFully(
   file: DeviceFile,
   bytes: Uint8Array,
@@ -201,18 +199,17 @@ export function readFully(
   return done;
 }
 
-/** Writes all of `bytes`. Throws when the device stops taking any. */
+/** Writes all of `bytes`. Throws if a write makes no progress. */
 export function writeFully(file: DeviceFile, bytes: Uint8Array, offset: number): void {
   let done = 0;
   while (done < bytes.length) {
     const count = file.write(bytes, done, bytes.length - done, offset + done);
-    if (count === 0) throw new Error('the device takes no bytes and does not say why');
+    if (count === 0) throw new Error('write returned 0 bytes without an error');
     done += count;
   }
 }
 
-/** Everything in a file. */
-export function readWhole(device: Device, path: string): Uint8Array<ArrayBuffer> {
+export function readWholeFile(device: Device, path: string): Uint8Array<ArrayBuffer> {
   const file = device.openToRead(path);
   try {
     const bytes = new Uint8Array(file.size());

@@ -1,31 +1,30 @@
 /**
- * One process at a time uses a log's folder. The kernel sees to it: a lock that `flock` of
- * util-linux takes on a descriptor we hand it belongs to the open file, which we keep when `flock`
- * has ended, and it is gone when we are, however that happens. A file with a process id in it would
- * survive us, and mean another process by then.
+ * Exclusive lock on the data folder, using flock(2). Node has no binding for it, so the util-linux
+ * `flock` command locks a descriptor inherited from this process. The lock belongs to the open file
+ * description: it outlives the command, and the kernel releases it however this process ends. A pid
+ * file would survive a crash, and its pid could be reused.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { InputError, messageOf } from '../../base/errors.js';
-import { LOCK } from './names.js';
+import { LOCK } from './fileNames.js';
 
-/** A folder that is ours until `release`. */
 export interface FolderLock {
   release(): void;
 }
 
-/** What `flock` ends with when somebody else holds the lock. */
-const TAKEN = 1;
-/** The number that the descriptor has in `flock`, behind the three that every process has. */
-const INHERITED = 3;
+/** Exit status of `flock` when another process holds the lock. */
+const EXIT_LOCK_HELD = 1;
+/** The lock file's descriptor in the child, after stdin, stdout and stderr. */
+const CHILD_FD = 3;
 
-/** Locks a folder that is there. Throws `InputError` when another process uses it. */
+/** Locks an existing folder. Throws `InputError` if another process holds the lock. */
 export function lockFolder(folder: string): FolderLock {
   const descriptor = openLock(folder);
   const release = (): void => closeSync(descriptor);
   try {
-    take(folder, descriptor);
+    acquire(folder, descriptor);
   } catch (error) {
     release();
     throw error;
@@ -37,20 +36,20 @@ function openLock(folder: string): number {
   try {
     return openSync(join(folder, LOCK), 'a', 0o600);
   } catch (error) {
-    throw new InputError(`can't use the folder ${folder} for a log: ${messageOf(error)}`);
+    throw new InputError(`cannot use ${folder} as the data folder: ${messageOf(error)}`);
   }
 }
 
-function take(folder: string, descriptor: number): void {
-  const { status, error, stderr } = spawnSync('flock', ['-n', '-x', String(INHERITED)], {
+function acquire(folder: string, descriptor: number): void {
+  const { status, error, stderr } = spawnSync('flock', ['-n', '-x', String(CHILD_FD)], {
     stdio: ['ignore', 'ignore', 'pipe', descriptor],
   });
   if (status === 0) return;
-  if (status === TAKEN) {
-    throw new InputError(`another process uses ${folder}; a log belongs to one node at a time`);
+  if (status === EXIT_LOCK_HELD) {
+    throw new InputError(`another process uses ${folder}; each node needs its own data folder`);
   }
   const reason = error === undefined ? String(stderr).trim() : messageOf(error);
   throw new InputError(
-    `can't lock ${folder}: ${reason}; the command flock is needed, which is in util-linux`,
+    `cannot lock ${folder}: ${reason}; the flock command from util-linux is required`,
   );
 }

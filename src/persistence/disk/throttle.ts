@@ -1,6 +1,6 @@
+/** Rate limit for background jobs, so that their reads do not saturate the disk. */
 import type { Clock } from '../../base/clock.js';
 
-/** Keeps a job that reads files from taking the device for itself. */
 export class Throttle {
   readonly #clock: Clock;
   readonly #pause: (ms: number) => void;
@@ -15,8 +15,8 @@ export class Throttle {
     this.#startMs = clock.monotonicMs();
   }
 
-  /** Sleeps if more was read than the time allows. */
-  took(bytes: number): void {
+  /** Accounts for bytes read, and sleeps if the job is ahead of its rate. */
+  consume(bytes: number): void {
     this.#bytes += bytes;
     const dueMs = (this.#bytes / this.#bytesPerSecond) * 1000;
     const aheadMs = dueMs - (this.#clock.monotonicMs() - this.#startMs);

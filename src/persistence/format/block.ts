@@ -1,36 +1,35 @@
 /**
- * A block is what the log writes, checks and, with a key, encrypts as one piece: a header and whole
- * records. Blocks follow each other without gaps and have the length they need.
+ * Block format. A block is the unit of writing, checksumming and encryption: a header followed by
+ * complete records. Blocks have variable length and are contiguous in the file.
  *
- *    0 crc32c u32       of everything after it, from the file's seed xor the block's offset
- *    4 magic u32        to find blocks behind a damaged one
- *    8 bytes u32        of what follows the header, a multiple of 8
- *   12 number u32       0, 1, 2 … in its file; the nonce when the file is encrypted
- *   16 synced u32       up to this offset the file was on disk when this block was made
- *   20 records u32      how many there are
- *   24 flags u16        bit 0: the file ends here, and the one record is its summary
+ *    0 crc32c u32       of the rest of the block, seeded with the file's seed xor the block offset
+ *    4 magic u32        for resynchronizing after a damaged block
+ *    8 bytes u32        length after the header, a multiple of 8
+ *   12 number u32       0, 1, 2, ... within the file; the nonce if the file is encrypted
+ *   16 synced u32       file offset up to which data was durable when this block was built
+ *   20 records u32      record count
+ *   24 flags u16        bit 0: last block of the file; its only record is the footer
  *   26 zeros
- *   32 records; in an encrypted file as AES-256-GCM leaves them, and its tag of 16 bytes
+ *   32 records; if encrypted, the AES-256-GCM ciphertext and its 16-byte tag
  *
- * The offset is in the seed of the checksum, so a block that was written to a wrong place, or is
- * left over from another file, does not pass.
+ * Because the seed includes the offset, a misdirected write or a stale block from another file
+ * fails the checksum.
  */
 
-import { type FileCipher, TAG_BYTES } from '../disk/dataKeys.js';
+import { type FileCipher, TAG_BYTES } from '../disk/encryption.js';
 import { checksum } from './checksum.js';
 
-/** Bytes before the records of a block. */
 export const BLOCK_HEADER_BYTES = 32;
-/** The four bytes at 4 of every block. */
+/** "OBLK" in little-endian order. */
 export const BLOCK_MAGIC = 0x4b4c424f;
-/** This block ends its file. */
+/** Marks the footer block. */
 export const FLAG_LAST = 1 << 0;
 const KNOWN_FLAGS = FLAG_LAST;
-/** Everything in a file starts at a multiple of this. */
+/** Alignment of all blocks and records in a file. */
 export const ALIGN_BYTES = 8;
 
-/** Where in a block's header the fields of four bytes stand, counted in such fields. */
-const SUM = 0;
+/** Header fields, as indexes of 32-bit words. */
+const CHECKSUM = 0;
 const MAGIC = 1;
 const BYTES = 2;
 const NUMBER = 3;
@@ -40,9 +39,8 @@ const FLAGS = 6;
 const ZEROS = 7;
 const WORD_BYTES = 4;
 
-/** What the header of a block says. */
 export interface BlockHeader {
-  /** What follows the header: the records, and the tag of an encrypted block. */
+  /** Length after the header: the records, plus the tag if encrypted. */
   readonly bytes: number;
   readonly number: number;
   readonly synced: number;
@@ -50,17 +48,16 @@ export interface BlockHeader {
   readonly flags: number;
 }
 
-/** A view of `bytes` as words; it must start at a multiple of four. */
+/** The start must be 4-byte aligned. */
 function wordsOf(bytes: Uint8Array, at: number, count: number): Uint32Array {
   return new Uint32Array(bytes.buffer, bytes.byteOffset + at, count);
 }
 
 /**
- * Completes the block at `at` of `bytes`, whose records are in place: writes its header, encrypts
- * the records if there is a cipher, and writes the checksum. `offset` is where in its file the
- * block will stand.
+ * Completes the block at `at`, whose records are already in place: writes the header, encrypts if
+ * there is a cipher, and writes the checksum. `offset` is the block's position in the file.
  */
-export function sealBlock(
+export function finalizeBlock(
   bytes: Uint8Array,
   at: number,
   header: BlockHeader,
@@ -78,8 +75,8 @@ export function sealBlock(
   words[ZEROS] = 0;
   const from = at + BLOCK_HEADER_BYTES;
   const end = from + header.bytes;
-  cipher?.seal(bytes, at, from, end - TAG_BYTES, header.number);
-  words[SUM] = checksum(bytes.subarray(at + WORD_BYTES, end), seedAt(seed, offset));
+  cipher?.encrypt(bytes, at, from, end - TAG_BYTES, header.number);
+  words[CHECKSUM] = checksum(bytes.subarray(at + WORD_BYTES, end), seedAt(seed, offset));
 }
 
 function seedAt(seed: number, offset: number): number {
@@ -87,8 +84,8 @@ function seedAt(seed: number, offset: number): number {
 }
 
 /**
- * The bytes of the block that starts at `at`, header included, if that can be a block at all; else
- * 0. Needs `BLOCK_HEADER_BYTES` bytes there, and trusts none of them.
+ * Returns the total length of the block at `at`, or 0 if the header is implausible. Requires
+ * `BLOCK_HEADER_BYTES` readable bytes. The result is unverified until the checksum is checked.
  */
 export function blockLength(bytes: Uint8Array, at: number): number {
   const words = wordsOf(bytes, at, BLOCK_HEADER_BYTES / WORD_BYTES);
@@ -98,22 +95,22 @@ export function blockLength(bytes: Uint8Array, at: number): number {
 }
 
 /**
- * The header of the block at `at`, whose bytes are all there, or in a few words why there is no
- * block of the file with this seed at this offset.
+ * Verifies the fully loaded block at `at` against the file's seed and the block's file offset.
+ * Returns its header, or the reason why it is invalid.
  */
-export function openBlock(
+export function verifyBlock(
   bytes: Uint8Array,
   at: number,
   seed: number,
   offset: number,
 ): BlockHeader | string {
   const length = blockLength(bytes, at);
-  if (length === 0) return 'there is no block';
+  if (length === 0) return 'invalid block header';
   const words = wordsOf(bytes, at, BLOCK_HEADER_BYTES / WORD_BYTES);
   const sum = checksum(bytes.subarray(at + WORD_BYTES, at + length), seedAt(seed, offset));
-  if (words[SUM] !== sum) return 'the checksum of the block is wrong';
+  if (words[CHECKSUM] !== sum) return 'block checksum mismatch';
   const flags = words[FLAGS] ?? 0;
-  if ((flags & ~KNOWN_FLAGS) !== 0) return 'the block has flags that this version does not know';
+  if ((flags & ~KNOWN_FLAGS) !== 0) return 'unknown block flags';
   return {
     bytes: length - BLOCK_HEADER_BYTES,
     number: words[NUMBER] ?? 0,

@@ -1,25 +1,25 @@
+/** The error for a corrupt log, which tells the operator how to inspect and salvage it. */
 import { InputError } from '../../base/errors.js';
 
-/** Where a log does not say what it should, and what can be done about it. */
-export interface DamagePlace {
+export interface DamageLocation {
   readonly folder: string;
   readonly file: string;
-  /** In the file, in bytes. */
+  /** Byte offset in the file. */
   readonly offset: number;
   readonly reason: string;
 }
 
-/** A file of the log is damaged where nothing but damage explains it: the start is refused. */
-export class LogDamage extends InputError {
-  readonly place: DamagePlace;
+/** Corruption that a torn write cannot explain. The node refuses to start. */
+export class LogDamageError extends InputError {
+  readonly location: DamageLocation;
 
-  constructor(place: DamagePlace) {
-    const { folder, file, offset, reason } = place;
+  constructor(location: DamageLocation) {
+    const { folder, file, offset, reason } = location;
     super(
-      `the log in ${folder} is damaged: ${file}, offset ${offset}: ${reason}. ` +
-        `"orlop log verify ${folder}" shows all damage; "orlop log salvage ${folder}" keeps what ` +
-        'can still be read, after which keys changed in the damaged part may show older values',
+      `the log in ${folder} is damaged: ${file}, offset ${offset}: ${reason}. Run "orlop log ` +
+        `verify ${folder}" to list all damage, or "orlop log salvage ${folder}" to keep the ` +
+        'readable data; keys written in the damaged part may then have older values',
     );
-    this.place = place;
+    this.location = location;
   }
 }

@@ -1,17 +1,18 @@
 /**
- * Reads a log file block by block, checking each. The scan ends in one of three ways: at the block
- * that ends the file in order (`last`), where the bytes end (`end`), or where no block of this file
- * stands although bytes do (`broken`).
+ * Reads a log file block by block, verifying and decrypting each block. A scan ends at the footer
+ * (`last`), at end of file without a footer (`end`), or at bytes that are not a valid block of this
+ * file (`broken`).
  */
 
-import { type FileCipher, NO_KEYS, TAG_BYTES } from '../disk/dataKeys.js';
-import { type Device, type DeviceFile, readFully, unreadable } from '../disk/device.js';
+import { type Device, type DeviceFile, describeReadError, readFully } from '../disk/device.js';
+import { type FileCipher, NO_KEYS, TAG_BYTES } from '../disk/encryption.js';
+import { logPath } from '../disk/fileNames.js';
 import {
   BLOCK_HEADER_BYTES,
   type BlockHeader,
   blockLength,
   FLAG_LAST,
-  openBlock,
+  verifyBlock,
 } from './block.js';
 import {
   decodeFileHeader,
@@ -21,103 +22,108 @@ import {
   seedOf,
   storedSeed,
 } from './fileHeader.js';
+import { FOOTER_BYTES, Footer } from './footer.js';
+import type { ManifestFile } from './manifest.js';
+import { RecordCursor, recordBytes } from './record.js';
 
-/** How a scan ended, once it has. */
 export type ScanEnd = 'last' | 'end' | 'broken';
 
-/** Bytes that are read at once, unless a block is longer. */
+/** Read size, unless a block is larger. */
 const CHUNK_BYTES = 1 << 20;
 
 const NO_BLOCK: BlockHeader = { bytes: 0, number: 0, synced: 0, records: 0, flags: 0 };
 
-/** One pass over a log file; see the top of this file. */
+/** One pass over a log file. */
 export class FileScan {
-  /** What the file's header says; nothing when it is damaged. */
+  /** Undefined if the header is damaged. */
   readonly header: FileHeader | undefined;
-  /** Whether blocks can be told from other bytes: always, unless the header is damaged. */
+  /** Whether the header has its full length, which is needed to derive a checksum seed. */
   readonly readable: boolean;
-  /** What checksums in this file start from. */
+  /** Seed for the block checksums. */
   seed: number;
-  /** The bytes of the file that count, which may be fewer than it has. */
+  /** Logical length of the file, which may be less than its size on disk. */
   readonly fileBytes: number;
-  /** Bytes that hold the records of the current block; decrypted, if the file is encrypted. */
+  /** Buffer that holds the current block's records, decrypted if necessary. */
   bytes: Uint8Array<ArrayBuffer>;
-  /** Where the records of the current block are in `bytes`. */
+  /** Range of the current block's records in `bytes`. */
   recordsAt = 0;
   recordsEnd = 0;
   block: BlockHeader = NO_BLOCK;
-  /** Where in the file the current block starts. */
+  /** File offset of the current block. */
   offset = 0;
   ended: ScanEnd | undefined;
-  /** Why the scan is broken, in a few words. */
+  /** The reason why the scan ended as `broken`. */
   problem = '';
-  /** What the device said when it could not read a part of the file. */
-  unreadable: string | undefined;
-  /** Whether a block was met that is whole, and that no known key opens. */
-  lacksKey = false;
-  /** Where the next block would start; where the whole part of the file ends. */
+  /** Set if a read failed with an I/O error. */
+  readError: string | undefined;
+  /** Set if a block had a valid checksum but no known key applies to it. */
+  keyMissing = false;
+  /** File offset of the next block, which is also the end of the valid prefix. */
   next = FILE_HEADER_BYTES;
 
   readonly #file: DeviceFile;
-  /** What the file is encrypted with; 'lost' when nobody knows. */
-  readonly #cipher: FileCipher | 'lost' | undefined;
-  #count = 0;
-  /** The bytes around the current block, as the file has them. */
+  /** 'unknown' if the header is damaged and its key id matches no key. */
+  readonly #cipher: FileCipher | 'unknown' | undefined;
+  #blockCount = 0;
+  /** Read buffer with the undecrypted file contents. */
   #raw: Uint8Array<ArrayBuffer>;
-  /** `#raw` holds the file from here … */
+  /** `#raw` holds the file range [#from, #to). */
   #from = 0;
-  /** … up to here. */
   #to = 0;
-  /** The records of the current block of an encrypted file. */
-  #plain = new Uint8Array(0);
+  /** Decrypted records of the current block. */
+  #plaintext = new Uint8Array(0);
 
-  /** Opens a file. Reads it only up to `end`, when that is given, and so much at once. */
+  /** Opens a file. If `end` is given, bytes beyond it are ignored. */
   constructor(device: Device, path: string, end?: number, chunkBytes = CHUNK_BYTES) {
     this.#file = device.openToRead(path);
     this.fileBytes = Math.min(end ?? Number.POSITIVE_INFINITY, this.#file.size());
-    const near = Math.max(FILE_HEADER_BYTES, Math.min(chunkBytes, this.fileBytes));
-    this.#raw = new Uint8Array(near);
+    const bufferBytes = Math.max(FILE_HEADER_BYTES, Math.min(chunkBytes, this.fileBytes));
+    this.#raw = new Uint8Array(bufferBytes);
     this.bytes = this.#raw;
     this.#load(0, Math.min(FILE_HEADER_BYTES, this.fileBytes));
-    const head = this.#raw.subarray(0, Math.min(FILE_HEADER_BYTES, this.#to));
-    const header = decodeFileHeader(head);
-    this.readable = head.length === FILE_HEADER_BYTES;
-    this.seed = this.readable ? seedOf(head) : 0;
+    const headerBytes = this.#raw.subarray(0, Math.min(FILE_HEADER_BYTES, this.#to));
+    const header = decodeFileHeader(headerBytes);
+    this.readable = headerBytes.length === FILE_HEADER_BYTES;
+    this.seed = this.readable ? seedOf(headerBytes) : 0;
     this.header = typeof header === 'string' ? undefined : header;
-    this.#cipher = this.#cipherOf(device, path, head);
-    if (typeof header === 'string') this.#break(header, 0);
+    this.#cipher = this.#cipherOf(device, path, headerBytes);
+    if (typeof header === 'string') this.#fail(header, 0);
   }
 
-  /** Closes the file when it throws. */
-  #cipherOf(device: Device, path: string, head: Uint8Array): FileCipher | 'lost' | undefined {
+  /** Closes the file before throwing. */
+  #cipherOf(
+    device: Device,
+    path: string,
+    headerBytes: Uint8Array,
+  ): FileCipher | 'unknown' | undefined {
     if (!this.readable) return undefined;
-    const { keyId, salt } = keyFieldsOf(head);
+    const { keyId, salt } = keyFieldsOf(headerBytes);
     const { keys = NO_KEYS } = device;
     try {
-      return keys.cipherOf(this.header ? keyId : keys.meantBy(keyId), salt, path);
+      return keys.cipherOf(this.header ? keyId : keys.closestKeyId(keyId), salt, path);
     } catch (error) {
-      // What a damaged header says about keys need not be true.
-      if (this.header === undefined) return 'lost';
+      // The key id in a damaged header may itself be wrong.
+      if (this.header === undefined) return 'unknown';
       this.#file.close();
       throw error;
     }
   }
 
-  /** Bytes behind the records of each block. */
+  /** Length of the authentication tag in each block. */
   get tagBytes(): number {
     return this.#cipher === undefined ? 0 : TAG_BYTES;
   }
 
   /**
-   * Goes by the checksum that a damaged header says it has, rather than by that of its bytes: if
-   * either is what it was, blocks can still be told.
+   * Uses the checksum stored in a damaged header as the seed, instead of the computed one. Blocks
+   * can be verified as long as either the header's fields or its checksum survived.
    */
   trustStoredSeed(): void {
     this.#load(0, FILE_HEADER_BYTES);
     this.seed = storedSeed(this.#raw);
   }
 
-  /** Steps to the next block; false when the scan has ended. */
+  /** Advances to the next block. Returns false when the scan has ended. */
   step(): boolean {
     if (this.ended !== undefined) return false;
     const offset = this.next;
@@ -126,9 +132,9 @@ export class FileScan {
       return false;
     }
     const block = this.blockAt(offset);
-    if (typeof block === 'string') return this.#break(block, offset);
-    if (block.number !== this.#count) return this.#break('a block is out of turn', offset);
-    this.#count++;
+    if (typeof block === 'string') return this.#fail(block, offset);
+    if (block.number !== this.#blockCount) return this.#fail('block out of sequence', offset);
+    this.#blockCount++;
     this.block = block;
     this.offset = offset;
     this.next = offset + BLOCK_HEADER_BYTES + block.bytes;
@@ -138,69 +144,70 @@ export class FileScan {
 
   #endAfterLast(): void {
     if (this.next === this.fileBytes) this.ended = 'last';
-    else this.#break('there are bytes behind the end of the file', this.next);
+    else this.#fail('unexpected data after the footer', this.next);
   }
 
-  #break(problem: string, offset: number): false {
+  #fail(problem: string, offset: number): false {
     this.ended = 'broken';
-    this.problem = this.unreadable ?? problem;
+    this.problem = this.readError ?? problem;
     this.next = offset;
     return false;
   }
 
-  /** Something in the current block makes no sense although its checksum is right. */
-  refuse(problem: string): void {
-    this.#break(problem, this.offset);
+  /** Ends the scan as `broken` at the current block, even though its checksum is valid. */
+  abort(problem: string): void {
+    this.#fail(problem, this.offset);
   }
 
-  /** The block at any offset of the file, which is then the current one; or why there is none. */
+  /** Loads the block at an arbitrary offset. Returns its header, or the reason it is invalid. */
   blockAt(offset: number): BlockHeader | string {
     const left = this.fileBytes - offset;
-    if (left < BLOCK_HEADER_BYTES) return "a block's header is cut off";
+    if (left < BLOCK_HEADER_BYTES) return 'truncated block header';
     this.#load(offset, BLOCK_HEADER_BYTES);
     const length = blockLength(this.#raw, offset - this.#from);
-    if (length === 0) return 'there is no block';
-    if (length > left) return 'a block is cut off';
+    if (length === 0) return 'invalid block header';
+    if (length > left) return 'truncated block';
     this.#load(offset, length);
     const at = offset - this.#from;
     this.bytes = this.#raw;
     this.recordsAt = at + BLOCK_HEADER_BYTES;
     this.recordsEnd = at + length;
-    const block = openBlock(this.#raw, at, this.seed, offset);
+    const block = verifyBlock(this.#raw, at, this.seed, offset);
     if (typeof block === 'string' || this.#cipher === undefined) return block;
-    if (this.#cipher === 'lost') {
-      this.lacksKey = true;
-      return 'the block is encrypted, and nothing tells with which key';
+    if (this.#cipher === 'unknown') {
+      this.keyMissing = true;
+      return 'block is encrypted with an unknown key';
     }
-    const isOpen = this.#decrypt(this.#cipher, at, block);
-    return isOpen ? block : 'the block was not made with the key of its file';
+    const decrypted = this.#decrypt(this.#cipher, at, block);
+    return decrypted ? block : 'block authentication failed';
   }
 
-  /** Not where the block stands: who looks for blocks behind damage may come by it again. */
+  /** Decrypts out of place, because a search for blocks after damage may read this one again. */
   #decrypt(cipher: FileCipher, at: number, { bytes, number }: BlockHeader): boolean {
-    if (bytes > this.#plain.length) this.#plain = new Uint8Array(2 * bytes);
-    const plain = this.#plain;
-    if (!cipher.open(this.#raw, at, this.recordsAt, this.recordsEnd, number, plain)) return false;
+    if (bytes > this.#plaintext.length) this.#plaintext = new Uint8Array(2 * bytes);
+    const plain = this.#plaintext;
+    if (!cipher.decrypt(this.#raw, at, this.recordsAt, this.recordsEnd, number, plain))
+      return false;
     this.bytes = plain;
     this.recordsAt = 0;
     this.recordsEnd = bytes - TAG_BYTES;
     return true;
   }
 
-  /** The bytes from `offset` on that are near; at least one, unless the file has none there. */
+  /** Returns buffered bytes starting at `offset`: at least one, except at end of file. */
   window(offset: number): Uint8Array {
     this.#load(offset, Math.min(CHUNK_BYTES, this.fileBytes - offset));
     return this.#raw.subarray(offset - this.#from, this.#to - this.#from);
   }
 
-  /** Gets `length` bytes from `offset` on, which the file has, into `#raw`. */
+  /** Ensures that `#raw` holds `length` bytes from `offset`, which must be within the file. */
   #load(offset: number, length: number): void {
     if (offset >= this.#from && offset + length <= this.#to) return;
-    const kept = this.#keep(offset, length);
+    const kept = this.#compactBuffer(offset, length);
     const want = Math.min(this.#raw.length, this.fileBytes - offset) - kept;
     this.#from = offset;
     this.#to = offset + kept + this.#read(kept, want, offset + kept);
-    // What can't be had reads as zeros, which are no block.
+    // Unreadable bytes become zeros, which never parse as a block.
     if (this.#to < offset + length) this.#raw.fill(0, this.#to - offset, length);
   }
 
@@ -208,13 +215,13 @@ export class FileScan {
     try {
       return readFully(this.#file, this.#raw, at, length, offset);
     } catch (error) {
-      this.unreadable = unreadable(error);
+      this.readError = describeReadError(error);
       return 0;
     }
   }
 
-  /** Moves what `#raw` has from `offset` on to its front; how much that is. */
-  #keep(offset: number, length: number): number {
+  /** Moves buffered bytes from `offset` onward to the front of `#raw`. Returns their count. */
+  #compactBuffer(offset: number, length: number): number {
     const kept = offset >= this.#from && offset < this.#to ? this.#to - offset : 0;
     const source = this.#raw;
     const at = offset - this.#from;
@@ -227,5 +234,25 @@ export class FileScan {
 
   close(): void {
     this.#file.close();
+  }
+}
+
+const FOOTER_BLOCK_BYTES = BLOCK_HEADER_BYTES + recordBytes(0, FOOTER_BYTES);
+
+/** Reads only the footer of a file. Returns undefined if the file has no valid footer. */
+export function readFooter(device: Device, folder: string, file: ManifestFile): Footer | undefined {
+  const scan = new FileScan(device, logPath(folder, file.number), file.end, 2 * FOOTER_BLOCK_BYTES);
+  try {
+    const offset = scan.fileBytes - FOOTER_BLOCK_BYTES - scan.tagBytes;
+    if (scan.header === undefined || offset < FILE_HEADER_BYTES || offset % 8 !== 0) {
+      return undefined;
+    }
+    const block = scan.blockAt(offset);
+    if (typeof block === 'string' || (block.flags & FLAG_LAST) === 0) return undefined;
+    const cursor = new RecordCursor();
+    cursor.reset(scan.bytes, scan.recordsAt, scan.recordsEnd);
+    return cursor.next() && cursor.kind === 'footer' ? Footer.decode(cursor.value()) : undefined;
+  } finally {
+    scan.close();
   }
 }

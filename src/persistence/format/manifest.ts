@@ -1,54 +1,58 @@
 /**
- * The manifest says which files are the log. It is one line of JSON, broken here, and one with
- * the checksum of the first, so that a person can read it and nobody changes it by accident:
+ * The MANIFEST file lists the files that make up the log. It is one line of JSON (wrapped here) and
+ * one line with its checksum, so it is human-readable but accidental edits are detected:
  *
  *   {"format":1,"node":"5f0c…","next":8,"floor":"7340032000000000000",
  *    "files":[{"number":6,"end":4096,"summary":"…"},{"number":7}]}
  *   crc32c 1a2b3c4d
  *
- * Files stand in the order of their ages: of one key, no file holds a version that is older than
- * one in a file before it. The last one is being written. No version of a file that has left the
- * log was above the floor, which is left out while it is 0.
+ * Files are ordered oldest first, with this invariant: no file holds an older version of a key than
+ * an earlier file does. The last file is the active one. `floor` is the highest version in any file
+ * removed from the log, and is omitted while 0.
  *
- * A file with an `end` was the last one when its node closed, or when recovery found out what was
- * whole of it. Up to there it is on disk; its summary, in base64, may not stand in the file. Files
- * that are not in the manifest do not belong to the log.
+ * A file has an `end` if it was the active file at a clean shutdown, or once recovery has
+ * determined its valid length. It is durable up to that offset. It may lack a footer, so the
+ * manifest stores a copy, in base64, under `summary`. Unlisted files are not part of the log.
  */
-import { checksum } from './checksum.js';
-import { FORMAT, NODE_BYTES } from './fileHeader.js';
-import { Summary } from './summary.js';
 
-/** One file of the log. */
+import { join } from 'node:path';
+import { codeOf } from '../../base/errors.js';
+import { replaceFile } from '../disk/atomicFile.js';
+import { type Device, readWholeFile } from '../disk/device.js';
+import { MANIFEST, parseFileNumber } from '../disk/fileNames.js';
+import { checksum } from './checksum.js';
+import { LogDamageError } from './damage.js';
+import { FORMAT, NODE_ID_BYTES } from './fileHeader.js';
+import { Footer } from './footer.js';
+
 export interface ManifestFile {
   readonly number: number;
-  /** Where the file ends, in bytes, if it was once the last one of a start. */
+  /** Length in bytes. Set only for a file that was the active one when a run ended. */
   readonly end?: number;
-  /** What is in a file with an `end`. */
-  readonly summary?: Summary;
+  /** Set together with `end`. */
+  readonly footer?: Footer;
 }
 
-/** Which files are the log. */
 export interface Manifest {
-  /** Whose log it is: 16 random bytes, drawn when the folder was first used. */
+  /** Node id: 16 random bytes, generated when the folder was first used. */
   readonly node: Uint8Array;
-  /** The number of the next file; none has it or a higher one. */
+  /** The next unused file number. */
   readonly next: number;
-  /** No version of a file that has left the log was higher. */
+  /** The highest version in any file removed from the log. */
   readonly floor: bigint;
-  /** In the order of their ages. */
+  /** Oldest first. */
   readonly files: readonly ManifestFile[];
 }
 
-const SHAPE = /^(\{.*\})\ncrc32c ([0-9a-f]{8})\n$/;
-const NODE = new RegExp(`^[0-9a-f]{${NODE_BYTES * 2}}$`);
+const MANIFEST_PATTERN = /^(\{.*\})\ncrc32c ([0-9a-f]{8})\n$/;
+const NODE_ID_PATTERN = new RegExp(`^[0-9a-f]{${NODE_ID_BYTES * 2}}$`);
 
-/** The text of a manifest. */
 export function encodeManifest({ node, next, floor, files }: Manifest): string {
   const nodeText = Buffer.from(node).toString('hex');
-  const listed = files.map(({ number, end, summary }) => ({
+  const listed = files.map(({ number, end, footer }) => ({
     number,
     end,
-    summary: summary && Buffer.from(summary.encode()).toString('base64'),
+    summary: footer && Buffer.from(footer.encode()).toString('base64'),
   }));
   const floorText = floor === 0n ? undefined : String(floor);
   const line = JSON.stringify({
@@ -58,36 +62,72 @@ export function encodeManifest({ node, next, floor, files }: Manifest): string {
     floor: floorText,
     files: listed,
   });
-  return `${line}\ncrc32c ${sumOf(line)}\n`;
+  return `${line}\ncrc32c ${checksumHex(line)}\n`;
 }
 
-function sumOf(line: string): string {
+function checksumHex(line: string): string {
   return checksum(Buffer.from(line)).toString(16).padStart(8, '0');
 }
 
-/** What a manifest says, or in a few words why it is none. */
+/** Returns the manifest, or the reason why it is invalid. */
 export function decodeManifest(text: string): Manifest | string {
-  const [, line, sum] = SHAPE.exec(text) ?? [];
-  if (line === undefined) return 'the manifest is not whole';
-  if (sumOf(line) !== sum) return 'the checksum of the manifest is wrong';
+  const [, line, sum] = MANIFEST_PATTERN.exec(text) ?? [];
+  if (line === undefined) return 'the manifest is truncated or malformed';
+  if (checksumHex(line) !== sum) return 'the manifest checksum does not match';
   const { format, node, next, floor = '0', files } = JSON.parse(line) as Record<string, unknown>;
   if (format !== FORMAT) return `the log has format ${format}; this version reads ${FORMAT}`;
-  if (typeof node !== 'string' || !NODE.test(node)) return 'the manifest names no node';
-  if (!/^\d{1,20}$/.test(String(floor))) return 'the manifest has no floor';
-  if (!isNumber(next) || !Array.isArray(files)) return 'the manifest lists no files';
-  const listed = files.map((file) => fileOf(file, next));
-  if (!listed.every((file) => file !== undefined)) return 'the manifest lists an impossible file';
+  if (typeof node !== 'string' || !NODE_ID_PATTERN.test(node))
+    return 'the manifest has an invalid node id';
+  if (!/^\d{1,20}$/.test(String(floor))) return 'the manifest has an invalid version floor';
+  if (!isPositiveInteger(next) || !Array.isArray(files))
+    return 'the manifest has an invalid file list';
+  const listed = files.map((file) => decodeFileEntry(file, next));
+  if (!listed.every((file) => file !== undefined)) return 'the manifest has an invalid file entry';
   const bytes = Uint8Array.from(Buffer.from(node, 'hex'));
   return { node: bytes, next, floor: BigInt(String(floor)), files: listed };
 }
 
-const isNumber = (value: unknown): value is number =>
+const isPositiveInteger = (value: unknown): value is number =>
   typeof value === 'number' && Number.isSafeInteger(value) && value > 0;
 
-function fileOf(value: unknown, next: number): ManifestFile | undefined {
+function decodeFileEntry(value: unknown, next: number): ManifestFile | undefined {
   const { number, end, summary } = (value ?? {}) as Record<string, unknown>;
-  if (!isNumber(number) || number >= next) return undefined;
+  if (!isPositiveInteger(number) || number >= next) return undefined;
   if (end === undefined && summary === undefined) return { number };
-  const decoded = Summary.decode(Buffer.from(String(summary), 'base64'));
-  return isNumber(end) && decoded !== undefined ? { number, end, summary: decoded } : undefined;
+  const decoded = Footer.decode(Buffer.from(String(summary), 'base64'));
+  return isPositiveInteger(end) && decoded !== undefined
+    ? { number, end, footer: decoded }
+    : undefined;
+}
+
+/** Returns undefined if the folder has never held a log. Throws `LogDamageError`. */
+export function readManifest(device: Device, folder: string): Manifest | undefined {
+  const text = readManifestText(device, folder);
+  const decoded = text === undefined ? undefined : decodeManifest(text);
+  if (typeof decoded === 'object') return decoded;
+  const isEmpty = device.list(folder).every((name) => parseFileNumber(name) === undefined);
+  if (decoded === undefined && isEmpty) return undefined;
+  const reason = decoded ?? 'log files exist, but the manifest is missing';
+  throw new LogDamageError({ folder, file: MANIFEST, offset: 0, reason });
+}
+
+function readManifestText(device: Device, folder: string): string | undefined {
+  try {
+    return Buffer.from(readWholeFile(device, join(folder, MANIFEST))).toString('utf8');
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT') return undefined;
+    throw error;
+  }
+}
+
+/** Replaces the manifest atomically and durably. */
+export function replaceManifest(device: Device, folder: string, manifest: Manifest): void {
+  replaceFile(device, folder, MANIFEST, Buffer.from(encodeManifest(manifest)));
+}
+
+/** Returns the numbers of log files in the folder that the manifest does not list. */
+export function findOrphanFiles(device: Device, folder: string, manifest: Manifest): number[] {
+  const known = new Set(manifest.files.map(({ number }) => number));
+  const numbers = device.list(folder).map(parseFileNumber);
+  return numbers.filter((number) => number !== undefined && !known.has(number)) as number[];
 }

@@ -1,21 +1,18 @@
 /**
- * A record is one change: the state that a key has from now on. It is the record of the feed, byte
- * for byte, so that the log takes it over with one copy; a test compares the two.
+ * Record format. A record holds the new state of one key. The layout is identical to that of the
+ * change feed, so the log appends records with a single copy; a test compares the two.
  *
  *    0 size u32, a multiple of 8     4 kind u8     5 encoding u8     6 key length u16
  *    8 version u64                  16 expiry u64, Unix ms, 0 = never
  *   24 value length u32             28 origin u32, 0 = this node
- *   32 key, value, zeros up to the size
+ *   32 key, value, zero padding
  */
 
-/** Bytes before the key of a record. */
 export const RECORD_HEADER_BYTES = 32;
-/** Records start at multiples of this. */
 export const RECORD_ALIGN_BYTES = 8;
 
-/** The kinds of record by their numbers; 0 never stands in a log. */
-export const KIND = { put: 1, remove: 2, clear: 3, summary: 4, purge: 5 } as const;
-/** The name of a kind. */
+/** Record kinds as stored on disk. 0 is the feed's filler and never appears in a log. */
+export const KIND = { put: 1, remove: 2, clear: 3, footer: 4, purge: 5 } as const;
 export type RecordKind = keyof typeof KIND;
 
 const KIND_NAMES: readonly (RecordKind | undefined)[] = [
@@ -23,11 +20,11 @@ const KIND_NAMES: readonly (RecordKind | undefined)[] = [
   'put',
   'remove',
   'clear',
-  'summary',
+  'footer',
   'purge',
 ];
 
-/** One record, taken apart. */
+/** A decoded record. */
 export interface LogRecord {
   readonly kind: RecordKind;
   /** Type and encoding of the value, as on the wire. */
@@ -39,18 +36,17 @@ export interface LogRecord {
   readonly value: Uint8Array;
 }
 
-/** The bytes of a record with a key and a value of these lengths. */
+/** Encoded size of a record, including header and padding. */
 export function recordBytes(keyLength: number, valueLength: number): number {
   const bytes = RECORD_HEADER_BYTES + keyLength + valueLength;
   return Math.ceil(bytes / RECORD_ALIGN_BYTES) * RECORD_ALIGN_BYTES;
 }
 
-/** The bytes of a record. */
 export function encodeRecord(record: LogRecord): Uint8Array<ArrayBuffer> {
   const { key, value } = record;
   const bytes = new Uint8Array(recordBytes(key.length, value.length));
   const view = new DataView(bytes.buffer);
-  const keyAt = beginRecord(view, 0, record, key.length, value.length);
+  const keyAt = writeRecordHeader(view, 0, record, key.length, value.length);
   bytes.set(key, keyAt);
   bytes.set(value, keyAt + key.length);
   return bytes;
@@ -58,11 +54,10 @@ export function encodeRecord(record: LogRecord): Uint8Array<ArrayBuffer> {
 
 const TWO_32 = 2 ** 32;
 
-/** What a record says, but for its key and its value. */
 export type RecordFields = Omit<LogRecord, 'key' | 'value'>;
 
-/** Writes the header of a record at `at`; where its key goes, and behind it its value. */
-export function beginRecord(
+/** Writes a record header at `at`. Returns the offset of the key, which the value follows. */
+export function writeRecordHeader(
   view: DataView,
   at: number,
   { kind, encoding, version, expiryMs }: RecordFields,
@@ -82,21 +77,21 @@ export function beginRecord(
 }
 
 /**
- * Steps through the records that lie one behind the other in `bytes`. The bytes may be anything:
- * what can't be a record ends the walk with a `problem`.
+ * Iterates over consecutive records without copying. The input is untrusted: an invalid record
+ * stops the iteration and sets `problem`.
  */
-export class RecordWalk {
+export class RecordCursor {
   kind: RecordKind = 'clear';
   encoding = 0;
   expiryMs = 0;
-  /** Where the current record, its key and its value start, and how long they are. */
+  /** Offsets and lengths of the current record, its key and its value. */
   at = 0;
   size = 0;
   keyAt = 0;
   keyLength = 0;
   valueAt = 0;
   valueLength = 0;
-  /** Why the walk ended before the end of the bytes. */
+  /** Set if the iteration stopped at an invalid record. */
   problem: string | undefined;
 
   #bytes: Uint8Array = new Uint8Array(0);
@@ -104,7 +99,7 @@ export class RecordWalk {
   #next = 0;
   #end = 0;
 
-  /** Starts over with the records in `bytes` from `from` to `end`. */
+  /** Restarts on the records in `bytes[from, end)`. */
   reset(bytes: Uint8Array, from: number, end: number): void {
     if (bytes.buffer !== this.#bytes.buffer || bytes.byteOffset !== this.#bytes.byteOffset) {
       this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -115,20 +110,20 @@ export class RecordWalk {
     this.problem = undefined;
   }
 
-  /** Steps to the next record and describes it; false at the end, and where none can be. */
+  /** Advances to the next record. Returns false at the end or at an invalid record. */
   next(): boolean {
     const at = this.#next;
     const left = this.#end - at;
     if (left === 0) return false;
-    if (left < RECORD_HEADER_BYTES) return this.#fail('a record is cut off');
+    if (left < RECORD_HEADER_BYTES) return this.#fail('truncated record');
     const view = this.#view;
     const size = view.getUint32(at, true);
     const kind = KIND_NAMES[view.getUint8(at + 4)];
     const keyLength = view.getUint16(at + 6, true);
     const valueLength = view.getUint32(at + 24, true);
-    if (kind === undefined) return this.#fail('a record is of a kind that this version lacks');
+    if (kind === undefined) return this.#fail('unknown record kind');
     if (size > left || size !== recordBytes(keyLength, valueLength)) {
-      return this.#fail("a record's lengths make no sense");
+      return this.#fail('inconsistent record lengths');
     }
     this.kind = kind;
     this.encoding = view.getUint8(at + 5);
@@ -148,27 +143,24 @@ export class RecordWalk {
     return false;
   }
 
-  /** The version of the current record. */
   version(): bigint {
     return this.#view.getBigUint64(this.at + 8, true);
   }
 
-  /** The upper half of the current record's version. */
   versionHigh(): number {
     return this.#view.getUint32(this.at + 12, true);
   }
 
-  /** The lower half of the current record's version. */
   versionLow(): number {
     return this.#view.getUint32(this.at + 8, true);
   }
 
-  /** A view of the current record's key. */
+  /** Returns a view, not a copy. */
   key(): Uint8Array {
     return this.#bytes.subarray(this.keyAt, this.valueAt);
   }
 
-  /** A view of the current record's value. */
+  /** Returns a view, not a copy. */
   value(): Uint8Array {
     return this.#bytes.subarray(this.valueAt, this.valueAt + this.valueLength);
   }

@@ -1,89 +1,87 @@
 /**
- * Loads files of a log into a store, on a thread of its own beside others that load other files of
- * the same log. The order does not matter, for every record is merged by its version.
+ * One loader thread of recovery. Several loaders replay different files of the log into the same
+ * store in parallel. Order does not matter, because every record is merged by version.
  */
 import { Store, type StoreHandle } from '../../store/store.js';
 import type { Device } from '../disk/device.js';
-import { logName, logPath } from '../disk/names.js';
-import type { DamagePlace } from '../format/damage.js';
+import { logFileName, logPath } from '../disk/fileNames.js';
+import type { DamageLocation } from '../format/damage.js';
 import { FileScan } from '../format/fileScan.js';
-import { TIER_LEAST_BYTES } from '../format/place.js';
-import type { RecordWalk } from '../format/record.js';
-import { scanBlocks } from '../format/survey.js';
-import { judge } from '../format/tail.js';
-import { LoadBoard } from './loadBoard.js';
-import { Merger } from './merger.js';
-import { type LogPlace, Purges } from './purges.js';
-import { Survivors } from './survivors.js';
+import { TIER_MIN_VALUE_BYTES } from '../format/location.js';
+import type { RecordCursor } from '../format/record.js';
+import { classifyFile } from '../format/tornWrite.js';
+import { scanBlocks } from '../format/verify.js';
+import { HotKeyFilter } from './hotKeyFilter.js';
+import { LoadProgress } from './loadProgress.js';
+import { type LogPosition, PurgeIndex } from './purgeIndex.js';
+import { Replayer } from './replayer.js';
 
 /**
- * Without a tier, with one, and with one where memory has no room for the values; or nothing is
- * loaded, and the keys that have values become survivors, or the purges are gathered.
+ * The work of one pass over the log:
+ * - `values`: load values (no disk tier).
+ * - `located`: load values, and the locations of large ones.
+ * - `stubs`: load only the locations of large values.
+ * - `keys`: load nothing; add the keys of puts to the hot-key filter.
+ * - `purges`: load nothing; build the purge index.
  */
-export type LoadValues = 'all' | 'placed' | 'left' | 'keys' | 'purges';
+export type LoadMode = 'values' | 'located' | 'stubs' | 'keys' | 'purges';
 
-/** A file to load, up to where it ends. */
+/** A log file, and its length if the manifest records one. */
 export interface LoadFile {
   readonly number: number;
   readonly end: number | undefined;
 }
 
-/** The same where the order of the files matters. */
 export interface OrderedFile extends LoadFile {
-  /** How many files of the log are older. */
-  readonly place: number;
+  /** Position in the manifest; 0 is the oldest file. */
+  readonly order: number;
 }
 
-/** Which records of which files are to be loaded. */
 export interface LoadTask {
   readonly folder: string;
   readonly files: readonly OrderedFile[];
   readonly store: StoreHandle;
-  /** A lane that is this thread's while it loads. */
+  /** A lane reserved for this loader. */
   readonly lane: number;
-  readonly board: SharedArrayBuffer;
-  /** This thread's place on the board. */
+  readonly progress: SharedArrayBuffer;
+  /** This loader's index in `LoadProgress`. */
   readonly thread: number;
-  /** The words of `Survivors`; their records are loaded whatever their time. */
-  readonly survivors: SharedArrayBuffer | undefined;
-  /** The words of `Purges`; what was purged is not loaded. */
+  /** Buffer of a `HotKeyFilter`. Matching records are loaded regardless of age. */
+  readonly hotKeys: SharedArrayBuffer | undefined;
+  /** Buffer of a `PurgeIndex`. Purged records are skipped. */
   readonly purges: SharedArrayBuffer | undefined;
-  /** Of others only records whose version has a time from here … */
+  /** Other records are loaded if their version time is in [sinceMs, beforeMs), in Unix ms. */
   readonly sinceMs: number;
-  /** … to before here, in Unix milliseconds. */
   readonly beforeMs: number;
-  /** Whether removals that peers may have missed are loaded whatever their time. */
-  readonly graves?: boolean;
-  /** Records up to this version were cleared. */
-  readonly cleared: bigint;
-  /** What is loaded of values: all, all with their places, or of the long ones only the places. */
-  readonly values: LoadValues;
-  /** What time it is as long as the log is loaded, Unix ms. */
+  /** Whether to load unexpired replicated tombstones regardless of age. */
+  readonly tombstones?: boolean;
+  /** Records up to this version were removed by a clear. */
+  readonly clearVersion: bigint;
+  readonly mode: LoadMode;
+  /** The current time in Unix ms, frozen for the duration of recovery. */
   readonly nowMs: number;
 }
 
-/** What came of it: nothing, or the damage that was found. */
 export interface LoadResult {
-  readonly damage: DamagePlace | undefined;
+  readonly damage: DamageLocation | undefined;
 }
 
-/** What loading needs from outside. */
 export interface LoadDeps {
   readonly device: Device;
   /** Blocks the thread. */
   readonly pause: (ms: number) => void;
 }
 
-/** Loads files that nobody else has taken, until there are none left. */
+/** Claims and loads files until none are left or any loader finds damage. */
 export function loadFiles(task: LoadTask, deps: LoadDeps): LoadResult {
-  const board = new LoadBoard(task.board);
-  const loader = new Loader(task, deps, board);
-  while (!board.stopped) {
-    const file = task.files[board.take()];
+  const progress = new LoadProgress(task.progress);
+  const loader = new Loader(task, deps, progress);
+  while (!progress.stopped) {
+    const file = task.files[progress.claimFile()];
     if (file === undefined) break;
     const damage = loader.load(file);
     if (damage === undefined) continue;
-    board.stop();
+    progress.stop();
     return { damage };
   }
   return { damage: undefined };
@@ -92,131 +90,136 @@ export function loadFiles(task: LoadTask, deps: LoadDeps): LoadResult {
 class Loader {
   readonly #task: LoadTask;
   readonly #deps: LoadDeps;
-  readonly #board: LoadBoard;
-  readonly #merger: Merger;
-  readonly #clearedHigh: number;
-  readonly #clearedLow: number;
-  readonly #survivors: Survivors | undefined;
-  readonly #purges: Purges | undefined;
+  readonly #progress: LoadProgress;
+  readonly #replayer: Replayer;
+  readonly #clearHigh: number;
+  readonly #clearLow: number;
+  readonly #hotKeys: HotKeyFilter | undefined;
+  readonly #purges: PurgeIndex | undefined;
   readonly #maxValueBytes: number;
-  /** The file in work. */
-  #file: OrderedFile = { number: 0, place: 0, end: 0 };
+  #file: OrderedFile = { number: 0, order: 0, end: 0 };
 
-  constructor(task: LoadTask, deps: LoadDeps, board: LoadBoard) {
+  constructor(task: LoadTask, deps: LoadDeps, progress: LoadProgress) {
     this.#task = task;
     this.#deps = deps;
-    this.#board = board;
+    this.#progress = progress;
     const store = Store.attach(task.store);
-    this.#merger = new Merger({
+    this.#replayer = new Replayer({
       lane: store.openLane(task.lane),
-      grants: store.constant('GRANTS_ALL'),
+      permissions: store.constant('PERMISSIONS_ALL'),
       nowMs: task.nowMs,
       pause: deps.pause,
     });
-    this.#clearedHigh = Number(task.cleared >> 32n);
-    this.#clearedLow = Number(task.cleared & 0xffff_ffffn);
-    this.#survivors = task.survivors && new Survivors(task.survivors);
-    this.#purges = task.purges && new Purges(task.purges);
+    this.#clearHigh = Number(task.clearVersion >> 32n);
+    this.#clearLow = Number(task.clearVersion & 0xffff_ffffn);
+    this.#hotKeys = task.hotKeys && new HotKeyFilter(task.hotKeys);
+    this.#purges = task.purges && new PurgeIndex(task.purges);
     this.#maxValueBytes = store.geometry.maxValueBytes;
   }
 
-  /** Loads one file; the damage in it, if there is any. */
-  load(file: OrderedFile): DamagePlace | undefined {
+  /** Returns the location of any damage in the file. */
+  load(file: OrderedFile): DamageLocation | undefined {
     const { folder } = this.#task;
     const { number, end } = file;
     this.#file = file;
     const scan = new FileScan(this.#deps.device, logPath(folder, number), end);
     try {
-      scanBlocks(scan, (walk) => this.#loadBlock(scan, walk));
-      this.#merger.flush();
+      scanBlocks(scan, (cursor) => this.#loadBlock(scan, cursor));
+      this.#replayer.flush();
       this.#report();
-      if (judge(scan, false, end !== undefined) === 'whole') return undefined;
-      const reason = scan.problem || 'the end of the file is missing';
-      return { folder, file: logName(number), offset: scan.next, reason };
+      if (classifyFile(scan, false, end !== undefined) === 'intact') return undefined;
+      const reason = scan.problem || 'the footer is missing';
+      return { folder, file: logFileName(number), offset: scan.next, reason };
     } finally {
       scan.close();
     }
   }
 
-  #loadBlock(scan: FileScan, walk: RecordWalk): void {
-    const { values } = this.#task;
+  #loadBlock(scan: FileScan, cursor: RecordCursor): void {
+    const { mode } = this.#task;
     let records = 0;
-    while (walk.next()) {
-      if (walk.kind === 'summary') continue;
+    while (cursor.next()) {
+      if (cursor.kind === 'footer') continue;
       records++;
-      if (values === 'purges') this.#notePurge(scan, walk);
-      else if (this.#counts(scan, walk)) this.#loadRecord(scan, walk);
+      if (mode === 'purges') this.#indexPurge(scan, cursor);
+      else if (this.#shouldLoad(scan, cursor)) this.#loadRecord(scan, cursor);
     }
-    this.#board.add(this.#task.thread, 'records', records);
-    this.#board.add(this.#task.thread, 'bytes', scan.recordsEnd - scan.recordsAt);
+    this.#progress.add(this.#task.thread, 'records', records);
+    this.#progress.add(this.#task.thread, 'bytes', scan.recordsEnd - scan.recordsAt);
     this.#report();
   }
 
-  #notePurge(scan: FileScan, walk: RecordWalk): void {
-    if (walk.kind === 'purge') this.#purges?.add(scan.bytes, walk, this.#placeOf(scan, walk));
+  #indexPurge(scan: FileScan, cursor: RecordCursor): void {
+    if (cursor.kind === 'purge')
+      this.#purges?.add(scan.bytes, cursor, this.#positionOf(scan, cursor));
   }
 
-  #placeOf({ offset, recordsAt }: FileScan, { at }: RecordWalk): LogPlace {
-    return { file: this.#file.place, at: offset + at - recordsAt };
+  #positionOf({ offset, recordsAt }: FileScan, { at }: RecordCursor): LogPosition {
+    return { file: this.#file.order, at: offset + at - recordsAt };
   }
 
-  #loadRecord({ bytes, offset }: FileScan, walk: RecordWalk): void {
-    const { values, nowMs } = this.#task;
-    const { kind, expiryMs } = walk;
-    if (values === 'keys') {
-      if (kind === 'put') this.#survivors?.add(bytes, walk.keyAt, walk.valueAt);
+  #loadRecord({ bytes, offset }: FileScan, cursor: RecordCursor): void {
+    const { mode, nowMs } = this.#task;
+    const { kind, expiryMs } = cursor;
+    if (mode === 'keys') {
+      if (kind === 'put') this.#hotKeys?.add(bytes, cursor.keyAt, cursor.valueAt);
     } else if (kind === 'remove') {
-      this.#merger.bury(bytes, walk);
+      this.#replayer.remove(bytes, cursor);
     } else if (expiryMs !== 0 && expiryMs <= nowMs) {
-      // A value that has expired still hides older ones of its key.
-      this.#merger.hide(bytes, walk);
-    } else this.#loadPut(bytes, walk, offset);
+      // An expired value must still shadow older versions of its key.
+      this.#replayer.shadow(bytes, cursor);
+    } else this.#loadPut(bytes, cursor, offset);
   }
 
-  #loadPut(bytes: Uint8Array, walk: RecordWalk, offset: number): void {
-    const { values } = this.#task;
-    const { valueLength } = walk;
-    const long = values !== 'all' && valueLength >= TIER_LEAST_BYTES;
-    const place = long ? { file: this.#file.number, offset } : undefined;
+  #loadPut(bytes: Uint8Array, cursor: RecordCursor, offset: number): void {
+    const { mode } = this.#task;
+    const { valueLength } = cursor;
+    const isTiered = mode !== 'values' && valueLength >= TIER_MIN_VALUE_BYTES;
+    const location = isTiered ? { file: this.#file.number, offset } : undefined;
     const fits = valueLength <= this.#maxValueBytes;
-    if (!fits) this.#merger.refused++;
-    if (fits && values !== 'left') this.#merger.put(bytes, walk, place);
-    else if (fits && place !== undefined) this.#merger.leave(bytes, walk, place);
-    // What has no room hides older values all the same.
-    else this.#merger.hide(bytes, walk);
+    if (!fits) this.#replayer.rejected++;
+    if (fits && mode !== 'stubs') this.#replayer.put(bytes, cursor, location);
+    else if (fits && location !== undefined) this.#replayer.putStub(bytes, cursor, location);
+    // A value that is not loaded must still shadow older versions.
+    else this.#replayer.shadow(bytes, cursor);
   }
 
-  /** Whether a record is to be loaded at all. */
-  #counts(scan: FileScan, walk: RecordWalk): boolean {
-    if (walk.kind === 'clear' || walk.kind === 'purge' || !this.#isWanted(scan.bytes, walk)) {
+  #shouldLoad(scan: FileScan, cursor: RecordCursor): boolean {
+    if (
+      cursor.kind === 'clear' ||
+      cursor.kind === 'purge' ||
+      !this.#isSelected(scan.bytes, cursor)
+    ) {
       return false;
     }
     const purges = this.#purges;
-    return purges === undefined || !purges.hides(scan.bytes, walk, this.#placeOf(scan, walk));
+    return (
+      purges === undefined || !purges.isPurged(scan.bytes, cursor, this.#positionOf(scan, cursor))
+    );
   }
 
-  /** Whether a record is of a time, or a key, that is to be loaded. */
-  #isWanted(bytes: Uint8Array, walk: RecordWalk): boolean {
-    const high = walk.versionHigh();
-    const low = walk.versionLow();
-    if (high < this.#clearedHigh) return false;
-    if (high === this.#clearedHigh && low <= this.#clearedLow) return false;
+  /** Applies the clear version, the time range and the hot-key filter. */
+  #isSelected(bytes: Uint8Array, cursor: RecordCursor): boolean {
+    const high = cursor.versionHigh();
+    const low = cursor.versionLow();
+    if (high < this.#clearHigh) return false;
+    if (high === this.#clearHigh && low <= this.#clearLow) return false;
     const timeMs = high * 2 ** 10 + (low >>> 22);
     if (timeMs >= this.#task.sinceMs && timeMs < this.#task.beforeMs) return true;
-    if (this.#task.graves && this.#isGrave(walk)) return true;
-    return this.#survivors?.has(bytes, walk.keyAt, walk.valueAt) ?? false;
+    if (this.#task.tombstones && this.#isLiveTombstone(cursor)) return true;
+    return this.#hotKeys?.has(bytes, cursor.keyAt, cursor.valueAt) ?? false;
   }
 
-  /** Whether a record is a removal among peers that is still to be remembered. */
-  #isGrave({ kind, expiryMs }: RecordWalk): boolean {
+  /** Whether a record is a replicated delete that is still within its grace period. */
+  #isLiveTombstone({ kind, expiryMs }: RecordCursor): boolean {
     return kind === 'remove' && expiryMs > this.#task.nowMs;
   }
 
   #report(): void {
     const { thread } = this.#task;
-    this.#board.add(thread, 'taken', this.#merger.taken);
-    this.#board.add(thread, 'refused', this.#merger.refused);
-    this.#merger.taken = 0;
-    this.#merger.refused = 0;
+    this.#progress.add(thread, 'applied', this.#replayer.applied);
+    this.#progress.add(thread, 'rejected', this.#replayer.rejected);
+    this.#replayer.applied = 0;
+    this.#replayer.rejected = 0;
   }
 }

@@ -1,194 +1,195 @@
 /**
- * Brings what a log holds back into a store.
+ * Crash recovery: replays the log into a new store.
  *
- * Every record is merged by its version, so files are read in any order and by many threads at
- * once. That gives the newest version of each key as long as nothing is evicted on the way: if the
- * newest version of a key were evicted, an older one that is read later would find its place free,
- * and a value that was overwritten or deleted long ago would be back. An index of the versions of
- * all keys would prevent that, at 16 bytes a key of a log that may be many times larger than the
- * memory. So nothing is evicted: only as much is loaded as fits, the newest first. The files'
- * summaries tell how many bytes were written when; from them follows a time since when everything
- * fits. When that is loaded, and overwritten versions have made it less than was feared, the time
- * before that is loaded, as far as it fits, and so on. What overwritten versions leave counts as
- * free, but for a share, for the store uses that again before it evicts. Of a key whose newest
- * version is older than what was loaded there is nothing in memory, never something older.
+ * Records are merged by version, so files can be replayed in any order and in parallel. That yields
+ * the newest version of each key only if nothing is evicted meanwhile: once the newest version is
+ * evicted, an older one read later would resurrect an overwritten or deleted value. An index of all
+ * key versions would prevent this, but costs 16 bytes per key of a log that may be far larger than
+ * memory. Instead, recovery never evicts, and loads only as much as fits, newest first.
  *
- *   ages    │··········│·····│───────────────────────│ now
- *                round 3    2    round 1: fits in memory even if no key was written twice
+ * The age histograms in the footers give a cutoff time after which all records fit. Overwritten
+ * versions usually leave memory unused, so further passes load earlier time ranges. Most dead bytes
+ * count as free, because the store reclaims them before it evicts. A key whose newest version is
+ * older than the final cutoff is absent, never stale.
  *
- * Newest is not all: what was written long ago and is asked for all the time has to come back, too.
- * Compaction tells what that is, for it copies only what is in memory. So without a tier the keys
- * of compacted files are gathered first, as many as a share of the memory has room for, and their
- * records are loaded whatever their age (`survivors.ts`).
+ *   time    │··········│·····│───────────────────────│ now
+ *                 pass 3    2    pass 1: fits in memory even if no key was written twice
  *
- * Times may not tell ages apart: after a clock was ahead, versions stay in one millisecond until it
- * has caught up. Then the keys of the newest files are the survivors.
+ * Old but frequently read keys should be restored too. Compaction identifies them, since it copies
+ * only records that are in memory. Without a disk tier, the keys of compacted files are collected
+ * first, up to a share of memory, and loaded regardless of age (`hotKeyFilter.ts`).
  *
- * With a tier, memory holds values up to a share of it, and of those before that only where they
- * lie, as far as there is room: these rounds load stubs, and tombstones for what is too short for
- * one.
+ * Version times may not separate records: after the clock was ahead, all versions share one
+ * millisecond until it catches up. Recovery then selects the keys of the newest files instead.
  *
- * Deletes are loaded as tombstones, and values that have expired too: they hide what is older. By a
- * tombstone, a peer that was away learns of the delete. So those of deletes among peers are loaded
- * whatever their age, unless they are too many or this is not the first attempt. All else that is
- * older than what was loaded counts as evicted if the store is full then: no older version of it is
- * taken from a peer.
+ * With a disk tier, values fill only a share of memory. Older records are loaded as stubs while
+ * space remains, or as tombstones if the value is too small for the tier.
  *
- * Within a round, files are read oldest first, though the other way round fewer versions would find
- * a place: what is loaded first is evicted first when the node serves again.
+ * Deletes and expired values are loaded as tombstones, to shadow older versions. A replica that was
+ * down learns of a delete from its tombstone, so the first attempt loads replicated tombstones
+ * regardless of age, unless there are too many. If the store ends up full, everything before the
+ * cutoff counts as evicted, so that no older version is accepted from a peer.
  *
- * If something is evicted after all, because values needed more memory than they have bytes, the
- * store is of no use: everything starts over with a fresh one and less of it.
+ * Within a pass, files are read oldest first. The reverse would insert fewer dead versions, but the
+ * data loaded first is evicted first once the node is serving.
+ *
+ * If an eviction happens anyway, because values need more memory than their size suggests, the
+ * store is discarded and recovery restarts with a smaller budget.
  */
 
 import type { Clock } from '../../base/clock.js';
 import type { Timers } from '../../base/timers.js';
-import { firstVersionOf, timeOf } from '../../base/versionTime.js';
+import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import type { Store } from '../../store/store.js';
-import { LogDamage } from '../format/damage.js';
-import type { LoadResult, LoadTask, LoadValues } from './load.js';
-import { LoadBoard } from './loadBoard.js';
-import type { OpenedFile, OpenedLog } from './opening.js';
-import { Purges } from './purges.js';
-import { Survivors } from './survivors.js';
-import { type Totals, totalsOf } from './totals.js';
+import { LogDamageError } from '../format/damage.js';
+import { HotKeyFilter } from './hotKeyFilter.js';
+import type { LoadMode, LoadResult, LoadTask } from './load.js';
+import { LoadProgress } from './loadProgress.js';
+import type { OpenedFile, OpenedLog } from './open.js';
+import { PurgeIndex } from './purgeIndex.js';
+import { sumFooters, type Totals } from './totals.js';
 
-/** As much of what looks free is filled at most. */
-const FILL = 0.95;
-/** Segments that each lane keeps for itself: two it fills, and one that should stay free. */
+/** Share of the estimated free memory that the first attempt fills. */
+const INITIAL_FILL = 0.95;
+/** Segments reserved per lane: two being filled and one kept free. */
 const SEGMENTS_PER_LANE = 3;
-/** So much of a store may stay dead: some policies rather evict than make less than that free. */
+/** Share of the store that may stay dead: some policies evict rather than reclaim less. */
 const DEAD_SHARE = 0.15;
-/** With more of it to spare, a store is not full. */
-const ROOMY_SHARE = 0.1;
-/** A further round has to promise this share of what the first had. */
-const WORTH = 0.03;
-const ROUNDS_MAX = 8;
-/** With this share of the room left, the first attempt also loads what may not fit. */
-const DARING = 0.2;
-/** What survived compaction takes at most this share of the room … */
-const SURVIVORS_SHARE = 0.3;
-/** … and is reckoned with so many times over at first, as it may have been overwritten since. */
-const SURVIVORS_AGAIN = 2;
-/** With a tier, values that do not all fit take this share of the room. */
+/** A store with more than this share free is not considered full. */
+const NOT_FULL_SHARE = 0.1;
+/** Another pass runs only if this share of the initial budget remains. */
+const MIN_PASS_SHARE = 0.03;
+const MAX_PASSES = 8;
+/** With this share of the budget left, the first attempt also loads data that may not fit. */
+const OPTIMISTIC_SHARE = 0.2;
+/** Maximum share of the budget for hot keys. */
+const HOT_KEYS_SHARE = 0.3;
+/** Safety factor on the size of hot keys, which may have been overwritten since compaction. */
+const HOT_KEYS_FACTOR = 2;
+/** With a disk tier, the share of the budget for values if they do not all fit. */
 const VALUES_SHARE = 0.4;
-/** What a stub or a tombstone takes of the room at most, unless keys are long, in bytes. */
+/** Upper bound on the memory for a stub or tombstone, unless the key is long. */
 const STUB_BYTES = 112;
-/** Tombstones are loaded whatever their age if they take at most this share of the room. */
-const GRAVES_SHARE = 0.2;
-/** When something was evicted, the next try takes this share of what the last took for free. */
-const RETREAT = 0.7;
-const TRIES_MAX = 12;
+/** Tombstones are loaded regardless of age if they need at most this share of the budget. */
+const TOMBSTONES_SHARE = 0.2;
+/** The budget shrinks by this factor after an attempt that caused an eviction. */
+const RETRY_FILL_FACTOR = 0.7;
+const MAX_ATTEMPTS = 12;
 const PROGRESS_MS = 1000;
 
-/** How far loading has come. */
-export interface Progress {
-  /** Of the bytes of all files, from 0 to 1. */
+export interface RecoveryProgress {
+  /** Share of the current pass's bytes that has been read, from 0 to 1. */
   readonly share: number;
   readonly records: number;
 }
 
-/** What was loaded. */
-export interface Recovered {
+export interface RecoveryResult {
   readonly store: Store;
   readonly files: number;
   readonly bytes: number;
-  /** Records read, and those of them that were newer than what there was. */
+  /** Records read. `applied` counts those that were newer than the store's version. */
   readonly records: number;
-  readonly taken: number;
-  /** Records that the store can't hold under its settings. */
-  readonly refused: number;
-  /** What is older than this was not loaded, Unix ms; 0 when everything was. */
+  readonly applied: number;
+  /** Records that exceed the store's limits. */
+  readonly rejected: number;
+  /** Cutoff time in Unix ms: older records were not loaded. 0 if everything was. */
   readonly sinceMs: number;
   readonly tookMs: number;
 }
 
-/** What recovery works with. */
 export interface RecoveryDeps {
   readonly opened: OpenedLog;
-  /** A store that is empty and that nobody uses. */
+  /** Creates an empty store. Called once per attempt. */
   readonly makeStore: () => Store;
-  /** Lanes that nobody holds, one for each thread that loads. */
+  /** Unused lanes, one per loader thread. */
   readonly lanes: readonly number[];
-  /** Whether values may stay on disk. */
+  /** Whether the disk tier is enabled. */
   readonly tier: boolean;
-  /** Runs a task on a thread. */
+  /** Runs a task on a worker thread. */
   readonly load: (task: LoadTask) => Promise<LoadResult>;
   readonly clock: Clock;
   readonly timers: Timers;
-  readonly onProgress: (progress: Progress) => void;
+  readonly onProgress: (progress: RecoveryProgress) => void;
 }
 
-/** Loads a log into a fresh store. Throws `LogDamage`. */
-export async function recover(deps: RecoveryDeps): Promise<Recovered> {
+/** Replays a log into a new store. Throws `LogDamageError`. */
+export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
   const startMs = deps.clock.monotonicMs();
-  const totals = totalsOf(deps.opened.files.map(({ summary }) => summary));
-  const purges = totals.purges > 0 ? Purges.create(totals.purges) : undefined;
-  for (let [tries, fill] = [0, FILL]; tries < TRIES_MAX; tries++, fill *= RETREAT) {
+  const totals = sumFooters(deps.opened.files.map(({ footer }) => footer));
+  const purges = totals.purges > 0 ? PurgeIndex.create(totals.purges) : undefined;
+  for (
+    let [tries, fill] = [0, INITIAL_FILL];
+    tries < MAX_ATTEMPTS;
+    tries++, fill *= RETRY_FILL_FACTOR
+  ) {
     const attempt = new Attempt(deps, totals, fill, purges);
     if (!(await attempt.run(tries === 0))) continue;
     const { floor } = deps.opened.manifest;
-    const highest = totals.highest > floor ? totals.highest : floor;
-    attempt.store.restoreVersions(highest, totals.cleared, attempt.forgotten(highest));
+    const maxVersion = totals.maxVersion > floor ? totals.maxVersion : floor;
+    attempt.store.restoreVersions(
+      maxVersion,
+      totals.clearVersion,
+      attempt.evictionWatermark(maxVersion),
+    );
     return { ...attempt.result(), tookMs: deps.clock.monotonicMs() - startMs };
   }
-  throw new Error('the log could not be loaded without evicting a part of it');
+  throw new Error('recovery failed: every attempt to load the log caused evictions');
 }
 
 /**
- * Bytes that a store has to spare, all but a share that may stay dead. What is left of overwritten
- * versions counts, for the store makes that free before it evicts.
+ * Free bytes in the store. Dead bytes beyond `deadShare` of its size count as free, because the
+ * store reclaims them before it evicts.
  */
-function spareIn(store: Store, deadShare = 0): number {
+function spareBytes(store: Store, deadShare = 0): number {
   const { segments, memory } = store.stats();
-  const kept = SEGMENTS_PER_LANE * store.lanes * store.arenas.length;
+  const reserved = SEGMENTS_PER_LANE * store.lanes * store.arenas.length;
   const deadBytes = memory.deadBytes - deadShare * segments.total * segments.bytes;
-  return Math.max(0, (segments.free - kept) * segments.bytes + Math.max(0, deadBytes));
+  return Math.max(0, (segments.free - reserved) * segments.bytes + Math.max(0, deadBytes));
 }
 
-/** Bytes of records that a store certainly takes without evicting anything. */
-const roomIn = (store: Store, fill: number): number => fill * spareIn(store, DEAD_SHARE);
+/** Record bytes that the store can take without evicting. */
+const loadBudget = (store: Store, fill: number): number => fill * spareBytes(store, DEAD_SHARE);
 
-/** Whether a store has so much to spare that nothing is missing for lack of memory. */
-function isRoomy(store: Store): boolean {
+/** Whether enough memory is free that it cannot be the reason for a missing key. */
+function hasSpareMemory(store: Store): boolean {
   const { total, bytes } = store.stats().segments;
-  return spareIn(store) > ROOMY_SHARE * total * bytes;
+  return spareBytes(store) > NOT_FULL_SHARE * total * bytes;
 }
 
-/** From one time to before another, in Unix milliseconds. */
-type Span = Pick<LoadTask, 'sinceMs' | 'beforeMs'>;
-type Range = Span & Pick<LoadTask, 'values' | 'graves'>;
+/** The interval [sinceMs, beforeMs), in Unix milliseconds. */
+type TimeRange = Pick<LoadTask, 'sinceMs' | 'beforeMs'>;
+type PassFilter = TimeRange & Pick<LoadTask, 'mode' | 'tombstones'>;
 
-const NEVER: Span = { sinceMs: 0, beforeMs: 0 };
-const ALWAYS: Span = { sinceMs: 0, beforeMs: Number.POSITIVE_INFINITY };
+const EMPTY_RANGE: TimeRange = { sinceMs: 0, beforeMs: 0 };
+const FULL_RANGE: TimeRange = { sinceMs: 0, beforeMs: Number.POSITIVE_INFINITY };
 
-/** Keys that are loaded whatever their age, and what their records have in compacted files. */
-interface Kept {
-  readonly survivors: Survivors | undefined;
+/** Keys to load regardless of age, and the estimated size of their records. */
+interface HotKeySet {
+  readonly hotKeys: HotKeyFilter | undefined;
   readonly bytes: number;
 }
 
-const NOBODY: Kept = { survivors: undefined, bytes: 0 };
+const NO_HOT_KEYS: HotKeySet = { hotKeys: undefined, bytes: 0 };
 
-/** One try, which takes a share of what looks free for free. */
+/** One recovery attempt, which uses the share `fill` of the estimated free memory. */
 class Attempt {
   readonly store: Store;
   readonly #deps: RecoveryDeps;
   readonly #totals: Totals;
   readonly #fill: number;
-  /** Where the log says that keys became somebody else's; the first attempt finds them for all. */
-  readonly #purges: Purges | undefined;
-  /** Nothing expires while the log is loaded: an older value would find its place free. */
+  /** Built by the first attempt and reused by later ones. */
+  readonly #purges: PurgeIndex | undefined;
+  /** Frozen, because an entry that expired during recovery would let an older version in. */
   readonly #nowMs: number;
   #sinceMs = 0;
-  /** Of each key that was changed from then on, it is known what became of it. */
+  /** The state of every key written since this time is known. */
   #knownMs = 0;
   #bytes = 0;
   #records = 0;
-  #taken = 0;
-  #refused = 0;
+  #applied = 0;
+  #rejected = 0;
 
-  constructor(deps: RecoveryDeps, totals: Totals, fill: number, purges: Purges | undefined) {
+  constructor(deps: RecoveryDeps, totals: Totals, fill: number, purges: PurgeIndex | undefined) {
     this.#deps = deps;
     this.#totals = totals;
     this.#fill = fill;
@@ -198,180 +199,205 @@ class Attempt {
   }
 
   /**
-   * Loads; false when something was evicted. That may have been because the survivors were too
-   * many, so only the first attempt has any.
+   * Returns false if anything was evicted. Hot keys may have been the cause, so only the first
+   * attempt loads them.
    */
   async run(isFirst: boolean): Promise<boolean> {
-    const { bytes, recency } = this.#totals;
-    const roomBytes = roomIn(this.store, this.#fill);
-    const wholeBytes = this.#deps.tier && bytes > roomBytes ? roomBytes * VALUES_SHARE : roomBytes;
-    const reservedBytes = roomBytes - wholeBytes;
-    if (isFirst && this.#purges) await this.#load({ ...ALWAYS, values: 'purges' });
-    const kept = isFirst && bytes > roomBytes ? await this.#findSurvivors(roomBytes) : NOBODY;
-    const graves = isFirst && bytes > roomBytes ? this.#countGraves(roomBytes) : 0;
-    const graveBytes = this.#deps.tier ? 0 : graves * STUB_BYTES;
-    let freeBytes = wholeBytes - kept.bytes * SURVIVORS_AGAIN - graveBytes;
+    const { bytes, ages } = this.#totals;
+    const budgetBytes = loadBudget(this.store, this.#fill);
+    const valueBudget =
+      this.#deps.tier && bytes > budgetBytes ? budgetBytes * VALUES_SHARE : budgetBytes;
+    const reservedBytes = budgetBytes - valueBudget;
+    if (isFirst && this.#purges) await this.#load({ ...FULL_RANGE, mode: 'purges' });
+    const hot = isFirst && bytes > budgetBytes ? await this.#findHotKeys(budgetBytes) : NO_HOT_KEYS;
+    const tombstones = isFirst && bytes > budgetBytes ? this.#countTombstones(budgetBytes) : 0;
+    const tombstoneBytes = this.#deps.tier ? 0 : tombstones * STUB_BYTES;
+    let freeBytes = valueBudget - hot.bytes * HOT_KEYS_FACTOR - tombstoneBytes;
     let beforeMs = Number.POSITIVE_INFINITY;
-    for (let round = 0; round < ROUNDS_MAX; round++) {
-      const everything = round === 0 && bytes <= freeBytes;
-      let sinceMs = everything ? 0 : recency.fitsFromMs(freeBytes, beforeMs);
+    for (let pass = 0; pass < MAX_PASSES; pass++) {
+      const everything = pass === 0 && bytes <= freeBytes;
+      let sinceMs = everything ? 0 : ages.cutoffMs(freeBytes, beforeMs);
       if (sinceMs >= beforeMs) {
-        // One span of time has more than what certainly fits, but most of it may be outdated.
-        if (freeBytes < wholeBytes * DARING) break;
-        if (!isFirst || this.#deps.tier) return this.#loadByFiles(beforeMs, reservedBytes, graves);
+        // A single histogram bucket exceeds the budget, but most of it may be overwritten.
+        if (freeBytes < valueBudget * OPTIMISTIC_SHARE) break;
+        if (!isFirst || this.#deps.tier)
+          return this.#loadByFiles(beforeMs, reservedBytes, tombstones);
         sinceMs = 0;
       }
-      const values = this.#deps.tier ? 'placed' : 'all';
-      const range = { sinceMs, beforeMs, values, graves: round === 0 && graveBytes > 0 } as const;
-      await this.#load(range, round === 0 ? kept.survivors : undefined);
-      if (this.#evicted()) return false;
+      const mode = this.#deps.tier ? 'located' : 'values';
+      const range = {
+        sinceMs,
+        beforeMs,
+        mode,
+        tombstones: pass === 0 && tombstoneBytes > 0,
+      } as const;
+      await this.#load(range, pass === 0 ? hot.hotKeys : undefined);
+      if (this.#hasEvicted()) return false;
       this.#sinceMs = sinceMs;
       this.#knownMs = sinceMs;
       beforeMs = sinceMs;
-      freeBytes = roomIn(this.store, this.#fill) - reservedBytes;
-      if (beforeMs === 0 || freeBytes < wholeBytes * WORTH) break;
+      freeBytes = loadBudget(this.store, this.#fill) - reservedBytes;
+      if (beforeMs === 0 || freeBytes < valueBudget * MIN_PASS_SHARE) break;
     }
-    if (this.#deps.tier && beforeMs > 0) await this.#leave(beforeMs, graves);
-    return !this.#evicted();
+    if (this.#deps.tier && beforeMs > 0) await this.#loadStubs(beforeMs, tombstones);
+    return !this.#hasEvicted();
   }
 
-  /** Fills the store with the keys of the newest files; false when something was evicted. */
-  async #loadByFiles(beforeMs: number, reservedBytes: number, graves: number): Promise<boolean> {
+  /** Fills the store with the keys of the newest files. Returns false after an eviction. */
+  async #loadByFiles(
+    beforeMs: number,
+    reservedBytes: number,
+    tombstones: number,
+  ): Promise<boolean> {
     const { opened, tier } = this.#deps;
-    const older = { sinceMs: 0, beforeMs, values: 'all' } as const;
-    const all = opened.files.toSorted((a, b) => a.place - b.place);
-    const files = all.filter((file) => hasAny(file, older));
-    const freeBytes = (): number => roomIn(this.store, this.#fill) - reservedBytes;
-    const leastBytes = freeBytes() * DARING;
-    for (let round = 0; round < ROUNDS_MAX && freeBytes() > leastBytes; round++) {
-      await this.#loadNewest(files, freeBytes(), tier ? 'placed' : 'all');
-      if (this.#evicted()) return false;
+    const older = { sinceMs: 0, beforeMs, mode: 'values' } as const;
+    const all = opened.files.toSorted((a, b) => a.order - b.order);
+    const files = all.filter((file) => mayContain(file, older));
+    const freeBytes = (): number => loadBudget(this.store, this.#fill) - reservedBytes;
+    const minBytes = freeBytes() * OPTIMISTIC_SHARE;
+    for (let pass = 0; pass < MAX_PASSES && freeBytes() > minBytes; pass++) {
+      await this.#loadNewest(files, freeBytes(), tier ? 'located' : 'values');
+      if (this.#hasEvicted()) return false;
     }
-    if (tier && graves > 0) await this.#load({ ...NEVER, values: 'left', graves: true });
-    if (tier) await this.#loadNewest(all, this.#stubsFor(0), 'left');
-    this.#sinceMs = Math.min(beforeMs, timeOf(this.#totals.highest) + 1);
+    if (tier && tombstones > 0)
+      await this.#load({ ...EMPTY_RANGE, mode: 'stubs', tombstones: true });
+    if (tier) await this.#loadNewest(all, this.#stubBudget(0), 'stubs');
+    this.#sinceMs = Math.min(beforeMs, versionTimeMs(this.#totals.maxVersion) + 1);
     this.#knownMs = this.#sinceMs;
-    return !this.#evicted();
+    return !this.#hasEvicted();
   }
 
-  /** Takes files with so many bytes off the end, and loads all that the log has of their keys. */
-  async #loadNewest(files: OpenedFile[], bytes: number, values: LoadValues): Promise<void> {
-    let [first, left] = [files.length - 1, bytes - (files.at(-1)?.summary.bytes ?? 0)];
+  /** Pops about `bytes` of files off `files`, and loads their keys from the whole log. */
+  async #loadNewest(files: OpenedFile[], bytes: number, mode: LoadMode): Promise<void> {
+    let [first, left] = [files.length - 1, bytes - (files.at(-1)?.footer.bytes ?? 0)];
     for (; first > 0; first--) {
-      left -= files[first - 1]?.summary.bytes ?? 0;
+      left -= files[first - 1]?.footer.bytes ?? 0;
       if (left < 0) break;
     }
-    const { survivors } = await this.#gather(files.splice(first), bytes);
-    if (survivors !== undefined) await this.#load({ ...NEVER, values }, survivors);
+    const { hotKeys } = await this.#collectKeys(files.splice(first), bytes);
+    if (hotKeys !== undefined) await this.#load({ ...EMPTY_RANGE, mode }, hotKeys);
   }
 
-  /** How many tombstones there may be that are loaded whatever their age; 0 if too many. */
-  #countGraves(roomBytes: number): number {
+  /** Upper bound on the tombstones to load regardless of age, or 0 if there are too many. */
+  #countTombstones(budgetBytes: number): number {
     const { removes } = this.#totals;
-    return removes * STUB_BYTES <= roomBytes * GRAVES_SHARE ? removes : 0;
+    return removes * STUB_BYTES <= budgetBytes * TOMBSTONES_SHARE ? removes : 0;
   }
 
   /**
-   * Up to which version keys count as evicted that are not there. Where there is room for them,
-   * they are missing by mistake, and peers may bring them back.
+   * The version up to which absent keys count as evicted. It is 0 if memory is not full: then peers
+   * may restore any absent key.
    */
-  forgotten(highest: bigint): bigint {
-    if (this.#knownMs === 0 || isRoomy(this.store)) return 0n;
-    const known = firstVersionOf(this.#knownMs) - 1n;
-    return known < highest ? known : highest;
+  evictionWatermark(maxVersion: bigint): bigint {
+    if (this.#knownMs === 0 || hasSpareMemory(this.store)) return 0n;
+    const known = firstVersionAt(this.#knownMs) - 1n;
+    return known < maxVersion ? known : maxVersion;
   }
 
-  /** The keys that compaction found in memory, and the bytes of their records there. */
-  async #findSurvivors(roomBytes: number): Promise<Kept> {
+  /** Collects the keys that were in memory when compaction ran. */
+  async #findHotKeys(budgetBytes: number): Promise<HotKeySet> {
     const { opened, tier } = this.#deps;
     const compacted = opened.files.filter((file) => file.compacted);
-    return tier ? NOBODY : this.#gather(compacted, roomBytes * SURVIVORS_SHARE);
+    return tier ? NO_HOT_KEYS : this.#collectKeys(compacted, budgetBytes * HOT_KEYS_SHARE);
   }
 
-  /** The keys of some files, or such a share of them that their records there have room. */
-  async #gather(files: readonly OpenedFile[], roomBytes: number): Promise<Kept> {
-    const { bytes, changes } = totalsOf(files.map(({ summary }) => summary));
-    if (bytes === 0) return NOBODY;
-    const share = Math.min(1, roomBytes / bytes);
-    const survivors = Survivors.create(changes, share);
-    await this.#load({ ...ALWAYS, values: 'keys' }, survivors, files);
-    return { survivors, bytes: bytes * share };
+  /** Collects the keys of `files`, sampled so that their records fit in `budgetBytes`. */
+  async #collectKeys(files: readonly OpenedFile[], budgetBytes: number): Promise<HotKeySet> {
+    const { bytes, writes } = sumFooters(files.map(({ footer }) => footer));
+    if (bytes === 0) return NO_HOT_KEYS;
+    const share = Math.min(1, budgetBytes / bytes);
+    const hotKeys = HotKeyFilter.create(writes, share);
+    await this.#load({ ...FULL_RANGE, mode: 'keys' }, hotKeys, files);
+    return { hotKeys, bytes: bytes * share };
   }
 
-  /** Loads where values lie that were written before, as far back as there is room for that. */
-  async #leave(beforeMs: number, graves: number): Promise<void> {
-    const sinceMs = this.#totals.recency.fitsFromMs(this.#stubsFor(graves), beforeMs);
-    if (sinceMs >= beforeMs && graves === 0) return;
-    await this.#load({ sinceMs, beforeMs, values: 'left', graves: graves > 0 });
+  /** Loads stubs for values written before `beforeMs`, as far back as memory allows. */
+  async #loadStubs(beforeMs: number, tombstones: number): Promise<void> {
+    const sinceMs = this.#totals.ages.cutoffMs(this.#stubBudget(tombstones), beforeMs);
+    if (sinceMs >= beforeMs && tombstones === 0) return;
+    await this.#load({ sinceMs, beforeMs, mode: 'stubs', tombstones: tombstones > 0 });
     this.#knownMs = sinceMs;
   }
 
-  /** For how many bytes of records there is room as stubs, beside so many tombstones. */
-  #stubsFor(graves: number): number {
-    const { bytes, changes } = this.#totals;
-    return ((roomIn(this.store, this.#fill) / STUB_BYTES - graves) * bytes) / Math.max(1, changes);
+  /** Record bytes that can be loaded as stubs, leaving space for `tombstones` tombstones. */
+  #stubBudget(tombstones: number): number {
+    const { bytes, writes } = this.#totals;
+    return (
+      ((loadBudget(this.store, this.#fill) / STUB_BYTES - tombstones) * bytes) / Math.max(1, writes)
+    );
   }
 
-  #evicted(): boolean {
+  #hasEvicted(): boolean {
     const { evicted, tier } = this.store.stats();
     const { policy, chain, forced } = evicted;
     return policy + chain + forced + tier.dropped > 0;
   }
 
-  /** Loads what is of a time, and all of the survivors. */
-  async #load(range: Range, survivors?: Survivors, among = this.#deps.opened.files): Promise<void> {
+  /** Runs one parallel pass over the records in `range` and all records of `hotKeys`. */
+  async #load(
+    range: PassFilter,
+    hotKeys?: HotKeyFilter,
+    candidates = this.#deps.opened.files,
+  ): Promise<void> {
     const { opened, lanes, load, timers, onProgress } = this.#deps;
-    const wanted = survivors ? { ...range, ...ALWAYS } : range;
-    const files = among.filter((file) => hasAny(file, wanted));
+    const wanted = hotKeys ? { ...range, ...FULL_RANGE } : range;
+    const files = candidates.filter((file) => mayContain(file, wanted));
     if (files.length === 0) return;
     const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
-    const board = LoadBoard.create(lanes.length);
+    const progress = LoadProgress.create(lanes.length);
     const ticker = timers.every(PROGRESS_MS, () => {
-      const share = Math.min(1, board.sum('bytes') / Math.max(1, bytes));
-      onProgress({ share, records: board.sum('records') });
+      const share = Math.min(1, progress.sum('bytes') / Math.max(1, bytes));
+      onProgress({ share, records: progress.sum('records') });
     });
     const { folder } = opened;
-    const { cleared } = this.#totals;
+    const { clearVersion } = this.#totals;
     const store = this.store.handle;
-    const shared = { folder, files, store, board: board.buffer, cleared, nowMs: this.#nowMs };
-    const which = { ...range, survivors: survivors?.buffer, purges: this.#purges?.buffer };
+    const shared = {
+      folder,
+      files,
+      store,
+      progress: progress.buffer,
+      clearVersion,
+      nowMs: this.#nowMs,
+    };
+    const filter = { ...range, hotKeys: hotKeys?.buffer, purges: this.#purges?.buffer };
     try {
-      const tasks = lanes.map((lane, thread) => load({ ...shared, ...which, lane, thread }));
-      refuseDamage(await Promise.all(tasks));
+      const tasks = lanes.map((lane, thread) => load({ ...shared, ...filter, lane, thread }));
+      throwOnDamage(await Promise.all(tasks));
     } finally {
       ticker.cancel();
     }
     const main = this.store.openLane(0);
-    for (const lane of lanes) main.takeOver(lane, this.#nowMs);
-    this.#bytes += board.sum('bytes');
-    this.#records += board.sum('records');
-    this.#taken += board.sum('taken');
-    this.#refused += board.sum('refused');
+    for (const lane of lanes) main.recoverLane(lane, this.#nowMs);
+    this.#bytes += progress.sum('bytes');
+    this.#records += progress.sum('records');
+    this.#applied += progress.sum('applied');
+    this.#rejected += progress.sum('rejected');
   }
 
-  result(): Omit<Recovered, 'tookMs'> {
+  result(): Omit<RecoveryResult, 'tookMs'> {
     const { opened } = this.#deps;
     return {
       store: this.store,
       files: opened.files.length,
       bytes: this.#bytes,
       records: this.#records,
-      taken: this.#taken,
-      refused: this.#refused,
+      applied: this.#applied,
+      rejected: this.#rejected,
       sinceMs: this.#sinceMs,
     };
   }
 }
 
-/** Whether a file may hold records with a time in this span that are looked for. */
-function hasAny({ summary }: OpenedFile, range: Range): boolean {
-  const { sinceMs, beforeMs, values, graves } = range;
-  if (values === 'purges') return summary.purges > 0;
-  if (graves && summary.removes > 0) return true;
-  if (summary.puts + summary.removes === 0) return false;
-  return timeOf(summary.highest) >= sinceMs && timeOf(summary.lowest) < beforeMs;
+/** Whether the file's footer shows that it may hold records for this pass. */
+function mayContain({ footer }: OpenedFile, range: PassFilter): boolean {
+  const { sinceMs, beforeMs, mode, tombstones } = range;
+  if (mode === 'purges') return footer.purges > 0;
+  if (tombstones && footer.removes > 0) return true;
+  if (footer.puts + footer.removes === 0) return false;
+  return versionTimeMs(footer.maxVersion) >= sinceMs && versionTimeMs(footer.minVersion) < beforeMs;
 }
 
-function refuseDamage(results: readonly LoadResult[]): void {
-  for (const { damage } of results) if (damage !== undefined) throw new LogDamage(damage);
+function throwOnDamage(results: readonly LoadResult[]): void {
+  for (const { damage } of results) if (damage !== undefined) throw new LogDamageError(damage);
 }

@@ -1,11 +1,10 @@
 /**
- * Makes a damaged log usable again: of each damaged file, whatever blocks are still whole go into a
- * new file that takes its place, and the damaged one is kept under another name. A file of another
- * node is kept like that, too, but nothing takes its place. A manifest that is damaged itself is
- * made anew from the files that are there. Nothing is thrown away.
+ * Makes a damaged log usable again. The valid blocks of each damaged file are copied into a
+ * replacement, and the original is kept under another name. A file from another node is set aside
+ * without a replacement. A damaged manifest is rebuilt from the files. Nothing is deleted.
  *
- * First it is noted that the folder may lack something: then a member of a cluster compares itself
- * with the others before it counts as an owner.
+ * The unclean-shutdown marker is written first, so that a cluster member runs anti-entropy repair
+ * before it serves quorum reads again.
  */
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
@@ -13,103 +12,111 @@ import { InputError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { replaceFile } from '../disk/atomicFile.js';
 import type { Device } from '../disk/device.js';
-import { DAMAGED_SUFFIX, GAP, logName, logPath } from '../disk/names.js';
+import {
+  DAMAGED_SUFFIX,
+  logFileName,
+  logPath,
+  UNCLEAN_SHUTDOWN_MARKER,
+} from '../disk/fileNames.js';
 import { BLOCK_HEADER_BYTES, FLAG_LAST } from '../format/block.js';
 import { FILE_HEADER_BYTES, SALT_BYTES } from '../format/fileHeader.js';
 import { FileScan } from '../format/fileScan.js';
-import { replaceManifest } from '../format/folder.js';
-import { surveyListed } from '../format/listedFile.js';
 import { LogFile } from '../format/logFile.js';
 import type { Manifest, ManifestFile } from '../format/manifest.js';
-import { RecordWalk } from '../format/record.js';
-import type { Survey } from '../format/survey.js';
-import { bytesBehind, eachWhole, findBeyond } from '../format/tail.js';
-import { findManifest } from './foundManifest.js';
+import { replaceManifest } from '../format/manifest.js';
+import { verifyListedFile } from '../format/manifestCheck.js';
+import { RecordCursor } from '../format/record.js';
+import { countTrailingBlocks, countTrailingBytes, forEachValidBlock } from '../format/tornWrite.js';
+import type { FileReport } from '../format/verify.js';
+import { readOrRebuildManifest } from './rebuildManifest.js';
 
-/** What was done about one file. */
-export interface Salvaged {
+export interface SalvagedFile {
   readonly name: string;
-  /** Why it was damaged. */
   readonly problem: string;
-  /** The file that takes its place; nothing when it was missing or of another node. */
+  /** The replacement file. Undefined if the original was missing or from another node. */
   readonly into: string | undefined;
   readonly keptRecords: number;
-  /** Bytes of the damaged file that are in no whole block. */
+  /** Bytes of the damaged file that were not in a valid block. */
   readonly lostBytes: number;
-  /** What the damaged file is called now; nothing when it was missing. */
+  /** New name of the damaged file. Undefined if it was missing. */
   readonly keptAs: string | undefined;
 }
 
-type Kept = Pick<Salvaged, 'into' | 'keptRecords' | 'lostBytes'>;
-const NOTHING_KEPT: Kept = { into: undefined, keptRecords: 0, lostBytes: 0 };
+type RewriteResult = Pick<SalvagedFile, 'into' | 'keptRecords' | 'lostBytes'>;
+const NOTHING_KEPT: RewriteResult = { into: undefined, keptRecords: 0, lostBytes: 0 };
 
-/** What was done about a log. */
 export interface SalvageReport {
-  /** Why the manifest had to be made anew; nothing when it was whole. */
+  /** Set if the manifest had to be rebuilt. */
   readonly manifestProblem: string | undefined;
-  readonly files: readonly Salvaged[];
+  readonly files: readonly SalvagedFile[];
 }
 
-/** What salvaging needs from outside. */
 export interface SalvageDeps {
   readonly device: Device;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** Repairs the log in a folder that the caller has locked. Throws `InputError` without its key. */
+/** Salvages a folder that the caller has locked. Throws `InputError` if a key is missing. */
 export function salvageFolder(deps: SalvageDeps, folder: string): SalvageReport {
   const { device } = deps;
-  const found = findManifest(device, folder);
+  const found = readOrRebuildManifest(device, folder);
   let { manifest } = found;
-  const surveys = manifest.files.map((file) => surveyListed(device, folder, file, found.manifest));
-  const damaged = surveys.filter(({ condition }) => condition === 'damaged');
-  for (const { ours, number } of damaged) if (ours) demandKey(device, logPath(folder, number));
-  const isWhole = found.problem === undefined && damaged.length === 0;
-  if (!isWhole) replaceFile(device, folder, GAP, new Uint8Array(0));
+  const reports = manifest.files.map((file) =>
+    verifyListedFile(device, folder, file, found.manifest),
+  );
+  const damaged = reports.filter(({ condition }) => condition === 'damaged');
+  for (const { belongsToLog, number } of damaged)
+    if (belongsToLog) requireKey(device, logPath(folder, number));
+  const isIntact = found.problem === undefined && damaged.length === 0;
+  if (!isIntact) replaceFile(device, folder, UNCLEAN_SHUTDOWN_MARKER, new Uint8Array(0));
   if (found.problem !== undefined) replaceManifest(device, folder, manifest);
-  const salvaged: Salvaged[] = [];
-  manifest = { ...manifest, files: manifest.files.map((file, n) => endOf(file, surveys[n])) };
-  for (const survey of damaged) {
-    const { name, ours } = survey;
-    const kept = ours ? rewrite(deps, folder, survey, manifest) : NOTHING_KEPT;
-    manifest = replaceIn(manifest, survey);
+  const salvaged: SalvagedFile[] = [];
+  manifest = {
+    ...manifest,
+    files: manifest.files.map((file, n) => withKnownEnd(file, reports[n])),
+  };
+  for (const report of damaged) {
+    const { name, belongsToLog } = report;
+    const kept = belongsToLog ? rewrite(deps, folder, report, manifest) : NOTHING_KEPT;
+    manifest = replaceEntry(manifest, report);
     replaceManifest(device, folder, manifest);
-    const problem = survey.problem || 'its end is missing';
+    const problem = report.problem || 'the footer is missing';
     salvaged.push({ name, problem, ...kept, keptAs: setAside(device, folder, name) });
   }
   return { manifestProblem: found.problem, files: salvaged };
 }
 
-/** A damaged header asks for no key; but whole blocks must not be given up for want of one. */
-function demandKey(device: Device, path: string): void {
-  const scan = scanOf(device, path);
-  if (scan.header === undefined) findBeyond(scan, 0);
+/** A damaged header hides the key id. Fail rather than discard valid encrypted blocks. */
+function requireKey(device: Device, path: string): void {
+  const scan = openDamaged(device, path);
+  if (scan.header === undefined) countTrailingBlocks(scan, 0);
   scan.close();
-  if (!scan.lacksKey) return;
+  if (!scan.keyMissing) return;
   throw new InputError(
-    `${path} seems to be encrypted with a key that was not given. Give the file with it as ` +
-      'data-key-file, or move this one away to go on without it',
+    `${path} appears to be encrypted with a key that was not given. Pass that key with ` +
+      'data-key-file, or move this file away to continue without it',
   );
 }
 
-/** Opens a damaged file so that its blocks can be told, if anything of its header allows that. */
-function scanOf(device: Device, path: string): FileScan {
+/** Opens a damaged file, falling back to the stored seed if the computed one matches no block. */
+function openDamaged(device: Device, path: string): FileScan {
   const scan = new FileScan(device, path);
   const { header, readable } = scan;
-  if (header === undefined && readable && findBeyond(scan, 0).blocks === 0) scan.trustStoredSeed();
+  if (header === undefined && readable && countTrailingBlocks(scan, 0).blocks === 0)
+    scan.trustStoredSeed();
   return scan;
 }
 
-/** Puts the next file in the place of a damaged one: files stand in the order of their ages. */
-function replaceIn(manifest: Manifest, { number, ours }: Survey): Manifest {
+/** Puts the replacement at the damaged file's position, to preserve the file order. */
+function replaceEntry(manifest: Manifest, { number, belongsToLog }: FileReport): Manifest {
   const { next } = manifest;
-  const instead = ours ? [{ number: next }] : [];
-  const files = manifest.files.flatMap((file) => (file.number === number ? instead : file));
+  const replacement = belongsToLog ? [{ number: next }] : [];
+  const files = manifest.files.flatMap((file) => (file.number === number ? replacement : file));
   return { ...manifest, next: next + 1, files };
 }
 
-/** Gives a file that left the log another name, and returns that; nothing when it is missing. */
+/** Renames a file that has left the log. Returns the new name, or undefined if it is missing. */
 function setAside(device: Device, folder: string, name: string): string | undefined {
   if (!device.list(folder).includes(name)) return undefined;
   const keptAs = `${name}${DAMAGED_SUFFIX}`;
@@ -118,48 +125,48 @@ function setAside(device: Device, folder: string, name: string): string | undefi
   return keptAs;
 }
 
-/** The file that was written last will not be that any more, so it needs an end. */
-function endOf(file: ManifestFile, survey: Survey | undefined): ManifestFile {
-  if (survey?.condition !== 'torn') return file;
-  return { ...file, end: survey.end, summary: survey.summary };
+/** A torn file may no longer be last after salvage, so the manifest must record its end. */
+function withKnownEnd(file: ManifestFile, report: FileReport | undefined): ManifestFile {
+  if (report?.condition !== 'torn') return file;
+  return { ...file, end: report.end, footer: report.footer };
 }
 
-/** Copies what is whole of a damaged file into a new one. */
+/** Copies the valid blocks of a damaged file into a new file. */
 function rewrite(
   deps: SalvageDeps,
   folder: string,
-  survey: Survey,
+  report: FileReport,
   { next: number, node, files }: Manifest,
-): Kept {
+): RewriteResult {
   const { device, clock, random } = deps;
   const salt = random.bytes(SALT_BYTES);
-  const purpose = survey.purpose ?? 'feed';
-  const madeMs = clock.nowMs();
-  const file = LogFile.create(device, folder, { purpose, number, node, salt, madeMs });
-  const scan = scanOf(device, logPath(folder, survey.number));
-  const listed = files.find((one) => one.number === survey.number);
+  const purpose = report.purpose ?? 'feed';
+  const createdMs = clock.nowMs();
+  const file = LogFile.create(device, folder, { purpose, number, node, salt, createdMs });
+  const scan = openDamaged(device, logPath(folder, report.number));
+  const listed = files.find((entry) => entry.number === report.number);
   try {
-    const lostBytes = copyWhole(scan, file, listed?.end ?? 0);
+    const lostBytes = copyValidBlocks(scan, file, listed?.end ?? 0);
     file.finish();
-    return { into: logName(number), keptRecords: file.summary.records, lostBytes };
+    return { into: logFileName(number), keptRecords: file.footer.records, lostBytes };
   } finally {
     scan.close();
     file.close();
   }
 }
 
-/** Copies the records of all whole blocks; returns how many bytes are in none. */
-function copyWhole(scan: FileScan, file: LogFile, listedEnd: number): number {
-  const walk = new RecordWalk();
-  let end = FILE_HEADER_BYTES + bytesBehind(scan, FILE_HEADER_BYTES);
+/** Copies the records of all valid blocks. Returns the number of bytes lost. */
+function copyValidBlocks(scan: FileScan, file: LogFile, listedEnd: number): number {
+  const cursor = new RecordCursor();
+  let end = FILE_HEADER_BYTES + countTrailingBytes(scan, FILE_HEADER_BYTES);
   let kept = FILE_HEADER_BYTES;
-  eachWhole(scan, FILE_HEADER_BYTES, (block, offset) => {
+  forEachValidBlock(scan, FILE_HEADER_BYTES, (block, offset) => {
     const bytes = BLOCK_HEADER_BYTES + block.bytes;
     kept += bytes;
     end = Math.max(end, offset + bytes);
     if ((block.flags & FLAG_LAST) !== 0) return;
-    walk.reset(scan.bytes, scan.recordsAt, scan.recordsEnd);
-    while (walk.next()) file.add(scan.bytes.subarray(walk.at, walk.at + walk.size));
+    cursor.reset(scan.bytes, scan.recordsAt, scan.recordsEnd);
+    while (cursor.next()) file.add(scan.bytes.subarray(cursor.at, cursor.at + cursor.size));
     file.flush();
   });
   return Math.max(end, listedEnd) - kept;

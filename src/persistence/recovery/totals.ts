@@ -1,30 +1,30 @@
-/** What the summaries of all files say together. */
-import { timeOf } from '../../base/versionTime.js';
-import { SPANS } from '../format/ages.js';
-import type { Summary } from '../format/summary.js';
+/** Aggregates the footers of all log files, for planning recovery. */
+import { versionTimeMs } from '../../base/versionTime.js';
+import { AGE_BUCKETS } from '../format/ageHistogram.js';
+import type { Footer } from '../format/footer.js';
 
 /** Bytes of records whose time lies in [startMs, endMs). */
-interface Span {
+interface Bucket {
   readonly startMs: number;
   readonly endMs: number;
   readonly bytes: number;
 }
 
-/** The spans of all files, the latest end first. */
-export class Recency {
-  readonly #spans: readonly Span[];
+/** The histogram buckets of all files, sorted by end time, newest first. */
+export class MergedHistogram {
+  readonly #buckets: readonly Bucket[];
 
-  constructor(summaries: readonly Summary[]) {
-    this.#spans = summaries.flatMap(spansOf).sort((a, b) => b.endMs - a.endMs);
+  constructor(footers: readonly Footer[]) {
+    this.#buckets = footers.flatMap(bucketsOf).sort((a, b) => b.endMs - a.endMs);
   }
 
   /**
-   * The earliest time known to hold this: records from then on until `beforeMs` have at most
-   * `budgetBytes`. 0 when all that is older fits, too.
+   * Returns the earliest time such that the records from then until `beforeMs` are known to fit in
+   * `budgetBytes`, or 0 if all older records fit.
    */
-  fitsFromMs(budgetBytes: number, beforeMs: number): number {
+  cutoffMs(budgetBytes: number, beforeMs: number): number {
     let left = budgetBytes;
-    for (const { startMs, endMs, bytes } of this.#spans) {
+    for (const { startMs, endMs, bytes } of this.#buckets) {
       if (startMs >= beforeMs) continue;
       left -= bytes;
       if (left < 0) return Math.min(endMs, beforeMs);
@@ -33,40 +33,39 @@ export class Recency {
   }
 }
 
-function spansOf({ ages, lowest }: Summary): Span[] {
-  const spans: Span[] = [];
-  for (let span = 0; span < SPANS; span++) {
-    const bytes = ages.bytes[span] ?? 0;
-    // The first span also counts what is older than its start.
-    const startMs = span === 0 ? timeOf(lowest) : ages.baseMs + span * ages.spanMs;
-    if (bytes > 0) spans.push({ startMs, endMs: ages.baseMs + (span + 1) * ages.spanMs, bytes });
+function bucketsOf({ ages, minVersion }: Footer): Bucket[] {
+  const buckets: Bucket[] = [];
+  for (let bucket = 0; bucket < AGE_BUCKETS; bucket++) {
+    const bytes = ages.bytes[bucket] ?? 0;
+    // The first bucket also counts records older than its start.
+    const startMs = bucket === 0 ? versionTimeMs(minVersion) : ages.baseMs + bucket * ages.bucketMs;
+    if (bytes > 0)
+      buckets.push({ startMs, endMs: ages.baseMs + (bucket + 1) * ages.bucketMs, bytes });
   }
-  return spans;
+  return buckets;
 }
 
-/** Sums over all files. */
 export interface Totals {
-  /** Bytes of puts and removes. */
+  /** Total size of the put and remove records. */
   readonly bytes: number;
-  /** How many of them there are. */
-  readonly changes: number;
+  /** Number of put and remove records. */
+  readonly writes: number;
   readonly removes: number;
   readonly purges: number;
-  readonly highest: bigint;
-  readonly cleared: bigint;
-  readonly recency: Recency;
+  readonly maxVersion: bigint;
+  readonly clearVersion: bigint;
+  readonly ages: MergedHistogram;
 }
 
-/** The totals of these files. */
-export function totalsOf(summaries: readonly Summary[]): Totals {
-  const most = (a: bigint, b: bigint): bigint => (a > b ? a : b);
+export function sumFooters(footers: readonly Footer[]): Totals {
+  const max = (a: bigint, b: bigint): bigint => (a > b ? a : b);
   return {
-    bytes: summaries.reduce((sum, { bytes }) => sum + bytes, 0),
-    changes: summaries.reduce((sum, { puts, removes }) => sum + puts + removes, 0),
-    removes: summaries.reduce((sum, { removes }) => sum + removes, 0),
-    purges: summaries.reduce((sum, { purges }) => sum + purges, 0),
-    highest: summaries.map(({ highest }) => highest).reduce(most, 0n),
-    cleared: summaries.map(({ cleared }) => cleared).reduce(most, 0n),
-    recency: new Recency(summaries),
+    bytes: footers.reduce((sum, { bytes }) => sum + bytes, 0),
+    writes: footers.reduce((sum, { puts, removes }) => sum + puts + removes, 0),
+    removes: footers.reduce((sum, { removes }) => sum + removes, 0),
+    purges: footers.reduce((sum, { purges }) => sum + purges, 0),
+    maxVersion: footers.map(({ maxVersion }) => maxVersion).reduce(max, 0n),
+    clearVersion: footers.map(({ clearVersion }) => clearVersion).reduce(max, 0n),
+    ages: new MergedHistogram(footers),
   };
 }

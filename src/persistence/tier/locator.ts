@@ -1,55 +1,54 @@
 /**
- * Tells the store where the log has put the values that may have to be read from there. Notes are
- * taken while records are packed into blocks, and told once the device has those.
+ * Reports the log locations of large values to the store, so that they stay readable after
+ * eviction. Locations are collected while records are packed into blocks, and reported once those
+ * blocks have been written.
  */
 
 import type { Clock } from '../../base/clock.js';
+import type { StoreLane } from '../../store/lane.js';
 import { DONE } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
-import type { StoreLane } from '../../store/storeLane.js';
-import { TIER_LEAST_BYTES } from '../format/place.js';
-import type { RecordWalk } from '../format/record.js';
-import { PlaceFrame } from './placeFrame.js';
+import { TIER_MIN_VALUE_BYTES } from '../format/location.js';
+import type { RecordCursor } from '../format/record.js';
+import { LocationFrame } from './locationFrame.js';
 
-/** A frame is executed when it has this many bytes. */
+/** Target size of a request frame. */
 const FRAME_BYTES = 128 * 1024;
 
-/** What a locator works with. */
 export interface LocatorDeps {
   readonly lane: Pick<StoreLane, 'push' | 'execute' | 'next'>;
-  /** Grants that include merging. */
-  readonly grants: number;
+  /** Must include the MERGE permission. */
+  readonly permissions: number;
   readonly nowMs: () => number;
 }
 
-/** Takes notes of places and tells them; see the top of this file. */
 export class Locator {
   readonly #deps: LocatorDeps;
-  #frames: PlaceFrame[] = [];
+  #frames: LocationFrame[] = [];
 
   constructor(deps: LocatorDeps) {
     this.#deps = deps;
   }
 
-  /** A locator that tells a store by a lane which nobody else uses. */
+  /** The locator needs exclusive use of `lane`. */
   static open(store: Store, lane: number, clock: Clock): Locator {
-    const grants = store.constant('GRANTS_ALL');
-    return new Locator({ lane: store.openLane(lane), grants, nowMs: () => clock.nowMs() });
+    const permissions = store.constant('PERMISSIONS_ALL');
+    return new Locator({ lane: store.openLane(lane), permissions, nowMs: () => clock.nowMs() });
   }
 
-  /** Notes that the record `walk` is at lies in the block at `offset` of a file. */
-  note(walk: RecordWalk, file: number, offset: number): void {
-    if (walk.kind !== 'put' || walk.valueLength < TIER_LEAST_BYTES) return;
+  /** Queues the location of the cursor's current record: the block at `offset` in `file`. */
+  add(cursor: RecordCursor, file: number, offset: number): void {
+    if (cursor.kind !== 'put' || cursor.valueLength < TIER_MIN_VALUE_BYTES) return;
     let frame = this.#frames.at(-1);
     if (frame === undefined || frame.length >= FRAME_BYTES) {
-      frame = new PlaceFrame();
+      frame = new LocationFrame();
       this.#frames.push(frame);
     }
-    frame.locate({ key: walk.key(), version: walk.version() }, { file, offset });
+    frame.locate({ key: cursor.key(), version: cursor.version() }, { file, offset });
   }
 
-  /** Tells what was noted; the device has it. */
-  settle(): void {
+  /** Reports the queued locations. Call only after their blocks have been written. */
+  flush(): void {
     if (this.#frames.length === 0) return;
     const frames = this.#frames;
     this.#frames = [];
@@ -57,9 +56,9 @@ export class Locator {
   }
 
   #execute(frame: Uint8Array): void {
-    const { lane, grants, nowMs } = this.#deps;
-    // What has no room is not known, and such values are lost when memory evicts them.
-    if (!lane.push(0, grants, nowMs(), frame)) return;
+    const { lane, permissions, nowMs } = this.#deps;
+    // If the lane is full the locations are dropped, and those values are lost on eviction.
+    if (!lane.push(0, permissions, nowMs(), frame)) return;
     for (let result = -1; result !== DONE; ) {
       result = lane.execute(nowMs());
       while (lane.next());

@@ -1,106 +1,102 @@
 /**
- * Reads single records of a log, without blocking the thread. Whoever asks knows the file, the
- * block, the key and the version; the file may have been removed, rewritten or damaged since. So
- * nothing is believed that the checksum of the block does not cover, and a record is the one that
- * is meant only if key, version and length are the same.
+ * Non-blocking point reads from the log, for the disk tier. The caller supplies the file, block
+ * offset, key and version, but the file may have been removed, rewritten or damaged since. A record
+ * is returned only if the block checksum is valid and key, version and length all match.
  *
- * Blocks are short (`BLOCK_BYTES`), so one read gets a whole block with the record. Files stay open
- * while they are used: one that compaction has removed meanwhile can still be read, and what it
- * says of a version is still true.
+ * Blocks are small (`BLOCK_BYTES`), so one read fetches the whole block. Files stay open while in
+ * use. A file that compaction has unlinked remains readable, and its contents remain correct
+ * because a version's value never changes.
  */
 import type { AsyncDevice, AsyncFile } from '../disk/asyncDevice.js';
-import { type DataKeys, type FileCipher, TAG_BYTES } from '../disk/dataKeys.js';
-import { logPath } from '../disk/names.js';
-import { BLOCK_HEADER_BYTES, blockLength, openBlock } from '../format/block.js';
+import { type DataKeys, type FileCipher, TAG_BYTES } from '../disk/encryption.js';
+import { logPath } from '../disk/fileNames.js';
+import { BLOCK_HEADER_BYTES, blockLength, verifyBlock } from '../format/block.js';
 import { decodeFileHeader, FILE_HEADER_BYTES, seedOf } from '../format/fileHeader.js';
+import type { BlockLocation } from '../format/location.js';
 import { BLOCK_BYTES } from '../format/logFile.js';
-import type { Place } from '../format/place.js';
-import { RecordWalk, recordBytes } from '../format/record.js';
+import { RecordCursor, recordBytes } from '../format/record.js';
 
-/** Files that are open at once at most, unless more are being read. */
-const FILES_MAX = 64;
-/** Buffers for ordinary blocks that are kept for the next reads. */
-const BUFFERS_MAX = 16;
-const ORDINARY_BYTES = BLOCK_HEADER_BYTES + BLOCK_BYTES + TAG_BYTES;
+/** Limit on cached open files; exceeded only while more are being read at once. */
+const MAX_OPEN_FILES = 64;
+/** Limit on pooled buffers for normal-sized blocks. */
+const MAX_POOLED_BUFFERS = 16;
+const POOLED_BUFFER_BYTES = BLOCK_HEADER_BYTES + BLOCK_BYTES + TAG_BYTES;
 
-/** The record that is wanted. */
-export interface Sought extends Place {
+export interface RecordLookup extends BlockLocation {
   readonly key: Uint8Array;
   readonly version: bigint;
-  /** Bytes of the value. */
+  /** Value length in bytes. */
   readonly length: number;
 }
 
-/** What a reader works with. */
 export interface RecordReaderDeps {
   readonly device: AsyncDevice;
   readonly folder: string;
-  /** The keys of a log that is encrypted. */
   readonly keys: DataKeys;
 }
 
 interface OpenFile {
   readonly file: AsyncFile;
-  /** What checksums in it start from. */
+  /** Seed for the block checksums. */
   readonly seed: number;
   readonly cipher: FileCipher | undefined;
 }
 
 interface Entry {
   readonly opening: Promise<OpenFile | undefined>;
-  users: number;
-  /** The number of the last read of it. */
+  refCount: number;
+  /** Value of the read counter at the last use, for LRU eviction. */
   lastRead: number;
 }
 
-/** See the top of this file. */
 export class RecordReader {
   readonly #deps: RecordReaderDeps;
   readonly #files = new Map<number, Entry>();
-  readonly #walk = new RecordWalk();
+  readonly #cursor = new RecordCursor();
   #buffers: Uint8Array<ArrayBuffer>[] = [];
   #reads = 0;
-  /** So many reads there were when `tidy` looked last. */
-  #tidiedReads = 0;
+  /** Value of the read counter at the last `closeIdle`. */
+  #readsAtLastSweep = 0;
 
   constructor(deps: RecordReaderDeps) {
     this.#deps = deps;
   }
 
   /**
-   * Calls `use` with the value, a view that holds only during the call, and returns what it
-   * returns; nothing when the record is not there any more. Throws what the device throws.
+   * Calls `use` with the value, a view valid only during the call, and resolves to its result.
+   * Resolves to undefined if the record is not found. Rejects on I/O errors.
    */
-  async read<T>(sought: Sought, use: (value: Uint8Array) => T): Promise<T | undefined> {
-    const entry = this.#files.get(sought.file) ?? this.#enter(sought.file);
-    entry.users++;
+  async read<T>(lookup: RecordLookup, use: (value: Uint8Array) => T): Promise<T | undefined> {
+    const entry = this.#files.get(lookup.file) ?? this.#addEntry(lookup.file);
+    entry.refCount++;
     entry.lastRead = ++this.#reads;
     try {
       const open = await entry.opening;
-      return open && (await this.#readFrom(open, sought, use));
+      return open && (await this.#readFrom(open, lookup, use));
     } finally {
-      entry.users--;
+      entry.refCount--;
       this.#closeSurplus();
     }
   }
 
-  /** Closes the files that were not read since the last call. */
-  tidy(): void {
+  /** Closes the files that have not been read since the previous call. */
+  closeIdle(): void {
     for (const [number, entry] of this.#files) {
-      if (entry.lastRead <= this.#tidiedReads && entry.users === 0) this.#forget(number, entry);
+      if (entry.lastRead <= this.#readsAtLastSweep && entry.refCount === 0)
+        this.#closeEntry(number, entry);
     }
-    this.#tidiedReads = this.#reads;
+    this.#readsAtLastSweep = this.#reads;
   }
 
-  /** Closes all files; nothing may be being read. */
+  /** Closes all files. No read may be in flight. */
   close(): void {
-    for (const [number, entry] of this.#files) this.#forget(number, entry);
+    for (const [number, entry] of this.#files) this.#closeEntry(number, entry);
   }
 
-  #enter(number: number): Entry {
-    const entry = { opening: this.#open(number), users: 0, lastRead: 0 };
+  #addEntry(number: number): Entry {
+    const entry = { opening: this.#open(number), refCount: 0, lastRead: 0 };
     this.#files.set(number, entry);
-    // What could not be opened is tried again by the next who asks.
+    // Do not cache a failed open: the next read retries it.
     entry.opening.then(
       (open) => open === undefined && this.#files.delete(number),
       () => this.#files.delete(number),
@@ -108,18 +104,18 @@ export class RecordReader {
     return entry;
   }
 
-  /** Opens a file; nothing when it is not the log file of that number. */
+  /** Resolves to undefined if the header is invalid or has a different file number. */
   async #open(number: number): Promise<OpenFile | undefined> {
     const { device, folder, keys } = this.#deps;
     const path = logPath(folder, number);
     const file = await device.openToRead(path);
     try {
-      const head = new Uint8Array(FILE_HEADER_BYTES);
-      await readUpTo(file, head, FILE_HEADER_BYTES, 0);
-      const header = decodeFileHeader(head);
+      const headerBytes = new Uint8Array(FILE_HEADER_BYTES);
+      await readUpTo(file, headerBytes, FILE_HEADER_BYTES, 0);
+      const header = decodeFileHeader(headerBytes);
       if (typeof header !== 'string' && header.number === number) {
         const cipher = keys.cipherOf(header.keyId, header.salt, path);
-        return { file, seed: seedOf(head), cipher };
+        return { file, seed: seedOf(headerBytes), cipher };
       }
     } catch (error) {
       file.close();
@@ -131,56 +127,57 @@ export class RecordReader {
 
   async #readFrom<T>(
     { file, seed, cipher }: OpenFile,
-    sought: Sought,
+    lookup: RecordLookup,
     use: (value: Uint8Array) => T,
   ): Promise<T | undefined> {
-    const record = recordBytes(sought.key.length, sought.length);
-    const most = BLOCK_HEADER_BYTES + Math.max(BLOCK_BYTES, record) + TAG_BYTES;
-    const buffer = most === ORDINARY_BYTES ? this.#takeBuffer() : new Uint8Array(most);
+    const record = recordBytes(lookup.key.length, lookup.length);
+    const maxBytes = BLOCK_HEADER_BYTES + Math.max(BLOCK_BYTES, record) + TAG_BYTES;
+    const buffer = maxBytes === POOLED_BUFFER_BYTES ? this.#takeBuffer() : new Uint8Array(maxBytes);
     try {
-      const count = await readUpTo(file, buffer, most, sought.offset);
+      const count = await readUpTo(file, buffer, maxBytes, lookup.offset);
       if (count < BLOCK_HEADER_BYTES) return undefined;
       const length = blockLength(buffer, 0);
       if (length === 0 || length > count) return undefined;
-      const block = openBlock(buffer, 0, seed, sought.offset);
+      const block = verifyBlock(buffer, 0, seed, lookup.offset);
       if (typeof block === 'string') return undefined;
-      if (cipher === undefined) return this.#find(buffer, length, sought, use);
-      if (!cipher.open(buffer, 0, BLOCK_HEADER_BYTES, length, block.number)) return undefined;
-      return this.#find(buffer, length - TAG_BYTES, sought, use);
+      if (cipher === undefined) return this.#find(buffer, length, lookup, use);
+      if (!cipher.decrypt(buffer, 0, BLOCK_HEADER_BYTES, length, block.number)) return undefined;
+      return this.#find(buffer, length - TAG_BYTES, lookup, use);
     } finally {
-      if (most === ORDINARY_BYTES && this.#buffers.length < BUFFERS_MAX) this.#buffers.push(buffer);
+      if (maxBytes === POOLED_BUFFER_BYTES && this.#buffers.length < MAX_POOLED_BUFFERS)
+        this.#buffers.push(buffer);
     }
   }
 
   #find<T>(
     block: Uint8Array,
     end: number,
-    { key, version, length }: Sought,
+    { key, version, length }: RecordLookup,
     use: (value: Uint8Array) => T,
   ): T | undefined {
-    const walk = this.#walk;
-    walk.reset(block, BLOCK_HEADER_BYTES, end);
-    while (walk.next()) {
-      if (walk.kind !== 'put' || walk.valueLength !== length) continue;
-      if (walk.version() !== version || Buffer.compare(walk.key(), key) !== 0) continue;
-      return use(walk.value());
+    const cursor = this.#cursor;
+    cursor.reset(block, BLOCK_HEADER_BYTES, end);
+    while (cursor.next()) {
+      if (cursor.kind !== 'put' || cursor.valueLength !== length) continue;
+      if (cursor.version() !== version || Buffer.compare(cursor.key(), key) !== 0) continue;
+      return use(cursor.value());
     }
     return undefined;
   }
 
   #takeBuffer(): Uint8Array<ArrayBuffer> {
-    return this.#buffers.pop() ?? new Uint8Array(ORDINARY_BYTES);
+    return this.#buffers.pop() ?? new Uint8Array(POOLED_BUFFER_BYTES);
   }
 
   #closeSurplus(): void {
-    const surplus = this.#files.size - FILES_MAX;
+    const surplus = this.#files.size - MAX_OPEN_FILES;
     if (surplus <= 0) return;
-    const idle = [...this.#files].filter(([, { users }]) => users === 0);
+    const idle = [...this.#files].filter(([, { refCount }]) => refCount === 0);
     idle.sort(([, a], [, b]) => a.lastRead - b.lastRead);
-    for (const [number, entry] of idle.slice(0, surplus)) this.#forget(number, entry);
+    for (const [number, entry] of idle.slice(0, surplus)) this.#closeEntry(number, entry);
   }
 
-  #forget(number: number, { opening }: Entry): void {
+  #closeEntry(number: number, { opening }: Entry): void {
     this.#files.delete(number);
     opening.then(
       (open) => open?.file.close(),
@@ -189,7 +186,7 @@ export class RecordReader {
   }
 }
 
-/** Reads `length` bytes, or as many as the file has; how many those were. */
+/** Reads until `length` bytes or EOF. Resolves to the number of bytes read. */
 async function readUpTo(
   file: AsyncFile,
   bytes: Uint8Array,

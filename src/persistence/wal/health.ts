@@ -1,84 +1,81 @@
 /**
- * Whether a log takes changes. Whoever waits is told by its signals, the store by a status with
- * which it refuses changes, and the node by news.
+ * Tracks whether the log can accept writes. Each transition is published to waiting threads through
+ * `WalState`, to the store as a read-only status, and to the main thread as an event.
  */
 import {
   CLOSED,
   FAILED,
   FULL,
-  type LogState,
+  LOW_SPACE,
   RUNNING,
-  refusalIn,
-  SHORT,
-  type Signals,
-} from './signals.js';
+  readOnlyStatusFor,
+  type WalState,
+  type WalStatus,
+} from './walState.js';
 
-/** What the node is told of it. */
-export type StandingNews =
+export type WalHealthEvent =
   | { readonly kind: 'full'; readonly reason: string }
-  | { readonly kind: 'room' }
+  | { readonly kind: 'space' }
   | { readonly kind: 'failed'; readonly reason: string };
 
-/** Who is told. */
-export interface StandingDeps {
-  readonly signals: Signals;
-  /** Has changes refused with a status, or taken with 0; without it they are always taken. */
-  readonly refuse?: (status: number) => void;
-  readonly tell: (news: StandingNews) => void;
+export interface WalHealthDeps {
+  readonly walState: WalState;
+  /** Makes the store reject writes with `status`, or accept them again if it is 0. */
+  readonly setReadOnly?: (status: number) => void;
+  readonly notify: (event: WalHealthEvent) => void;
 }
 
-/** See the top of this file. */
-export class Standing {
-  readonly #deps: StandingDeps;
-  #state: LogState = RUNNING;
+export class WalHealth {
+  readonly #deps: WalHealthDeps;
+  #status: WalStatus = RUNNING;
 
-  constructor(deps: StandingDeps) {
+  constructor(deps: WalHealthDeps) {
     this.#deps = deps;
   }
 
-  /** There is no room for more changes. */
+  /** Whether new writes are rejected for lack of space. */
   get full(): boolean {
-    return this.#state === FULL || this.#state === SHORT;
+    return this.#status === FULL || this.#status === LOW_SPACE;
   }
 
-  /** What was taken can't be written yet. */
-  get stuck(): boolean {
-    return this.#state === FULL;
+  /** Whether even accepted writes cannot be written at present. */
+  get blocked(): boolean {
+    return this.#status === FULL;
   }
 
-  /** Nothing is written any more. */
+  /** Whether the log has failed permanently. */
   get failed(): boolean {
-    return this.#state === FAILED;
+    return this.#status === FAILED;
   }
 
-  /** No more changes are taken; `stuck` if those that were taken can't be written either. */
-  noteFull(reason: string, stuck: boolean): void {
-    const state = stuck ? FULL : SHORT;
-    if (state === this.#state) return;
-    const isNews = !this.full;
-    if (isNews) this.#deps.signals.add('fulls', 1);
-    this.#become(state);
-    if (isNews) this.#deps.tell({ kind: 'full', reason });
+  /** Rejects new writes. `blocked` means that accepted writes cannot be written either. */
+  markFull(reason: string, blocked: boolean): void {
+    const status = blocked ? FULL : LOW_SPACE;
+    if (status === this.#status) return;
+    const becameFull = !this.full;
+    if (becameFull) this.#deps.walState.add('diskFullEvents', 1);
+    this.#transition(status);
+    if (becameFull) this.#deps.notify({ kind: 'full', reason });
   }
 
-  noteRoom(): void {
+  markSpaceAvailable(): void {
     if (!this.full) return;
-    this.#become(RUNNING);
-    this.#deps.tell({ kind: 'room' });
+    this.#transition(RUNNING);
+    this.#deps.notify({ kind: 'space' });
   }
 
-  noteFailure(reason: string): void {
-    this.#become(FAILED);
-    this.#deps.tell({ kind: 'failed', reason });
+  markFailed(reason: string): void {
+    this.#transition(FAILED);
+    this.#deps.notify({ kind: 'failed', reason });
   }
 
-  noteEnd(): void {
-    this.#become(CLOSED);
+  markClosed(): void {
+    this.#transition(CLOSED);
   }
 
-  #become(state: LogState): void {
-    this.#state = state;
-    this.#deps.refuse?.(refusalIn(state));
-    this.#deps.signals.state = state;
+  #transition(state: WalStatus): void {
+    this.#status = state;
+    this.#deps.setReadOnly?.(readOnlyStatusFor(state));
+    this.#deps.walState.status = state;
   }
 }

@@ -1,24 +1,26 @@
 /**
- * `POST /cache/backup`: every item, as a stream, while the thread goes on serving.
+ * `POST /cache/backup`: streams every item while the thread keeps serving.
  *
- * The backup is a party like any other: it scans a page of keys, gets their items, and sends them
- * on before it asks for the next page, one page in a turn of the event loop. A scan finds every key
- * that is there all the time, and a get is one instant; so what was confirmed before the request is
- * in, unless it was changed meanwhile, and then as it was at some instant of the backup.
+ * A backup is an ordinary pipeline session. It scans a page of keys, reads their items and sends
+ * them before requesting the next page, one page per event loop iteration. A scan returns every key
+ * that exists for its whole duration, and each read is atomic. So the backup contains every write
+ * acknowledged before the request; a key modified meanwhile appears as it was at some instant
+ * during the backup.
  *
- *   scan ─▶ page of keys ─▶ gets ─▶ records ─▶ blocks ─▶ client      paused while it does not read
+ *   scan ─▶ page of keys ─▶ gets ─▶ records ─▶ blocks ─▶ client      paused under backpressure
  *     ▲                                   │
  *     └──────────── next page ◀───────────┘
  */
+
 import type { Clock } from '../../base/clock.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
-import type { DataKeys } from '../../persistence/disk/dataKeys.js';
-import type { Gather } from '../../pipeline/executor.js';
-import { Party } from '../../pipeline/session.js';
-import { ResponseReader } from '../../protocol/answerReader.js';
+import type { DataKeys } from '../../persistence/disk/encryption.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import { Session } from '../../pipeline/session.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
 import { decodeRawScanPage } from '../../protocol/scanPage.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -29,94 +31,87 @@ import {
   OP_GET,
   OP_SCAN,
 } from '../../protocol/wire.js';
+import { BACKUP } from '../../security/principal.js';
 import type { ReplyStream } from './exchange.js';
 
-/** Keys of a page: few enough that others on the thread hardly notice. */
+/** Keys per page: small enough not to delay other sessions on the thread. */
 const PAGE_KEYS = 256;
-/** A client may read nothing for so long: perhaps it waits for a disk, or for who reads from it. */
-const MOST_PAUSE_MS = 600_000;
-/** So often the connection is told to wait for it. */
-const WAIT_MS = 4_000;
+/** How long a client may stop reading. It may be blocked on a disk or a downstream consumer. */
+const MAX_PAUSE_MS = 600_000;
+/** While paused, the connection's idle timeout is extended at this interval. */
+const EXTEND_TIMEOUT_MS = 4_000;
 
-/** What a backup works with. */
 export interface BackupDeps {
-  readonly gather: Gather;
-  /** Grants that include peeking. */
-  readonly grants: number;
+  readonly pipeline: Pipeline;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly salt: Uint8Array;
-  /** The key that it is encrypted with is the first; without any it is not. */
+  /** The first key encrypts the backup. With no keys it is written in plaintext. */
   readonly keys: DataKeys;
   readonly stream: ReplyStream;
-  /** It has ended; with everything, or because something went wrong. */
+  /** Called once, with the error if the backup is incomplete. */
   readonly done: (failure: Error | undefined) => void;
 }
 
-/** One backup on its way; see the top of this file. */
-export class Backup extends Party {
+export class Backup extends Session {
   readonly #deps: BackupDeps;
   readonly #writer: BackupWriter;
   readonly #frame = new FrameWriter();
   readonly #reader = new ResponseReader();
-  /** Those of the page; a get has the place of its key as its id. */
+  /** Keys of the current page. A GET's request id is the index of its key. */
   #keys: readonly Uint8Array[] = [];
   #cursor = 0n;
-  /** What was asked last is a page of keys, not their items. */
-  #scanned = false;
-  /** Answers that are still to come. */
-  #owed = 0;
-  /** The client does not read as fast. */
-  #choked = false;
-  #over = false;
-  #patience: Timer | undefined;
+  /** Whether the last frame submitted was a SCAN rather than GETs. */
+  #lastWasScan = false;
+  #pendingResponses = 0;
+  #backpressured = false;
+  #ended = false;
+  #pauseTimer: Timer | undefined;
 
   constructor(deps: BackupDeps) {
-    super();
-    this.grants = deps.grants;
+    super(BACKUP);
     this.#deps = deps;
     const send = (bytes: Uint8Array): void => {
-      if (!deps.stream.write(bytes)) this.#choke();
+      if (!deps.stream.write(bytes)) this.#onBackpressure();
     };
     this.#writer = new BackupWriter(deps.salt, deps.clock.nowMs(), send, deps.keys);
   }
 
-  /** Begins. */
   start(): void {
-    this.#deps.gather.join(this);
+    this.#deps.pipeline.open(this);
     this.#scan();
   }
 
-  #choke(): void {
-    if (this.#choked) return;
-    this.#choked = true;
+  #onBackpressure(): void {
+    if (this.#backpressured) return;
+    this.#backpressured = true;
     let pausedMs = 0;
-    this.#patience = this.#deps.timers.every(WAIT_MS, () => {
-      pausedMs += WAIT_MS;
-      if (pausedMs < MOST_PAUSE_MS) this.#deps.stream.wait();
-      else this.#end(new Error('the client does not read'));
+    this.#pauseTimer = this.#deps.timers.every(EXTEND_TIMEOUT_MS, () => {
+      pausedMs += EXTEND_TIMEOUT_MS;
+      if (pausedMs < MAX_PAUSE_MS) this.#deps.stream.extendTimeout();
+      else this.#end(new Error('the client stopped reading'));
     });
   }
 
-  /** The client can take more. */
-  onRoom(): void {
-    if (!this.#choked || this.#over) return;
-    this.#choked = false;
-    this.#patience?.cancel();
-    this.#deps.gather.resume(this);
-    if (this.#owed === 0) this.#soon();
+  /** Resumes the backup once the client's output buffer has drained. */
+  onDrain(): void {
+    if (!this.#backpressured || this.#ended) return;
+    this.#backpressured = false;
+    this.#pauseTimer?.cancel();
+    this.#deps.pipeline.resume(this);
+    if (this.#pendingResponses === 0) this.#scheduleStep();
   }
 
-  /** The client has gone. */
+  /** Aborts the backup after the client disconnects. */
   stop(): void {
-    this.#end(new Error('the client has gone'));
+    this.#end(new Error('the client disconnected'));
   }
 
   #end(failure: Error | undefined): void {
-    if (this.#over) return;
-    this.#over = true;
-    this.#patience?.cancel();
-    this.#deps.gather.leave(this);
+    if (this.#ended) return;
+    this.#ended = true;
+    this.#pauseTimer?.cancel();
+    this.#deps.pipeline.close(this);
     this.#deps.done(failure);
   }
 
@@ -125,7 +120,7 @@ export class Backup extends Party {
     this.#frame.clear();
     const fields = { cursor: this.#cursor, limit: PAGE_KEYS, key: '' };
     encodeRequest(this.#frame, { id: 0, opcode: OP_SCAN, flags, ...fields });
-    this.#scanned = true;
+    this.#lastWasScan = true;
     this.#submit(1);
   }
 
@@ -135,72 +130,73 @@ export class Backup extends Party {
     this.#keys.forEach((key, id) => {
       encodeRequest(this.#frame, { id, opcode: OP_GET, flags, key });
     });
-    this.#scanned = false;
+    this.#lastWasScan = false;
     this.#submit(this.#keys.length);
   }
 
   #submit(requests: number): void {
-    this.#owed = requests;
-    this.#deps.gather.submit(this, this.#frame.frame());
-    this.#deps.gather.run();
+    this.#pendingResponses = requests;
+    this.#deps.pipeline.submitLocal(this, this.#frame.frame());
+    this.#deps.pipeline.flush();
   }
 
-  override get choked(): boolean {
-    return this.#choked;
+  override get isBackpressured(): boolean {
+    return this.#backpressured;
   }
 
-  override ease(): void {
-    // Reads wait for no disk.
+  override resumeIfWritable(): void {
+    // Only responses to writes are ever held, and a backup only reads.
   }
 
   override overflow(): void {
-    this.#end(new Error('a page of keys is longer than what a connection may have waiting'));
+    this.#end(new Error('a page of keys exceeds the limit on pipelined bytes'));
   }
 
   override deliver(responses: Uint8Array, closeCode: number): boolean {
-    if (this.#over) return false;
+    if (this.#ended) return false;
     try {
-      if (closeCode !== 0) throw new Error(`the core closed a backup with ${closeCode}`);
+      if (closeCode !== 0)
+        throw new Error(`the core closed the backup session with code ${closeCode}`);
       this.#reader.reset(responses);
-      while (this.#reader.next()) this.#take(this.#reader);
+      while (this.#reader.next()) this.#onResponse(this.#reader);
       this.#reader.release();
-      if (this.#owed === 0 && !this.#choked) this.#soon();
+      if (this.#pendingResponses === 0 && !this.#backpressured) this.#scheduleStep();
     } catch (error) {
       this.#end(error instanceof Error ? error : new Error(String(error)));
     }
-    return this.#choked;
+    return this.#backpressured;
   }
 
-  #take(response: ResponseReader): void {
-    this.#owed--;
+  #onResponse(response: ResponseReader): void {
+    this.#pendingResponses--;
     if (response.opcode === OP_SCAN) {
-      if (response.status !== STATUS.OK) throw new Error(`a scan ended with ${response.status}`);
+      if (response.status !== STATUS.OK)
+        throw new Error(`SCAN failed with status ${response.status}`);
       this.#cursor = response.cursor() ?? 0n;
       this.#keys = decodeRawScanPage(response.bytes, response.bodyAt, response.bodyEnd);
       return;
     }
     const key = this.#keys[response.id];
-    // What is gone by now is no item any more.
+    // The key was removed after the scan.
     if (key === undefined || response.status === STATUS.NOT_FOUND) return;
-    if (response.status !== STATUS.OK) throw new Error(`a read ended with ${response.status}`);
+    if (response.status !== STATUS.OK) throw new Error(`GET failed with status ${response.status}`);
     const ttlMs = response.ttlMs();
-    const expiryMs = ttlMs === undefined ? 0 : this.#deps.gather.nowMs + ttlMs;
+    const expiryMs = ttlMs === undefined ? 0 : this.#deps.pipeline.nowMs + ttlMs;
     const version = response.version() ?? 0n;
     const fields = { kind: 'put', encoding: response.encoding, version, expiryMs } as const;
     const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
     this.#writer.put(fields, key, value);
   }
 
-  /** Goes on in the next turn of the event loop. */
-  #soon(): void {
+  #scheduleStep(): void {
     this.#deps.timers.soon(() => {
-      if (!this.#over) this.#step();
+      if (!this.#ended) this.#step();
     });
   }
 
   #step(): void {
-    if (this.#choked || this.#owed > 0) return;
-    if (this.#scanned && this.#keys.length > 0) this.#get();
+    if (this.#backpressured || this.#pendingResponses > 0) return;
+    if (this.#lastWasScan && this.#keys.length > 0) this.#get();
     else if (this.#cursor !== 0n) this.#scan();
     else {
       this.#writer.finish();

@@ -1,10 +1,12 @@
-/** What an `If-Match` or `If-None-Match` header names. */
+/** Entity tags (RFC 9110, section 8.8.3). An item's tag is its version in quotes. */
+
+/** A parsed `If-Match` or `If-None-Match` header. */
 export interface Etags {
-  /** `*`: any version. */
+  /** The header is `*`, which matches any version. */
   readonly any: boolean;
-  /** Strong tags that can be versions of ours. */
+  /** Strong tags that are valid versions. */
   readonly strong: readonly bigint[];
-  /** Weak tags that can be versions of ours. */
+  /** Weak tags that are valid versions. */
   readonly weak: readonly bigint[];
 }
 
@@ -14,30 +16,29 @@ const TAG = /(W\/)?"([^"]*)"/g;
 const VERSION = /^(?:0|[1-9]\d{0,19})$/;
 const MAX_VERSION = 2n ** 64n - 1n;
 
-/** The tag of a version. */
 export function etagOf(version: bigint): string {
   return `"${version}"`;
 }
 
-/** What a header names, or nothing when it is malformed. Tags that we never gave match nothing. */
+/** Returns undefined if the header is malformed. Tags that are not versions are dropped. */
 export function parseEtags(header: string): Etags | undefined {
   if (header.trim() === '*') return { any: true, strong: [], weak: [] };
   if (!LIST.test(header)) return undefined;
   const strong: bigint[] = [];
   const weak: bigint[] = [];
-  for (const [, weakness, text = ''] of header.matchAll(TAG)) {
+  for (const [, weakPrefix, text = ''] of header.matchAll(TAG)) {
     if (!VERSION.test(text) || BigInt(text) > MAX_VERSION) continue;
-    (weakness === undefined ? strong : weak).push(BigInt(text));
+    (weakPrefix === undefined ? strong : weak).push(BigInt(text));
   }
   return { any: false, strong, weak };
 }
 
-/** Whether an item of this version is among the tags by the strong comparison of `If-Match`. */
+/** The strong comparison, used by `If-Match`. */
 export function matchesStrongly(etags: Etags, version: bigint): boolean {
   return etags.any || etags.strong.includes(version);
 }
 
-/** Whether an item of this version is among the tags by the weak comparison of `If-None-Match`. */
+/** The weak comparison, used by `If-None-Match`. */
 export function matchesWeakly(etags: Etags, version: bigint): boolean {
   return etags.any || etags.strong.includes(version) || etags.weak.includes(version);
 }

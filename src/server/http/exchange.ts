@@ -1,23 +1,20 @@
-/** The headers of a request that mean something here; empty when absent. */
+/** The request headers that the server uses. An absent header is the empty string. */
 export interface RequestHeaders {
   readonly authorization: string;
   readonly contentType: string;
   readonly contentLength: string;
   readonly ifMatch: string;
   readonly ifNoneMatch: string;
-  /** How many owners of a key have to answer. */
+  /** `orlop-level`: the consistency level. */
   readonly level: string;
-  /** What the client has written, as replies told it. */
+  /** `orlop-session`: the read-your-writes token from an earlier reply. */
   readonly session: string;
-  /** Where the page comes from that sends the request. */
   readonly origin: string;
-  /** Whether that is another site, as the browser says: also where it names no origin. */
+  /** `sec-fetch-site`. Browsers send it even on requests without an `origin`. */
   readonly fetchSite: string;
-  /** What the client calls the node. */
   readonly host: string;
 }
 
-/** What a request is answered with. */
 export interface Reply {
   readonly status: number;
   readonly headers: readonly (readonly [name: string, value: string])[];
@@ -25,64 +22,61 @@ export interface Reply {
   readonly body: string | Uint8Array;
 }
 
-/** The body of a reply that is sent as it comes about. */
+/** The body of a streamed reply. */
 export interface ReplyStream {
   /**
-   * Sends some of it, which may be a view on memory that changes afterwards. False when the client
-   * does not read as fast: `onRoom` calls back when it can take more.
+   * Sends a chunk; `bytes` may be reused after the call. Returns false under backpressure, in which
+   * case `onDrain` is called when the client can take more.
    */
   write(bytes: Uint8Array): boolean;
-  /** A client that reads nothing is given another ten seconds. */
-  wait(): void;
-  /** Ends it in order. */
+  /** Gives a client that is not reading another ten seconds. */
+  extendTimeout(): void;
   end(): void;
-  /** Ends it so that the client notices that it is not complete. */
-  cut(): void;
+  /** Closes the connection, so that the client can tell the body is incomplete. */
+  abort(): void;
 }
 
-/** The body of a request that is read as it comes. */
-export interface BodyFlow {
-  /** No more pieces for now; what is on its way may still come. */
+export interface FlowControl {
+  /** Stops reading. Chunks already received may still be delivered. */
   pause(): void;
   resume(): void;
 }
 
-/** What exchanges need of the thread that serves them. */
+/** The thread that serves an exchange. */
 export interface ExchangeHost {
-  /** Runs what is called back later; what it throws is a failure of the thread. */
+  /** Runs an event callback. An exception fails the thread. */
   guard(work: () => void): void;
-  /** Those whose reply has begun and is not wholly sent: the thread does not end before. */
-  readonly replying: Set<Exchange>;
+  /** Exchanges whose reply is partly sent. A draining thread waits for them. */
+  readonly pendingReplies: Set<HttpExchange>;
 }
 
-/** One HTTP request and the way back, whoever implements it. */
-export interface Exchange {
-  /** In capital letters. */
+/** One HTTP request and its reply. */
+export interface HttpExchange {
+  /** Upper case. */
   readonly method: string;
-  /** As it was sent, percent-encoded, without the query. */
+  /** Still percent-encoded, without the query. */
   readonly path: string;
-  /** As it was sent, without the question mark. */
+  /** Still percent-encoded, without the question mark. */
   readonly query: string;
   readonly headers: RequestHeaders;
   /**
-   * Reads the body and hands it over, or nothing when it is longer than `limitBytes`, in which case
-   * the rest is thrown away as it arrives. Not called back when the client goes away. It has to be
-   * called, if at all, before the handler of the request returns.
+   * Buffers the body and passes it to `done`. If it exceeds `limitBytes`, passes undefined and
+   * discards the rest. `done` is not called if the client disconnects. Must be called before the
+   * request handler returns.
    */
   collect(limitBytes: number, done: (body: Uint8Array | undefined) => void): void;
   /**
-   * Reads the body piece by piece; a piece may be gone after the call, and is empty if it is only
-   * the end. Ends when the request is answered. It has to be called, if at all, before the handler
-   * of the request returns.
+   * Streams the body until the request is replied to. A chunk is valid only during the call, and
+   * the last one may be empty. Must be called before the request handler returns.
    */
-  receive(take: (piece: Uint8Array, isLast: boolean) => void): BodyFlow;
-  /** Calls back when the client goes away before it is answered, or before a stream has ended. */
-  onGone(gone: () => void): void;
-  /** Answers, once; without effect when the client has gone. The body of a HEAD is not sent. */
+  receive(onChunk: (chunk: Uint8Array, isLast: boolean) => void): FlowControl;
+  /** Calls back if the client disconnects before the reply, or before a streamed reply ends. */
+  onAborted(callback: () => void): void;
+  /** Sends the reply, at most once. No-op after a disconnect. Omits the body for HEAD. */
   respond(reply: Reply): void;
   /**
-   * Answers with a body that is not there yet. Calls back with it once the body of the request is
-   * read; not when the client has gone.
+   * Starts a streamed reply. Calls `open` once the request body is consumed, unless the client has
+   * disconnected.
    */
-  stream(head: Omit<Reply, 'body'>, onRoom: () => void, open: (body: ReplyStream) => void): void;
+  stream(head: Omit<Reply, 'body'>, onDrain: () => void, open: (body: ReplyStream) => void): void;
 }

@@ -1,47 +1,46 @@
 /**
- * Any page in a browser may open a WebSocket or send a simple request to 127.0.0.1. A node without
- * a token would so be open to every site its owner visits. Hence, as long as there is no token:
+ * Protects a node without an auth token from cross-site requests. Any web page can open a WebSocket
+ * or send a simple request to 127.0.0.1, which would expose the node to every site its user visits.
+ * So, without a token:
  *
- * - a page is let in only if it comes from this machine. For WebSockets, and for requests that
- *   change something, browsers say where it comes from; programs send no origin. For what a page
- *   loads as a script or a picture, browsers only say whether it is of another site;
- * - requests have to call the node by a name of this machine. A site may have its own name point
- *   here, and then its pages read without any origin, but the browser still says the name.
+ * - A page must have a loopback origin. Browsers send `origin` on WebSocket upgrades and on writes;
+ *   other programs send none. For scripts and images, browsers send only `sec-fetch-site`.
+ * - `host` must be a loopback name. With DNS rebinding a site can point its own name at this
+ *   machine and read without an `origin`, but the browser still sends that name as `host`.
  */
-import { isLoopback } from '../../config/loopback.js';
+import { isLoopback } from '../../config/bindAddress.js';
 import type { Reply, RequestHeaders } from './exchange.js';
 import { statusReply } from './replies.js';
 
-/** The reply to a page of a site that has no business here. */
 export const BAD_ORIGIN = statusReply(
   'FORBIDDEN',
-  'a node without a token serves only pages from this machine; set auth-token',
+  'a node without an auth token rejects cross-site requests; set auth-token',
 );
 
 const BAD_HOST = statusReply(
   'FORBIDDEN',
-  'a node without a token is served only as localhost or a loopback address; set auth-token',
+  'a node without an auth token must be addressed as localhost or a loopback address; set ' +
+    'auth-token',
 );
 
-/** Whether only this machine can be meant by the host of a URL. */
-function isHere(url: string): boolean {
+function isLoopbackUrl(url: string): boolean {
   const name = URL.canParse(url) ? new URL(url).hostname : '';
   return isLoopback(name) || name.endsWith('.localhost');
 }
 
-/** Whether a page from `origin` (empty: no page) may talk to a node without a token. */
-export function originMayEnter(origin: string): boolean {
-  return origin === '' || isHere(origin);
+/** Whether a node without a token accepts `origin`, which is empty for non-browser clients. */
+export function isLocalOrigin(origin: string): boolean {
+  return origin === '' || isLoopbackUrl(origin);
 }
 
-/** What a node without a token refuses a request with, if a foreign page may have sent it. */
-export function refusalOf({
+/** Returns the 403 reply if a cross-site page may have sent the request. */
+export function checkOrigin({
   origin,
   fetchSite,
   host,
 }: Pick<RequestHeaders, 'origin' | 'fetchSite' | 'host'>): Reply | undefined {
-  // Two names of this machine are two sites, so a page that says where it is from is believed.
-  const isForeign = origin === '' && fetchSite === 'cross-site';
-  if (isForeign || !originMayEnter(origin)) return BAD_ORIGIN;
-  return host === '' || isHere(`http://${host}`) ? undefined : BAD_HOST;
+  // localhost and 127.0.0.1 count as different sites, so `origin` takes precedence if present.
+  const isCrossSite = origin === '' && fetchSite === 'cross-site';
+  if (isCrossSite || !isLocalOrigin(origin)) return BAD_ORIGIN;
+  return host === '' || isLoopbackUrl(`http://${host}`) ? undefined : BAD_HOST;
 }

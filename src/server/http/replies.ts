@@ -1,14 +1,15 @@
+/** Builds HTTP replies and maps protocol statuses to HTTP statuses. */
 import { STATUS, type StatusName, statusOf } from '../../protocol/status.js';
 import type { Reply } from './exchange.js';
 
 const JSON_TYPE = ['content-type', 'application/json'] as const;
 
-/** A reply whose body is JSON, on a line of its own. */
+/** The JSON body ends with a newline. */
 export function jsonReply(status: number, body: unknown, headers: Reply['headers'] = []): Reply {
   return { status, headers: [JSON_TYPE, ...headers], body: `${JSON.stringify(body)}\n` };
 }
 
-/** A reply that is an error: its stable name, and what a person should know. */
+/** `error` is a stable code for programs; `message` is for people. */
 export function errorReply(
   status: number,
   error: string,
@@ -18,12 +19,12 @@ export function errorReply(
   return jsonReply(status, { error, message }, headers);
 }
 
-/** The reply for a status of the protocol, with the table's message or a better one. */
+/** The error reply for a protocol status. `message` overrides the status's default message. */
 export function statusReply(name: StatusName, message?: string): Reply {
   return codeReply(STATUS[name], message);
 }
 
-/** Like `statusReply` for the number of a status; an unknown one is the node's failure. */
+/** Like `statusReply`, for a numeric status. An unknown status becomes a 500. */
 export function codeReply(code: number, message?: string): Reply {
   const row = statusOf(code) ?? { name: `STATUS_${code}`, message: 'unknown status', http: 500 };
   const headers: Reply['headers'] =
@@ -35,18 +36,18 @@ export function codeReply(code: number, message?: string): Reply {
   return errorReply(row.http, row.name, message ?? row.message, headers);
 }
 
-/** What the protocol's table says to a person about a status. */
+/** The default message of a protocol status. */
 export function statusText(name: StatusName): string {
   return statusOf(STATUS[name])?.message ?? name;
 }
 
-/** The reply to a method that the path does not have. */
-export function methodReply(allowed: string): Reply {
-  return errorReply(405, 'METHOD_NOT_ALLOWED', `this path has ${allowed}`, [['allow', allowed]]);
+export function methodNotAllowed(allowed: string): Reply {
+  return errorReply(405, 'METHOD_NOT_ALLOWED', `method not allowed; expected one of: ${allowed}`, [
+    ['allow', allowed],
+  ]);
 }
 
-/** The text that belongs to an HTTP status. */
-const REASONS: Readonly<Record<number, string>> = {
+const REASON_PHRASES: Readonly<Record<number, string>> = {
   200: 'OK',
   204: 'No Content',
   304: 'Not Modified',
@@ -66,12 +67,12 @@ const REASONS: Readonly<Record<number, string>> = {
   507: 'Insufficient Storage',
 };
 
-/** The status line of a reply: `404 Not Found`. */
+/** For example `404 Not Found`. */
 export function statusLine(status: number): string {
-  return `${status} ${REASONS[status] ?? 'Status'}`;
+  return `${status} ${REASON_PHRASES[status] ?? 'Status'}`;
 }
 
-/** The same reply with a body of its own, for an answer that has to wait. */
-export function keptReply(reply: Reply): Reply {
+/** Copies the body, for a reply that is sent after the caller's buffer may have changed. */
+export function copyReply(reply: Reply): Reply {
   return typeof reply.body === 'string' ? reply : { ...reply, body: reply.body.slice() };
 }

@@ -1,268 +1,270 @@
 /**
- * `POST /cache/restore`: sets every item of a backup, which is the body of the request.
+ * `POST /cache/restore`: writes every item of the backup in the request body.
  *
- * Items are set as by any client, by the nodes that have the say about their keys. So they get
- * versions of their own, and win over whatever was done to their keys before. With `merge` they
- * keep the versions that they had, and win only over what is older. One frame of them is under way
- * at a time, and the client is asked to wait. If some of a frame can't be set for now, everything
- * from the first of those on is asked for again, so that of a key that comes twice the later one
- * stays.
+ * Items are written like any client's SET and routed to their owners, so they get new versions and
+ * overwrite existing values. With `merge` they keep their original versions and overwrite only
+ * older values. One frame is in flight at a time, and the request body is paused meanwhile. If a
+ * request fails transiently, the frame is retried from that request on, so that the later of two
+ * records for one key still wins.
  *
- * Asking is not enough: a socket that always has more is read on within one turn of the event loop,
- * which leaves no time to restore anything. So what comes too early waits in a `Spool`.
- * `orlop restore` sends a backup in parts, which are too small for that.
+ * Pausing alone is not enough: a socket that always has more data keeps being read within one event
+ * loop iteration, which leaves no time to execute anything. Excess input is therefore spilled to a
+ * `Spool` on disk. `orlop restore` sends a backup in parts that are too small to need it.
  */
+
 import type { Clock } from '../../base/clock.js';
 import { codeOf, messageOf } from '../../base/errors.js';
 import type { Timers } from '../../base/timers.js';
-import { timeOf } from '../../base/versionTime.js';
+import { versionTimeMs } from '../../base/versionTime.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
 import { Spool } from '../../persistence/backup/spool.js';
-import type { DataKeys } from '../../persistence/disk/dataKeys.js';
-import type { RecordWalk } from '../../persistence/format/record.js';
-import type { Gather } from '../../pipeline/executor.js';
-import { Party } from '../../pipeline/session.js';
-import { ResponseReader } from '../../protocol/answerReader.js';
+import type { DataKeys } from '../../persistence/disk/encryption.js';
+import type { RecordCursor } from '../../persistence/format/record.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import { Session } from '../../pipeline/session.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
 import { FLAG_EXPIRY, FLAG_VERSION, OP_MERGE, OP_SET } from '../../protocol/wire.js';
-import type { BodyFlow } from './exchange.js';
-import { FRAME_BYTES, READY_MAX, type RestoreRoom } from './restoreRoom.js';
+import { BACKUP, CLIENT } from '../../security/principal.js';
+import type { FlowControl } from './exchange.js';
+import { FRAME_BYTES, MAX_READY_FRAMES, type RestoreBuffers } from './restoreBuffers.js';
 
-/** Until what could not be set is asked for again … */
-const AGAIN_MS = 10;
-/** … at most so often, one after the other. */
-const AGAIN_MAX = 300;
+const RETRY_DELAY_MS = 10;
+const MAX_RETRIES = 300;
 
-/** Why something is asked for again, and what is said when that does not help. */
-const PASSING: Readonly<Record<number, string>> = {
-  [STATUS.BUSY]: 'the node has no memory free',
-  [STATUS.UNAVAILABLE]: 'too few owners of some items are reached',
-  // It may have been set; to set it twice does no harm.
-  [STATUS.UNDECIDED]: 'too few owners are known to have some items',
+/** Transient statuses, with the error message to report when the retries run out. */
+const RETRYABLE: Readonly<Record<number, string>> = {
+  [STATUS.BUSY]: 'the node has no free memory',
+  [STATUS.UNAVAILABLE]: 'too few owners are reachable for some items',
+  // The write may have been applied, but repeating it is harmless.
+  [STATUS.OUTCOME_UNKNOWN]: 'too few owners acknowledged some items',
 };
 
-/** What became of the items of a backup. */
-export interface Restored {
+/** The JSON reply to a completed restore. */
+export interface RestoreSummary {
   readonly items: number;
   readonly restored: number;
-  /** Not merged, for there is something newer. */
+  /** Not merged because the stored version is newer. */
   readonly older: number;
   readonly expired: number;
-  /** Larger than this node takes, or merged and from the future. */
+  /** Too large for this node or, when merging, carrying a future timestamp. */
   readonly refused: number;
 }
 
-/** A frame of so many requests, whose ids count from 0. */
+/** A frame whose request ids count from 0. */
 interface Batch {
   readonly writer: FrameWriter;
   readonly requests: number;
 }
 
-/** Why a backup was not restored as a whole. */
 export interface RestoreFailure {
   readonly status: StatusName;
   readonly message: string;
 }
 
-/** What restoring works with. */
 export interface RestoreDeps {
-  readonly gather: Gather;
-  readonly grants: number;
+  readonly pipeline: Pipeline;
   readonly merge: boolean;
-  /** How far ahead of the clock here a version may be that is merged, in milliseconds. */
+  /** How far a merged version may be ahead of the local clock. */
   readonly maxSkewMs: number;
-  /** Why nothing may be merged now, if that is so. */
-  readonly mergeObstacle: () => string | undefined;
+  /** Returns the reason why merging is not allowed now, if any. */
+  readonly checkMerge: () => string | undefined;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** The longest frame that the node takes, in bytes. */
   readonly maxFrameBytes: number;
-  /** Keys that the backup may be encrypted with. */
+  /** Candidate keys for decrypting the backup. */
   readonly keys: DataKeys;
-  /** Nobody else uses it meanwhile. */
-  readonly room: RestoreRoom;
-  readonly done: (result: Restored | RestoreFailure) => void;
+  /** For this restore's exclusive use until it ends. */
+  readonly buffers: RestoreBuffers;
+  readonly done: (result: RestoreSummary | RestoreFailure) => void;
 }
 
-/** One backup on its way back; see the top of this file. */
-export class Restore extends Party {
+export class Restore extends Session {
   readonly #deps: RestoreDeps;
   readonly #backup: BackupReader;
   readonly #reader = new ResponseReader();
-  #flow: BodyFlow | undefined;
+  #flow: FlowControl | undefined;
   #writer: FrameWriter;
-  /** Requests in the writer. */
-  #written = 0;
-  /** Frames that are ready. */
+  #requestsInWriter = 0;
   readonly #ready: Batch[] = [];
-  /** The frame in work, and the answers to it that are still to come. */
+  /** The frame in flight. */
   #frame: Batch | undefined;
-  #owed = 0;
-  /** The first request of the frame that is to be asked for again, and the newest reason. */
-  #again = Number.POSITIVE_INFINITY;
-  #reason: number = STATUS.BUSY;
-  #tries = 0;
+  #pendingResponses = 0;
+  /** Id of the first request in the frame that must be retried. */
+  #retryFrom = Number.POSITIVE_INFINITY;
+  #retryStatus: number = STATUS.BUSY;
+  #retries = 0;
   #spool: Spool | undefined;
-  /** Whether all of the body has come; some may still be in the spool. */
-  #whole = false;
-  /** What is wrong with the body, from some place on. */
-  #damage: string | undefined;
-  #over = false;
+  /** Whether the whole body has arrived. Some of it may still be in the spool. */
+  #bodyComplete = false;
+  /** The error that stopped parsing. Items before it are still restored. */
+  #parseError: string | undefined;
+  #ended = false;
   #restored = 0;
   #older = 0;
   #expired = 0;
   #refused = 0;
-  /** The same since the first request that is asked for again. */
+  /** Final statuses by request id. Counted at the end of the frame, unless they are retried. */
   readonly #outcomes = new Map<number, number>();
 
   constructor(deps: RestoreDeps) {
-    super();
-    this.grants = deps.grants;
+    super(deps.merge ? BACKUP : CLIENT);
     this.#deps = deps;
-    this.#writer = deps.room.take();
+    this.#writer = deps.buffers.acquire();
     this.#backup = new BackupReader(
       deps.maxFrameBytes,
-      (walk, bytes) => this.#add(walk, bytes),
+      (record, bytes) => this.#add(record, bytes),
       deps.keys,
-      deps.room.bytes,
+      deps.buffers.bytes,
     );
   }
 
-  /** Begins; the pieces of the body come through `take`, which may have been called already. */
-  start(flow: BodyFlow): void {
+  /** Starts flow control. `push` may already have been called. */
+  start(flow: FlowControl): void {
     this.#flow = flow;
-    if (!this.#over) this.#balance();
+    if (!this.#ended) this.#updateFlow();
   }
 
-  /** The client has gone: what was read so far stays. */
+  /** Aborts after the client disconnects. Items already restored are kept. */
   stop(): void {
-    this.#end({ status: 'BAD_REQUEST', message: 'the client has gone' });
+    this.#end({ status: 'BAD_REQUEST', message: 'the client disconnected' });
   }
 
-  #end(result: Restored | RestoreFailure): void {
-    if (this.#over) return;
-    this.#over = true;
+  #end(result: RestoreSummary | RestoreFailure): void {
+    if (this.#ended) return;
+    this.#ended = true;
     this.#spool?.close();
     const frames = [this.#frame, ...this.#ready].map((batch) => batch?.writer);
-    for (const writer of [this.#writer, ...frames]) this.#deps.room.give(writer);
-    if (this.slot >= 0) this.#deps.gather.leave(this);
+    for (const writer of [this.#writer, ...frames]) this.#deps.buffers.release(writer);
+    if (this.slot >= 0) this.#deps.pipeline.close(this);
     this.#deps.done(result);
   }
 
   #fail(status: StatusName, reason: string): void {
-    const before = this.#restored === 0 ? '' : `; ${this.#restored} items before that are restored`;
+    const before =
+      this.#restored === 0 ? '' : `; ${this.#restored} items were restored before that`;
     this.#end({ status, message: `${reason}${before}` });
   }
 
-  /** Takes a piece of the body. */
-  take(piece: Uint8Array, isLast: boolean): void {
-    if (this.#over || this.#damage !== undefined) return;
-    if (this.slot < 0) this.#deps.gather.join(this);
-    this.#whole = isLast;
-    const isEarly = this.#isSpooled || (this.#ready.length >= READY_MAX && piece.length > 0);
-    if (!isEarly) this.#read(piece);
-    else if (!this.#withSpool((spool) => spool.add(piece))) return;
-    this.#balance();
-    this.#goOn();
+  /** Consumes a chunk of the request body. */
+  push(chunk: Uint8Array, isLast: boolean): void {
+    if (this.#ended || this.#parseError !== undefined) return;
+    if (this.slot < 0) this.#deps.pipeline.open(this);
+    this.#bodyComplete = isLast;
+    const mustSpool =
+      this.#isSpooled || (this.#ready.length >= MAX_READY_FRAMES && chunk.length > 0);
+    if (!mustSpool) this.#parse(chunk);
+    else if (!this.#withSpool((spool) => spool.add(chunk))) return;
+    this.#updateFlow();
+    this.#submitIfIdle();
   }
 
-  #goOn(): void {
-    if (!this.#over && this.#frame === undefined) this.#submit();
+  #submitIfIdle(): void {
+    if (!this.#ended && this.#frame === undefined) this.#submit();
   }
 
   get #isSpooled(): boolean {
     return this.#spool?.isEmpty === false;
   }
 
-  /** False when the spool has failed, and with it the restoration. */
+  /** Returns false if the spool failed, which ends the restore. */
   #withSpool(work: (spool: Spool) => void): boolean {
     try {
       this.#spool ??= new Spool();
       work(this.#spool);
     } catch (error) {
-      const why = `the body comes faster than it is restored, and can't wait (${codeOf(error)})`;
-      this.#fail('TOO_LARGE', `${why}: use orlop restore`);
+      const reason = 'the body arrives faster than it is restored and cannot be spooled';
+      this.#fail('TOO_LARGE', `${reason} (${codeOf(error)}): use orlop restore`);
     }
-    return !this.#over;
+    return !this.#ended;
   }
 
-  /** Makes frames of the next piece of the backup. */
-  #read(piece: Uint8Array): void {
-    const isLast = this.#whole && !this.#isSpooled;
+  /** Parses a chunk of the backup into request frames. */
+  #parse(chunk: Uint8Array): void {
+    const isLast = this.#bodyComplete && !this.#isSpooled;
     try {
-      this.#backup.take(piece);
+      this.#backup.push(chunk);
       if (isLast) this.#backup.finish();
     } catch (error) {
-      // What came before it was checked, and is on its way.
-      this.#damage = messageOf(error);
+      // Earlier blocks passed their checks and are already queued.
+      this.#parseError = messageOf(error);
     }
-    if (isLast || this.#damage !== undefined) this.#close();
+    if (isLast || this.#parseError !== undefined) this.#finishFrame();
   }
 
-  #add(walk: RecordWalk, bytes: Uint8Array): void {
-    const { expiryMs, encoding } = walk;
+  #add(record: RecordCursor, bytes: Uint8Array): void {
+    const { expiryMs, encoding } = record;
     if (expiryMs !== 0 && expiryMs <= this.#deps.clock.nowMs()) {
       this.#expired++;
       return;
     }
     const { merge } = this.#deps;
-    if (merge && this.#isAhead(walk)) {
+    if (merge && this.#hasFutureTimestamp(record)) {
       this.#refused++;
       return;
     }
     const flags = (expiryMs === 0 ? 0 : FLAG_EXPIRY) | (merge ? FLAG_VERSION : 0);
     const opcode = merge ? OP_MERGE : OP_SET;
-    const value = bytes.subarray(walk.valueAt, walk.valueAt + walk.valueLength);
-    const fields = { id: this.#written, opcode, flags, encoding, expiryMs, key: walk.key(), value };
+    const value = bytes.subarray(record.valueAt, record.valueAt + record.valueLength);
+    const fields = {
+      id: this.#requestsInWriter,
+      opcode,
+      flags,
+      encoding,
+      expiryMs,
+      key: record.key(),
+      value,
+    };
     const at = this.#writer.at;
-    encodeRequest(this.#writer, merge ? { ...fields, version: walk.version() } : fields);
+    encodeRequest(this.#writer, merge ? { ...fields, version: record.version() } : fields);
     if (this.#writer.at - at > this.#deps.maxFrameBytes) {
       this.#writer.at = at;
       this.#refused++;
       return;
     }
-    this.#written++;
-    if (this.#writer.at >= FRAME_BYTES) this.#close();
+    this.#requestsInWriter++;
+    if (this.#writer.at >= FRAME_BYTES) this.#finishFrame();
   }
 
   /**
-   * Whether an item is from the future. Versions only ever grow, so all that is done after a clear
-   * of such an item would be from there as well, and no other node would take it.
+   * Versions only grow, so clearing an item with a future timestamp would push all later versions
+   * into the future too, and other nodes would reject them.
    */
-  #isAhead(walk: RecordWalk): boolean {
+  #hasFutureTimestamp(record: RecordCursor): boolean {
     const { clock, maxSkewMs } = this.#deps;
-    return timeOf(walk.version()) > clock.nowMs() + maxSkewMs;
+    return versionTimeMs(record.version()) > clock.nowMs() + maxSkewMs;
   }
 
-  /** Makes a frame of what is written. */
-  #close(): void {
-    if (this.#written === 0) return;
-    this.#ready.push({ writer: this.#writer, requests: this.#written });
-    this.#writer = this.#deps.room.take();
-    this.#written = 0;
+  /** Queues the requests written so far as one frame. */
+  #finishFrame(): void {
+    if (this.#requestsInWriter === 0) return;
+    this.#ready.push({ writer: this.#writer, requests: this.#requestsInWriter });
+    this.#writer = this.#deps.buffers.acquire();
+    this.#requestsInWriter = 0;
   }
 
-  /** Reads on only while nothing waits. */
-  #balance(): void {
+  /** Reads more of the body only while no work is pending. */
+  #updateFlow(): void {
     if (this.#ready.length > 0 || this.#frame !== undefined || this.#isSpooled) this.#flow?.pause();
     else this.#flow?.resume();
   }
 
-  /** Has the next frame executed, if there is one. */
+  /** Submits the next frame, or ends the restore if there is none left. */
   #submit(): void {
-    const isDue = this.#ready.length === 0 && this.#isSpooled && this.#damage === undefined;
-    if (isDue && !this.#withSpool((spool) => this.#read(spool.take()))) return;
-    this.#deps.room.give(this.#frame?.writer);
+    const needsInput =
+      this.#ready.length === 0 && this.#isSpooled && this.#parseError === undefined;
+    if (needsInput && !this.#withSpool((spool) => this.#parse(spool.take()))) return;
+    this.#deps.buffers.release(this.#frame?.writer);
     this.#frame = this.#ready.shift();
-    this.#tries = 0;
+    this.#retries = 0;
     if (this.#frame !== undefined) this.#execute(this.#frame, 0);
-    else if (this.#damage !== undefined) this.#fail('BAD_REQUEST', this.#damage);
-    else if (this.#isSpooled) this.#deps.timers.soon(() => this.#goOn());
-    else if (this.#whole) this.#finish();
-    else this.#balance();
+    else if (this.#parseError !== undefined) this.#fail('BAD_REQUEST', this.#parseError);
+    else if (this.#isSpooled) this.#deps.timers.soon(() => this.#submitIfIdle());
+    else if (this.#bodyComplete) this.#finish();
+    else this.#updateFlow();
   }
 
   #finish(): void {
@@ -276,60 +278,61 @@ export class Restore extends Party {
     });
   }
 
-  /** Has a frame executed from one of its requests on. */
+  /** Submits the requests of a frame from id `first` on. */
   #execute({ writer, requests }: Batch, first: number): void {
-    const { gather, merge, mergeObstacle } = this.#deps;
-    const obstacle = merge ? mergeObstacle() : undefined;
-    if (obstacle !== undefined) {
-      this.#fail('UNAVAILABLE', obstacle);
+    const { pipeline, merge, checkMerge } = this.#deps;
+    const rejection = merge ? checkMerge() : undefined;
+    if (rejection !== undefined) {
+      this.#fail('UNAVAILABLE', rejection);
       return;
     }
-    this.#owed = requests - first;
-    this.#again = Number.POSITIVE_INFINITY;
-    gather.ask(this, from(writer.frame(), first));
+    this.#pendingResponses = requests - first;
+    this.#retryFrom = Number.POSITIVE_INFINITY;
+    pipeline.submit(this, requestsFrom(writer.frame(), first));
   }
 
   override deliver(responses: Uint8Array, closeCode: number): boolean {
-    if (this.#over) return false;
+    if (this.#ended) return false;
     if (closeCode !== 0) {
-      this.#fail('INTERNAL', `the core refused a frame with ${closeCode}`);
+      this.#fail('INTERNAL', `the core rejected a frame with close code ${closeCode}`);
       return false;
     }
     this.#reader.reset(responses);
-    while (!this.#over && this.#reader.next()) this.#note(this.#reader.id, this.#reader.status);
+    while (!this.#ended && this.#reader.next())
+      this.#onResponse(this.#reader.id, this.#reader.status);
     this.#reader.release();
-    if (!this.#over && this.#owed === 0) this.#settle();
+    if (!this.#ended && this.#pendingResponses === 0) this.#onFrameDone();
     return false;
   }
 
-  #note(id: number, status: number): void {
-    this.#owed--;
-    if (status in PASSING) {
-      this.#again = Math.min(this.#again, id);
-      this.#reason = status;
+  #onResponse(id: number, status: number): void {
+    this.#pendingResponses--;
+    if (status in RETRYABLE) {
+      this.#retryFrom = Math.min(this.#retryFrom, id);
+      this.#retryStatus = status;
     } else if (isOutcome(status)) this.#outcomes.set(id, status);
-    else this.#fail(nameOf(status), statusOf(status)?.message ?? 'no more items are taken');
+    else this.#fail(toStatusName(status), statusOf(status)?.message ?? 'the node rejected an item');
   }
 
-  /** All answers to a frame have come. */
-  #settle(): void {
-    const again = this.#again;
-    for (const [id, status] of this.#outcomes) if (id < again) this.#count(status);
+  /** Counts the frame's outcomes, then retries it or moves on to the next. */
+  #onFrameDone(): void {
+    const retryFrom = this.#retryFrom;
+    for (const [id, status] of this.#outcomes) if (id < retryFrom) this.#count(status);
     this.#outcomes.clear();
     const { timers } = this.#deps;
     const frame = this.#frame;
-    if (frame === undefined || again === Number.POSITIVE_INFINITY) {
+    if (frame === undefined || retryFrom === Number.POSITIVE_INFINITY) {
       timers.soon(() => {
-        if (!this.#over) this.#submit();
+        if (!this.#ended) this.#submit();
       });
       return;
     }
-    if (++this.#tries > AGAIN_MAX) {
-      this.#fail(nameOf(this.#reason), PASSING[this.#reason] ?? '');
+    if (++this.#retries > MAX_RETRIES) {
+      this.#fail(toStatusName(this.#retryStatus), RETRYABLE[this.#retryStatus] ?? '');
       return;
     }
-    timers.after(AGAIN_MS, () => {
-      if (!this.#over) this.#execute(frame, again);
+    timers.after(RETRY_DELAY_MS, () => {
+      if (!this.#ended) this.#execute(frame, retryFrom);
     });
   }
 
@@ -339,12 +342,12 @@ export class Restore extends Party {
     else this.#refused++;
   }
 
-  override ease(): void {
-    // One frame is under way at a time, whatever its answers wait for.
+  override resumeIfWritable(): void {
+    // A restore never pauses: it has only one frame in flight.
   }
 
   override overflow(): void {
-    this.#fail('INTERNAL', 'a frame is longer than what a connection may have waiting');
+    this.#fail('INTERNAL', 'a frame exceeds the limit on pipelined bytes');
   }
 }
 
@@ -353,19 +356,19 @@ const OUTCOMES: readonly number[] = [
   STATUS.EXISTS,
   STATUS.TOO_LARGE,
   STATUS.NO_SPACE,
-  // A record that is not possible here, such as one of a clock far ahead.
+  // A record that is invalid on this node, such as one with a version far in the future.
   STATUS.BAD_REQUEST,
 ];
 
 const isOutcome = (status: number): boolean => OUTCOMES.includes(status);
 
-function nameOf(status: number): StatusName {
+function toStatusName(status: number): StatusName {
   const name = statusName(status);
   return Object.hasOwn(STATUS, name) ? (name as StatusName) : 'INTERNAL';
 }
 
-/** The requests of a frame from the one with that id on. */
-function from(frame: Uint8Array, id: number): Uint8Array {
+/** Returns the rest of the frame, starting at the request with this id. */
+function requestsFrom(frame: Uint8Array, id: number): Uint8Array {
   const reader = new RequestReader(frame);
   while (reader.next() && reader.id !== id);
   return frame.subarray(reader.at);

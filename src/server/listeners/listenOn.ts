@@ -1,19 +1,23 @@
+/** Binds a TCP server and turns bind failures into errors for the user. */
 import { createServer, type Server } from 'node:net';
 import { codeOf, InputError } from '../../base/errors.js';
 
-/** Where a server is to listen, and what is said when somebody has the port already. */
-export interface ListenPlace {
+/** `inUseMessage` is the reason reported for EADDRINUSE. */
+export interface ListenOptions {
   readonly host: string;
   readonly port: number;
-  readonly taken: string;
+  readonly inUseMessage: string;
 }
 
-/** Has a server listen; the port it got. Throws `InputError` when it can't. */
-export function listenOn(server: Server, { host, port, taken }: ListenPlace): Promise<number> {
+/** Resolves with the bound port. Rejects with `InputError`. */
+export function listenOn(
+  server: Server,
+  { host, port, inUseMessage }: ListenOptions,
+): Promise<number> {
   return new Promise((resolve, reject) => {
     server.once('error', (error) => {
-      const why = codeOf(error) === 'EADDRINUSE' ? taken : error.message;
-      reject(new InputError(`cannot listen on ${host}:${port}: ${why}`));
+      const reason = codeOf(error) === 'EADDRINUSE' ? inUseMessage : error.message;
+      reject(new InputError(`cannot listen on ${host}:${port}: ${reason}`));
     });
     server.listen(port, host, () => {
       const address = server.address();
@@ -22,16 +26,18 @@ export function listenOn(server: Server, { host, port, taken }: ListenPlace): Pr
   });
 }
 
-/** Why it is not possible to listen there, as the system has it. */
-export async function obstacleAt(place: ListenPlace): Promise<InputError> {
+/** Finds out why an address could not be bound, by trying again with node:net. */
+export async function diagnoseListenError(options: ListenOptions): Promise<InputError> {
   const server = createServer();
   try {
-    await listenOn(server, place);
+    await listenOn(server, options);
   } catch (error) {
     if (error instanceof InputError) return error;
     throw error;
   }
-  // Whoever was there has gone meanwhile.
+  // The port has been released since the first attempt.
   server.close();
-  return new InputError(`cannot listen on ${place.host}:${place.port}: ${place.taken}`);
+  return new InputError(
+    `cannot listen on ${options.host}:${options.port}: ${options.inUseMessage}`,
+  );
 }

@@ -1,11 +1,10 @@
-/** What accepts sockets on one address and hands them to stations. */
+/** Accepts sockets on one address and hands them to server threads. */
 export interface Listener {
-  /** `native` or `portable`. */
+  /** The value of the `listener` setting: `native` is uWebSockets.js, `portable` node:http. */
   readonly kind: 'native' | 'portable';
-  /** The port it listens on. */
   readonly port: number;
-  /** Takes no new connections from now on. */
+  /** Stops accepting connections. */
   stop(): void;
-  /** Closes what is still open; afterwards the listener is of no more use. */
+  /** Closes all remaining connections. The listener cannot be used afterwards. */
   close(): Promise<void>;
 }

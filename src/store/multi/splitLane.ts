@@ -1,63 +1,65 @@
 /**
- * A thread's lane in a store of several arenas: it is told frames as if there were one arena.
+ * A thread's lane in a store with several arenas, behind the same interface as a single lane.
  *
- * A frame is split into the parts of the arenas, each part goes into the inbox of its arena, the
- * arenas execute one after the other, and what they answer is joined into messages again.
+ * Each frame is split by arena and pushed to the arenas' inboxes. The arenas execute in turn, and
+ * their responses are merged into messages again.
  *
  *   push ──▶ splitter ──▶ inbox 0 │ inbox 1 │ inbox 2 ──▶ execute ──▶ outboxes ──▶ joiner ──▶ next
- *                └─ clear, scan, malformed: alone, when the inboxes are empty ────────────┘
+ *                └─ clear, scan, malformed: barrier, once the inboxes are empty ────┘
  *
- * What this keeps: requests of one connection on one key are executed in the order in which they
- * were sent, since they share an inbox; an arena that waits for memory does not keep the others
- * from executing; and a request that is of all arenas divides what is before it from what is after
- * it. Until that is done, nobody can push: the lane says that it has no room, and whoever pushes
- * already knows what to do then.
+ * Guarantees:
+ * - A connection's requests for the same key execute in order, because they share an inbox.
+ * - An arena waiting for memory does not block the others.
+ * - A barrier request executes after everything before it and before everything after it. Until it
+ *   completes, `push` returns false, which callers already handle as a full inbox.
  *
- * What it gives up: requests on keys of different arenas may be executed in another order than
- * they were sent in.
+ * Requests for keys in different arenas may be reordered.
  */
 import type { Arena } from '../arena.js';
+import type { StoreLane } from '../lane.js';
 import { DONE, type ExecuteResult, type Lane, MORE, type PendingFrame, WAIT } from '../lane.js';
-import type { StoreLane } from '../storeLane.js';
-import { ClearAcross } from './clearAcross.js';
-import { Joiner } from './joiner.js';
-import { type Asked, ask, type LoneCodes, loneCodesOf, type Reply } from './loneRequest.js';
-import { homeOf, type KeyedOpcodes, NO_HOME, SIZE_AT, wordAt } from './placement.js';
-import { scanAcross } from './scanAcross.js';
-import { Splitter } from './splitter.js';
+import {
+  type BarrierCodes,
+  executeOne,
+  type LaneRequest,
+  type LaneResponse,
+  readBarrierCodes,
+} from './barrierRequest.js';
+import { MultiArenaClear } from './clear.js';
+import { FrameSplitter } from './frameSplitter.js';
+import { arenaOfFrame, NO_ARENA, readU32, SIZE_AT } from './placement.js';
+import { ResponseJoiner } from './responseJoiner.js';
+import { scanArenas } from './scan.js';
 
-/** A request that goes alone, with what came behind it in its frame. */
-interface Alone {
-  readonly asked: Asked;
+/** A barrier request and the remainder of its frame. */
+interface Barrier {
+  readonly request: LaneRequest;
   readonly rest: Uint8Array;
-  readonly execute: (nowMs: number) => Reply | undefined;
+  readonly execute: (nowMs: number) => LaneResponse | undefined;
 }
 
-/** One thread's way into several arenas; see the top of this file. */
 export class SplitLane implements StoreLane {
   readonly index: number;
-  readonly parts: readonly Lane[];
-  readonly #splitter: Splitter;
-  readonly #joiner: Joiner;
-  readonly #codes: LoneCodes;
-  readonly #keyed: KeyedOpcodes;
+  readonly arenaLanes: readonly Lane[];
+  readonly #splitter: FrameSplitter;
+  readonly #joiner: ResponseJoiner;
+  readonly #codes: BarrierCodes;
   readonly #responseBytesMax: number;
-  #alone: Alone | undefined;
-  /** The arena that executes first, so that those with many answers do not go before others. */
+  #barrier: Barrier | undefined;
+  /** The arena to execute first; rotated so that busy arenas do not starve the others. */
   #first = 0;
 
-  /** Opens lane `index` of each arena; the caller sees to it that nobody else holds it. */
+  /** Opens lane `index` of each arena. The caller must ensure no other thread holds it. */
   constructor(arenas: readonly Arena[], index: number) {
     const [first] = arenas;
-    if (first === undefined) throw new Error('a store has at least one arena');
+    if (first === undefined) throw new Error('a store needs at least one arena');
     this.index = index;
-    this.parts = arenas.map((arena) => arena.openLane(index));
+    this.arenaLanes = arenas.map((arena) => arena.openLane(index));
     const { module } = first.handle;
-    this.#splitter = new Splitter(module, arenas.length, first.geometry.inboxBytes);
+    this.#splitter = new FrameSplitter(module, arenas.length, first.geometry.inboxBytes);
     this.#responseBytesMax = first.constant('MESSAGE_BYTES_MAX');
-    this.#joiner = new Joiner(this.#responseBytesMax);
-    this.#codes = loneCodesOf(first);
-    this.#keyed = { first: first.constant('OP_GET'), last: first.constant('OP_MERGE') };
+    this.#joiner = new ResponseJoiner(this.#responseBytesMax);
+    this.#codes = readBarrierCodes(first);
   }
 
   get memory(): Uint8Array {
@@ -86,61 +88,63 @@ export class SplitLane implements StoreLane {
 
   get queuedBytes(): number {
     let bytes = 0;
-    for (const lane of this.parts) bytes += lane.queuedBytes;
-    const alone = this.#alone;
-    return alone === undefined ? bytes : bytes + alone.asked.bytes.length + alone.rest.length;
+    for (const lane of this.arenaLanes) bytes += lane.queuedBytes;
+    const barrier = this.#barrier;
+    return barrier === undefined
+      ? bytes
+      : bytes + barrier.request.bytes.length + barrier.rest.length;
   }
 
-  push(connection: number, grants: number, arrivalMs: number, bytes: Uint8Array): boolean {
-    if (this.#alone !== undefined) return false;
-    const home = homeOf(bytes, this.#keyed, this.parts.length);
+  push(connection: number, permissions: number, arrivalMs: number, bytes: Uint8Array): boolean {
+    if (this.#barrier !== undefined) return false;
+    const arena = arenaOfFrame(bytes, this.arenaLanes.length);
     const pushed =
-      home === NO_HOME
-        ? this.#pushParts({ connection, grants, arrivalMs, bytes })
-        : (this.parts[home] as Lane).push(connection, grants, arrivalMs, bytes);
-    if (pushed) this.#joiner.note(connection);
+      arena === NO_ARENA
+        ? this.#pushParts({ connection, permissions, arrivalMs, bytes })
+        : (this.arenaLanes[arena] as Lane).push(connection, permissions, arrivalMs, bytes);
+    if (pushed) this.#joiner.recordPush(connection);
     return pushed;
   }
 
-  /** Splits a frame and pushes the parts, all of them or none. */
-  #pushParts(asked: Asked): boolean {
-    const { connection, grants, arrivalMs, bytes } = asked;
+  /** Splits a frame and pushes either all parts or none. */
+  #pushParts(request: LaneRequest): boolean {
+    const { connection, permissions, arrivalMs, bytes } = request;
     const splitter = this.#splitter;
     if (bytes.length > splitter.frameBytesMax) return false;
     const taken = splitter.split(bytes);
-    const { parts } = this;
-    for (let arena = 0; arena < parts.length; arena++) {
-      if (splitter.partBytes(arena) > (parts[arena] as Lane).roomBytes) return false;
+    const { arenaLanes } = this;
+    for (let arena = 0; arena < arenaLanes.length; arena++) {
+      if (splitter.partBytes(arena) > (arenaLanes[arena] as Lane).freeBytes) return false;
     }
-    for (let arena = 0; arena < parts.length; arena++) {
+    for (let arena = 0; arena < arenaLanes.length; arena++) {
       if (splitter.partBytes(arena) === 0) continue;
       const part = splitter.part(arena);
-      const pushed = (parts[arena] as Lane).push(connection, grants, arrivalMs, part);
-      if (!pushed) throw new Error('an inbox has less room than it said');
+      const pushed = (arenaLanes[arena] as Lane).push(connection, permissions, arrivalMs, part);
+      if (!pushed) throw new Error('an inbox rejected a frame within its reported free space');
     }
-    if (taken < bytes.length) this.#setAlone({ ...asked, bytes: bytes.slice(taken) });
+    if (taken < bytes.length) this.#setBarrier({ ...request, bytes: bytes.slice(taken) });
     return true;
   }
 
-  /** Keeps a request, and what is behind it in the frame, until it can go alone. */
-  #setAlone(asked: Asked): void {
+  /** Holds a barrier request and the rest of its frame until the inboxes are empty. */
+  #setBarrier(request: LaneRequest): void {
     const { stop } = this.#splitter;
-    const isLone = stop === this.#codes.scan || stop === this.#codes.clear;
-    const end = isLone ? wordAt(asked.bytes, SIZE_AT) : asked.bytes.length;
-    const lone = { ...asked, bytes: asked.bytes.subarray(0, end) };
-    this.#alone = {
-      asked: lone,
-      rest: asked.bytes.subarray(end),
-      execute: this.#wayOf(stop, lone),
+    const isWellFormed = stop === this.#codes.scan || stop === this.#codes.clear;
+    const end = isWellFormed ? readU32(request.bytes, SIZE_AT) : request.bytes.length;
+    const single = { ...request, bytes: request.bytes.subarray(0, end) };
+    this.#barrier = {
+      request: single,
+      rest: request.bytes.subarray(end),
+      execute: this.#executorFor(stop, single),
     };
   }
 
-  #wayOf(stop: number, asked: Asked): Alone['execute'] {
-    const { parts } = this;
+  #executorFor(stop: number, request: LaneRequest): Barrier['execute'] {
+    const { arenaLanes } = this;
     const codes = this.#codes;
-    if (stop === codes.scan) return (nowMs) => scanAcross(parts, codes, asked, nowMs);
-    if (stop !== codes.clear) return (nowMs) => ask(parts[0] as Lane, asked, nowMs);
-    const clear = new ClearAcross(parts, codes, asked);
+    if (stop === codes.scan) return (nowMs) => scanArenas(arenaLanes, codes, request, nowMs);
+    if (stop !== codes.clear) return (nowMs) => executeOne(arenaLanes[0] as Lane, request, nowMs);
+    const clear = new MultiArenaClear(arenaLanes, codes, request);
     return (nowMs) => clear.execute(nowMs);
   }
 
@@ -149,43 +153,43 @@ export class SplitLane implements StoreLane {
     const result = this.#executeParts(nowMs);
     if (result !== DONE) return result;
     this.#joiner.finish();
-    if (this.#alone === undefined) return DONE;
-    // Outboxes that hold answers are handed out first.
-    return this.#joiner.isEmpty ? this.#executeAlone(this.#alone, nowMs) : MORE;
+    if (this.#barrier === undefined) return DONE;
+    // Deliver pending responses before executing the barrier request.
+    return this.#joiner.isEmpty ? this.#executeBarrier(this.#barrier, nowMs) : MORE;
   }
 
-  /** Executes the arenas that have something queued, until there are enough answers to hand out. */
+  /** Executes arenas with queued frames until the responses reach the message size limit. */
   #executeParts(nowMs: number): ExecuteResult {
-    const { parts } = this;
-    const { length } = parts;
+    const { arenaLanes } = this;
+    const { length } = arenaLanes;
     const first = this.#first;
     let result: ExecuteResult = DONE;
     let bytes = 0;
     for (let n = 0; n < length; n++) {
       const arena = (first + n) % length;
-      const lane = parts[arena] as Lane;
+      const lane = arenaLanes[arena] as Lane;
       if (lane.queuedBytes === 0) continue;
       if (bytes >= this.#responseBytesMax) {
         this.#first = arena;
         return MORE;
       }
-      const one = lane.execute(nowMs);
-      if (one === MORE || result === DONE) result = one;
+      const laneResult = lane.execute(nowMs);
+      if (laneResult === MORE || result === DONE) result = laneResult;
       bytes += lane.responseBytes;
       this.#joiner.add(lane);
     }
     return result;
   }
 
-  #executeAlone(alone: Alone, nowMs: number): ExecuteResult {
-    const reply = alone.execute(nowMs);
-    if (reply === undefined) return WAIT;
-    const { connection, grants, arrivalMs } = alone.asked;
-    this.#joiner.addLast(connection, reply.closeCode, reply.bytes);
-    this.#alone = undefined;
-    if (alone.rest.length === 0) return DONE;
-    const pushed = this.push(connection, grants, arrivalMs, alone.rest);
-    if (!pushed) throw new Error('the rest of a frame has no room in empty inboxes');
+  #executeBarrier(barrier: Barrier, nowMs: number): ExecuteResult {
+    const response = barrier.execute(nowMs);
+    if (response === undefined) return WAIT;
+    const { connection, permissions, arrivalMs } = barrier.request;
+    this.#joiner.addLast(connection, response.closeCode, response.bytes);
+    this.#barrier = undefined;
+    if (barrier.rest.length === 0) return DONE;
+    const pushed = this.push(connection, permissions, arrivalMs, barrier.rest);
+    if (!pushed) throw new Error('the remainder of a frame does not fit in the empty inboxes');
     return MORE;
   }
 
@@ -193,36 +197,36 @@ export class SplitLane implements StoreLane {
     return this.#joiner.next();
   }
 
-  takeRest(nowMs: number): PendingFrame[] {
+  takeUnexecuted(nowMs: number): PendingFrame[] {
     const rest: PendingFrame[] = [];
-    for (const lane of this.parts) {
-      if (lane.queuedBytes > 0) rest.push(...lane.takeRest(nowMs));
+    for (const lane of this.arenaLanes) {
+      if (lane.queuedBytes > 0) rest.push(...lane.takeUnexecuted(nowMs));
     }
-    if (this.#alone !== undefined) {
-      const { asked } = this.#alone;
-      const { connection, arrivalMs } = asked;
-      const bytes = new Uint8Array(asked.bytes.length + this.#alone.rest.length);
-      bytes.set(asked.bytes);
-      bytes.set(this.#alone.rest, asked.bytes.length);
+    if (this.#barrier !== undefined) {
+      const { request } = this.#barrier;
+      const { connection, arrivalMs } = request;
+      const bytes = new Uint8Array(request.bytes.length + this.#barrier.rest.length);
+      bytes.set(request.bytes);
+      bytes.set(this.#barrier.rest, request.bytes.length);
       rest.push({ connection, arrivalMs, bytes });
     }
-    this.#alone = undefined;
+    this.#barrier = undefined;
     this.#joiner.clear();
     this.#joiner.finish();
     return rest;
   }
 
-  /** Each arena is swept by its share of the lines. */
+  /** Divides `lines` evenly among the arenas. */
   sweep(nowMs: number, lines: number): number {
-    const each = Math.ceil(lines / this.parts.length);
-    return this.parts.reduce((sum, lane) => sum + lane.sweep(nowMs, each), 0);
+    const linesPerArena = Math.ceil(lines / this.arenaLanes.length);
+    return this.arenaLanes.reduce((sum, lane) => sum + lane.sweep(nowMs, linesPerArena), 0);
   }
 
   sweepLines(): number {
-    return this.parts.reduce((sum, lane) => sum + lane.sweepLines(), 0);
+    return this.arenaLanes.reduce((sum, lane) => sum + lane.sweepLines(), 0);
   }
 
-  takeOver(lane: number, nowMs: number): void {
-    for (const part of this.parts) part.takeOver(lane, nowMs);
+  recoverLane(lane: number, nowMs: number): void {
+    for (const part of this.arenaLanes) part.recoverLane(lane, nowMs);
   }
 }

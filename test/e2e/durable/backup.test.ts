@@ -11,22 +11,22 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { orlop } from '../support/cli.js';
 import { freePorts, startMember } from '../support/cluster.js';
-import { orlop } from '../support/command.js';
 import { keyFlags } from '../support/keyFile.js';
 import { LISTENERS } from '../support/listeners.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { placeForEach } from './support/place.js';
+import { useTempDir } from './support/fixtures.js';
 
-const place = placeForEach();
+const temp = useTempDir();
 
 const connectTo = (server: TestServer): Client => connect(server.url, { timeoutMs: 20_000 });
 
 const KEYS = 3000;
-const wanted = (n: number): string => `value ${n} `.repeat(1 + (n % 50));
+const valueFor = (n: number): string => `value ${n} `.repeat(1 + (n % 50));
 
 async function fill(client: Client): Promise<void> {
-  await client.setMany(Array.from({ length: KEYS }, (_, n) => [`key ${n}`, wanted(n)]));
+  await client.setMany(Array.from({ length: KEYS }, (_, n) => [`key ${n}`, valueFor(n)]));
   await client.set('object', { a: [1, 2, 3] });
   await client.set('large', Buffer.alloc(700_000, 'large'));
   await client.set('short', 'lived', { ttl: '1ms' });
@@ -52,23 +52,23 @@ describe.each(LISTENERS)('backup and restore ($name)', ({ flags }) => {
 
   const run = (...args: string[]) => orlop([...args, '--url', server.url]);
 
-  it('brings everything back, over later deletes', async () => {
-    const file = join(place.folder, 'all.orlop');
-    const made = await run('backup', file, '--json');
-    expect(made.stderr).toBe('');
-    expect(JSON.parse(made.stdout)).toMatchObject({ file, items: KEYS + 3 });
+  it('restores all items, overriding later writes and deletes', async () => {
+    const file = join(temp.root, 'all.orlop');
+    const saved = await run('backup', file, '--json');
+    expect(saved.stderr).toBe('');
+    expect(JSON.parse(saved.stdout)).toMatchObject({ file, items: KEYS + 3 });
     expect(statSync(file).mode & 0o777).toBe(0o600);
     await client.clear();
     await client.set('key 7', 'later');
     await client.del('key 8');
     await client.set('other', 'stays');
-    const back = await run('restore', file, '--json');
-    expect(back.stderr).toBe('');
+    const restoreRun = await run('restore', file, '--json');
+    expect(restoreRun.stderr).toBe('');
     const items = KEYS + 3;
     const none = { older: 0, expired: 0, refused: 0 };
-    expect(JSON.parse(back.stdout)).toEqual({ items, restored: items, ...none });
-    for (let n = 0; n < KEYS; n += 7) expect(await client.get(`key ${n}`)).toBe(wanted(n));
-    expect(await client.get('key 8')).toBe(wanted(8));
+    expect(JSON.parse(restoreRun.stdout)).toEqual({ items, restored: items, ...none });
+    for (let n = 0; n < KEYS; n += 7) expect(await client.get(`key ${n}`)).toBe(valueFor(n));
+    expect(await client.get('key 8')).toBe(valueFor(8));
     expect(await client.get('object')).toEqual({ a: [1, 2, 3] });
     expect(await client.get('large')).toHaveLength(700_000);
     expect(await client.get('short')).toBeUndefined();
@@ -78,47 +78,47 @@ describe.each(LISTENERS)('backup and restore ($name)', ({ flags }) => {
     expect(ttlMs).toBeLessThanOrEqual(3_600_000);
   });
 
-  it('waits for who reads it later', async () => {
+  it('waits for a slow reader', async () => {
     const value = Buffer.alloc(900_000, 'large');
     for (let n = 0; n < 40; n++) await client.set(`large ${n}`, value);
     const url = ['--url', server.url];
-    // Longer than connections live on which nothing moves.
-    const made = await orlop(['backup', '-', ...url], { readAfterMs: 12_000 });
-    expect(made.stderr).toMatch(/^\d+ items in -/);
-    const file = join(place.folder, 'late.orlop');
-    writeFileSync(file, made.bytes);
+    // Longer than the idle connection timeout.
+    const saved = await orlop(['backup', '-', ...url], { readAfterMs: 12_000 });
+    expect(saved.stderr).toMatch(/^\d+ items in -/);
+    const file = join(temp.root, 'late.orlop');
+    writeFileSync(file, saved.bytes);
     expect((await run('restore', file, '--check')).stdout).toContain(`${KEYS + 43} items`);
   });
 
-  it('merges under the versions of the backup', async () => {
-    const file = join(place.folder, 'all.orlop.gz');
+  it('keeps the versions of the backup with --merge', async () => {
+    const file = join(temp.root, 'all.orlop.gz');
     const before = await client.getWithMeta('key 1');
     expect((await run('backup', file)).code).toBe(0);
     expect(gunzipSync(readFileSync(file)).subarray(0, 8).toString()).toBe('ORLOPLOG');
     await client.set('key 7', 'later');
-    const back = await run('restore', file, '--merge');
-    expect(back.stdout).toContain(`0 of ${KEYS + 3} items restored; ${KEYS + 3} are older`);
+    const restoreRun = await run('restore', file, '--merge');
+    expect(restoreRun.stdout).toContain(`0 of ${KEYS + 3} items restored; ${KEYS + 3} older`);
     expect(await client.get('key 7')).toBe('later');
     expect(await client.getWithMeta('key 1')).toEqual(before);
   });
 
-  it('goes through pipes, packed or not, and replaces no device', async () => {
+  it('works with pipes and gzip, and does not replace devices or symlinks', async () => {
     for (const flags of [[], ['--gzip']]) {
-      const made = await run('backup', '-', ...flags);
-      expect(made).toMatchObject({ code: 0, stderr: expect.stringMatching(/^3003 items in -, /) });
+      const saved = await run('backup', '-', ...flags);
+      expect(saved).toMatchObject({ code: 0, stderr: expect.stringMatching(/^3003 items in -, /) });
       await client.clear();
-      const back = await orlop(['restore', '-', '--url', server.url], { stdin: made.bytes });
-      expect(back).toMatchObject({
+      const restoreRun = await orlop(['restore', '-', '--url', server.url], { stdin: saved.bytes });
+      expect(restoreRun).toMatchObject({
         code: 0,
         stdout: `${KEYS + 3} of ${KEYS + 3} items restored\n`,
       });
       expect(await client.get('object')).toEqual({ a: [1, 2, 3] });
-      const short = made.bytes.subarray(0, made.bytes.length >> 1);
+      const short = saved.bytes.subarray(0, saved.bytes.length >> 1);
       expect((await orlop(['restore', '-', '--check'], { stdin: short })).code).toBe(2);
     }
     expect((await orlop(['restore', '-', '--check'], { stdin: '' })).code).toBe(2);
-    expect((await run('backup', place.folder)).stderr).toMatch(/is a folder/);
-    const at = (name: string): string => join(place.folder, name);
+    expect((await run('backup', temp.root)).stderr).toMatch(/is a directory/);
+    const at = (name: string): string => join(temp.root, name);
     symlinkSync('/dev/null', at('sink'));
     writeFileSync(at('target'), '');
     symlinkSync(at('target'), at('link'));
@@ -129,67 +129,68 @@ describe.each(LISTENERS)('backup and restore ($name)', ({ flags }) => {
     expect((await run('restore', at('target'))).code).toBe(0);
   });
 
-  it('is made while others write: what was confirmed before is in it', async () => {
-    const file = join(place.folder, 'busy.orlop');
+  it('includes all earlier acknowledged writes under concurrent writes', async () => {
+    const file = join(temp.root, 'busy.orlop');
     const writers = Array.from({ length: 4 }, () => connectTo(server));
     let done = false;
     const rounds = writers.map(async (writer, w) => {
       for (let n = 0; !done; n++) await writer.set(`busy ${w} ${n % 500}`, `${n}`);
     });
     await client.set('last', 'before');
-    const made = await run('backup', file);
+    const saved = await run('backup', file);
     done = true;
     await Promise.all([...rounds, ...writers.map((writer) => writer.close())]);
-    expect(made.code).toBe(0);
+    expect(saved.code).toBe(0);
     await client.clear();
     expect((await run('restore', file)).code).toBe(0);
-    for (let n = 0; n < KEYS; n++) expect(await client.get(`key ${n}`)).toBe(wanted(n));
+    for (let n = 0; n < KEYS; n++) expect(await client.get(`key ${n}`)).toBe(valueFor(n));
     expect(await client.get('last')).toBe('before');
   });
 
-  it('takes nothing of a file that is damaged, and no half of a stream', async () => {
-    const file = join(place.folder, 'all.orlop');
+  it('restores nothing from a damaged file, and a stream up to the damage', async () => {
+    const file = join(temp.root, 'all.orlop');
     await run('backup', file);
     const bytes = readFileSync(file);
     const at = bytes.length - 5000;
     bytes[at] = (bytes[at] ?? 0) ^ 1;
     writeFileSync(file, bytes);
-    writeFileSync(join(place.folder, 'short'), readFileSync(file).subarray(0, 100_000));
+    writeFileSync(join(temp.root, 'short'), readFileSync(file).subarray(0, 100_000));
     await client.clear();
-    const whole = await run('restore', file);
-    expect(whole.code).toBe(2);
-    expect(whole.stderr).toMatch(/damaged at offset \d+: the checksum of the block is wrong/);
-    expect((await run('restore', join(place.folder, 'short'))).stderr).toMatch(
-      /its end is missing/,
+    const damagedRun = await run('restore', file);
+    expect(damagedRun.code).toBe(2);
+    expect(damagedRun.stderr).toMatch(/damaged at offset \d+: block checksum mismatch/);
+    expect((await run('restore', join(temp.root, 'short'))).stderr).toMatch(
+      /the footer is missing/,
     );
     expect((await run('scan')).stdout).toBe('');
     const reply = await fetch(`${server.httpUrl}/cache/restore`, { method: 'POST', body: bytes });
     expect(reply.status).toBe(400);
-    const [, count] = /damaged at offset \d+.*; (\d+) items before/.exec(await reply.text()) ?? [];
+    const [, count] =
+      /damaged at offset \d+.*; (\d+) items were restored before/.exec(await reply.text()) ?? [];
     const keys = new Set<string>();
     for await (const key of client.scan()) keys.add(key);
     expect(keys.size).toBeGreaterThan(300);
     expect(keys.size).toBe(Number(count));
   });
 
-  it('says what is wrong with a request', async () => {
-    const ask = (path: string, method = 'POST') => fetch(server.httpUrl + path, { method });
-    expect((await ask('/cache/backup', 'GET')).status).toBe(405);
-    expect((await ask('/cache/backup?x')).status).toBe(400);
-    expect((await ask('/cache/nothing')).status).toBe(404);
-    expect((await ask('/cache/restore')).status).toBe(400);
-    const file = join(place.folder, 'none', 'all.orlop');
+  it('reports invalid requests', async () => {
+    const send = (path: string, method = 'POST') => fetch(server.httpUrl + path, { method });
+    expect((await send('/cache/backup', 'GET')).status).toBe(405);
+    expect((await send('/cache/backup?x')).status).toBe(400);
+    expect((await send('/cache/nothing')).status).toBe(404);
+    expect((await send('/cache/restore')).status).toBe(400);
+    const file = join(temp.root, 'none', 'all.orlop');
     const run = await orlop(['backup', file, '--url', server.url]);
     expect(run.stderr).toContain('no such file or directory');
     expect(existsSync(`${file}.part`)).toBe(false);
   });
 
-  it('a client that does not read holds nobody up, and one that goes is forgotten', async () => {
+  it('is not blocked by a stalled client, and aborts when it disconnects', async () => {
     const stop = new AbortController();
     const url = `${server.httpUrl}/cache/backup`;
     const slow = await fetch(url, { method: 'POST', signal: stop.signal });
     expect(slow.status).toBe(200);
-    for (let n = 0; n < 50; n++) expect(await client.get(`key ${n}`)).toBe(wanted(n));
+    for (let n = 0; n < 50; n++) expect(await client.get(`key ${n}`)).toBe(valueFor(n));
     stop.abort();
     for (let tries = 0; tries < 100; tries++) {
       const again = await fetch(url, { method: 'POST' });
@@ -197,14 +198,14 @@ describe.each(LISTENERS)('backup and restore ($name)', ({ flags }) => {
       if (again.status === 200) return;
       expect(again.status).toBe(503);
     }
-    throw new Error('the backup that nobody reads is still under way');
+    throw new Error('the abandoned backup is still running');
   });
 });
 
-it('needs the token, and survives a restart', async () => {
-  const flags = ['--memory', '64mb', '--data-dir', join(place.folder, 'log'), '--fsync', 'always'];
+it('requires the token, and restored items survive a restart', async () => {
+  const flags = ['--memory', '64mb', '--data-dir', join(temp.root, 'log'), '--fsync', 'always'];
   const token = 'secret-token-0123456789';
-  const file = join(place.folder, 'all.orlop');
+  const file = join(temp.root, 'all.orlop');
   const start = () => startServer({ flags: [...flags, '--auth-token', token] });
   let server = await start();
   const variables = { ORLOP_AUTH_TOKEN: token };
@@ -224,35 +225,35 @@ it('needs the token, and survives a restart', async () => {
 });
 
 /**
- * Bytes of memory that are a process's own. Pages of files, such as its code, the kernel takes away
- * and brings back as it likes.
+ * Returns the anonymous and shared RSS of a process. File-backed pages, such as code, are excluded
+ * because the kernel evicts and reloads them at will.
  */
-function ownBytes(pid: number): number {
+function anonymousRssBytes(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   const kilobytes = (name: string): number =>
     Number(new RegExp(`${name}:\\s+(\\d+) kB`).exec(status)?.[1]);
   return (kilobytes('RssAnon') + kilobytes('RssShmem')) * 1024;
 }
 
-/** By how much a process grows at most while something is done. */
-async function growthOf(pid: number, work: () => Promise<void>): Promise<number> {
-  const before = ownBytes(pid);
-  let most = before;
-  const look = setInterval(() => {
-    most = Math.max(most, ownBytes(pid));
+/** Returns the peak RSS growth of a process while `work` runs. */
+async function peakGrowth(pid: number, work: () => Promise<void>): Promise<number> {
+  const before = anonymousRssBytes(pid);
+  let peak = before;
+  const sampler = setInterval(() => {
+    peak = Math.max(peak, anonymousRssBytes(pid));
   }, 5);
   await work();
-  clearInterval(look);
-  return most - before;
+  clearInterval(sampler);
+  return peak - before;
 }
 
-/** By how much a full node grows while it is backed up, and while that is restored. */
-async function growths(hasTier: boolean): Promise<{ saving: number; restoring: number }> {
-  const keyed = hasTier ? keyFlags(place.folder) : [];
-  const tier = ['--tier', 'ssd:4gb', '--data-dir', mkdtempSync(join(place.folder, 'log-'))];
-  // What may wait for the log follows from the largest value, and any writes can fill that.
-  const logged = hasTier ? [...tier, ...keyed, '--max-value', '1mb'] : [];
-  const flags = ['--memory', '512mb', '--threads', '1', ...logged];
+/** Measures the RSS growth of a full node during backup and during restore. */
+async function measureGrowth(hasTier: boolean): Promise<{ saving: number; restoring: number }> {
+  const keyArgs = hasTier ? keyFlags(temp.root) : [];
+  const tier = ['--tier', 'ssd:4gb', '--data-dir', mkdtempSync(join(temp.root, 'log-'))];
+  // The log backlog limit scales with max-value, and any write load can reach it.
+  const logFlags = hasTier ? [...tier, ...keyArgs, '--max-value', '1mb'] : [];
+  const flags = ['--memory', '512mb', '--threads', '1', ...logFlags];
   const server = await startServer({ flags });
   const client = connectTo(server);
   const value = Buffer.alloc(4000, 'value');
@@ -263,42 +264,42 @@ async function growths(hasTier: boolean): Promise<{ saving: number; restoring: n
   const stats = await fetch(`${server.httpUrl}/v1/stats`);
   const items = ((await stats.json()) as { items: { count: number } }).items.count;
   expect(items).toBeGreaterThan(hasTier ? 190_000 : 100_000);
-  const file = join(place.folder, 'all.orlop');
-  expect(ownBytes(server.pid)).toBeGreaterThan(400_000_000);
-  // This is about memory: the machine may be busy.
-  const patient = ['--url', server.url, '--timeout', '60s', ...keyed];
-  const saving = await growthOf(server.pid, async () => {
-    const saved = await orlop(['backup', file, ...patient]);
+  const file = join(temp.root, 'all.orlop');
+  expect(anonymousRssBytes(server.pid)).toBeGreaterThan(400_000_000);
+  // This test measures memory, so use a generous timeout.
+  const commonArgs = ['--url', server.url, '--timeout', '60s', ...keyArgs];
+  const saving = await peakGrowth(server.pid, async () => {
+    const saved = await orlop(['backup', file, ...commonArgs]);
     expect(saved).toMatchObject({ code: 0, stderr: '' });
     expect(saved.stdout).toMatch(new RegExp(`^${items} items`));
   });
-  const merging = await growthOf(server.pid, async () => {
-    const merged = await orlop(['restore', file, '--merge', ...patient]);
-    expect(merged.stdout).toContain(`0 of ${items} items restored; ${items} are older`);
+  const merging = await peakGrowth(server.pid, async () => {
+    const merged = await orlop(['restore', file, '--merge', ...commonArgs]);
+    expect(merged.stdout).toContain(`0 of ${items} items restored; ${items} older`);
   });
-  const restoring = await growthOf(server.pid, async () => {
-    const back = await orlop(['restore', file, ...patient]);
-    expect(back.stdout).toBe(`${items} of ${items} items restored\n`);
-    // In one piece, and faster than it is restored.
+  const restoring = await peakGrowth(server.pid, async () => {
+    const restoreRun = await orlop(['restore', file, ...commonArgs]);
+    expect(restoreRun.stdout).toBe(`${items} of ${items} items restored\n`);
+    // Send the whole body at once, faster than the node can restore it.
     const request = { method: 'POST', body: readFileSync(file) };
     const response = await fetch(`${server.httpUrl}/cache/restore`, request);
     expect(await response.json()).toMatchObject({ restored: items });
   });
   await server.stop();
-  // With a tier, a merge grows the heap by its reads; without one, both fit into one bound.
+  // With a tier, the disk reads of a merge grow the heap. Without one, the sum must fit the bound.
   return { saving, restoring: hasTier ? Math.max(merging, restoring) : merging + restoring };
 }
 
 it.for([false, true])(
-  'takes a twentieth more memory at most, and so does restoring it (encrypted tier: %s)',
+  'backup and restore use under 5% extra memory (encrypted tier: %s)',
   { timeout: 600_000 },
   async (hasTier) => {
     const memoryBytes = 512 * 2 ** 20;
-    // A collector that gets no processor is late: a node needs the least that any of three took.
+    // Garbage collection lags on a loaded machine, so use the minimum of three runs.
     let [saving, restoring] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
     const isSmall = (): boolean => saving < memoryBytes / 20 && restoring < memoryBytes / 20;
     for (let run = 0; run < 3 && !isSmall(); run++) {
-      const grown = await growths(hasTier);
+      const grown = await measureGrowth(hasTier);
       saving = Math.min(saving, grown.saving);
       restoring = Math.min(restoring, grown.restoring);
     }
@@ -307,27 +308,27 @@ it.for([false, true])(
   },
 );
 
-it('is encrypted with a key, and nobody reads it without', async () => {
+it('an encrypted backup cannot be read without the key', async () => {
   const server = await startServer({ flags: ['--memory', '64mb'] });
-  const file = join(place.folder, 'sealed.orlop');
-  const keyed = keyFlags(place.folder);
+  const file = join(temp.root, 'sealed.orlop');
+  const keyArgs = keyFlags(temp.root);
   const run = (...args: string[]) => orlop([...args, '--url', server.url]);
   const secret = 'a value that nobody must find';
   await run('set', 'key', secret);
-  expect((await run('backup', file, ...keyed)).stdout).toMatch(/^1 item /);
+  expect((await run('backup', file, ...keyArgs)).stdout).toMatch(/^1 item /);
   expect(readFileSync(file).includes(secret)).toBe(false);
   await run('del', 'key');
   expect((await run('restore', file)).stderr).toMatch(/encrypted with the key/);
-  const back = await run('restore', file, ...keyed);
-  expect(back.stdout).toMatch(/^1 of 1 items restored/);
+  const restoreRun = await run('restore', file, ...keyArgs);
+  expect(restoreRun.stdout).toMatch(/^1 of 1 items restored/);
   expect((await run('get', 'key')).stdout).toBe(`${secret}\n`);
   await server.stop();
 });
 
-it('undoes a delete also for the next start', async () => {
+it('a restored key that was deleted survives a restart', async () => {
   const start = (): Promise<TestServer> =>
-    startServer({ flags: ['--memory', '64mb', '--data-dir', place.log] });
-  const file = join(place.folder, 'all.orlop');
+    startServer({ flags: ['--memory', '64mb', '--data-dir', temp.dataDir] });
+  const file = join(temp.root, 'all.orlop');
   const first = await start();
   for (const args of [
     ['set', 'key', 'old'],
@@ -343,8 +344,8 @@ it('undoes a delete also for the next start', async () => {
   await second.stop();
 });
 
-it('goes into a node with less memory, and past values that it does not take', async () => {
-  const file = join(place.folder, 'all.orlop');
+it('restores into a smaller node and skips oversized values', async () => {
+  const file = join(temp.root, 'all.orlop');
   const large = await startServer({ flags: ['--memory', '128mb', '--max-value', '1mb'] });
   const client = connectTo(large);
   const items = Array.from({ length: 20_000 }, (_, n) => [`key ${n}`, 'x'.repeat(2000)] as const);
@@ -354,21 +355,21 @@ it('goes into a node with less memory, and past values that it does not take', a
   await client.close();
   await large.stop();
   const small = await startServer({ flags: ['--memory', '16mb', '--max-value', '100kb'] });
-  const back = await orlop(['restore', file, '--url', small.url, '--json']);
-  expect(back.stderr).toBe('');
-  const { restored, refused } = JSON.parse(back.stdout);
+  const restoreRun = await orlop(['restore', file, '--url', small.url, '--json']);
+  expect(restoreRun.stderr).toBe('');
+  const { restored, refused } = JSON.parse(restoreRun.stdout);
   expect([restored, refused]).toEqual([20_000, 1]);
   await small.stop();
 });
 
-it('says so when the node has only a part of the keys of its cluster', async () => {
+it("warns if the node holds only part of the cluster's keys", async () => {
   const ports = await freePorts(2);
   const start = (name: string, at: number) =>
     startMember(name, ports[at] ?? 0, ports, ['--replicas', '1']);
   const servers = await Promise.all(['a', 'b'].map(start));
-  const file = join(place.folder, 'part.orlop');
-  const look = async (): Promise<string> =>
+  const file = join(temp.root, 'part.orlop');
+  const backupStderr = async (): Promise<string> =>
     (await orlop(['backup', file, '--url', servers[0]?.url ?? ''])).stderr;
-  await expect.poll(look, { timeout: 30_000 }).toContain('back up the other nodes, too');
+  await expect.poll(backupStderr, { timeout: 30_000 }).toContain('back up the other nodes too');
   await Promise.all(servers.map((server) => server.stop()));
 });

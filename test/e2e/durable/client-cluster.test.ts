@@ -1,4 +1,4 @@
-/** The client against real nodes of a cluster: where its calls go. */
+/** Client request routing against a real cluster. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -8,8 +8,8 @@ import {
   type ClientOptions,
   connect,
 } from '../../../src/client/index.js';
-import { freePorts, nodesOf, startMember } from '../support/cluster.js';
-import { orlop } from '../support/command.js';
+import { orlop } from '../support/cli.js';
+import { fetchNodes, freePorts, startMember } from '../support/cluster.js';
 import type { TestServer } from '../support/server.js';
 
 const running: TestServer[] = [];
@@ -27,20 +27,26 @@ async function start(...args: Parameters<typeof startMember>): Promise<TestServe
   return server;
 }
 
-async function until(what: () => boolean | Promise<boolean>, why: string): Promise<void> {
-  for (let look = 0; look < 1200; look++) {
-    if (await what()) return;
+async function until(
+  condition: () => boolean | Promise<boolean>,
+  description: string,
+): Promise<void> {
+  for (let attempt = 0; attempt < 1200; attempt++) {
+    if (await condition()) return;
     await wait(50);
   }
-  throw new Error(`it never came about that ${why}`);
+  throw new Error(`timed out waiting until ${description}`);
 }
 
-/** Waits until all hold one configuration with this many members. */
-async function agreed(servers: readonly TestServer[], members: number): Promise<void> {
+/** Waits until all nodes have the same topology version with `members` members. */
+async function waitForTopology(servers: readonly TestServer[], members: number): Promise<void> {
   await until(async () => {
-    const all = await Promise.all(servers.map(nodesOf));
-    const held = all.map(({ configuration }) => configuration);
-    return held.every((one) => one?.members.length === members && one.number === held[0]?.number);
+    const all = await Promise.all(servers.map(fetchNodes));
+    const topologies = all.map(({ topology }) => topology);
+    return topologies.every(
+      (topology) =>
+        topology?.members.length === members && topology.version === topologies[0]?.version,
+    );
   }, `${members} nodes agree`);
 }
 
@@ -49,17 +55,17 @@ interface Cluster {
   readonly ports: readonly number[];
 }
 
-async function three(flags: readonly string[] = []): Promise<Cluster> {
+async function startCluster(flags: readonly string[] = []): Promise<Cluster> {
   const ports = await freePorts(4);
   const list = ports.slice(0, 3);
   const servers = await Promise.all(
     ['a', 'b', 'c'].map((name, at) => start(name, ports[at] ?? 0, list, flags)),
   );
-  await agreed(servers, 3);
+  await waitForTopology(servers, 3);
   for (const { httpUrl } of servers) {
     const all = { method: 'PUT', body: '1', headers: { 'orlop-level': 'all' } };
     const put = async () => (await fetch(`${httpUrl}/v1/keys/settled`, all)).status === 204;
-    await until(put, 'the links between them stand');
+    await until(put, 'the peer links are up');
   }
   return { servers: servers as unknown as Cluster['servers'], ports };
 }
@@ -85,21 +91,22 @@ function connectedTo(events: readonly ClientEvent[]): string[] {
   return events.flatMap((event) => (event.type === 'connected' ? [event.url] : []));
 }
 
-describe('a client of three nodes', () => {
-  it('learns them from one, and has one connection to each that it asks', async () => {
-    const { servers } = await three();
+describe('a client of a three-node cluster', () => {
+  it('discovers the nodes from one seed and connects once to each it uses', async () => {
+    const { servers } = await startCluster();
     const { client, events } = await open(servers[0].url);
     const keys = Array.from({ length: 600 }, (_, n) => `key:${n}`);
     expect(await client.setMany(keys.map((key) => [key, key] as const))).toBe(keys.length);
-    // Owners may change places in these seconds, and the next one may be a moment behind.
-    const seen = async (): Promise<boolean> => isDeepStrictEqual(await client.getMany(keys), keys);
-    await until(seen, 'all keys are seen');
+    // Ownership may still be changing, and a new owner may lag briefly.
+    const allReadable = async (): Promise<boolean> =>
+      isDeepStrictEqual(await client.getMany(keys), keys);
+    await until(allReadable, 'all keys are readable');
     expect(await Promise.all(keys.slice(0, 50).map((key) => client.get(key)))).toEqual(
       keys.slice(0, 50),
     );
     expect(await client.incr('counter', 5)).toBe(5);
     expect(await client.set('key:0', 'x', { ifAbsent: true })).toBe(false);
-    // Whom it has nothing to ask it does not connect to: the nodes may have been founded by two.
+    // The client connects lazily, and the cluster may have been bootstrapped by only two nodes.
     const urls = servers.map(({ port }) => `ws://127.0.0.1:${port}/v1`);
     const connected = connectedTo(events);
     expect(connected.length).toBeGreaterThan(1);
@@ -115,18 +122,20 @@ describe('a client of three nodes', () => {
     expect(await client.delMany(keys)).toBe(keys.length);
   });
 
-  it('takes any of several addresses', async () => {
-    const { servers } = await three();
-    const nobody = `ws://127.0.0.1:${(await freePorts(1))[0]}`;
-    const { client } = await open([nobody, servers[2].url]);
+  it('uses any reachable seed address', async () => {
+    const { servers } = await startCluster();
+    const unreachable = `ws://127.0.0.1:${(await freePorts(1))[0]}`;
+    const { client } = await open([unreachable, servers[2].url]);
     expect(await client.set('k', 'v', { level: 'all' })).toBe(true);
     expect(await client.get('k', { level: 'quorum' })).toBe('v');
-    const url = ['--url', `${nobody},${servers[1].url}`];
+    const url = ['--url', `${unreachable},${servers[1].url}`];
     expect(await orlop(['get', 'k', ...url])).toMatchObject({ code: 0, stdout: 'v\n' });
     const written = await orlop(['set', 'k', 'w', ...url, '--level', 'quorum']);
     expect(written).toMatchObject({ code: 0, stderr: '' });
     expect(await client.get('k', { level: 'quorum' })).toBe('w');
     expect(await orlop(['get', 'k', ...url, '--level', 'most'])).toMatchObject({ code: 2 });
-    expect(await orlop(['ping', '--url', `${nobody},${nobody}`])).toMatchObject({ code: 3 });
+    expect(await orlop(['ping', '--url', `${unreachable},${unreachable}`])).toMatchObject({
+      code: 3,
+    });
   });
 });

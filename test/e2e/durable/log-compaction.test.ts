@@ -2,24 +2,24 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { orlop } from '../support/command.js';
-import { figure, startServer, type TestServer } from '../support/server.js';
-import { placeForEach } from './support/place.js';
+import { orlop } from '../support/cli.js';
+import { fetchMetric, startServer, type TestServer } from '../support/server.js';
+import { useTempDir } from './support/fixtures.js';
 
-const place = placeForEach();
+const temp = useTempDir();
 
 const FLAGS = ['--memory', '32mb', '--max-value', '100kb', '--data-file-size', '1mb'];
 const KEYS = 2000;
 const LIMIT = { timeout: 60_000, interval: 100 };
 
 const start = (...flags: string[]): Promise<TestServer> =>
-  startServer({ flags: [...FLAGS, '--data-dir', place.log, ...flags] });
+  startServer({ flags: [...FLAGS, '--data-dir', temp.dataDir, ...flags] });
 
-/** What the folder holds, in bytes. */
-function folderBytes(): number {
-  // The next manifest is there for a moment.
-  const sizes = readdirSync(place.log).map((name) => {
-    return statSync(join(place.log, name), { throwIfNoEntry: false })?.size ?? 0;
+/** Total size of the data directory. */
+function dataDirBytes(): number {
+  // The temporary manifest may disappear between the listing and the stat.
+  const sizes = readdirSync(temp.dataDir).map((name) => {
+    return statSync(join(temp.dataDir, name), { throwIfNoEntry: false })?.size ?? 0;
   });
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }
@@ -46,20 +46,22 @@ async function check(client: Client, last: number): Promise<void> {
     expect(await client.get(`once ${round}`)).toBe('kept');
 }
 
-it('the log of a node stays within its bound, and a killed node has everything', async () => {
+it('compaction bounds the log size and loses nothing in a crash', async () => {
   let server = await start('--fsync', 'always', '--threads', '2');
   let client = connect(server.url, { timeoutMs: 20_000 });
   await overwrite(client, 0, 21);
-  await expect.poll(folderBytes, LIMIT).toBeLessThan(10_000_000);
-  // How many there are is a matter of speed: the faster the writes, the more one has to do.
-  await expect.poll(() => figure(server, 'orlop_log_compactions_total'), LIMIT).toBeGreaterThan(0);
+  await expect.poll(dataDirBytes, LIMIT).toBeLessThan(10_000_000);
+  // The number of compactions depends on the write rate.
   await expect
-    .poll(() => figure(server, 'orlop_log_written_bytes_total'), LIMIT)
+    .poll(() => fetchMetric(server, 'orlop_log_compactions_total'), LIMIT)
+    .toBeGreaterThan(0);
+  await expect
+    .poll(() => fetchMetric(server, 'orlop_log_written_bytes_total'), LIMIT)
     .toBeGreaterThan(40_000_000);
-  await expect.poll(() => server.output(), LIMIT).toContain('"msg":"compacted the log"');
+  await expect.poll(() => server.output(), LIMIT).toContain('"msg":"log compaction finished"');
   await client.close();
   await server.stop('SIGKILL');
-  expect((await orlop(['log', 'verify', place.log])).code).toBe(0);
+  expect((await orlop(['log', 'verify', temp.dataDir])).code).toBe(0);
   server = await start();
   client = connect(server.url, { timeoutMs: 20_000 });
   await check(client, 20);
@@ -73,7 +75,7 @@ it('the log of a node stays within its bound, and a killed node has everything',
   await server.stop();
 });
 
-it('what memory evicted stays readable where compaction has put it', async () => {
+it('evicted values stay readable after compaction moves them', async () => {
   const server = await start('--tier', 'ssd:20mb', '--memory', '24mb', '--threads', '1');
   const client = connect(server.url, { timeoutMs: 20_000 });
   const value = (n: number, round: number): string => `${n} ${round} `.padEnd(1000, 'y');
@@ -81,22 +83,22 @@ it('what memory evicted stays readable where compaction has put it', async () =>
   const newest = new Map<number, number>();
   for (let round = 0; round < 12; round++) {
     for (let at = 0; at < keys; at += 500) {
-      // The first round sets all, the others every second key.
+      // The first round writes all keys, and later rounds every second key.
       const numbers = Array.from({ length: 500 }, (_, n) => at + n);
       const some = numbers.filter((n) => round === 0 || n % 2 === 0);
       for (const n of some) newest.set(n, round);
       await client.setMany(some.map((n) => [`key ${n}`, value(n, round)]));
     }
   }
-  const dropped = () => figure(server, 'orlop_log_dropped_bytes_total');
+  const dropped = () => fetchMetric(server, 'orlop_log_dropped_bytes_total');
   await expect.poll(dropped, LIMIT).toBeGreaterThan(20_000_000);
   let found = 0;
   for (let n = 0; n < keys; n += 20) {
     for (const key of [n, n + 1]) {
-      const seen = await client.get<string>(`key ${key}`);
-      if (seen === undefined) continue;
+      const stored = await client.get<string>(`key ${key}`);
+      if (stored === undefined) continue;
       found++;
-      expect(seen).toBe(value(key, newest.get(key) ?? -1));
+      expect(stored).toBe(value(key, newest.get(key) ?? -1));
     }
   }
   expect(found).toBeGreaterThan((keys / 20) * 2 * 0.8);

@@ -1,20 +1,20 @@
-/** A node whose disk fails, by way of calls of the kernel that strace makes fail. */
+/** Disk failures, injected into system calls with strace. */
 import { connect } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { OP_GET } from '../../../src/protocol/wire.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { placeForEach } from './support/place.js';
+import { useTempDir } from './support/fixtures.js';
 
-const place = placeForEach();
+const temp = useTempDir();
 
-/** Starts a node of which strace makes calls fail: `fdatasync:error=EIO:when=7`. */
+/** Starts a node with an strace fault injection, such as `fdatasync:error=EIO:when=7`. */
 function startFaulty(fault: string, ...flags: string[]): Promise<TestServer> {
   const [call = ''] = fault.split(':');
-  const under = ['strace', '-f', '-qq', '-o', '/dev/null', '-e', `trace=${call}`];
+  const strace = ['strace', '-f', '-qq', '-o', '/dev/null', '-e', `trace=${call}`];
   return startServer({
-    under: [...under, '-e', `inject=${fault}`],
-    flags: ['--data-dir', place.log, ...flags],
+    wrapper: [...strace, '-e', `inject=${fault}`],
+    flags: ['--data-dir', temp.dataDir, ...flags],
   });
 }
 
@@ -24,32 +24,30 @@ const http = async (server: TestServer, path: string, init: RequestInit = {}) =>
   return { status: reply.status, body, json: () => JSON.parse(body) };
 };
 
-/** Ends a node that runs under another program. */
-async function endNode(server: TestServer): Promise<void> {
+/** Stops a node that runs under strace. */
+async function stopNode(server: TestServer): Promise<void> {
   const { pid } = (await http(server, '/v1/stats')).json().server;
   process.kill(pid, 'SIGTERM');
   await server.exited;
 }
 
-/**
- * Writes until a write is refused; what that was answered, and the last value that was confirmed.
- */
-async function writeUntilRefused(
+/** Writes until a write is rejected. Returns the error and the last acknowledged value. */
+async function writeUntilRejected(
   server: TestServer,
-): Promise<{ status: number; error: string; confirmed: number }> {
+): Promise<{ status: number; error: string; acknowledged: number }> {
   for (let n = 0; n < 500; n++) {
     const reply = await http(server, '/v1/keys/key', { method: 'PUT', body: `${n}` });
     if (reply.status !== 204) {
-      return { status: reply.status, error: reply.json().error, confirmed: n - 1 };
+      return { status: reply.status, error: reply.json().error, acknowledged: n - 1 };
     }
   }
-  throw new Error('nothing was refused');
+  throw new Error('no write was rejected');
 }
 
-describe('a sync that fails', () => {
-  it.each(['EIO', 'ENOSPC'])('ends all confirmation, while reads go on (%s)', async (code) => {
+describe('a failed sync', () => {
+  it.each(['EIO', 'ENOSPC'])('fails all further writes while reads continue (%s)', async (code) => {
     const server = await startFaulty(`fdatasync:error=${code}:when=8`, '--fsync', 'always');
-    const { status, error, confirmed } = await writeUntilRefused(server);
+    const { status, error, acknowledged } = await writeUntilRejected(server);
     expect([status, error]).toEqual([500, 'DISK_FAILED']);
     for (let n = 0; n < 5; n++) {
       const reply = await http(server, '/v1/keys/key', { method: 'PUT', body: 'more' });
@@ -57,56 +55,56 @@ describe('a sync that fails', () => {
     }
     const read = await http(server, '/v1/keys/key');
     expect(read.status).toBe(200);
-    expect(Number(read.body)).toBeGreaterThanOrEqual(confirmed);
+    expect(Number(read.body)).toBeGreaterThanOrEqual(acknowledged);
     expect((await http(server, '/livez')).status).toBe(200);
     const ready = await http(server, '/readyz');
     expect([ready.status, ready.json().error]).toEqual([503, 'DISK_FAILED']);
     expect((await http(server, '/metrics')).body).toMatch(/^orlop_log_state\{state="failed"\} 1$/m);
-    expect(server.output()).toMatch(new RegExp(`"reason":"${code}[^\n]*"msg":"the log failed`));
-    await endNode(server);
-    const again = await startServer({ flags: ['--data-dir', place.log, '--fsync', 'always'] });
+    expect(server.output()).toMatch(new RegExp(`"reason":"${code}[^\n]*"msg":"log I/O failed`));
+    await stopNode(server);
+    const again = await startServer({ flags: ['--data-dir', temp.dataDir, '--fsync', 'always'] });
     const kept = await http(again, '/v1/keys/key');
-    expect(Number(kept.body)).toBeGreaterThanOrEqual(confirmed);
+    expect(Number(kept.body)).toBeGreaterThanOrEqual(acknowledged);
     await again.stop();
   });
 });
 
 describe('a full disk', () => {
-  it.each(['always', 'everysec'])('refuses writes until it has room (%s)', async (fsync) => {
+  it.each(['always', 'everysec'])('rejects writes until space is available (%s)', async (fsync) => {
     const server = await startFaulty('pwrite64:error=ENOSPC:when=12..30', '--fsync', fsync);
-    const first = await writeUntilRefused(server);
+    const first = await writeUntilRejected(server);
     expect([first.status, first.error]).toEqual([507, 'DISK_FULL']);
     expect((await http(server, '/v1/keys/key')).status).toBe(200);
     expect((await http(server, '/readyz')).status).toBe(200);
     const stats = (await http(server, '/v1/stats')).json();
-    expect(stats.log).toMatchObject({ state: 'full', fulls: 1 });
-    const socket = await RawSocket.greeted(server.url);
-    expect((await socket.ask(set(1, 'key', 'v'))).status).toBe(28);
-    for (let looks = 0; looks < 1200; looks++) {
+    expect(stats.log).toMatchObject({ state: 'full', disk_full_count: 1 });
+    const socket = await RawSocket.connect(server.url);
+    expect((await socket.request(set(1, 'key', 'v'))).status).toBe(28);
+    for (let attempt = 0; attempt < 1200; attempt++) {
       const reply = await http(server, '/v1/keys/key', { method: 'PUT', body: '1000' });
       if (reply.status === 204) break;
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
     expect((await http(server, '/v1/stats')).json().log.state).toBe('running');
-    expect(server.output()).toMatch(/"msg":"the log has room again"/);
-    await endNode(server);
-    const again = await startServer({ flags: ['--data-dir', place.log] });
+    expect(server.output()).toMatch(/"msg":"log disk has space again; accepting writes"/);
+    await stopNode(server);
+    const again = await startServer({ flags: ['--data-dir', temp.dataDir] });
     expect((await http(again, '/v1/keys/key')).body).toBe('1000');
     await again.stop();
   });
 });
 
 describe('too many connections', () => {
-  it('leave the log the files that it needs', async () => {
-    const flags = ['--data-dir', place.log, '--data-file-size', '1mb', '--max-value', '1mb'];
+  it('do not exhaust the file descriptors that the log needs', async () => {
+    const flags = ['--data-dir', temp.dataDir, '--data-file-size', '1mb', '--max-value', '1mb'];
     const server = await startServer({ openFiles: 150, flags });
-    const socket = await RawSocket.greeted(server.url);
+    const socket = await RawSocket.connect(server.url);
     const value = Buffer.alloc(100_000, 'x');
     const idle = Array.from({ length: 200 }, () => connect(server.port, '127.0.0.1'));
     for (const each of idle) each.on('error', () => undefined);
     for (let compactions = 0; compactions === 0; ) {
       for (let writes = 0; writes < 50; writes++) {
-        expect((await socket.ask(set(1, 'key', value))).status).toBe(0);
+        expect((await socket.request(set(1, 'key', value))).status).toBe(0);
       }
       compactions = (await http(server, '/v1/stats')).json().log.compactions;
     }
@@ -117,45 +115,45 @@ describe('too many connections', () => {
 });
 
 describe('a slow disk', () => {
-  it('holds answers back that tell of changes, and nothing else', async () => {
+  it('delays write responses but not unrelated reads', async () => {
     const server = await startFaulty('fdatasync:delay_enter=400000', '--fsync', 'always');
-    const sockets = await Promise.all([1, 2, 3].map(() => RawSocket.greeted(server.url)));
+    const sockets = await Promise.all([1, 2, 3].map(() => RawSocket.connect(server.url)));
     const [reader, ...writers] = sockets as [RawSocket, ...RawSocket[]];
     const startMs = performance.now();
-    const slow = writers.map((socket, n) => socket.ask(set(1, `key ${n}`, 'v')));
+    const slow = writers.map((socket, n) => socket.request(set(1, `key ${n}`, 'v')));
     const waits: number[] = [];
     for (let n = 0; n < 20; n++) {
-      const askedMs = performance.now();
-      await reader.ask({ id: n, opcode: OP_GET, key: 'none' });
-      waits.push(performance.now() - askedMs);
+      const sentMs = performance.now();
+      await reader.request({ id: n, opcode: OP_GET, key: 'none' });
+      waits.push(performance.now() - sentMs);
     }
     for (const response of await Promise.all(slow)) expect(response.status).toBe(0);
     expect(performance.now() - startMs).toBeGreaterThan(400);
     expect(waits.sort((a, b) => a - b)[10]).toBeLessThan(200);
     for (const socket of sockets) socket.socket.terminate();
-    await endNode(server);
+    await stopNode(server);
   });
 
-  it('bounds what waits, and says that it is busy', async () => {
+  it('bounds the log backlog and returns BUSY', async () => {
     const flags = ['--fsync', 'everysec', '--max-value', '1mb'];
     const server = await startFaulty('fdatasync:delay_enter=4000000:when=3+', ...flags);
-    const socket = await RawSocket.greeted(server.url);
+    const socket = await RawSocket.connect(server.url);
     const value = Buffer.alloc(500_000, 'x');
     let [busy, pending] = [0, 0];
     const endMs = performance.now() + 60_000;
     for (let n = 0; busy === 0 && performance.now() < endMs; n++) {
-      const { status } = await socket.ask(set(n, `key ${n % 20}`, value));
+      const { status } = await socket.request(set(n, `key ${n % 20}`, value));
       if (status === 21) busy++;
       else expect(status).toBe(0);
       if (n % 10 !== 0) continue;
       const { log } = (await http(server, '/v1/stats')).json();
-      pending = Math.max(pending, log.pendingBytes);
+      pending = Math.max(pending, log.pending_bytes);
     }
     expect(busy).toBeGreaterThan(0);
     expect(pending).toBeLessThan(20_000_000);
     const metrics = (await http(server, '/metrics')).body;
     expect(metrics).toMatch(/^orlop_log_deferred_total [1-9]/m);
     socket.socket.terminate();
-    await endNode(server);
+    await stopNode(server);
   });
 });

@@ -3,17 +3,17 @@ import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { orlop } from '../support/command.js';
+import { orlop } from '../support/cli.js';
 import { LISTENERS } from '../support/listeners.js';
 import { get, RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { placeForEach } from './support/place.js';
+import { useTempDir } from './support/fixtures.js';
 
-/** Two thirds of them have no room in memory. */
+/** Two thirds of the keys do not fit in memory. */
 const KEYS = 24_000;
 const MEMORY = ['--memory', '32mb', '--max-value', '1mb', '--data-file-size', '4mb'];
 
-const place = placeForEach();
+const temp = useTempDir();
 let server: TestServer;
 afterEach(async () => {
   await server.stop('SIGKILL');
@@ -21,13 +21,13 @@ afterEach(async () => {
 
 const start = async (...flags: string[]): Promise<void> => {
   server = await startServer({
-    flags: ['--data-dir', place.log, '--tier', 'ssd:256mb', ...MEMORY, ...flags],
+    flags: ['--data-dir', temp.dataDir, '--tier', 'ssd:256mb', ...MEMORY, ...flags],
   });
 };
 
 const valueFor = (n: number, round = 0): string => `${n}:${round}:`.padEnd(3000, `${n} `);
 
-async function using<T>(work: (client: Client) => Promise<T>): Promise<T> {
+async function withClient<T>(work: (client: Client) => Promise<T>): Promise<T> {
   const client = connect(server.url, { timeoutMs: 20_000 });
   try {
     return await work(client);
@@ -36,7 +36,7 @@ async function using<T>(work: (client: Client) => Promise<T>): Promise<T> {
   }
 }
 
-/** Stores some keys, and waits until the log has them: else memory may evict them before that. */
+/** Stores keys and waits until they are logged, since memory could otherwise evict them first. */
 async function store(client: Client, from: number, count: number, round = 0): Promise<void> {
   const before = (await stats()).log.records;
   const keys = Array.from({ length: count }, (_, n) => from + n);
@@ -52,17 +52,17 @@ async function fill(client: Client): Promise<void> {
   for (let from = 0; from < KEYS; from += 500) await store(client, from, 500);
 }
 
-/** What the folder holds, in bytes. */
-function folderBytes(): number {
-  const sizes = readdirSync(place.log).map((name) => {
-    return statSync(join(place.log, name), { throwIfNoEntry: false })?.size ?? 0;
+/** Total size of the data directory. */
+function dataDirBytes(): number {
+  const sizes = readdirSync(temp.dataDir).map((name) => {
+    return statSync(join(temp.dataDir, name), { throwIfNoEntry: false })?.size ?? 0;
   });
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }
 
 interface TierStats {
   readonly items: number;
-  readonly found: number;
+  readonly hits: number;
   readonly lost: number;
   readonly promoted: number;
   readonly reads: number;
@@ -78,7 +78,7 @@ async function stats(): Promise<Stats> {
   return (await (await fetch(`${server.httpUrl}/v1/stats`)).json()) as never;
 }
 
-/** How many of the keys are there; each that is there has the right value. */
+/** Counts the keys that are present and checks their values. */
 async function count(client: Client, from = 0, to = KEYS, round = 0): Promise<number> {
   let found = 0;
   for (let at = from; at < to; at += 250) {
@@ -92,21 +92,21 @@ async function count(client: Client, from = 0, to = KEYS, round = 0): Promise<nu
   return found;
 }
 
-describe.each(LISTENERS)('a tier ($name)', ({ flags }) => {
-  it('reads values back that memory evicted, and is right about each verb', async () => {
+describe.each(LISTENERS)('the disk tier ($name)', ({ flags }) => {
+  it('reads evicted values back and supports every command on them', async () => {
     await start(...flags, ...MEMORY);
-    await using(async (client) => {
+    await withClient(async (client) => {
       await fill(client);
       expect((await stats()).tier.items).toBeGreaterThan(KEYS / 4);
       expect(await count(client)).toBeGreaterThan(KEYS * 0.9);
       const { tier } = await stats();
-      expect(tier.found).toBeGreaterThan(KEYS / 4);
+      expect(tier.hits).toBeGreaterThan(KEYS / 4);
       expect(tier.promoted).toBeGreaterThan(KEYS / 8);
       expect(tier.lost).toBe(0);
 
-      // The first keys are on disk once more after all others were read.
-      const seen = await client.getWithMeta('key 5');
-      expect(seen?.value).toBe(valueFor(5));
+      // Reading all other keys has demoted the first keys to disk again.
+      const stored = await client.getWithMeta('key 5');
+      expect(stored?.value).toBe(valueFor(5));
       expect(await client.set('key 10', 'new')).toBe(true);
       expect(await client.get('key 10')).toBe('new');
       expect(await client.set('key 11', 'x', { ifAbsent: true })).toBe(false);
@@ -134,17 +134,17 @@ describe.each(LISTENERS)('a tier ($name)', ({ flags }) => {
   });
 });
 
-describe('a tier', () => {
-  it('sends many large values to who reads them late', async () => {
+describe('the disk tier', () => {
+  it('sends many large values to a slow reader', async () => {
     await start();
     const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
-    await using(async (client) => {
+    await withClient(async (client) => {
       for (const [n, key] of keys.entries()) {
         await client.set(key, 'x'.repeat(1_000_000));
         while ((await stats()).log.records <= n) await wait(5);
       }
     });
-    const socket = await RawSocket.greeted(server.url);
+    const socket = await RawSocket.connect(server.url);
     socket.stream.pause();
     for (const [n, key] of keys.entries()) socket.send(get(n, key));
     await wait(2000);
@@ -154,39 +154,39 @@ describe('a tier', () => {
     socket.socket.terminate();
   });
 
-  it('is there again after a restart and after a crash, also for several arenas', async () => {
+  it('survives a restart and a crash, including a change of arena count', async () => {
     await start('--arenas', '2');
-    await using(fill);
+    await withClient(fill);
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
       await wait(1500);
       await server.stop(signal);
       await start();
-      await using(async (client) => {
+      await withClient(async (client) => {
         expect(await count(client)).toBeGreaterThan(KEYS * 0.9);
-        expect((await stats()).tier.found).toBeGreaterThan(KEYS / 4);
+        expect((await stats()).tier.hits).toBeGreaterThan(KEYS / 4);
         await client.del('key 3');
         expect(await client.get('key 3')).toBeUndefined();
       });
     }
   });
 
-  it('never answers with what it should not, whatever becomes of its files', async () => {
+  it('never returns wrong values when its files are deleted or corrupted', async () => {
     await start();
-    await using(async (client) => {
+    await withClient(async (client) => {
       await fill(client);
-      const files = readdirSync(place.log)
+      const files = readdirSync(temp.dataDir)
         .filter((name) => name.endsWith('.orlop'))
         .sort();
       const [first = '', second = ''] = files;
-      rmSync(join(place.log, first));
-      const bytes = readFileSync(join(place.log, second));
+      rmSync(join(temp.dataDir, first));
+      const bytes = readFileSync(join(temp.dataDir, second));
       for (let at = 300; at < bytes.length; at += 777) bytes[at] = (bytes[at] ?? 0) ^ 0xff;
-      writeFileSync(join(place.log, second), bytes);
+      writeFileSync(join(temp.dataDir, second), bytes);
       const found = await count(client);
       expect(found).toBeGreaterThan(KEYS / 2);
       expect(found).toBeLessThan(KEYS - 1500);
       expect((await stats()).tier.lost).toBeGreaterThan(1000);
-      // What was lost can be written anew.
+      // Lost keys can be written again.
       expect(await client.set('key 0', valueFor(0, 1))).toBe(true);
       expect(await client.get('key 0')).toBe(valueFor(0, 1));
       const metrics = await (await fetch(`${server.httpUrl}/metrics`)).text();
@@ -197,50 +197,50 @@ describe('a tier', () => {
 
   it.each(['lru', 'lfu', 'tinylfu', 'sieve', 'fifo'])('works with %s', async (policy) => {
     await start('--policy', policy);
-    await using(async (client) => {
+    await withClient(async (client) => {
       await fill(client);
-      // Where the thread of the log gets no processor, memory can't wait for it with all it evicts.
+      // If the log thread is starved of CPU, some items are evicted before they are logged.
       expect(await count(client)).toBeGreaterThan(KEYS * 0.75);
       const { tier } = await stats();
-      expect(tier.found).toBeGreaterThan(KEYS / 4);
+      expect(tier.hits).toBeGreaterThan(KEYS / 4);
       expect(tier.lost).toBe(0);
     });
   });
 
-  it('is backed up without anything coming back into memory', async () => {
+  it('is backed up without promoting items to memory', async () => {
     await start();
-    await using(fill);
+    await withClient(fill);
     const before = (await stats()).tier;
-    const file = join(place.log, '..', 'all.orlop');
-    const made = await orlop(['backup', file, '--url', server.url, '--json']);
-    expect(JSON.parse(made.stdout).items).toBeGreaterThan(KEYS * 0.9);
+    const file = join(temp.dataDir, '..', 'all.orlop');
+    const saved = await orlop(['backup', file, '--url', server.url, '--json']);
+    expect(JSON.parse(saved.stdout).items).toBeGreaterThan(KEYS * 0.9);
     const { tier } = await stats();
-    expect(tier.found - before.found).toBeGreaterThan(KEYS / 4);
+    expect(tier.hits - before.hits).toBeGreaterThan(KEYS / 4);
     expect([tier.promoted, tier.items]).toEqual([before.promoted, before.items]);
   });
 
-  it('keeps the folder within its size and what the log of the memory may have', async () => {
+  it('bounds the data directory by the tier size plus the log of the memory', async () => {
     const [sizeBytes, memoryBytes] = [32 * 2 ** 20, 16 * 2 ** 20];
     await start('--tier', 'ssd:32mb', '--memory', '16mb');
-    let most = 0;
-    await using(async (client) => {
+    let peakBytes = 0;
+    await withClient(async (client) => {
       for (let round = 0; round < 3; round++) {
         for (let from = 0; from < KEYS / 2; from += 250) {
           await store(client, from, 250, round);
-          most = Math.max(most, folderBytes());
+          peakBytes = Math.max(peakBytes, dataDirBytes());
         }
       }
       await expect
-        .poll(folderBytes, { timeout: 60_000 })
+        .poll(dataDirBytes, { timeout: 60_000 })
         .toBeLessThan(0.9 * sizeBytes + 2.5 * memoryBytes + 8 * 2 ** 20);
-      // What was written last is there, up to three fifths of the size and what memory holds.
+      // The latest writes are retained, up to three fifths of the tier size plus the memory.
       const last = Math.floor((0.5 * sizeBytes) / 3100);
       expect(await count(client, KEYS / 2 - last, KEYS / 2, 2)).toBeGreaterThan(last * 0.9);
     });
-    expect(most).toBeLessThan(2 * (sizeBytes + 2.5 * memoryBytes));
+    expect(peakBytes).toBeLessThan(2 * (sizeBytes + 2.5 * memoryBytes));
   });
 
-  it('is refused without a folder', async () => {
+  it('requires a data directory', async () => {
     const refused = await orlop(['serve', '--port', '0', '--tier', 'ssd:1gb']);
     expect(refused).toMatchObject({ code: 2 });
     expect(refused.stderr).toContain('data-dir');

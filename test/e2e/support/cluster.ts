@@ -1,42 +1,42 @@
-/** Several nodes in processes of their own that gossip with each other on loopback. */
+/** Helpers for clusters of node processes that gossip over loopback. */
 import { createSocket } from 'node:dgram';
 import { setTimeout as wait } from 'node:timers/promises';
 import { vi } from 'vitest';
 import { startServer, type TestServer } from './server.js';
 
-// Tests of clusters wait for one thing after the other, on a busy machine long for each of them.
+// Cluster tests run several waits in sequence, and each can be long on a loaded machine.
 vi.setConfig({ testTimeout: 400_000 });
 
-/** A member as `GET /cache/cluster/nodes` shows it. */
-export interface SeenMember {
+/** A member in the response of `GET /cache/cluster/nodes`. */
+export interface MemberJson {
   readonly id: string;
-  readonly boot: string;
+  readonly boot_id: string;
   readonly state: string;
   readonly port: number;
-  readonly gossipPort: number;
+  readonly gossip_port: number;
   readonly incarnation: number;
   readonly zone: string;
   readonly weight: number;
 }
 
-/** The configuration that a node holds. */
-export interface SeenConfiguration {
+/** A node's current topology. */
+export interface TopologyJson {
   readonly cluster: string;
-  readonly number: number;
+  readonly version: number;
   readonly members: readonly { id: string; weight: number }[];
-  readonly moving: boolean;
+  readonly migrating: boolean;
 }
 
-/** What `GET /cache/cluster/nodes` answers. */
-export interface SeenNodes {
+/** The response of `GET /cache/cluster/nodes`. */
+export interface NodesJson {
   readonly cluster: string;
   readonly self: string;
-  readonly nodes: readonly SeenMember[];
+  readonly nodes: readonly MemberJson[];
   readonly seeds: readonly { address: string; id?: string; self: boolean }[];
-  readonly configuration?: SeenConfiguration;
+  readonly topology?: TopologyJson;
 }
 
-/** UDP ports that were free a moment ago. */
+/** Returns UDP ports that were free at the time of the call. */
 export async function freePorts(count: number): Promise<number[]> {
   const sockets = Array.from({ length: count }, () => createSocket('udp4'));
   const ports = await Promise.all(
@@ -51,7 +51,7 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** Starts a node of a cluster; whether it finds the others is for the test to see. */
+/** Starts a cluster node. Does not wait for it to join the cluster. */
 export function startMember(
   name: string,
   gossipPort: number,
@@ -60,32 +60,37 @@ export function startMember(
   environment: Readonly<Record<string, string>> = {},
 ): Promise<TestServer> {
   const addresses = join.map((port) => `127.0.0.1:${port}`).join(',');
-  const own = ['--name', name, '--gossip-port', String(gossipPort), '--memory', '16mb'];
+  const identity = ['--name', name, '--gossip-port', String(gossipPort), '--memory', '16mb'];
   const seeds = addresses === '' ? [] : ['--join', addresses];
-  return startServer({ flags: [...own, ...seeds, ...flags], environment, alone: true });
+  return startServer({
+    flags: [...identity, ...seeds, ...flags],
+    environment,
+    skipReadiness: true,
+  });
 }
 
-/** The members as a node sees them. */
-export async function nodesOf({ httpUrl }: TestServer): Promise<SeenNodes> {
-  return (await fetch(`${httpUrl}/cache/cluster/nodes`)).json() as Promise<SeenNodes>;
+export async function fetchNodes({ httpUrl }: TestServer): Promise<NodesJson> {
+  return (await fetch(`${httpUrl}/cache/cluster/nodes`)).json() as Promise<NodesJson>;
 }
 
-/** States by name, as a node sees them: `a alive, b dead`. */
-export async function viewOf(server: TestServer): Promise<string> {
-  const { nodes } = await nodesOf(server);
+/** Formats a node's membership view, for example `a alive, b dead`. */
+export async function fetchView(server: TestServer): Promise<string> {
+  const { nodes } = await fetchNodes(server);
   return nodes.map(({ id, state }) => `${id} ${state}`).join(', ');
 }
 
-/**
- * Waits until a node sees just that; how long it took, in milliseconds. Throws after `atMostMs`.
- */
-export async function seen(server: TestServer, view: string, atMostMs = 60_000): Promise<number> {
+/** Waits until a node's membership view equals `view`. Returns the elapsed milliseconds. */
+export async function waitForView(
+  server: TestServer,
+  view: string,
+  timeoutMs = 60_000,
+): Promise<number> {
   const startMs = performance.now();
   let last = '';
-  while (performance.now() - startMs < atMostMs) {
-    last = await viewOf(server);
+  while (performance.now() - startMs < timeoutMs) {
+    last = await fetchView(server);
     if (last === view) return performance.now() - startMs;
     await wait(20);
   }
-  throw new Error(`expected "${view}", but after ${atMostMs} ms it is "${last}"`);
+  throw new Error(`expected view "${view}", but after ${timeoutMs} ms it is "${last}"`);
 }

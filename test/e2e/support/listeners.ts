@@ -1,6 +1,6 @@
 /**
- * The same suites run over both listeners, over the native one with and without I/O threads, and
- * over a store of several arenas.
+ * Server configurations for parameterised suites: both listeners, the native one with and without
+ * I/O threads, and a store with several arenas.
  */
 export const LISTENERS = [
   { name: 'native, 2 threads', flags: ['--listener', 'native', '--threads', '2'] },

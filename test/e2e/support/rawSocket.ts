@@ -1,10 +1,10 @@
-/** A client that speaks the wire protocol and nothing else: what it sends need not make sense. */
+/** A minimal wire protocol client that does no validation, so tests can send invalid input. */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
+import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import {
   FLAG_WITH_META,
   OP_GET,
@@ -13,8 +13,7 @@ import {
   SUBPROTOCOL,
 } from '../../../src/protocol/wire.js';
 
-/** An answer as tests look at it. */
-export interface SeenResponse {
+export interface DecodedResponse {
   readonly id: number;
   readonly status: number;
   readonly opcode: number;
@@ -26,21 +25,20 @@ export interface SeenResponse {
   readonly body: Uint8Array;
 }
 
-/** How a connection ended. */
-export interface Closed {
+export interface CloseInfo {
   readonly code: number;
   readonly reason: string;
 }
 
-/** One or more requests as the bytes of a frame. */
+/** Encodes requests as one frame. */
 export function frameOf(...requests: readonly Request[]): Uint8Array {
   const writer = new FrameWriter();
   for (const request of requests) encodeRequest(writer, request);
   return writer.frame();
 }
 
-/** The head of a binary message of `length` bytes as a client frames it, all mask bytes zero. */
-export function framed(length: number): Buffer {
+/** Returns the WebSocket header of a binary client message of `length` bytes, with a zero mask. */
+export function webSocketHeader(length: number): Buffer {
   const head = Buffer.alloc(14);
   head[0] = 0x82;
   head[1] = 0xff;
@@ -48,7 +46,7 @@ export function framed(length: number): Buffer {
   return head;
 }
 
-/** The value of a hello: version, zero, token. */
+/** Encodes a HELLO value: u16 version, two zero bytes, token. */
 export function helloValue(token = '', version = 1): Uint8Array {
   const bytes = Buffer.alloc(4 + Buffer.byteLength(token));
   bytes.writeUInt16LE(version, 0);
@@ -56,26 +54,24 @@ export function helloValue(token = '', version = 1): Uint8Array {
   return bytes;
 }
 
-/** A hello. */
 export function hello(id = 0, token = '', version = 1): Request {
   return { id, opcode: OP_HELLO, key: 'test', value: helloValue(token, version) };
 }
 
-/** A get with meta. */
+/** Builds a GET request that also asks for metadata. */
 export function get(id: number, key: string | Uint8Array): Request {
   return { id, opcode: OP_GET, flags: FLAG_WITH_META, key };
 }
 
-/** A plain set. */
 export function set(id: number, key: string | Uint8Array, value: string | Uint8Array): Request {
   return { id, opcode: OP_SET, key, value };
 }
 
-/** The answers in the bytes of a message. */
-export function responsesIn(message: Uint8Array): SeenResponse[] {
+/** Decodes all responses in a WebSocket message. */
+export function decodeResponses(message: Uint8Array): DecodedResponse[] {
   const reader = new ResponseReader();
   reader.reset(message);
-  const responses: SeenResponse[] = [];
+  const responses: DecodedResponse[] = [];
   while (reader.next()) {
     responses.push({
       id: reader.id,
@@ -92,56 +88,57 @@ export function responsesIn(message: Uint8Array): SeenResponse[] {
   return responses;
 }
 
-/** A WebSocket on which a test sends frames and sees answers. */
 export class RawSocket {
   readonly socket: WebSocket;
-  /** Answers not yet taken, in the order in which they came. */
-  readonly responses: SeenResponse[] = [];
-  readonly closed: Promise<Closed>;
+  /** Responses not yet consumed by `take`, in arrival order. */
+  readonly responses: DecodedResponse[] = [];
+  readonly closed: Promise<CloseInfo>;
   #wake: () => void = () => {};
-  #over = false;
+  #isClosed = false;
 
   constructor(url: string, protocols: string | string[] = SUBPROTOCOL, headers = {}) {
     this.socket = new WebSocket(`${url}/v1`, protocols, { perMessageDeflate: false, headers });
     this.socket.binaryType = 'nodebuffer';
     this.socket.on('error', () => {});
     this.socket.on('message', (data: Buffer) => {
-      this.responses.push(...responsesIn(data));
+      this.responses.push(...decodeResponses(data));
       this.#wake();
     });
     this.closed = new Promise((resolve) => {
       this.socket.on('close', (code, reason) => {
-        this.#over = true;
+        this.#isClosed = true;
         this.#wake();
         resolve({ code, reason: String(reason) });
       });
     });
   }
 
-  /** Connects without a hello. */
+  /** Connects without sending HELLO. */
   static async open(url: string): Promise<RawSocket> {
     const raw = new RawSocket(url);
     await once(raw.socket, 'open');
     return raw;
   }
 
-  /** Connects and says hello. */
-  static async greeted(url: string, token = ''): Promise<RawSocket> {
+  /** Connects and sends HELLO. */
+  static async connect(url: string, token = ''): Promise<RawSocket> {
     const raw = await RawSocket.open(url);
-    await raw.ask(hello(0, token));
+    await raw.request(hello(0, token));
     return raw;
   }
 
-  /** Connects, asks for 50 MiB and reads nothing of it: a node that ends waits for that. */
-  static async deaf(url: string): Promise<RawSocket> {
-    const raw = await RawSocket.greeted(url);
-    await raw.ask(set(0, 'big', Buffer.alloc(2 ** 20)));
+  /**
+   * Connects, requests 50 MiB and never reads it. This keeps a node's graceful shutdown waiting.
+   */
+  static async connectStalled(url: string): Promise<RawSocket> {
+    const raw = await RawSocket.connect(url);
+    await raw.request(set(0, 'big', Buffer.alloc(2 ** 20)));
     raw.stream.pause();
     for (let id = 1; id <= 50; id++) raw.send(get(id, 'big'));
     return raw;
   }
 
-  /** The TCP connection below, for those who want to break the framing. */
+  /** The underlying TCP socket, for bypassing WebSocket framing. */
   get stream(): Socket {
     return (this.socket as unknown as { readonly _socket: Socket })._socket;
   }
@@ -151,10 +148,11 @@ export class RawSocket {
     this.socket.send(frameOf(...requests));
   }
 
-  /** Waits for the next `count` answers; throws when the connection ends before they are there. */
-  async take(count: number): Promise<SeenResponse[]> {
+  /** Waits for the next `count` responses. Throws if the connection closes first. */
+  async take(count: number): Promise<DecodedResponse[]> {
     while (this.responses.length < count) {
-      if (this.#over) throw new Error(`closed after ${this.responses.length} of ${count} answers`);
+      if (this.#isClosed)
+        throw new Error(`connection closed after ${this.responses.length} of ${count} responses`);
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -162,16 +160,16 @@ export class RawSocket {
     return this.responses.splice(0, count);
   }
 
-  /** Sends one request and waits for its answer. */
-  async ask(request: Request): Promise<SeenResponse> {
+  /** Sends one request and waits for its response. */
+  async request(request: Request): Promise<DecodedResponse> {
     this.send(request);
     const [response] = await this.take(1);
-    if (response === undefined) throw new Error('no answer');
+    if (response === undefined) throw new Error('no response');
     return response;
   }
 
-  /** Closes in an orderly way. */
-  async close(): Promise<Closed> {
+  /** Closes with the WebSocket closing handshake. */
+  async close(): Promise<CloseInfo> {
     this.socket.close();
     return this.closed;
   }

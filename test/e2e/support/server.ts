@@ -1,16 +1,15 @@
-/** A node in a process of its own, as users run it: `dist/src/main.js serve`. */
+/** Runs a node as a child process, the way users do: `dist/src/main.js serve`. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { packageFile } from '../../../src/base/packageRoot.js';
 
-/** How a process ended: by itself with a code, or by a signal. */
 export interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A node that is ready. */
+/** A running node process. */
 export interface TestServer {
   /** `ws://HOST:PORT` */
   readonly url: string;
@@ -19,41 +18,41 @@ export interface TestServer {
   readonly port: number;
   readonly pid: number;
   readonly process: ChildProcess;
-  /** All that it wrote so far, on both outputs. */
+  /** Returns stdout and stderr so far, interleaved. */
   readonly output: () => string;
   readonly exited: Promise<Exit>;
-  /** Sends a signal, SIGTERM by default, and waits for the end. */
+  /** Sends a signal (default SIGTERM) and waits for the process to exit. */
   readonly stop: (signal?: NodeJS.Signals) => Promise<Exit>;
-  /** Sends SIGSTOP; resolves when all its threads stand still. SIGCONT has it go on. */
+  /** Sends SIGSTOP and resolves once all threads are stopped. Resume with SIGCONT. */
   readonly freeze: () => Promise<void>;
 }
 
-/** Long enough for a machine with twenty others at work. */
-const START_MS = 90_000;
+/** Generous, to allow for heavily loaded machines. */
+const START_TIMEOUT_MS = 90_000;
 const MAIN = packageFile('dist', 'src', 'main.js');
 const running = new Set<ChildProcess>();
 process.on('exit', () => {
   for (const child of running) kill(child);
 });
 
-/** Kills a process and those that it started: a node runs on when the program that runs it ends. */
+/** Kills a process and its children: a node would outlive a wrapper such as strace. */
 function kill(child: ChildProcess): void {
-  signalBelow(child, 'SIGKILL');
+  signalChildren(child, 'SIGKILL');
   child.kill('SIGKILL');
 }
 
-/** Sends a signal to the processes that one has started, and not to itself. */
-export function signalBelow({ pid }: ChildProcess, signal: NodeJS.Signals): void {
-  for (const below of pid === undefined ? [] : startedBy(pid)) {
+/** Signals the children of a process, but not the process itself. */
+export function signalChildren({ pid }: ChildProcess, signal: NodeJS.Signals): void {
+  for (const childPid of pid === undefined ? [] : childPids(pid)) {
     try {
-      process.kill(below, signal);
+      process.kill(childPid, signal);
     } catch {
-      // It has just ended.
+      // The child has already exited.
     }
   }
 }
 
-function startedBy(pid: number): number[] {
+function childPids(pid: number): number[] {
   try {
     const text = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8');
     return text.split(' ').filter(Boolean).map(Number);
@@ -62,77 +61,76 @@ function startedBy(pid: number): number[] {
   }
 }
 
-/** Whether all threads of a process are stopped; without /proc it is taken for granted. */
-function standsStill(pid: number): boolean {
+/** Whether all threads of a process are stopped. Assumes true if /proc is unavailable. */
+function isStopped(pid: number): boolean {
   const tasks = `/proc/${pid}/task`;
   if (!existsSync('/proc/self/task')) return true;
   try {
     return readdirSync(tasks).every((task) => {
       const stat = readFileSync(`${tasks}/${task}/stat`, 'utf8');
-      // The state stands behind the name, which may have brackets of its own.
+      // The state follows the command name, which may itself contain parentheses.
       return stat.charAt(stat.lastIndexOf(')') + 2) === 'T';
     });
   } catch {
-    // A thread has just ended.
+    // A thread exited during the scan.
     return false;
   }
 }
 
-/** The variables of this process without those that configure a node. */
+/** Returns the current environment without the `ORLOP_*` variables. */
 export function plainEnvironment(): Record<string, string> {
   const entries = Object.entries(process.env).filter(([name]) => !name.startsWith('ORLOP_'));
   return Object.fromEntries(entries) as Record<string, string>;
 }
 
-function portIn(output: string): number | undefined {
+function parsePort(output: string): number | undefined {
   const port = /"port":(\d+)[^\n]*"msg":"listening"/.exec(output)?.[1];
   return port === undefined ? undefined : Number(port);
 }
 
-async function responses(httpUrl: string, path: string, excuse?: string): Promise<boolean> {
+async function isHealthy(httpUrl: string, path: string, toleratedError?: string): Promise<boolean> {
   try {
     const reply = await fetch(`${httpUrl}${path}`);
     const text = await reply.text();
-    return reply.status === 200 || (excuse !== undefined && text.includes(excuse));
+    return reply.status === 200 || (toleratedError !== undefined && text.includes(toleratedError));
   } catch {
     return false;
   }
 }
 
-/** Polls until `probe` finds something. Throws with the node's output when it ends or dawdles. */
+/** Polls until `probe` returns a value. Throws with the node's output on exit or timeout. */
 async function until<T>(
   child: ChildProcess,
   output: () => string,
   probe: () => Promise<T | undefined> | T | undefined,
 ): Promise<T> {
-  for (let waitedMs = 0; waitedMs < START_MS; waitedMs += 20) {
+  for (let waitedMs = 0; waitedMs < START_TIMEOUT_MS; waitedMs += 20) {
     const found = await probe();
     if (found !== undefined) return found;
     if (child.exitCode !== null || child.signalCode !== null) {
-      throw new Error(`the node ended with ${child.exitCode ?? child.signalCode}:\n${output()}`);
+      throw new Error(`the node exited with ${child.exitCode ?? child.signalCode}:\n${output()}`);
     }
     await wait(20);
   }
   kill(child);
-  throw new Error(`the node is not ready after ${START_MS} ms:\n${output()}`);
+  throw new Error(`the node is not ready after ${START_TIMEOUT_MS} ms:\n${output()}`);
 }
 
-/** How a node is started. */
 export interface ServerOptions {
-  /** Flags of `serve`; they win over a free port, 64mb, one thread and JSON lines. */
+  /** Flags for `serve`. They override the defaults: a free port, 64mb, one thread, JSON logs. */
   readonly flags?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** The Node to run it with; by default `ORLOP_TEST_NODE`, or the one that runs the tests. */
+  /** The Node.js binary. Defaults to `ORLOP_TEST_NODE`, then to the one running the tests. */
   readonly node?: string;
-  /** How many files it may have open at a time. */
+  /** File descriptor limit (`ulimit -n`). */
   readonly openFiles?: number;
-  /** It is not waited until it has found its cluster. */
-  readonly alone?: boolean;
-  /** An error with which it may say that it is not ready, and is not waited for any longer. */
-  readonly excuse?: string | undefined;
-  /** A program that runs the node, with its arguments: `strace …`. It passes signals on. */
-  readonly under?: readonly string[];
-  /** The address at which it is reached; 127.0.0.1. */
+  /** Waits for `/livez` only, so the node need not have joined its cluster. */
+  readonly skipReadiness?: boolean;
+  /** A `/readyz` error that also ends the wait for readiness. */
+  readonly toleratedError?: string | undefined;
+  /** A wrapper command with its arguments, such as `strace …`. It must forward signals. */
+  readonly wrapper?: readonly string[];
+  /** The address to connect to. Defaults to 127.0.0.1. */
   readonly host?: string;
 }
 
@@ -144,13 +142,13 @@ function withOpenFiles(limit: number | undefined, command: readonly string[]): s
 
 /** Starts a node and waits until it is ready. */
 export async function startServer(options: ServerOptions = {}): Promise<TestServer> {
-  const { flags = [], environment = {}, excuse } = options;
+  const { flags = [], environment = {}, toleratedError } = options;
   const node = options.node ?? process.env.ORLOP_TEST_NODE ?? process.execPath;
   const defaults = ['--port', '0', '--memory', '64mb', '--threads', '1', '--log-format', 'json'];
   const env = { ...plainEnvironment(), ...environment };
   const command = [node, MAIN, 'serve', ...defaults, ...flags];
   const limited = withOpenFiles(options.openFiles, command);
-  const [file = node, ...rest] = [...(options.under ?? []), ...limited];
+  const [file = node, ...rest] = [...(options.wrapper ?? []), ...limited];
   const child = spawn(file, rest, { env });
   running.add(child);
   let text = '';
@@ -163,11 +161,15 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
       resolve({ code, signal });
     });
   });
-  const port = await until(child, output, () => portIn(text));
+  const port = await until(child, output, () => parsePort(text));
   const host = options.host ?? '127.0.0.1';
   const httpUrl = `http://${host}:${port}`;
-  const path = options.alone === true ? '/livez' : '/readyz';
-  await until(child, output, async () => (await responses(httpUrl, path, excuse)) || undefined);
+  const path = options.skipReadiness === true ? '/livez' : '/readyz';
+  await until(
+    child,
+    output,
+    async () => (await isHealthy(httpUrl, path, toleratedError)) || undefined,
+  );
   const stop = (signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> => {
     child.kill(signal);
     return exited;
@@ -175,14 +177,14 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const pid = child.pid ?? 0;
   const freeze = async (): Promise<void> => {
     child.kill('SIGSTOP');
-    await until(child, output, () => standsStill(pid) || undefined);
+    await until(child, output, () => isStopped(pid) || undefined);
   };
   const url = `ws://${host}:${port}`;
   return { url, httpUrl, port, pid, process: child, output, exited, stop, freeze };
 }
 
-/** A figure of `/metrics` that has no labels; NaN when there is none. */
-export async function figure(server: TestServer, name: string): Promise<number> {
+/** Reads an unlabelled sample from `/metrics`. Returns NaN if it is absent. */
+export async function fetchMetric(server: TestServer, name: string): Promise<number> {
   const text = await (await fetch(`${server.httpUrl}/metrics`)).text();
   return Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1]);
 }

@@ -1,55 +1,57 @@
-/** A lane that cleans a segment, against lanes that use what lies in it. */
+/** Races between a lane that cleans a segment and lanes that use its items. */
 import { START_MS } from '../../support/rig.js';
+import type { Fixture } from '../fixture.js';
 import {
   add,
-  bury,
   filler,
   get,
   incr,
   merge,
-  racer,
+  mergeTombstone,
+  racingFiller,
   remove,
   set,
-  signed,
   swap,
+  taggedValue,
   touch,
   versionAt,
 } from '../requests.js';
-import { type Part, type Scenario, sends, type Witness } from '../scenario.js';
-import type { Stage } from '../stage.js';
+import { type ActorScript, type CoverageGoal, type Scenario, sends } from '../scenario.js';
 
-/** As small as an arena may be. */
+/** The smallest possible arena. */
 const SMALL = { memoryBytes: 310_000 } as const;
 const FIFO = { ...SMALL, policy: 'fifo' } as const;
 const S3FIFO = { ...SMALL, policy: 's3fifo' } as const;
 
-const OLD = signed('old', 600);
+const OLD = taggedValue('old', 600);
 
-/** Fills the arena until one more filler takes `key` out of the table. */
+/** Fills the arena so that one more filler evicts `key`. */
 const untilEvicted =
   (key: string, value = OLD) =>
-  (stage: Stage): void => {
-    stage.run(0, set(key, value));
-    stage.fillUntil(0, filler, () => stage.entryOf(key) === undefined);
+  (fixture: Fixture): void => {
+    fixture.run(0, set(key, value));
+    fixture.fillUntil(0, filler, () => fixture.entryOf(key) === undefined);
   };
 
-/** Fills the arena until one more filler has `key` copied elsewhere. */
-const untilMoved =
+/** Fills the arena so that one more filler relocates `key`. */
+const untilRelocated =
   (key: string, value = OLD) =>
-  (stage: Stage): void => {
-    stage.run(0, set(key, value));
-    for (let hits = 0; hits < 4; hits++) stage.run(0, get(key));
-    const at = stage.entryOf(key)?.item.at;
-    stage.fillUntil(0, filler, () => stage.entryOf(key)?.item.at !== at);
-    if (stage.entryOf(key) === undefined) throw new Error('the cleaner does not keep the item');
+  (fixture: Fixture): void => {
+    fixture.run(0, set(key, value));
+    for (let hits = 0; hits < 4; hits++) fixture.run(0, get(key));
+    const at = fixture.entryOf(key)?.item.at;
+    fixture.fillUntil(0, filler, () => fixture.entryOf(key)?.item.at !== at);
+    if (fixture.entryOf(key) === undefined)
+      throw new Error('the cleaner evicted the item instead of relocating it');
   };
 
-/** Writes what makes the lane clean. */
-const writes = (...numbers: readonly number[]): Part => sends(...numbers.map((n) => racer(n)));
+/** A script whose writes trigger cleaning. */
+const writes = (...numbers: readonly number[]): ActorScript =>
+  sends(...numbers.map((n) => racingFiller(n)));
 
-const evicted: Witness = (stage) => stage.evictionsSince() > 0;
-const moved: Witness = (stage) => stage.countedSince('MOVED') > 0;
-const reclaimed: Witness = (stage) => stage.countedSince('SEGMENTS_RECLAIMED') > 0;
+const evicted: CoverageGoal = (fixture) => fixture.evictionsSince() > 0;
+const relocated: CoverageGoal = (fixture) => fixture.countedSince('RELOCATED') > 0;
+const reclaimed: CoverageGoal = (fixture) => fixture.countedSince('SEGMENTS_RECLAIMED') > 0;
 
 export const CLEANING_SCENARIOS: readonly Scenario[] = [
   {
@@ -57,142 +59,142 @@ export const CLEANING_SCENARIOS: readonly Scenario[] = [
     arena: FIFO,
     setup: untilEvicted('k'),
     actors: [writes(0), sends(get('k'), get('k'))],
-    witnesses: { 'the key was evicted': evicted },
+    coverage: { 'the key was evicted': evicted },
   },
   {
     name: 'eviction against overwrite',
     arena: FIFO,
     setup: untilEvicted('k'),
     actors: [writes(0), sends(swap('k', 'b'), get('k'))],
-    witnesses: { 'the key was evicted': evicted },
+    coverage: { 'the key was evicted': evicted },
   },
   {
     name: 'eviction against delete and insert',
     arena: FIFO,
     setup: untilEvicted('k'),
     actors: [writes(0), sends(remove('k'), set('k', 'b'))],
-    witnesses: { 'the key was evicted': evicted },
+    coverage: { 'the key was evicted': evicted },
   },
   {
     name: 'eviction against a counter',
     arena: FIFO,
     setup: untilEvicted('n', '41'),
     actors: [writes(0), sends(incr('n'), incr('n'))],
-    witnesses: { 'the counter was evicted': evicted },
+    coverage: { 'the counter was evicted': evicted },
   },
   {
     name: 'reuse of a segment against get',
     arena: FIFO,
     setup: untilEvicted('k'),
     actors: [sends(get('k')), writes(0, 1, 2, 3, 4, 5)],
-    witnesses: { 'its memory was written again': (stage) => isWrittenAgain(stage) },
+    coverage: { 'the segment was reused': (fixture) => wasSegmentReused(fixture) },
   },
   {
     name: 'reuse of a segment against overwrite',
     arena: FIFO,
     setup: untilEvicted('k'),
     actors: [sends(swap('k', 'a')), writes(0, 1, 2, 3, 4, 5)],
-    witnesses: { 'its memory was written again': (stage) => isWrittenAgain(stage) },
+    coverage: { 'the segment was reused': (fixture) => wasSegmentReused(fixture) },
   },
   {
     name: 'relocation against overwrite',
     bound: 1,
     arena: S3FIFO,
-    setup: untilMoved('k'),
-    keeps: ['k'],
-    actors: [writes(0), sends(swap('k', signed('b', 600)), get('k'))],
-    witnesses: { 'the item was moved': moved },
+    setup: untilRelocated('k'),
+    retainedKeys: ['k'],
+    actors: [writes(0), sends(swap('k', taggedValue('b', 600)), get('k'))],
+    coverage: { 'the item was relocated': relocated },
   },
   {
     name: 'relocation against delete and insert',
     bound: 1,
     arena: S3FIFO,
-    setup: untilMoved('k'),
-    keeps: ['k'],
+    setup: untilRelocated('k'),
+    retainedKeys: ['k'],
     actors: [writes(0), sends(remove('k'), add('k', 'b'))],
-    witnesses: { 'the item was moved': moved },
+    coverage: { 'the item was relocated': relocated },
   },
   {
     name: 'relocation against counters',
     bound: 1,
     arena: S3FIFO,
-    setup: untilMoved('n', '41'),
-    keeps: ['n'],
+    setup: untilRelocated('n', '41'),
+    retainedKeys: ['n'],
     actors: [writes(0), sends(incr('n'), incr('n'), get('n'))],
-    witnesses: { 'the item was moved': moved },
+    coverage: { 'the item was relocated': relocated },
   },
   {
     name: 'relocation against touch and get',
     bound: 1,
     arena: S3FIFO,
-    setup: untilMoved('k'),
-    keeps: ['k'],
+    setup: untilRelocated('k'),
+    retainedKeys: ['k'],
     actors: [writes(0), sends(touch('k', 5000), get('k'))],
-    witnesses: { 'the item was moved': moved },
+    coverage: { 'the item was relocated': relocated },
   },
   {
     name: 'relocation of a tombstone against merge',
     bound: 1,
     arena: FIFO,
-    setup: (stage) => {
-      stage.run(0, bury('k', versionAt(5)));
-      const at = stage.entryOf('k')?.item.at;
-      stage.fillUntil(0, filler, () => stage.entryOf('k')?.item.at !== at);
+    setup: (fixture) => {
+      fixture.run(0, mergeTombstone('k', versionAt(5)));
+      const at = fixture.entryOf('k')?.item.at;
+      fixture.fillUntil(0, filler, () => fixture.entryOf('k')?.item.at !== at);
     },
-    keeps: ['k'],
+    retainedKeys: ['k'],
     actors: [
       writes(0),
       sends(merge('k', 'older', versionAt(4)), merge('k', 'newer', versionAt(6)), get('k')),
     ],
-    witnesses: { 'the tombstone was moved': moved },
+    coverage: { 'the tombstone was relocated': relocated },
   },
   {
     name: 'cleaner against cleaner',
     bound: 1,
     arena: S3FIFO,
-    setup: untilMoved('k'),
-    actors: [writes(0, 1), sends(racer(9), get('k'))],
-    witnesses: { 'a segment was reclaimed': reclaimed },
+    setup: untilRelocated('k'),
+    actors: [writes(0, 1), sends(racingFiller(9), get('k'))],
+    coverage: { 'a segment was reclaimed': reclaimed },
   },
   {
     name: 'cleaner against cleaner against overwrite',
     bound: 1,
     arena: FIFO,
     setup: untilEvicted('k'),
-    actors: [writes(0), sends(racer(9)), sends(swap('k', 'c'))],
-    witnesses: { 'a segment was reclaimed': reclaimed },
+    actors: [writes(0), sends(racingFiller(9)), sends(swap('k', 'c'))],
+    coverage: { 'a segment was reclaimed': reclaimed },
   },
   {
-    name: 'eviction by rank against overwrite',
+    name: 'sampled eviction against overwrite',
     arena: { ...SMALL, policy: 'lru' },
-    setup: (stage) => {
-      stage.run(0, set('k', OLD));
-      stage.fillUntil(0, filler, () => stage.entryOf('k') === undefined);
+    setup: (fixture) => {
+      fixture.run(0, set('k', OLD));
+      fixture.fillUntil(0, filler, () => fixture.entryOf('k') === undefined);
     },
     actors: [writes(0), sends(swap('k', 'b'), get('k'))],
-    witnesses: { 'something was evicted': evicted },
+    coverage: { 'an item was evicted': evicted },
   },
   {
-    name: 'the ghost of a key that comes back',
+    name: 'reinsert of a key in the ghost queue',
     bound: 1,
     arena: S3FIFO,
-    setup: (stage) => {
-      stage.run(0, set('k', OLD), set('j', OLD));
-      stage.fillUntil(0, filler, () => stage.entryOf('j') === undefined);
+    setup: (fixture) => {
+      fixture.run(0, set('k', OLD), set('j', OLD));
+      fixture.fillUntil(0, filler, () => fixture.entryOf('j') === undefined);
     },
     actors: [writes(0, 1), sends(set('k', 'b'), set('j', 'b'), get('k'))],
-    witnesses: { 'something was evicted': evicted },
+    coverage: { 'an item was evicted': evicted },
   },
   {
     name: 'claims of segments by two lanes',
     bound: 1,
     arena: FIFO,
     actors: [sends(filler(0, 3000), filler(1, 3000)), sends(filler(2, 3000), filler(3, 3000))],
-    check: (stage) => {
+    check: (fixture) => {
       for (let n = 0; n < 4; n++) {
         const { key, value } = filler(n, 3000);
-        const text = stage.text(0, START_MS, String(key));
-        if (text !== value) throw new Error(`"${key}" is not what was written`);
+        const text = fixture.text(0, START_MS, String(key));
+        if (text !== value) throw new Error(`"${key}" has the wrong value`);
       }
     },
   },
@@ -200,13 +202,16 @@ export const CLEANING_SCENARIOS: readonly Scenario[] = [
     name: 'claims of the last segments',
     bound: 1,
     arena: FIFO,
-    setup: (stage) => stage.fillUntil(0, filler, () => stage.evictions() > 0),
-    actors: [sends(racer(0, 3000), racer(1, 3000)), sends(racer(2, 3000), racer(3, 3000))],
-    witnesses: { 'something was evicted': evicted },
+    setup: (fixture) => fixture.fillUntil(0, filler, () => fixture.evictions() > 0),
+    actors: [
+      sends(racingFiller(0, 3000), racingFiller(1, 3000)),
+      sends(racingFiller(2, 3000), racingFiller(3, 3000)),
+    ],
+    coverage: { 'an item was evicted': evicted },
   },
 ];
 
-/** Whether the segment that `k` lay in has begun another life. */
-function isWrittenAgain(stage: Stage): boolean {
-  return stage.segmentsReused() > 0;
+/** Whether any segment was reused during the race. */
+function wasSegmentReused(fixture: Fixture): boolean {
+  return fixture.segmentsReused() > 0;
 }

@@ -1,36 +1,36 @@
-/** Races of verbs on one key, in an arena with room for everything. */
+/** Races between commands on one key, without memory pressure. */
 import { START_MS } from '../../support/rig.js';
 import { FLAG, STATUS } from '../../support/wire.js';
-import { placeOf } from '../keys.js';
-import type { Run } from '../machine.js';
+import type { Fixture } from '../fixture.js';
+import { placementOf } from '../keyPlacement.js';
 import {
   add,
-  bury,
   clear,
   get,
   incr,
   merge,
+  mergeTombstone,
   remove,
   set,
-  signed,
   swap,
+  taggedValue,
   touch,
   versionAt,
 } from '../requests.js';
 import { type Scenario, sends, sendsAtOnce } from '../scenario.js';
-import type { Stage } from '../stage.js';
+import type { Run } from '../scheduler.js';
 
-/** How many operations of the race were answered with a status. */
-const answered = (run: Run, status: number): number =>
+/** The number of operations in the run that returned `status`. */
+const countStatus = (run: Run, status: number): number =>
   run.history.operations.filter(({ response }) => response?.status === status).length;
 
 const preset =
   (key: string, value: string) =>
-  (stage: Stage): void => {
-    stage.run(0, set(key, value));
+  (fixture: Fixture): void => {
+    fixture.run(0, set(key, value));
   };
 
-/** Two keys whose versions have the same floor. */
+/** Two keys that share a version floor. */
 const MERGED = 'merged';
 const NEIGHBOUR = 'key 1633';
 
@@ -50,7 +50,7 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
   {
     name: 'insert if absent, twice',
     actors: [sends(add('k', 'a'), get('k')), sends(add('k', 'b'), get('k'))],
-    witnesses: { 'one was too late': (_, run) => answered(run, STATUS.EXISTS) === 1 },
+    coverage: { 'one lane lost the race': (_, run) => countStatus(run, STATUS.EXISTS) === 1 },
   },
   {
     name: 'set against set against get',
@@ -64,29 +64,29 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: 'get against delete and insert',
-    setup: preset('k', signed('old', 90)),
+    setup: preset('k', taggedValue('old', 90)),
     actors: [
       sends(get('k'), get('k')),
-      sends(remove('k'), set('k', signed('new', 90)), set('k', signed('newer', 30))),
+      sends(remove('k'), set('k', taggedValue('new', 90)), set('k', taggedValue('newer', 30))),
     ],
   },
   {
     name: 'delete against delete',
     setup: preset('k', 'old'),
     actors: [sends(remove('k'), get('k')), sends(remove('k'), set('k', 'b'))],
-    witnesses: { 'one was too late': (_, run) => answered(run, STATUS.NOT_FOUND) >= 1 },
+    coverage: { 'one lane lost the race': (_, run) => countStatus(run, STATUS.NOT_FOUND) >= 1 },
   },
   {
-    name: 'counters that are there',
+    name: 'increments of an existing counter',
     setup: preset('n', '41'),
     actors: [sends(incr('n'), incr('n', 10n)), sends(incr('n', 100n), incr('n', 1000n))],
   },
   {
-    name: 'counters that are made, and one deleted',
+    name: 'increments of a new counter against delete',
     actors: [sends(incr('n'), incr('n')), sends(incr('n', 10n), remove('n'), incr('n', 100n))],
   },
   {
-    name: 'compare versions, both at the same',
+    name: 'compare-and-set against compare-and-set',
     setup: preset('k', 'old'),
     actors: [
       function* (actor) {
@@ -99,10 +99,12 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
         yield* actor.run(get('k'));
       },
     ],
-    witnesses: { 'one was too late': (_, run) => answered(run, STATUS.VERSION_MISMATCH) === 1 },
+    coverage: {
+      'one lane lost the race': (_, run) => countStatus(run, STATUS.VERSION_MISMATCH) === 1,
+    },
   },
   {
-    name: 'compare versions against delete and insert',
+    name: 'compare-and-set against delete and insert',
     setup: preset('k', 'old'),
     actors: [
       function* (actor) {
@@ -139,7 +141,7 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
     ],
   },
   {
-    name: 'merge of what is older against insert',
+    name: 'merge of an older record against insert',
     actors: [
       sends(merge('k', 'merged', versionAt(-5, 3)), get('k')),
       sends(set('k', 'b'), get('k'), set('k', 'c')),
@@ -159,15 +161,16 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
       sends(merge('k', 'one', versionAt(5, 3)), merge('k', 'three', versionAt(7, 3))),
       sends(merge('k', 'two', versionAt(6, 3)), get('k')),
     ],
-    check: (stage) => {
-      const text = stage.text(0, START_MS, 'k');
-      if (text !== 'three') throw new Error(`the highest version is "three", there is "${text}"`);
+    check: (fixture) => {
+      const text = fixture.text(0, START_MS, 'k');
+      if (text !== 'three')
+        throw new Error(`expected the highest version "three", found "${text}"`);
     },
   },
   {
     name: 'tombstone against insert',
     actors: [
-      sends(bury('k', versionAt(5, 3)), get('k')),
+      sends(mergeTombstone('k', versionAt(5, 3)), get('k')),
       sends(set('k', 'b'), get('k'), set('k', 'c')),
     ],
   },
@@ -175,7 +178,7 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
     name: 'tombstone against merge and set',
     setup: preset('k', 'old'),
     actors: [
-      sends(bury('k', versionAt(5, 3)), set('k', 'a')),
+      sends(mergeTombstone('k', versionAt(5, 3)), set('k', 'a')),
       sends(merge('k', 'merged', versionAt(4, 3)), get('k')),
     ],
   },
@@ -202,11 +205,11 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
     actors: [sends(clear(), get('k')), sends(merge('k', 'merged', versionAt(0, 9)), get('k'))],
   },
   {
-    name: 'clear against a counter that was merged, and its floor',
-    setup: (stage) => {
-      stage.run(0, merge(MERGED, '5', versionAt(-5)));
-      const places = [MERGED, NEIGHBOUR].map((key) => placeOf(stage.world, key).stripe);
-      if (places[0] !== places[1]) throw new Error('the keys have not the same floor');
+    name: 'clear against a merged counter and its version floor',
+    setup: (fixture) => {
+      fixture.run(0, merge(MERGED, '5', versionAt(-5)));
+      const stripes = [MERGED, NEIGHBOUR].map((key) => placementOf(fixture.world, key).stripe);
+      if (stripes[0] !== stripes[1]) throw new Error('the keys do not share a version floor');
     },
     actors: [
       sends(clear()),

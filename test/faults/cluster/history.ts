@@ -6,7 +6,7 @@
  *   acknowledged  v3 v7 v5      then whoever looks has to find v7 or something above it,
  *   unknown       'x'           which has to be one of the values that were sent
  */
-import type { Level } from '../../../src/client/index.js';
+import type { ConsistencyLevel } from '../../../src/client/index.js';
 
 /** What was found of a key; without a version there was nothing. */
 export interface Found {
@@ -19,7 +19,7 @@ export const NOTHING: Found = { version: 0n, value: undefined };
 
 interface Acknowledgement {
   readonly version: bigint;
-  readonly level: Level;
+  readonly level: ConsistencyLevel;
   readonly atMs: number;
 }
 
@@ -62,7 +62,7 @@ export class History {
   }
 
   /** It was acknowledged. */
-  acknowledge(version: bigint, level: Level): void {
+  acknowledge(version: bigint, level: ConsistencyLevel): void {
     this.#acknowledged.push({ version, level, atMs: performance.now() });
     // What is below another that is at least as strong will never be asked for.
     if (this.#acknowledged.length > 64) this.#acknowledged = this.#strongest();

@@ -5,7 +5,7 @@
  */
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Random } from '../../../src/base/random.js';
-import { type Client, type Level, OrlopError } from '../../../src/client/index.js';
+import { type Client, type ConsistencyLevel, OrlopError } from '../../../src/client/index.js';
 import type { Histories, History } from './history.js';
 import type { Tally } from './tally.js';
 
@@ -27,7 +27,7 @@ export interface Failure {
 /** What a load is made from. */
 export interface LoadDeps {
   readonly client: Client;
-  readonly level: Level;
+  readonly level: ConsistencyLevel;
   readonly callers: number;
   readonly histories: Histories;
   readonly tally: Tally;

@@ -6,13 +6,13 @@
  * scenario; what is said otherwise goes to standard error.
  */
 import Table from 'cli-table3';
-import { positive } from '../../../bench/lib/commandLine.js';
+import { positiveNumber } from '../../../bench/lib/commandLine.js';
 import { type Outcome, runSuite, type Say, type SuiteFlags, suiteCommand } from '../suite.js';
 import { runScenario, SCENARIOS, type Scenario } from './scenarios/index.js';
 import type { Tally } from './tally.js';
 
 const flags = suiteCommand('test:cluster', 'Runs what a cluster of real nodes has to survive.')
-  .option('--seconds <number>', 'how long, instead of what a scenario asks for', positive)
+  .option('--seconds <number>', 'how long, instead of what a scenario asks for', positiveNumber)
   .parse()
   .opts<SuiteFlags & { readonly seconds?: number }>();
 

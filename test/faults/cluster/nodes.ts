@@ -20,9 +20,9 @@ const PATIENCE_MS = 90_000;
 /** What a node knows of the cluster. */
 export interface Seen {
   readonly nodes: readonly { readonly id: string; readonly state: string }[];
-  readonly configuration?: {
-    readonly number: number;
-    readonly moving: boolean;
+  readonly topology?: {
+    readonly version: number;
+    readonly migrating: boolean;
     readonly members: readonly { readonly id: string }[];
   };
 }
@@ -112,8 +112,8 @@ export class Nodes {
         ORLOP_CLUSTER_KEY: CLUSTER_KEY,
         ...environment?.(n),
       },
-      alone: true,
-      under: this.network.enter(n),
+      skipReadiness: true,
+      wrapper: this.network.enter(n),
       host,
     });
     this.#servers.set(n, server);
@@ -183,7 +183,7 @@ export class Nodes {
   /** For how long a node believes to run, by its own clock, in milliseconds. */
   async uptimeMs(n: number): Promise<number> {
     const stats = await (await this.ask(n, '/v1/stats')).json();
-    return (stats as { readonly server: { readonly uptimeMs: number } }).server.uptimeMs;
+    return (stats as { readonly server: { readonly uptime_ms: number } }).server.uptime_ms;
   }
 
   /** A figure of a node by its name and labels, as `/metrics` has it. */
@@ -203,9 +203,9 @@ export class Nodes {
   async settled(members: number): Promise<void> {
     await until(`${members} nodes are settled`, async () => {
       const looks = this.running.map((n) => this.seenBy(n).catch(() => undefined));
-      const all = (await Promise.all(looks)).map((seen) => seen?.configuration);
+      const all = (await Promise.all(looks)).map((seen) => seen?.topology);
       return all.every((one) => {
-        return one?.members.length === members && !one.moving && one.number === all[0]?.number;
+        return one?.members.length === members && !one.migrating && one.version === all[0]?.version;
       });
     });
     await until('all can be used', async () => {

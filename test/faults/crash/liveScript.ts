@@ -46,7 +46,7 @@ export interface Lived {
 
 interface Stats {
   readonly log: { readonly compactions: number };
-  readonly tier?: { readonly found: number };
+  readonly tier?: { readonly hits: number };
 }
 
 /** Plays the script; nothing when the node died before the end of it. */
@@ -56,7 +56,7 @@ export async function playLive(
   keys: readonly KeyOracle[],
   tally: Tally,
 ): Promise<Lived | undefined> {
-  const socket = await RawSocket.greeted(server.url).catch(() => undefined);
+  const socket = await RawSocket.connect(server.url).catch(() => undefined);
   if (socket === undefined) return undefined;
   try {
     return await new Player(server, socket, script, keys, tally).play();
@@ -103,7 +103,7 @@ class Player {
     for (let n = 0; n < beside; n++) await this.#write(1, false);
     this.#judge(await backup, before);
     const { tier } = await this.#stats();
-    return { compactions: log.compactions, tierFound: tier?.found ?? 0 };
+    return { compactions: log.compactions, tierFound: tier?.hits ?? 0 };
   }
 
   /** Changes the next so many keys, and waits for all answers then. */
@@ -151,7 +151,7 @@ class Player {
       values.set(key ?? '', value ?? '');
     });
     const reply = await fetch(`${this.#server.httpUrl}/cache/backup`, { method: 'POST' });
-    reader.take(new Uint8Array(await reply.arrayBuffer()));
+    reader.push(new Uint8Array(await reply.arrayBuffer()));
     reader.finish();
     return values;
   }

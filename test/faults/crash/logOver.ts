@@ -1,14 +1,14 @@
 /** The log of a store on the thread of the test: what writes it, and what compacts it. */
 import { seededRandom } from '../../../src/base/random.js';
 import { systemTimers } from '../../../src/base/timers.js';
-import type { Fsync } from '../../../src/config/config.js';
+import type { FsyncPolicy } from '../../../src/config/config.js';
 import { Compactor } from '../../../src/persistence/compaction/compactor.js';
 import type { Device } from '../../../src/persistence/disk/device.js';
 import type { Manifest } from '../../../src/persistence/format/manifest.js';
-import { Signals } from '../../../src/persistence/wal/signals.js';
-import { Writer } from '../../../src/persistence/wal/writer.js';
+import { WalState } from '../../../src/persistence/wal/walState.js';
+import { WalWriter } from '../../../src/persistence/wal/writeAheadLog.js';
 import type { Rig } from '../../support/rig.js';
-import { jobsOver, linkTo } from '../../unit/persistence/support/compacting.js';
+import { inlineJobs, inlineWalControl } from '../../unit/persistence/support/inlineCompactor.js';
 
 /** What a log is made from. */
 export interface LogOverOptions {
@@ -17,14 +17,14 @@ export interface LogOverOptions {
   readonly device: Device;
   readonly folder: string;
   readonly manifest: Manifest;
-  readonly fsync: Fsync;
+  readonly fsync: FsyncPolicy;
   readonly fileBytes: number;
 }
 
 /** See the top of this file. */
 export class LogOver {
-  readonly signals = Signals.create();
-  readonly writer: Writer;
+  readonly walState = WalState.create();
+  readonly writer: WalWriter;
   /** The monotonic clock, which the test turns. */
   clockMs = 0;
   readonly #options: LogOverOptions;
@@ -34,16 +34,16 @@ export class LogOver {
     const { rig, manifest } = options;
     this.#options = options;
     // A log that was closed before has left the store refusing changes.
-    rig.arena.refuseChanges(0);
+    rig.arena.rejectWrites(0);
     rig.arena.publish(true);
-    this.writer = new Writer(
+    this.writer = new WalWriter(
       {
         ...this.#common(),
         feeds: [rig.arena.openFeed(0)],
         fsync: options.fsync,
-        earlierBytes: 0,
-        refuse: (status) => rig.arena.refuseChanges(status),
-        tell: () => undefined,
+        existingBytes: 0,
+        setReadOnly: (status) => rig.arena.rejectWrites(status),
+        notify: () => undefined,
       },
       manifest,
     );
@@ -52,7 +52,7 @@ export class LogOver {
   #common() {
     const { rig, device, folder, fileBytes } = this.#options;
     const clock = { nowMs: () => rig.nowMs, monotonicMs: () => this.clockMs };
-    return { device, folder, fileBytes, clock, random: seededRandom(7), signals: this.signals };
+    return { device, folder, fileBytes, clock, random: seededRandom(7), walState: this.walState };
   }
 
   /** Compacts the oldest files once. Throws what the device throws. */
@@ -66,9 +66,9 @@ export class LogOver {
       store: rig.store,
       lane: 1,
       staleUpTo: 0,
-      jobs: jobsOver(device, common.clock),
-      log: linkTo(writer),
-      news: { info: () => undefined, error: () => undefined },
+      jobs: inlineJobs(device, common.clock),
+      log: inlineWalControl(writer),
+      logger: { info: () => undefined, error: () => undefined },
     });
     await compactor.compact();
   }

@@ -4,7 +4,7 @@
  * Runs what a log has to survive, in full unless told otherwise; ends with 1 when anything is lost.
  * With `--json` the last line of standard output is one array with an object for each scenario.
  */
-import { whole } from '../../../bench/lib/commandLine.js';
+import { positiveInteger } from '../../../bench/lib/commandLine.js';
 import { type Outcome, runSuite, type Say, type SuiteFlags, suiteCommand } from '../suite.js';
 import type { Tally } from './oracle.js';
 import { isClean, runScenario, SCENARIOS, type Scenario } from './scenarios/index.js';
@@ -12,7 +12,11 @@ import { isClean, runScenario, SCENARIOS, type Scenario } from './scenarios/inde
 const PROBLEMS_SHOWN = 20;
 
 const flags = suiteCommand('test:crash', 'Runs what a log has to survive.')
-  .option('--count <number>', 'how many faults, instead of what a scenario asks for', whole)
+  .option(
+    '--count <number>',
+    'how many faults, instead of what a scenario asks for',
+    positiveInteger,
+  )
   .parse()
   .opts<SuiteFlags & { readonly count?: number }>();
 

@@ -2,7 +2,7 @@
 import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Fsync } from '../../../src/config/config.js';
+import type { FsyncPolicy } from '../../../src/config/config.js';
 import { startServer, type TestServer } from '../../e2e/support/server.js';
 
 /** Small files, so that a run of seconds ends many of them. */
@@ -11,7 +11,7 @@ const FLAGS = ['--memory', '64mb', '--max-value', '1mb', '--data-file-size', '1m
 /** How a node is started. */
 export interface NodeOptions {
   readonly folder: string;
-  readonly fsync: Fsync;
+  readonly fsync: FsyncPolicy;
   /** A program that runs it, with its arguments. */
   readonly under?: readonly string[];
   readonly flags?: readonly string[];
@@ -23,7 +23,11 @@ export interface NodeOptions {
 export function startNode(options: NodeOptions): Promise<TestServer> {
   const { folder, fsync, under, flags = [], excuse } = options;
   const where = ['--data-dir', folder, '--fsync', fsync, '--log-level', 'warn'];
-  return startServer({ flags: [...FLAGS, ...where, ...flags], under: under ?? [], excuse });
+  return startServer({
+    flags: [...FLAGS, ...where, ...flags],
+    wrapper: under ?? [],
+    toleratedError: excuse,
+  });
 }
 
 /** In memory, where that can be: for those who sync thousands of times and never lose power. */

@@ -33,7 +33,7 @@ export async function play(
   keys: readonly KeyOracle[],
   tally: Tally,
 ): Promise<Played> {
-  const socket = await RawSocket.greeted(url).catch(() => undefined);
+  const socket = await RawSocket.connect(url).catch(() => undefined);
   if (socket === undefined) return { ended: true };
   try {
     for (let step = 0; step < STEPS; step++) {
@@ -42,7 +42,7 @@ export async function play(
       const value = `${name} ${step} `.padEnd(VALUE_BYTES, 'x');
       const sent = key.send(remove ? undefined : value);
       const base = { id: step + 1, key: key.key };
-      const { status } = await socket.ask(
+      const { status } = await socket.request(
         remove ? { ...base, opcode: OP_DELETE } : { ...base, opcode: OP_SET, value },
       );
       if (REFUSALS.includes(status)) continue;

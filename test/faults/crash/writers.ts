@@ -3,7 +3,7 @@ import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { FLAG_IF_ABSENT, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../../src/protocol/wire.js';
-import { RawSocket, type SeenResponse } from '../../e2e/support/rawSocket.js';
+import { type DecodedResponse, RawSocket } from '../../e2e/support/rawSocket.js';
 import { bookFailure, KeyOracle, type Sent, type State, type Tally } from './oracle.js';
 
 /** Keys of each writer; the first of them are counters. */
@@ -28,7 +28,7 @@ export interface WriterOptions {
 /** What is to be asked, but for the number of the question. */
 type Question = Omit<Request, 'id'>;
 /** Looks at the answer to a question; what is wrong with it, if anything. */
-type Settle = (response: SeenResponse) => string | undefined;
+type Settle = (response: DecodedResponse) => string | undefined;
 
 const textOf = (body: Uint8Array): string => Buffer.from(body).toString();
 
@@ -87,7 +87,7 @@ export class Writer {
     this.#busy.clear();
     const lines: Line[] = [];
     try {
-      for (let n = 0; n < 2; n++) lines.push(new Line(await RawSocket.greeted(url), tally));
+      for (let n = 0; n < 2; n++) lines.push(new Line(await RawSocket.connect(url), tally));
       const [line, spy] = lines as [Line, Line];
       const work = (): void => this.#work(line, spy);
       work();
@@ -194,7 +194,7 @@ function confirmed(
 
 /** What the node holds for these keys. */
 export async function readBack(url: string, keys: readonly KeyOracle[]): Promise<State[]> {
-  const socket = await RawSocket.greeted(url);
+  const socket = await RawSocket.connect(url);
   socket.send(...keys.map(({ key }, n): Request => ({ id: n + 1, opcode: OP_GET, key })));
   const responses = await socket.take(keys.length);
   await socket.close();

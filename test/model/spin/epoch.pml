@@ -1,17 +1,17 @@
 /*
- * Reclamation by epochs, as in assembly/epoch.ts.
+ * Epoch-based reclamation, as in assembly/memory/epoch.ts.
  *
- * One entry of the table and CELLS pieces of memory. Each lane reads through the entry or puts
- * another cell in its place; the old cell is unlinked, stamped, and taken again once it is safe.
- * Taking a cell starts a new life of it, which is what writing over its bytes is.
+ * The model has one table entry and CELLS memory cells. Each lane either reads through the entry or
+ * replaces its cell. A replaced cell is unlinked, stamped with the epoch, and reused once that is
+ * safe. Reuse increments the cell's `life`, which stands for overwriting its bytes.
  *
- * Checked: while a lane is announced, a cell it read from the entry stays in the life it had then.
- * Assumed: atomic accesses are sequentially consistent, as WebAssembly's are.
+ * Property: a cell read from the entry is not reused while the reading lane stays pinned.
+ * Assumption: atomic accesses are sequentially consistent, as they are in WebAssembly.
  *
  * Mutants that must fail:
- *   LATE   a reader looks at the entry before it announces
- *   EQUAL  a stamp that equals the least announced epoch counts as safe
- *   EARLY  the epoch is moved on before the cell is unlinked
+ *   LATE   a reader loads the entry before it pins
+ *   EQUAL  a stamp equal to the minimum announced epoch counts as safe
+ *   EARLY  the epoch advances before the cell is unlinked
  */
 #ifndef LANES
 #define LANES 2
@@ -32,7 +32,7 @@ byte state[CELLS + 1];
 byte stamp[CELLS + 1];
 byte life[CELLS + 1];
 
-/* Two steps, as in pin(): the epoch may move on in between. */
+/* Two steps, as in pin(): the epoch may advance in between. */
 inline pin() {
   atomic { seen = epoch };
   atomic { announced[me] = seen }
@@ -42,7 +42,7 @@ inline unpin() {
   atomic { announced[me] = UNPINNED }
 }
 
-/* Reads every lane on its own, as safeBefore() does. */
+/* Reads each lane in a separate step, as safeEpoch() does. */
 inline find_safe() {
   atomic { safe = epoch; n = 0 };
   do
@@ -95,7 +95,7 @@ inline read_through() {
   unpin()
 }
 
-inline put_another() {
+inline replace_cell() {
   pin();
   find_safe();
   take_cell();
@@ -129,7 +129,7 @@ proctype lane_of(byte me) {
   bool swapped;
   do
   :: ops == OPS -> break
-  :: ops < OPS -> ops++; if :: read_through() :: put_another() fi
+  :: ops < OPS -> ops++; if :: read_through() :: replace_cell() fi
   od
 }
 

@@ -1,17 +1,17 @@
 /*
- * The life of a segment, as in assembly/segment.ts and takeover.ts.
+ * The segment life cycle of assembly/memory/segment.ts and assembly/exec/laneRecovery.ts.
  *
- * Lanes claim free segments, fill and seal them, clean sealed ones and retire them. A segment's
- * state, lane and stamp are one word, changed by compare-and-swap. A lane may be stopped for as long
- * as it likes between reading a word and swapping it, and lane 0 may die at any step; another lane
- * then takes over from it.
+ * Lanes claim free segments, fill and seal them, and clean and retire sealed ones. A segment's
+ * state, lane and stamp form one word that is updated by compare-and-swap. A lane may stall
+ * indefinitely between reading the word and swapping it. Lane 0 may die at any step, and another
+ * lane then recovers it.
  *
- * Checked: a segment is claimed only when no lane that was announced at its retirement is announced
- * still; it has one owner at a time; after a death and a takeover no segment stays behind.
+ * Properties: a segment is claimed only after every lane that was pinned at its retirement has
+ * unpinned; it has at most one owner; a recovered lane owns no segment.
  *
  * Mutants that must fail:
- *   NOSTAMP    the swap compares the state and not the stamp
- *   NOPUTBACK  the takeover leaves what the dead lane was cleaning
+ *   NOSTAMP    the swap compares the state but not the stamp
+ *   NORELEASE  recovery does not release the segment that the dead lane was cleaning
  */
 #ifndef LANES
 #define LANES 2
@@ -20,7 +20,7 @@
 #define OPS 3
 #endif
 #define SEGMENTS 1
-#define NOBODY 9
+#define NO_OWNER 9
 #define FREE 0
 #define ACTIVE 1
 #define SEALED 2
@@ -31,12 +31,12 @@ byte epoch = 1;
 byte age = 1;
 byte announced[LANES];
 byte state[SEGMENTS];
-byte owner[SEGMENTS] = NOBODY;
+byte owner[SEGMENTS] = NO_OWNER;
 byte stamp[SEGMENTS];
-/* Lanes that were announced when the segment retired, a bit each, and are announced still. */
+/* Bit mask of the lanes that have stayed pinned since the segment was retired. */
 byte held[SEGMENTS];
 bool dead;
-bool buried;
+bool recovered;
 
 inline pin() {
   atomic { seen = epoch };
@@ -87,7 +87,7 @@ inline fill() {
        if
        :: SAME ->
           assert(held[s] == 0);
-          assert(owner[s] == NOBODY);
+          assert(owner[s] == NO_OWNER);
           state[s] = CLEANING; owner[s] = me; stamp[s] = age; age++; mine = true
        :: else -> mine = false
        fi
@@ -97,21 +97,21 @@ inline fill() {
         die_here();
         atomic { state[s] = ACTIVE };
         die_here();
-        atomic { assert(owner[s] == me); state[s] = SEALED; owner[s] = NOBODY }
+        atomic { assert(owner[s] == me); state[s] = SEALED; owner[s] = NO_OWNER }
      :: else
      fi
   :: else
   fi
 }
 
-/* SEALED to CLEANING, and then to RETIRED: its items were moved or removed. */
+/* SEALED to CLEANING, and then to RETIRED: its items were relocated or removed. */
 inline clean() {
   read_word();
   if
   :: wasState == SEALED ->
      atomic {
        if
-       :: SAME -> assert(owner[s] == NOBODY); state[s] = CLEANING; owner[s] = me; mine = true
+       :: SAME -> assert(owner[s] == NO_OWNER); state[s] = CLEANING; owner[s] = me; mine = true
        :: else -> mine = false
        fi
      };
@@ -124,7 +124,7 @@ inline clean() {
              :: else -> break
           od };
         die_here();
-        atomic { assert(owner[s] == me); state[s] = RETIRED; stamp[s] = seen; owner[s] = NOBODY }
+        atomic { assert(owner[s] == me); state[s] = RETIRED; stamp[s] = seen; owner[s] = NO_OWNER }
      :: else
      fi
   :: else
@@ -138,19 +138,19 @@ inline die_here() {
   fi
 }
 
-/* What takeOver(0) does for segments and the epoch. */
-inline bury() {
+/* The effect of recoverLane(0) on segments and on the epoch. */
+inline recover_lane() {
   atomic {
     if
-    :: owner[s] == 0 && state[s] == ACTIVE -> state[s] = SEALED; owner[s] = NOBODY
-#ifndef NOPUTBACK
-    :: owner[s] == 0 && state[s] == CLEANING -> state[s] = SEALED; owner[s] = NOBODY
+    :: owner[s] == 0 && state[s] == ACTIVE -> state[s] = SEALED; owner[s] = NO_OWNER
+#ifndef NORELEASE
+    :: owner[s] == 0 && state[s] == CLEANING -> state[s] = SEALED; owner[s] = NO_OWNER
 #endif
     :: else
     fi;
   };
   unpin_lane(0);
-  buried = true
+  recovered = true
 }
 
 proctype lane_of(byte me) {
@@ -165,18 +165,18 @@ proctype lane_of(byte me) {
      if :: fill() :: clean() fi;
      unpin_lane(me);
      if
-     :: me != 0 && dead && !buried -> bury()
+     :: me != 0 && dead && !recovered -> recover_lane()
      :: else
      fi
   od;
   if
   :: me == 1 ->
      if
-     :: dead && !buried -> bury()
+     :: dead && !recovered -> recover_lane()
      :: else
      fi;
      if
-     :: buried -> assert(owner[0] != 0)
+     :: recovered -> assert(owner[0] != 0)
      :: else
      fi
   :: else

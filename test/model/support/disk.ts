@@ -1,132 +1,136 @@
-import { PlaceFrame } from '../../../src/persistence/tier/placeFrame.js';
-import { takeWants, type Want } from '../../../src/store/pendingReads.js';
-import type { StoreLane } from '../../../src/store/storeLane.js';
+import { LocationFrame } from '../../../src/persistence/tier/locationFrame.js';
+import type { StoreLane } from '../../../src/store/lane.js';
+import { type PendingRead, takePendingReads } from '../../../src/store/pendingReads.js';
 import type { Message, Rig } from '../../support/rig.js';
-import { ALL_GRANTS } from '../../support/rig.js';
+import { ALL_PERMISSIONS } from '../../support/rig.js';
 import { FLAG, OP, RESPONSE } from '../../support/wire.js';
 
-/** The connection under which values are put back; its answers are nobody's. */
-export const PORTER = 0x7fff;
+/** Connection id of the tier's internal frames. Their responses are discarded. */
+export const TIER_CONNECTION = 0x7fff;
 
-/** One value in so many is lost with each step, and one is moved. */
-const DISTURBED = 48;
+/** With faults enabled, each step loses one in this many values and moves another. */
+const FAULT_ONE_IN = 48;
 
-interface Kept {
+interface DiskRecord {
   readonly key: Uint8Array;
   readonly version: bigint;
   readonly value: Uint8Array;
 }
 
 /**
- * The disk of a tier as a Map: takes what the feeds publish, says where it put it, and hands values
- * out. At times it moves a value elsewhere, or loses it.
+ * In-memory fake of the disk tier: stores the values that the feeds publish, reports their
+ * locations to the store, and serves pending reads. With faults enabled it also moves and loses
+ * values.
  */
 export class Disk {
-  readonly #leastBytes: number;
-  readonly #disturbed: boolean;
-  readonly #places = new Map<number, Kept>();
+  readonly #minBytes: number;
+  readonly #faulty: boolean;
+  readonly #records = new Map<number, DiskRecord>();
   #next = 8;
   #steps = 0;
   /**
-   * Reads of the last frame, by their ids, that were asked again as their value was not where it
-   * had been: they may see what came after them.
+   * Ids of the last frame's reads that were retried because their value was no longer at its
+   * location. They may observe later writes of that frame.
    */
-  readonly askedAgain = new Set<number>();
+  readonly retried = new Set<number>();
   found = 0;
   lost = 0;
-  held = 0;
+  blocked = 0;
 
-  constructor(leastBytes: number, disturbed = false) {
-    this.#leastBytes = leastBytes;
-    this.#disturbed = disturbed;
+  constructor(minBytes: number, faulty = false) {
+    this.#minBytes = minBytes;
+    this.#faulty = faulty;
   }
 
-  /** Writes what the lanes of a store published, and tells the store where it is. */
+  /** Stores the values that the lanes have published and sends their locations to the store. */
   write(rig: Rig): void {
-    const frame = new PlaceFrame();
+    const frame = new LocationFrame();
     for (let lane = 0; lane < rig.store.lanes; lane++) {
       for (const feed of rig.store.openFeeds(lane)) {
         while (feed.next()) {
-          if (feed.kind !== 'put' || feed.valueLength < this.#leastBytes) continue;
+          if (feed.kind !== 'put' || feed.valueLength < this.#minBytes) continue;
           const [key, value] = [feed.key().slice(), feed.value().slice()];
-          const kept = { key, version: feed.version(), value };
-          frame.locate(kept, { file: 3, offset: this.#put(kept) });
+          const record = { key, version: feed.version(), value };
+          frame.locate(record, { file: 3, offset: this.#put(record) });
         }
         feed.release();
       }
     }
-    if (this.#disturbed) this.#disturb(frame);
+    if (this.#faulty) this.#injectFaults(frame);
     this.#push(rig, frame);
   }
 
-  #put(kept: Kept): number {
+  #put(record: DiskRecord): number {
     const offset = this.#next;
     this.#next += 8;
-    this.#places.set(offset, kept);
+    this.#records.set(offset, record);
     return offset;
   }
 
-  /** Loses a few of the values, and moves a few others. */
-  #disturb(frame: PlaceFrame): void {
+  /** Loses some values and moves others. */
+  #injectFaults(frame: LocationFrame): void {
     const step = this.#steps++;
     let n = 0;
-    for (const [offset, kept] of [...this.#places]) {
-      const turn = (n++ + step) % DISTURBED;
-      if (turn > 1) continue;
-      this.#places.delete(offset);
-      if (turn === 1) frame.locate(kept, { file: 3, offset: this.#put(kept) });
+    for (const [offset, record] of [...this.#records]) {
+      const phase = (n++ + step) % FAULT_ONE_IN;
+      if (phase > 1) continue;
+      this.#records.delete(offset);
+      if (phase === 1) frame.locate(record, { file: 3, offset: this.#put(record) });
     }
   }
 
-  #push(rig: Rig, frame: PlaceFrame): void {
+  #push(rig: Rig, frame: LocationFrame): void {
     if (frame.length === 0) return;
-    if (!rig.lane.push(PORTER, ALL_GRANTS, rig.nowMs, frame.bytes())) {
-      throw new Error('a frame of places has no room');
+    if (!rig.lane.push(TIER_CONNECTION, ALL_PERMISSIONS, rig.nowMs, frame.bytes())) {
+      throw new Error('the location frame does not fit into the inbox');
     }
     frame.clear();
   }
 
-  /** Answers and puts back what the last `execute` wanted, whose answers were read. */
-  serve(rig: Rig, wants: readonly Want[], done: boolean, messages: Message[]): void {
-    const rest = done ? [] : rig.lane.takeRest(rig.nowMs);
-    const frame = new PlaceFrame();
-    const again: Want[] = [];
-    for (const want of wants) {
-      const kept = this.#keptOf(want);
-      if (want.held) this.held++;
-      if (kept === undefined) {
+  /**
+   * Serves the pending reads of the last `execute` and promotes their values. The caller must have
+   * drained the outbox.
+   */
+  serve(rig: Rig, reads: readonly PendingRead[], done: boolean, messages: Message[]): void {
+    const rest = done ? [] : rig.lane.takeUnexecuted(rig.nowMs);
+    const frame = new LocationFrame();
+    const retries: PendingRead[] = [];
+    for (const read of reads) {
+      const record = this.#recordOf(read);
+      if (read.blocking) this.blocked++;
+      if (record === undefined) {
         this.lost++;
-        frame.drop({ key: keyOf(want.request), version: want.version }, want);
-        if (!want.held) {
-          this.askedAgain.add(idOf(want.request));
-          again.push(want);
+        frame.drop({ key: keyOf(read.request), version: read.version }, read);
+        if (!read.blocking) {
+          this.retried.add(idOf(read.request));
+          retries.push(read);
         }
         continue;
       }
       this.found++;
-      frame.promote(kept, want, kept.value);
-      if (!want.held) messages.push(responseTo(want, kept.value, rig.nowMs));
+      frame.promote(record, read, record.value);
+      if (!read.blocking) messages.push(responseTo(read, record.value, rig.nowMs));
     }
     this.#push(rig, frame);
     const parts = [
-      ...again.map(({ connection, request: bytes }) => ({ connection, bytes })),
+      ...retries.map(({ connection, request: bytes }) => ({ connection, bytes })),
       ...rest,
     ];
     for (const { connection, bytes } of parts)
-      rig.lane.push(connection, rig.grants, rig.nowMs, bytes);
+      rig.lane.push(connection, rig.permissions, rig.nowMs, bytes);
   }
 
-  #keptOf({ offset, version, request, length }: Want): Kept | undefined {
-    const kept = this.#places.get(offset);
-    if (kept === undefined || kept.version !== version || kept.value.length !== length)
+  #recordOf({ offset, version, request, length }: PendingRead): DiskRecord | undefined {
+    const record = this.#records.get(offset);
+    if (record === undefined || record.version !== version || record.value.length !== length)
       return undefined;
-    return Buffer.compare(kept.key, keyOf(request)) === 0 ? kept : undefined;
+    return Buffer.compare(record.key, keyOf(request)) === 0 ? record : undefined;
   }
 }
 
-/** What the last `execute` of a lane wants. */
-export function wantsOf(lane: StoreLane): Want[] {
-  return lane.parts.flatMap((part) => takeWants(part));
+/** Takes the pending reads of a lane's last `execute`. */
+export function pendingReadsOf(lane: StoreLane): PendingRead[] {
+  return lane.arenaLanes.flatMap((part) => takePendingReads(part));
 }
 
 function idOf(request: Uint8Array): number {
@@ -140,19 +144,19 @@ function keyOf(request: Uint8Array): Uint8Array {
   return request.subarray(20 + fields * 8, 20 + fields * 8 + view.getUint16(14, true));
 }
 
-function responseTo(want: Want, value: Uint8Array, nowMs: number): Message {
-  const view = new DataView(want.request.buffer);
+function responseTo(read: PendingRead, value: Uint8Array, nowMs: number): Message {
+  const view = new DataView(read.request.buffer);
   const meta = (view.getUint16(12, true) & FLAG.WITH_META) !== 0;
-  const timed = meta && want.expiryMs !== 0;
+  const timed = meta && read.expiryMs !== 0;
   const fields = (meta ? 8 : 0) + (timed ? 8 : 0);
   const bytes = new Uint8Array(12 + fields + value.length);
   const response = new DataView(bytes.buffer);
   const flags = RESPONSE.HAS_VALUE | (meta ? RESPONSE.VERSION : 0) | (timed ? RESPONSE.TTL : 0);
   response.setUint32(0, bytes.length, true);
   response.setUint32(4, view.getUint32(4, true), true);
-  response.setUint32(8, (flags << 8) | (want.kind << 16) | (OP.GET << 24), true);
-  if (meta) response.setBigUint64(12, want.version, true);
-  if (timed) response.setBigUint64(20, BigInt(want.expiryMs - nowMs), true);
+  response.setUint32(8, (flags << 8) | (read.kind << 16) | (OP.GET << 24), true);
+  if (meta) response.setBigUint64(12, read.version, true);
+  if (timed) response.setBigUint64(20, BigInt(read.expiryMs - nowMs), true);
   bytes.set(value, 12 + fields);
-  return { connection: want.connection, closeCode: 0, bytes };
+  return { connection: read.connection, closeCode: 0, bytes };
 }

@@ -1,13 +1,12 @@
 /**
- * Strange frames against the core. Each is made from frames of a corpus by cutting, flipping,
- * repeating and splicing; those that the core answers in a way not seen before join the corpus.
+ * Mutation fuzzer for the core's frame parser. Frames are derived from a corpus by truncation, bit
+ * flips, repetition and splicing; a frame that produces a new response pattern joins the corpus.
  *
- * A reader of frames that is written down here again says how many answers there must be, to which
- * ids, and whether the connection is to be closed. A frame of another connection that follows in
- * the same turn must be answered as if nothing were.
+ * An independent parser predicts the response ids and whether the connection must be closed. A
+ * valid frame from another connection in the same `execute` call must be served normally.
  */
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import { ALL_GRANTS, type Message, MIB, Rig, START_MS } from '../../support/rig.js';
+import { ALL_PERMISSIONS, type Message, MIB, Rig, START_MS } from '../../support/rig.js';
 import {
   CLOSE_MALFORMED,
   concat,
@@ -25,7 +24,7 @@ import {
 const FRAME_BYTES_MAX = 100_000;
 const KNOWN_STATUSES = new Set<number>(Object.values(STATUS));
 
-/** Requests of every verb with everything they may carry. */
+/** Initial corpus: every command, with every optional field. */
 const SEEDS: readonly Request[] = [
   { op: OP.PING, value: 'ping' },
   { op: OP.GET, key: 'key' },
@@ -57,23 +56,23 @@ interface Expected {
   closeCode: number;
 }
 
-/** How many fields the flags announce; there is one for each of the low eight bits. */
+/** The number of optional fields: one for each of the low eight flag bits that is set. */
 function fieldCount(flags: number): number {
   let count = 0;
   for (let bit = 0; bit < 8; bit++) count += (flags >> bit) & 1;
   return count;
 }
 
-/** Reads a frame by the book. */
+/** Reference parser: the expected response ids and close code of a frame. */
 function readFrame(bytes: Uint8Array): Expected {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const ids: number[] = [];
   let at = 0;
   while (at < bytes.length) {
-    const left = bytes.length - at;
-    if (left >= 8) ids.push(view.getUint32(at + 4, true));
-    const size = left >= REQUEST_HEADER_BYTES ? view.getUint32(at, true) : 0;
-    if (size < REQUEST_HEADER_BYTES || size > left) return { ids, closeCode: CLOSE_MALFORMED };
+    const remaining = bytes.length - at;
+    if (remaining >= 8) ids.push(view.getUint32(at + 4, true));
+    const size = remaining >= REQUEST_HEADER_BYTES ? view.getUint32(at, true) : 0;
+    if (size < REQUEST_HEADER_BYTES || size > remaining) return { ids, closeCode: CLOSE_MALFORMED };
     const fields = fieldCount(view.getUint16(at + 12, true) & 0xff);
     const parts = REQUEST_HEADER_BYTES + fields * 8 + view.getUint16(at + 14, true);
     if (parts > size) return { ids, closeCode: CLOSE_MALFORMED };
@@ -109,13 +108,13 @@ class Mutator {
     this.#corpus = corpus;
   }
 
-  #any(): Uint8Array {
+  #pick(): Uint8Array {
     return this.#corpus[this.#random.below(this.#corpus.length)] as Uint8Array;
   }
 
-  /** A frame that may be anything. */
+  /** Returns a mutated frame. */
   make(): Uint8Array {
-    let bytes = Uint8Array.from(this.#any());
+    let bytes = Uint8Array.from(this.#pick());
     for (let rounds = 1 + this.#random.below(4); rounds > 0; rounds--) bytes = this.#mutate(bytes);
     return bytes.subarray(0, FRAME_BYTES_MAX);
   }
@@ -127,15 +126,15 @@ class Mutator {
       case 0:
         return bytes.slice(0, at);
       case 1:
-        return Uint8Array.from(concat([bytes, this.#any()]));
+        return Uint8Array.from(concat([bytes, this.#pick()]));
       case 2:
-        return Uint8Array.from(concat([bytes.subarray(0, at), this.#any().subarray(at)]));
+        return Uint8Array.from(concat([bytes.subarray(0, at), this.#pick().subarray(at)]));
       case 3:
         return Uint8Array.from(concat([bytes.subarray(0, at), random.bytes(random.below(9))]));
       case 4:
         return Uint8Array.from(concat([bytes, bytes.subarray(at)]));
       case 5:
-        return this.#word(bytes);
+        return this.#writeBoundary(bytes);
       default:
         return this.#flip(bytes);
     }
@@ -149,11 +148,11 @@ class Mutator {
     return bytes;
   }
 
-  /** Puts a number from the edges somewhere, most likely where a size or a length stands. */
-  #word(bytes: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
+  /** Writes a boundary value, usually over a size or length field. */
+  #writeBoundary(bytes: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
     if (bytes.length < 28) return bytes;
-    const places = [0, 8, 12, 14, 16, 18, 20, this.#random.below(bytes.length - 4)];
-    const at = places[this.#random.below(places.length)] as number;
+    const offsets = [0, 8, 12, 14, 16, 18, 20, this.#random.below(bytes.length - 4)];
+    const at = offsets[this.#random.below(offsets.length)] as number;
     const edge = EDGES[this.#random.below(EDGES.length)] as number;
     new DataView(bytes.buffer).setUint32(at, edge, true);
     return bytes;
@@ -162,16 +161,18 @@ class Mutator {
 
 const SENTINEL = encodeFrame([{ op: OP.PING, id: 4242, value: 'still here' }]);
 
-/** Sends a strange frame and, in the same turn, a good one of another connection. */
+/** Sends a fuzzed frame followed by a valid frame from another connection. */
 function send(rig: Rig, frame: Uint8Array): { responses: Response[]; closeCode: number } {
   const arrivalMs = rig.nowMs;
-  if (!rig.lane.push(1, ALL_GRANTS, arrivalMs, frame)) throw new Error('no room for the frame');
+  if (!rig.lane.push(1, ALL_PERMISSIONS, arrivalMs, frame))
+    throw new Error('the frame does not fit into the inbox');
   const messages: Message[] = [];
-  if (!rig.lane.push(2, ALL_GRANTS, arrivalMs, SENTINEL)) {
-    // What is of all arenas lets nothing in behind it.
-    if (rig.store.arenas.length === 1) throw new Error('no room behind it');
+  if (!rig.lane.push(2, ALL_PERMISSIONS, arrivalMs, SENTINEL)) {
+    // A command that spans all arenas blocks further pushes until it completes.
+    if (rig.store.arenas.length === 1) throw new Error('the sentinel frame was rejected');
     messages.push(...rig.drain());
-    if (!rig.lane.push(2, ALL_GRANTS, arrivalMs, SENTINEL)) throw new Error('still no room');
+    if (!rig.lane.push(2, ALL_PERMISSIONS, arrivalMs, SENTINEL))
+      throw new Error('the sentinel frame was rejected after draining');
   }
   messages.push(...rig.drain());
   const other = messages.filter((message) => message.connection === 2);
@@ -180,35 +181,36 @@ function send(rig: Rig, frame: Uint8Array): { responses: Response[]; closeCode: 
     throw new Error('the next connection is not served');
   }
   const own = messages.filter((message) => message.connection === 1);
-  if (own.length + other.length !== messages.length) throw new Error('a message for nobody');
+  if (own.length + other.length !== messages.length)
+    throw new Error('message for an unknown connection');
   return {
     responses: own.flatMap((message) => decodeResponses(message.bytes)),
     closeCode: own.reduce((code, message) => code || message.closeCode, 0),
   };
 }
 
-/** Whether the same numbers are in both. */
+/** Whether both lists contain the same numbers, in any order. */
 function isSameSet(a: readonly number[], b: readonly number[]): boolean {
   const sorted = (all: readonly number[]): string => [...all].sort((x, y) => x - y).join();
   return sorted(a) === sorted(b);
 }
 
-/** Judges one strange frame; returns what kind of answers it got. */
-function judge(rig: Rig, frame: Uint8Array): string {
+/** Checks the responses to one fuzzed frame and returns their signature. */
+function checkFrame(rig: Rig, frame: Uint8Array): string {
   const expected = readFrame(frame);
   const { responses, closeCode } = send(rig, frame);
   if (closeCode !== expected.closeCode) {
     throw new Error(`closed with ${closeCode} instead of ${expected.closeCode}`);
   }
   const ids = responses.map((response) => response.id);
-  // Arenas answer in an order of their own.
-  const isOne = rig.store.arenas.length === 1;
-  if (isOne ? ids.join() !== expected.ids.join() : !isSameSet(ids, expected.ids)) {
-    throw new Error(`answers to ${ids.join()} instead of ${expected.ids.join()}`);
+  // Responses from different arenas may be reordered.
+  const isSingleArena = rig.store.arenas.length === 1;
+  if (isSingleArena ? ids.join() !== expected.ids.join() : !isSameSet(ids, expected.ids)) {
+    throw new Error(`response ids ${ids.join()} instead of ${expected.ids.join()}`);
   }
   for (const response of responses) {
     if (!KNOWN_STATUSES.has(response.status)) throw new Error(`unknown status ${response.status}`);
-    if (response.status === STATUS.INTERNAL) throw new Error('an internal error');
+    if (response.status === STATUS.INTERNAL) throw new Error('the core returned INTERNAL');
   }
   return responses.map((a) => `${a.op}/${a.status}/${a.flags}`).join() + closeCode;
 }
@@ -218,11 +220,11 @@ export interface FuzzResult {
   kinds: number;
 }
 
-/** Sends strange frames until `untilMs` have passed; throws with the frame in hex when one wins. */
+/** Fuzzes for `durationMs`. On a failure, throws an error that contains the frame in hex. */
 export function fuzz(
   build: 'debug' | 'release',
   seed: number,
-  untilMs: number,
+  durationMs: number,
   arenas = 1,
 ): FuzzResult {
   const random = seededRandom(seed);
@@ -232,12 +234,12 @@ export function fuzz(
   const startMs = performance.now();
   let rig = open(build, arenas);
   let frames = 0;
-  while (performance.now() - startMs < untilMs) {
+  while (performance.now() - startMs < durationMs) {
     if (frames % 20_000 === 19_999) rig = open(build, arenas);
     rig.nowMs += random.below(10);
     const frame = mutator.make();
     try {
-      const kind = judge(rig, frame);
+      const kind = checkFrame(rig, frame);
       if (!kinds.has(kind) && kinds.size < 5000) corpus.push(frame);
       kinds.add(kind);
     } catch (cause) {

@@ -1,11 +1,11 @@
 /**
- * What the core has to answer, by a Map. The oracle sees each request with its answer, in order,
- * and throws when the answer can't be right. It keeps no clock and draws no versions: it takes
- * versions from the answers and insists that they grow.
+ * Map-based reference model of the core. The oracle sees every request with its response, in order,
+ * and throws on an invalid response. It has no clock and issues no versions: it takes versions from
+ * the responses and checks that they increase.
  *
- * When the arena has evicted something, an item may be gone: then an answer that fits an absent key
- * is as good, and the oracle forgets the item. An answer never fits by half: a wrong value, a
- * version that goes back or a condition that is judged wrong is found either way.
+ * After the first eviction any item may be missing, so a response that is valid for an absent key
+ * is also accepted, and the oracle then drops the item. A response must fit one of the two cases
+ * entirely, so wrong values, decreasing versions and misevaluated conditions are still detected.
  */
 import {
   bytesOf,
@@ -26,13 +26,13 @@ interface Item {
   tombstone: boolean;
 }
 
-/** What an answer would have to be if the key held `item`, and what the key holds then. */
-interface Verdict {
+/** The result of checking a response against one candidate item, and the key's next state. */
+interface CheckResult {
   mismatch: string | undefined;
   after: Item | undefined;
 }
 
-/** Further ahead than this an expiry is kept in whole seconds, rounded up. */
+/** Longer TTLs are stored rounded up to whole seconds. */
 const EXACT_MS = 2 ** 30 - 1 - 10_000;
 const VERSION_COUNTER_BITS = 22n;
 
@@ -45,7 +45,7 @@ const same = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) ===
 
 const isInt64 = (number: bigint): boolean => BigInt.asIntN(64, number) === number;
 
-/** The 64-bit number that a value is the decimal text of, in its one right form. */
+/** Parses a value as a canonical signed 64-bit decimal. */
 function numberIn({ value, encoding }: Item): bigint | undefined {
   if ((encoding & 0x0f) === 2) return undefined;
   const text = textOf(value) ?? '';
@@ -56,30 +56,30 @@ function numberIn({ value, encoding }: Item): bigint | undefined {
 const has = (request: Request, flag: number): boolean => ((request.flags ?? 0) & flag) !== 0;
 
 export class Oracle {
-  /** True once anything was evicted: items may then be gone. */
+  /** Set after the first eviction; any item may be missing from then on. */
   mayMiss = false;
-  /** True when a log listens: a DELETE that finds a tombstone logs the removal, and frees it. */
+  /** Set if the data log is on: a DELETE that finds a tombstone logs the removal and frees it. */
   isLogged = false;
   readonly #items = new Map<string, Item>();
-  /** The highest version that each key has shown. */
+  /** The highest version observed per key. */
   readonly #last = new Map<string, bigint>();
-  #top = 0n;
+  #maxVersion = 0n;
   #latestMs = 0;
 
-  /** The version that `key` has, as far as is known; something else when it has none. */
+  /** The last known version of `key`, or an arbitrary one if it never had any. */
   versionOf(key: string): bigint {
     return this.#items.get(key)?.version ?? this.#last.get(key) ?? 7n;
   }
 
-  /** The keys that a whole scan must return, unless they were evicted. */
+  /** The keys that a full scan must return unless they were evicted. */
   keys(nowMs: number): string[] {
     return [...this.#items.keys()].filter((key) => this.#present(key, nowMs) !== undefined);
   }
 
-  /** Takes a key out that a scan did not return, which is right only after an eviction. */
+  /** Drops a key that a scan did not return. Throws unless it may have been evicted or expired. */
   forget(key: string): void {
     if (!this.#mayBeGone(this.#items.get(key))) {
-      throw new Error(`${key} is gone and nothing was evicted`);
+      throw new Error(`${key} is missing although nothing was evicted`);
     }
     this.#items.delete(key);
   }
@@ -90,7 +90,7 @@ export class Oracle {
     return item.expiryMs !== 0 && item.expiryMs <= nowMs ? undefined : item;
   }
 
-  /** Judges an answer; throws what is wrong with it. */
+  /** Throws if the response is invalid. */
   check(request: Request, response: Response, nowMs: number): void {
     this.#latestMs = Math.max(this.#latestMs, nowMs);
     if (request.op === OP.CLEAR) this.#clear(response, nowMs);
@@ -100,19 +100,23 @@ export class Oracle {
   #checkKey(request: Request, response: Response, nowMs: number, key: string): void {
     const stored = this.#items.get(key);
     const candidates = this.#mayBeGone(stored) ? [stored, undefined] : [stored];
-    const verdicts = candidates.map((item) => this.#judge(request, response, nowMs, key, item));
-    const fitting = verdicts.find((verdict) => verdict.mismatch === undefined);
-    if (fitting !== undefined) this.#apply(key, fitting.after);
-    else this.#complain(verdicts[0]?.mismatch, request, response, nowMs, stored);
+    const results = candidates.map((item) =>
+      this.#checkCandidate(request, response, nowMs, key, item),
+    );
+    const match = results.find((result) => result.mismatch === undefined);
+    if (match !== undefined) this.#apply(key, match.after);
+    else this.#fail(results[0]?.mismatch, request, response, nowMs, stored);
   }
 
-  /** Evicted, or found expired before the clock went back. */
+  /**
+   * Whether the item may have been evicted, or removed as expired before the clock stepped back.
+   */
   #mayBeGone(item: Item | undefined): boolean {
     if (item === undefined) return false;
     return this.mayMiss || (item.expiryMs !== 0 && item.expiryMs <= this.#latestMs);
   }
 
-  #complain(
+  #fail(
     mismatch: string | undefined,
     request: Request,
     response: Response,
@@ -124,19 +128,21 @@ export class Oracle {
     const print = (data: unknown) =>
       JSON.stringify(data, (_, value) => (typeof value === 'bigint' ? `${value}` : value));
     throw new Error(
-      `${mismatch}\n request ${print(shown)}\n answer ${print(got)}\n item ${print(stored)}`,
+      `${mismatch}\n request ${print(shown)}\n response ${print(got)}\n item ${print(stored)}`,
     );
   }
 
   /**
-   * What is merged below a clear stays dead; the clear lies a little above every clock and version.
+   * Merges below the clear version are rejected. That version is slightly above every clock reading
+   * and version so far.
    */
   #clear(response: Response, nowMs: number): void {
-    if (response.status !== STATUS.OK) throw new Error(`clear answered ${response.status}`);
+    if (response.status !== STATUS.OK) throw new Error(`clear returned status ${response.status}`);
     this.#items.clear();
-    const topMs = this.#top >> VERSION_COUNTER_BITS;
+    const maxVersionMs = this.#maxVersion >> VERSION_COUNTER_BITS;
     const latestMs = BigInt(Math.max(nowMs, this.#latestMs));
-    this.#top = ((topMs > latestMs ? topMs : latestMs) + 8n) << VERSION_COUNTER_BITS;
+    this.#maxVersion =
+      ((maxVersionMs > latestMs ? maxVersionMs : latestMs) + 8n) << VERSION_COUNTER_BITS;
   }
 
   #apply(key: string, after: Item | undefined): void {
@@ -146,39 +152,39 @@ export class Oracle {
     }
     this.#items.set(key, after);
     if (after.version > (this.#last.get(key) ?? 0n)) this.#last.set(key, after.version);
-    if (after.version > this.#top) this.#top = after.version;
+    if (after.version > this.#maxVersion) this.#maxVersion = after.version;
   }
 
-  #judge(
+  #checkCandidate(
     request: Request,
     response: Response,
     nowMs: number,
     key: string,
     stored: Item | undefined,
-  ): Verdict {
+  ): CheckResult {
     const expired = stored !== undefined && stored.expiryMs !== 0 && stored.expiryMs <= nowMs;
     const item = stored === undefined || stored.tombstone || expired ? undefined : stored;
-    const judge = new Judge(request, response, nowMs, this.#last.get(key) ?? 0n);
+    const checker = new ResponseChecker(request, response, nowMs, this.#last.get(key) ?? 0n);
     switch (request.op) {
       case OP.GET:
-        return judge.get(item, stored);
+        return checker.get(item, stored);
       case OP.SET:
-        return judge.set(item, stored);
+        return checker.set(item, stored);
       case OP.DELETE:
-        return judge.delete(item, this.isLogged && stored?.tombstone ? undefined : stored);
+        return checker.delete(item, this.isLogged && stored?.tombstone ? undefined : stored);
       case OP.TOUCH:
-        return judge.touch(item, stored);
+        return checker.touch(item, stored);
       case OP.INCR:
-        return judge.incr(item, stored);
+        return checker.incr(item, stored);
       case OP.MERGE:
-        return judge.merge(expired ? undefined : stored, stored, this.#top);
+        return checker.merge(expired ? undefined : stored, stored, this.#maxVersion);
       default:
-        throw new Error(`the oracle does not know opcode ${request.op}`);
+        throw new Error(`the oracle does not support opcode ${request.op}`);
     }
   }
 }
 
-class Judge {
+class ResponseChecker {
   readonly #request: Request;
   readonly #response: Response;
   readonly #nowMs: number;
@@ -197,10 +203,10 @@ class Judge {
   }
 
   #noValue(): string | undefined {
-    return this.#response.value === undefined ? undefined : 'a value where none belongs';
+    return this.#response.value === undefined ? undefined : 'unexpected value';
   }
 
-  #shows(item: Item): string | undefined {
+  #value(item: Item): string | undefined {
     const { value, encoding } = this.#response;
     if (value === undefined) return `no value instead of ${hex(item.value)}`;
     if (!same(value, item.value)) return `value ${hex(value)} instead of ${hex(item.value)}`;
@@ -209,17 +215,17 @@ class Judge {
 
   #old(item: Item | undefined): string | undefined {
     if (!has(this.#request, FLAG.RETURN_OLD) || item === undefined) return this.#noValue();
-    return this.#shows(item);
+    return this.#value(item);
   }
 
   #ttl(expiryMs: number): string | undefined {
-    const wanted = expiryMs === 0 ? undefined : expiryMs - this.#nowMs;
+    const expected = expiryMs === 0 ? undefined : expiryMs - this.#nowMs;
     const { ttlMs } = this.#response;
-    if (ttlMs === wanted) return undefined;
-    return `time to live ${ttlMs} instead of ${wanted}`;
+    if (ttlMs === expected) return undefined;
+    return `TTL ${ttlMs} instead of ${expected}`;
   }
 
-  /** The version of something new: above all of this key before, and not below the clock. */
+  /** A new version must exceed all earlier versions of the key and must not be behind the clock. */
   #newVersion(): string | undefined {
     const { version } = this.#response;
     if (version === undefined) return 'no version';
@@ -233,43 +239,43 @@ class Judge {
     return `version ${this.#response.version} instead of ${item.version}`;
   }
 
-  /** The expiry that was asked for; far ones are rounded up, so the answer may tell a later one. */
-  #asked(): number {
+  /** The requested expiry. Distant ones are rounded up, so the response may report a later one. */
+  #requestedExpiry(): number {
     const { ttlMs, expiryMs } = this.#request;
     if (ttlMs === undefined && expiryMs === undefined) return 0;
     const exact = ttlMs === undefined ? Number(expiryMs) : this.#nowMs + Number(ttlMs);
     if (exact - this.#nowMs < EXACT_MS) return exact;
-    const told = this.#nowMs + (this.#response.ttlMs ?? 0);
-    return told >= exact && told < exact + 1000 ? told : exact;
+    const reported = this.#nowMs + (this.#response.ttlMs ?? 0);
+    return reported >= exact && reported < exact + 1000 ? reported : exact;
   }
 
   /**
-   * The expiry as the new version keeps it. It is counted from the version's millisecond, where no
-   * distance means no expiry: one in that very millisecond comes a millisecond later.
+   * The expiry as stored. It is an offset from the version's timestamp, and offset 0 means no
+   * expiry, so an expiry in that same millisecond moves one millisecond later.
    */
-  #kept(expiryMs: number, version = this.#response.version ?? 0n): number {
+  #storedExpiry(expiryMs: number, version = this.#response.version ?? 0n): number {
     const versionMs = Number(version >> VERSION_COUNTER_BITS);
     return expiryMs !== 0 && expiryMs === versionMs ? expiryMs + 1 : expiryMs;
   }
 
-  #made(value: Uint8Array, encoding: number, expiryMs: number): Item {
+  #newItem(value: Uint8Array, encoding: number, expiryMs: number): Item {
     const version = this.#response.version ?? 0n;
     return { value, encoding, version, expiryMs, tombstone: false };
   }
 
-  get(item: Item | undefined, stored: Item | undefined): Verdict {
+  get(item: Item | undefined, stored: Item | undefined): CheckResult {
     if (item === undefined) {
       return { mismatch: this.#status(STATUS.NOT_FOUND) ?? this.#noValue(), after: stored };
     }
     const meta = has(this.#request, FLAG.WITH_META)
       ? (this.#current(item) ?? this.#ttl(item.expiryMs))
       : undefined;
-    const body = has(this.#request, FLAG.NO_VALUE) ? this.#noValue() : this.#shows(item);
+    const body = has(this.#request, FLAG.NO_VALUE) ? this.#noValue() : this.#value(item);
     return { mismatch: this.#status(STATUS.OK) ?? meta ?? body, after: stored };
   }
 
-  /** A refusal by the compare-version, or undefined when it holds or was not asked for. */
-  #compare(item: Item | undefined, stored: Item | undefined): Verdict | undefined {
+  /** Checks a failed version condition. Returns undefined if there is none or if it holds. */
+  #compare(item: Item | undefined, stored: Item | undefined): CheckResult | undefined {
     const { version } = this.#request;
     if (version === undefined || item?.version === version) return undefined;
     if (item === undefined) return { mismatch: this.#status(STATUS.NOT_FOUND), after: stored };
@@ -278,45 +284,47 @@ class Judge {
     return { mismatch, after: stored };
   }
 
-  set(item: Item | undefined, stored: Item | undefined): Verdict {
-    const refused = this.#compare(item, stored);
-    if (refused !== undefined) return refused;
+  set(item: Item | undefined, stored: Item | undefined): CheckResult {
+    const rejected = this.#compare(item, stored);
+    if (rejected !== undefined) return rejected;
     if (has(this.#request, FLAG.IF_PRESENT) && item === undefined) {
       return { mismatch: this.#status(STATUS.NOT_FOUND), after: stored };
     }
     if (has(this.#request, FLAG.IF_ABSENT) && item !== undefined) {
       return { mismatch: this.#status(STATUS.EXISTS) ?? this.#old(item), after: stored };
     }
-    const wanted = has(this.#request, FLAG.KEEP_TTL) ? (item?.expiryMs ?? 0) : this.#asked();
-    const kept = this.#kept(wanted);
+    const expected = has(this.#request, FLAG.KEEP_TTL)
+      ? (item?.expiryMs ?? 0)
+      : this.#requestedExpiry();
+    const kept = this.#storedExpiry(expected);
     const mismatch =
       this.#status(STATUS.OK) ?? this.#newVersion() ?? this.#ttl(kept) ?? this.#old(item);
     const value = bytesOf(this.#request.value);
-    return { mismatch, after: this.#made(value, this.#request.encoding ?? 0, kept) };
+    return { mismatch, after: this.#newItem(value, this.#request.encoding ?? 0, kept) };
   }
 
-  delete(item: Item | undefined, stored: Item | undefined): Verdict {
+  delete(item: Item | undefined, stored: Item | undefined): CheckResult {
     if (item === undefined) {
       const mismatch = this.#status(STATUS.NOT_FOUND) ?? this.#noValue();
       return { mismatch, after: stored };
     }
-    const refused = this.#compare(item, stored);
-    if (refused !== undefined) return refused;
+    const rejected = this.#compare(item, stored);
+    if (rejected !== undefined) return rejected;
     return { mismatch: this.#status(STATUS.OK) ?? this.#old(item), after: undefined };
   }
 
-  touch(item: Item | undefined, stored: Item | undefined): Verdict {
+  touch(item: Item | undefined, stored: Item | undefined): CheckResult {
     if (item === undefined) {
       return { mismatch: this.#status(STATUS.NOT_FOUND), after: stored };
     }
-    const refused = this.#compare(item, stored);
-    if (refused !== undefined) return refused;
-    const expiryMs = this.#kept(this.#asked());
+    const rejected = this.#compare(item, stored);
+    if (rejected !== undefined) return rejected;
+    const expiryMs = this.#storedExpiry(this.#requestedExpiry());
     const mismatch = this.#status(STATUS.OK) ?? this.#newVersion() ?? this.#ttl(expiryMs);
-    return { mismatch, after: this.#made(item.value, item.encoding, expiryMs) };
+    return { mismatch, after: this.#newItem(item.value, item.encoding, expiryMs) };
   }
 
-  incr(item: Item | undefined, stored: Item | undefined): Verdict {
+  incr(item: Item | undefined, stored: Item | undefined): CheckResult {
     if (item === undefined && has(this.#request, FLAG.IF_PRESENT)) {
       return { mismatch: this.#status(STATUS.NOT_FOUND), after: stored };
     }
@@ -328,30 +336,32 @@ class Judge {
     if (!isInt64(sum)) {
       return { mismatch: this.#status(STATUS.OVERFLOW), after: stored };
     }
-    const expiryMs = this.#kept(item === undefined ? this.#asked() : item.expiryMs);
-    const made = this.#made(bytesOf(String(sum)), 1, expiryMs);
+    const expiryMs = this.#storedExpiry(
+      item === undefined ? this.#requestedExpiry() : item.expiryMs,
+    );
+    const created = this.#newItem(bytesOf(String(sum)), 1, expiryMs);
     const mismatch =
-      this.#status(STATUS.OK) ?? this.#newVersion() ?? this.#ttl(expiryMs) ?? this.#shows(made);
-    return { mismatch, after: made };
+      this.#status(STATUS.OK) ?? this.#newVersion() ?? this.#ttl(expiryMs) ?? this.#value(created);
+    return { mismatch, after: created };
   }
 
   /**
-   * Against what is there a record wins by its version. Where nothing is, it may be below the
-   * version of what was removed; only above everything that was ever seen it must be taken.
+   * Against an existing item the higher version wins. For an absent key the record may be older
+   * than a removed item, so it must be accepted only if it is above every version seen.
    */
-  merge(standing: Item | undefined, stored: Item | undefined, top: bigint): Verdict {
+  merge(existing: Item | undefined, stored: Item | undefined, maxVersion: bigint): CheckResult {
     const version = this.#request.version ?? 0n;
-    const made: Item = {
+    const created: Item = {
       value: bytesOf(this.#request.value),
       encoding: this.#request.encoding ?? 0,
       version,
-      expiryMs: this.#kept(Number(this.#request.expiryMs ?? 0), version),
+      expiryMs: this.#storedExpiry(Number(this.#request.expiryMs ?? 0), version),
       tombstone: has(this.#request, FLAG.TOMBSTONE),
     };
     const { status } = this.#response;
-    const taken = { mismatch: this.#status(STATUS.OK), after: made };
-    const refused = { mismatch: this.#status(STATUS.EXISTS), after: stored };
-    if (standing !== undefined) return version > standing.version ? taken : refused;
-    return version > top || status === STATUS.OK ? taken : refused;
+    const accepted = { mismatch: this.#status(STATUS.OK), after: created };
+    const rejected = { mismatch: this.#status(STATUS.EXISTS), after: stored };
+    if (existing !== undefined) return version > existing.version ? accepted : rejected;
+    return version > maxVersion || status === STATUS.OK ? accepted : rejected;
   }
 }

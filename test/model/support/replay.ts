@@ -3,7 +3,7 @@ import type { Store } from '../../../src/store/store.js';
 import type { Rig } from '../../support/rig.js';
 import { FLAG, OP, type Request } from '../../support/wire.js';
 
-/** A change as it was read from a feed, copied out. */
+/** A copy of one feed record. */
 export interface Change {
   kind: FeedReader['kind'];
   version: bigint;
@@ -13,7 +13,7 @@ export interface Change {
   value: Uint8Array;
 }
 
-/** Everything that is published and not read yet, which is given back. */
+/** Reads and releases all unread records of a feed. */
 export function readChanges(feed: FeedReader): Change[] {
   const changes: Change[] = [];
   while (feed.next()) {
@@ -30,37 +30,37 @@ export function readChanges(feed: FeedReader): Change[] {
   return changes;
 }
 
-/** The merge that carries a change to another arena. */
+/** The MERGE request that replicates a change to another store. */
 export function mergeOf(change: Change): Request {
   const { version, key } = change;
-  if (change.kind === 'clear') throw new Error('a clear is not a merge of one key');
+  if (change.kind === 'clear') throw new Error('a clear cannot be converted to a MERGE');
   if (change.kind === 'remove') return { op: OP.MERGE, key, version, flags: FLAG.TOMBSTONE };
   const expiry = change.expiryMs === 0 ? {} : { expiryMs: change.expiryMs };
   return { op: OP.MERGE, key, version, value: change.value, encoding: change.encoding, ...expiry };
 }
 
-/** What is kept of a change: its value has a character for each byte. */
-interface Last {
+/** The version and value of a change. The value is a latin1 string. */
+interface LastChange {
   readonly version: bigint;
   readonly value: string;
 }
 
 /**
- * The last change of each key that the feeds of a store have told of. It keeps strings: a reader
- * that makes a buffer for each record is slower than the writers, which then do little but wait.
+ * Tracks the last change of each key in a store's feeds. It keeps strings because allocating a
+ * buffer per record would make the reader slower than the writers, which would then mostly wait.
  */
 export class LastChanges {
-  readonly #last = new Map<string, Last>();
+  readonly #last = new Map<string, LastChange>();
   readonly #feeds: readonly FeedReader[];
 
-  /** Has the store publish from now on. */
+  /** Enables the store's feeds for `consumer`. */
   constructor(store: Store, consumer: FeedConsumer = 'log') {
     store.publish(true, consumer);
     const lanes = Array.from({ length: store.lanes }, (_, lane) => lane);
     this.#feeds = lanes.flatMap((lane) => store.openFeeds(lane, consumer));
   }
 
-  /** Reads what has been published since the last time. */
+  /** Reads all records published since the last call. */
   drain(): void {
     for (const feed of this.#feeds) this.#read(feed);
   }
@@ -79,8 +79,8 @@ export class LastChanges {
   }
 
   /**
-   * Throws when a key holds anything but what its last change says; returns how many keys there
-   * are. Merged keys are left out: a merge may put an older record where an item was evicted.
+   * Throws if a stored key differs from its last change, and returns the number of keys found.
+   * Merged keys are skipped, because a merge may insert an older record after an eviction.
    */
   check(rig: Rig): number {
     let found = 0;

@@ -1,4 +1,4 @@
-/** Starts threads of `thread.mjs` on one store, and judges together what each has logged. */
+/** Runs `thread.mjs` workers on one store and checks their merged logs. */
 import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { packageFile } from '../../../src/base/packageRoot.js';
@@ -7,7 +7,7 @@ import { Store, type StoreOptions } from '../../../src/store/store.js';
 
 const WORKER = new URL('./thread.mjs', import.meta.url);
 
-/** What each thread does. */
+/** The workload of each worker. */
 export interface ThreadOptions {
   operations: number;
   hotKeys: number;
@@ -17,20 +17,20 @@ export interface ThreadOptions {
   /** The largest value in bytes. */
   largest: number;
   clears: boolean;
-  /** `all` verbs over many keys, or `inserts` and removals of a few. */
+  /** `all`: every command over many keys. `inserts`: inserts and deletes of a few keys. */
   mix: 'all' | 'inserts';
 }
 
-/** What a thread says at its end. */
+/** The final report of a worker. */
 export interface ThreadReport {
   operations: number;
   hits: number;
   misses: number;
   waits: number;
-  /** Requests that were refused after a second without memory. */
+  /** Requests rejected with BUSY after waiting a second for memory. */
   busy: number;
-  /** The longest that it did not run the core, in milliseconds. */
-  absenceMs: number;
+  /** The longest gap between two `execute` calls, in milliseconds. */
+  stallMs: number;
   /** Quadruples: key, version high and low, value. */
   counts: Float64Array;
   /** Triples: key, version high and low. */
@@ -40,13 +40,11 @@ export interface ThreadReport {
 export interface Thread {
   worker: Worker;
   lane: number;
-  /**
-   * Resolves with the report, or with nothing when the thread was terminated; rejects on a fault.
-   */
+  /** Resolves with the report, or undefined if the worker was terminated. Rejects if it throws. */
   ended: Promise<ThreadReport | undefined>;
 }
 
-export class Crew {
+export class WorkerGroup {
   readonly store: Store;
   readonly #options: ThreadOptions;
   readonly #shared: SharedArrayBuffer;
@@ -55,7 +53,7 @@ export class Crew {
 
   constructor(storeOptions: StoreOptions, options: ThreadOptions) {
     if (!existsSync(packageFile('dist', 'src', 'store', 'arena.js'))) {
-      throw new Error('threads run from dist: npm run build:ts first');
+      throw new Error('workers run from dist/; run `npm run build:ts` first');
     }
     this.store = Store.create(storeOptions);
     this.#options = options;
@@ -66,16 +64,16 @@ export class Crew {
   /** The first arena. */
   get arena(): Arena {
     const [arena] = this.store.arenas;
-    if (arena === undefined) throw new Error('a store has an arena');
+    if (arena === undefined) throw new Error('the store has no arena');
     return arena;
   }
 
-  /** How many operations the thread on `lane` has done. */
+  /** The number of operations that the worker on `lane` has completed. */
   progressOf(lane: number): number {
     return Atomics.load(this.#progress, lane);
   }
 
-  /** Asks all threads to come to an end. */
+  /** Asks all workers to stop. */
   stop(): void {
     Atomics.store(this.#progress, this.#progress.length - 1, 1);
   }
@@ -105,16 +103,16 @@ export class Crew {
   }
 }
 
-/** Rows of `width` numbers. */
+/** Splits a flat array into rows of `width` numbers. */
 function* rows(flat: Float64Array, width: number): Generator<Float64Array> {
   for (let at = 0; at < flat.length; at += width) yield flat.subarray(at, at + width);
 }
 
 /**
- * Counts that took effect exactly once: in the order of versions, each is one more than the one
- * before, or 1 after the counter was lost. Returns how many counts there were.
+ * Checks that every increment took effect exactly once: in version order, each value is the
+ * previous one plus 1, or 1 if the counter was removed. Returns the number of increments.
  */
-export function checkCounts(reports: readonly ThreadReport[]): number {
+export function checkIncrements(reports: readonly ThreadReport[]): number {
   const byKey = new Map<number, { version: bigint; value: number }[]>();
   for (const report of reports) {
     for (const [key = 0, high = 0, low = 0, value = 0] of rows(report.counts, 4)) {
@@ -128,7 +126,8 @@ export function checkCounts(reports: readonly ThreadReport[]): number {
     list.sort((a, b) => (a.version < b.version ? -1 : 1));
     list.forEach(({ version, value }, index) => {
       const before = list[index - 1];
-      if (before?.version === version) throw new Error(`two counts of ${key} at ${version}`);
+      if (before?.version === version)
+        throw new Error(`two increments of counter ${key} have version ${version}`);
       if (value !== 1 && value !== (before?.value ?? 0) + 1) {
         throw new Error(`counter ${key} goes from ${before?.value} to ${value} at ${version}`);
       }
@@ -138,7 +137,7 @@ export function checkCounts(reports: readonly ThreadReport[]): number {
   return count;
 }
 
-/** Compare-and-sets that each replaced a version nobody else replaced; returns how many. */
+/** Checks that no two compare-and-sets replaced the same version, and returns their number. */
 export function checkSwaps(reports: readonly ThreadReport[]): number {
   const replaced = new Set<string>();
   let count = 0;
@@ -152,31 +151,31 @@ export function checkSwaps(reports: readonly ThreadReport[]): number {
   return count;
 }
 
-/** A thread that is away for longer holds back what others wait for. */
-export const ABSENCE_MS_MAX = 200;
+/** A thread that stalls for longer can block the others. */
+export const STALL_MS_MAX = 200;
 
-/** For how long somebody was away who says again and again that it is here. */
-export class Attendance {
-  /** The longest absence so far, in milliseconds. */
-  absenceMs = 0;
-  #hereMs = performance.now();
+/** Measures the longest gap between calls of `tick`. */
+export class StallMonitor {
+  /** The longest gap so far, in milliseconds. */
+  stallMs = 0;
+  #lastTickMs = performance.now();
 
-  here(): void {
+  tick(): void {
     const nowMs = performance.now();
-    this.absenceMs = Math.max(this.absenceMs, nowMs - this.#hereMs);
-    this.#hereMs = nowMs;
+    this.stallMs = Math.max(this.stallMs, nowMs - this.#lastTickMs);
+    this.#lastTickMs = nowMs;
   }
 }
 
 /**
- * Nobody waits a second for memory in vain, unless the machine did not run one of the threads: the
- * others get nothing back of what it may be reading, or find their feeds full. `readerAbsenceMs` is
- * for how long the reader of the feeds was away at the most.
+ * Checks that no request got BUSY unless a thread stalled. A stalled worker blocks epoch
+ * reclamation, and a stalled feed reader lets the feeds fill up. `readerStallMs` is the reader's
+ * longest stall.
  */
-export function checkPatience(reports: readonly ThreadReport[], readerAbsenceMs = 0): void {
-  const absenceMs = Math.max(readerAbsenceMs, ...reports.map((report) => report.absenceMs));
+export function checkNoStarvation(reports: readonly ThreadReport[], readerStallMs = 0): void {
+  const stallMs = Math.max(readerStallMs, ...reports.map((report) => report.stallMs));
   const busy = reports.reduce((sum, report) => sum + report.busy, 0);
-  if (busy > 0 && absenceMs <= ABSENCE_MS_MAX) {
-    throw new Error(`${busy} requests found no memory, and no thread was away for long`);
+  if (busy > 0 && stallMs <= STALL_MS_MAX) {
+    throw new Error(`${busy} requests got BUSY although no thread stalled`);
   }
 }

@@ -14,16 +14,16 @@ const FILES_IN = new RegExp(
   `^src/(${[
     'base/packageRoot',
     'config/readFile',
-    'log/(device|asyncDevice|lock)',
-    '(arena|observe|cli|cli/commands)/\\w+',
+    'persistence/disk/(device|asyncDevice|\\w*[lL]ock)',
+    '(store|metrics|cli|cli/commands)/\\w+',
   ].join('|')})\\.ts$`,
 );
 
 const BANS: readonly Ban[] = [
   {
     modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^ws$|^uWebSockets\.js$/,
-    allowedIn: /^src\/(net|client|cli\/http|gossip\/udp)\b|^workers\//,
-    instead: 'sockets live in src/net, src/client and src/cluster/transport/udp.ts',
+    allowedIn: /^src\/(server|client|cluster\/(transport|discovery))\/|^workers\//,
+    instead: 'sockets live in src/server, src/client and src/cluster/{transport,discovery}',
   },
   {
     modules: /^(node:)?fs(\/promises)?$/,
@@ -37,8 +37,8 @@ const BANS: readonly Ban[] = [
   },
   {
     modules: /^(pino|pino-pretty|prom-client)$/,
-    allowedIn: /^src\/(observe\/|node\.ts)/,
-    instead: 'logs and metrics live in src/observe',
+    allowedIn: /^src\/(metrics|node)\//,
+    instead: 'logs and metrics live in src/metrics and src/node',
   },
   {
     modules: /^(commander|cli-table3)$/,

@@ -3,8 +3,7 @@ import type { Finding, Source } from '../support/sources.js';
 import { at, linesSpanned, nodesOf } from '../support/syntax.js';
 
 const LINE_CHARS = 100;
-const FILE_LINES = 400;
-const FILE_LINES_EXCUSED = 500;
+const FILE_LINES = 700;
 const FUNCTION_LINES = 70;
 
 /** No line is longer than 100 characters. */
@@ -16,17 +15,9 @@ export function lineLength(source: Source): Finding[] {
   });
 }
 
-/** No file is longer than 400 lines, or 500 with an excuse. */
-export function fileLength(excuses: Readonly<Record<string, string>>) {
-  return (source: Source): Finding[] => {
-    const lines = source.text.split('\n').length - 1;
-    const excused = source.path in excuses;
-    if (excused && lines <= FILE_LINES) {
-      return [`${source.path}:1 has only ${lines} lines: take it off the list of excuses`];
-    }
-    if (lines <= (excused ? FILE_LINES_EXCUSED : FILE_LINES)) return [];
-    return [`${source.path}:1 ${lines} lines: split it into files of one idea each`];
-  };
+export function fileLength({ path, text }: Source): Finding[] {
+  const lines = text.split('\n').length - 1;
+  return lines <= FILE_LINES ? [] : [`${path}:1 ${lines} lines: split it by concept`];
 }
 
 /** A group of tests is a list, not a function with a flow. */

@@ -1,39 +1,39 @@
 import { describe, expect, test } from 'vitest';
-import { stretchesOf } from '../../../src/admin/ownership.js';
-import { type Sight, type StatusSources, statusDocument } from '../../../src/admin/status.js';
-import { applied } from '../../../src/cluster/topology/change.js';
-import type { Configuration } from '../../../src/cluster/topology/configuration.js';
+import { ownerRunsOf } from '../../../src/admin/documents.js';
+import { type MemberView, type StatusSources, statusDocument } from '../../../src/admin/status.js';
+import { applyChange } from '../../../src/cluster/topology/change.js';
 import { ownersOf, placementOf } from '../../../src/cluster/topology/placement.js';
-import { founding, member } from '../cluster/support/clusters.js';
+import type { Topology } from '../../../src/cluster/topology/topology.js';
+import { firstTopology, member } from '../cluster/support/clusters.js';
 
-const three = founding(['a', 'b', 'c'].map((id) => member(id)));
+const three = firstTopology(['a', 'b', 'c'].map((id) => member(id)));
 
-function sight(id: string, state: Sight['state'] = 'alive'): Sight {
-  return { id, host: '10.0.0.1', port: 7700, state, forMs: 12_400 };
+function memberView(id: string, state: MemberView['state'] = 'alive'): MemberView {
+  return { id, host: '10.0.0.1', port: 7700, state, stateAgeMs: 12_400 };
 }
 
 function sourcesOf(
-  configuration: Configuration | undefined,
-  sights: readonly Sight[],
+  topology: Topology | undefined,
+  views: readonly MemberView[],
   more: Partial<StatusSources> = {},
 ): StatusSources {
-  const placement = configuration && placementOf(configuration.layout, configuration.partitioner);
+  const placement = topology && placementOf(topology.target, topology.partitioner);
   const base = {
     cluster: 'test',
-    figures: new Map(),
-    moved: undefined,
+    stats: new Map(),
+    migrated: undefined,
     thresholdPercent: 10,
     lagMs: 40,
   };
-  return { ...base, configuration, placement, sights, ...more };
+  return { ...base, topology, placement, members: views, ...more };
 }
 
-const all = ['a', 'b', 'c'].map((id) => sight(id));
+const all = ['a', 'b', 'c'].map((id) => memberView(id));
 
-describe('the status of a cluster', () => {
-  test('has just the fields that are promised', () => {
+describe('cluster status', () => {
+  test('has exactly the documented fields', () => {
     const figures = new Map([['b', { keys: 7, memoryBytes: 4096, uptimeMs: 61_700 }]]);
-    const status = statusDocument(sourcesOf(three, all, { figures }));
+    const status = statusDocument(sourcesOf(three, all, { stats: figures }));
     expect(status).toEqual({
       cluster_name: 'test',
       nodes: ['a', 'b', 'c'].map((id) => ({
@@ -61,54 +61,61 @@ describe('the status of a cluster', () => {
     });
   });
 
-  test('is not healthy while a node is in another cluster, or a member in none', () => {
+  test('is degraded by a foreign node or a member without state', () => {
     const healthOf = (id: string, cluster: string): unknown => {
       const figures = new Map([[id, { keys: 0, memoryBytes: 0, uptimeMs: 0, cluster }]]);
-      return statusDocument(sourcesOf(three, [...all, sight('d')], { figures })).health;
+      return statusDocument(sourcesOf(three, [...all, memberView('d')], { stats: figures })).health;
     };
     expect([healthOf('d', 'ab'.repeat(8)), healthOf('b', ''), healthOf('d', '')]).toEqual([
-      { overall: 'degraded', issues: ['d is in another cluster of the same name'] },
-      { overall: 'degraded', issues: ['b has lost its memory, and is not readmitted yet'] },
+      { overall: 'degraded', issues: ['d is in another cluster with the same name'] },
+      {
+        overall: 'degraded',
+        issues: ['b has lost its cluster state and has not been readmitted yet'],
+      },
       { overall: 'healthy', issues: [] },
     ]);
     expect(healthOf('b', three.cluster)).toEqual({ overall: 'healthy', issues: [] });
   });
 
-  test('tells how many copies one node alone has', () => {
-    const { replication } = statusDocument(sourcesOf(founding([member('a')]), [sight('a')]));
+  test('reports one copy on a one-node cluster', () => {
+    const { replication } = statusDocument(
+      sourcesOf(firstTopology([member('a')]), [memberView('a')]),
+    );
     expect(replication).toMatchObject({ factor: 3, copies: 1 });
   });
 
-  test('says who is away, and that nothing can be changed without a majority', () => {
-    const one = statusDocument(sourcesOf(three, [sight('a'), sight('b'), sight('c', 'dead')]));
+  test('reports down nodes and the loss of a majority', () => {
+    const one = statusDocument(
+      sourcesOf(three, [memberView('a'), memberView('b'), memberView('c', 'dead')]),
+    );
     expect(one.health).toEqual({
       overall: 'degraded',
-      issues: ['c is dead since 12 s', '16384 partitions lack an owner that can be reached'],
+      issues: ['c has been dead for 12 s', '16384 partitions are under-replicated'],
     });
     expect(one.replication.sync_status).toBe('degraded');
-    const two = statusDocument(sourcesOf(three, [sight('a'), sight('b', 'left')]));
-    expect(two.health.issues).toContain('c has not been met');
-    expect(two.health.issues.join()).toContain('no majority');
+    const two = statusDocument(sourcesOf(three, [memberView('a'), memberView('b', 'left')]));
+    expect(two.health.issues).toContain('c has not been seen since this node started');
+    expect(two.health.issues.join()).toContain('a majority of the members is unreachable');
     expect(two.health.overall).toBe('degraded');
     expect(statusDocument(sourcesOf(three, [])).health.overall).toBe('unavailable');
   });
 
-  test('tells who joins, leaves and stands by, and how far moves are', () => {
-    const four = applied(three, { kind: 'remove', id: 'c' });
-    const moving = applied(four, { kind: 'admit', member: member('d', { weight: 0 }) });
-    const sights = [...all, sight('d'), sight('e')];
-    const status = statusDocument(sourcesOf(moving, sights, { moved: 0.257 }));
+  test('reports node roles and migration progress', () => {
+    const four = applyChange(three, { kind: 'remove', id: 'c' });
+    const moving = applyChange(four, { kind: 'admit', member: member('d', { weight: 0 }) });
+    const views = [...all, memberView('d'), memberView('e')];
+    const status = statusDocument(sourcesOf(moving, views, { migrated: 0.257 }));
     const roles = Object.fromEntries(status.nodes.map(({ id, role }) => [id, role]));
     expect(roles).toEqual({ a: 'owner', b: 'owner', c: 'leaving', d: 'standby', e: 'joining' });
-    expect(status.replication.sync_status).toBe('moving');
+    expect(status.replication.sync_status).toBe('migrating');
     expect(status.health).toEqual({
       overall: 'rebalancing',
-      issues: ['partitions move: 25 % have arrived'],
+      issues: ['migration in progress: 25 % done'],
     });
   });
 
-  test('tells who is handing over what it had', () => {
-    const sources = sourcesOf(applied(three, { kind: 'weigh', id: 'c', weight: 0 }), all);
+  test('reports a node that is handing over its partitions as leaving', () => {
+    const sources = sourcesOf(applyChange(three, { kind: 'setWeight', id: 'c', weight: 0 }), all);
     expect(statusDocument(sources).nodes.map(({ role }) => role)).toEqual([
       'owner',
       'owner',
@@ -116,48 +123,50 @@ describe('the status of a cluster', () => {
     ]);
   });
 
-  test('says when changes wait for long', () => {
+  test('reports replication lag', () => {
     const { replication } = statusDocument(sourcesOf(three, all, { lagMs: 6_000 }));
     expect(replication.sync_status).toBe('lagging');
   });
 
-  test('is unavailable before there is a configuration', () => {
+  test('is unavailable without a topology', () => {
     const { health, replication } = statusDocument(sourcesOf(undefined, all));
     expect(health.overall).toBe('unavailable');
     expect(replication.sync_status).toBe('unknown');
   });
 
-  test('is healthy where each node has a copy of everything, whatever it weighs', () => {
-    const heavy = applied(three, { kind: 'weigh', id: 'a', weight: 2 });
+  test('is healthy with full replication, whatever the weights', () => {
+    const heavy = applyChange(three, { kind: 'setWeight', id: 'a', weight: 2 });
     expect(statusDocument(sourcesOf(heavy, all)).health).toEqual({
       overall: 'healthy',
       issues: [],
     });
   });
 
-  test('tells who has gone from who is still to come', () => {
-    const { nodes } = statusDocument(sourcesOf(three, [...all, sight('d', 'left'), sight('e')]));
+  test('distinguishes former members from joining nodes', () => {
+    const { nodes } = statusDocument(
+      sourcesOf(three, [...all, memberView('d', 'left'), memberView('e')]),
+    );
     expect(nodes.slice(3).map(({ id, role }) => [id, role])).toEqual([
       ['d', 'none'],
       ['e', 'joining'],
     ]);
   });
 
-  test('names who owns more than its share', () => {
-    // Two zones of one and two nodes: a zone has a copy of everything, whoever is in it.
+  test('reports a node that owns more than its share', () => {
+    // Zones of one and two nodes: each zone holds a full copy, whatever its size.
     const zones = { a: 'x', b: 'y', c: 'y' };
     const members = Object.entries(zones).map(([id, zone]) => member(id, { zone }));
-    const { health } = statusDocument(sourcesOf(founding(members, 2), all));
+    const { health } = statusDocument(sourcesOf(firstTopology(members, 2), all));
     expect(health.issues).toEqual(['a owns 50 % more than its share']);
   });
 });
 
-describe('the stretches of a placement', () => {
-  test('are all partitions with their owners, once', () => {
-    const placement = placementOf(founding([member('a'), member('b')], 1).layout, 'hash');
-    const stretches = stretchesOf(placement);
+describe('ownerRunsOf', () => {
+  test('covers every partition exactly once with its owners', () => {
+    const placement = placementOf(firstTopology([member('a'), member('b')], 1).target, 'hash');
+    const runs = ownerRunsOf(placement);
     let next = 0;
-    for (const { from, to, owners } of stretches) {
+    for (const { from, to, owners } of runs) {
       expect(from).toBe(next);
       for (let slot = from; slot <= to; slot++) {
         expect(ownersOf(placement, slot).map(({ id }) => id)).toEqual(owners);
@@ -165,6 +174,6 @@ describe('the stretches of a placement', () => {
       next = to + 1;
     }
     expect(next).toBe(16_384);
-    expect(stretches.length).toBeLessThan(1000);
+    expect(runs.length).toBeLessThan(1000);
   });
 });

@@ -20,12 +20,12 @@ describe('parseDuration', () => {
     ['2h', 7_200_000],
     ['7D', 604_800_000],
     ['1w', 604_800_000],
-  ])('reads %s as %d ms', (text, spanMs) => {
-    expect(parseDuration(text)).toBe(spanMs);
+  ])('parses %s as %d ms', (text, durationMs) => {
+    expect(parseDuration(text)).toBe(durationMs);
   });
 
   it.each(['', 's', '-1s', '10 years', '1e3', 'soon', '1constructor', Number.NaN])(
-    'refuses %s',
+    'rejects %s',
     (text) => {
       expect(() => parseDuration(text)).toThrow(InputError);
     },
@@ -41,14 +41,17 @@ describe('formatDuration', () => {
     [90_000, '1.5m'],
     [7_200_000, '2h'],
     [604_800_000, '7d'],
-  ])('shows %d ms as %s', (spanMs, text) => {
-    expect(formatDuration(spanMs)).toBe(text);
+  ])('formats %d ms as %s', (durationMs, text) => {
+    expect(formatDuration(durationMs)).toBe(text);
   });
 
-  it('can be read back exactly', () => {
-    const anySpan = fc.integer({ min: 0, max: 2 ** 42 });
+  it('round-trips through the exact format', () => {
+    const anyDuration = fc.integer({ min: 0, max: 2 ** 42 });
     fc.assert(
-      fc.property(anySpan, (spanMs) => parseDuration(formatDurationExactly(spanMs)) === spanMs),
+      fc.property(
+        anyDuration,
+        (durationMs) => parseDuration(formatDurationExactly(durationMs)) === durationMs,
+      ),
     );
   });
 });

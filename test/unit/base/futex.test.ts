@@ -1,46 +1,48 @@
 import { expect, test } from 'vitest';
-import { Mark } from '../../../src/base/futex.js';
+import { Futex } from '../../../src/base/futex.js';
 
 const words = (): Int32Array<SharedArrayBuffer> => new Int32Array(new SharedArrayBuffer(8));
 
-/** Resolves when somebody looks. */
-const looked = (mark: Mark, seen: number): Promise<string> =>
-  new Promise((resolve) => mark.whenMoved(seen, () => resolve('looked')));
+const woken = (futex: Futex, expected: number): Promise<string> =>
+  new Promise((resolve) => futex.waitAsync(expected, () => resolve('woken')));
 
-test('who waits looks when the mark moves, also if it has moved before', async () => {
-  const mark = new Mark(words(), 1);
-  const seen = mark.value;
-  const before = looked(mark, seen);
-  const early = await Promise.race([before, new Promise((later) => setTimeout(later, 20, 'not'))]);
-  expect(early).toBe('not');
-  mark.move();
-  expect(mark.value).not.toBe(seen);
-  expect(await before).toBe('looked');
-  // Between the look and the wait it has moved already.
-  expect(await looked(mark, seen)).toBe('looked');
+test('waitAsync wakes on notify, even if the notify came first', async () => {
+  const futex = new Futex(words(), 1);
+  const expected = futex.value;
+  const before = woken(futex, expected);
+  const early = await Promise.race([
+    before,
+    new Promise((later) => setTimeout(later, 20, 'waiting')),
+  ]);
+  expect(early).toBe('waiting');
+  futex.notify();
+  expect(futex.value).not.toBe(expected);
+  expect(await before).toBe('woken');
+  // The value changed between reading it and waiting.
+  expect(await woken(futex, expected)).toBe('woken');
 });
 
-test('all who wait at a mark are woken, and nobody at another', async () => {
+test('notify wakes all waiters of its word and no others', async () => {
   const shared = words();
-  const [mark, other] = [new Mark(shared, 0), new Mark(shared, 1)];
-  const all = Promise.all([looked(mark, mark.value), looked(new Mark(shared, 0), mark.value)]);
-  const none = looked(other, other.value);
-  mark.move();
-  expect(await all).toEqual(['looked', 'looked']);
-  expect(await Promise.race([none, new Promise((later) => setTimeout(later, 20, 'not'))])).toBe(
-    'not',
+  const [futex, other] = [new Futex(shared, 0), new Futex(shared, 1)];
+  const all = Promise.all([woken(futex, futex.value), woken(new Futex(shared, 0), futex.value)]);
+  const none = woken(other, other.value);
+  futex.notify();
+  expect(await all).toEqual(['woken', 'woken']);
+  expect(await Promise.race([none, new Promise((later) => setTimeout(later, 20, 'waiting'))])).toBe(
+    'waiting',
   );
-  other.move();
-  expect(await none).toBe('looked');
+  other.notify();
+  expect(await none).toBe('woken');
 });
 
-test('a thread that blocks goes on when the mark has moved, or when its time is over', () => {
-  const mark = new Mark(words(), 0);
-  const seen = mark.value;
+test('wait returns on timeout or when the value has changed', () => {
+  const futex = new Futex(words(), 0);
+  const expected = futex.value;
   const startMs = performance.now();
-  mark.wait(seen, 30);
+  futex.wait(expected, 30);
   expect(performance.now() - startMs).toBeGreaterThan(25);
-  mark.move();
-  mark.wait(seen, 60_000);
+  futex.notify();
+  futex.wait(expected, 60_000);
   expect(performance.now() - startMs).toBeLessThan(30_000);
 });

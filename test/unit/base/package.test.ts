@@ -7,18 +7,18 @@ import { VERSION } from '../../../src/base/version.js';
 describe('packageRoot', () => {
   const manifest = JSON.parse(readFileSync(packageFile('package.json'), 'utf8'));
 
-  it('is the folder with our package.json', () => {
+  it('is the directory containing package.json', () => {
     expect(manifest.name).toBe('orlop');
     expect(packageFile('src', 'base')).toBe(`${packageRoot()}/src/base`);
   });
 
-  it('bears the version that the code states', () => {
+  it('has a package version equal to VERSION', () => {
     expect(VERSION).toBe(manifest.version);
   });
 });
 
 describe('errors', () => {
-  it('have a message and perhaps a code, whatever was thrown', () => {
+  it('extracts the message and code from any thrown value', () => {
     expect(messageOf(new InputError('no'))).toBe('no');
     expect(messageOf('thrown text')).toBe('thrown text');
     expect(codeOf(Object.assign(new Error('gone'), { code: 'ENOENT' }))).toBe('ENOENT');

@@ -2,17 +2,16 @@ import { describe, expect, it } from 'vitest';
 import { seededRandom, systemRandom } from '../../../src/base/random.js';
 
 describe('systemRandom', () => {
-  it('fills more bytes than the platform gives at once', () => {
+  it('fills buffers larger than the getRandomValues quota', () => {
     const bytes = systemRandom.bytes(200_000);
     expect(bytes.length).toBe(200_000);
-    // Each of the 256 values turns up about 781 times; a part left empty would make zeros stand
-    // out.
+    // Each byte value occurs about 781 times; an unfilled part would add many zeros.
     const zeros = bytes.reduce((count, byte) => count + (byte === 0 ? 1 : 0), 0);
     expect(zeros).toBeGreaterThan(500);
     expect(zeros).toBeLessThan(1_100);
   });
 
-  it('stays below the limit and reaches every number under it', () => {
+  it('returns every integer below the limit and no others', () => {
     const seen = new Set(Array.from({ length: 1_000 }, () => systemRandom.below(6)));
     expect([...seen].sort()).toEqual([0, 1, 2, 3, 4, 5]);
   });
@@ -24,12 +23,12 @@ describe('seededRandom', () => {
     return Array.from({ length: 100 }, () => random.below(1_000_000));
   };
 
-  it('repeats itself for the same seed, and differs for another', () => {
+  it('is deterministic per seed', () => {
     expect(draw(7)).toEqual(draw(7));
     expect(draw(7)).not.toEqual(draw(8));
   });
 
-  it('spreads evenly', () => {
+  it('is uniformly distributed', () => {
     const random = seededRandom(1);
     const counts = new Array<number>(10).fill(0);
     for (let i = 0; i < 100_000; i++) {

@@ -15,18 +15,18 @@ describe('parseSize', () => {
     [' 1.5GB ', 1_610_612_736],
     ['2t', 2 * 1024 ** 4],
     [4096, 4096],
-  ])('reads %s as %d bytes', (text, bytes) => {
+  ])('parses %s as %d bytes', (text, bytes) => {
     expect(parseSize(text)).toBe(bytes);
   });
 
   it.each(['', 'mb', '-1', '1e9', '5 parsecs', '1..5gb', '0x10', '1gbb', '99999999tb', Number.NaN])(
-    'refuses %s',
+    'rejects %s',
     (text) => {
       expect(() => parseSize(text)).toThrow(InputError);
     },
   );
 
-  it('does not take a name that every object has for a unit', () => {
+  it('does not accept Object.prototype properties as units', () => {
     expect(() => parseSize('1constructor')).toThrow(InputError);
   });
 });
@@ -39,11 +39,11 @@ describe('formatSize', () => {
     [536_870_912, '512mb'],
     [1_610_612_736, '1.5gb'],
     [2 * 1024 ** 4, '2tb'],
-  ])('shows %d bytes as %s', (bytes, text) => {
+  ])('formats %d bytes as %s', (bytes, text) => {
     expect(formatSize(bytes)).toBe(text);
   });
 
-  it('can be read back exactly', () => {
+  it('round-trips through the exact format', () => {
     const anySize = fc.integer({ min: 0, max: 2 ** 45 });
     fc.assert(fc.property(anySize, (bytes) => parseSize(formatSizeExactly(bytes)) === bytes));
   });

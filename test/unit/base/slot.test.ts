@@ -3,8 +3,8 @@ import { crc16, SLOTS, slotOf } from '../../../src/base/slot.js';
 
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** What Redis' documents say, and what `CLUSTER KEYSLOT` of redis-server 7.0.15 answers. */
-const SLOT_OF: Readonly<Record<string, number>> = {
+/** From the Redis documentation and `CLUSTER KEYSLOT` of redis-server 7.0.15. */
+const REDIS_SLOTS: Readonly<Record<string, number>> = {
   '123456789': 12_739,
   foo: 12_182,
   bar: 5061,
@@ -24,23 +24,23 @@ const SLOT_OF: Readonly<Record<string, number>> = {
   '': 0,
 };
 
-describe('the slot of a key', () => {
-  test('rests on CRC16/XMODEM', () => {
+describe('key slots', () => {
+  test('use CRC16/XMODEM', () => {
     expect(crc16(bytesOf('123456789'))).toBe(0x31c3);
     expect(crc16(new Uint8Array(0))).toBe(0);
   });
 
-  test.each(Object.entries(SLOT_OF))('of %j is that of Redis Cluster', (key, slot) => {
+  test.each(Object.entries(REDIS_SLOTS))('match Redis Cluster for %j', (key, slot) => {
     expect(slotOf(bytesOf(key))).toBe(slot);
   });
 
-  test('can be that of a key amid other bytes', () => {
+  test('can be computed for a subrange of a buffer', () => {
     const bytes = bytesOf('xx}foo{hash_tag}{yy');
     expect(slotOf(bytes, 3, 16)).toBe(2515);
     expect(slotOf(bytesOf('{foo}'), 1, 4)).toBe(12_182);
   });
 
-  test('covers all slots evenly', () => {
+  test('are evenly distributed', () => {
     const counts = new Uint32Array(SLOTS);
     const keys = 16 * SLOTS;
     for (let n = 0; n < keys; n++) {

@@ -18,18 +18,18 @@ describe('editDistance', () => {
 describe('suggest', () => {
   const known = ['memory', 'policy', 'port', 'max-value'];
 
-  it('finds the word that was meant', () => {
+  it('finds the closest known word', () => {
     expect(suggest('memroy', known)).toBe('memory');
     expect(suggest('MEMORY', known)).toBe('memory');
     expect(suggest('maxvalue', known)).toBe('max-value');
   });
 
-  it('stays silent when nothing is near', () => {
+  it('suggests nothing if no word is close', () => {
     expect(suggest('replication', known)).toBeUndefined();
     expect(didYouMean('replication', known)).toBe('');
   });
 
-  it('asks in words', () => {
+  it('formats the suggestion as a message suffix', () => {
     expect(didYouMean('prt', known)).toBe(' (did you mean "port"?)');
   });
 });

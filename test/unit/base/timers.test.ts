@@ -3,14 +3,14 @@ import { systemClock } from '../../../src/base/clock.js';
 import { sleep, systemTimers } from '../../../src/base/timers.js';
 
 describe('systemTimers', () => {
-  it('waits at least as long as it was told', async () => {
+  it('waits at least the requested delay', async () => {
     const startMs = systemClock.monotonicMs();
     await sleep(systemTimers, 20);
-    // Node's timers count whole milliseconds, and may be up to one early by the finer clock.
+    // Node's timers have millisecond resolution and may fire up to 1 ms early.
     expect(systemClock.monotonicMs() - startMs).toBeGreaterThanOrEqual(19);
   });
 
-  it('does not run what was called off', async () => {
+  it('does not run cancelled tasks', async () => {
     let runs = 0;
     const once = systemTimers.after(5, () => runs++);
     const again = systemTimers.every(5, () => runs++);
@@ -20,7 +20,7 @@ describe('systemTimers', () => {
     expect(runs).toBe(0);
   });
 
-  it('repeats until it is called off', async () => {
+  it('repeats until cancelled', async () => {
     let runs = 0;
     await new Promise<void>((resolve) => {
       const timer = systemTimers.every(1, () => {
@@ -34,7 +34,7 @@ describe('systemTimers', () => {
     expect(runs).toBe(3);
   });
 
-  it('runs soon, but not at once', async () => {
+  it('runs a soon() task asynchronously', async () => {
     const order: string[] = [];
     await new Promise<void>((resolve) => {
       systemTimers.soon(() => {
@@ -48,7 +48,7 @@ describe('systemTimers', () => {
 });
 
 describe('systemClock', () => {
-  it('tells Unix time', () => {
+  it('returns Unix time', () => {
     expect(systemClock.nowMs()).toBeGreaterThan(Date.UTC(2024, 0));
   });
 });

@@ -61,7 +61,7 @@ describe('readings', () => {
   });
 
   test('a node takes everything but free segments', () => {
-    const memory = { storeBytes: 1000, usedBytes: 5, deadBytes: 1 };
+    const memory = { store_bytes: 1000, used_bytes: 5, dead_bytes: 1 };
     const segments = { total: 9, free: 3, bytes: 100 };
     const account = nodeAccount({ items: { count: 7, bytes: 300 }, memory, segments });
     expect(account).toEqual({ items: 7, accountedBytes: 700 });
@@ -134,6 +134,7 @@ describe('numbered SETs', () => {
 describe('the report', () => {
   const result = (valueBytes: number, full: number, system = 'orlop'): OverheadResult => ({
     system: system as 'orlop',
+    server: system,
     valueBytes,
     hasTtl: true,
     items: 2000,

@@ -1,17 +1,18 @@
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { describe, expect, test } from 'vitest';
+import { ORLOP } from '../../../bench/lib/binaries.js';
 import { verdict } from '../../../bench/lib/goals.js';
 import {
   distribution,
   LatencyCounts,
-  merged,
+  mergeHistograms,
   newLatencies,
   percentileUs,
   TICKS_PER_MS,
 } from '../../../bench/lib/latencies.js';
 import { cpuSecondsIn, cpuSecondsOf } from '../../../bench/lib/processCpu.js';
 import { median, type Row, rateText, rowsJson, table, usText } from '../../../bench/lib/report.js';
-import { turns } from '../../../bench/server/loadTest.js';
+import { runOrder } from '../../../bench/server/loadTest.js';
 
 const row: Row = {
   system: 'orlop',
@@ -25,7 +26,7 @@ const row: Row = {
 };
 
 describe('report', () => {
-  test('the JSON is an array with exactly the promised fields', () => {
+  test('the JSON is an array with exactly the documented fields', () => {
     const parsed: unknown = JSON.parse(rowsJson([row, row]));
     const written = {
       system: 'orlop',
@@ -40,17 +41,17 @@ describe('report', () => {
     expect(parsed).toEqual([written, written]);
   });
 
-  test('no rows are an empty array', () => {
+  test('no rows give an empty array', () => {
     expect(JSON.parse(rowsJson([]))).toEqual([]);
   });
 
-  test('medians of odd, even and no figures', () => {
+  test('takes the median of odd and even counts, and rejects an empty list', () => {
     expect(median([3, 1, 2])).toBe(2);
     expect(median([4, 1, 2, 3])).toBe(2.5);
-    expect(() => median([])).toThrow('no median of nothing');
+    expect(() => median([])).toThrow('median of an empty list');
   });
 
-  test('figures for people', () => {
+  test('formats rates, latencies, tables and goals', () => {
     expect(rateText(8_534_000)).toBe('8.53 M/s');
     expect(rateText(144_400)).toBe('144 k/s');
     expect(rateText(12)).toBe('12 /s');
@@ -63,23 +64,26 @@ describe('report', () => {
 });
 
 describe('latencies', () => {
-  test('survive the way between two processes and add up', () => {
+  test('histograms survive encoding and merge', () => {
     const fast = newLatencies();
     fast.recordValueWithCount(TICKS_PER_MS, 99);
     const slow = newLatencies();
     slow.recordValue(50 * TICKS_PER_MS);
-    const sum = merged([encodeIntoCompressedBase64(fast), encodeIntoCompressedBase64(slow)]);
+    const sum = mergeHistograms([
+      encodeIntoCompressedBase64(fast),
+      encodeIntoCompressedBase64(slow),
+    ]);
     expect(sum.totalCount).toBe(100);
     expect(percentileUs(sum, 50)).toBeCloseTo(1000, -1);
     expect(percentileUs(sum, 100)).toBeCloseTo(50_000, -2);
     expect(distribution(sum)).toContain('Percentile');
   });
 
-  test('counted one by one are those of a histogram', () => {
+  test('the fast recorder matches a plain histogram', () => {
     const counts = new LatencyCounts();
     counts.record(3, 1000);
     counts.clear();
-    const told = newLatencies();
+    const reference = newLatencies();
     for (const [ms, count] of [
       [0, 1],
       [0.3129, 7],
@@ -88,34 +92,36 @@ describe('latencies', () => {
       [70_000, 2],
     ] as const) {
       counts.record(ms, count);
-      told.recordValueWithCount(Math.min(60_000, ms) * TICKS_PER_MS, count);
+      reference.recordValueWithCount(Math.min(60_000, ms) * TICKS_PER_MS, count);
     }
-    expect(distribution(counts.histogram())).toBe(distribution(told));
+    expect(distribution(counts.histogram())).toBe(distribution(reference));
   });
 });
 
-describe('processor time', () => {
-  test('is read behind a name that holds spaces and brackets', () => {
+describe('CPU time', () => {
+  test('is parsed after a process name with spaces and brackets', () => {
     const stat = '42 (a (b) c) S 1 42 42 0 -1 4194304 100 0 0 0 250 150 0 0 20 0 4 0 100';
     expect(cpuSecondsIn(stat)).toBe(4);
-    expect(() => cpuSecondsIn('42 (a) S 1')).toThrow("not a process's stat");
+    expect(() => cpuSecondsIn('42 (a) S 1')).toThrow('malformed /proc/PID/stat');
   });
 
-  test('of this very process grows as it works', () => {
+  test('of this process matches process.cpuUsage()', () => {
     const { user, system } = process.cpuUsage();
     expect(Math.abs(cpuSecondsOf(process.pid) - (user + system) / 1e6)).toBeLessThan(0.2);
   });
 });
 
-test('systems take turns scenario by scenario', () => {
-  const order = turns([{ system: 'orlop' }, { system: 'redis' }]);
-  expect(order.map(([{ system }, { name }]) => `${system} ${name}`)).toEqual([
-    'orlop depth 1',
-    'redis depth 1',
-    'orlop depth 16',
-    'redis depth 16',
-    'orlop depth 64',
-    'redis depth 64',
-    'orlop frames of 64',
+test('servers alternate scenario by scenario, with one frame per batch', () => {
+  const redis = { id: 'redis', name: 'Redis', system: 'redis' } as const;
+  const order = runOrder([{ binary: ORLOP }, { binary: redis }]);
+  expect(order.map(([{ binary }, { name, perFrame }]) => [binary.id, name, perFrame])).toEqual([
+    ['orlop', 'depth 1', 1],
+    ['redis', 'depth 1', 1],
+    ['orlop', 'depth 16', 16],
+    ['redis', 'depth 16', 16],
+    ['orlop', 'depth 16, one frame per request', 1],
+    ['orlop', 'depth 64', 64],
+    ['redis', 'depth 64', 64],
+    ['orlop', 'depth 64, one frame per request', 1],
   ]);
 });

@@ -1,5 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { churn, draw, fill, permutation } from '../../../bench/lib/draws.js';
+import {
+  churn,
+  generateRequests,
+  permutation,
+  sequentialWrites,
+} from '../../../bench/lib/requestSequence.js';
 import {
   checkValue,
   KEY_BYTES,
@@ -30,7 +35,7 @@ describe('zipf', () => {
     expect(zeta(3, 0.5)).toBeCloseTo(1 + Math.SQRT1_2 + 1 / Math.sqrt(3), 12);
   });
 
-  test('draws the ranks as often as their weights say', () => {
+  test('samples ranks in proportion to their weights', () => {
     const shares = sharesOf(200_000);
     const total = zeta(count, skew);
     expect(shares[0]).toBeCloseTo(1 / total, 2);
@@ -42,36 +47,39 @@ describe('zipf', () => {
     expect(shares.reduce((sum, share) => sum + share, 0)).toBeCloseTo(1, 9);
   });
 
-  test('refuses skews at which its formula does not hold', () => {
+  test('rejects skews outside (0, 1)', () => {
     expect(() => zipfRanks(count, 1, seededRandom(1))).toThrow(RangeError);
     expect(() => zipfRanks(count, 0, seededRandom(1))).toThrow(RangeError);
   });
 });
 
-describe('draws', () => {
-  test('a uniform draw asks for every key once, in the order of its seed', () => {
-    const { keys } = draw(1000, 'uniform', 0, 5);
+describe('request sequences', () => {
+  test('a uniform sequence is a seeded permutation of the keys', () => {
+    const { keys } = generateRequests(1000, 'uniform', 0, 5);
     expect([...keys].sort((a, b) => a - b)).toEqual([...Array(1000).keys()]);
     expect(keys).not.toEqual(permutation(1000, 6));
     expect(keys).toEqual(permutation(1000, 5));
   });
 
-  test('a zipf draw repeats popular keys and stays below the count', () => {
-    const { keys } = draw(1000, 'zipf', 0, 5);
+  test('a zipf sequence repeats popular keys and stays in range', () => {
+    const { keys } = generateRequests(1000, 'zipf', 0, 5);
     expect(new Set(keys).size).toBeLessThan(700);
     expect(Math.max(...keys)).toBeLessThan(1000);
   });
 
-  test('as many requests are writes as asked for', () => {
+  test('the fraction of writes is as requested', () => {
     const writes = (share: number) =>
-      draw(10_000, 'uniform', share, 5).sets.reduce((sum, set) => sum + set, 0);
+      generateRequests(10_000, 'uniform', share, 5).sets.reduce((sum, set) => sum + set, 0);
     expect(writes(0)).toBe(0);
     expect(writes(1)).toBe(10_000);
     expect(Math.abs(writes(0.1) - 1000)).toBeLessThan(150);
   });
 
-  test('filling writes a range of keys in order', () => {
-    expect(fill(3, 6)).toEqual({ keys: Uint32Array.of(3, 4, 5), sets: Uint8Array.of(1, 1, 1) });
+  test('sequential writes cover a range of keys in order', () => {
+    expect(sequentialWrites(3, 6)).toEqual({
+      keys: Uint32Array.of(3, 4, 5),
+      sets: Uint8Array.of(1, 1, 1),
+    });
   });
 });
 
@@ -83,19 +91,19 @@ describe('keys and values', () => {
     expect(keyText(4_294_967_295)).toBe('key:004294967295');
   });
 
-  test('a value repeats its key and is recognised byte for byte', () => {
+  test('a value repeats its key and is verified byte for byte', () => {
     const bytes = new Uint8Array(VALUE_BYTES);
     writeValue(bytes, 0, 42);
     expect(Buffer.from(bytes).toString()).toBe(keyText(42).repeat(7).slice(0, VALUE_BYTES));
     expect(() => checkValue(bytes, 0, 42)).not.toThrow();
-    expect(() => checkValue(bytes, 0, 43)).toThrow('key:000000000043 answered another value');
+    expect(() => checkValue(bytes, 0, 43)).toThrow('wrong value for key:000000000043');
     bytes[VALUE_BYTES - 1] = 0;
-    expect(() => checkValue(bytes, 0, 42)).toThrow('another value');
+    expect(() => checkValue(bytes, 0, 42)).toThrow('wrong value');
   });
 });
 
 describe('churn', () => {
-  test('writes fresh keys one after the other, and keys that were written not long before', () => {
+  test('interleaves new keys with overwrites of recent keys', () => {
     const { keys, sets } = churn({ from: 1000, writes: 400, overwrites: 0.5, recent: 50 }, 7);
     expect(sets.every((set) => set === 1)).toBe(true);
     let next = 1000;

@@ -2,35 +2,35 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { expect, test } from 'vitest';
-import { writeTo } from '../../../src/cli/commands/backup.js';
-import { failureOf } from '../../../src/cli/failure.js';
+import { writeOutput } from '../../../src/cli/commands/backup.js';
+import { classifyError } from '../../../src/cli/failure.js';
 import { newFolder } from '../persistence/support/files.js';
 
-const PIECE = 100_000;
+const CHUNK_BYTES = 100_000;
 
-test('where no file can be made, the user is told so', async () => {
+test('reports a usage error if the file cannot be created', async () => {
   const notFolder = join(newFolder(), 'file');
   writeFileSync(notFolder, '');
-  const writing = writeTo(join(notFolder, 'backup'), (target) => pipeline(['x'], target));
-  const failure = failureOf(await writing.catch((error: unknown) => error));
+  const writing = writeOutput(join(notFolder, 'backup'), (target) => pipeline(['x'], target));
+  const failure = classifyError(await writing.catch((error: unknown) => error));
   expect(failure).toMatchObject({ exitCode: 2, code: 'ENOTDIR' });
 });
 
-test('of two backups to one file, the one that ends last is there, whole', async () => {
+test('concurrent backups to one file leave the last one intact', async () => {
   const folder = newFolder();
   const file = join(folder, 'cache.orlop');
-  let turn = Promise.resolve();
-  /** Pieces that come in turns with those of the other one. */
-  async function* pieces(letter: string, count: number): AsyncGenerator<Buffer> {
+  let queue = Promise.resolve();
+  /** Yields chunks interleaved with those of the other backup. */
+  async function* chunks(letter: string, count: number): AsyncGenerator<Buffer> {
     for (let n = 0; n < count; n++) {
-      turn = turn.then(() => new Promise((resolve) => setImmediate(resolve)));
-      await turn;
-      yield Buffer.alloc(PIECE, letter);
+      queue = queue.then(() => new Promise((resolve) => setImmediate(resolve)));
+      await queue;
+      yield Buffer.alloc(CHUNK_BYTES, letter);
     }
   }
   const write = (letter: string, count: number): Promise<void> =>
-    writeTo(file, (target) => pipeline(pieces(letter, count), target));
+    writeOutput(file, (target) => pipeline(chunks(letter, count), target));
   await Promise.all([write('a', 10), write('b', 20)]);
-  expect(readFileSync(file).equals(Buffer.alloc(20 * PIECE, 'b'))).toBe(true);
+  expect(readFileSync(file).equals(Buffer.alloc(20 * CHUNK_BYTES, 'b'))).toBe(true);
   expect(readdirSync(folder)).toEqual(['cache.orlop']);
 });

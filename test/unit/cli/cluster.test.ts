@@ -4,26 +4,26 @@ import { forgetNode, leaveCluster, rebalance } from '../../../src/cli/cluster/ch
 import { showSlots } from '../../../src/cli/cluster/views.js';
 import { fakeNode, newShell } from './support/fakeNode.js';
 
-const NOBODY = '127.0.0.1:1';
-const SEEN = { self: 'b', nodes: [], number: 7 };
+const UNREACHABLE = '127.0.0.1:1';
+const MEMBERS = { self: 'b', nodes: [], topology_version: 7 };
 const timeout = '5s';
 
-test('a change goes to the first node that answers, and to no other', async () => {
-  const { address, changes } = await fakeNode(SEEN);
-  const flags = { url: [NOBODY, address, address].join(), timeout };
+test('a change is sent only to the first reachable node', async () => {
+  const { address, changes } = await fakeNode(MEMBERS);
+  const flags = { url: [UNREACHABLE, address, address].join(), timeout };
   await rebalance(flags, newShell());
   await forgetNode('a', flags, newShell());
   expect(changes).toEqual(['POST /cache/cluster/rebalance', 'DELETE /cache/cluster/nodes/a']);
 });
 
-test('no node leaves unless it is the one that was named', async () => {
-  const { address, changes } = await fakeNode(SEEN);
-  const leaving = leaveCluster({ url: `${address},${NOBODY}`, timeout }, newShell());
-  await expect(leaving).rejects.toThrow('say with --url which node is to leave');
+test('leave requires exactly one node address', async () => {
+  const { address, changes } = await fakeNode(MEMBERS);
+  const leaving = leaveCluster({ url: `${address},${UNREACHABLE}`, timeout }, newShell());
+  await expect(leaving).rejects.toThrow('--url must name exactly one node to leave');
   expect(changes).toEqual([]);
 });
 
-test('slots are counted, not made from rounded shares', async () => {
+test('slot counts come from ranges, not rounded percentages', async () => {
   const { address } = await fakeNode({
     distribution: { a: 66.67, b: 33.33 },
     partitions: 16_384,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { fullAddress, httpUrl, tokenIn } from '../../../src/cli/nodeAddress.js';
+import { httpUrl, tokenFromAddress, withScheme } from '../../../src/cli/nodeAddress.js';
 import { InvalidArgumentError } from '../../../src/protocol/errors.js';
 
 describe('an address', () => {
@@ -11,17 +11,17 @@ describe('an address', () => {
     ['cache.example.org', 'http://cache.example.org:7700/v1/stats'],
     ['10.0.0.7:7701', 'http://10.0.0.7:7701/v1/stats'],
     ['orlop://:sesame@10.0.0.7', 'http://10.0.0.7:7700/v1/stats'],
-  ])('%s has its statistics at %s', (address, url) => {
+  ])('%s maps to %s', (address, url) => {
     expect(httpUrl(address, '/v1/stats')).toBe(url);
   });
 
-  it('may carry a token, which is no part of the URL', () => {
-    expect(tokenIn('ws://:open%2Dsesame@127.0.0.1:7700')).toBe('open-sesame');
-    expect(tokenIn('127.0.0.1:7700')).toBeUndefined();
+  it('may contain a token', () => {
+    expect(tokenFromAddress('ws://:open%2Dsesame@127.0.0.1:7700')).toBe('open-sesame');
+    expect(tokenFromAddress('127.0.0.1:7700')).toBeUndefined();
   });
 
-  it('of another kind is refused', () => {
-    expect(fullAddress('ftp://a')).toBe('ftp://a');
+  it('is rejected if it is empty or has an unsupported scheme', () => {
+    expect(withScheme('ftp://a')).toBe('ftp://a');
     expect(() => httpUrl('ftp://a', '/')).toThrow(InvalidArgumentError);
     expect(() => httpUrl('', '/')).toThrow(InvalidArgumentError);
   });

@@ -1,127 +1,129 @@
-/** What a client of a cluster does between `close` and its end. */
+/** Behaviour of a cluster client while `close` drains its calls. */
 import { expect, test } from 'vitest';
-import { type Client, connectThrough } from '../../../src/client/client.js';
+import { type Client, createClient } from '../../../src/client/client.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { Nodes, SEED } from './support/nodes.js';
-import { fateOf, World } from './support/world.js';
+import { FakeCluster, SEED } from './support/fakeCluster.js';
+import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 
-interface Stage {
-  readonly world: World;
-  readonly nodes: Nodes;
+interface Fixture {
+  readonly env: FakeEnvironment;
+  readonly nodes: FakeCluster;
   readonly client: Client;
-  /** A key of the first node. */
+  /** A key whose first owner is node a. */
   readonly key: string;
 }
 
-/** Three nodes with two owners for each key, and a client that is connected to the first. */
-async function stage(): Promise<Stage> {
-  const world = new World();
-  const nodes = new Nodes(world, ['a', 'b', 'c'], 2);
+/** Three nodes, two owners per key, and a client connected to the first node. */
+async function setUp(): Promise<Fixture> {
+  const env = new FakeEnvironment();
+  const nodes = new FakeCluster(env, ['a', 'b', 'c'], 2);
   const client = await nodes.connect();
   const [key = ''] = nodes.keysOf('a', 1);
-  return { world, nodes, client, key };
+  return { env, nodes, client, key };
 }
 
-/** Lets time pass in which nobody may be connected to. */
-async function passAlone(world: World, spanMs: number): Promise<void> {
-  await world.pass(spanMs);
-  expect(world.sockets.length).toBe(1);
+/** Advances time and asserts that no second connection was opened. */
+async function advanceWithoutConnecting(env: FakeEnvironment, spanMs: number): Promise<void> {
+  await env.advance(spanMs);
+  expect(env.sockets.length).toBe(1);
 }
 
-test('a read that lingers is not asked of a node that would have to be connected to', async () => {
-  const { world, nodes, client, key } = await stage();
-  const fates = [fateOf<unknown>(client.get(key)), fateOf<unknown>(client.getMany([key]))];
-  await world.tick();
-  const closing = fateOf(client.close());
-  await passAlone(world, 1000);
-  expect(fates.map(({ state }) => state)).toEqual(['open', 'open']);
-  nodes.socket('a').responseTo(nodes.asked('a'));
-  await passAlone(world, 60_000);
-  expect(fates.map(({ value }) => value)).toEqual([key, [key]]);
-  expect(closing.state).toBe('kept');
-  expect(world.awake).toBe(false);
+test('a slow read is not hedged on a node that needs a new connection', async () => {
+  const { env, nodes, client, key } = await setUp();
+  const results = [track<unknown>(client.get(key)), track<unknown>(client.getMany([key]))];
+  await env.tick();
+  const closing = track(client.close());
+  await advanceWithoutConnecting(env, 1000);
+  expect(results.map(({ state }) => state)).toEqual(['pending', 'pending']);
+  nodes.socket('a').respondTo(nodes.received('a'));
+  await advanceWithoutConnecting(env, 60_000);
+  expect(results.map(({ value }) => value)).toEqual([key, [key]]);
+  expect(closing.state).toBe('fulfilled');
+  expect(env.keepsProcessAlive).toBe(false);
 });
 
-test('what a node refuses ends there', async () => {
-  const { world, nodes, client, key } = await stage();
-  const fates = [fateOf<unknown>(client.set(key, 1)), fateOf<unknown>(client.setMany([[key, 1]]))];
-  await world.tick();
-  const closing = fateOf(client.close());
+test('a rejected write does not fail over', async () => {
+  const { env, nodes, client, key } = await setUp();
+  const results = [track<unknown>(client.set(key, 1)), track<unknown>(client.setMany([[key, 1]]))];
+  await env.tick();
+  const closing = track(client.close());
   const status = STATUS.SHUTTING_DOWN;
-  nodes.socket('a').response(...nodes.asked('a').map(({ id, opcode }) => ({ id, opcode, status })));
-  await passAlone(world, 10);
-  for (const { error } of fates) expect(error).toMatchObject({ code: 'CLOSED' });
-  expect(closing.state).toBe('kept');
-  await passAlone(world, 60_000);
-  expect(world.awake).toBe(false);
+  nodes
+    .socket('a')
+    .respond(...nodes.received('a').map(({ id, opcode }) => ({ id, opcode, status })));
+  await advanceWithoutConnecting(env, 10);
+  for (const { error } of results) expect(error).toMatchObject({ code: 'CLOSED' });
+  expect(closing.state).toBe('fulfilled');
+  await advanceWithoutConnecting(env, 60_000);
+  expect(env.keepsProcessAlive).toBe(false);
 });
 
-test('a read is not given up because its second node takes nothing more', async () => {
-  const { world, nodes, client, key } = await stage();
+test('a read survives although its second owner accepts no more calls', async () => {
+  const { env, nodes, client, key } = await setUp();
   const [, second = ''] = nodes.ownersOf(key);
   const [other = ''] = nodes.keysOf(second, 1);
-  expect(await nodes.readAnew(client, other, second)).toBe(other);
-  const fates = [fateOf(client.get(key)), fateOf(client.get(other))];
-  await world.tick();
-  const closing = fateOf(client.close());
-  await world.pass(1000);
-  expect(fates.map(({ state }) => state)).toEqual(['open', 'open']);
-  for (const id of ['a', second]) nodes.socket(id).responseTo(nodes.asked(id).slice(-1));
-  await world.tick();
-  expect(fates.map(({ value }) => value)).toEqual([key, other]);
-  expect(closing.state).toBe('kept');
+  expect(await nodes.connectAndRead(client, other, second)).toBe(other);
+  const results = [track(client.get(key)), track(client.get(other))];
+  await env.tick();
+  const closing = track(client.close());
+  await env.advance(1000);
+  expect(results.map(({ state }) => state)).toEqual(['pending', 'pending']);
+  for (const id of ['a', second]) nodes.socket(id).respondTo(nodes.received(id).slice(-1));
+  await env.tick();
+  expect(results.map(({ value }) => value)).toEqual([key, other]);
+  expect(closing.state).toBe('fulfilled');
 });
 
-test('what goes to nodes that are being connected to arrives there', async () => {
-  const { world, nodes, client } = await stage();
+test('calls to nodes that are still connecting are delivered', async () => {
+  const { env, nodes, client } = await setUp();
   const keys = ['a', 'b', 'c'].flatMap((id) => nodes.keysOf(id, 1));
-  const fates = keys.map((key) => fateOf(client.set(key, 1)));
-  await world.tick();
-  const closing = fateOf(client.close());
-  for (const id of ['b', 'c']) nodes.greet(id);
-  for (const id of ['a', 'b', 'c']) nodes.socket(id).responseTo(nodes.asked(id));
-  await world.tick();
-  expect(fates.map(({ value }) => value)).toEqual([true, true, true]);
-  expect(closing.state).toBe('kept');
+  const results = keys.map((key) => track(client.set(key, 1)));
+  await env.tick();
+  const closing = track(client.close());
+  for (const id of ['b', 'c']) nodes.handshake(id);
+  for (const id of ['a', 'b', 'c']) nodes.socket(id).respondTo(nodes.received(id));
+  await env.tick();
+  expect(results.map(({ value }) => value)).toEqual([true, true, true]);
+  expect(closing.state).toBe('fulfilled');
 });
 
-test('a client that has not met its cluster yet leaves everything to the first node', async () => {
-  const world = new World();
-  const nodes = new Nodes(world, ['a', 'b', 'c'], 2);
-  const client = connectThrough(world.runtime, `ws://${SEED}:7001`, {});
-  const fates = nodes.keysOf('b', 3).map((key) => fateOf(client.set(key, 1)));
-  const closing = fateOf(client.close());
-  nodes.greet('a');
-  await world.tick();
-  nodes.socket('a').responseTo(nodes.asked('a'));
-  await passAlone(world, 10);
-  expect(fates.map(({ value }) => value)).toEqual([true, true, true]);
-  expect(closing.state).toBe('kept');
+test('without a topology yet, all calls go to the seed node', async () => {
+  const env = new FakeEnvironment();
+  const nodes = new FakeCluster(env, ['a', 'b', 'c'], 2);
+  const client = createClient(env.runtime, `ws://${SEED}:7001`, {});
+  const results = nodes.keysOf('b', 3).map((key) => track(client.set(key, 1)));
+  const closing = track(client.close());
+  nodes.handshake('a');
+  await env.tick();
+  nodes.socket('a').respondTo(nodes.received('a'));
+  await advanceWithoutConnecting(env, 10);
+  expect(results.map(({ value }) => value)).toEqual([true, true, true]);
+  expect(closing.state).toBe('fulfilled');
 });
 
-test('a scan that begins asks nobody', async () => {
-  const { world, client, key } = await stage();
+test('a new scan fails without contacting any node', async () => {
+  const { env, client, key } = await setUp();
   void client.get(key);
   void client.close();
-  const first = fateOf(client.scan().next());
-  await passAlone(world, 10);
+  const first = track(client.scan().next());
+  await advanceWithoutConnecting(env, 10);
   expect(first.error).toMatchObject({ code: 'CLOSED' });
 });
 
 test.each([
-  ['is taken elsewhere no more', ['b', 'c']],
+  ['does not fail over', ['b', 'c']],
   ['opens no connection to its other owner', ['c', 'b']],
-])('a call whose node is being connected to %s', async (_, owners) => {
-  const { world, nodes, client } = await stage();
+])('a call whose node is still connecting %s', async (_, owners) => {
+  const { env, nodes, client } = await setUp();
   const names = Array.from({ length: 1000 }, (_, n) => `key:${n}`);
   const key = names.find((name) => `${nodes.ownersOf(name)}` === `${owners}`) ?? '';
-  const fates = [fateOf<unknown>(client.incr(key)), fateOf<unknown>(client.delMany([key]))];
-  await world.tick();
-  const { length } = world.sockets;
-  const closing = fateOf(client.close());
-  await world.pass(60_000);
-  for (const { error } of fates) expect(error).toMatchObject({ code: 'CLOSED', outcome: 'none' });
-  expect(closing.state).toBe('kept');
-  expect(world.sockets.length).toBe(length);
-  expect(world.awake).toBe(false);
+  const results = [track<unknown>(client.incr(key)), track<unknown>(client.delMany([key]))];
+  await env.tick();
+  const { length } = env.sockets;
+  const closing = track(client.close());
+  await env.advance(60_000);
+  for (const { error } of results) expect(error).toMatchObject({ code: 'CLOSED', outcome: 'none' });
+  expect(closing.state).toBe('fulfilled');
+  expect(env.sockets.length).toBe(length);
+  expect(env.keepsProcessAlive).toBe(false);
 });

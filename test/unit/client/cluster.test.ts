@@ -1,385 +1,385 @@
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
 import type { ClientOptions } from '../../../src/client/options.js';
-import { applied } from '../../../src/cluster/topology/change.js';
-import type { Member } from '../../../src/cluster/topology/configuration.js';
+import { applyChange } from '../../../src/cluster/topology/change.js';
+import type { Member } from '../../../src/cluster/topology/topology.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeScanPage } from '../../../src/protocol/scanPage.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_GET, OP_SCAN, OP_SET, RESPONSE_CURSOR } from '../../../src/protocol/wire.js';
-import { founding } from '../cluster/support/clusters.js';
-import { members, Nodes } from './support/nodes.js';
-import { type FakeSocket, fateOf, World } from './support/world.js';
+import { firstTopology } from '../cluster/support/clusters.js';
+import { FakeCluster, members } from './support/fakeCluster.js';
+import { FakeEnvironment, type FakeSocket, track } from './support/fakeEnvironment.js';
 
-interface Stage {
-  readonly world: World;
-  readonly nodes: Nodes;
+interface Fixture {
+  readonly env: FakeEnvironment;
+  readonly nodes: FakeCluster;
   readonly client: Client;
-  /** A key, its first owner and the second. */
+  /** A key with its first and second owner. */
   readonly key: string;
   readonly first: string;
   readonly second: string;
 }
 
-/** Three connected nodes with two owners for each key; `key` belongs to b first. */
-async function stage(options: ClientOptions = {}): Promise<Stage> {
-  const world = new World();
-  const nodes = new Nodes(world, ['a', 'b', 'c'], 2);
+/** Three connected nodes with two owners per key; the first owner of `key` is b. */
+async function setUp(options: ClientOptions = {}): Promise<Fixture> {
+  const env = new FakeEnvironment();
+  const nodes = new FakeCluster(env, ['a', 'b', 'c'], 2);
   const client = await nodes.connect(options);
   for (const id of ['b', 'c']) {
     const [key = ''] = nodes.keysOf(id, 1);
     const opening = client.get(key);
-    await world.tick();
-    nodes.greet(id);
-    await world.tick();
-    const asked = nodes.asked(id);
-    nodes.socket(id).responseTo(asked);
+    await env.tick();
+    nodes.handshake(id);
+    await env.tick();
+    const requests = nodes.received(id);
+    nodes.socket(id).respondTo(requests);
     expect(await opening).toBe(key);
   }
   for (const id of ['a', 'b', 'c']) nodes.socket(id).frames.length = 1;
   const [key = ''] = nodes.keysOf('b', 1);
   const [first = '', second = ''] = nodes.ownersOf(key);
-  return { world, nodes, client, key, first, second };
+  return { env, nodes, client, key, first, second };
 }
 
 const { OK, SHUTTING_DOWN, UNAVAILABLE } = STATUS;
 
 describe('a call in a cluster', () => {
-  test('goes to the first owner of its key, with its level', async () => {
-    const { world, nodes, client, key, first, second } = await stage();
-    const fates = [client.set(key, 'v', { level: 'quorum' }), client.get(key)].map(fateOf);
-    await world.tick();
-    const asked = nodes.asked(first);
-    expect(asked.map(({ opcode, level }) => [opcode, level])).toEqual([
+  test('goes to the first owner of its key, with its consistency level', async () => {
+    const { env, nodes, client, key, first, second } = await setUp();
+    const results = [client.set(key, 'v', { level: 'quorum' }), client.get(key)].map(track);
+    await env.tick();
+    const requests = nodes.received(first);
+    expect(requests.map(({ opcode, level }) => [opcode, level])).toEqual([
       [OP_SET, 1],
       [OP_GET, 0],
     ]);
-    expect(nodes.asked(second)).toEqual([]);
-    nodes.socket(first).responseTo(asked, () => 'v');
-    await world.tick();
-    expect(fates.map(({ value }) => value)).toEqual([true, 'v']);
+    expect(nodes.received(second)).toEqual([]);
+    nodes.socket(first).respondTo(requests, () => 'v');
+    await env.tick();
+    expect(results.map(({ value }) => value)).toEqual([true, 'v']);
     await expect(client.get(key, { level: 'most' as 'all' })).rejects.toThrow(/level/);
   });
 
-  test('asks a second owner when a read lingers, and takes the first answer', async () => {
-    const { world, nodes, client, key, first, second } = await stage();
-    const fate = fateOf(client.get(key));
-    await world.pass(200);
-    expect(nodes.asked(second)).toEqual([]);
-    await world.pass(100);
-    const [again] = nodes.asked(second);
+  test('hedges a slow read on a second owner and takes the first response', async () => {
+    const { env, nodes, client, key, first, second } = await setUp();
+    const result = track(client.get(key));
+    await env.advance(200);
+    expect(nodes.received(second)).toEqual([]);
+    await env.advance(100);
+    const [again] = nodes.received(second);
     expect(again).toMatchObject({ opcode: OP_GET, key });
-    nodes.socket(second).responseTo(again ? [again] : []);
-    await world.tick();
-    expect(fate).toEqual({ state: 'kept', value: key });
-    nodes.socket(first).responseTo(nodes.asked(first), () => 'late');
-    await world.tick();
-    expect(fate.value).toBe(key);
+    nodes.socket(second).respondTo(again ? [again] : []);
+    await env.tick();
+    expect(result).toEqual({ state: 'fulfilled', value: key });
+    nodes.socket(first).respondTo(nodes.received(first), () => 'late');
+    await env.tick();
+    expect(result.value).toBe(key);
   });
 
-  test('never sends a write twice unless it was asked to', async () => {
-    const { world, nodes, client, key, second } = await stage({ timeoutMs: 1000 });
-    const fates = [fateOf<unknown>(client.set(key, 1)), fateOf<unknown>(client.incr(key))];
-    await world.pass(900);
-    expect(nodes.asked(second)).toEqual([]);
-    // The node is silent: what comes now goes to the next owner.
-    const later = fateOf(client.set(key, 2));
-    await world.tick();
-    expect(nodes.asked(second).map(({ opcode }) => opcode)).toEqual([OP_SET]);
-    nodes.socket(second).responseTo(nodes.asked(second));
-    await world.pass(200);
+  test('never sends a write twice without retryWrites', async () => {
+    const { env, nodes, client, key, second } = await setUp({ timeoutMs: 1000 });
+    const results = [track<unknown>(client.set(key, 1)), track<unknown>(client.incr(key))];
+    await env.advance(900);
+    expect(nodes.received(second)).toEqual([]);
+    // The node is now silent, so new calls go to the next owner.
+    const later = track(client.set(key, 2));
+    await env.tick();
+    expect(nodes.received(second).map(({ opcode }) => opcode)).toEqual([OP_SET]);
+    nodes.socket(second).respondTo(nodes.received(second));
+    await env.advance(200);
     expect(later.value).toBe(true);
-    for (const { error } of fates)
+    for (const { error } of results)
       expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
 
-    const asking = await stage({ retryWrites: true });
-    const fate = fateOf(asking.client.set(asking.key, 1));
-    await asking.world.pass(300);
-    asking.nodes.socket(asking.second).responseTo(asking.nodes.asked(asking.second));
-    await asking.world.tick();
-    expect(fate.value).toBe(true);
+    const retrying = await setUp({ retryWrites: true });
+    const result = track(retrying.client.set(retrying.key, 1));
+    await retrying.env.advance(300);
+    retrying.nodes.socket(retrying.second).respondTo(retrying.nodes.received(retrying.second));
+    await retrying.env.tick();
+    expect(result.value).toBe(true);
   });
 
   test.each([
-    ['while another is under way', false],
-    ['after another was cut off', true],
-  ])('says that a write may have been made when an attempt is refused %s', async (_, cut) => {
-    const { world, nodes, client, key, first, second } = await stage({ retryWrites: true });
-    const fate = fateOf(client.set(key, 1));
-    await world.tick();
-    if (cut) nodes.socket(first).events.closed(1006, '', undefined);
-    else await world.pass(300);
-    await world.tick();
-    const [request] = nodes.asked(second);
+    ['while another is in flight', false],
+    ['after another was disconnected', true],
+  ])('reports an unknown outcome if a write attempt fails %s', async (_, cut) => {
+    const { env, nodes, client, key, first, second } = await setUp({ retryWrites: true });
+    const result = track(client.set(key, 1));
+    await env.tick();
+    if (cut) nodes.socket(first).events.onClose(1006, '', undefined);
+    else await env.advance(300);
+    await env.tick();
+    const [request] = nodes.received(second);
     if (request === undefined) throw new Error('no second attempt');
-    nodes.socket(second).response({ id: request.id, opcode: OP_SET, status: STATUS.TIMEOUT });
-    await world.tick();
-    expect(fate.error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
+    nodes.socket(second).respond({ id: request.id, opcode: OP_SET, status: STATUS.TIMEOUT });
+    await env.tick();
+    expect(result.error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
   });
 
-  test('goes on to the next owner when the connection is lost', async () => {
-    const { world, nodes, client, key, first, second } = await stage();
-    const [read, write] = [fateOf(client.get(key)), fateOf(client.set(key, 1))];
-    await world.tick();
-    nodes.socket(first).events.closed(1006, '', undefined);
-    await world.tick();
+  test('fails over to the next owner when the connection is lost', async () => {
+    const { env, nodes, client, key, first, second } = await setUp();
+    const [read, write] = [track(client.get(key)), track(client.set(key, 1))];
+    await env.tick();
+    nodes.socket(first).events.onClose(1006, '', undefined);
+    await env.tick();
     expect(write.error).toMatchObject({ code: 'DISCONNECTED', outcome: 'unknown' });
-    const next = fateOf(client.set(key, 2));
-    await world.tick();
-    expect(nodes.asked(second).map(({ opcode }) => opcode)).toEqual([OP_GET, OP_SET]);
-    nodes.socket(second).responseTo(nodes.asked(second));
-    await world.tick();
+    const next = track(client.set(key, 2));
+    await env.tick();
+    expect(nodes.received(second).map(({ opcode }) => opcode)).toEqual([OP_GET, OP_SET]);
+    nodes.socket(second).respondTo(nodes.received(second));
+    await env.tick();
     expect([read.value, next.value]).toEqual([key, true]);
   });
 
-  test('goes on when the node shuts down, and while errors pass until its deadline', async () => {
-    const { world, nodes, client, key, first, second } = await stage({ timeoutMs: 1000 });
-    const fate = fateOf(client.set(key, 1));
-    const refuse = (id: string, status: number): void => {
-      const requests = nodes.asked(id);
+  test('fails over on shutdown and retries transient errors until its deadline', async () => {
+    const { env, nodes, client, key, first, second } = await setUp({ timeoutMs: 1000 });
+    const result = track(client.set(key, 1));
+    const reject = (id: string, status: number): void => {
+      const requests = nodes.received(id);
       nodes.socket(id).frames.length = 1;
-      nodes.socket(id).response(...requests.map((one) => ({ id: one.id, opcode: OP_SET, status })));
+      nodes.socket(id).respond(...requests.map((one) => ({ id: one.id, opcode: OP_SET, status })));
     };
-    await world.tick();
-    refuse(first, SHUTTING_DOWN);
-    await world.tick();
-    expect(nodes.asked(second).length).toBe(1);
-    for (let look = 0; look < 50 && fate.state === 'open'; look++) {
+    await env.tick();
+    reject(first, SHUTTING_DOWN);
+    await env.tick();
+    expect(nodes.received(second).length).toBe(1);
+    for (let poll = 0; poll < 50 && result.state === 'pending'; poll++) {
       for (let hop = 0; hop < 3; hop++) {
-        for (const id of ['a', 'b', 'c']) refuse(id, UNAVAILABLE);
-        await world.tick();
+        for (const id of ['a', 'b', 'c']) reject(id, UNAVAILABLE);
+        await env.tick();
       }
-      await world.pass(25);
+      await env.advance(25);
     }
-    expect(fate.error).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
+    expect(result.error).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
   });
 
-  test('waits for a node while all are away, and says so at its deadline', async () => {
-    const { world, nodes, client, key } = await stage({ timeoutMs: 400 });
-    for (const id of ['a', 'b', 'c']) nodes.socket(id).events.closed(1006, '', undefined);
-    const fate = fateOf(client.get(key));
-    await world.pass(500);
-    expect(fate.error).toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
+  test('waits while all nodes are down, then times out', async () => {
+    const { env, nodes, client, key } = await setUp({ timeoutMs: 400 });
+    for (const id of ['a', 'b', 'c']) nodes.socket(id).events.onClose(1006, '', undefined);
+    const result = track(client.get(key));
+    await env.advance(500);
+    expect(result.error).toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
     await client.close({ drainMs: 1 });
-    expect(world.awake).toBe(false);
+    expect(env.keepsProcessAlive).toBe(false);
   });
 
-  test('keeps the process alive while it waits, also right behind another one', async () => {
-    const { world, client, key } = await stage({ timeoutMs: 100 });
+  test('keeps the process alive while parked, also for consecutive calls', async () => {
+    const { env, client, key } = await setUp({ timeoutMs: 100 });
     const refused = new Set<FakeSocket>();
     for (let calls = 0; calls < 3; calls++) {
-      const fate = fateOf(client.get(key));
-      while (fate.state === 'open') {
-        for (const socket of world.sockets.filter((one) => !refused.has(one))) {
+      const result = track(client.get(key));
+      while (result.state === 'pending') {
+        for (const socket of env.sockets.filter((one) => !refused.has(one))) {
           refused.add(socket);
-          socket.events.closed(1006, '', undefined);
+          socket.events.onClose(1006, '', undefined);
         }
-        expect(world.awake).toBe(true);
-        await world.pass(5);
+        expect(env.keepsProcessAlive).toBe(true);
+        await env.advance(5);
       }
-      expect(fate.error).toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
+      expect(result.error).toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
     }
   });
 
-  test('has its level when the node is no longer alone as it comes back', async () => {
-    const world = new World();
-    const nodes = new Nodes(world, ['a'], 2);
+  test('keeps its consistency level when queued across a reconnect', async () => {
+    const env = new FakeEnvironment();
+    const nodes = new FakeCluster(env, ['a'], 2);
     const client = await nodes.connect();
-    nodes.socket('a').events.closed(1006, '', undefined);
+    nodes.socket('a').events.onClose(1006, '', undefined);
     const calls = [
       client.set('k', 'v', { level: 'quorum' }),
       client.delMany(['k'], { level: 'all' }),
     ];
-    for (const call of calls) fateOf<unknown>(call);
-    await world.pass(1000);
-    nodes.socket('a').greet();
-    await world.tick();
-    expect(nodes.asked('a').map(({ level }) => level)).toEqual([1, 2]);
+    for (const call of calls) track<unknown>(call);
+    await env.advance(1000);
+    nodes.socket('a').handshake();
+    await env.tick();
+    expect(nodes.received('a').map(({ level }) => level)).toEqual([1, 2]);
   });
 });
 
-describe('calls about many keys', () => {
-  test('are divided among the nodes, and what a silent one has is read elsewhere', async () => {
-    const { world, nodes, client } = await stage();
+describe('multi-key calls', () => {
+  test('are split by node, and reads on a silent node are hedged', async () => {
+    const { env, nodes, client } = await setUp();
     const keys = ['a', 'b', 'c'].flatMap((id) => nodes.keysOf(id, 5));
-    const fate = fateOf(client.getMany(keys));
-    await world.tick();
-    for (const id of ['a', 'c']) nodes.socket(id).responseTo(nodes.asked(id));
-    expect(nodes.asked('b').map(({ key }) => key)).toEqual(nodes.keysOf('b', 5));
+    const result = track(client.getMany(keys));
+    await env.tick();
+    for (const id of ['a', 'c']) nodes.socket(id).respondTo(nodes.received(id));
+    expect(nodes.received('b').map(({ key }) => key)).toEqual(nodes.keysOf('b', 5));
     for (const id of ['a', 'c']) nodes.socket(id).frames.length = 1;
-    await world.pass(300);
-    const moved = ['a', 'c'].flatMap((id) => nodes.asked(id).map(({ key }) => key));
+    await env.advance(300);
+    const moved = ['a', 'c'].flatMap((id) => nodes.received(id).map(({ key }) => key));
     expect(moved.sort()).toEqual(nodes.keysOf('b', 5).sort());
-    for (const id of ['a', 'c']) nodes.socket(id).responseTo(nodes.asked(id));
-    await world.tick();
-    expect(fate.value).toEqual(keys);
+    for (const id of ['a', 'c']) nodes.socket(id).respondTo(nodes.received(id));
+    await env.tick();
+    expect(result.value).toEqual(keys);
   });
 
-  test('are unknown when a node is lost that had writes', async () => {
-    const { world, nodes, client } = await stage();
+  test('have an unknown outcome if a node with in-flight writes is lost', async () => {
+    const { env, nodes, client } = await setUp();
     const entries = ['a', 'b', 'c']
       .flatMap((id) => nodes.keysOf(id, 2))
       .map((key) => [key, 1] as const);
-    const fate = fateOf(client.setMany(entries));
-    await world.tick();
-    nodes.socket('c').events.closed(1006, '', undefined);
-    await world.tick();
-    expect(fate.error).toMatchObject({ code: 'DISCONNECTED', outcome: 'unknown' });
-    const next = fateOf(client.setMany(entries));
-    await world.tick();
-    for (const id of ['a', 'b']) nodes.socket(id).responseTo(nodes.asked(id));
-    await world.tick();
+    const result = track(client.setMany(entries));
+    await env.tick();
+    nodes.socket('c').events.onClose(1006, '', undefined);
+    await env.tick();
+    expect(result.error).toMatchObject({ code: 'DISCONNECTED', outcome: 'unknown' });
+    const next = track(client.setMany(entries));
+    await env.tick();
+    for (const id of ['a', 'b']) nodes.socket(id).respondTo(nodes.received(id));
+    await env.tick();
     expect(next.value).toBe(entries.length);
   });
 });
 
-describe('the configuration', () => {
-  test('is followed: who is no member is asked nothing more', async () => {
-    const { world, nodes, client } = await stage();
+describe('the topology', () => {
+  test('is watched, and a removed member gets no more requests', async () => {
+    const { env, nodes, client } = await setUp();
     const left = nodes.socket('c');
-    const two = founding(members('a', 'b'), 2);
-    nodes.configuration = { ...two, cluster: nodes.configuration.cluster, number: 9, epoch: 9 };
-    nodes.push('a', nodes.configuration);
-    await world.tick();
+    const two = firstTopology(members('a', 'b'), 2);
+    nodes.topology = { ...two, cluster: nodes.topology.cluster, version: 9, epoch: 9 };
+    nodes.push('a', nodes.topology);
+    await env.tick();
     expect(left.closedWith).toBe(1000);
-    expect(world.events.at(-1)).toMatchObject({ type: 'topology', number: 9, nodes: ['a', 'b'] });
-    const fates = Array.from({ length: 20 }, (_, n) => fateOf(client.get(`key:${n}`)));
-    await world.tick();
-    for (const id of ['a', 'b']) nodes.socket(id).responseTo(nodes.asked(id));
-    await world.tick();
-    expect(fates.every(({ state }) => state === 'kept')).toBe(true);
+    expect(env.events.at(-1)).toMatchObject({ type: 'topology', version: 9, nodes: ['a', 'b'] });
+    const results = Array.from({ length: 20 }, (_, n) => track(client.get(`key:${n}`)));
+    await env.tick();
+    for (const id of ['a', 'b']) nodes.socket(id).respondTo(nodes.received(id));
+    await env.tick();
+    expect(results.every(({ state }) => state === 'fulfilled')).toBe(true);
   });
 
-  test('of another cluster counts only when nobody is left of the known one', async () => {
-    const { world, nodes, client, key, first } = await stage();
-    const other = { ...founding(members('a', 'b', 'c'), 2), cluster: 'f'.repeat(16) };
+  test('of another cluster is used only once the known cluster is gone', async () => {
+    const { env, nodes, client, key, first } = await setUp();
+    const other = { ...firstTopology(members('a', 'b', 'c'), 2), cluster: 'f'.repeat(16) };
     nodes.push(first, other);
-    const fate = fateOf(client.get(key));
-    await world.tick();
-    expect(nodes.asked(first)).toEqual([]);
+    const result = track(client.get(key));
+    await env.tick();
+    expect(nodes.received(first)).toEqual([]);
     for (const id of ['a', 'b', 'c']) if (id !== first) nodes.push(id, other);
-    await world.tick();
-    expect(world.events.at(-1)).toMatchObject({ type: 'topology', number: other.number });
-    expect(fate.state).toBe('open');
-    const next = fateOf(client.get(key));
-    await world.tick();
-    nodes.socket(first).responseTo(nodes.asked(first));
-    await world.tick();
+    await env.tick();
+    expect(env.events.at(-1)).toMatchObject({ type: 'topology', version: other.version });
+    expect(result.state).toBe('pending');
+    const next = track(client.get(key));
+    await env.tick();
+    nodes.socket(first).respondTo(nodes.received(first));
+    await env.tick();
     expect(next.value).toBe(key);
   });
 
-  test('of one node changes nothing, until there are more', async () => {
-    const world = new World();
-    const nodes = new Nodes(world, ['a'], 2);
+  test('with one node is treated as standalone until a second joins', async () => {
+    const env = new FakeEnvironment();
+    const nodes = new FakeCluster(env, ['a'], 2);
     const client = await nodes.connect();
-    const alone = fateOf(client.get('k'));
-    await world.tick();
-    nodes.socket('a').responseTo(nodes.asked('a'));
-    await world.tick();
+    const alone = track(client.get('k'));
+    await env.tick();
+    nodes.socket('a').respondTo(nodes.received('a'));
+    await env.tick();
     expect(alone.value).toBe('k');
-    expect(world.events.filter(({ type }) => type === 'topology')).toEqual([]);
+    expect(env.events.filter(({ type }) => type === 'topology')).toEqual([]);
     const b = members('a', 'b').at(-1) as Member;
-    const joined = applied(nodes.configuration, { kind: 'admit', member: b });
-    nodes.configuration = applied(joined, { kind: 'settle', number: joined.number });
-    nodes.push('a', nodes.configuration);
+    const joined = applyChange(nodes.topology, { kind: 'admit', member: b });
+    nodes.topology = applyChange(joined, { kind: 'commit', version: joined.version });
+    nodes.push('a', nodes.topology);
     const [key = ''] = nodes.keysOf('b', 1);
-    expect(await nodes.readAnew(client, key, 'b')).toBe(key);
+    expect(await nodes.connectAndRead(client, key, 'b')).toBe(key);
   });
 });
 
 describe('a scan', () => {
-  /** Answers all scans on a connection with one page. */
-  function response(socket: FakeSocket, keys: readonly string[], cursor = 0n): void {
+  /** Responds to all scans on a connection with one page. */
+  function respondWithPage(socket: FakeSocket, keys: readonly string[], cursor = 0n): void {
     const scans = socket.requests().filter(({ opcode }) => opcode === OP_SCAN);
     socket.frames.length = 1;
     const writer = new FrameWriter();
     encodeScanPage(writer, keys);
     const body = writer.frame();
     const found = { opcode: OP_SCAN, status: OK, flags: RESPONSE_CURSOR, cursor, body };
-    if (scans.length > 0) socket.response(...scans.map(({ id }) => ({ id, ...found })));
+    if (scans.length > 0) socket.respond(...scans.map(({ id }) => ({ id, ...found })));
   }
 
-  function page(nodes: Nodes, id: string, keys: readonly string[]): void {
-    response(nodes.socket(id), keys);
+  function page(nodes: FakeCluster, id: string, keys: readonly string[]): void {
+    respondWithPage(nodes.socket(id), keys);
   }
 
-  test('takes each key from its first owner, and from the next when that one is lost', async () => {
-    const { world, nodes, client } = await stage();
+  test('takes each key from its first owner, or the next if that one fails', async () => {
+    const { env, nodes, client } = await setUp();
     const keys = ['a', 'b', 'c'].flatMap((id) => nodes.keysOf(id, 4));
     const found: string[] = [];
     const scanning = (async () => {
       for await (const key of client.scan()) found.push(key);
     })();
-    const fate = fateOf(scanning);
-    await world.tick();
+    const result = track(scanning);
+    await env.tick();
     const held = (id: string): string[] => keys.filter((key) => nodes.ownersOf(key).includes(id));
     for (const id of ['a', 'c']) page(nodes, id, held(id));
-    await world.tick();
+    await env.tick();
     expect(found.sort()).toEqual([...nodes.keysOf('a', 4), ...nodes.keysOf('c', 4)].sort());
-    nodes.socket('b').events.closed(1006, '', undefined);
-    await world.tick();
+    nodes.socket('b').events.onClose(1006, '', undefined);
+    await env.tick();
     for (const id of ['a', 'c']) page(nodes, id, held(id));
-    await world.tick();
-    expect(fate.state).toBe('kept');
+    await env.tick();
+    expect(result.state).toBe('fulfilled');
     expect(found.sort()).toEqual(keys.sort());
   });
 
-  test('fails when keys have no owner left', async () => {
-    const { world, nodes, client } = await stage();
+  test('fails when some keys have no reachable owner', async () => {
+    const { env, nodes, client } = await setUp();
     const scanning = (async () => {
       for await (const key of client.scan()) void key;
     })();
-    const fate = fateOf(scanning);
-    await world.tick();
-    for (const id of ['b', 'c']) nodes.socket(id).events.closed(1006, '', undefined);
-    await world.tick();
-    expect(fate.error).toMatchObject({ code: 'DISCONNECTED' });
+    const result = track(scanning);
+    await env.tick();
+    for (const id of ['b', 'c']) nodes.socket(id).events.onClose(1006, '', undefined);
+    await env.tick();
+    expect(result.error).toMatchObject({ code: 'DISCONNECTED' });
   });
 
-  /** The keys that a scan still finds. */
-  async function rest(scan: AsyncIterable<string>): Promise<string[]> {
+  /** Collects the remaining keys of a scan. */
+  async function collect(scan: AsyncIterable<string>): Promise<string[]> {
     const keys: string[] = [];
     for await (const key of scan) keys.push(key);
     return keys;
   }
 
-  test('begins anew when its question had to wait for a node that was started again', async () => {
-    const world = new World();
-    const client = world.connect();
-    world.socket.greet(1024, { run: '1' });
+  test('starts over if its request was queued across a node restart', async () => {
+    const env = new FakeEnvironment();
+    const client = env.connect();
+    env.socket.handshake(1024, { run: '1' });
     const scan = client.scan();
     const first = scan.next();
-    await world.tick();
-    response(world.socket, ['a'], 7n);
+    await env.tick();
+    respondWithPage(env.socket, ['a'], 7n);
     expect(await first).toEqual({ value: 'a', done: false });
-    world.socket.events.closed(1006, '', undefined);
-    const fate = fateOf(rest(scan));
-    await world.pass(1000);
-    world.socket.greet(1024, { run: '2' });
+    env.socket.events.onClose(1006, '', undefined);
+    const result = track(collect(scan));
+    await env.advance(1000);
+    env.socket.handshake(1024, { run: '2' });
     for (const keys of [['b'], ['a', 'b']]) {
-      await world.tick();
-      response(world.socket, keys);
+      await env.tick();
+      respondWithPage(env.socket, keys);
     }
-    await world.tick();
-    expect(fate.value).toEqual(['b', 'a', 'b']);
+    await env.tick();
+    expect(result.value).toEqual(['b', 'a', 'b']);
   });
 
-  test('goes through all nodes when the one there was is no longer alone', async () => {
-    const world = new World();
-    const nodes = new Nodes(world, ['a'], 1);
+  test('covers all nodes if a standalone node joins a cluster meanwhile', async () => {
+    const env = new FakeEnvironment();
+    const nodes = new FakeCluster(env, ['a'], 1);
     const client = await nodes.connect();
-    const fate = fateOf(rest(client.scan()));
-    await world.tick();
-    const two = founding(members('a', 'b'), 1);
-    nodes.configuration = { ...two, cluster: nodes.configuration.cluster, number: 9, epoch: 9 };
-    nodes.push('a', nodes.configuration);
+    const result = track(collect(client.scan()));
+    await env.tick();
+    const two = firstTopology(members('a', 'b'), 1);
+    nodes.topology = { ...two, cluster: nodes.topology.cluster, version: 9, epoch: 9 };
+    nodes.push('a', nodes.topology);
     const [[one = ''], [other = '']] = [nodes.keysOf('a', 1), nodes.keysOf('b', 1)];
     page(nodes, 'a', [one]);
-    await world.tick();
+    await env.tick();
     page(nodes, 'a', [one]);
-    nodes.greet('b');
+    nodes.handshake('b');
     page(nodes, 'b', [other]);
-    await world.tick();
-    expect(new Set(fate.value)).toEqual(new Set([one, other]));
+    await env.tick();
+    expect(new Set(result.value)).toEqual(new Set([one, other]));
   });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import type { Response } from '../../../src/protocol/answer.js';
+import type { Response } from '../../../src/protocol/response.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import {
   ENCODING_UTF8,
@@ -10,39 +10,39 @@ import {
   OP_SET,
   RESPONSE_HAS_VALUE,
 } from '../../../src/protocol/wire.js';
-import { fateOf, type SeenRequest, World } from './support/world.js';
+import { FakeEnvironment, type ReceivedRequest, track } from './support/fakeEnvironment.js';
 
 const KEY = 'user:7';
 
-/** A node that stores text, and stores nothing over what is there. */
-class Shelf {
+/** A fake node that stores strings and treats every SET as `ifAbsent`. */
+class FakeStore {
   readonly items = new Map<string, string>();
 
-  response({ id, opcode, key, value }: SeenRequest): Response {
-    const response = { id, opcode, status: STATUS.OK };
+  respond({ id, opcode, key, value }: ReceivedRequest): Response {
+    const respond = { id, opcode, status: STATUS.OK };
     const body = this.items.get(key);
     if (opcode === OP_CLEAR) this.items.clear();
     else if (opcode === OP_DELETE) this.items.delete(key);
     else if (opcode === OP_SET && body === undefined) this.items.set(key, value);
-    else if (opcode === OP_SET) response.status = STATUS.EXISTS;
-    else if (opcode === OP_GET && body === undefined) response.status = STATUS.NOT_FOUND;
+    else if (opcode === OP_SET) respond.status = STATUS.EXISTS;
+    else if (opcode === OP_GET && body === undefined) respond.status = STATUS.NOT_FOUND;
     else
-      return { ...response, flags: RESPONSE_HAS_VALUE, encoding: ENCODING_UTF8, body: body ?? '' };
-    return response;
+      return { ...respond, flags: RESPONSE_HAS_VALUE, encoding: ENCODING_UTF8, body: body ?? '' };
+    return respond;
   }
 }
 
-/** A client whose call for `KEY` has read the old row and is still at it. */
-async function stage() {
-  const world = new World();
-  const client = world.greeted();
-  const shelf = new Shelf();
+/** A client with a pending load of `KEY` that will return the old row. */
+async function setUp() {
+  const env = new FakeEnvironment();
+  const client = env.connectAndHandshake();
+  const store = new FakeStore();
   const settle = async (): Promise<void> => {
-    for (let turn = 0; turn < 5; turn++) {
-      await world.tick();
-      const requests = world.socket.requests();
-      world.socket.frames.length = 0;
-      if (requests.length > 0) world.socket.response(...requests.map((one) => shelf.response(one)));
+    for (let tick = 0; tick < 5; tick++) {
+      await env.tick();
+      const requests = env.socket.requests();
+      env.socket.frames.length = 0;
+      if (requests.length > 0) env.socket.respond(...requests.map((one) => store.respond(one)));
     }
   };
   await settle();
@@ -50,12 +50,12 @@ async function stage() {
   const row = new Promise<string>((resolve) => {
     release = resolve;
   });
-  const old = fateOf(client.getOrSet(KEY, () => row));
+  const old = track(client.getOrSet(KEY, () => row));
   await settle();
-  return { world, client, shelf, settle, old, release: () => release('old') };
+  return { env, client, shelf: store, settle, old, release: () => release('old') };
 }
 
-const CHANGES: readonly (readonly [string, (client: Client) => Promise<unknown>])[] = [
+const WRITES: readonly (readonly [string, (client: Client) => Promise<unknown>])[] = [
   ['del', (client) => client.del(KEY)],
   ['del of the same bytes', (client) => client.del(Buffer.from(KEY))],
   ['delWithMeta', (client) => client.delWithMeta(KEY)],
@@ -63,57 +63,57 @@ const CHANGES: readonly (readonly [string, (client: Client) => Promise<unknown>]
   ['clear', (client) => client.clear()],
 ];
 
-describe('what is read through the cache', () => {
-  test.each(CHANGES)('is read anew after %s, and only that is kept', async (_, change) => {
-    const { client, shelf, settle, old, release } = await stage();
-    const changed = fateOf(change(client));
+describe('a read-through value', () => {
+  test.each(WRITES)('is reloaded after %s, and only the new load is stored', async (_, change) => {
+    const { client, shelf: store, settle, old, release } = await setUp();
+    const changed = track(change(client));
     await settle();
-    expect(changed.state).toBe('kept');
-    const read = fateOf(client.getOrSet(KEY, async () => 'new'));
-    const joined = fateOf(client.getOrSet(KEY, async () => 'newer'));
+    expect(changed.state).toBe('fulfilled');
+    const read = track(client.getOrSet(KEY, async () => 'new'));
+    const joined = track(client.getOrSet(KEY, async () => 'newer'));
     await settle();
     release();
     await settle();
     expect([old.value, read.value, joined.value]).toEqual(['old', 'new', 'new']);
-    expect(shelf.items.get(KEY)).toBe('new');
+    expect(store.items.get(KEY)).toBe('new');
   });
 
-  test('is not stored when it was removed meanwhile', async () => {
-    const { client, shelf, settle, old, release } = await stage();
+  test('is not stored if the key was deleted during the load', async () => {
+    const { client, shelf: store, settle, old, release } = await setUp();
     void client.del(KEY);
     release();
     await settle();
     expect(old.value).toBe('old');
-    expect(shelf.items.size).toBe(0);
+    expect(store.items.size).toBe(0);
   });
 
   test.each([
     ['set', (client: Client) => client.set(KEY, 'set')],
     ['setMany', (client: Client) => client.setMany([[KEY, 'set']])],
-  ])('is what %s has stored since', async (_, change) => {
-    const { client, settle, release } = await stage();
+  ])('is the value that %s stored during the load', async (_, change) => {
+    const { client, settle, release } = await setUp();
     void change(client);
-    const read = fateOf(client.getOrSet(KEY, async () => 'new'));
+    const read = track(client.getOrSet(KEY, async () => 'new'));
     release();
     await settle();
     expect(read.value).toBe('set');
   });
 
-  test('is made once for all, whatever becomes of other keys', async () => {
-    const { client, shelf, settle, release } = await stage();
+  test('is loaded once for all callers, despite writes to other keys', async () => {
+    const { client, shelf: store, settle, release } = await setUp();
     void client.del('other');
     void client.delMany([Uint8Array.of(0xff)]);
-    const joined = fateOf(client.getOrSet(KEY, async () => 'new'));
+    const joined = track(client.getOrSet(KEY, async () => 'new'));
     release();
     await settle();
     expect(joined.value).toBe('old');
-    expect(shelf.items.get(KEY)).toBe('old');
+    expect(store.items.get(KEY)).toBe('old');
   });
 
-  test('belongs to each caller alone', async () => {
-    const world = new World();
-    const client = world.greeted({ offlineQueue: false });
-    world.socket.events.closed(1006, '', undefined);
+  test('is a separate copy for each caller', async () => {
+    const env = new FakeEnvironment();
+    const client = env.connectAndHandshake({ offlineQueue: false });
+    env.socket.events.onClose(1006, '', undefined);
     const made = { n: 1, at: new Date(5) };
     const [first, second] = await Promise.all([
       client.getOrSet(KEY, () => made),
@@ -124,30 +124,32 @@ describe('what is read through the cache', () => {
   });
 
   test.each([{ ttl: 0 }, { ttl: 'soon' }, { expiresAt: Number.NaN }])(
-    'is not made when it can not be stored for %j',
+    'is not loaded if the expiry %j is invalid',
     async (options) => {
       let made = 0;
-      const fate = fateOf(new World().greeted().getOrSet(KEY, () => ++made, options));
-      await new World().tick();
-      expect(fate.error).toMatchObject({ code: 'INVALID_ARGUMENT' });
+      const result = track(
+        new FakeEnvironment().connectAndHandshake().getOrSet(KEY, () => ++made, options),
+      );
+      await new FakeEnvironment().tick();
+      expect(result.error).toMatchObject({ code: 'INVALID_ARGUMENT' });
       expect(made).toBe(0);
     },
   );
 
-  test('does not wait for long until it is stored', async () => {
-    const { world, old, release } = await stage();
+  test('is returned without waiting long for the write', async () => {
+    const { env, old, release } = await setUp();
     release();
-    await world.pass(250);
+    await env.advance(250);
     expect(old.value).toBe('old');
   });
 });
 
-test('what is never made does not hold its key for good', async () => {
-  const { world, client, shelf, settle, old } = await stage();
-  const joined = fateOf(client.getOrSet(KEY, () => 'too early'));
-  for (let seconds = 0; seconds < 30; seconds++) await world.pass(1000).then(settle);
-  const late = fateOf(client.getOrSet(KEY, () => 'new'));
+test('a hung load does not block its key forever', async () => {
+  const { env, client, shelf: store, settle, old } = await setUp();
+  const joined = track(client.getOrSet(KEY, () => 'too early'));
+  for (let seconds = 0; seconds < 30; seconds++) await env.advance(1000).then(settle);
+  const late = track(client.getOrSet(KEY, () => 'new'));
   await settle();
   expect([old.value, joined.value, late.value]).toEqual(['new', 'new', 'new']);
-  expect(shelf.items.get(KEY)).toBe('new');
+  expect(store.items.get(KEY)).toBe('new');
 });

@@ -1,35 +1,35 @@
-/** Calls about many keys of which a node that cannot be reached owns a part. */
+/** Multi-key calls in which an unreachable node owns some of the keys. */
 import { expect, test } from 'vitest';
-import { TURN } from '../../../src/client/batchCall.js';
-import { Nodes } from './support/nodes.js';
-import { fateOf, World } from './support/world.js';
+import { BATCH_SLICE } from '../../../src/client/batchCall.js';
+import { FakeCluster } from './support/fakeCluster.js';
+import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 
-/** More than a node is told in one turn. */
-const KEYS = 3 * TURN;
+/** More keys than a batch writes to one node in one slice. */
+const KEYS = 3 * BATCH_SLICE;
 
-test('go to other owners where nothing was sent, and only there', async () => {
-  const world = new World();
-  const nodes = new Nodes(world, ['a', 'b'], 2);
+test('unsent writes move to other owners and are not sent twice', async () => {
+  const env = new FakeEnvironment();
+  const nodes = new FakeCluster(env, ['a', 'b'], 2);
   const client = await nodes.connect({ timeoutMs: 60_000 });
   const keys = Array.from({ length: KEYS }, (_, n) => `key:${n}`);
-  const fate = fateOf(client.setMany(keys.map((key) => [key, 1])));
-  const asked: string[] = [];
+  const result = track(client.setMany(keys.map((key) => [key, 1])));
+  const received: string[] = [];
   const serve = async (): Promise<void> => {
-    for (let turn = 0; turn < KEYS / TURN + 2; turn++) {
-      await world.tick();
-      const requests = nodes.asked('a');
+    for (let tick = 0; tick < KEYS / BATCH_SLICE + 2; tick++) {
+      await env.tick();
+      const requests = nodes.received('a');
       nodes.socket('a').frames.length = 0;
-      if (requests.length > 0) nodes.socket('a').responseTo(requests);
-      asked.push(...requests.map(({ key }) => key));
+      if (requests.length > 0) nodes.socket('a').respondTo(requests);
+      received.push(...requests.map(({ key }) => key));
     }
   };
   await serve();
-  expect(fate.state).toBe('open');
-  await world.pass(300);
+  expect(result.state).toBe('pending');
+  await env.advance(300);
   await serve();
-  expect(fate.value).toBe(KEYS);
-  expect(asked.sort()).toEqual(keys.sort());
-  nodes.greet('b');
-  await world.tick();
-  expect(nodes.asked('b')).toEqual([]);
+  expect(result.value).toBe(KEYS);
+  expect(received.sort()).toEqual(keys.sort());
+  nodes.handshake('b');
+  await env.tick();
+  expect(nodes.received('b')).toEqual([]);
 });

@@ -1,134 +1,135 @@
 import { describe, expect, test } from 'vitest';
 import { scatter } from '../../../src/client/routing/routedBatch.js';
-import { Topology } from '../../../src/client/routing/topology.js';
-import { decodeTopology, followRequest } from '../../../src/client/routing/topologyFrames.js';
-import { applied } from '../../../src/cluster/topology/change.js';
-import type { Configuration } from '../../../src/cluster/topology/configuration.js';
-import { encodeConfiguration } from '../../../src/cluster/topology/configurationCodec.js';
+import { RoutingTable } from '../../../src/client/routing/routingTable.js';
+import { readTopology, watchTopologyRequest } from '../../../src/client/routing/topologyWatch.js';
+import { applyChange } from '../../../src/cluster/topology/change.js';
 import { partitionOf } from '../../../src/cluster/topology/partition.js';
 import { ownersOf, placementOf } from '../../../src/cluster/topology/placement.js';
+import type { Topology } from '../../../src/cluster/topology/topology.js';
+import { encodeTopology } from '../../../src/cluster/topology/topologyCodec.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';
-import { OP_FOLLOW } from '../../../src/protocol/wire.js';
-import { founding, member } from '../cluster/support/clusters.js';
+import { OP_WATCH_TOPOLOGY } from '../../../src/protocol/wire.js';
+import { firstTopology, member } from '../cluster/support/clusters.js';
 
 const key = (text: string): Uint8Array => new TextEncoder().encode(text);
 const keys = Array.from({ length: 200 }, (_, n) => key(`user:${n}`));
 const nodes = ['a', 'b', 'c', 'd'].map((id, n) => member(id, { zone: n % 2 === 0 ? 'x' : 'y' }));
-const first = founding(nodes, 2);
+const first = firstTopology(nodes, 2);
 
-function ownersIn(configuration: Configuration, one: Uint8Array): string[] {
-  const { layout, partitioner } = configuration;
-  const partition = partitionOf(layout, partitioner, one);
-  return ownersOf(placementOf(layout, partitioner), partition).map(({ id }) => id);
+function ownersIn(configuration: Topology, one: Uint8Array): string[] {
+  const { target, partitioner } = configuration;
+  const partition = partitionOf(target, partitioner, one);
+  return ownersOf(placementOf(target, partitioner), partition).map(({ id }) => id);
 }
 
 function idsOf(
-  topology: Topology,
+  table: RoutingTable,
   one: Uint8Array,
   intent: 'read' | 'write' | 'list' = 'write',
 ): string[] {
-  return topology.routeOf(one, intent).map(({ id }) => id);
+  return table.routeOf(one, intent).map(({ id }) => id);
 }
 
-describe('the topology of a client', () => {
-  test('knows nobody before it was told', () => {
-    expect(idsOf(new Topology(), key('k'))).toEqual([]);
+describe('the routing table', () => {
+  test('has no routes before it gets a topology', () => {
+    expect(idsOf(new RoutingTable(), key('k'))).toEqual([]);
   });
 
-  test('has the owners that the nodes compute', () => {
-    const topology = new Topology();
-    expect(topology.take(decodeTopology(encodeConfiguration(first)))).toBe(true);
-    for (const one of keys.slice(0, 20)) expect(idsOf(topology, one)).toEqual(ownersIn(first, one));
+  test('computes the same owners as the nodes', () => {
+    const table = new RoutingTable();
+    expect(table.update(readTopology(encodeTopology(first)))).toBe(true);
+    for (const one of keys.slice(0, 20)) expect(idsOf(table, one)).toEqual(ownersIn(first, one));
   });
 
-  test('takes what is newer, and what another cluster says', () => {
-    const topology = new Topology();
-    const second = applied(first, { kind: 'weigh', id: 'a', weight: 2 });
-    expect([second, first, second].map((one) => topology.take(one))).toEqual([true, false, false]);
-    expect(topology.configuration).toBe(second);
-    expect(topology.take({ ...first, cluster: '0123456789abcdef' })).toBe(true);
+  test('accepts a newer topology, or one from another cluster', () => {
+    const table = new RoutingTable();
+    const second = applyChange(first, { kind: 'setWeight', id: 'a', weight: 2 });
+    expect([second, first, second].map((one) => table.update(one))).toEqual([true, false, false]);
+    expect(table.topology).toBe(second);
+    expect(table.update({ ...first, cluster: '0123456789abcdef' })).toBe(true);
   });
 
-  test('asks old owners before new ones while partitions move', () => {
-    const topology = new Topology();
-    const second = applied(first, { kind: 'admit', member: member('e') });
-    topology.take(second);
+  test('lists previous owners before target owners during a migration', () => {
+    const table = new RoutingTable();
+    const second = applyChange(first, { kind: 'admit', member: member('e') });
+    table.update(second);
     let moving = 0;
     for (const one of keys.slice(0, 60)) {
       const [old, now] = [ownersIn(first, one), ownersIn(second, one)];
-      const comers = now.filter((id) => !old.includes(id));
-      moving += comers.length;
-      expect(idsOf(topology, one)).toEqual([...old, ...comers]);
+      const added = now.filter((id) => !old.includes(id));
+      moving += added.length;
+      expect(idsOf(table, one)).toEqual([...old, ...added]);
     }
     expect(moving).toBeGreaterThan(0);
-    const settled = applied(second, { kind: 'settle', number: second.number });
-    topology.take(settled);
-    for (const one of keys.slice(0, 10))
-      expect(idsOf(topology, one)).toEqual(ownersIn(second, one));
+    const settled = applyChange(second, { kind: 'commit', version: second.version });
+    table.update(settled);
+    for (const one of keys.slice(0, 10)) expect(idsOf(table, one)).toEqual(ownersIn(second, one));
   });
 
-  test('reads in its own zone where any owner may answer, and at the tail of a chain', () => {
-    const topology = new Topology('y');
-    topology.take(first);
+  test('prefers its own zone for reads, and the tail of a chain', () => {
+    const table = new RoutingTable('y');
+    table.update(first);
     for (const one of keys.slice(0, 20)) {
-      const zones = topology.routeOf(one, 'read').map(({ zone }) => zone);
+      const zones = table.routeOf(one, 'read').map(({ zone }) => zone);
       expect(zones).toEqual(['y', 'x']);
-      expect(idsOf(topology, one, 'write')).toEqual(ownersIn(first, one));
+      expect(idsOf(table, one, 'write')).toEqual(ownersIn(first, one));
     }
-    topology.take({ ...first, number: 2, strategy: 'chain' });
+    table.update({ ...first, version: 2, strategy: 'chain' });
     const [one] = keys as [Uint8Array];
-    expect(idsOf(topology, one, 'read')).toEqual(ownersIn(first, one).slice(-1));
-    expect(idsOf(topology, one, 'write')).toEqual(ownersIn(first, one).slice(0, 1));
-    expect(idsOf(topology, one, 'list')).toEqual(ownersIn(first, one));
+    expect(idsOf(table, one, 'read')).toEqual(ownersIn(first, one).slice(-1));
+    expect(idsOf(table, one, 'write')).toEqual(ownersIn(first, one).slice(0, 1));
+    expect(idsOf(table, one, 'list')).toEqual(ownersIn(first, one));
   });
 
-  test('knows the owners of a key as text, as bytes, and of a long one', () => {
-    const topology = new Topology();
-    topology.take(first);
+  test('routes string keys, including long ones, like their bytes', () => {
+    const table = new RoutingTable();
+    table.update(first);
     for (const text of ['user:7', '{tag}x', 'schlüssel', 'k'.repeat(5000)]) {
-      expect(topology.routeOf(text, 'write').map(({ id }) => id)).toEqual(
-        ownersIn(first, key(text)),
-      );
+      expect(table.routeOf(text, 'write').map(({ id }) => id)).toEqual(ownersIn(first, key(text)));
     }
-    expect(() => topology.routeOf('\ud800', 'read')).toThrow(/surrogate/);
+    expect(() => table.routeOf('\ud800', 'read')).toThrow(/surrogate/);
   });
 
-  test('divides ranges as each layout does', () => {
-    const topology = new Topology();
+  test("uses each layout's own ranges during a migration", () => {
+    const table = new RoutingTable();
     const from = new Uint8Array(0);
     const ranges = [{ id: 1, from }];
     const ranged = { ...first, partitioner: 'range' as const };
-    const old = { ...first.layout, ranges };
-    const layout = { ...first.layout, ranges: [...ranges, { id: 2, from: key('m') }] };
-    topology.take({ ...ranged, layout, leaving: old });
+    const old = { ...first.target, ranges };
+    const layout = { ...first.target, ranges: [...ranges, { id: 2, from: key('m') }] };
+    table.update({ ...ranged, target: layout, previous: old });
     for (const one of [key('a'), key('z'), key('b'), key('y')]) {
-      const before = ownersIn({ ...ranged, layout: old }, one);
-      const now = ownersIn({ ...ranged, layout }, one);
-      expect(idsOf(topology, one)).toEqual([...new Set([...before, ...now])]);
+      const before = ownersIn({ ...ranged, target: old }, one);
+      const now = ownersIn({ ...ranged, target: layout }, one);
+      expect(idsOf(table, one)).toEqual([...new Set([...before, ...now])]);
     }
   });
 });
 
-describe('a call about many keys', () => {
-  test('is taken apart by node, and each key keeps its place', () => {
-    const topology = new Topology();
-    topology.take(first);
-    const nodeOf = (place: number): string => idsOf(topology, keys[place] as Uint8Array)[0] ?? '';
+describe('a multi-key call', () => {
+  test('is split by node, and each key keeps its index', () => {
+    const table = new RoutingTable();
+    table.update(first);
+    const nodeOf = (index: number): string => idsOf(table, keys[index] as Uint8Array)[0] ?? '';
     const parts = scatter(keys.keys(), nodeOf);
     expect([...parts.keys()].sort()).toEqual(['a', 'b', 'c', 'd']);
     expect([...parts.values()].flat().sort((a, b) => a - b)).toEqual([...keys.keys()]);
-    for (const [node, places] of parts) {
-      for (const place of places) expect(nodeOf(place)).toBe(node);
+    for (const [node, indexes] of parts) {
+      for (const index of indexes) expect(nodeOf(index)).toBe(node);
     }
   });
 });
 
-describe('frames about the topology', () => {
-  test('say what the client knows', () => {
-    expect(followRequest(7)).toMatchObject({ opcode: OP_FOLLOW, version: 7n, flags: 2 });
+describe('topology frames', () => {
+  test('carry the version that the client knows', () => {
+    expect(watchTopologyRequest(7)).toMatchObject({
+      opcode: OP_WATCH_TOPOLOGY,
+      version: 7n,
+      flags: 2,
+    });
   });
 
-  test('are refused when they make no sense', () => {
-    expect(() => decodeTopology(Uint8Array.of(1, 2, 3))).toThrow(ProtocolError);
+  test('are rejected if malformed', () => {
+    expect(() => readTopology(Uint8Array.of(1, 2, 3))).toThrow(ProtocolError);
   });
 });

@@ -3,33 +3,37 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
-import type { Flags } from '../../../src/config/flagLayer.js';
-import { configOf, type Loaded, loadConfig } from '../../../src/config/load.js';
+import type { Flags } from '../../../src/config/layers.js';
+import {
+  configFromFlags,
+  formatSettings,
+  type LoadedConfig,
+  loadConfig,
+} from '../../../src/config/load.js';
 import type { Machine } from '../../../src/config/machine.js';
-import { printSettings } from '../../../src/config/print.js';
-import { drawGeometry } from '../../../src/store/geometry.js';
+import { computeGeometry } from '../../../src/store/geometry.js';
 
 const MIB = 1024 * 1024;
 const machine: Machine = { cores: 8, memoryBytes: 2048 * MIB };
 
-let folder = '';
+let directory = '';
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'orlop-config-'));
+  directory = mkdtempSync(join(tmpdir(), 'orlop-config-'));
 });
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 function write(name: string, text: string): string {
-  const path = join(folder, name);
+  const path = join(directory, name);
   writeFileSync(path, text);
   return path;
 }
 
-function originOf(loaded: Loaded, name: string): string | undefined {
-  return printSettings(loaded.settings).find((setting) => setting.name === name)?.origin;
+function originOf(loaded: LoadedConfig, name: string): string | undefined {
+  return formatSettings(loaded.settings).find((setting) => setting.name === name)?.origin;
 }
 
 describe('defaults', () => {
-  it('fit the machine', () => {
+  it("derive from the machine's resources", () => {
     const { config } = loadConfig({ machine });
     expect(config).toMatchObject({
       host: '127.0.0.1',
@@ -42,7 +46,7 @@ describe('defaults', () => {
     expect('authToken' in config).toBe(false);
   });
 
-  it('stay modest on a large machine and possible on a small one', () => {
+  it('are bounded on very large and very small machines', () => {
     const large = loadConfig({ machine: { cores: 128, memoryBytes: 1024 * 1024 * MIB } }).config;
     expect(large.memoryBytes).toBe(1024 * MIB);
     const small = loadConfig({ machine: { cores: 1, memoryBytes: 128 * MIB } }).config;
@@ -50,7 +54,7 @@ describe('defaults', () => {
     expect(small.memoryBytes).toBe(32 * MIB);
   });
 
-  it('leave room for two of the largest values', () => {
+  it('let connection buffers hold two maximum-size values', () => {
     const { config } = loadConfig({ machine, flags: { 'max-value': '100mb' } });
     expect(config.maxPipelinedBytes).toBe(200 * MIB);
     expect(config.maxBackpressureBytes).toBe(200 * MIB);
@@ -69,7 +73,7 @@ describe('precedence', () => {
     expect(originOf(loaded, 'threads')).toBe('default');
   });
 
-  it('takes the file that ORLOP_CONFIG names, unless another is given', () => {
+  it('uses the file in ORLOP_CONFIG unless another is given', () => {
     const one = write('one.yaml', 'port: 1\n');
     const two = write('two.yaml', 'port: 2\n');
     const environment = { ORLOP_CONFIG: one };
@@ -77,7 +81,7 @@ describe('precedence', () => {
     expect(loadConfig({ machine, environment, file: two }).config.port).toBe(2);
   });
 
-  it('passes over what is empty', () => {
+  it('ignores empty values', () => {
     const file = write('empty.yaml', 'port:\n');
     expect(loadConfig({ machine, file, environment: { ORLOP_PORT: '' } }).config.port).toBe(7700);
     expect(loadConfig({ machine, file: write('blank.yaml', '# nothing\n') }).config.port).toBe(
@@ -86,8 +90,8 @@ describe('precedence', () => {
   });
 });
 
-describe('a file', () => {
-  it('gives text as it is written, also where it looks like a number', () => {
+describe('a configuration file', () => {
+  it('keeps number-like text unchanged', () => {
     const lines = ['auth-token: 00417733', 'data-dir: 0x10', 'name: 007', 'zone: 1.10'];
     const file = write('text.yaml', [...lines, 'cluster: 12345678901234567890'].join('\n'));
     const { config } = loadConfig({ machine, file });
@@ -96,28 +100,28 @@ describe('a file', () => {
     expect([name, zone, cluster]).toEqual(['007', '1.10', '12345678901234567890']);
   });
 
-  it('gives numbers, sizes and times with and without quotes', () => {
+  it('accepts quoted and unquoted numbers, sizes and durations', () => {
     const lines = ['port: 7000', 'threads: "2"', 'memory: 67108864', 'frame-timeout: 2500'];
     const { config } = loadConfig({ machine, file: write('numbers.yaml', lines.join('\n')) });
     const { port, threads, memoryBytes, frameTimeoutMs } = config;
     expect([port, threads, memoryBytes, frameTimeoutMs]).toEqual([7000, 2, 64 * MIB, 2500]);
   });
 
-  it.each(['', '~', 'null'])('gives nothing where it says "%s"', (nothing) => {
+  it.each(['', '~', 'null'])('treats "%s" as unset', (nothing) => {
     const file = write('nothing.yaml', `auth-token: ${nothing}\ndata-dir: ${nothing}\n`);
     const { config } = loadConfig({ machine, file });
     expect(config).not.toHaveProperty('authToken');
     expect(config).not.toHaveProperty('dataDir');
   });
 
-  it('gives an empty text where it has quotes', () => {
+  it('treats empty quotes as an empty string', () => {
     const file = write('quotes.yaml', 'auth-token: ""\n');
     expect(() => loadConfig({ machine, file })).toThrow(/^auth-token: must be 1 to 1024/);
   });
 });
 
-describe('refusals', () => {
-  const refusal = (sources: Parameters<typeof loadConfig>[0]): string => {
+describe('validation errors', () => {
+  const loadError = (sources: Parameters<typeof loadConfig>[0]): string => {
     try {
       loadConfig({ machine, ...sources });
     } catch (error) {
@@ -126,42 +130,42 @@ describe('refusals', () => {
     return 'accepted';
   };
 
-  it('name the value, the place and what would do', () => {
-    expect(refusal({ flags: { port: '99999' } })).toBe(
+  it('name the setting, its origin and the valid values', () => {
+    expect(loadError({ flags: { port: '99999' } })).toBe(
       'port: must be from 0 to 65535, got 99999 (flag --port)',
     );
-    expect(refusal({ environment: { ORLOP_MEMORY: 'lots' } })).toMatch(
+    expect(loadError({ environment: { ORLOP_MEMORY: 'lots' } })).toMatch(
       /^memory: "lots" is not a size: .*512mb.*\(environment ORLOP_MEMORY\)$/,
     );
-    expect(refusal({ flags: { policy: 'clock' } })).toBe(
+    expect(loadError({ flags: { policy: 'clock' } })).toBe(
       'policy: must be one of s3fifo, lru, lfu, tinylfu, sieve, fifo (flag --policy)',
     );
-    expect(refusal({ file: write('list.yaml', 'port: [1, 2]\n') })).toMatch(
+    expect(loadError({ file: write('list.yaml', 'port: [1, 2]\n') })).toMatch(
       /^port: must be a sing/,
     );
-    expect(refusal({ flags: { threads: '1.5' } })).toMatch(/not a whole number/);
-    expect(refusal({ flags: { 'frame-timeout': '2 hours' } })).toMatch(/not a time span/);
+    expect(loadError({ flags: { threads: '1.5' } })).toMatch(/not an integer/);
+    expect(loadError({ flags: { 'frame-timeout': '2 hours' } })).toMatch(/not a duration/);
   });
 
-  it('ask back about unknown names', () => {
-    expect(refusal({ file: write('typo.yaml', 'memroy: 1gb\n') })).toMatch(
+  it('suggest corrections for unknown names', () => {
+    expect(loadError({ file: write('typo.yaml', 'memroy: 1gb\n') })).toMatch(
       /unknown key "memroy" in .*typo.yaml \(did you mean "memory"\?\)/,
     );
-    expect(refusal({ file: write('proto.yaml', '__proto__: 1\n') })).toMatch(/unknown key/);
-    expect(refusal({ environment: { ORLOP_MAXVALUE: '1mb' } })).toBe(
+    expect(loadError({ file: write('proto.yaml', '__proto__: 1\n') })).toMatch(/unknown key/);
+    expect(loadError({ environment: { ORLOP_MAXVALUE: '1mb' } })).toBe(
       'unknown environment variable ORLOP_MAXVALUE (did you mean "ORLOP_MAX_VALUE"?)',
     );
   });
 
-  it('say what is wrong with the file', () => {
-    expect(refusal({ file: join(folder, 'absent.yaml') })).toMatch(/there is no such file/);
-    expect(refusal({ file: write('list-only.yaml', '- a\n- b\n') })).toMatch(/"name: value"/);
-    expect(refusal({ file: write('broken.yaml', 'port: "1\n') })).toMatch(/not valid YAML/);
+  it('describe a missing or malformed file', () => {
+    expect(loadError({ file: join(directory, 'absent.yaml') })).toMatch(/no such file/);
+    expect(loadError({ file: write('list-only.yaml', '- a\n- b\n') })).toMatch(/"name: value"/);
+    expect(loadError({ file: write('broken.yaml', 'port: "1\n') })).toMatch(/not valid YAML/);
   });
 
-  it('keep other machines out while there is no token', () => {
-    expect(refusal({ flags: { host: '0.0.0.0' } })).toMatch(
-      /refusing to listen on 0\.0\.0\.0 without a token.*ORLOP_AUTH_TOKEN.*127\.0\.0\.1/,
+  it('reject a non-loopback host without an auth token', () => {
+    expect(loadError({ flags: { host: '0.0.0.0' } })).toMatch(
+      /refusing to listen on 0\.0\.0\.0 without an auth token.*ORLOP_AUTH_TOKEN.*127\.0\.0\.1/,
     );
     const token = { host: '0.0.0.0', 'auth-token': 'open-sesame' };
     expect(loadConfig({ machine, flags: token }).config.authToken).toBe('open-sesame');
@@ -172,35 +176,37 @@ describe('refusals', () => {
     ['1', '16mb'],
     ['8', '16mb'],
     ['2', '512mb'],
-  ])('name the most memory that an arena takes with %s threads and values of %s', (...given) => {
-    const [threads, maxValue] = given;
+  ])('name the arena capacity for %s threads and values of %s', (...args) => {
+    const [threads, maxValue] = args;
     const flags = { threads, 'max-value': maxValue, arenas: '1' };
-    const message = refusal({ flags: { ...flags, memory: '8gb' } });
+    const message = loadError({ flags: { ...flags, memory: '8gb' } });
     const max = /each holds at most (\S+)\. Set arenas to \d or more/.exec(message)?.[1] ?? '';
     const { config } = loadConfig({ machine, flags: { ...flags, memory: max } });
     expect(config.memoryBytes).toBeGreaterThan(512 * MIB);
-    expect(drawGeometry({ ...config, lanes: config.threads + 1 }).pages).toBeLessThan(65_536);
+    expect(computeGeometry({ ...config, lanes: config.threads + 1 }).pages).toBeLessThan(65_536);
   });
 
-  it('let memory be divided into arenas', () => {
+  it('allow large memory to be divided into arenas, within limits', () => {
     const { config } = loadConfig({ machine, flags: { memory: '12gb' } });
     expect([config.memoryBytes, config.arenas]).toEqual([12 * 1024 * MIB, 0]);
     const flags = { memory: '12gb', arenas: '5' };
     expect(loadConfig({ machine, flags }).config.arenas).toBe(5);
-    expect(refusal({ flags: { memory: '512gb', threads: '63', 'max-value': '26mb' } })).toMatch(
-      /more than a node holds: at most \d+mb with 63 threads/,
+    expect(loadError({ flags: { memory: '512gb', threads: '63', 'max-value': '26mb' } })).toMatch(
+      /exceeds the maximum of \d+mb for 63 threads/,
     );
-    expect(refusal({ flags: { threads: '63', 'max-value': '100mb' } })).toMatch(
-      /^63 threads and values up to 100mb leave no room/,
+    expect(loadError({ flags: { threads: '63', 'max-value': '100mb' } })).toMatch(
+      /^63 threads and values up to 100mb leave no memory/,
     );
-    expect(refusal({ flags: { arenas: '257' } })).toMatch(/from 0 to 256/);
+    expect(loadError({ flags: { arenas: '257' } })).toMatch(/from 0 to 256/);
   });
 
-  it('keep room for one frame', () => {
-    const message = refusal({ flags: { 'max-pipelined': '2mb' } });
-    expect(message).toMatch(/no room for one frame.*to 17mb or more/);
-    expect(refusal({ flags: { 'max-pipelined': '17mb' } })).toBe('accepted');
-    expect(refusal({ flags: { 'max-backpressure': '2mb' } })).toMatch(/no room for one frame/);
+  it('require connection limits to fit the largest frame', () => {
+    const message = loadError({ flags: { 'max-pipelined': '2mb' } });
+    expect(message).toMatch(/smaller than the largest frame.*to 17mb or more/);
+    expect(loadError({ flags: { 'max-pipelined': '17mb' } })).toBe('accepted');
+    expect(loadError({ flags: { 'max-backpressure': '2mb' } })).toMatch(
+      /smaller than the largest frame/,
+    );
   });
 });
 
@@ -209,19 +215,19 @@ describe('tokens', () => {
     const path = write('token', '  swordfish\n');
     const loaded = loadConfig({ machine, environment: { ORLOP_AUTH_TOKEN_FILE: path } });
     expect(loaded.config.authToken).toBe('swordfish');
-    const printed = JSON.stringify(printSettings(loaded.settings));
+    const printed = JSON.stringify(formatSettings(loaded.settings));
     expect(printed).not.toContain('swordfish');
     expect(printed).toContain('********');
   });
 
-  it('of a stronger layer win over a file of a weaker one', () => {
+  it('override a token file from a lower-precedence layer', () => {
     const path = write('weak', 'weak');
     const environment = { ORLOP_AUTH_TOKEN_FILE: path };
     const loaded = loadConfig({ machine, environment, flags: { 'auth-token': 'strong' } });
     expect(loaded.config.authToken).toBe('strong');
   });
 
-  it('are not given twice in one place, not empty, and not shown when refused', () => {
+  it('are rejected if duplicated or invalid, without being echoed', () => {
     const both = { ORLOP_AUTH_TOKEN: 'a', ORLOP_AUTH_TOKEN_FILE: write('b', 'b') };
     expect(() => loadConfig({ machine, environment: both })).toThrow(/not both/);
     const empty = { 'auth-token-file': write('none', '\n') };
@@ -243,32 +249,32 @@ describe('a Kubernetes service called orlop', () => {
   });
 });
 
-describe('the examples', () => {
+describe('the example configurations', () => {
   it.each(['dev.yaml', 'prod.yaml'])('%s is valid', (name) => {
     const { config } = loadConfig({ machine, file: packageFile('config', name) });
     expect(config.host).toBe('127.0.0.1');
   });
 });
 
-describe('configOf', () => {
+describe('configFromFlags', () => {
   it('fills in the defaults of this machine', () => {
-    expect(configOf({ port: '0' })).toMatchObject({ port: 0, policy: 's3fifo' });
+    expect(configFromFlags({ port: '0' })).toMatchObject({ port: 0, policy: 's3fifo' });
   });
 
-  it('refuses what is no setting, such as a name in camel case', () => {
+  it('rejects unknown settings, such as camelCase names', () => {
     const settings = { port: '0', dataDir: '/tmp/x' };
-    expect(() => configOf(settings)).toThrow('no setting "dataDir"');
+    expect(() => configFromFlags(settings)).toThrow('unknown setting "dataDir"');
   });
 });
 
-describe('the settings of a cluster', () => {
+describe('cluster settings', () => {
   const key = Buffer.alloc(32, 7).toString('base64');
   const configured = (flags: Readonly<Record<string, string>>) =>
     loadConfig({ machine, flags }).config.cluster;
 
-  it('are those of a node alone on loopback', () => {
+  it('default to a standalone node on loopback', () => {
     expect(configured({})).toEqual({
-      gossips: true,
+      gossipEnabled: true,
       cluster: 'orlop',
       join: [],
       zone: '',
@@ -279,13 +285,13 @@ describe('the settings of a cluster', () => {
       replaceAfterMs: 600_000,
       maxSkewMs: 500,
       rebalancePercent: 10,
-      moveBytesPerSecond: 33_554_432,
+      migrationBytesPerSecond: 33_554_432,
       splitBytes: 67_108_864,
       splitRequestsPerSecond: 1_000,
     });
   });
 
-  it('list the nodes to join', () => {
+  it('parse the seed list', () => {
     const { join } = configured({ join: 'a:7701, 10.0.0.2:7711,[::1]:7721' });
     expect(join).toEqual(['a:7701', '10.0.0.2:7711', '[::1]:7721']);
   });
@@ -308,15 +314,15 @@ describe('the settings of a cluster', () => {
     ['max-skew', '2h'],
     ['gossip-port', '65536'],
     ['cluster-key', 'secret'],
-  ])('refuse %s %s', (name, value) => {
+  ])('reject %s %s', (name, value) => {
     expect(() => configured({ [name]: value })).toThrow(new RegExp(`^${name}: `));
   });
 
-  it('never repeat a key that makes no sense', () => {
+  it('never echo an invalid key', () => {
     expect(() => configured({ 'cluster-key': 'my secret words' })).toThrow(/^(?!.*secret)/);
   });
 
-  it('want a key where other machines could take part', () => {
+  it('require a cluster key when gossip is exposed', () => {
     const open = { host: '0.0.0.0', 'auth-token': 'x' };
     for (const [name, value] of [
       ['join', 'a:1'],
@@ -324,56 +330,58 @@ describe('the settings of a cluster', () => {
       ['gossip-port', '1'],
       ['advertise', '10.0.0.1'],
     ] as const) {
-      const refusal = new RegExp(`refusing to gossip on 0.0.0.0 without a key.*leave ${name} out`);
-      expect(() => configured({ ...open, [name]: value })).toThrow(refusal);
+      const loadError = new RegExp(
+        `refusing to gossip on 0.0.0.0 without a cluster key.*omit ${name}`,
+      );
+      expect(() => configured({ ...open, [name]: value })).toThrow(loadError);
     }
     expect(() => configured({ advertise: '10.0.0.1' })).toThrow(/refusing to gossip on 10.0.0.1/);
-    expect(configured({ ...open, join: 'a:1', 'cluster-key': key }).gossips).toBe(true);
+    expect(configured({ ...open, join: 'a:1', 'cluster-key': key }).gossipEnabled).toBe(true);
   });
 
-  it('leave a node alone that is reachable and has no key', () => {
-    const { gossips, keys } = configured({ host: '0.0.0.0', 'auth-token': 'x' });
-    expect([gossips, keys]).toEqual([false, undefined]);
+  it('disable gossip on an exposed node without a key', () => {
+    const { gossipEnabled, keys } = configured({ host: '0.0.0.0', 'auth-token': 'x' });
+    expect([gossipEnabled, keys]).toEqual([false, undefined]);
   });
 
-  it('make a key from the token where none is given, for each cluster another', () => {
+  it('derive a per-cluster key from the token if none is given', () => {
     const keyOf = (flags: Flags) => Buffer.from(configured(flags).keys?.[0] ?? []).toString('hex');
-    const made = keyOf({ 'auth-token': 'x' });
-    expect(made).toHaveLength(64);
-    expect(keyOf({ 'auth-token-file': write('token', 'x\n') })).toBe(made);
-    expect(keyOf({ 'auth-token': 'y' })).not.toBe(made);
-    expect(keyOf({ 'auth-token': 'x', cluster: 'other' })).not.toBe(made);
+    const derived = keyOf({ 'auth-token': 'x' });
+    expect(derived).toHaveLength(64);
+    expect(keyOf({ 'auth-token-file': write('token', 'x\n') })).toBe(derived);
+    expect(keyOf({ 'auth-token': 'y' })).not.toBe(derived);
+    expect(keyOf({ 'auth-token': 'x', cluster: 'other' })).not.toBe(derived);
     expect(keyOf({ 'auth-token': 'x', 'cluster-key': key })).toBe('07'.repeat(32));
     expect(configured({}).keys).toBeUndefined();
   });
 
-  it('take keys from a file, the first of which seals', () => {
+  it('read keys from a file, in order', () => {
     const hex = Buffer.alloc(32, 9).toString('hex');
     const file = write('keys', `${hex}\n# the one before\n${key}\n`);
-    expect(() => configured({ 'cluster-key-file': file })).toThrow(/is open to others/);
+    expect(() => configured({ 'cluster-key-file': file })).toThrow(/has insecure permissions/);
     chmodSync(file, 0o600);
     const { keys, keyFile } = configured({ 'cluster-key-file': file });
     expect(keys?.map((bytes) => bytes[0])).toEqual([9, 7]);
     expect(keyFile).toBe(file);
     const both = { 'cluster-key-file': file, 'cluster-key': key };
-    expect(() => configured(both)).toThrow('give cluster-key or cluster-key-file, not both');
+    expect(() => configured(both)).toThrow('set cluster-key or cluster-key-file, not both');
   });
 
-  it('forget a file of keys where a stronger layer gives the key itself', () => {
+  it('ignore the key file if a higher-precedence layer gives a key', () => {
     const path = write('overruled', Buffer.alloc(32, 9).toString('hex'));
     chmodSync(path, 0o600);
     const file = write('overruled.yaml', `cluster-key-file: ${path}\n`);
     const loaded = loadConfig({ machine, file, environment: { ORLOP_CLUSTER_KEY: key } });
     expect(loaded.config.cluster.keys?.map((bytes) => bytes[0])).toEqual([7]);
     expect(loaded.config.cluster).not.toHaveProperty('keyFile');
-    expect(printSettings(loaded.settings)).toContainEqual({
+    expect(formatSettings(loaded.settings)).toContainEqual({
       name: 'cluster-key-file',
       value: '',
       origin: 'environment ORLOP_CLUSTER_KEY',
     });
   });
 
-  it('need a port to gossip on', () => {
+  it('require a valid gossip port', () => {
     expect(() => configured({ port: '65535' })).toThrow(/set gossip-port/);
     expect(configured({ port: '65535', 'gossip-port': '7701' }).gossipPort).toBe(7701);
   });

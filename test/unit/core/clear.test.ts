@@ -3,7 +3,7 @@ import { describeStores } from '../../support/builds.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 describeStores('clear', (open) => {
-  test('removes everything at once', () => {
+  test('removes all keys at once', () => {
     const rig = open();
     for (let index = 0; index < 5000; index++) rig.set(`key ${index}`, 'v');
     rig.set('large', 'x'.repeat(500_000));
@@ -13,7 +13,7 @@ describeStores('clear', (open) => {
     expect(rig.scan()).toEqual([]);
   });
 
-  test('leaves the cache ready for what comes in the same millisecond', () => {
+  test('accepts writes in the same millisecond as the clear', () => {
     const rig = open();
     for (let round = 0; round < 50; round++) {
       rig.set('key', `round ${round}`);
@@ -23,7 +23,7 @@ describeStores('clear', (open) => {
     }
   });
 
-  test('in a frame divides what is before it from what is after it', () => {
+  test('within a frame affects only the requests before it', () => {
     const rig = open();
     const responses = rig.run([
       { op: OP.SET, key: 'a', value: '1' },
@@ -36,7 +36,7 @@ describeStores('clear', (open) => {
     expect(rig.get('a')).toBe('2');
   });
 
-  test('makes the next version of a key greater', () => {
+  test('keeps the versions of a key increasing', () => {
     const rig = open();
     let last = 0n;
     for (let round = 0; round < 20; round++) {
@@ -47,12 +47,12 @@ describeStores('clear', (open) => {
     }
   });
 
-  test('makes what was there absent to every verb', () => {
+  test('makes cleared keys absent for every command', () => {
     const rig = open();
     for (const key of ['a', 'b', 'c', 'd', 'e']) rig.set(key, '7', { ttlMs: 1000 });
     rig.clear();
     expect(rig.delete('a').status).toBe(STATUS.NOT_FOUND);
-    expect(rig.one({ op: OP.TOUCH, key: 'b', ttlMs: 1 }).status).toBe(STATUS.NOT_FOUND);
+    expect(rig.call({ op: OP.TOUCH, key: 'b', ttlMs: 1 }).status).toBe(STATUS.NOT_FOUND);
     expect(rig.set('c', 'v', { flags: FLAG.IF_PRESENT }).status).toBe(STATUS.NOT_FOUND);
     expect(rig.set('d', 'v', { flags: FLAG.KEEP_TTL | FLAG.RETURN_OLD })).toMatchObject({
       ttlMs: undefined,
@@ -61,7 +61,7 @@ describeStores('clear', (open) => {
     expect(rig.incr('e', { initial: 100n }).value).toEqual(new TextEncoder().encode('101'));
   });
 
-  test('gives the memory back, and the count of items, as lines are swept', () => {
+  test('releases memory and the item count as the table is swept', () => {
     const rig = open();
     for (let index = 0; index < 5000; index++) rig.set(`key ${index}`, 'v');
     rig.clear();
@@ -69,17 +69,17 @@ describeStores('clear', (open) => {
     expect(rig.store.stats()).toMatchObject({ items: 0, itemBytes: 0 });
   });
 
-  test('that was made elsewhere removes what is not above it', () => {
+  test('with a version removes only items at or below that version', () => {
     const rig = open();
     const { version = 0n } = rig.set('old', 'v');
     rig.nowMs += 1000;
     rig.set('new', 'v');
-    expect(rig.one({ op: OP.CLEAR, version }).status).toBe(STATUS.OK);
-    expect(rig.one({ op: OP.CLEAR, version }).status).toBe(STATUS.EXISTS);
+    expect(rig.call({ op: OP.CLEAR, version }).status).toBe(STATUS.OK);
+    expect(rig.call({ op: OP.CLEAR, version }).status).toBe(STATUS.EXISTS);
     expect(rig.get('old')).toBeUndefined();
     expect(rig.get('new')).toBe('v');
-    expect(rig.one({ op: OP.MERGE, key: 'old', value: 'v', version }).status).toBe(STATUS.EXISTS);
-    const later = rig.one({ op: OP.MERGE, key: 'old', value: 'v', version: version + 1n });
+    expect(rig.call({ op: OP.MERGE, key: 'old', value: 'v', version }).status).toBe(STATUS.EXISTS);
+    const later = rig.call({ op: OP.MERGE, key: 'old', value: 'v', version: version + 1n });
     expect(later.status).toBe(STATUS.OK);
   });
 });

@@ -3,7 +3,7 @@ import { describeBuilds } from '../../support/builds.js';
 import { FLAG, STATUS, textOf } from '../../support/wire.js';
 
 describeBuilds('delete', (open) => {
-  test('removes what is there and says when nothing is', () => {
+  test('removes an existing key and returns NOT_FOUND for a missing one', () => {
     const rig = open();
     rig.set('key', 'value');
     expect(rig.delete('key').status).toBe(STATUS.OK);
@@ -19,7 +19,7 @@ describeBuilds('delete', (open) => {
     expect(rig.delete('key').status).toBe(STATUS.NOT_FOUND);
   });
 
-  test('returns the old value when asked', () => {
+  test('returns the old value with RETURN_OLD', () => {
     const rig = open();
     rig.set('key', 'value', { encoding: 2 });
     const response = rig.delete('key', { flags: FLAG.RETURN_OLD });
@@ -31,19 +31,19 @@ describeBuilds('delete', (open) => {
   test('with a version removes only that version', () => {
     const rig = open();
     const { version = 0n } = rig.set('key', 'value');
-    const refused = rig.delete('key', { version: version + 1n });
-    expect(refused).toMatchObject({ status: STATUS.VERSION_MISMATCH, version });
+    const rejected = rig.delete('key', { version: version + 1n });
+    expect(rejected).toMatchObject({ status: STATUS.VERSION_MISMATCH, version });
     expect(rig.get('key')).toBe('value');
     expect(rig.delete('key', { version }).status).toBe(STATUS.OK);
     expect(rig.delete('key', { version }).status).toBe(STATUS.NOT_FOUND);
   });
 
-  test('leaves the neighbours of a crowded line alone', () => {
+  test('does not affect other keys in the same bucket', () => {
     const rig = open();
     const keys = Array.from({ length: 3000 }, (_, index) => `key ${index}`);
     for (const key of keys) rig.set(key, `value of ${key}`);
-    const gone = keys.filter((_, index) => index % 3 === 0);
-    for (const key of gone) expect(rig.delete(key).status).toBe(STATUS.OK);
+    const deleted = keys.filter((_, index) => index % 3 === 0);
+    for (const key of deleted) expect(rig.delete(key).status).toBe(STATUS.OK);
     keys.forEach((key, index) => {
       expect(rig.get(key)).toBe(index % 3 === 0 ? undefined : `value of ${key}`);
     });

@@ -7,22 +7,22 @@ import { MIB, type Rig } from '../../support/rig.js';
 import { OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
-/** Those that evict no new item before the others. */
-const WELCOMING = ['s3fifo', 'lru', 'sieve', 'fifo'] as const;
+/** Policies that never evict a new item before older ones. */
+const ALWAYS_ADMITTING = ['s3fifo', 'lru', 'sieve', 'fifo'] as const;
 
-/** Reads through: what is not there is written, as a program in front of a database would. */
+/** Hit ratio of a cache-aside workload: every miss is followed by a write. */
 function hitRatio(rig: Rig, keys: Iterable<number>): number {
   let hits = 0;
   let reads = 0;
   for (const key of keys) {
     reads++;
-    if (rig.one({ op: OP.GET, key: `key ${key}` }).status === STATUS.OK) hits++;
-    else rig.one({ op: OP.SET, key: `key ${key}`, value: 'v'.repeat(200) });
+    if (rig.call({ op: OP.GET, key: `key ${key}` }).status === STATUS.OK) hits++;
+    else rig.call({ op: OP.SET, key: `key ${key}`, value: 'v'.repeat(200) });
   }
   return hits / reads;
 }
 
-/** A popular few in front of a long tail, and now and then a run of keys asked for only once. */
+/** A Zipf workload interleaved with scans of keys that are requested only once. */
 function* withScans(count: number): Generator<number> {
   const random = seededRandom(7);
   const draw = zipf(20_000, 0.9, random);
@@ -33,8 +33,8 @@ function* withScans(count: number): Generator<number> {
   }
 }
 
-/** Stores the keys `from` to `to` - 1, with values of so many bytes. */
-function pour(rig: Rig, from: number, to: number, valueBytes: number): void {
+/** Writes keys `from` to `to` - 1 with values of `valueBytes` bytes. */
+function fill(rig: Rig, from: number, to: number, valueBytes: number): void {
   const value = 'x'.repeat(valueBytes);
   for (let first = from; first < to; first += 100) {
     const keys = Array.from({ length: 100 }, (_, n) => `${first + n}`.padStart(16, '.'));
@@ -42,7 +42,7 @@ function pour(rig: Rig, from: number, to: number, valueBytes: number): void {
   }
 }
 
-/** The buckets that the search for an absent key goes through, in the mean. */
+/** Mean number of buckets that a lookup of an absent key visits. */
 function chainLength({ arena }: Rig): number {
   const words = new Uint32Array(arena.handle.memory.buffer);
   const wordAt = (at: number): number => words[at / 4] ?? 0;
@@ -55,33 +55,33 @@ function chainLength({ arena }: Rig): number {
   return buckets / chains;
 }
 
-describeBuilds('an arena that has long been full', (open) => {
-  test.each([100, 150])('has chains of two buckets (values of %i bytes)', (valueBytes) => {
+describeBuilds('a full arena in steady state', (open) => {
+  test.each([100, 150])('averages two buckets per chain (%i-byte values)', (valueBytes) => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
-    pour(rig, 0, 100_000, valueBytes);
+    fill(rig, 0, 100_000, valueBytes);
     const { evicted, memory, items } = rig.arena.stats();
     expect(chainLength(rig)).toBeLessThan(2.4);
     expect(memory.tableBytes / items).toBeLessThan(14.5);
     expect(evicted.chain).toBeLessThan(evicted.policy / 15);
   });
 
-  test.each(['s3fifo', 'sieve'] as const)('keeps what was read, however close (%s)', (policy) => {
+  test.each(['s3fifo', 'sieve'] as const)('keeps densely packed hot items (%s)', (policy) => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 16_384, policy });
-    const proved = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
-    rig.run(proved.map((key) => ({ op: OP.SET, key, value: 'x'.repeat(100) })));
-    rig.run(proved.map((key) => ({ op: OP.GET, key })));
-    pour(rig, 0, 20_000, 100);
+    const hotKeys = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
+    rig.run(hotKeys.map((key) => ({ op: OP.SET, key, value: 'x'.repeat(100) })));
+    rig.run(hotKeys.map((key) => ({ op: OP.GET, key })));
+    fill(rig, 0, 20_000, 100);
     const { evicted } = rig.arena.stats();
     expect(evicted.policy).toBeGreaterThan(5000);
     expect(evicted.forced).toBe(0);
   });
 
-  test('has no chain give up what was just written, though the small pool is small', () => {
+  test('never evicts a fresh write from a chain, despite a tiny small pool', () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
     let lost = 0;
     for (let first = 0; first < 120_000; first += 200) {
-      pour(rig, first, first + 200, 100);
-      // What is read fills the main pool.
+      fill(rig, first, first + 200, 100);
+      // The reads promote these items and fill the main pool.
       const keys = Array.from({ length: 200 }, (_, n) => `${first + n}`.padStart(16, '.'));
       const responses = rig.run(keys.map((key) => ({ op: OP.GET, key })));
       lost += responses.filter(({ status }) => status !== STATUS.OK).length;
@@ -90,17 +90,17 @@ describeBuilds('an arena that has long been full', (open) => {
     expect(lost).toBe(0);
   });
 
-  test('has no chain give up what has proved its worth, while there is anything new', () => {
+  test('evicts unread items from a chain before items that had a hit', () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
-    const proved = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
-    for (const key of proved) {
+    const hotKeys = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
+    for (const key of hotKeys) {
       rig.set(key, 'x'.repeat(100));
       rig.get(key);
       rig.set(`beside ${key}`, 'x'.repeat(100));
     }
-    pour(rig, 0, 100_000, 100);
+    fill(rig, 0, 100_000, 100);
     expect(rig.arena.stats().evicted.chain).toBeGreaterThan(100);
-    expect(proved.filter((key) => rig.get(key) === undefined)).toEqual([]);
+    expect(hotKeys.filter((key) => rig.get(key) === undefined)).toEqual([]);
   });
 });
 
@@ -111,7 +111,7 @@ describeBuilds('a full arena', (open) => {
       const random = seededRandom(11);
       for (let index = 0; index < 30_000; index++) {
         const length = random.below(random.below(20) === 0 ? 20_000 : 300);
-        const response = rig.one({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(length) });
+        const response = rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(length) });
         expect(response.status).toBe(STATUS.OK);
       }
       expect(evictions(rig.arena)).toBeGreaterThan(10_000);
@@ -119,62 +119,62 @@ describeBuilds('a full arena', (open) => {
     }
   });
 
-  test.each(POLICIES)('holds no more items than it may (%s)', (policy) => {
+  test.each(POLICIES)('never exceeds maxItems (%s)', (policy) => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096, policy, maxItems: 500 });
     const random = seededRandom(3);
     const draw = zipf(5000, 0.9, random);
-    let most = 0;
+    let maxCount = 0;
     for (let index = 0; index < 20_000; index++) {
       const key = `key ${draw()}`;
-      if (rig.one({ op: OP.GET, key }).status === STATUS.OK) continue;
-      expect(rig.one({ op: OP.SET, key, value: 'x'.repeat(random.below(300)) }).status).toBe(0);
-      most = Math.max(most, rig.arena.stats().items);
+      if (rig.call({ op: OP.GET, key }).status === STATUS.OK) continue;
+      expect(rig.call({ op: OP.SET, key, value: 'x'.repeat(random.below(300)) }).status).toBe(0);
+      maxCount = Math.max(maxCount, rig.arena.stats().items);
     }
-    expect(most).toBe(500);
+    expect(maxCount).toBe(500);
   });
 
-  test('keeps within its budget and mostly filled with what lives', () => {
+  test('stays within its budget and is mostly filled with live items', () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     for (let index = 0; index < 100_000; index++) {
-      rig.one({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(100 + (index % 100)) });
+      rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(100 + (index % 100)) });
     }
     const { itemBytes, memory } = rig.arena.stats();
     expect(itemBytes).toBeLessThanOrEqual(memory.storeBytes);
     expect(itemBytes).toBeGreaterThan(memory.storeBytes * 0.6);
   });
 
-  test('does not let overwrites of a few keys push the others out', () => {
+  test('does not evict other keys when a few are overwritten repeatedly', () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     const value = 'x'.repeat(200);
     for (let index = 0; index < 8000; index++) {
-      rig.one({ op: OP.SET, key: `key ${index}`, value });
+      rig.call({ op: OP.SET, key: `key ${index}`, value });
     }
     expect(evictions(rig.arena)).toBe(0);
     for (let index = 0; index < 200_000; index++) {
-      rig.one({ op: OP.SET, key: `key ${index % 500}`, value });
+      rig.call({ op: OP.SET, key: `key ${index % 500}`, value });
     }
-    let left = 0;
+    let remaining = 0;
     for (let index = 0; index < 8000; index++) {
-      if (rig.one({ op: OP.GET, key: `key ${index}` }).status === STATUS.OK) left++;
+      if (rig.call({ op: OP.GET, key: `key ${index}` }).status === STATUS.OK) remaining++;
     }
-    expect(left).toBeGreaterThan(7200);
+    expect(remaining).toBeGreaterThan(7200);
   });
 
-  test.each(WELCOMING)('serves what was just written (%s)', (policy) => {
+  test.each(ALWAYS_ADMITTING)('serves a key right after its write (%s)', (policy) => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 8192, policy });
     let lost = 0;
     for (let index = 0; index < 20_000; index++) {
-      rig.one({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(300) });
-      if (rig.one({ op: OP.GET, key: `key ${index}` }).status !== STATUS.OK) lost++;
+      rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(300) });
+      if (rig.call({ op: OP.GET, key: `key ${index}` }).status !== STATUS.OK) lost++;
     }
     expect(lost).toBe(0);
   });
 
-  test('sieve evicts the old before the new, whatever is overwritten meanwhile', () => {
+  test('sieve evicts old items before new ones despite overwrites', () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096, policy: 'sieve' });
     const count = 20_000;
     for (let index = 0; index < count; index++) {
-      rig.one({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(300) });
+      rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(300) });
       const hot = Array.from({ length: 20 }, (_, n) => ({ op: OP.SET, key: `hot ${n}` }));
       if (index % 10 === 0) rig.run(hot.map((set) => ({ ...set, value: 'y'.repeat(300) })));
     }
@@ -182,31 +182,31 @@ describeBuilds('a full arena', (open) => {
     expect(latest.filter((key) => rig.get(key) === undefined)).toEqual([]);
   });
 
-  test('s3fifo keeps more of what is asked for than fifo, through scans', () => {
+  test('s3fifo has a higher hit ratio than fifo on a workload with scans', () => {
     const memory = { memoryBytes: MIB, segmentBytes: 4096 };
-    const clever = hitRatio(open({ ...memory, policy: 's3fifo' }), withScans(60_000));
-    const plain = hitRatio(open({ ...memory, policy: 'fifo' }), withScans(60_000));
-    expect(clever).toBeGreaterThan(plain * 1.1);
+    const s3fifo = hitRatio(open({ ...memory, policy: 's3fifo' }), withScans(60_000));
+    const fifo = hitRatio(open({ ...memory, policy: 'fifo' }), withScans(60_000));
+    expect(s3fifo).toBeGreaterThan(fifo * 1.1);
   });
 
-  test('makes room for one write by a bounded amount of work', () => {
+  test('bounds the cleaning work of a single write', () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     for (let index = 0; index < 60_000; index++) {
-      rig.one({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(100) });
-      rig.one({ op: OP.GET, key: `key ${index}` });
-      rig.one({ op: OP.GET, key: `key ${index}` });
+      rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(100) });
+      rig.call({ op: OP.GET, key: `key ${index}` });
+      rig.call({ op: OP.GET, key: `key ${index}` });
     }
     let worst = 0;
     for (let index = 0; index < 3000; index++) {
       const before = rig.arena.stats();
-      rig.one({ op: OP.SET, key: `late ${index}`, value: 'x'.repeat(100) });
+      rig.call({ op: OP.SET, key: `late ${index}`, value: 'x'.repeat(100) });
       const after = rig.arena.stats();
       worst = Math.max(worst, after.segmentsReclaimed - before.segmentsReclaimed);
     }
     expect(worst).toBeLessThanOrEqual(16);
   });
 
-  test('answers NO_SPACE or TOO_LARGE to what can never fit, and goes on', () => {
+  test('rejects a value that can never fit and keeps serving', () => {
     const rig = open({ memoryBytes: MIB, segmentBytes: 4096, maxValueBytes: 8 * MIB });
     for (let round = 0; round < 20; round++) {
       const { status } = rig.set('huge', new Uint8Array(3 * MIB));

@@ -3,7 +3,7 @@ import { describeBuilds } from '../../support/builds.js';
 import { FLAG, STATUS } from '../../support/wire.js';
 
 describeBuilds('expiry', (open) => {
-  test('is noticed by the sweep without anybody asking for the key', () => {
+  test('is detected by the sweep without a read of the key', () => {
     const rig = open();
     for (let index = 0; index < 3000; index++) {
       rig.set(`key ${index}`, 'v', index % 3 === 0 ? {} : { ttlMs: 50 });
@@ -35,7 +35,7 @@ describeBuilds('expiry', (open) => {
     expect(rig.arena.stats()).toMatchObject({ expired: 100, items: 0, itemBytes: 0 });
   });
 
-  test('lets a later insert take a greater version', () => {
+  test('gives a later insert a higher version', () => {
     const rig = open();
     const { version = 0n } = rig.set('key', 'v', { ttlMs: 5 });
     rig.nowMs += 5;
@@ -44,7 +44,7 @@ describeBuilds('expiry', (open) => {
     expect(rig.set('key', 'v').version).toBeGreaterThan(version);
   });
 
-  test('a clock that steps back does not take versions back', () => {
+  test('versions keep increasing when the clock steps back', () => {
     const rig = open();
     let last = 0n;
     for (const stepMs of [0, 100, -5000, 0, 10, -100_000, 1]) {
@@ -55,7 +55,7 @@ describeBuilds('expiry', (open) => {
     }
   });
 
-  test('an expiry in the past is an item that has expired', () => {
+  test('an item with an expiry in the past is expired', () => {
     const rig = open();
     rig.set('key', 'old');
     const response = rig.set('key', 'v', { expiryMs: rig.nowMs - 1 });
@@ -63,7 +63,7 @@ describeBuilds('expiry', (open) => {
     expect(rig.get('key')).toBe(response.status === STATUS.OK ? undefined : 'old');
   });
 
-  test('expired items make room before living ones are evicted', () => {
+  test('expired items are reclaimed before live ones are evicted', () => {
     const rig = open({ memoryBytes: 5 * 1024 * 1024 });
     for (let index = 0; index < 200; index++) rig.set(`living ${index}`, 'v'.repeat(1000));
     for (let round = 0; round < 20; round++) {

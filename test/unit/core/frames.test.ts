@@ -16,7 +16,7 @@ import {
 const gets = (count: number, key: string): Request[] =>
   Array.from({ length: count }, (_, id) => ({ op: OP.GET, id, key }));
 
-/** Executes once and returns what came out, with the result. */
+/** Calls `execute` once and returns its result and the output messages. */
 function step(rig: Rig) {
   const result = rig.lane.execute(rig.nowMs);
   const messages: { connection: number; bytes: Uint8Array }[] = [];
@@ -33,7 +33,7 @@ const responsesOf = (messages: { bytes: Uint8Array }[]): Response[] =>
   messages.flatMap((message) => decodeResponses(message.bytes));
 
 describeBuilds('frames', (open) => {
-  test('of several connections are answered each to its own, in one message', () => {
+  test('from several connections get one message per connection', () => {
     const rig = open();
     for (let connection = 1; connection <= 20; connection++) {
       const requests = Array.from({ length: 5 }, (_, index) => ({
@@ -42,7 +42,7 @@ describeBuilds('frames', (open) => {
         key: `key ${connection} ${index}`,
         value: 'v',
       }));
-      rig.lane.push(connection, rig.grants, rig.nowMs, encodeFrame(requests));
+      rig.lane.push(connection, rig.permissions, rig.nowMs, encodeFrame(requests));
     }
     const messages = rig.drain();
     expect(messages.map((message) => message.connection)).toEqual(
@@ -54,17 +54,17 @@ describeBuilds('frames', (open) => {
     }
   });
 
-  test('of one connection in a row share a message', () => {
+  test('in a row from one connection share a message', () => {
     const rig = open();
     for (let id = 0; id < 10; id++) {
-      rig.lane.push(7, rig.grants, rig.nowMs, encodeFrame([{ op: OP.PING, id, value: 'x' }]));
+      rig.lane.push(7, rig.permissions, rig.nowMs, encodeFrame([{ op: OP.PING, id, value: 'x' }]));
     }
     const messages = rig.drain();
     expect(messages).toHaveLength(1);
     expect(responsesOf(messages)).toHaveLength(10);
   });
 
-  test('may hold any number of requests, groups of 64 or not', () => {
+  test('hold any number of requests, across batches of 64', () => {
     const rig = open();
     for (const count of [1, 2, 63, 64, 65, 127, 128, 129, 1000, 5000]) {
       const requests = Array.from({ length: count }, (_, index) => ({
@@ -97,10 +97,10 @@ describeBuilds('frames', (open) => {
     });
   });
 
-  test('that ask for more than the outbox holds are continued', () => {
+  test('are resumed when their responses exceed the outbox', () => {
     const rig = open({ maxValueBytes: MIB });
     rig.set('large', 'x'.repeat(300_000));
-    rig.lane.push(1, rig.grants, rig.nowMs, encodeFrame(gets(50, 'large')));
+    rig.lane.push(1, rig.permissions, rig.nowMs, encodeFrame(gets(50, 'large')));
     const responses: Response[] = [];
     let calls = 0;
     for (;;) {
@@ -108,9 +108,9 @@ describeBuilds('frames', (open) => {
       const bytes = messages.reduce((sum, message) => sum + message.bytes.length, 0);
       expect(bytes).toBeLessThanOrEqual(rig.arena.geometry.outboxBytes);
       for (const message of messages) {
-        const held = decodeResponses(message.bytes);
-        expect(message.bytes.length <= MIB || held.length === 1).toBe(true);
-        responses.push(...held);
+        const decoded = decodeResponses(message.bytes);
+        expect(message.bytes.length <= MIB || decoded.length === 1).toBe(true);
+        responses.push(...decoded);
       }
       calls++;
       if (result === DONE) break;
@@ -124,14 +124,14 @@ describeBuilds('frames', (open) => {
     for (const response of responses) expect(response.value).toHaveLength(300_000);
   });
 
-  test('may be appended while others are in work', () => {
+  test('can be appended while others are in progress', () => {
     const rig = open({ maxValueBytes: MIB });
     rig.set('large', 'x'.repeat(500_000));
-    rig.lane.push(1, rig.grants, rig.nowMs, encodeFrame(gets(6, 'large')));
+    rig.lane.push(1, rig.permissions, rig.nowMs, encodeFrame(gets(6, 'large')));
     const first = step(rig);
     expect(first.result).toBe(MORE);
     expect(rig.lane.queuedBytes).toBeGreaterThan(0);
-    rig.lane.push(2, rig.grants, rig.nowMs, encodeFrame(gets(3, 'large')));
+    rig.lane.push(2, rig.permissions, rig.nowMs, encodeFrame(gets(3, 'large')));
     const messages = [...first.messages, ...rig.drain()];
     const idsOf = (connection: number) =>
       responsesOf(messages.filter((message) => message.connection === connection)).map((a) => a.id);
@@ -140,11 +140,16 @@ describeBuilds('frames', (open) => {
     expect(rig.lane.queuedBytes).toBe(0);
   });
 
-  test('in work can be taken out, and what is behind them is served', () => {
+  test('in progress can be removed, and later frames are served', () => {
     const rig = open({ maxValueBytes: MIB });
     rig.set('large', 'x'.repeat(700_000));
-    rig.lane.push(1, rig.grants, rig.nowMs, encodeFrame(gets(8, 'large')));
-    rig.lane.push(2, rig.grants, rig.nowMs, encodeFrame([{ op: OP.PING, id: 99, value: 'x' }]));
+    rig.lane.push(1, rig.permissions, rig.nowMs, encodeFrame(gets(8, 'large')));
+    rig.lane.push(
+      2,
+      rig.permissions,
+      rig.nowMs,
+      encodeFrame([{ op: OP.PING, id: 99, value: 'x' }]),
+    );
     const first = step(rig);
     expect(first.result).toBe(MORE);
     const rest = rig.firstLane.takePending();
@@ -156,20 +161,20 @@ describeBuilds('frames', (open) => {
     expect(ids).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
   });
 
-  test('fill the inbox to its end and no further', () => {
+  test('fill the inbox up to its capacity', () => {
     const rig = open({ maxValueBytes: MIB });
     const frame = encodeFrame([{ op: OP.SET, key: 'k', value: 'x'.repeat(100_000) }]);
     let pushed = 0;
-    while (rig.lane.push(pushed, rig.grants, rig.nowMs, frame)) pushed++;
+    while (rig.lane.push(pushed, rig.permissions, rig.nowMs, frame)) pushed++;
     expect(pushed).toBe(Math.floor(rig.arena.geometry.inboxBytes / (16 + frame.length)));
     const messages = rig.drain();
     expect(responsesOf(messages).every((response) => response.status === STATUS.OK)).toBe(true);
     expect(responsesOf(messages)).toHaveLength(pushed);
     expect(rig.lane.queuedBytes).toBe(0);
-    expect(rig.lane.push(1, rig.grants, rig.nowMs, frame)).toBe(true);
+    expect(rig.lane.push(1, rig.permissions, rig.nowMs, frame)).toBe(true);
   });
 
-  test('as long as the longest that is allowed are taken by an empty inbox', () => {
+  test('of the maximum size fit into an empty inbox', () => {
     const rig = open({ maxValueBytes: MIB });
     const { maxFrameBytes } = rig.arena.geometry;
     const small = encodeFrame(

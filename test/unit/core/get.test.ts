@@ -1,35 +1,35 @@
 import { expect, test } from 'vitest';
 import { describeBuilds } from '../../support/builds.js';
-import { CLIENT_GRANTS, MIB } from '../../support/rig.js';
+import { CLIENT_PERMISSIONS, MIB } from '../../support/rig.js';
 import { FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 describeBuilds('get', (open) => {
-  test('answers NOT_FOUND without a body for a key that was never set', () => {
+  test('returns NOT_FOUND without a body for a key that was never set', () => {
     const rig = open();
-    const response = rig.one({ op: OP.GET, key: 'nothing' });
+    const response = rig.call({ op: OP.GET, key: 'nothing' });
     expect(response).toMatchObject({ status: STATUS.NOT_FOUND, op: OP.GET, value: undefined });
     expect(response.body).toHaveLength(0);
   });
 
-  test('answers the value with its encoding', () => {
+  test('returns the value with its encoding', () => {
     const rig = open();
     for (const encoding of [0, 1, 2]) {
       rig.set('key', `value ${encoding}`, { encoding });
-      const response = rig.one({ op: OP.GET, key: 'key' });
+      const response = rig.call({ op: OP.GET, key: 'key' });
       expect(response).toMatchObject({ status: STATUS.OK, encoding, version: undefined });
       expect(textOf(response.value)).toBe(`value ${encoding}`);
     }
   });
 
-  test('tells an empty value from no value', () => {
+  test('distinguishes an empty value from a missing one', () => {
     const rig = open();
     rig.set('empty', '');
-    const response = rig.one({ op: OP.GET, key: 'empty' });
+    const response = rig.call({ op: OP.GET, key: 'empty' });
     expect(response.status).toBe(STATUS.OK);
     expect(response.value).toHaveLength(0);
   });
 
-  test('answers version and remaining time with WITH_META', () => {
+  test('returns the version and remaining TTL with WITH_META', () => {
     const rig = open();
     const { version } = rig.set('key', 'value', { ttlMs: 5000 });
     rig.nowMs += 1200;
@@ -38,16 +38,16 @@ describeBuilds('get', (open) => {
     expect(rig.meta('key').ttlMs).toBeUndefined();
   });
 
-  test('leaves the body out with NO_VALUE', () => {
+  test('omits the body with NO_VALUE', () => {
     const rig = open();
     rig.set('key', 'value');
-    const response = rig.one({ op: OP.GET, key: 'key', flags: FLAG.NO_VALUE | FLAG.WITH_META });
+    const response = rig.call({ op: OP.GET, key: 'key', flags: FLAG.NO_VALUE | FLAG.WITH_META });
     expect(response.status).toBe(STATUS.OK);
     expect(response.version).toBeDefined();
     expect(response.body).toHaveLength(0);
   });
 
-  test('keeps keys of every length apart', () => {
+  test('distinguishes keys of every length', () => {
     const rig = open();
     const lengths = [1, 2, 3, 7, 8, 9, 15, 16, 17, 31, 32, 33, 255, 256, 4095, 4096, 65534, 65535];
     for (const length of lengths) {
@@ -60,7 +60,7 @@ describeBuilds('get', (open) => {
     }
   });
 
-  test('takes keys as bytes, zero bytes and invalid UTF-8 included', () => {
+  test('treats keys as bytes, including zero bytes and invalid UTF-8', () => {
     const rig = open();
     const keys = [[0], [0, 0], [0xff, 0xfe], [0xc3, 0x28], [0, 255, 0]].map((k) =>
       Uint8Array.from(k),
@@ -82,39 +82,39 @@ describeBuilds('get', (open) => {
     expect(rig.arena.stats()).toMatchObject({ hits: 2, misses: 1, items: 1 });
   });
 
-  test('peeks without anybody noticing, which takes the right to merge', () => {
+  test('with PEEK counts no hit or miss and needs the MERGE permission', () => {
     const rig = open();
     const { version } = rig.set('key', 'value');
     const peek = { op: OP.GET, key: 'key', flags: FLAG.PEEK | FLAG.WITH_META };
     for (let n = 0; n < 3; n++) {
-      expect(rig.one(peek)).toMatchObject({ status: STATUS.OK, version });
-      expect(rig.one({ ...peek, key: 'absent' }).status).toBe(STATUS.NOT_FOUND);
+      expect(rig.call(peek)).toMatchObject({ status: STATUS.OK, version });
+      expect(rig.call({ ...peek, key: 'absent' }).status).toBe(STATUS.NOT_FOUND);
     }
     expect(rig.arena.stats()).toMatchObject({ hits: 0, misses: 0 });
-    const numbered = { ...peek, flags: peek.flags | FLAG.VERSION, version: 7n };
-    expect(rig.one(numbered)).toMatchObject({ status: STATUS.OK, version });
-    const unpeeked = { ...numbered, flags: FLAG.VERSION };
-    expect(rig.one(unpeeked).status).toBe(STATUS.BAD_REQUEST);
-    rig.grants = CLIENT_GRANTS;
-    expect(rig.one(peek).status).toBe(STATUS.FORBIDDEN);
-    expect(rig.one({ op: OP.SET, key: 'key', value: 'v', flags: FLAG.PEEK }).status).toBe(
+    const versioned = { ...peek, flags: peek.flags | FLAG.VERSION, version: 7n };
+    expect(rig.call(versioned)).toMatchObject({ status: STATUS.OK, version });
+    const withoutPeek = { ...versioned, flags: FLAG.VERSION };
+    expect(rig.call(withoutPeek).status).toBe(STATUS.BAD_REQUEST);
+    rig.permissions = CLIENT_PERMISSIONS;
+    expect(rig.call(peek).status).toBe(STATUS.FORBIDDEN);
+    expect(rig.call({ op: OP.SET, key: 'key', value: 'v', flags: FLAG.PEEK }).status).toBe(
       STATUS.BAD_REQUEST,
     );
   });
 
-  test('keeps what is read again, and not what is peeked at', () => {
+  test('protects an item from eviction, unless it is only a PEEK', () => {
     const survivors = (flags: number, version = 0n): number => {
       const rig = open({ memoryBytes: 5 * MIB, maxValueBytes: 10_000 });
       for (let n = 0; n < 60_000; n++) {
         rig.set(`key ${n}`, 'x'.repeat(100));
-        rig.one({ op: OP.GET, key: `key ${n % 100}`, flags, ...(version > 0n && { version }) });
+        rig.call({ op: OP.GET, key: `key ${n % 100}`, flags, ...(version > 0n && { version }) });
       }
       const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
       return keys.filter((key) => rig.get(key) !== undefined).length;
     };
     expect(survivors(0)).toBeGreaterThan(90);
     expect(survivors(FLAG.PEEK)).toBeLessThan(10);
-    // A client reads at `quorum`, and another node goes through what it has.
+    // A quorum read for a client counts as an access; a peer's metadata lookup does not.
     const counted = FLAG.PEEK | FLAG.VERSION | FLAG.WITH_META;
     expect(survivors(counted, 1n)).toBeGreaterThan(90);
     expect(survivors(counted | FLAG.NO_VALUE, 1n)).toBeLessThan(10);

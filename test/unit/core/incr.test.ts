@@ -6,7 +6,7 @@ const MAX = 2n ** 63n - 1n;
 const MIN = -(2n ** 63n);
 
 describeBuilds('incr', (open) => {
-  test('counts from nothing by one', () => {
+  test('starts a missing counter at 1', () => {
     const rig = open();
     expect(textOf(rig.incr('n').value)).toBe('1');
     const response = rig.incr('n');
@@ -16,7 +16,7 @@ describeBuilds('incr', (open) => {
     expect(rig.meta('n').encoding).toBe(1);
   });
 
-  test('adds any delta to any start', () => {
+  test('adds any delta to any initial value', () => {
     const rig = open();
     expect(textOf(rig.incr('n', { initial: 100n, delta: -30n }).value)).toBe('70');
     expect(textOf(rig.incr('n', { initial: 100n, delta: -100n }).value)).toBe('-30');
@@ -24,7 +24,7 @@ describeBuilds('incr', (open) => {
     expect(textOf(rig.incr('n', { delta: 30n }).value)).toBe('0');
   });
 
-  test('goes on from text that was set', () => {
+  test('continues from decimal text written by SET', () => {
     const rig = open();
     for (const [text, next] of [
       ['41', '42'],
@@ -38,7 +38,7 @@ describeBuilds('incr', (open) => {
     }
   });
 
-  test('refuses what is not a 64-bit decimal number and leaves it alone', () => {
+  test('rejects a value that is not a 64-bit decimal and keeps it', () => {
     const rig = open();
     const bad = [
       '',
@@ -70,7 +70,7 @@ describeBuilds('incr', (open) => {
     }
   });
 
-  test('refuses a number of MessagePack that looks like a digit', () => {
+  test('rejects a MessagePack value that looks like a digit', () => {
     const rig = open();
     rig.set('n', '1', { encoding: 2 });
     expect(rig.incr('n').status).toBe(STATUS.NOT_A_NUMBER);
@@ -78,7 +78,7 @@ describeBuilds('incr', (open) => {
     expect(textOf(rig.incr('n').value)).toBe('2');
   });
 
-  test('refuses to leave the 64-bit range and leaves the counter alone', () => {
+  test('rejects a 64-bit overflow and keeps the counter', () => {
     const rig = open();
     rig.set('n', String(MAX));
     expect(rig.incr('n').status).toBe(STATUS.OVERFLOW);
@@ -91,7 +91,7 @@ describeBuilds('incr', (open) => {
     expect(rig.get('new')).toBeUndefined();
   });
 
-  test('sets a time on creation and keeps it from then on', () => {
+  test('sets the TTL on creation only', () => {
     const rig = open();
     rig.incr('n', { ttlMs: 100 });
     rig.nowMs += 60;
@@ -109,7 +109,7 @@ describeBuilds('incr', (open) => {
     expect(textOf(rig.incr('n', { flags: FLAG.IF_PRESENT }).value)).toBe('2');
   });
 
-  test('gives each count a new version', () => {
+  test('gives each increment a new version', () => {
     const rig = open();
     let last = 0n;
     for (let count = 0; count < 100; count++) {
@@ -119,7 +119,7 @@ describeBuilds('incr', (open) => {
     }
   });
 
-  test('counts right within one frame', () => {
+  test('counts correctly within one frame', () => {
     const rig = open();
     const responses = rig.run(Array.from({ length: 200 }, () => ({ op: 0x14, key: 'n' })));
     expect(responses.map((response) => Number(textOf(response.value)))).toEqual(

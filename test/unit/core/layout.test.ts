@@ -10,13 +10,13 @@ import { describeBuilds } from '../../support/builds.js';
 import { MIB } from '../../support/rig.js';
 import { ENCODING, FLAG, OP, RESPONSE, STATUS } from '../../support/wire.js';
 
-/** The core and nothing else: its constants, without an arena. */
+/** The constants that the core exports, read without creating an arena. */
 const constants = (build: 'debug' | 'release') => {
   const core = instantiateCore(loadCore(build), createMemory(1));
   return new Map(core.constantNames().map((name) => [name, core.constant(name)]));
 };
 
-/** Those of `all` that start with `prefix`, without it. */
+/** The entries of `all` whose names start with `prefix`, with the prefix removed. */
 const startingWith = (all: Map<string, number>, prefix: string): Record<string, number> =>
   Object.fromEntries(
     [...all].flatMap(([name, value]) =>
@@ -27,21 +27,21 @@ const startingWith = (all: Map<string, number>, prefix: string): Record<string, 
 describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
   const all = constants(build);
 
-  test('the wire is numbered as it is drawn', () => {
+  test('wire constants match the independent copy in the tests', () => {
     const { UTF8, ...encodings } = startingWith(all, 'ENCODING_');
     expect(startingWith(all, 'OP_')).toEqual(OP);
     expect(startingWith(all, 'STATUS_')).toEqual(STATUS);
     expect(startingWith(all, 'FLAG_')).toEqual(FLAG);
-    expect(startingWith(all, 'ANSWER_')).toMatchObject(RESPONSE);
+    expect(startingWith(all, 'RESPONSE_')).toMatchObject(RESPONSE);
     expect({ ...encodings, TEXT: UTF8 }).toEqual(ENCODING);
     expect(all.get('REQUEST_HEADER_BYTES')).toBe(20);
-    expect(all.get('ANSWER_HEADER_BYTES')).toBe(12);
+    expect(all.get('RESPONSE_HEADER_BYTES')).toBe(12);
     expect(all.get('FIELD_BYTES')).toBe(8);
   });
 
-  test('the core and the protocol tell the same numbers', () => {
-    const told = Object.entries(protocol).filter(([, value]) => typeof value === 'number');
-    const both = told.filter(([name]) => all.has(name));
+  test('the core and the protocol module agree on all constants', () => {
+    const numeric = Object.entries(protocol).filter(([, value]) => typeof value === 'number');
+    const both = numeric.filter(([name]) => all.has(name));
     expect(both.length).toBeGreaterThan(30);
     for (const [name, value] of both) expect([name, all.get(name)]).toEqual([name, value]);
     expect(all.get('VERSION_COUNTER_BITS')).toBe(VERSION_COUNTER_BITS);
@@ -49,12 +49,12 @@ describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
     expect(startingWith(all, 'STATUS_')).toEqual(statuses);
   });
 
-  test('an item has a header of 18 bytes, or 22, a line is one of the cache', () => {
+  test('item headers have 18 or 22 bytes, and a cache line has 64', () => {
     expect(startingWith(all, 'ITEM_')).toMatchObject({
       VERSION: 0,
       LIFETIME: 8,
       STATE: 12,
-      RANK: 13,
+      POLICY_STATE: 13,
       KIND: 14,
       KEY_LENGTH: 15,
       VALUE_LENGTH: 16,
@@ -70,29 +70,29 @@ describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
     expect(all.get('FLOORS')).toBe(4096);
   });
 
-  test('the scratch of a lane has room for what is kept there', () => {
+  test('the scratch areas of a lane do not overlap', () => {
     const at = (name: string): number => all.get(name) ?? Number.NaN;
-    const groupEnd = at('L_GROUP') + at('GROUP') * at('GROUP_SLOT_BYTES');
-    const batchEnd = at('L_BATCH') + at('CLEAN_BATCH') * at('BATCH_SLOT_BYTES');
+    const batchEnd = at('L_BATCH') + at('BATCH_SIZE') * at('BATCH_SLOT_BYTES');
+    const scratchEnd = at('L_SCRATCH') + at('CLEANER_BATCH_SIZE') * at('CLEANER_SLOT_BYTES');
     const evictedEnd = at('L_EVICTED') + at('EVICTED_MAX') * 8;
-    expect(groupEnd).toBeLessThanOrEqual(at('L_BATCH'));
-    expect(batchEnd).toBeLessThanOrEqual(at('L_EVICTED'));
+    expect(batchEnd).toBeLessThanOrEqual(at('L_SCRATCH'));
+    expect(scratchEnd).toBeLessThanOrEqual(at('L_EVICTED'));
     expect(evictedEnd).toBeLessThanOrEqual(at('L_TEXT'));
   });
 
-  test('the counters lie one behind the other', () => {
+  test('counter and gauge indices are contiguous', () => {
     const { ...counters } = startingWith(all, 'COUNTER_');
-    const places = Object.values(counters).sort((a, b) => a - b);
-    expect(places).toEqual(places.map((_, index) => index));
-    expect(all.get('COUNTERS')).toBe(places.length);
+    const indices = Object.values(counters).sort((a, b) => a - b);
+    expect(indices).toEqual(indices.map((_, index) => index));
+    expect(all.get('COUNTERS')).toBe(indices.length);
     const gauges = Object.values(startingWith(all, 'GAUGE_')).sort((a, b) => a - b);
     expect(gauges).toEqual(gauges.map((_, index) => index));
     expect(all.get('GAUGES')).toBe(gauges.length);
   });
 });
 
-describe('the module', () => {
-  test('carries no data of its own, which every thread would write again', () => {
+describe('the Wasm module', () => {
+  test('has no data section, which every thread would write again', () => {
     for (const build of ['debug', 'release'] as const) {
       const bytes = readFileSync(packageFile('build', `core.${build}.wasm`));
       expect(sections(bytes)).not.toContain(DATA_SECTION);
@@ -102,7 +102,7 @@ describe('the module', () => {
 
 const DATA_SECTION = 11;
 
-/** The numbers of the sections of a WebAssembly binary. */
+/** The section ids of a WebAssembly binary. */
 function sections(bytes: Uint8Array): number[] {
   const found: number[] = [];
   let at = 8;
@@ -122,7 +122,7 @@ function sections(bytes: Uint8Array): number[] {
 }
 
 describeBuilds('overhead', (open) => {
-  test('of items with a time to live in a full arena is at most 39 bytes each, all in', () => {
+  test('per item with a TTL is at most 39 bytes in a full arena', () => {
     const rig = open({ memoryBytes: 64 * MIB });
     const value = 'v'.repeat(100);
     for (let index = 0; index < 700_000; index += 1000) {

@@ -1,23 +1,23 @@
 import { expect, test } from 'vitest';
 import { describeBuilds } from '../../support/builds.js';
-import { CLIENT_GRANTS, type Rig, START_MS } from '../../support/rig.js';
+import { CLIENT_PERMISSIONS, type Rig, START_MS } from '../../support/rig.js';
 import { FLAG, OP, type Request, STATUS } from '../../support/wire.js';
 
-/** The version that a write at `ms` takes. */
+/** The version of a write at time `ms`. */
 const at = (ms: number, counter = 0): bigint => (BigInt(ms) << 22n) | BigInt(counter);
 
 function merge(rig: Rig, version: bigint, more: Partial<Request> = {}): number {
-  return rig.one({ op: OP.MERGE, key: 'key', encoding: 1, ...more, version }).status;
+  return rig.call({ op: OP.MERGE, key: 'key', encoding: 1, ...more, version }).status;
 }
 
-/** What the key holds, in one comparable piece. */
-function holds(rig: Rig): unknown {
+/** The stored state of the key, as one comparable object. */
+function stateOf(rig: Rig): unknown {
   const { status, version, ttlMs, encoding, value } = rig.meta('key');
   return { status, version, ttlMs, encoding, value: value && Buffer.from(value).toString('hex') };
 }
 
 describeBuilds('merge', (open) => {
-  test('creates under the version of the record', () => {
+  test('creates the key with the version of the record', () => {
     const rig = open();
     const version = at(rig.nowMs - 5000, 17);
     expect(merge(rig, version, { value: 'v', expiryMs: rig.nowMs + 500 })).toBe(STATUS.OK);
@@ -25,7 +25,7 @@ describeBuilds('merge', (open) => {
     expect(rig.get('key')).toBe('v');
   });
 
-  test('applies what is newer and refuses what is older or the same', () => {
+  test('applies a newer record and rejects an older or identical one', () => {
     const rig = open();
     const version = at(rig.nowMs, 100);
     merge(rig, version, { value: 'middle' });
@@ -36,13 +36,13 @@ describeBuilds('merge', (open) => {
     expect(rig.get('key')).toBe('newer');
   });
 
-  test('a tombstone removes, and keeps older records out', () => {
+  test('a tombstone removes the key and blocks older records', () => {
     const rig = open();
     rig.set('key', 'value');
     const version = at(rig.nowMs + 1000);
     expect(merge(rig, version, { flags: FLAG.TOMBSTONE })).toBe(STATUS.OK);
     expect(rig.get('key')).toBeUndefined();
-    expect(rig.one({ op: OP.TOUCH, key: 'key', ttlMs: 5 }).status).toBe(STATUS.NOT_FOUND);
+    expect(rig.call({ op: OP.TOUCH, key: 'key', ttlMs: 5 }).status).toBe(STATUS.NOT_FOUND);
     expect(rig.delete('key').status).toBe(STATUS.NOT_FOUND);
     expect(rig.scan()).toEqual([]);
     expect(merge(rig, version - 1n, { value: 'late' })).toBe(STATUS.EXISTS);
@@ -51,7 +51,7 @@ describeBuilds('merge', (open) => {
     expect(rig.get('key')).toBe('after');
   });
 
-  test('a key with a tombstone is absent for conditions, and is written above it', () => {
+  test('a write treats a tombstone as absent and gets a higher version', () => {
     const rig = open();
     const version = at(rig.nowMs + 60_000);
     merge(rig, version, { flags: FLAG.TOMBSTONE });
@@ -63,7 +63,7 @@ describeBuilds('merge', (open) => {
     expect(rig.get('key')).toBe('x');
   });
 
-  test('a tombstone outlives a write whose clock is behind', () => {
+  test('a write with a lagging clock gets a version above the tombstone', () => {
     const rig = open();
     const version = at(rig.nowMs + 60_000);
     merge(rig, version, { flags: FLAG.TOMBSTONE });
@@ -71,7 +71,7 @@ describeBuilds('merge', (open) => {
     expect(rig.meta('key').version).toBeGreaterThan(version);
   });
 
-  test('records of equal versions have one order, whichever comes first', () => {
+  test('records with equal versions converge in either arrival order', () => {
     const expiryMs = START_MS + 5000;
     const version = at(START_MS);
     const records: Partial<Request>[] = [
@@ -90,18 +90,18 @@ describeBuilds('merge', (open) => {
     ];
     for (const [index, first] of records.entries()) {
       for (const second of records.slice(index + 1)) {
-        const one = open({ memoryBytes: 8 * 1024 * 1024 });
+        const rig = open({ memoryBytes: 8 * 1024 * 1024 });
         const other = open({ memoryBytes: 8 * 1024 * 1024 });
-        merge(one, version, first);
-        merge(one, version, second);
+        merge(rig, version, first);
+        merge(rig, version, second);
         merge(other, version, second);
         merge(other, version, first);
-        expect([first, second, holds(one)]).toEqual([first, second, holds(other)]);
+        expect([first, second, stateOf(rig)]).toEqual([first, second, stateOf(other)]);
       }
     }
   });
 
-  test('a tombstone wins over an item of its version', () => {
+  test('a tombstone wins over an item with the same version', () => {
     const rig = open();
     const version = at(START_MS);
     merge(rig, version, { value: 'v' });
@@ -110,15 +110,15 @@ describeBuilds('merge', (open) => {
     expect(merge(rig, version, { value: 'v' })).toBe(STATUS.EXISTS);
   });
 
-  test('needs a version and the grant', () => {
+  test('requires a version and the MERGE permission', () => {
     const rig = open();
-    expect(rig.one({ op: OP.MERGE, key: 'key', value: 'v' }).status).toBe(STATUS.BAD_REQUEST);
-    rig.grants = CLIENT_GRANTS;
+    expect(rig.call({ op: OP.MERGE, key: 'key', value: 'v' }).status).toBe(STATUS.BAD_REQUEST);
+    rig.permissions = CLIENT_PERMISSIONS;
     expect(merge(rig, at(rig.nowMs), { value: 'v' })).toBe(STATUS.FORBIDDEN);
     expect(rig.get('key')).toBeUndefined();
   });
 
-  test('takes a record whose value lies in pages', () => {
+  test('accepts a record with a paged value', () => {
     const rig = open();
     const value = 'merged '.repeat(50_000);
     expect(merge(rig, at(rig.nowMs), { value })).toBe(STATUS.OK);
@@ -127,7 +127,7 @@ describeBuilds('merge', (open) => {
     expect(rig.get('key')).toBe('small');
   });
 
-  test('a write after a merge from the future takes the next version', () => {
+  test('a write after a merge with a future version takes the next one', () => {
     const rig = open();
     const version = at(rig.nowMs + 1_000_000, 5);
     merge(rig, version, { value: 'future' });
@@ -135,7 +135,7 @@ describeBuilds('merge', (open) => {
     expect(rig.get('key')).toBe('now');
   });
 
-  test('refuses a version from the end of time, above which there would be no other', () => {
+  test('rejects a version in the last representable millisecond', () => {
     const rig = open();
     for (const version of [2n ** 64n - 1n, 2n ** 64n - 2n ** 22n]) {
       expect(merge(rig, version, { value: 'v' })).toBe(STATUS.BAD_REQUEST);

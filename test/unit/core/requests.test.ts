@@ -35,34 +35,34 @@ const KNOWN: [number, number][] = [
   [OP.CLEAR, 0],
 ];
 
-/** Enough zero bytes behind the header that announced fields and a key of one byte are there. */
-const ROOM = new Uint8Array(100);
+/** Zero padding after the header, enough for any flagged field and a one-byte key. */
+const PADDING = new Uint8Array(100);
 
-/** The answers to raw bytes and the code the connection is closed with. */
-function raw(rig: Rig, bytes: Uint8Array) {
+/** Sends raw bytes and returns the responses and the close code. */
+function sendRaw(rig: Rig, bytes: Uint8Array) {
   const messages = rig.send(bytes);
   const responses = messages.flatMap((message) => decodeResponses(message.bytes));
   const closeCode = messages.reduce((code, message) => code || message.closeCode, 0);
-  return { answers: responses, closeCode, statuses: responses.map((response) => response.status) };
+  return { responses, closeCode, statuses: responses.map((response) => response.status) };
 }
 
 function status(rig: Rig, request: Request): number {
-  return rig.one(request).status;
+  return rig.call(request).status;
 }
 
 describeBuilds('a request', (open) => {
-  test('with a flag its opcode does not know is bad', () => {
+  test('with a flag that its opcode does not support is rejected', () => {
     const rig = open();
     for (const [op, known] of KNOWN) {
       for (let bit = 0; bit < 16; bit++) {
         if ((known & (1 << bit)) !== 0) continue;
-        const response = rig.one({ op, flags: 1 << bit, key: 'k', value: ROOM });
+        const response = rig.call({ op, flags: 1 << bit, key: 'k', value: PADDING });
         expect([op, bit, response.status]).toEqual([op, bit, STATUS.BAD_REQUEST]);
       }
     }
   });
 
-  test('with a level is unsupported, with a namespace is in a bad one', () => {
+  test('with a consistency level or a namespace is rejected', () => {
     const rig = open();
     expect(status(rig, { op: OP.GET, key: 'k', level: 3 })).toBe(STATUS.UNSUPPORTED);
     expect(status(rig, { op: OP.SET, key: 'k', level: 255 })).toBe(STATUS.UNSUPPORTED);
@@ -71,7 +71,7 @@ describeBuilds('a request', (open) => {
     expect(rig.get('k')).toBeUndefined();
   });
 
-  test('with the reserved byte or a reserved type or encoding is bad', () => {
+  test('with a reserved byte, type or encoding is rejected', () => {
     const rig = open();
     expect(status(rig, { op: OP.SET, key: 'k', value: 'v', reserved: 1 })).toBe(16);
     expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 0x10 })).toBe(16);
@@ -81,21 +81,21 @@ describeBuilds('a request', (open) => {
     expect(rig.get('k')).toBeUndefined();
   });
 
-  test('of an opcode that is reserved or unknown is unsupported', () => {
+  test('with a reserved or unknown opcode is unsupported', () => {
     const rig = open();
     const known = new Set<number>(Object.values(OP));
     for (let op = 0; op < 256; op++) {
       if (known.has(op)) continue;
-      const response = rig.one({ op, key: 'k' });
+      const response = rig.call({ op, key: 'k' });
       expect([op, response.status, response.op]).toEqual([op, STATUS.UNSUPPORTED, op]);
     }
   });
 
-  test('to greet is bad: the door greets, not the core', () => {
+  test('with HELLO is rejected, since the server handles handshakes', () => {
     expect(status(open(), { op: OP.HELLO, key: 'me', value: 'xx' })).toBe(STATUS.BAD_REQUEST);
   });
 
-  test('without a key, where one is needed, is bad', () => {
+  test('without a required key is rejected', () => {
     const rig = open();
     for (const op of [OP.GET, OP.SET, OP.DELETE, OP.TOUCH, OP.INCR]) {
       expect([op, status(rig, { op })]).toEqual([op, STATUS.BAD_REQUEST]);
@@ -103,7 +103,7 @@ describeBuilds('a request', (open) => {
     expect(status(rig, { op: OP.MERGE, version: 5n })).toBe(STATUS.BAD_REQUEST);
   });
 
-  test('with a value or key where none belongs is bad', () => {
+  test('with an unexpected key or value is rejected', () => {
     const rig = open();
     for (const op of [OP.GET, OP.DELETE, OP.TOUCH, OP.INCR, OP.SCAN]) {
       expect([op, status(rig, { op, key: 'k', value: 'v' })]).toEqual([op, STATUS.BAD_REQUEST]);
@@ -113,63 +113,71 @@ describeBuilds('a request', (open) => {
     expect(status(rig, { op: OP.PING, key: 'k' })).toBe(STATUS.BAD_REQUEST);
   });
 
-  test('that pings is answered with its value', () => {
+  test('with PING echoes its value', () => {
     const rig = open();
     for (const value of ['', 'x', 'hello', 'y'.repeat(100_000)]) {
-      const response = rig.one({ op: OP.PING, value, encoding: 1 });
+      const response = rig.call({ op: OP.PING, value, encoding: 1 });
       expect(response).toMatchObject({ status: STATUS.OK, op: OP.PING });
       expect(textOf(response.value)).toBe(value);
     }
   });
 
-  test('that pings with more than a value may have is too large', () => {
+  test('with PING and a value above the size limit is too large', () => {
     const rig = open({ maxValueBytes: 64 * 1024 });
     const value = 'x'.repeat(1_000_000);
     const pings = [1, 2, 3].map((id) => ({ op: OP.PING, id, value }));
-    for (const ping of pings) expect(rig.one(ping).status).toBe(STATUS.TOO_LARGE);
-    expect(rig.one({ op: OP.PING, value: 'x'.repeat(64 * 1024) }).status).toBe(STATUS.OK);
+    for (const ping of pings) expect(rig.call(ping).status).toBe(STATUS.TOO_LARGE);
+    expect(rig.call({ op: OP.PING, value: 'x'.repeat(64 * 1024) }).status).toBe(STATUS.OK);
   });
 
-  test('past its deadline is answered TIMEOUT and does nothing', () => {
+  test('past its deadline returns TIMEOUT and has no effect', () => {
     const rig = open();
     const frame = (deadlineMs: number) =>
       encodeRequest({ op: OP.SET, id: 7, key: 'k', value: 'v', deadlineMs });
-    rig.lane.push(1, rig.grants, rig.nowMs - 101, frame(100));
-    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([
+    rig.lane.push(1, rig.permissions, rig.nowMs - 101, frame(100));
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? PADDING)).toMatchObject([
       { id: 7, status: STATUS.TIMEOUT, op: OP.SET },
     ]);
     expect(rig.get('k')).toBeUndefined();
-    rig.lane.push(1, rig.grants, rig.nowMs - 99, frame(100));
-    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
-    rig.lane.push(1, rig.grants, rig.nowMs - 1_000_000, frame(0));
-    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
+    rig.lane.push(1, rig.permissions, rig.nowMs - 99, frame(100));
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? PADDING)).toMatchObject([
+      { status: STATUS.OK },
+    ]);
+    rig.lane.push(1, rig.permissions, rig.nowMs - 1_000_000, frame(0));
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? PADDING)).toMatchObject([
+      { status: STATUS.OK },
+    ]);
   });
 
-  test('is measured against its arrival across a wrap of the 32-bit clock', () => {
+  test('has its deadline checked correctly when the 32-bit clock wraps', () => {
     const rig = open();
     rig.nowMs = Math.ceil(rig.nowMs / 2 ** 32) * 2 ** 32 + 20;
     const frame = encodeRequest({ op: OP.SET, key: 'k', value: 'v', deadlineMs: 100 });
-    rig.lane.push(1, rig.grants, rig.nowMs - 50, frame);
-    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
-    rig.lane.push(1, rig.grants, rig.nowMs - 200, frame);
-    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([
+    rig.lane.push(1, rig.permissions, rig.nowMs - 50, frame);
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? PADDING)).toMatchObject([
+      { status: STATUS.OK },
+    ]);
+    rig.lane.push(1, rig.permissions, rig.nowMs - 200, frame);
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? PADDING)).toMatchObject([
       { status: STATUS.TIMEOUT },
     ]);
   });
 
-  test('is not late because the clock has gone back since it came', () => {
+  test('does not time out when the clock steps back after its arrival', () => {
     const rig = open();
     const frame = encodeRequest({ op: OP.SET, key: 'k', value: 'v', deadlineMs: 100 });
-    rig.lane.push(1, rig.grants, rig.nowMs + 5_000, frame);
-    expect(decodeResponses(rig.drain()[0]?.bytes ?? ROOM)).toMatchObject([{ status: STATUS.OK }]);
+    rig.lane.push(1, rig.permissions, rig.nowMs + 5_000, frame);
+    expect(decodeResponses(rig.drain()[0]?.bytes ?? PADDING)).toMatchObject([
+      { status: STATUS.OK },
+    ]);
   });
 
-  test('cut off at any byte closes the connection, and those before it are answered', () => {
+  test('truncated at any byte closes the connection after earlier responses', () => {
     const rig = open();
-    const whole = encodeRequest({ op: OP.SET, id: 1, key: 'first', value: 'v' });
+    const complete = encodeRequest({ op: OP.SET, id: 1, key: 'first', value: 'v' });
     const next = encodeRequest({ op: OP.SET, id: 2, key: 'second', value: 'v', ttlMs: 5 });
     for (let cut = 1; cut < next.length; cut++) {
-      const { answers: responses, closeCode } = raw(rig, concat([whole, next.subarray(0, cut)]));
+      const { responses, closeCode } = sendRaw(rig, concat([complete, next.subarray(0, cut)]));
       expect(closeCode).toBe(CLOSE_MALFORMED);
       expect(responses[0]).toMatchObject({ id: 1, status: STATUS.OK });
       expect(responses.length).toBe(cut >= 8 ? 2 : 1);
@@ -179,20 +187,20 @@ describeBuilds('a request', (open) => {
     expect(rig.get('second')).toBeUndefined();
   });
 
-  test('that lies about its size closes the connection', () => {
+  test('with a wrong size field closes the connection', () => {
     const rig = open();
     const sizes = [0, 1, 19, 24, 1000, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1];
     for (const size of sizes) {
-      const { closeCode, statuses } = raw(rig, encodeRequest({ op: OP.GET, key: 'abc', size }));
+      const { closeCode, statuses } = sendRaw(rig, encodeRequest({ op: OP.GET, key: 'abc', size }));
       expect([size, closeCode, statuses]).toEqual([size, CLOSE_MALFORMED, [STATUS.BAD_REQUEST]]);
     }
   });
 
   test('whose key runs past its size closes the connection', () => {
     const rig = open();
-    const lie = encodeRequest({ op: OP.GET, id: 5, key: 'abc', keyLength: 4 });
+    const malformed = encodeRequest({ op: OP.GET, id: 5, key: 'abc', keyLength: 4 });
     const after = encodeRequest({ op: OP.SET, id: 6, key: 'abc', value: 'v' });
-    const { closeCode, answers: responses } = raw(rig, concat([lie, after]));
+    const { closeCode, responses } = sendRaw(rig, concat([malformed, after]));
     expect(closeCode).toBe(CLOSE_MALFORMED);
     expect(responses).toMatchObject([{ id: 5, status: STATUS.BAD_REQUEST }]);
     expect(rig.get('abc')).toBeUndefined();
@@ -200,17 +208,19 @@ describeBuilds('a request', (open) => {
 
   test('whose fields run past its size closes the connection', () => {
     const rig = open();
-    const { closeCode } = raw(rig, encodeRequest({ op: OP.SET, key: 'k', flags: FLAG.TTL }));
+    const { closeCode } = sendRaw(rig, encodeRequest({ op: OP.SET, key: 'k', flags: FLAG.TTL }));
     expect(closeCode).toBe(CLOSE_MALFORMED);
   });
 
   test('after a malformed one of another connection is served', () => {
     const rig = open();
-    rig.lane.push(1, rig.grants, rig.nowMs, Uint8Array.from([1, 2, 3]));
-    rig.lane.push(2, rig.grants, rig.nowMs, encodeRequest({ op: OP.PING, id: 9, value: 'x' }));
+    rig.lane.push(1, rig.permissions, rig.nowMs, Uint8Array.from([1, 2, 3]));
+    rig.lane.push(2, rig.permissions, rig.nowMs, encodeRequest({ op: OP.PING, id: 9, value: 'x' }));
     const messages = rig.drain();
     expect(messages.filter((m) => m.connection === 1).map((m) => m.closeCode)).toEqual([4400]);
     const [response] = messages.filter((message) => message.connection === 2);
-    expect(decodeResponses(response?.bytes ?? ROOM)).toMatchObject([{ id: 9, status: STATUS.OK }]);
+    expect(decodeResponses(response?.bytes ?? PADDING)).toMatchObject([
+      { id: 9, status: STATUS.OK },
+    ]);
   });
 });

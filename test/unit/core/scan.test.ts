@@ -6,9 +6,9 @@ const names = (count: number, prefix = 'key '): string[] =>
   Array.from({ length: count }, (_, index) => `${prefix}${index}`);
 
 describeStores('scan', (open) => {
-  test('of nothing comes to an end and has found nothing', () => {
+  test('of an empty store completes with no keys', () => {
     const rig = open();
-    const response = rig.one({ op: OP.SCAN });
+    const response = rig.call({ op: OP.SCAN });
     expect(response).toMatchObject({ status: STATUS.OK, value: undefined });
     expect(response.cursor).toBeDefined();
     expect(decodeKeys(response.body)).toEqual([]);
@@ -33,11 +33,11 @@ describeStores('scan', (open) => {
     expect(rig.scan('b:77').sort()).toEqual(['b:77']);
   });
 
-  test('keeps about to its limit and below the largest', () => {
+  test('roughly honours its limit and never exceeds the maximum', () => {
     const rig = open();
     for (const key of names(30_000)) rig.set(key, 'v');
     const page = (more: Partial<Request>) =>
-      decodeKeys(rig.one({ op: OP.SCAN, ...more }).body).length;
+      decodeKeys(rig.call({ op: OP.SCAN, ...more }).body).length;
     expect(page({})).toBeGreaterThanOrEqual(100);
     expect(page({})).toBeLessThan(200);
     expect(page({ limit: 1 })).toBeLessThan(50);
@@ -46,11 +46,11 @@ describeStores('scan', (open) => {
     expect(page({ limit: 10_000 })).toBeLessThanOrEqual(10_000);
   });
 
-  test('refuses a limit of nothing and answers a huge one with what it may', () => {
+  test('rejects or caps a zero or huge limit', () => {
     const rig = open();
     for (const key of names(12_000)) rig.set(key, 'v');
     for (const limit of [0n, 10_001n, 2n ** 32n, 2n ** 64n - 1n]) {
-      const response = rig.one({ op: OP.SCAN, limit });
+      const response = rig.call({ op: OP.SCAN, limit });
       if (response.status === STATUS.OK) {
         expect(decodeKeys(response.body).length).toBeLessThan(10_100);
       } else {
@@ -59,29 +59,29 @@ describeStores('scan', (open) => {
     }
   });
 
-  test('sees every key that stays while others come and go', () => {
+  test('returns every stable key while others are inserted and deleted', () => {
     const rig = open();
-    const staying = names(2000, 'stay ');
-    for (const key of staying) rig.set(key, 'v');
+    const stable = names(2000, 'stay ');
+    for (const key of stable) rig.set(key, 'v');
     const seen = new Set<string>();
     let cursor: bigint | undefined;
-    for (let turn = 0; cursor !== 0n; turn++) {
-      const response = rig.one({
+    for (let round = 0; cursor !== 0n; round++) {
+      const response = rig.call({
         op: OP.SCAN,
         limit: 50,
         ...(cursor === undefined ? {} : { cursor }),
       });
       for (const key of decodeKeys(response.body)) seen.add(textOf(key) ?? '');
       cursor = response.cursor;
-      for (const key of names(40, `turn ${turn} `)) rig.set(key, 'v');
-      for (const key of names(40, `turn ${turn - 1} `)) rig.delete(key);
-      for (const key of staying.slice(turn * 10, turn * 10 + 20)) rig.set(key, `again ${turn}`);
-      if (turn > 20_000) throw new Error('the scan does not come to an end');
+      for (const key of names(40, `turn ${round} `)) rig.set(key, 'v');
+      for (const key of names(40, `turn ${round - 1} `)) rig.delete(key);
+      for (const key of stable.slice(round * 10, round * 10 + 20)) rig.set(key, `again ${round}`);
+      if (round > 20_000) throw new Error('the scan does not terminate');
     }
-    expect(staying.filter((key) => !seen.has(key))).toEqual([]);
+    expect(stable.filter((key) => !seen.has(key))).toEqual([]);
   });
 
-  test('does not return what has expired or was cleared', () => {
+  test('omits expired and cleared keys', () => {
     const rig = open();
     for (const key of names(200, 'brief ')) rig.set(key, 'v', { ttlMs: 10 });
     for (const key of names(200, 'long ')) rig.set(key, 'v');
@@ -91,17 +91,17 @@ describeStores('scan', (open) => {
     expect(rig.scan()).toEqual([]);
   });
 
-  test('takes any cursor without harm', () => {
+  test('tolerates arbitrary cursors', () => {
     const rig = open();
     for (const key of names(1000)) rig.set(key, 'v');
     for (const cursor of [1n, 12_345n, 2n ** 31n, 2n ** 32n, 2n ** 63n, 2n ** 64n - 1n]) {
-      const response = rig.one({ op: OP.SCAN, cursor });
+      const response = rig.call({ op: OP.SCAN, cursor });
       expect([STATUS.OK, STATUS.BAD_REQUEST]).toContain(response.status);
       expect(rig.get('key 7')).toBe('v');
     }
   });
 
-  test('returns keys of the greatest length', () => {
+  test('returns keys of the maximum length', () => {
     const rig = open();
     const keys = Array.from({ length: 30 }, (_, index) => `${index} ${'x'.repeat(65_530 - 2)}`);
     for (const key of keys) expect(rig.set(key, 'v').status).toBe(STATUS.OK);

@@ -4,7 +4,7 @@ import { MIB } from '../../support/rig.js';
 import { FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 describeBuilds('set', (open) => {
-  test('stores and overwrites, with growing versions', () => {
+  test('stores and overwrites with increasing versions', () => {
     const rig = open();
     const first = rig.set('key', 'one');
     const second = rig.set('key', 'two, which is longer');
@@ -16,7 +16,7 @@ describeBuilds('set', (open) => {
     expect(rig.arena.stats().items).toBe(1);
   });
 
-  test('of the same new key, again and again in one frame, each goes over the one before', () => {
+  test('applies repeated writes of a new key in one frame in order', () => {
     const rig = open();
     const again = (n: number) => {
       return { op: OP.SET, key: 'key', value: `value ${n}`, flags: FLAG.WITH_META };
@@ -29,15 +29,15 @@ describeBuilds('set', (open) => {
     expect(rig.arena.stats()).toMatchObject({ items: 1, itemsAdded: 4, itemsRemoved: 3 });
   });
 
-  test('says nothing about version and time unless asked', () => {
+  test('returns the version and TTL only with WITH_META', () => {
     const rig = open();
-    const response = rig.one({ op: OP.SET, key: 'key', value: 'v', ttlMs: 1000 });
+    const response = rig.call({ op: OP.SET, key: 'key', value: 'v', ttlMs: 1000 });
     expect(response).toMatchObject({ status: STATUS.OK, version: undefined, ttlMs: undefined });
     expect(response.body).toHaveLength(0);
     expect(rig.set('key', 'v', { ttlMs: 1000 })).toMatchObject({ ttlMs: 1000 });
   });
 
-  test('with a time to live expires to the millisecond', () => {
+  test('with a TTL expires to the millisecond', () => {
     const rig = open();
     rig.set('key', 'value', { ttlMs: 100 });
     rig.nowMs += 99;
@@ -47,13 +47,13 @@ describeBuilds('set', (open) => {
     expect(rig.get('key')).toBeUndefined();
   });
 
-  test('takes an absolute expiry', () => {
+  test('accepts an absolute expiry', () => {
     const rig = open();
     rig.set('key', 'value', { expiryMs: rig.nowMs + 777 });
     expect(rig.meta('key').ttlMs).toBe(777);
   });
 
-  test('without a time clears the one that was there', () => {
+  test('without a TTL clears the previous one', () => {
     const rig = open();
     rig.set('key', 'value', { ttlMs: 100 });
     rig.set('key', 'value');
@@ -61,7 +61,7 @@ describeBuilds('set', (open) => {
     expect(rig.get('key')).toBe('value');
   });
 
-  test('with KEEP_TTL keeps the time that was there, and its absence', () => {
+  test('with KEEP_TTL preserves the previous TTL, or its absence', () => {
     const rig = open();
     rig.set('mortal', 'old', { ttlMs: 1000 });
     rig.set('eternal', 'old');
@@ -75,7 +75,7 @@ describeBuilds('set', (open) => {
     expect(rig.get('absent')).toBe('new');
   });
 
-  test('with KEEP_TTL takes nothing over from an item that has expired', () => {
+  test('with KEEP_TTL ignores the TTL of an expired item', () => {
     const rig = open();
     rig.set('key', 'old', { ttlMs: 10 });
     rig.nowMs += 50;
@@ -84,19 +84,19 @@ describeBuilds('set', (open) => {
     expect(rig.get('key')).toBe('new');
   });
 
-  test('with IF_ABSENT stores only what is not there', () => {
+  test('with IF_ABSENT stores only a missing key', () => {
     const rig = open();
     expect(rig.set('key', 'one', { flags: FLAG.IF_ABSENT }).status).toBe(STATUS.OK);
-    const refused = rig.set('key', 'two', { flags: FLAG.IF_ABSENT | FLAG.RETURN_OLD });
-    expect(refused.status).toBe(STATUS.EXISTS);
-    expect(textOf(refused.value)).toBe('one');
+    const rejected = rig.set('key', 'two', { flags: FLAG.IF_ABSENT | FLAG.RETURN_OLD });
+    expect(rejected.status).toBe(STATUS.EXISTS);
+    expect(textOf(rejected.value)).toBe('one');
     expect(rig.get('key')).toBe('one');
     rig.set('brief', 'one', { ttlMs: 5 });
     rig.nowMs += 5;
     expect(rig.set('brief', 'two', { flags: FLAG.IF_ABSENT }).status).toBe(STATUS.OK);
   });
 
-  test('with IF_PRESENT stores only what is there', () => {
+  test('with IF_PRESENT stores only an existing key', () => {
     const rig = open();
     expect(rig.set('key', 'one', { flags: FLAG.IF_PRESENT }).status).toBe(STATUS.NOT_FOUND);
     expect(rig.get('key')).toBeUndefined();
@@ -109,18 +109,20 @@ describeBuilds('set', (open) => {
     const rig = open();
     expect(rig.set('key', 'x', { version: 5n }).status).toBe(STATUS.NOT_FOUND);
     const { version = 0n } = rig.set('key', 'one');
-    const refused = rig.set('key', 'two', { version: version - 1n, flags: FLAG.RETURN_OLD });
-    expect(refused).toMatchObject({ status: STATUS.VERSION_MISMATCH, version });
-    expect(textOf(refused.value)).toBe('one');
-    expect(rig.one({ op: OP.SET, key: 'key', value: 'two', version: version + 1n })).toMatchObject({
-      status: STATUS.VERSION_MISMATCH,
-      version,
-    });
+    const rejected = rig.set('key', 'two', { version: version - 1n, flags: FLAG.RETURN_OLD });
+    expect(rejected).toMatchObject({ status: STATUS.VERSION_MISMATCH, version });
+    expect(textOf(rejected.value)).toBe('one');
+    expect(rig.call({ op: OP.SET, key: 'key', value: 'two', version: version + 1n })).toMatchObject(
+      {
+        status: STATUS.VERSION_MISMATCH,
+        version,
+      },
+    );
     expect(rig.set('key', 'three', { version }).status).toBe(STATUS.OK);
     expect(rig.get('key')).toBe('three');
   });
 
-  test('with RETURN_OLD answers what was there, with its encoding', () => {
+  test('with RETURN_OLD returns the previous value and its encoding', () => {
     const rig = open();
     expect(rig.set('key', 'one', { flags: FLAG.RETURN_OLD, encoding: 2 }).value).toBeUndefined();
     const response = rig.set('key', 'two', { flags: FLAG.RETURN_OLD, encoding: 0 });
@@ -131,19 +133,19 @@ describeBuilds('set', (open) => {
     expect(rig.set('brief', 'new', { flags: FLAG.RETURN_OLD }).value).toBeUndefined();
   });
 
-  test('refuses more than one way to say how long', () => {
+  test('rejects more than one of TTL, expiry and KEEP_TTL', () => {
     const rig = open();
     const expiryMs = rig.nowMs + 1000;
-    const refused = [
+    const rejected = [
       rig.set('key', 'v', { ttlMs: 1, expiryMs }),
       rig.set('key', 'v', { ttlMs: 1, flags: FLAG.KEEP_TTL }),
       rig.set('key', 'v', { expiryMs, flags: FLAG.KEEP_TTL }),
     ];
-    expect(refused.map((response) => response.status)).toEqual([16, 16, 16]);
+    expect(rejected.map((response) => response.status)).toEqual([16, 16, 16]);
     expect(rig.get('key')).toBeUndefined();
   });
 
-  test('refuses a time to live of nothing, and of more than 34 years', () => {
+  test('rejects a TTL of zero or of more than 34 years', () => {
     const rig = open();
     expect(rig.set('key', 'v', { ttlMs: 0 }).status).toBe(STATUS.BAD_REQUEST);
     expect(rig.set('key', 'v', { ttlMs: 2n ** 40n }).status).toBe(STATUS.BAD_REQUEST);
@@ -152,20 +154,20 @@ describeBuilds('set', (open) => {
     expect(rig.get('key')).toBeUndefined();
   });
 
-  test('takes a value up to the limit and refuses one byte more', () => {
+  test('accepts a value up to the limit and rejects one byte more', () => {
     const rig = open({ maxValueBytes: 100_000 });
     expect(rig.set('key', 'v'.repeat(100_000)).status).toBe(STATUS.OK);
     expect(rig.set('key', 'v'.repeat(100_001)).status).toBe(STATUS.TOO_LARGE);
     expect(rig.get('key')).toBe('v'.repeat(100_000));
   });
 
-  test('takes every size around the ends of segments and pages', () => {
+  test('accepts sizes around segment and page boundaries', () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 16_384, maxValueBytes: 65_536 });
     const sizes = [0, 1, 7, 8, 9, 1000, 1023, 1024, 1025, 4000, 4047, 4048, 4095, 4096, 4097];
     for (const size of [...sizes, 8191, 8192, 8193, 16_383, 16_384, 16_385, 65_535, 65_536]) {
       const value = Uint8Array.from({ length: size }, (_, index) => (index * 31 + size) & 0xff);
       expect(rig.set(`of ${size}`, value, { encoding: 0 }).status).toBe(STATUS.OK);
-      expect(rig.one({ op: OP.GET, key: `of ${size}` }).value).toEqual(value);
+      expect(rig.call({ op: OP.GET, key: `of ${size}` }).value).toEqual(value);
     }
   });
 });

@@ -5,7 +5,7 @@ import { createMemory, instantiate, loadCore } from '../../../src/store/wasm.js'
 const MASK = 2n ** 64n - 1n;
 const rotate = (word: bigint, by: bigint): bigint => ((word << by) | (word >> (64n - by))) & MASK;
 
-/** SipHash-c-d as the paper writes it, in 64-bit words of little-endian bytes. */
+/** Reference SipHash-c-d (Aumasson and Bernstein, 2012) on little-endian 64-bit words. */
 function sipHash(data: Uint8Array, k0: bigint, k1: bigint, c: number, d: number): bigint {
   let [v0, v1] = [k0 ^ 0x736f6d6570736575n, k1 ^ 0x646f72616e646f6dn];
   let [v2, v3] = [k0 ^ 0x6c7967656e657261n, k1 ^ 0x7465646279746573n];
@@ -24,15 +24,15 @@ function sipHash(data: Uint8Array, k0: bigint, k1: bigint, c: number, d: number)
   const words = Math.floor(data.length / 8);
   for (let index = 0; index <= words; index++) {
     let word = index === words ? BigInt(data.length & 0xff) << 56n : 0n;
-    data.subarray(index * 8, index * 8 + 8).forEach((byte, place) => {
-      word |= BigInt(byte) << BigInt(place * 8);
+    data.subarray(index * 8, index * 8 + 8).forEach((byte, offset) => {
+      word |= BigInt(byte) << BigInt(offset * 8);
     });
     v3 ^= word;
-    for (let turn = 0; turn < c; turn++) round();
+    for (let n = 0; n < c; n++) round();
     v0 ^= word;
   }
   v2 ^= 0xffn;
-  for (let turn = 0; turn < d; turn++) round();
+  for (let n = 0; n < d; n++) round();
   return v0 ^ v1 ^ v2 ^ v3;
 }
 
@@ -40,7 +40,7 @@ const counting = (length: number) => Uint8Array.from({ length }, (_, index) => i
 const K0 = 0x0706050403020100n;
 const K1 = 0x0f0e0d0c0b0a0908n;
 
-/** The core's hash of bytes that stand at an odd place of its memory. */
+/** The core's hash function, applied to input at an unaligned address. */
 function coreHash(build: 'debug' | 'release') {
   const memory = createMemory(2);
   const exported = instantiate(loadCore(build), memory);
@@ -51,7 +51,7 @@ function coreHash(build: 'debug' | 'release') {
   };
 }
 
-test('the reference agrees with the vectors of the paper and of the reference code', () => {
+test('the reference implementation matches the published test vectors', () => {
   expect(sipHash(counting(15), K0, K1, 2, 4)).toBe(0xa129ca6149be45e5n);
   expect(sipHash(counting(0), K0, K1, 2, 4)).toBe(0x726fdb47dd0e0e31n);
   expect(sipHash(counting(8), K0, K1, 2, 4)).toBe(0x93f5f5799a932462n);

@@ -1,4 +1,7 @@
-/** Tombstones of deletes in a full arena: the last to go while few, and else like items. */
+/**
+ * Delete tombstones in a full arena are protected from eviction while they are few, and are
+ * otherwise evicted like items.
+ */
 import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
@@ -7,11 +10,11 @@ import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
 const BATCH = 64;
-/** What leaves scattered leaves more to be moved together. */
+/** Policies that evict scattered items, so the cleaner relocates more. */
 const SCATTERING: readonly string[] = ['lfu', 'tinylfu'];
 
-/** A small arena whose changes go to peers, who take them at once. */
-function peering(open: Open, policy: (typeof POLICIES)[number]): Rig {
+/** A small arena that publishes its writes to the replication feed. */
+function openReplicated(open: Open, policy: (typeof POLICIES)[number]): Rig {
   const rig = open({ memoryBytes: 3 * MIB, segmentBytes: 8192, feedBytes: 4 * MIB, policy });
   rig.store.publish(true, 'peers');
   return rig;
@@ -24,7 +27,9 @@ function drain(rig: Rig): void {
   }
 }
 
-/** Sets that many new keys, and deletes as many that never were if `deletes`; the statuses. */
+/**
+ * Sets `count` new keys and, if `deletes`, deletes as many absent keys. Returns the statuses seen.
+ */
 function churn(rig: Rig, name: string, count: number, deletes: boolean): Set<number> {
   const statuses = new Set<number>();
   for (let n = 0; n < count; n += BATCH) {
@@ -39,24 +44,24 @@ function churn(rig: Rig, name: string, count: number, deletes: boolean): Set<num
   return statuses;
 }
 
-describeBuilds('tombstones of deletes', (open) => {
-  test.each(POLICIES)('make room like items when they are many, under %s', (policy) => {
-    const rig = peering(open, policy);
+describeBuilds('delete tombstones', (open) => {
+  test.each(POLICIES)('are evicted like items when they are many (%s)', (policy) => {
+    const rig = openReplicated(open, policy);
     const count = 40_000;
     const statuses = churn(rig, 'key', count, true);
     expect([...statuses].sort()).toEqual([STATUS.OK, STATUS.NOT_FOUND]);
-    const { items, tombstones, moved } = rig.store.stats();
+    const { items, tombstones, relocated } = rig.store.stats();
     expect(items - tombstones).toBeGreaterThan(4000);
-    expect(moved).toBeLessThan(count * (SCATTERING.includes(policy) ? 5 : 2));
+    expect(relocated).toBeLessThan(count * (SCATTERING.includes(policy) ? 5 : 2));
   });
 
-  test.each(POLICIES)('outlast what is evicted while they are few, under %s', (policy) => {
-    const rig = peering(open, policy);
-    const gone = Array.from({ length: 300 }, (_, n) => `gone ${n}`);
-    for (const key of gone) rig.set(key, 'v');
-    for (const key of gone) rig.delete(key);
+  test.each(POLICIES)('are protected while they are few (%s)', (policy) => {
+    const rig = openReplicated(open, policy);
+    const deleted = Array.from({ length: 300 }, (_, n) => `gone ${n}`);
+    for (const key of deleted) rig.set(key, 'v');
+    for (const key of deleted) rig.delete(key);
     churn(rig, 'key', 40_000, false);
-    const left = gone.filter((key) => rig.one({ op: OP.GET, key, flags: PEEK }).version);
-    expect(left.length).toBe(gone.length);
+    const remaining = deleted.filter((key) => rig.call({ op: OP.GET, key, flags: PEEK }).version);
+    expect(remaining.length).toBe(deleted.length);
   });
 });

@@ -5,13 +5,13 @@ import { FLAG, OP } from '../../support/wire.js';
 const COUNTER_BITS = 22n;
 
 describeBuilds('versions', (open) => {
-  test('hold the clock in milliseconds above a counter', () => {
+  test('hold the time in milliseconds above a counter', () => {
     const rig = open();
     const { version = 0n } = rig.set('key', 'v');
     expect(version >> COUNTER_BITS).toBe(BigInt(rig.nowMs));
   });
 
-  test('grow within a millisecond', () => {
+  test('increase within a millisecond', () => {
     const rig = open();
     const frame = Array.from({ length: 1000 }, () => ({
       op: OP.SET,
@@ -25,7 +25,7 @@ describeBuilds('versions', (open) => {
     });
   });
 
-  test('grow through deletes and inserts while the clock stands or steps back', () => {
+  test('increase across deletes while the clock stalls or steps back', () => {
     const rig = open();
     const last = new Map<string, bigint>();
     for (let round = 0; round < 200; round++) {
@@ -39,7 +39,7 @@ describeBuilds('versions', (open) => {
     }
   });
 
-  test('grow through evictions while the clock steps back', () => {
+  test('increase across evictions while the clock steps back', () => {
     const rig = open({ memoryBytes: 1024 * 1024, segmentBytes: 4096 });
     const last = new Map<number, bigint>();
     for (let round = 0; round < 6; round++) {
@@ -54,13 +54,13 @@ describeBuilds('versions', (open) => {
     expect(evicted.policy + evicted.chain + evicted.forced).toBeGreaterThan(10_000);
   });
 
-  test('of an item do not change by reading it or by moving it', () => {
+  test('are not changed by reads or relocation', () => {
     const rig = open({ memoryBytes: 2 * 1024 * 1024, segmentBytes: 4096 });
     const { version } = rig.set('key', 'v');
     for (let index = 0; index < 20_000; index++) {
       rig.set(`other ${index}`, 'x'.repeat(200));
       if (index % 50 === 0) expect(rig.meta('key').version).toBe(version);
     }
-    expect(rig.arena.stats().moved).toBeGreaterThan(0);
+    expect(rig.arena.stats().relocated).toBeGreaterThan(0);
   });
 });

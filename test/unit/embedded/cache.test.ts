@@ -21,13 +21,13 @@ let cache: SharedCache;
 
 afterEach(() => cache.close());
 
-describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
+describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
   beforeEach(() => {
     nowMs = START_MS;
     cache = createCache({ memory: '32mb', arenas, maxValue: '1mb', maxThreads: 2 }, { clock });
   });
 
-  test('gives back what was set, with its type', () => {
+  test('returns stored values with their types', () => {
     const values = [
       'text',
       '',
@@ -53,7 +53,7 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect(cache.get('nothing')).toBeUndefined();
   });
 
-  test('keeps a copy: later changes on either side do not show', () => {
+  test('copies values in and out', () => {
     const bytes = Uint8Array.from([1, 2, 3]);
     cache.set('bytes', bytes);
     bytes[0] = 9;
@@ -68,7 +68,7 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect(nested?.bytes[0]).toBe(4);
   });
 
-  test('takes keys as text and as bytes', () => {
+  test('accepts string and binary keys', () => {
     cache.set('ü', 'text');
     expect(cache.get(new TextEncoder().encode('ü'))).toBe('text');
     cache.set(Uint8Array.from([255]), 'bytes');
@@ -76,7 +76,7 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect([...cache.scanBytes()].map((key) => key.length).sort()).toEqual([1, 2]);
   });
 
-  test('expires, touches and keeps', () => {
+  test('supports ttl, expiresAt, touch and keepTtl', () => {
     cache.set('key', 'v', { ttl: '10s' });
     nowMs += 9_999;
     expect(cache.getWithMeta('key')).toMatchObject({ value: 'v', ttlMs: 1 });
@@ -93,22 +93,22 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect(cache.get('dated')).toBe('v');
   });
 
-  test('stores under conditions and says why not', () => {
+  test('applies conditional writes and reports why they fail', () => {
     expect(cache.set('key', 1, { ifPresent: true })).toBe(false);
     expect(cache.set('key', 1, { ifAbsent: true })).toBe(true);
     expect(cache.set('key', 2, { ifAbsent: true })).toBe(false);
     const { version = 0n } = cache.getWithMeta('key') ?? {};
     expect(cache.set('key', 2, { ifVersion: version - 1n })).toBe(false);
     const result = cache.setWithMeta('key', 2, { ifVersion: version, returnOld: true });
-    expect(result).toMatchObject({ stored: true, refusal: undefined, old: 1 });
+    expect(result).toMatchObject({ stored: true, reason: undefined, old: 1 });
     const refused = cache.setWithMeta('key', 3, { ifVersion: version });
-    expect(refused).toMatchObject({ stored: false, refusal: 'version', version: result.version });
+    expect(refused).toMatchObject({ stored: false, reason: 'version', version: result.version });
     expect(cache.del('key', { ifVersion: version })).toBe(false);
     expect(cache.delWithMeta('key', { returnOld: true })).toMatchObject({ deleted: true, old: 2 });
-    expect(cache.delWithMeta('key')).toMatchObject({ deleted: false, refusal: 'absent' });
+    expect(cache.delWithMeta('key')).toMatchObject({ deleted: false, reason: 'absent' });
   });
 
-  test('counts in numbers and bigints', () => {
+  test('increments with numbers and bigints', () => {
     expect(cache.incr('n')).toBe(1);
     expect(cache.incr('n', 41)).toBe(42);
     expect(cache.decr('n', 2n)).toBe(40n);
@@ -124,27 +124,29 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect(() => cache.incr('word')).toThrow(NotANumberError);
   });
 
-  test('makes what is not there, and stores it if it can', () => {
-    let made = 0;
-    const make = (): number => ++made;
-    expect([cache.getOrSet('n', make, { ttl: '1s' }), cache.getOrSet('n', make)]).toEqual([1, 1]);
+  test('getOrSet loads on a miss and stores the value if it fits', () => {
+    let loads = 0;
+    const load = (): number => ++loads;
+    expect([cache.getOrSet('n', load, { ttl: '1s' }), cache.getOrSet('n', load)]).toEqual([1, 1]);
     nowMs += 1000;
-    expect(cache.getOrSet('n', make)).toBe(2);
-    expect(() => cache.getOrSet('other', make, { ttl: 0 })).toThrow(InvalidArgumentError);
-    expect(() => cache.getOrSet('other', make, { ifPresent: true } as object)).toThrow(/no option/);
-    expect(made).toBe(2);
+    expect(cache.getOrSet('n', load)).toBe(2);
+    expect(() => cache.getOrSet('other', load, { ttl: 0 })).toThrow(InvalidArgumentError);
+    expect(() => cache.getOrSet('other', load, { ifPresent: true } as object)).toThrow(
+      /unknown option/,
+    );
+    expect(loads).toBe(2);
     const large = new Uint8Array(2 * MIB);
     expect(cache.getOrSet('large', () => large)).toBe(large);
     expect(cache.getOrSet('none', () => undefined)).toBeUndefined();
     expect([...cache.scan()]).toEqual(['n']);
   });
 
-  test('is closed at the end of the block that uses it', () => {
+  test('is closed by Symbol.dispose', () => {
     cache[Symbol.dispose]();
     expect(() => cache.get('k')).toThrow(ClosedError);
   });
 
-  test('has types that say when there may be no counter', () => {
+  test('types a counter as possibly undefined only with ifPresent', () => {
     const sure: number = cache.incr('n', 1, { initial: 5, ifPresent: false });
     const big: bigint = cache.incr('n', 1n, { ttl: '1d' });
     expect([sure, big]).toEqual([6, 7n]);
@@ -153,10 +155,10 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     const unsure: number = cache.incr('other', 1, { ifPresent: maybe });
     expect(unsure).toBeUndefined();
     // @ts-expect-error There is no such option.
-    expect(() => cache.incr('n', 1, { ttl: '1d', inital: 100 })).toThrow(/no option "inital"/);
+    expect(() => cache.incr('n', 1, { ttl: '1d', inital: 100 })).toThrow(/unknown option "inital"/);
   });
 
-  test('does many things at once, in order', () => {
+  test('runs multi-key commands in order', () => {
     const keys = Array.from({ length: 10_000 }, (_, index) => `key ${index}`);
     expect(cache.setMany(keys.map((key, index) => [key, index]))).toBe(10_000);
     expect(cache.getMany(keys)).toEqual(keys.map((_, index) => index));
@@ -175,7 +177,7 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect([...cache.scan({ pageSize: 10 })].length).toBe(9_999);
   });
 
-  test('reads many large values, more than an outbox holds', () => {
+  test('reads more large values than fit in an outbox', () => {
     const large = (index: number) => new Uint8Array(900_000).fill(index);
     for (let index = 0; index < 10; index++) cache.set(`large ${index}`, large(index));
     const keys = Array.from({ length: 10 }, (_, index) => `large ${index}`);
@@ -185,7 +187,7 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     ).toEqual(keys.map(() => 0));
   });
 
-  test('one failure among many does not stop the others', () => {
+  test('runs the rest of a batch when one write fails', () => {
     const tooLarge = new Uint8Array(MIB + 1);
     const farTooLarge = new Uint8Array(4 * MIB);
     expect(() =>
@@ -213,7 +215,7 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect(cache.get('key')).toBeUndefined();
   });
 
-  test('tells what it holds', () => {
+  test('reports stats', () => {
     cache.setMany([
       ['a', 1],
       ['b', 2],
@@ -222,7 +224,7 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect(cache.stats()).toMatchObject({ items: 2, hits: 2, misses: 1 });
   });
 
-  test('refuses arguments that make no sense', () => {
+  test('rejects invalid arguments', () => {
     expect(() => cache.get('')).toThrow(InvalidArgumentError);
     expect(() => cache.set('key', undefined)).toThrow(InvalidArgumentError);
     expect(() => cache.set('key', () => 1)).toThrow(InvalidArgumentError);
@@ -233,11 +235,11 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect(() => createCache({ memory: '1mb' })).toThrow(/at least/);
     expect(() => createCache({ memory: '5gb', arenas: 1 })).toThrow(/at most/);
     expect(() => createCache({ memory: '1tb' })).toThrow(/at most/);
-    expect(() => createCache({ memmory: '1gb' } as never)).toThrow(/no option "memmory"/);
+    expect(() => createCache({ memmory: '1gb' } as never)).toThrow(/unknown option "memmory"/);
     expect(() => cache.getMany('abc' as never)).toThrow(/an array/);
     expect(() => cache.setMany({ a: 1 } as never)).toThrow(/\[key, value\]/);
     expect(() => createCache({ maxThreads: 0 })).toThrow(InvalidArgumentError);
-    expect(() => createCache({ policy: 'LRU' as never })).toThrow(/policy is one of/);
+    expect(() => createCache({ policy: 'LRU' as never })).toThrow(/policy must be one of/);
   });
 
   test('evicts when it is full', () => {
@@ -247,7 +249,7 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
     expect(items).toBeGreaterThan(20_000);
   });
 
-  test('is closed for good', () => {
+  test('stays closed after close', () => {
     cache.close();
     cache.close();
     expect(() => cache.get('key')).toThrow(ClosedError);
@@ -256,7 +258,7 @@ describe.each([1, 3])('a cache in process, of %i arenas', (arenas) => {
   });
 });
 
-test('a cache of 9gb is several arenas, and takes no memory that it does not use', () => {
+test('a 9gb cache uses several arenas and commits memory lazily', () => {
   const large = createCache({ memory: '9gb', maxThreads: 2 }, { clock });
   const keys = Array.from({ length: 300 }, (_, index) => `key ${index}`);
   expect(large.setMany(keys.map((key, index) => [key, index]))).toBe(300);

@@ -17,7 +17,7 @@ const open: SharedCache[] = [];
 
 const MIB = 1024 * 1024;
 
-/** A cache with so much memory in each arena. */
+/** Creates a cache with `eachBytes` of memory per arena. */
 function createIn(arenas: number, maxThreads: number, eachBytes = 24 * MIB): SharedCache {
   const memory = arenas * eachBytes;
   const cache = createCache({ memory, arenas, maxThreads, maxValue: '64kb' });
@@ -37,31 +37,31 @@ function start(cache: SharedCache, job: string, amount = 0): Worker {
   });
 }
 
-/** What a worker says at its end; throws what it threw. */
+/** Resolves to a worker's message once it exits; rejects if it throws. */
 async function reportOf(worker: Worker): Promise<unknown> {
   const [[report]] = await Promise.all([once(worker, 'message'), once(worker, 'exit')]);
   return report;
 }
 
-const turn = () => new Promise((resolve) => systemTimers.soon(() => resolve(undefined)));
+const nextTick = () => new Promise((resolve) => systemTimers.soon(() => resolve(undefined)));
 
-/** Tries until a lane is free again: it comes back when the port of its last thread closes. */
-async function attachSoon(cache: SharedCache) {
+/** Retries until a lane is free, which happens when its previous thread's port closes. */
+async function attachWhenFree(cache: SharedCache) {
   for (let tries = 0; ; tries++) {
     try {
       return attachCache(cache.handle());
     } catch (error) {
       if (!(error instanceof ClosedError) || tries > 10_000) throw error;
-      await turn();
+      await nextTick();
     }
   }
 }
 
-describe.each([1, 3])('a cache of %i arenas shared by threads', (arenas) => {
+describe.each([1, 3])('a cache with %i arenas shared by threads', (arenas) => {
   const create = (maxThreads: number, eachBytes?: number): SharedCache =>
     createIn(arenas, maxThreads, eachBytes);
 
-  test('is one cache: all see what one writes', async () => {
+  test("makes one thread's writes visible to all", async () => {
     const cache = create(4);
     cache.set('from main', { hello: 'thread' });
     const reports = await Promise.all([1, 2, 3].map(() => reportOf(start(cache, 'greet'))));
@@ -69,7 +69,7 @@ describe.each([1, 3])('a cache of %i arenas shared by threads', (arenas) => {
     expect(cache.get('greeted')).toBe('3');
   });
 
-  test('counts every count of every thread', async () => {
+  test('loses no increments across threads', async () => {
     const cache = create(4);
     const workers = [1, 2, 3].map(() => start(cache, 'count', 20_000));
     for (let count = 0; count < 20_000; count++) cache.incr('n');
@@ -77,13 +77,13 @@ describe.each([1, 3])('a cache of %i arenas shared by threads', (arenas) => {
     expect(cache.incr('n', 0)).toBe(80_000);
   });
 
-  test('recycles the places of threads that have ended', async () => {
+  test('reuses the lanes of threads that have exited', async () => {
     const cache = create(2);
     for (let round = 0; round < 25; round++) {
       await reportOf(start(cache, 'greet'));
-      const again = await attachSoon(cache);
+      const again = await attachWhenFree(cache);
       again.close();
-      await attachSoon(cache).then((last) => last.close());
+      await attachWhenFree(cache).then((last) => last.close());
     }
     expect(cache.get('greeted')).toBe('25');
   });
@@ -96,10 +96,10 @@ describe.each([1, 3])('a cache of %i arenas shared by threads', (arenas) => {
       await once(worker, 'message');
       for (let count = 0; count < 50 * (round % 7); count++) cache.set(`main ${written++}`, 'x');
       await worker.terminate();
-      const guest = await attachSoon(cache);
-      guest.set('guest', round);
+      const attached = await attachWhenFree(cache);
+      attached.set('guest', round);
       expect(cache.get('guest')).toBe(round);
-      guest.close();
+      attached.close();
     }
     for (let count = 0; count < 30_000; count++) {
       cache.set(`after ${count}`, 'x'.repeat(500));
@@ -108,30 +108,31 @@ describe.each([1, 3])('a cache of %i arenas shared by threads', (arenas) => {
     expect(cache.stats().busy).toBe(0);
   });
 
-  test('refuses more threads than places, and a handle that was used', () => {
+  test('rejects more than maxThreads threads, and a reused handle', () => {
     const cache = create(2);
     const handle = cache.handle();
-    const guest = attachCache(handle);
-    expect(() => attachCache(cache.handle())).toThrow(/all 2 places/);
+    const attached = attachCache(handle);
+    expect(() => attachCache(cache.handle())).toThrow(/all 2 thread slots/);
     expect(() => attachCache(handle)).toThrow(InvalidArgumentError);
-    guest.close();
-    expect(() => guest.get('key')).toThrow(ClosedError);
+    attached.close();
+    expect(() => attached.get('key')).toThrow(ClosedError);
   });
 
-  test('goes on when the thread that made it closes', async () => {
+  test('keeps working after the creating thread closes it', async () => {
     const cache = create(3);
-    const guests = [attachCache(cache.handle()), attachCache(cache.handle())];
+    const attachments = [attachCache(cache.handle()), attachCache(cache.handle())];
     cache.set('key', 'value');
     cache.close();
-    await turn();
-    await turn();
-    for (const guest of guests) expect(guest.get('key')).toBe('value');
-    for (let count = 0; count < 60_000; count++) guests[0]?.set(`key ${count}`, 'v'.repeat(500));
-    expect(guests[1]?.get('key 59999')).toBe('v'.repeat(500));
-    for (const guest of guests) guest.close();
+    await nextTick();
+    await nextTick();
+    for (const attached of attachments) expect(attached.get('key')).toBe('value');
+    for (let count = 0; count < 60_000; count++)
+      attachments[0]?.set(`key ${count}`, 'v'.repeat(500));
+    expect(attachments[1]?.get('key 59999')).toBe('v'.repeat(500));
+    for (const attached of attachments) attached.close();
   });
 
-  test('sweeps what has expired, on a timer that is called off at the end', () => {
+  test('sweeps expired items on a timer that close cancels', () => {
     const tasks: (() => void)[] = [];
     let cancelled = 0;
     const timer: Timer = { cancel: () => cancelled++, unref: () => timer };
@@ -156,16 +157,16 @@ describe.each([1, 3])('a cache of %i arenas shared by threads', (arenas) => {
     expect(cancelled).toBe(1);
   });
 
-  test('whose memory is broken says so and is closed', () => {
+  test('throws InternalError and closes when its memory is corrupt', () => {
     const cache = create(2);
     const handle = cache.handle();
-    const guest = attachCache(handle);
+    const attached = attachCache(handle);
     cache.set('key', 'value');
     for (const { memory } of handle.store.arenas) {
       new Uint8Array(memory.buffer).fill(0xff, 65_536, 8 * 1024 * 1024);
     }
     expect(() => cache.get('key')).toThrow(InternalError);
     expect(() => cache.get('key')).toThrow(ClosedError);
-    guest.close();
+    attached.close();
   });
 });

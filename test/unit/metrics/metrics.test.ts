@@ -1,17 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
-import { metricsPage, ownFamilies } from '../../../src/metrics/metrics.js';
-import type { Sources } from '../../../src/metrics/snapshot.js';
+import { collectNodeMetrics, renderMetrics } from '../../../src/metrics/prometheus.js';
+import type { MetricSources } from '../../../src/metrics/snapshot.js';
 import { statsDocument } from '../../../src/metrics/stats.js';
-import { FULL, Signals } from '../../../src/persistence/wal/signals.js';
-import { Board, FIGURE, HISTOGRAMS_AT } from '../../../src/pipeline/counters.js';
+import { FULL, WalState } from '../../../src/persistence/wal/walState.js';
+import { COUNTER, HISTOGRAMS_AT, SharedState } from '../../../src/pipeline/counters.js';
 import { Store } from '../../../src/store/store.js';
 
 const MIB = 1024 * 1024;
 
-function sources(): Sources {
+function sources(): MetricSources {
   const store = Store.create({ memoryBytes: 16 * MIB, lanes: 2, maxValueBytes: MIB });
-  const facts = {
+  const info = {
     version: '1.2.3',
     listener: 'native',
     threads: 1,
@@ -20,30 +20,30 @@ function sources(): Sources {
     maxValueBytes: MIB,
     startedMs: systemClock.nowMs() - 5000,
   };
-  return { store, board: Board.create(2), facts, clock: systemClock, log: undefined };
+  return { store, shared: SharedState.create(2), info, clock: systemClock, log: undefined };
 }
 
-describe('the page of metrics', () => {
-  test('sums the tallies of all threads', async () => {
+describe('the metrics page', () => {
+  test('sums the counters of all threads', async () => {
     const from = sources();
-    from.board.tally(0)[FIGURE.framesIn] = 2;
-    from.board.tally(1)[FIGURE.framesIn] = 3;
-    from.board.tally(1)[FIGURE.closedSlow] = 4;
-    const { body, contentType } = await metricsPage(ownFamilies(from));
+    from.shared.counters(0)[COUNTER.framesIn] = 2;
+    from.shared.counters(1)[COUNTER.framesIn] = 3;
+    from.shared.counters(1)[COUNTER.closedSlow] = 4;
+    const { body, contentType } = await renderMetrics(collectNodeMetrics(from));
     expect(contentType).toMatch(/^text\/plain/);
     expect(body).toMatch(/^orlop_frames_received_total 5$/m);
     expect(body).toMatch(/^orlop_connections_refused_total\{cause="slow_reader"\} 4$/m);
     expect(body).toMatch(/^orlop_info\{version="1\.2\.3",policy="s3fifo",listener="native"/m);
   });
 
-  test('tells of the log, where there is one', async () => {
-    expect((await metricsPage(ownFamilies(sources()))).body).not.toMatch(/orlop_log/);
-    const signals = Signals.create();
-    signals.set('records', 7);
-    signals.set('syncMs', 1500);
-    signals.state = FULL;
-    const from: Sources = { ...sources(), log: { signals, fsync: 'always' } };
-    const { body } = await metricsPage(ownFamilies(from));
+  test('includes data log metrics only with persistence', async () => {
+    expect((await renderMetrics(collectNodeMetrics(sources()))).body).not.toMatch(/orlop_log/);
+    const walState = WalState.create();
+    walState.set('records', 7);
+    walState.set('syncMs', 1500);
+    walState.status = FULL;
+    const from: MetricSources = { ...sources(), log: { walState, fsync: 'always' } };
+    const { body } = await renderMetrics(collectNodeMetrics(from));
     expect(body).toMatch(/^orlop_log_records_total 7$/m);
     expect(body).toMatch(/^orlop_log_sync_seconds_total 1.5$/m);
     expect(body).toMatch(/^orlop_log_state\{state="full"\} 1$/m);
@@ -53,21 +53,21 @@ describe('the page of metrics', () => {
     });
   });
 
-  test('has histograms whose buckets add up', async () => {
+  test('has cumulative histogram buckets', async () => {
     const from = sources();
-    from.board.tally(0)[HISTOGRAMS_AT] = 1;
-    from.board.tally(1)[HISTOGRAMS_AT + 1] = 2;
-    const { body } = await metricsPage(ownFamilies(from));
+    from.shared.counters(0)[HISTOGRAMS_AT] = 1;
+    from.shared.counters(1)[HISTOGRAMS_AT + 1] = 2;
+    const { body } = await renderMetrics(collectNodeMetrics(from));
     const value = (part: string): string | undefined =>
       new RegExp(`^orlop_request_duration_seconds_${part} (.*)$`, 'm').exec(body)?.[1];
-    expect(value('bucket\\{verb="get",le="0.00001"\\}')).toBe('1');
-    expect(value('bucket\\{verb="get",le="0.000025"\\}')).toBe('3');
-    expect(value('bucket\\{verb="get",le="\\+Inf"\\}')).toBe('3');
-    expect(value('count\\{verb="get"\\}')).toBe('3');
+    expect(value('bucket\\{command="get",le="0.00001"\\}')).toBe('1');
+    expect(value('bucket\\{command="get",le="0.000025"\\}')).toBe('3');
+    expect(value('bucket\\{command="get",le="\\+Inf"\\}')).toBe('3');
+    expect(value('count\\{command="get"\\}')).toBe('3');
   });
 
   test('is well-formed: every sample belongs to a family with help and type', async () => {
-    const { body } = await metricsPage(ownFamilies(sources()));
+    const { body } = await renderMetrics(collectNodeMetrics(sources()));
     const types = new Map([...body.matchAll(/^# TYPE (\S+) (\S+)$/gm)].map(([, n, t]) => [n, t]));
     const lines = body.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
     expect(lines.length).toBeGreaterThan(100);
@@ -82,9 +82,9 @@ describe('the page of metrics', () => {
   });
 });
 
-test('the document of statistics can be written as JSON, without holes', () => {
+test('the stats document serializes to JSON without null values', () => {
   const document = JSON.parse(JSON.stringify(statsDocument(sources())));
-  expect(document.server.uptimeMs).toBeGreaterThanOrEqual(5000);
+  expect(document.server.uptime_ms).toBeGreaterThanOrEqual(5000);
   const leaves = (value: unknown): unknown[] =>
     typeof value === 'object' && value !== null ? Object.values(value).flatMap(leaves) : [value];
   expect(leaves(document).every((leaf) => leaf !== null && leaf !== undefined)).toBe(true);

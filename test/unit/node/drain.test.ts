@@ -1,92 +1,108 @@
-/** The end of a node: whom it sends away when. */
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
-import { heatMemory } from '../../../src/cluster/rebalance/heat.js';
-import { Reach } from '../../../src/cluster/replication/reach.js';
-import type { PeersShare } from '../../../src/cluster/share.js';
+import { WriteAcks } from '../../../src/cluster/coordinator/writeAcks.js';
+import { createSampleBuffer } from '../../../src/cluster/rebalance/requestSampler.js';
+import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
+import type { SharedClusterState } from '../../../src/cluster/sharedClusterState.js';
 import { ClusterView } from '../../../src/cluster/topology/view.js';
-import { NO_PASS } from '../../../src/cluster/transport/secret.js';
-import { type Draining, drainNode } from '../../../src/node/drain.js';
-import { Board, SERVING } from '../../../src/pipeline/counters.js';
+import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
+import { type Drainable, drainNode } from '../../../src/node/drain.js';
+import { SERVING, SharedState } from '../../../src/pipeline/counters.js';
 import { CLOSE_GOING_AWAY } from '../../../src/protocol/wire.js';
-import { Station } from '../../../src/server/station.js';
+import { PEER } from '../../../src/security/principal.js';
+import { ServerThread } from '../../../src/server/serverThread.js';
 import { frameOf, hello, set } from '../../e2e/support/rawSocket.js';
-import { HandTimers } from '../../support/handTimers.js';
-import { Loop } from '../../support/loop.js';
-import { LIMITS, ScriptedWire } from '../../support/watch.js';
+import { FakeSocket, LIMITS } from '../../support/connectionHarness.js';
+import { ManualTimers } from '../../support/manualTimers.js';
+import { PipelineHarness } from '../../support/pipelineHarness.js';
 
-test('no thread sends other nodes away while another one still serves', async () => {
-  const said: string[] = [];
+test('peer connections stay open until every thread has drained its clients', async () => {
+  const events: string[] = [];
   let finish = (): void => {};
-  const hostOf = (name: string, busy: Promise<void>): Draining => ({
-    drain: async (_, whom) => {
-      if (whom === 'clients') await busy;
-      said.push(`${name}: ${whom}`);
+  const fakeThread = (name: string, busy: Promise<void>): Drainable => ({
+    drain: async (_, scope) => {
+      if (scope === 'clients') await busy;
+      events.push(`${name}: ${scope}`);
     },
   });
   const busy = new Promise<void>((resolve) => {
     finish = resolve;
   });
-  const hosts = [hostOf('quiet', Promise.resolve()), undefined, hostOf('busy', busy)];
-  const peers = { drain: async () => void said.push('changes') };
-  const end = drainNode({ clock: new HandTimers(), hosts, peers }, 5_000);
+  const threads = [fakeThread('quiet', Promise.resolve()), undefined, fakeThread('busy', busy)];
+  const peers = { drain: async () => void events.push('changes') };
+  const end = drainNode({ clock: new ManualTimers(), threads, replicator: peers }, 5_000);
   await new Promise((resolve) => setImmediate(resolve));
-  expect(said).toEqual(['quiet: clients']);
+  expect(events).toEqual(['quiet: clients']);
   finish();
   await end;
-  expect(said.slice(1)).toEqual(['busy: clients', 'quiet: all', 'busy: all', 'changes']);
+  expect(events.slice(1)).toEqual(['busy: clients', 'quiet: all', 'busy: all', 'changes']);
 });
 
-function stationWith(peers?: PeersShare) {
-  const { store, lane, timers } = new Loop();
-  const board = Board.create(1);
-  board.state = SERVING;
-  const station = new Station({
+function createThread(clusterState?: SharedClusterState) {
+  const { store, lane, timers } = new PipelineHarness();
+  const sharedState = SharedState.create(1);
+  sharedState.state = SERVING;
+  const thread = new ServerThread({
     store,
     lane,
-    board,
+    sharedState,
     limits: LIMITS,
     tokenDigest: undefined,
     clock: timers,
     timers,
     random: seededRandom(1),
-    report: () => Promise.reject(new Error('nobody asks')),
+    handleAdmin: () => Promise.reject(new Error('unexpected admin request')),
     cluster: new ClusterView(),
     log: undefined,
-    peers,
+    clusterState,
     onFailure: (error) => expect.fail(String(error)),
   });
-  return { station, timers };
+  return { thread, timers };
 }
 
-test('a thread goes on to answer other nodes when its clients are gone', async () => {
-  const { station } = stationWith();
-  const [client, peer] = [new ScriptedWire(), new ScriptedWire()];
-  station.open(client);
-  Object.assign(station.open(peer) ?? {}, { isPeer: true });
-  await station.drain(1_000, 'clients');
-  expect([client.ended, peer.ended]).toEqual([CLOSE_GOING_AWAY, undefined]);
-  await station.drain(1_000, 'all');
-  expect(peer.ended).toBe(CLOSE_GOING_AWAY);
+test("draining clients leaves a thread's peer connections open", async () => {
+  const { thread } = createThread();
+  const [client, peer] = [new FakeSocket(), new FakeSocket()];
+  thread.open(client);
+  Object.assign(thread.open(peer) ?? {}, { principal: PEER });
+  await thread.drain(1_000, 'clients');
+  expect([client.closeCode, peer.closeCode]).toEqual([CLOSE_GOING_AWAY, undefined]);
+  await thread.drain(1_000, 'all');
+  expect(peer.closeCode).toBe(CLOSE_GOING_AWAY);
 });
 
-test('a thread that has stopped looks no more whether others have a change', () => {
-  const reach = Reach.create(1);
-  const { station, timers } = stationWith({ reach, heat: heatMemory(1), pass: NO_PASS });
-  const wire = new ScriptedWire();
-  wire.deaf = true;
-  const client = station.open(wire);
+test('a stopped thread no longer polls for replica acknowledgements', () => {
+  const progress = ReplicationProgress.create(1);
+  const { thread, timers } = createThread({
+    progress,
+    load: createSampleBuffer(1),
+    credentials: NO_CREDENTIALS,
+  });
+  const socket = new FakeSocket();
+  socket.stalled = true;
+  const client = thread.open(socket);
   client?.receive(frameOf(hello()));
-  // Nobody is asked whether it may: this node has no cluster yet.
-  Object.assign(client ?? {}, { isPeer: true });
+  // Peer requests bypass routing, which would reject them: this node has no cluster yet.
+  Object.assign(client ?? {}, { principal: PEER });
   const untilMs = timers.monotonicMs() + 100;
-  const generations = reach.generations();
-  client?.claim(1, { owners: () => [['b']], level: 'one', untilMs, generations });
+  const generations = progress.generations();
+  const view = { self: 'a', topology: undefined };
+  const deps = { progress, view, feedIndexes: [0], heads: () => [1], clock: timers, timers };
+  const acks = thread.pipeline.use(
+    (deliver) => new WriteAcks({ ...deps, maxHeldBytes: 1000, deliver }),
+  );
+  if (client)
+    acks.expect(client, 1, {
+      owners: () => [['b']],
+      level: 'one',
+      deadlineMs: untilMs,
+      generations,
+    });
   client?.receive(frameOf(set(1, 'k', 'v')));
-  timers.settle();
-  expect(client?.owedBytes).toBeGreaterThan(0);
-  const { unread } = wire;
-  station.stop();
-  timers.pass(1_000);
-  expect(wire.unread).toBe(unread);
+  timers.runUntilIdle();
+  expect(client?.heldBytes).toBeGreaterThan(0);
+  const { unread } = socket;
+  thread.stop();
+  timers.advance(1_000);
+  expect(socket.unread).toBe(unread);
 });

@@ -7,27 +7,27 @@ import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 const MIB = 1024 * 1024;
 const SIZES = { memoryBytes: 64 * MIB, maxValueBytes: MIB, feedBytes: 8 * MIB, lanes: 1 };
 
-test.each([1, 3])('the log is woken when much was changed, over %i arenas', (arenas) => {
+test.each([1, 3])('wakes the log after every WAKE_BYTES of writes (%i arenas)', (arenas) => {
   const store = Store.create({ ...SIZES, arenas });
   store.publish(true);
   const lane = store.openLane(0);
-  let nudges = 0;
-  const logWaker = new LogWaker(lane, { nudge: () => nudges++ });
+  let wakes = 0;
+  const logWaker = new LogWaker(lane, { wake: () => wakes++ });
   const execute = (...requests: Request[]): void => {
-    expect(lane.push(0, store.constant('GRANTS_CLIENT'), 0, frameOf(...requests))).toBe(true);
+    expect(lane.push(0, store.constant('PERMISSIONS_CLIENT'), 0, frameOf(...requests))).toBe(true);
     lane.execute(1_700_000_000_000);
     while (lane.next());
-    logWaker.look();
+    logWaker.wakeIfNeeded();
   };
   const tenth = Buffer.alloc(WAKE_BYTES / 10);
   for (let n = 0; n < 9; n++) execute(set(n, `key ${n}`, tenth), get(n, 'key 0'));
-  expect(nudges).toBe(0);
+  expect(wakes).toBe(0);
   execute(set(9, 'key 9', tenth));
-  expect(nudges).toBe(1);
+  expect(wakes).toBe(1);
   for (let n = 0; n < 9; n++) execute(set(n, `key ${n}`, tenth), get(n, 'key 0'));
-  expect(nudges).toBe(1);
+  expect(wakes).toBe(1);
   for (let n = 0; n < 100; n++) execute(get(n, 'key 0'));
-  expect(nudges).toBe(1);
+  expect(wakes).toBe(1);
   execute(set(9, 'key 9', Buffer.alloc(MIB - 1000)));
-  expect(nudges).toBe(2);
+  expect(wakes).toBe(2);
 });

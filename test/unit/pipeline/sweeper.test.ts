@@ -3,78 +3,78 @@ import type { Clock } from '../../../src/base/clock.js';
 import { Sweeper } from '../../../src/pipeline/sweeper.js';
 import { FLAG_TTL, OP_SET } from '../../../src/protocol/wire.js';
 import { frameOf } from '../../e2e/support/rawSocket.js';
-import { Loop } from '../../support/loop.js';
+import { PipelineHarness } from '../../support/pipelineHarness.js';
 
 const KEYS = 8000;
 
-function filled(ttlMs: number): Loop {
-  const loop = new Loop();
-  const party = loop.party();
+function filled(ttlMs: number): PipelineHarness {
+  const harness = new PipelineHarness();
+  const session = harness.session();
   for (let id = 0; id < KEYS; id++) {
     const value = 'x';
     const request = { id, opcode: OP_SET, flags: FLAG_TTL, ttlMs, key: `key ${id}`, value };
-    loop.gather.submit(party, frameOf(request));
+    harness.pipeline.submit(session, frameOf(request));
   }
-  loop.timers.settle();
-  expect(loop.store.stats().items).toBe(KEYS);
-  return loop;
+  harness.timers.runUntilIdle();
+  expect(harness.store.stats().items).toBe(KEYS);
+  return harness;
 }
 
-function sweeperOf(loop: Loop, clock: Clock = loop.timers): Sweeper {
-  return new Sweeper(loop.lane, clock, loop.timers, (error) => loop.failures.push(error));
+function sweeperOf(harness: PipelineHarness, clock: Clock = harness.timers): Sweeper {
+  return new Sweeper(harness.lane, clock, harness.timers, (error) => harness.failures.push(error));
 }
 
-describe('the sweeper', () => {
-  test('removes what has expired within about ten seconds, and nothing else', () => {
-    const loop = filled(20_000);
-    sweeperOf(loop).start();
-    loop.timers.pass(15_000);
-    expect(loop.store.stats().items).toBe(KEYS);
-    loop.timers.pass(5_000 + 12_000);
-    const { items, expired } = loop.store.stats();
+describe('Sweeper', () => {
+  test('removes only expired items, within about ten seconds', () => {
+    const harness = filled(20_000);
+    sweeperOf(harness).start();
+    harness.timers.advance(15_000);
+    expect(harness.store.stats().items).toBe(KEYS);
+    harness.timers.advance(5_000 + 12_000);
+    const { items, expired } = harness.store.stats();
     expect([items, expired]).toEqual([0, KEYS]);
-    expect(loop.failures).toEqual([]);
+    expect(harness.failures).toEqual([]);
   });
 
-  test('comes back sooner where much has expired', () => {
-    const loop = filled(1000);
-    loop.timers.pass(2000);
-    sweeperOf(loop).start();
-    loop.timers.pass(3000);
-    expect(loop.store.stats().expired).toBeGreaterThan(KEYS / 2);
+  test('runs more often while many items are expired', () => {
+    const harness = filled(1000);
+    harness.timers.advance(2000);
+    sweeperOf(harness).start();
+    harness.timers.advance(3000);
+    expect(harness.store.stats().expired).toBeGreaterThan(KEYS / 2);
   });
 
-  test('stops when it is told to', () => {
-    const loop = filled(1000);
-    loop.timers.pass(2000);
-    const sweeper = sweeperOf(loop);
+  test('does not sweep after stop()', () => {
+    const harness = filled(1000);
+    harness.timers.advance(2000);
+    const sweeper = sweeperOf(harness);
     sweeper.start();
     sweeper.stop();
-    loop.timers.pass(20_000);
-    expect(loop.store.stats().expired).toBe(0);
+    harness.timers.advance(20_000);
+    expect(harness.store.stats().expired).toBe(0);
   });
 
-  test('does not take longer than its slice, however large the table is', () => {
-    const loop = filled(1000);
-    loop.timers.pass(2000);
-    let looks = 0;
-    const hurried: Clock = {
-      nowMs: () => loop.timers.nowMs(),
-      monotonicMs: () => looks++,
+  test('ends a slice when its time budget is used up', () => {
+    const harness = filled(1000);
+    harness.timers.advance(2000);
+    let clockReads = 0;
+    const fastClock: Clock = {
+      nowMs: () => harness.timers.nowMs(),
+      monotonicMs: () => clockReads++,
     };
-    const { expired } = loop.store.stats();
-    sweeperOf(loop, hurried).slice();
-    expect(looks).toBe(2);
-    expect(loop.store.stats().expired - expired).toBeLessThan(KEYS);
+    const { expired } = harness.store.stats();
+    sweeperOf(harness, fastClock).slice();
+    expect(clockReads).toBe(2);
+    expect(harness.store.stats().expired - expired).toBeLessThan(KEYS);
   });
 
   test('reports a failure instead of throwing it', () => {
-    const loop = filled(1000);
-    loop.lane.sweep = () => {
+    const harness = filled(1000);
+    harness.lane.sweep = () => {
       throw new Error('trap');
     };
-    sweeperOf(loop).start();
-    loop.timers.pass(1000);
-    expect(loop.failures).toEqual([new Error('trap')]);
+    sweeperOf(harness).start();
+    harness.timers.advance(1000);
+    expect(harness.failures).toEqual([new Error('trap')]);
   });
 });

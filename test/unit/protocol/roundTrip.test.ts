@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { encodeResponse } from '../../../src/protocol/answer.js';
-import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
+import { encodeResponse } from '../../../src/protocol/response.js';
+import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import {
   decodeRawScanPage,
   decodeScanPage,
@@ -22,7 +22,7 @@ const wellFormed = fc.string({ unit: 'binary' });
 const request = fc.record({
   id: fc.nat(0xffff_ffff),
   opcode: fc.nat(255),
-  // Bit 7 announces a field that has no name yet, so nothing writes it.
+  // Bit 7 (`FLAG_LOCATION`) is internal to a node; the encoder does not write that field.
   flags: fc.nat(0xffff).map((flags) => flags & ~0x0080),
   deadlineMs: fc.nat(65_535),
   encoding: fc.nat(255),
@@ -41,30 +41,30 @@ function bytesOf(data: string | Uint8Array): Uint8Array {
   return typeof data === 'string' ? new TextEncoder().encode(data) : Uint8Array.from(data);
 }
 
-function fieldsOf(wanted: Request): Record<string, bigint | undefined> {
+function fieldsOf(expected: Request): Record<string, bigint | undefined> {
   const names = ['ttlMs', 'version', 'delta', 'initial', 'cursor', 'limit', 'expiryMs'] as const;
   return Object.fromEntries(
     names.map((name, bit) => {
-      const announced = ((wanted.flags ?? 0) & FIELD_FLAGS & (1 << bit)) !== 0;
-      return [name, announced ? BigInt(wanted[name] ?? 0) : undefined];
+      const announced = ((expected.flags ?? 0) & FIELD_FLAGS & (1 << bit)) !== 0;
+      return [name, announced ? BigInt(expected[name] ?? 0) : undefined];
     }),
   );
 }
 
 describe('requests', () => {
-  test('come back as they were written, many in a frame', () => {
+  test('round-trip, several per frame', () => {
     fc.assert(
       fc.property(fc.array(request, { maxLength: 8 }), fc.nat(64), (requests, capacity) => {
         const writer = new FrameWriter(capacity);
-        for (const wanted of requests) encodeRequest(writer, wanted);
+        for (const expected of requests) encodeRequest(writer, expected);
         const reader = new RequestReader(writer.frame());
-        for (const wanted of requests) {
+        for (const expected of requests) {
           expect(reader.next()).toBe(true);
           const { id, opcode, flags, deadlineMs, encoding } = reader;
-          expect(wanted).toMatchObject({ id, opcode, flags, deadlineMs, encoding });
-          expect(reader.fields()).toEqual(fieldsOf(wanted));
-          expect(reader.key()).toEqual(bytesOf(wanted.key));
-          expect(reader.value()).toEqual(bytesOf(wanted.value));
+          expect(expected).toMatchObject({ id, opcode, flags, deadlineMs, encoding });
+          expect(reader.fields()).toEqual(fieldsOf(expected));
+          expect(reader.key()).toEqual(bytesOf(expected.key));
+          expect(reader.value()).toEqual(bytesOf(expected.value));
         }
         expect(reader.next()).toBe(false);
         expect(reader.malformed).toBe(false);
@@ -72,7 +72,7 @@ describe('requests', () => {
     );
   });
 
-  test('a decoder takes any bytes without running past them', () => {
+  test('the decoder never reads past the end of arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (frame) => {
         const reader = new RequestReader(frame);
@@ -82,7 +82,7 @@ describe('requests', () => {
           expect(reader.end).toBeGreaterThanOrEqual(end + 20);
           expect(reader.keyAt).toBeLessThanOrEqual(reader.valueAt);
           expect(reader.valueAt).toBeLessThanOrEqual(reader.end);
-          expect(reader.formStatus()).toBeLessThan(28);
+          expect(reader.validate()).toBeLessThan(28);
           end = reader.end;
         }
         expect(end <= frame.length && (reader.malformed || end === frame.length)).toBe(true);
@@ -104,8 +104,8 @@ const response = fc.record({
   body: fc.oneof(wellFormed, bytes),
 });
 
-describe('answers', () => {
-  test('come back as they were written, wherever the message lies', () => {
+describe('responses', () => {
+  test('round-trip at any offset, including in shared memory', () => {
     fc.assert(
       fc.property(
         fc.array(response, { maxLength: 8 }),
@@ -113,7 +113,7 @@ describe('answers', () => {
         fc.boolean(),
         (all, at, shared) => {
           const writer = new FrameWriter();
-          for (const wanted of all) encodeResponse(writer, wanted);
+          for (const expected of all) encodeResponse(writer, expected);
           const length = at + writer.at + 8;
           const memory = new Uint8Array(
             shared ? new SharedArrayBuffer(length) : new ArrayBuffer(length),
@@ -121,15 +121,15 @@ describe('answers', () => {
           memory.set(writer.frame(), at);
           const reader = new ResponseReader();
           reader.reset(memory, at, writer.at);
-          for (const wanted of all) {
+          for (const expected of all) {
             expect(reader.next()).toBe(true);
             const { id, status, opcode, flags, encoding } = reader;
-            expect(wanted).toMatchObject({ id, status, opcode, flags, encoding });
-            expect(reader.version()).toBe(flags & 1 ? wanted.version : undefined);
-            expect(reader.ttlMs()).toBe(flags & 2 ? wanted.ttlMs : undefined);
-            expect(reader.cursor()).toBe(flags & 4 ? wanted.cursor : undefined);
+            expect(expected).toMatchObject({ id, status, opcode, flags, encoding });
+            expect(reader.version()).toBe(flags & 1 ? expected.version : undefined);
+            expect(reader.ttlMs()).toBe(flags & 2 ? expected.ttlMs : undefined);
+            expect(reader.cursor()).toBe(flags & 4 ? expected.cursor : undefined);
             expect(reader.hasValue).toBe((flags & 16) !== 0);
-            expect(reader.body()).toEqual(bytesOf(wanted.body));
+            expect(reader.body()).toEqual(bytesOf(expected.body));
           }
           expect(reader.next()).toBe(false);
         },
@@ -137,7 +137,7 @@ describe('answers', () => {
     );
   });
 
-  test('a decoder takes any bytes, or throws a ProtocolError', () => {
+  test('the decoder parses arbitrary bytes or throws ProtocolError', () => {
     const reader = new ResponseReader();
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (message) => {
@@ -158,8 +158,8 @@ describe('answers', () => {
   });
 });
 
-describe('pages of a scan', () => {
-  test('come back as they were written', () => {
+describe('scan pages', () => {
+  test('round-trip', () => {
     fc.assert(
       fc.property(fc.array(bytes), fc.array(wellFormed), (raw, texts) => {
         const writer = new FrameWriter(1);
@@ -174,7 +174,7 @@ describe('pages of a scan', () => {
     );
   });
 
-  test.each([[[1]], [[2, 0, 65]], [[1, 0, 65, 0]]])('a page that ends within a key: %j', (page) => {
+  test.each([[[1]], [[2, 0, 65]], [[1, 0, 65, 0]]])('a truncated page is rejected: %j', (page) => {
     expect(() => decodeScanPage(Uint8Array.from(page))).toThrow(ProtocolError);
     expect(() => decodeRawScanPage(Uint8Array.from(page))).toThrow(ProtocolError);
   });

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { COMMANDS, commandOf } from '../../../src/protocol/commands.js';
 import * as errors from '../../../src/protocol/errors.js';
-import { GRAMMAR, grammarOf } from '../../../src/protocol/grammar.js';
 import {
   FIRST_ERROR,
   STATUS,
@@ -12,38 +12,38 @@ import {
 } from '../../../src/protocol/status.js';
 import * as wire from '../../../src/protocol/wire.js';
 
-const page = readFileSync(packageFile('docs', 'protocol.md'), 'utf8');
+const spec = readFileSync(packageFile('docs', 'internals', 'protocol.md'), 'utf8');
 
-describe('the table of statuses', () => {
-  test('has each number and each name once, in order', () => {
+describe('the status table', () => {
+  test('has unique codes and names, sorted by code', () => {
     const codes = STATUSES.map((row) => row.code);
     expect([...codes].sort((a, b) => a - b)).toEqual(codes);
     expect(new Set(codes).size).toBe(codes.length);
     expect(new Set(STATUSES.map((row) => row.name)).size).toBe(codes.length);
   });
 
-  test('is the one of the page', () => {
+  test('matches docs/internals/protocol.md', () => {
     const rows = STATUSES.map(
       ({ code, name, http, message }) => `| ${code} | \`${name}\` | ${http} | ${message} |`,
     );
-    for (const row of rows) expect(page).toContain(row);
-    expect([...page.matchAll(/^\| \d+ \| `[A-Z_]+` \| \d+ \|/gm)].length).toBe(rows.length);
+    for (const row of rows) expect(spec).toContain(row);
+    expect([...spec.matchAll(/^\| \d+ \| `[A-Z_]+` \| \d+ \|/gm)].length).toBe(rows.length);
   });
 
-  test('names and finds', () => {
+  test('looks up known and unknown codes', () => {
     expect(statusOf(STATUS.NOT_FOUND)?.name).toBe('NOT_FOUND');
     expect(statusOf(99)).toBeUndefined();
     expect(statusName(99)).toBe('STATUS_99');
   });
 
-  test('becomes errors with the name as code, and a class of their own', () => {
+  test('maps each error status to its own class, with the name as code', () => {
     const classes = new Set<unknown>();
     for (const { code, name } of STATUSES) {
       if (code < FIRST_ERROR && name !== 'NOT_A_NUMBER' && name !== 'OVERFLOW') continue;
       const error = errors.errorOfStatus(code);
       expect(error).toBeInstanceOf(errors.OrlopError);
       expect(error.code).toBe(name);
-      const unknown = ['INTERNAL', 'DISK_FULL', 'DISK_FAILED', 'UNDECIDED'].includes(name);
+      const unknown = ['INTERNAL', 'DISK_FULL', 'DISK_FAILED', 'OUTCOME_UNKNOWN'].includes(name);
       expect(error.outcome).toBe(unknown ? 'unknown' : 'none');
       expect(error.message).not.toBe('');
       expect(error.name).toBe(error.constructor.name);
@@ -54,46 +54,46 @@ describe('the table of statuses', () => {
   });
 });
 
-describe('the page draws the wire as it is', () => {
+describe('docs/internals/protocol.md matches the wire constants', () => {
   const named = (prefix: string): [string, number][] =>
     Object.entries(wire)
       .filter(([name]) => name.startsWith(prefix))
       .map(([name, value]) => [name.slice(prefix.length), value as number]);
 
-  test('flags of requests', () => {
+  test('request flags', () => {
     for (const [name, mask] of named('FLAG_')) {
       const digits = mask.toString(16).padStart(4, '0');
       const row = `| ${Math.log2(mask)} | \`0x${digits}\` | \`${name}\` |`;
-      expect(page).toContain(row);
+      expect(spec).toContain(row);
     }
   });
 
-  test('opcodes and the flags they know', () => {
+  test('opcodes and their allowed flags', () => {
     const flags = named('FLAG_');
-    for (const grammar of GRAMMAR) {
-      const code = `0x${grammar.opcode.toString(16).padStart(2, '0')}`;
-      const row = new RegExp(`^\\| \`${code}\` \\| \\[${grammar.name}\\].*\\|(.*)\\|$`, 'm').exec(
-        page,
+    for (const command of COMMANDS.filter(({ handler }) => handler !== 'service')) {
+      const code = `0x${command.opcode.toString(16).padStart(2, '0')}`;
+      const row = new RegExp(`^\\| \`${code}\` \\| \\[${command.name}\\].*\\|(.*)\\|$`, 'm').exec(
+        spec,
       );
-      const told = [...(row?.[1] ?? 'missing').matchAll(/`(\w+)`/g)].map((match) => match[1]);
-      const known = flags.filter(([, mask]) => grammar.flags & mask).map(([name]) => name);
-      expect([grammar.name, told.sort()]).toEqual([grammar.name, known.sort()]);
+      const documented = [...(row?.[1] ?? 'missing').matchAll(/`(\w+)`/g)].map((match) => match[1]);
+      const known = flags.filter(([, mask]) => command.flags & mask).map(([name]) => name);
+      expect([command.name, documented.sort()]).toEqual([command.name, known.sort()]);
     }
-    expect(grammarOf(0x20)).toBeUndefined();
+    expect(commandOf(0x20)).toBeUndefined();
   });
 
   test('close codes', () => {
     for (const [name, code] of named('CLOSE_')) {
-      if (name !== 'NORMAL') expect(page).toMatch(new RegExp(`^\\| ${code} \\|`, 'm'));
+      if (name !== 'NORMAL') expect(spec).toMatch(new RegExp(`^\\| ${code} \\|`, 'm'));
     }
   });
 
-  test('no field is larger than the drawing has room for', () => {
+  test('limits fit their header fields', () => {
     expect(wire.REQUEST_RESERVED_AT + 1).toBe(wire.REQUEST_HEADER_BYTES);
     expect(wire.RESPONSE_OPCODE_AT + 1).toBe(wire.RESPONSE_HEADER_BYTES);
     expect(wire.MAX_KEY_BYTES).toBe(0xffff);
     expect(wire.MAX_DEADLINE_MS).toBe(0xffff);
-    expect(page).toContain('1 073 741 823 000');
+    expect(spec).toContain('1 073 741 823 000');
     expect(wire.MAX_TTL_MS).toBe(1_073_741_823_000);
   });
 });

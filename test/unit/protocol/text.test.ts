@@ -12,7 +12,7 @@ function written(text: string, at: number): number[] {
 }
 
 describe('text', () => {
-  test('is written and read as the standard encoder does it', () => {
+  test('is encoded and decoded like TextEncoder does', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 80 }), fc.nat(9), (text, at) => {
         expect(written(text, at)).toEqual(reference(text));
@@ -24,7 +24,7 @@ describe('text', () => {
     );
   });
 
-  test('of each length around the fast paths comes back', () => {
+  test('round-trips at every length around the fast-path limits', () => {
     for (let length = 0; length < 100; length++) {
       for (const letter of ['a', 'é', '語', '😀']) {
         const text = 'x'.repeat(length) + letter;
@@ -49,14 +49,14 @@ describe('text', () => {
     '\udc00\ud800',
     `${'x'.repeat(50)}\ud800`,
     `${'é'.repeat(50)}\udfff`,
-  ])('that UTF-8 cannot say is refused (%#)', (text) => {
+  ])('with a lone surrogate is rejected (%#)', (text) => {
     expect(() => written(text, 0)).toThrow(InvalidArgumentError);
     expect(() => textBytes(text)).toThrow(InvalidArgumentError);
   });
 });
 
-describe('in a browser, where Node has nothing to offer,', () => {
-  test('text is written and read just the same', async () => {
+describe('without Buffer, as in a browser,', () => {
+  test('text is encoded and decoded identically', async () => {
     const buffer = globalThis.Buffer;
     const { resetModules } = await import('vitest').then(({ vi }) => vi);
     try {

@@ -11,43 +11,43 @@ function stored(value: unknown): { bytes: Uint8Array<ArrayBuffer>; encoding: num
   return { bytes: typeof data === 'string' ? textBytes(data) : Uint8Array.from(data), encoding };
 }
 
-function back(value: unknown): unknown {
+function roundTrip(value: unknown): unknown {
   const { bytes, encoding } = stored(value);
   return decodeValue(bytes, 0, bytes.length, encoding);
 }
 
 describe('values', () => {
-  test('strings come back, whatever they hold', () => {
+  test('arbitrary strings round-trip', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 300 }), (text) => {
         expect(encodingOf(text)).toBe(ENCODING_UTF8);
-        expect(back(text)).toBe(text);
+        expect(roundTrip(text)).toBe(text);
       }),
       { numRuns: 1000 },
     );
-    expect(back('\ufeffbom')).toBe('\ufeffbom');
-    expect(back('é'.repeat(1000))).toBe('é'.repeat(1000));
+    expect(roundTrip('\ufeffbom')).toBe('\ufeffbom');
+    expect(roundTrip('é'.repeat(1000))).toBe('é'.repeat(1000));
   });
 
   test('bytes pass through', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect(encodeValue(bytes)).toBe(bytes);
-        expect(back(bytes)).toEqual(Uint8Array.from(bytes));
+        expect(roundTrip(bytes)).toEqual(Uint8Array.from(bytes));
       }),
     );
-    const buffer = back(Buffer.from('abc'));
+    const buffer = roundTrip(Buffer.from('abc'));
     expect(encodingOf(Buffer.from('abc'))).toBe(ENCODING_RAW);
     expect(Object.getPrototypeOf(buffer)).toBe(Uint8Array.prototype);
   });
 
-  test('whatever is like JSON comes back', () => {
+  test('JSON values round-trip', () => {
     fc.assert(
       fc.property(fc.jsonValue({ noUnicodeString: false }), (value) => {
         fc.pre(typeof value !== 'string' && !JSON.stringify(value).includes('__proto__'));
         expect(encodingOf(value)).toBe(ENCODING_MSGPACK);
-        // MessagePack has no negative zero among its integers, and neither has JSON.
-        expect(JSON.stringify(back(value))).toBe(JSON.stringify(value));
+        // Neither MessagePack integers nor JSON have a negative zero.
+        expect(JSON.stringify(roundTrip(value))).toBe(JSON.stringify(value));
       }),
       { numRuns: 500 },
     );
@@ -68,17 +68,17 @@ describe('values', () => {
     [new Set([1, 'x'])],
     [Float64Array.of(1.5, -2)],
     [{ bytes: Uint8Array.of(1, 2) }],
-  ])('%o comes back with its type', (value) => {
-    expect(back(value)).toEqual(value);
+  ])('%o round-trips with its type', (value) => {
+    expect(roundTrip(value)).toEqual(value);
   });
 
-  test('maps come back as objects, like JSON', () => {
-    expect(back(new Map([['a', 1]]))).toEqual({ a: 1 });
-    expect(back(new Map([[7, 1]]))).toEqual({ 7: 1 });
+  test('a Map is decoded as a plain object', () => {
+    expect(roundTrip(new Map([['a', 1]]))).toEqual({ a: 1 });
+    expect(roundTrip(new Map([[7, 1]]))).toEqual({ 7: 1 });
     expect(() => encodingOf(new Map([[new Date(5), 1]]))).toThrow(InvalidArgumentError);
   });
 
-  test('what is read lies in memory of its own, also from shared memory', () => {
+  test('decoded values do not alias the source buffer, shared or not', () => {
     for (const value of [
       Uint8Array.of(1, 2, 3),
       { nested: Uint8Array.of(4, 5) },
@@ -95,29 +95,29 @@ describe('values', () => {
     }
   });
 
-  test.each([[undefined], [() => 1], [Symbol('s')]])('%o is no value', (value) => {
+  test.each([[undefined], [() => 1], [Symbol('s')]])('%o is rejected', (value) => {
     expect(() => encodingOf(value)).toThrow(InvalidArgumentError);
   });
 
-  test('neither is a promise, nor memory that is shared', () => {
+  test('promises and SharedArrayBuffers are rejected', () => {
     const withThen = (then: unknown): object => Object.fromEntries([['then', then]]);
-    for (const late of [Promise.resolve('v'), withThen(() => 'v')]) {
-      expect(() => encodingOf(late)).toThrow(/await is missing/);
-      expect(() => encodingOf(late)).toThrow(InvalidArgumentError);
+    for (const thenable of [Promise.resolve('v'), withThen(() => 'v')]) {
+      expect(() => encodingOf(thenable)).toThrow(/await is missing/);
+      expect(() => encodingOf(thenable)).toThrow(InvalidArgumentError);
     }
     expect(() => encodingOf(new SharedArrayBuffer(8))).toThrow(InvalidArgumentError);
-    expect(back(withThen('text'))).toEqual(withThen('text'));
+    expect(roundTrip(withThen('text'))).toEqual(withThen('text'));
   });
 
-  test('what cannot be encoded says so', () => {
-    const circle: Record<string, unknown> = {};
-    circle.self = circle;
-    expect(() => encodeValue(circle)).toThrow(InvalidArgumentError);
+  test('unencodable values throw InvalidArgumentError', () => {
+    const cyclic: Record<string, unknown> = {};
+    cyclic.self = cyclic;
+    expect(() => encodeValue(cyclic)).toThrow(InvalidArgumentError);
     expect(() => encodeValue([Symbol('s')])).toThrow(InvalidArgumentError);
-    expect(back({ fine: 1 })).toEqual({ fine: 1 });
+    expect(roundTrip({ fine: 1 })).toEqual({ fine: 1 });
   });
 
-  test('what is not what its encoding says is a ValueError', () => {
+  test('bytes that do not match their encoding throw ValueError', () => {
     expect(() => decodeValue(Uint8Array.of(0xdc, 0xff), 0, 2, ENCODING_MSGPACK)).toThrow(
       ValueError,
     );
@@ -125,7 +125,7 @@ describe('values', () => {
     expect(() => decodeValue(Uint8Array.of(1), 0, 1, 3)).toThrow(ValueError);
   });
 
-  test('msgpack that is broken in any way is a value or a ValueError', () => {
+  test('arbitrary bytes decode as MessagePack or throw ValueError', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         try {
@@ -133,13 +133,13 @@ describe('values', () => {
         } catch (error) {
           expect(error).toBeInstanceOf(ValueError);
         }
-        expect(back([1, 'x'])).toEqual([1, 'x']);
+        expect(roundTrip([1, 'x'])).toEqual([1, 'x']);
       }),
       { numRuns: 2000 },
     );
   });
 
-  test('bytes that are not UTF-8 are replaced, not refused', () => {
+  test('invalid UTF-8 is replaced instead of rejected', () => {
     expect(decodeValue(Uint8Array.of(0xff), 0, 1, ENCODING_UTF8)).toBe('\ufffd');
   });
 });

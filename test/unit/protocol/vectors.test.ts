@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { encodeResponse } from '../../../src/protocol/answer.js';
-import { ResponseReader } from '../../../src/protocol/answerReader.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
+import { encodeResponse } from '../../../src/protocol/response.js';
+import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import {
   bigOf,
@@ -36,7 +36,7 @@ function requestOf(vector: Vector): Request {
   };
 }
 
-describe('the page has vectors', () => {
+describe('the specification has vectors', () => {
   test.each([
     ['request', 14],
     ['answer', 10],
@@ -44,12 +44,12 @@ describe('the page has vectors', () => {
     ['malformed', 6],
     ['malformed-answer', 4],
     ['exchange', 1],
-  ])('of the kind %s', (kind, least) => {
-    expect(vectorsOf(kind).length).toBeGreaterThanOrEqual(least);
+  ])('of kind %s', (kind, min) => {
+    expect(vectorsOf(kind).length).toBeGreaterThanOrEqual(min);
   });
 });
 
-describe('a request of the page', () => {
+describe('a request vector', () => {
   test.each(vectorsOf('request').map((v) => [v.name, v] as const))('is encoded: %s', (_, v) => {
     const writer = new FrameWriter(1);
     expect(encodeRequest(writer, requestOf(v))).toBe(bytesOf(v).length);
@@ -59,21 +59,21 @@ describe('a request of the page', () => {
   test.each(vectorsOf('request').map((v) => [v.name, v] as const))('is decoded: %s', (_, v) => {
     const reader = new RequestReader(bytesOf(v));
     expect(reader.next()).toBe(true);
-    expect(reader.formStatus()).toBe(STATUS.OK);
+    expect(reader.validate()).toBe(STATUS.OK);
     const { id, opcode, flags, deadlineMs, encoding } = reader;
-    const wanted = requestOf(v);
-    expect(wanted).toMatchObject({ id, opcode, flags, deadlineMs, encoding });
+    const expected = requestOf(v);
+    expect(expected).toMatchObject({ id, opcode, flags, deadlineMs, encoding });
     for (const [name, value] of Object.entries(reader.fields())) {
       expect([name, value]).toEqual([name, bigOf(v, name)]);
     }
-    expect(reader.key()).toEqual(wanted.key);
-    expect(reader.value()).toEqual(wanted.value);
+    expect(reader.key()).toEqual(expected.key);
+    expect(reader.value()).toEqual(expected.value);
     expect(reader.next()).toBe(false);
     expect(reader.malformed).toBe(false);
   });
 });
 
-describe('an answer of the page', () => {
+describe('a response vector', () => {
   test.each(vectorsOf('answer').map((v) => [v.name, v] as const))('is encoded: %s', (_, v) => {
     const writer = new FrameWriter(1);
     encodeResponse(writer, {
@@ -106,12 +106,12 @@ describe('an answer of the page', () => {
   });
 });
 
-describe('what the page calls wrong', () => {
-  test.each(vectorsOf('refused').map((v) => [v.name, v] as const))('is refused: %s', (_, v) => {
+describe('an invalid vector', () => {
+  test.each(vectorsOf('refused').map((v) => [v.name, v] as const))('is rejected: %s', (_, v) => {
     const reader = new RequestReader(bytesOf(v));
     expect(reader.next()).toBe(true);
     expect(reader.id).toBe(numberOf(v, 'id'));
-    expect(reader.formStatus()).toBe(numberOf(v, 'status'));
+    expect(reader.validate()).toBe(numberOf(v, 'status'));
   });
 
   test.each(vectorsOf('malformed').map((v) => [v.name, v] as const))('is malformed: %s', (_, v) => {
@@ -124,7 +124,7 @@ describe('what the page calls wrong', () => {
   });
 
   test.each(vectorsOf('malformed-answer').map((v) => [v.name, v] as const))(
-    'is no answer: %s',
+    'is a malformed response: %s',
     (_, v) => {
       const reader = new ResponseReader();
       reader.reset(bytesOf(v));
@@ -134,8 +134,8 @@ describe('what the page calls wrong', () => {
   );
 });
 
-describe('the exchange of the page', () => {
-  test('is made of whole requests and answers to them', () => {
+describe('the exchange vector', () => {
+  test('has only send and receive frames, in even number', () => {
     for (const vector of vectorsOf('exchange')) {
       const frames = vector.fields.filter(([name]) => name === 'send' || name === 'receive');
       expect(frames.length % 2).toBe(0);

@@ -10,40 +10,40 @@ const FEED = { feedBytes: 65_536 };
 /** A version a second ahead of the clock. */
 const LATER = BigInt(START_MS + 1000) << 22n;
 
-/** What the changes say, as text. */
-const told = (rig: Rig) =>
+/** Consumes the feed and returns its records as text. */
+const readFeed = (rig: Rig) =>
   readChanges(rig.arena.openFeed(0)).map(({ kind, key, value }) => {
     const pair = kind === 'put' ? `=${textOf(value)}` : '';
     return `${kind} ${textOf(key)}${pair}`;
   });
 
-describeBuilds('the feed', (open) => {
-  test('is silent until somebody asks for it', () => {
+describeBuilds('the change feed', (open) => {
+  test('publishes only while publishing is on', () => {
     const rig = open(FEED);
     rig.set('key', 'value');
-    expect(told(rig)).toEqual([]);
+    expect(readFeed(rig)).toEqual([]);
     rig.arena.publish(true);
     rig.set('key', 'again');
-    expect(told(rig)).toEqual(['put key=again']);
+    expect(readFeed(rig)).toEqual(['put key=again']);
     rig.arena.publish(false);
     rig.set('key', 'unheard');
-    expect(told(rig)).toEqual([]);
+    expect(readFeed(rig)).toEqual([]);
     expect(rig.get('key')).toBe('unheard');
   });
 
-  test('tells every change with the whole state that results', () => {
+  test('publishes every write with the full resulting state', () => {
     const rig = open(FEED);
     rig.arena.publish(true);
     rig.set('key', 'one');
     rig.set('key', 'two', { ttlMs: 1000, encoding: 2 });
-    rig.one({ op: OP.TOUCH, key: 'key', ttlMs: 5000 });
+    rig.call({ op: OP.TOUCH, key: 'key', ttlMs: 5000 });
     rig.incr('n');
     rig.incr('n');
     rig.delete('key');
-    rig.one({ op: OP.MERGE, key: 'm', value: 'merged', version: LATER });
-    rig.one({ op: OP.MERGE, key: 'm', version: LATER + 1n, flags: FLAG.TOMBSTONE });
+    rig.call({ op: OP.MERGE, key: 'm', value: 'merged', version: LATER });
+    rig.call({ op: OP.MERGE, key: 'm', version: LATER + 1n, flags: FLAG.TOMBSTONE });
     rig.clear();
-    expect(told(rig)).toEqual([
+    expect(readFeed(rig)).toEqual([
       'put key=one',
       'put key=two',
       'put key=two',
@@ -56,7 +56,7 @@ describeBuilds('the feed', (open) => {
     ]);
   });
 
-  test('tells version, expiry and encoding as they are in the store', () => {
+  test('records the stored version, expiry and encoding', () => {
     const rig = open(FEED);
     rig.arena.publish(true);
     const { version } = rig.set('key', 'value', { ttlMs: 777, encoding: 2 });
@@ -74,22 +74,22 @@ describeBuilds('the feed', (open) => {
     expect(rig.set('key', 'v').version).toBeGreaterThan(clear?.version ?? 0n);
   });
 
-  test('does not tell what did not happen', () => {
+  test('publishes nothing for reads and rejected writes', () => {
     const rig = open(FEED);
     rig.arena.publish(true);
     rig.set('key', 'value');
-    told(rig);
+    readFeed(rig);
     rig.set('key', 'x', { flags: FLAG.IF_ABSENT });
     rig.set('no', 'x', { flags: FLAG.IF_PRESENT });
     rig.set('key', 'x', { version: 5n });
-    rig.one({ op: OP.TOUCH, key: 'no', ttlMs: 5 });
+    rig.call({ op: OP.TOUCH, key: 'no', ttlMs: 5 });
     rig.incr('key');
-    rig.one({ op: OP.MERGE, key: 'key', value: 'old', version: 5n });
+    rig.call({ op: OP.MERGE, key: 'key', value: 'old', version: 5n });
     rig.get('key');
-    expect(told(rig)).toEqual([]);
+    expect(readFeed(rig)).toEqual([]);
   });
 
-  test('tells that a key is gone that was not there: others may still have it', () => {
+  test('publishes the deletion of an absent key, which replicas may hold', () => {
     const rig = open(FEED);
     rig.delete('before');
     rig.arena.publish(true);
@@ -99,17 +99,17 @@ describeBuilds('the feed', (open) => {
     expect(textOf(removal?.key)).toBe('key');
     const { version } = rig.set('key', 'again');
     expect(version).toBeGreaterThan(removal?.version ?? 0n);
-    // What has expired or was cleared is told by its own record, or by that of the clear.
+    // Expired and cleared keys are already covered by their own record or the clear's.
     rig.set('short', 'lived', { ttlMs: 5 });
     rig.nowMs += 10;
     rig.clear();
-    told(rig);
+    readFeed(rig);
     rig.delete('short');
     rig.delete('key');
-    expect(told(rig)).toEqual([]);
+    expect(readFeed(rig)).toEqual([]);
   });
 
-  test('goes round its ring, with values that lie in pages too', () => {
+  test('wraps around the ring, including values stored in pages', () => {
     const rig = open({ ...FEED, segmentBytes: 16_384 });
     rig.arena.publish(true);
     const feed = rig.arena.openFeed(0);
@@ -121,7 +121,7 @@ describeBuilds('the feed', (open) => {
     }
   });
 
-  test('starts over when it is empty, so that little of it is in use', () => {
+  test('restarts at the front when empty, to keep resident memory low', () => {
     const rig = open({ feedBytes: 8 * MIB, lanes: 2 });
     rig.arena.publish(true);
     const feed = rig.arena.openFeed(0);
@@ -141,7 +141,7 @@ describeBuilds('the feed', (open) => {
       feed.release();
     }
     expect(times).toBe(4);
-    // Not while something is unread, and not for what is longer than the front that is free.
+    // No restart while records are unread, or for a record larger than the free front part.
     for (let n = 0; n < 15; n++) rig.set(`key ${n}`, value);
     expect(readChanges(feed)).toHaveLength(15);
     const long = 'y'.repeat(1_000_000);
@@ -150,12 +150,12 @@ describeBuilds('the feed', (open) => {
       expect(readChanges(feed).map((change) => textOf(change.value))).toEqual([long]);
     }
     rig.set('last', value);
-    const next = rig.beside(1);
-    next.lane.takeOver(0, next.nowMs);
+    const next = rig.onLane(1);
+    next.lane.recoverLane(0, next.nowMs);
     expect(readChanges(feed).map((change) => textOf(change.key))).toEqual(['last']);
   });
 
-  test('that nobody reads defers writes without doing them, and goes on when it is read', () => {
+  test('defers writes while full and resumes once it is read', () => {
     const rig = open(FEED);
     rig.arena.publish(true);
     const value = 'x'.repeat(1000);
@@ -171,7 +171,7 @@ describeBuilds('the feed', (open) => {
     expect(rig.delete('key 0').status).toBe(STATUS.OK);
   });
 
-  test('refuses an item that its ring could never hold', () => {
+  test('rejects an item that can never fit in the ring', () => {
     const rig = open({ feedBytes: 8192 });
     rig.arena.publish(true);
     expect(rig.set('key', 'x'.repeat(5000)).status).toBe(STATUS.NO_SPACE);
@@ -180,14 +180,14 @@ describeBuilds('the feed', (open) => {
     expect(rig.set('key', 'x'.repeat(5000)).status).toBe(STATUS.OK);
   });
 
-  test('of each lane is its own, and survives the takeover of the lane', () => {
+  test('is separate per lane and survives lane recovery', () => {
     const one = open({ ...FEED, lanes: 2 });
-    const two = one.beside(1);
+    const two = one.onLane(1);
     one.arena.publish(true);
     one.set('a', '1');
     two.set('b', '2');
-    one.lane.takeOver(1, one.nowMs);
-    const three = one.beside(1);
+    one.lane.recoverLane(1, one.nowMs);
+    const three = one.onLane(1);
     three.set('c', '3');
     const names = (lane: number) =>
       readChanges(one.arena.openFeed(lane)).map((change) => textOf(change.key));
@@ -195,7 +195,7 @@ describeBuilds('the feed', (open) => {
     expect(names(0)).toEqual(['a']);
   });
 
-  test('carries a store to another one', () => {
+  test('replicates a store when replayed into another', () => {
     const rig = open({ ...FEED, feedBytes: 4 * MIB });
     rig.arena.publish(true);
     for (let index = 0; index < 3000; index++) {
@@ -214,7 +214,7 @@ describeBuilds('the feed', (open) => {
     }
   });
 
-  test('has two readers, each with its pace; writes wait for the slower one', () => {
+  test('has two independent consumers; writes wait for the slower', () => {
     const rig = open(FEED);
     rig.arena.publish(true);
     rig.set('early', 'only the log is told');
@@ -243,7 +243,7 @@ describeBuilds('the feed', (open) => {
     expect(readChanges(peers)).toHaveLength(1);
   });
 
-  test('says what a peer told, so that nobody tells it on', () => {
+  test('flags writes from peers so that they are not replicated again', () => {
     const rig = open(FEED);
     rig.arena.publish(true, 'peers');
     const feed = rig.arena.openFeed(0, 'peers');
@@ -253,15 +253,15 @@ describeBuilds('the feed', (open) => {
       feed.release();
       return found;
     };
-    rig.one({ op: OP.MERGE, key: 'restored', value: 'v', version: LATER });
-    rig.grants = rig.arena.constant('GRANTS_PEER');
-    rig.one({ op: OP.MERGE, key: 'told', value: 'v', version: LATER });
-    rig.one({ op: OP.CLEAR, version: 7n });
+    rig.call({ op: OP.MERGE, key: 'restored', value: 'v', version: LATER });
+    rig.permissions = rig.arena.constant('PERMISSIONS_PEER');
+    rig.call({ op: OP.MERGE, key: 'told', value: 'v', version: LATER });
+    rig.call({ op: OP.CLEAR, version: 7n });
     rig.set('forwarded', 'v');
     expect(origins()).toEqual([false, true, true, false]);
   });
 
-  test('among peers a removal leaves a tombstone, also where nothing was', () => {
+  test('with peers, a delete leaves a tombstone even for an absent key', () => {
     const rig = open(FEED);
     rig.set('key', 'value');
     rig.arena.publish(true, 'peers');
@@ -269,7 +269,7 @@ describeBuilds('the feed', (open) => {
     expect(rig.delete('key').status).toBe(STATUS.OK);
     expect(rig.delete('key').status).toBe(STATUS.NOT_FOUND);
     expect(rig.delete('never').status).toBe(STATUS.NOT_FOUND);
-    expect(rig.one({ op: OP.DELETE, key: 'other', version: 5n }).status).toBe(STATUS.NOT_FOUND);
+    expect(rig.call({ op: OP.DELETE, key: 'other', version: 5n }).status).toBe(STATUS.NOT_FOUND);
     const changes = readChanges(rig.arena.openFeed(0, 'peers'));
     expect(changes.map(({ kind, key }) => `${kind} ${textOf(key)}`)).toEqual([
       'remove key',
@@ -278,34 +278,34 @@ describeBuilds('the feed', (open) => {
     ]);
     expect(changes[0]?.expiryMs).toBe(rig.nowMs + 24 * 3600 * 1000);
     const late = { op: OP.MERGE, key: 'key', value: 'late', version: before + 1n };
-    expect(rig.one(late).status).toBe(STATUS.EXISTS);
+    expect(rig.call(late).status).toBe(STATUS.EXISTS);
     const peek = { op: OP.GET, key: 'key', flags: FLAG.PEEK | FLAG.WITH_META };
-    expect(rig.one(peek)).toMatchObject({
+    expect(rig.call(peek)).toMatchObject({
       status: STATUS.NOT_FOUND,
       version: changes[1]?.version,
     });
-    expect(rig.one({ ...peek, key: 'nothing' }).version).toBeUndefined();
+    expect(rig.call({ ...peek, key: 'nothing' }).version).toBeUndefined();
     rig.set('key', 'again');
     expect(rig.get('key')).toBe('again');
     rig.nowMs += 24 * 3600 * 1000;
-    expect(rig.one({ ...peek, key: 'other' }).status).toBe(STATUS.NOT_FOUND);
+    expect(rig.call({ ...peek, key: 'other' }).status).toBe(STATUS.NOT_FOUND);
   });
 
-  test('a scan for peers tells versions and marks, and tombstones too', () => {
+  test('a peer scan returns versions, fingerprints and tombstones', () => {
     const rig = open(FEED);
     rig.arena.publish(true, 'peers');
     rig.set('a', '1');
     rig.set('b', '2');
     rig.delete('b');
-    const { status, body } = rig.one({ op: OP.SCAN, flags: FLAG.PEEK });
+    const { status, body } = rig.call({ op: OP.SCAN, flags: FLAG.PEEK });
     expect(status).toBe(STATUS.OK);
     expect(body).toHaveLength(2 * (2 + 1 + 8 + 4));
     expect(rig.scan()).toEqual(['a']);
-    rig.grants = rig.arena.constant('GRANTS_CLIENT');
-    expect(rig.one({ op: OP.SCAN, flags: FLAG.PEEK }).status).toBe(STATUS.FORBIDDEN);
+    rig.permissions = rig.arena.constant('PERMISSIONS_CLIENT');
+    expect(rig.call({ op: OP.SCAN, flags: FLAG.PEEK }).status).toBe(STATUS.FORBIDDEN);
   });
 
-  test('is not there unless the arena was made with one', () => {
+  test('is unavailable unless the arena was created with feeds', () => {
     const rig = open();
     expect(() => rig.arena.publish(true)).toThrow(InputError);
     expect(() => rig.arena.openFeed(0)).toThrow(InputError);

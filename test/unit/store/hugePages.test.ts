@@ -4,8 +4,8 @@ import { Arena } from '../../../src/store/arena.js';
 
 const MIB = 1024 * 1024;
 
-/** Bytes of this process for which huge pages were asked: `hg`, as proc(5) calls it. */
-function askedBytes(): number {
+/** Bytes of this process advised for huge pages: the `hg` flag in proc(5). */
+function advisedBytes(): number {
   const mappings = readFileSync('/proc/self/smaps', 'utf8').split(/^VmFlags:/m);
   let bytes = 0;
   for (const [n, mapping] of mappings.entries()) {
@@ -16,12 +16,12 @@ function askedBytes(): number {
 }
 
 describe.runIf(process.platform === 'linux')('huge pages', () => {
-  it('are asked for where an arena is large, but not for the buffers of its lanes', () => {
-    const before = askedBytes();
+  it('are advised for large arenas, excluding lane buffers', () => {
+    const before = advisedBytes();
     const small = Arena.create({ memoryBytes: 16 * MIB, lanes: 1, maxValueBytes: 65_536 });
-    expect(askedBytes()).toBe(before);
+    expect(advisedBytes()).toBe(before);
     const large = Arena.create({ memoryBytes: 128 * MIB, lanes: 1, maxValueBytes: 65_536 });
-    expect(askedBytes() - before).toBe(128 * MIB);
+    expect(advisedBytes() - before).toBe(128 * MIB);
     expect(large.handle.memory.buffer.byteLength).toBeGreaterThan(130 * MIB);
     expect(small.handle.memory.buffer.byteLength).toBeLessThan(64 * MIB);
   });

@@ -6,7 +6,7 @@ import { MIB, Rig } from '../../support/rig.js';
 import { encodeFrame, OP } from '../../support/wire.js';
 
 describe('an arena', () => {
-  test('is reached through its handle as it is posted to a thread', () => {
+  test('shares its data through a handle posted to another thread', () => {
     const rig = new Rig({ lanes: 2 });
     rig.set('key', 'value');
     const { port1, port2 } = new MessageChannel();
@@ -14,14 +14,14 @@ describe('an arena', () => {
     const received = receiveMessageOnPort(port2)?.message as ArenaHandle;
     port1.close();
     expect(received.memory.buffer).not.toBe(rig.arena.handle.memory.buffer);
-    const there = new Rig({}, 1, Arena.attach(received));
-    expect(there.get('key')).toBe('value');
-    there.set('key', 'changed');
+    const attached = new Rig({}, 1, Arena.attach(received));
+    expect(attached.get('key')).toBe('value');
+    attached.set('key', 'changed');
     expect(rig.get('key')).toBe('changed');
-    expect(there.arena.stats()).toEqual(rig.arena.stats());
+    expect(attached.arena.stats()).toEqual(rig.arena.stats());
   });
 
-  test('is one of many: what one holds another does not', () => {
+  test('is isolated from other arenas', () => {
     const rigs = [new Rig(), new Rig(), new Rig()];
     rigs.forEach((rig, index) => {
       rig.set('key', `of ${index}`);
@@ -31,16 +31,16 @@ describe('an arena', () => {
     });
   });
 
-  test('refuses lanes that it does not have, and a hash key of another length', () => {
+  test('rejects invalid lane numbers and hash key lengths', () => {
     const rig = new Rig({ lanes: 2 });
     for (const lane of [-1, 2, 0.5, Number.NaN]) {
-      expect(() => rig.arena.openLane(lane)).toThrow(/there is no lane/);
+      expect(() => rig.arena.openLane(lane)).toThrow(/lane .* is out of range/);
     }
     const options = { memoryBytes: 16 * MIB, lanes: 1, hashKey: new Uint8Array(15) };
-    expect(() => Arena.create(options)).toThrow(/16 bytes, not 15/);
+    expect(() => Arena.create(options)).toThrow(/16 bytes, got 15/);
   });
 
-  test('lies above 2 GiB as well as below', () => {
+  test('works at offsets above 2 GiB', () => {
     const rig = new Rig({ memoryBytes: 3 * 1024 * MIB, build: 'release' });
     expect(rig.set('key', 'value').status).toBe(0);
     expect(rig.get('key')).toBe('value');
@@ -50,38 +50,38 @@ describe('an arena', () => {
     expect(segments.free).toBeLessThan(segments.total);
   });
 
-  test('gives back what has not run above 2 GiB as well as below', () => {
+  test('returns unexecuted frames at offsets above 2 GiB', () => {
     const rig = new Rig({ memoryBytes: 3 * 1024 * MIB, build: 'release' });
-    const { lane, grants, nowMs } = rig;
+    const { lane, permissions, nowMs } = rig;
     rig.set('large', 'x'.repeat(300_000));
     const frames = Array.from({ length: 8 }, (_, id) =>
       encodeFrame([{ op: OP.GET, id, key: 'large' }]),
     );
-    for (const frame of frames) expect(lane.push(1, grants, nowMs, frame)).toBe(true);
+    for (const frame of frames) expect(lane.push(1, permissions, nowMs, frame)).toBe(true);
     expect(lane.execute(nowMs)).toBe(MORE);
-    const rest = lane.takeRest(nowMs);
+    const rest = lane.takeUnexecuted(nowMs);
     expect(rest.length).toBeGreaterThan(1);
     expect(rest.map(({ bytes }) => bytes)).toEqual(frames.slice(-rest.length));
   });
 });
 
 describe('a lane', () => {
-  test('counts what is queued and what room there is', () => {
-    const { firstLane: lane, grants, nowMs } = new Rig();
+  test('tracks queued and free inbox bytes', () => {
+    const { firstLane: lane, permissions, nowMs } = new Rig();
     expect(lane.queuedBytes).toBe(0);
     const frame = encodeFrame([{ op: OP.PING, value: 'x' }]);
-    const roomBytes = lane.roomBytes;
-    expect(lane.push(1, grants, nowMs, frame)).toBe(true);
+    const freeBytes = lane.freeBytes;
+    expect(lane.push(1, permissions, nowMs, frame)).toBe(true);
     expect(lane.queuedBytes).toBe(16 + 24);
-    expect(lane.roomBytes).toBe(roomBytes - 40);
-    expect(lane.push(1, grants, nowMs, new Uint8Array(lane.roomBytes + 1))).toBe(false);
+    expect(lane.freeBytes).toBe(freeBytes - 40);
+    expect(lane.push(1, permissions, nowMs, new Uint8Array(lane.freeBytes + 1))).toBe(false);
     expect(lane.queuedBytes).toBe(40);
   });
 
-  test('has no message before it executes and none after the last', () => {
-    const { firstLane: lane, grants, nowMs } = new Rig();
+  test('has no message before execute or after the last one', () => {
+    const { firstLane: lane, permissions, nowMs } = new Rig();
     expect(lane.next()).toBe(false);
-    lane.push(3, grants, nowMs, encodeFrame([{ op: OP.PING, value: 'x' }]));
+    lane.push(3, permissions, nowMs, encodeFrame([{ op: OP.PING, value: 'x' }]));
     expect(lane.execute(nowMs)).toBe(0);
     expect(lane.next()).toBe(true);
     expect(lane.messageConnection).toBe(3);
@@ -98,14 +98,14 @@ describe('a lane', () => {
     expect(lane.next()).toBe(false);
   });
 
-  test('that meets a broken memory traps, says so, and does no more', () => {
+  test('traps on corrupt memory and stays unusable', () => {
     const rig = new Rig();
     rig.set('key', 'value');
     rig.lane.memory.fill(0xff, 65_536, 4 * MIB);
     expect(() => rig.get('key')).toThrow(LaneTrap);
     expect(rig.lane.next()).toBe(false);
-    expect(() => rig.lane.execute(rig.nowMs)).toThrow(/lane 0 of the core stopped/);
+    expect(() => rig.lane.execute(rig.nowMs)).toThrow(/the core trapped on lane 0/);
     expect(() => rig.lane.sweep(rig.nowMs, 1)).toThrow(LaneTrap);
-    expect(() => rig.lane.takeOver(0, rig.nowMs)).toThrow(LaneTrap);
+    expect(() => rig.lane.recoverLane(0, rig.nowMs)).toThrow(LaneTrap);
   });
 });

@@ -5,7 +5,7 @@ import { MIB } from '../../support/rig.js';
 import { FLAG, OP } from '../../support/wire.js';
 
 describeBuilds('statistics', (open) => {
-  test('of a fresh arena are all nothing, but for its memory', () => {
+  test('are zero for a new arena, except for memory sizes', () => {
     const stats = open().arena.stats();
     for (const command of COMMANDS)
       expect(stats.commands[command]).toEqual({ ok: 0, miss: 0, error: 0 });
@@ -16,7 +16,7 @@ describeBuilds('statistics', (open) => {
     expect(stats.memory.minStoreBytes).toBeLessThan(16 * MIB);
   });
 
-  test('count each verb by how it ended', () => {
+  test('count each command by outcome', () => {
     const rig = open();
     rig.set('key', '1');
     rig.set('key', 'x', { flags: FLAG.IF_ABSENT });
@@ -24,14 +24,14 @@ describeBuilds('statistics', (open) => {
     rig.get('key');
     rig.get('no');
     rig.delete('no');
-    rig.one({ op: OP.TOUCH, key: 'key', ttlMs: 1000 });
-    rig.one({ op: OP.TOUCH, key: 'no', ttlMs: 1000 });
+    rig.call({ op: OP.TOUCH, key: 'key', ttlMs: 1000 });
+    rig.call({ op: OP.TOUCH, key: 'no', ttlMs: 1000 });
     rig.incr('key');
     rig.set('word', 'w');
     rig.incr('word');
-    rig.one({ op: OP.MERGE, key: 'm', value: 'v', version: 9n });
-    rig.one({ op: OP.MERGE, key: 'm', value: 'v', version: 8n });
-    rig.one({ op: OP.PING, value: 'p' });
+    rig.call({ op: OP.MERGE, key: 'm', value: 'v', version: 9n });
+    rig.call({ op: OP.MERGE, key: 'm', value: 'v', version: 8n });
+    rig.call({ op: OP.PING, value: 'p' });
     rig.delete('key');
     const { commands } = rig.arena.stats();
     expect(commands).toMatchObject({
@@ -68,8 +68,8 @@ describeBuilds('statistics', (open) => {
     for (let index = 0; index < 20_000; index++) {
       rig.set(`key ${index}`, 'x'.repeat(index % 50 === 0 ? 9000 : 60));
       if (index % 1000 !== 0) continue;
-      const { total, free, small, main, lines, pages } = rig.arena.stats().segments;
-      expect(free + small + main + lines + pages).toBe(total);
+      const { total, free, small, main, overflow, pages } = rig.arena.stats().segments;
+      expect(free + small + main + overflow + pages).toBe(total);
     }
     const { segments, memory } = rig.arena.stats();
     expect(segments.pages).toBeGreaterThan(0);
@@ -79,7 +79,7 @@ describeBuilds('statistics', (open) => {
 
   test('sum over lanes', () => {
     const one = open({ lanes: 3 });
-    const others = [one.beside(1), one.beside(2)];
+    const others = [one.onLane(1), one.onLane(2)];
     for (const rig of [one, ...others]) {
       for (let index = 0; index < 10; index++) rig.set(`key ${index}`, 'v');
     }

@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import { DONE, MORE } from '../../../src/store/lane.js';
 import { Store } from '../../../src/store/store.js';
-import { ALL_GRANTS, MIB, messageOf, Rig } from '../../support/rig.js';
+import { ALL_PERMISSIONS, MIB, messageOf, Rig } from '../../support/rig.js';
 import {
   ARENAS,
   execute,
   idsOf,
   keyBytes,
+  keyPerArena,
   keysOf,
-  oneOfEach,
   openStore as open,
   push,
   upTo,
@@ -24,21 +24,21 @@ import {
 } from '../../support/wire.js';
 
 describe('a store of several arenas', () => {
-  test('keeps each key in the arena of its slot, and the keys of a tag together', () => {
+  test('places keys by slot, keeping a hash tag in one arena', () => {
     const rig = open();
     for (let n = 0; n < 3000; n++) rig.set(`key ${n}`, 'v');
     const counts = rig.store.arenaStats().map(({ items }) => items);
-    const own = upTo(ARENAS).map(
+    const expected = upTo(ARENAS).map(
       (arena) => upTo(3000).filter((n) => rig.store.arenaOf(keyBytes(`key ${n}`)) === arena).length,
     );
-    expect(counts).toEqual(own);
+    expect(counts).toEqual(expected);
     expect(Math.min(...counts)).toBeGreaterThan(900);
     for (let n = 0; n < 1000; n++) rig.set(`{tag}${n}`, 'v');
     const grown = rig.store.arenaStats().map(({ items }, arena) => items - (counts[arena] ?? 0));
     expect(grown.sort((a, b) => a - b)).toEqual([0, 0, 1000]);
   });
 
-  test('adds up what its arenas count, and counts a clear once', () => {
+  test("sums the arenas' statistics and counts a clear once", () => {
     const rig = open();
     for (let n = 0; n < 100; n++) rig.set(`key ${n}`, 'v');
     for (let n = 0; n < 200; n++) rig.get(`key ${n}`);
@@ -53,16 +53,16 @@ describe('a store of several arenas', () => {
     expect(stats.segments.total).toBe(3 * (first?.segments.total ?? 0));
   });
 
-  test('is the same behind its handle', () => {
+  test('shares its data through its handle', () => {
     const rig = open();
-    const there = new Rig({}, 1, Store.attach(rig.store.handle));
+    const attached = new Rig({}, 1, Store.attach(rig.store.handle));
     rig.set('key', 'value');
-    expect(there.get('key')).toBe('value');
-    there.set('key', 'other');
+    expect(attached.get('key')).toBe('value');
+    attached.set('key', 'other');
     expect(rig.get('key')).toBe('other');
   });
 
-  test('keeps within its bound of items', () => {
+  test('respects maxItems', () => {
     const rig = open({ maxItems: 300 });
     for (let n = 0; n < 2000; n++) expect(rig.set(`key ${n}`, 'v').status).toBe(STATUS.OK);
     expect(rig.store.stats().items).toBeLessThanOrEqual(300);
@@ -76,13 +76,13 @@ describe('a store of several arenas', () => {
     expect(rig.store.arenaStats().map(({ items }) => items)).toEqual([0, 0, 0]);
   });
 
-  test('has the lane of a dead thread taken over in all of its arenas', () => {
+  test("recovers a dead thread's lane in all arenas", () => {
     const rig = open({ memoryBytes: 6 * MIB, segmentBytes: 8192 });
     for (let death = 0; death < 50; death++) {
-      const dying = rig.beside(1);
+      const dying = rig.onLane(1);
       for (let n = 0; n < 60; n++) dying.set(`dying ${n}`, `${death}`);
       push(dying, 1, [{ op: OP.CLEAR }, ...upTo(9).map((n) => ({ op: OP.GET, key: `${n}` }))]);
-      rig.lane.takeOver(1, rig.nowMs);
+      rig.lane.recoverLane(1, rig.nowMs);
       expect(rig.get('dying 59')).toBe(`${death}`);
     }
     for (let n = 0; n < 20_000; n++) {
@@ -93,7 +93,7 @@ describe('a store of several arenas', () => {
 });
 
 describe('a frame for several arenas', () => {
-  test('is answered by one message, each request by its id', () => {
+  test('gets one message with a response for each request id', () => {
     const rig = open();
     push(
       rig,
@@ -114,7 +114,7 @@ describe('a frame for several arenas', () => {
     for (const { id, value } of responses) expect(textOf(value)).toBe(`value ${id}`);
   });
 
-  test('shares a turn with those of other connections, which get a message each', () => {
+  test('is batched with other connections, which get one message each', () => {
     const rig = open();
     const random = [3, 1, 4, 1, 5, 9, 2, 6, 5, 3, 5, 8, 9, 7, 9, 3];
     const connections = upTo(40);
@@ -130,9 +130,9 @@ describe('a frame for several arenas', () => {
     }
   });
 
-  test('executes requests on one key in their order', () => {
+  test('executes requests for the same key in order', () => {
     const rig = open();
-    const keys = oneOfEach(rig);
+    const keys = keyPerArena(rig);
     const requests = upTo(300).map((n) => ({ op: OP.INCR, key: keys[n % ARENAS] ?? '' }));
     const responses = rig.run(requests);
     for (const [id, { value }] of responses.entries()) {
@@ -140,7 +140,7 @@ describe('a frame for several arenas', () => {
     }
   });
 
-  test('makes no message longer than one arena would', () => {
+  test('produces no message above the single-arena size limit', () => {
     const rig = open();
     const keys = upTo(ARENAS).flatMap((arena) => keysOf(rig, arena, 4));
     for (const key of keys) rig.set(key, 'x'.repeat(200_000));
@@ -167,9 +167,9 @@ describe('a frame for several arenas', () => {
     expect(ids.sort((a, b) => a - b)).toEqual(upTo(keys.length));
   });
 
-  test('that finds no room in one inbox is queued in none', () => {
+  test('is queued in no inbox if one of them is full', () => {
     const rig = open({ maxValueBytes: MIB });
-    const [small = '', large = ''] = oneOfEach(rig);
+    const [small = '', large = ''] = keyPerArena(rig);
     const value = new Uint8Array(MIB);
     let pushed = 0;
     while (push(rig, 1, [{ op: OP.SET, key: large, value }])) pushed++;
@@ -188,20 +188,20 @@ describe('a frame for several arenas', () => {
     expect(rig.get(small)).toBe('s');
   });
 
-  test('that is longer than any may be has no room', () => {
+  test('is rejected if it exceeds the maximum frame size', () => {
     const rig = open({ maxValueBytes: MIB });
     const bytes = new Uint8Array(8 * MIB);
-    expect(rig.lane.push(1, ALL_GRANTS, rig.nowMs, bytes)).toBe(false);
+    expect(rig.lane.push(1, ALL_PERMISSIONS, rig.nowMs, bytes)).toBe(false);
     expect(rig.lane.queuedBytes).toBe(0);
   });
 
-  test('that is malformed is answered up to there, and then closes', () => {
+  test('is executed up to a malformed request, which closes the connection', () => {
     const rig = open();
     const good = encodeFrame(
       upTo(50).map((id) => ({ op: OP.SET, id, key: `key ${id}`, value: 'v' })),
     );
     const bad = encodeRequest({ op: OP.GET, id: 99, key: 'k', size: 7 });
-    rig.lane.push(1, rig.grants, rig.nowMs, concat([good, bad]));
+    rig.lane.push(1, rig.permissions, rig.nowMs, concat([good, bad]));
     const messages = rig.drain();
     expect(messages.map(({ closeCode }) => closeCode)).toEqual([0, 4400]);
     const responses = messages.flatMap((message) => decodeResponses(message.bytes));

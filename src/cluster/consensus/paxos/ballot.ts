@@ -1,20 +1,20 @@
 /**
- * The name of one attempt to reach agreement. Ballots are ordered, and no two attempts have the
- * same one: a proposer takes a round above all it has seen and promised, makes its own promise
- * durable first, and one that lost its memory has another boot.
+ * Paxos ballots. Ballots are totally ordered and never reused: a proposer picks a round above any
+ * it has seen or promised and persists its own promise first, and a node that lost its state has a
+ * new instance id.
  */
 import type { FieldReader, FieldWriter } from '../../../base/fields.js';
 
-/** Who takes part: a node and the memory with which it does. */
+/** A participant in consensus. */
 export interface Voter {
   readonly id: string;
-  /** The boot in which its memory began: 16 hex digits. */
-  readonly boot: string;
+  /** Identifies the node's persisted consensus state: 16 hex digits. */
+  readonly instanceId: string;
 }
 
-/** A round, and whose it is. */
+/** A round number and its proposer. */
 export interface Ballot extends Voter {
-  /** 1 and up. */
+  /** Starts at 1. */
   readonly round: number;
 }
 
@@ -23,10 +23,10 @@ function compareText(a: string, b: string): number {
   return a < b ? -1 : 1;
 }
 
-/** Negative, zero or positive as `a` is below, the same as, or above `b`; none is below all. */
+/** Comparator for ballots. Undefined sorts below every ballot. */
 export function compareBallots(a: Ballot | undefined, b: Ballot | undefined): number {
   if (a === undefined || b === undefined) return (a ? 1 : 0) - (b ? 1 : 0);
-  return a.round - b.round || compareText(a.id, b.id) || compareText(a.boot, b.boot);
+  return a.round - b.round || compareText(a.id, b.id) || compareText(a.instanceId, b.instanceId);
 }
 
 /** The higher of two ballots. */
@@ -34,15 +34,15 @@ export function higherBallot(a: Ballot | undefined, b: Ballot | undefined): Ball
   return compareBallots(a, b) >= 0 ? a : b;
 }
 
-/** Writes a ballot: round, boot, id. */
+/** Writes a ballot: round, instance id, node id. */
 export function writeBallot(writer: FieldWriter, ballot: Ballot): void {
   writer.count(ballot.round);
-  writer.hex64(ballot.boot);
+  writer.hex64(ballot.instanceId);
   writer.text(ballot.id);
 }
 
-/** Reads what `writeBallot` wrote. */
+/** Reads a ballot written by `writeBallot`. */
 export function readBallot(reader: FieldReader): Ballot {
-  const [round, boot] = [reader.count(), reader.hex64()];
-  return { round, boot, id: reader.text() };
+  const [round, instanceId] = [reader.count(), reader.hex64()];
+  return { round, instanceId, id: reader.text() };
 }

@@ -42,7 +42,7 @@ async function heldBy(nodes: Nodes, asked: number): Promise<Map<string, number>>
 /** Starts a fourth node, and judges what it holds then, and what has moved between any nodes. */
 async function addFourth({ nodes, tally, histories }: Scene, replicas: number): Promise<void> {
   const fetched = async (): Promise<number> =>
-    (await nodes.total('orlop_moved_bytes_total')) +
+    (await nodes.total('orlop_migration_bytes_total')) +
     (await nodes.total('orlop_repair_item_bytes_total'));
   const before = await fetched();
   await nodes.launch(3);
@@ -81,7 +81,7 @@ async function purged({ nodes, histories, tally }: Scene): Promise<void> {
   tally.figures.purgedMs = Math.round(
     await until(what, async () => (await sum()) <= most, PURGED_MS),
   );
-  const keys = await nodes.total('orlop_purged_total');
+  const keys = await nodes.total('orlop_cleanup_dropped_total');
   tally.figures.purgedKeys = keys;
   if (keys === 0) tally.problems.push('nobody has dropped anything that it does not own');
 }

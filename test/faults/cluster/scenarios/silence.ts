@@ -77,7 +77,7 @@ class Writers {
 /** A minority is asked for what only a majority may do. */
 async function askMinority(nodes: Nodes, lone: number): Promise<string[]> {
   const problems: string[] = [];
-  const before = (await nodes.seenBy(lone)).configuration?.number;
+  const before = (await nodes.seenBy(lone)).topology?.version;
   const write = await nodes.put(lone, 'minority', 'x', 'quorum');
   if (write !== undefined) problems.push('a minority acknowledges a change at quorum');
   const read = await nodes.ask(lone, '/v1/keys/minority', { headers: { 'orlop-level': 'quorum' } });
@@ -89,7 +89,7 @@ async function askMinority(nodes: Nodes, lone: number): Promise<string[]> {
   const response = await nodes.ask(lone, '/cache/cluster/nodes', step);
   await response.arrayBuffer();
   if (response.status === 200) problems.push('a minority agrees on a step');
-  const after = (await nodes.seenBy(lone)).configuration?.number;
+  const after = (await nodes.seenBy(lone)).topology?.version;
   if (after !== before) problems.push(`a minority goes from configuration ${before} to ${after}`);
   return problems;
 }

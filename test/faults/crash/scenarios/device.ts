@@ -8,14 +8,14 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../../../src/base/errors.js';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
-import { isShortage, systemDevice } from '../../../../src/persistence/disk/device.js';
-import { readManifest } from '../../../../src/persistence/format/folder.js';
-import { type OpenedLog, openFolder } from '../../../../src/persistence/recovery/opening.js';
-import { FAILED, RUNNING } from '../../../../src/persistence/wal/signals.js';
+import { isResourceExhausted, systemDevice } from '../../../../src/persistence/disk/device.js';
+import { readManifest } from '../../../../src/persistence/format/manifest.js';
+import { type OpenedLog, openFolder } from '../../../../src/persistence/recovery/open.js';
+import { FAILED, RUNNING } from '../../../../src/persistence/wal/walState.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { STATUS } from '../../../support/wire.js';
-import { FaultyDevice, type Plan } from '../../../unit/persistence/support/faultyDevice.js';
-import { recoverUnlocked } from '../../../unit/persistence/support/recovering.js';
+import { type FaultPlan, FaultyDevice } from '../../../unit/persistence/support/faultyDevice.js';
+import { recoverUnlocked } from '../../../unit/persistence/support/recoveryRig.js';
 import { LogOver } from '../logOver.js';
 import { IN_MEMORY, withFolder } from '../node.js';
 import { book, bookFailure, emptyTally, KeyOracle, type Tally } from '../oracle.js';
@@ -43,16 +43,16 @@ interface Run {
 export function failEverywhere({ seed, rounds }: DeviceOptions): Promise<Tally> {
   const tally = emptyTally();
   return withFolder(async (place) => {
-    const tryPlan = (name: string, plan: Plan, clean = false): Promise<Run> =>
+    const tryPlan = (name: string, plan: FaultPlan, clean = false): Promise<Run> =>
       tryOnce(place, name, plan, clean, tally);
     const { calls } = (await tryPlan('no fault', () => undefined, true)).device;
     for (const { index, name } of calls) {
       for (const code of ['EIO', 'ENOSPC']) {
-        const plan: Plan = (call) => (call.index === index ? { code } : undefined);
+        const plan: FaultPlan = (call) => (call.index === index ? { code } : undefined);
         await tryPlan(`${code} at ${index}, ${name}`, plan);
       }
       if (name !== 'write' && name !== 'read') continue;
-      const plan: Plan = (call) => (call.index === index ? { short: 1 } : undefined);
+      const plan: FaultPlan = (call) => (call.index === index ? { short: 1 } : undefined);
       await tryPlan(`short ${name} at ${index}`, plan);
     }
     for (let round = 0; round < rounds; round++) {
@@ -64,7 +64,7 @@ export function failEverywhere({ seed, rounds }: DeviceOptions): Promise<Tally> 
 }
 
 /** Full for a while now and then, short every so often, broken in the end perhaps. */
-function planOf(random: Random): Plan {
+function planOf(random: Random): FaultPlan {
   let fullFor = 0;
   const brokenAt = random.below(400);
   return ({ name, index, bytes }) => {
@@ -82,7 +82,7 @@ function planOf(random: Random): Plan {
 async function tryOnce(
   place: string,
   name: string,
-  plan: Plan,
+  plan: FaultPlan,
   clean: boolean,
   tally: Tally,
 ): Promise<Run> {
@@ -100,7 +100,7 @@ async function tryOnce(
 }
 
 /** Two lives of a log over a device with faults: in each, values are written round after round. */
-async function work(folder: string, plan: Plan, tally: Tally): Promise<Run> {
+async function work(folder: string, plan: FaultPlan, tally: Tally): Promise<Run> {
   const device = new FaultyDevice(systemDevice, plan);
   let rig = new Rig({ lanes: 2, feedBytes: MIB, build: 'release' });
   const keys = Array.from({ length: KEYS }, (_, n) => new KeyOracle(`key ${n}`));
@@ -138,7 +138,7 @@ async function live(
 ): Promise<void> {
   const log = begin(opened, rig, device);
   if (log === undefined) return;
-  const { writer, signals } = log;
+  const { writer, walState } = log;
   for (let step = 0; step < STEPS; step++) {
     const key = keys[step % KEYS] as KeyOracle;
     const remove = step % 9 === 8;
@@ -147,11 +147,11 @@ async function live(
     const { status } = remove ? rig.delete(key.key) : rig.set(key.key, value);
     const sent = key.send(remove ? undefined : value);
     if (status !== STATUS.OK && status !== STATUS.NOT_FOUND) sent.withdraw();
-    const ticket = signals.ticket();
+    const ticket = walState.syncSequence();
     const { failed } = writer;
-    writer.round();
+    writer.commit();
     if (step % 10 === 5) await log.compact().catch(expected);
-    if (status !== STATUS.OK || !signals.isDurable(ticket)) continue;
+    if (status !== STATUS.OK || !walState.isDurable(ticket)) continue;
     if (failed) bookFailure(tally, 'confirmed after an error');
     sent.confirm();
     tally.acked++;
@@ -161,7 +161,7 @@ async function live(
 
 /** What a fault may lead to; anything else is thrown. */
 function expected(error: unknown): undefined {
-  if (isShortage(error) || /EIO|device can't read|has no end/.test(messageOf(error)))
+  if (isResourceExhausted(error) || /EIO|read failed|has no footer/.test(messageOf(error)))
     return undefined;
   throw error;
 }
@@ -176,10 +176,11 @@ function begin({ folder, manifest }: OpenedLog, rig: Rig, device: FaultyDevice) 
 }
 
 /** A log that did not fail comes to rest, however often it was full. */
-function expectEnd({ writer, signals }: LogOver, tally: Tally): void {
-  for (let tries = 0; tries < 50 && writer.full; tries++) writer.round();
+function expectEnd({ writer, walState }: LogOver, tally: Tally): void {
+  for (let tries = 0; tries < 50 && writer.full; tries++) writer.commit();
   const state = writer.failed ? FAILED : RUNNING;
-  if (signals.state !== state) bookFailure(tally, `the state is ${signals.state}, not ${state}`);
+  if (walState.status !== state)
+    bookFailure(tally, `the state is ${walState.status}, not ${state}`);
   const closed = writer.close();
   if (closed === writer.failed) bookFailure(tally, `closed in order: ${closed}`);
 }

@@ -7,7 +7,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { seededRandom } from '../../../../src/base/random.js';
-import type { Fsync } from '../../../../src/config/config.js';
+import type { FsyncPolicy } from '../../../../src/config/config.js';
 import { keyFlags } from '../../../e2e/support/keyFile.js';
 import type { TestServer } from '../../../e2e/support/server.js';
 import { pause, startNode, withFolder } from '../node.js';
@@ -16,7 +16,7 @@ import { readBack, Writer } from '../writers.js';
 
 /** How a node is killed again and again. */
 export interface KillOptions {
-  readonly fsync: Fsync;
+  readonly fsync: FsyncPolicy;
   readonly cycles: number;
   readonly seed: number;
   readonly writers: number;
@@ -44,7 +44,7 @@ const CYCLES_TO_FILL = 20;
  * What a killed process may lose of what it confirmed: nothing under `always`; else the second
  * between two syncs, though the kernel keeps what was written.
  */
-const allowedMs = (fsync: Fsync): number => (fsync === 'always' ? 0 : 1000);
+const allowedMs = (fsync: FsyncPolicy): number => (fsync === 'always' ? 0 : 1000);
 
 /** Runs the scenario. */
 export async function killAtRandom(options: KillOptions): Promise<Tally> {
@@ -107,7 +107,7 @@ function lookForKeys(folder: string, tally: Tally): void {
 /** How many values a node has read from the disk. */
 async function tierFoundBy(server: TestServer): Promise<number> {
   const stats = await (await fetch(`${server.httpUrl}/v1/stats`)).json();
-  return (stats as { readonly tier: { readonly found: number } }).tier.found;
+  return (stats as { readonly tier: { readonly hits: number } }).tier.hits;
 }
 
 /** What a crash may have taken along. */

@@ -5,11 +5,11 @@
  * be loaded, and have everything confirmed.
  */
 import { seededRandom } from '../../../../src/base/random.js';
-import type { Fsync } from '../../../../src/config/config.js';
-import { lookInto } from '../../../../src/persistence/recovery/opening.js';
+import type { FsyncPolicy } from '../../../../src/config/config.js';
+import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { STATUS } from '../../../support/wire.js';
-import { recoverUnlocked } from '../../../unit/persistence/support/recovering.js';
+import { recoverUnlocked } from '../../../unit/persistence/support/recoveryRig.js';
 import { LogOver } from '../logOver.js';
 import { MachineOff, MemoryDevice } from '../memoryDevice.js';
 import { book, bookFailure, emptyTally, KeyOracle, type Sent, type Tally } from '../oracle.js';
@@ -35,7 +35,7 @@ const MEMORY_BYTES = 8 * MIB;
 
 /** When a run ends, and how its log is synced. */
 interface Plan {
-  readonly fsync: Fsync;
+  readonly fsync: FsyncPolicy;
   readonly offAt: number;
   readonly honest: boolean;
 }
@@ -75,7 +75,7 @@ async function work({ fsync, offAt, honest }: Plan, tally: Tally): Promise<Run> 
   const rig = new Rig({ lanes: 2, feedBytes: MIB, memoryBytes: MEMORY_BYTES, build: 'release' });
   try {
     for (let life = 0; life < LIVES; life++) {
-      const { manifest } = lookInto({ device, random: seededRandom(life + 1) }, FOLDER);
+      const { manifest } = openLockedFolder({ device, random: seededRandom(life + 1) }, FOLDER);
       const how = { fsync, fileBytes: FILE_BYTES, folder: FOLDER };
       const log = new LogOver({ rig, device, manifest, ...how });
       await live(log, rig, keys, life, tally);
@@ -93,16 +93,16 @@ async function live(
   life: number,
   tally: Tally,
 ): Promise<void> {
-  const { signals, writer } = log;
+  const { walState, writer } = log;
   let waiting: { readonly sent: Sent; readonly ticket: number }[] = [];
   for (let step = 0; step < STEPS && !writer.failed; step++) {
     const key = keys[step % KEYS] as KeyOracle;
     const sent = change(rig, key, `${life} ${step} `.repeat(20), step % 9 === 8);
-    waiting.push({ sent, ticket: signals.ticket() });
+    waiting.push({ sent, ticket: walState.syncSequence() });
     log.clockMs += STEP_MS;
-    writer.round();
+    writer.commit();
     if (step % 10 === 5) await log.compact();
-    const safe = waiting.filter(({ ticket }) => signals.isDurable(ticket));
+    const safe = waiting.filter(({ ticket }) => walState.isDurable(ticket));
     for (const each of safe) each.sent.confirm();
     tally.acked += safe.length;
     waiting = waiting.filter((each) => !safe.includes(each));

@@ -8,10 +8,10 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
 import { systemDevice } from '../../../../src/persistence/disk/device.js';
-import { openFolder } from '../../../../src/persistence/recovery/opening.js';
+import { openFolder } from '../../../../src/persistence/recovery/open.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { STATUS } from '../../../support/wire.js';
-import { recoverRig } from '../../../unit/persistence/support/recovering.js';
+import { recoverRig } from '../../../unit/persistence/support/recoveryRig.js';
 import { LogOver } from '../logOver.js';
 import { IN_MEMORY, withFolder } from '../node.js';
 import { bookFailure, emptyTally, type Tally } from '../oracle.js';
@@ -78,11 +78,11 @@ async function grow(folder: string, newest: Newest, random: Random, tally: Tally
   const { writer } = log;
   for (let step = 0; step < STEPS; step++) {
     change(rig, step, newest, random);
-    if (random.below(50) === 0) writer.round();
+    if (random.below(50) === 0) writer.commit();
     if (random.below(10) === 0) rig.nowMs += random.below(5);
     if (step % COMPACT_EVERY === COMPACT_EVERY - 1) await log.compact();
   }
-  writer.round();
+  writer.commit();
   tally.acked += STEPS;
   tally.faultsFired++;
   return rig.nowMs;
@@ -131,5 +131,5 @@ function writeAnew(rig: Rig, folder: string, newest: Newest, seed: number, tally
     tally.lost++;
     tally.problems.push(`seed ${seed}: a new write of ${key} is not read back`);
   }
-  writer.round();
+  writer.commit();
 }

@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { seededRandom } from '../../../../src/base/random.js';
-import type { Fsync } from '../../../../src/config/config.js';
+import type { FsyncPolicy } from '../../../../src/config/config.js';
 import type { TestServer } from '../../../e2e/support/server.js';
 import { pause, startNode, withFolder } from '../node.js';
 import { emptyTally, type Tally } from '../oracle.js';
@@ -29,7 +29,7 @@ const LARGE_FILES = ['--data-file-size', '32mb'];
 
 /** How often the power goes. */
 export interface PowerOptions {
-  readonly fsync: Fsync;
+  readonly fsync: FsyncPolicy;
   readonly cycles: number;
   readonly seed: number;
   /** The longest time until it goes. */
@@ -115,7 +115,7 @@ async function loseAgainAndAgain(
  * What may be lost of what was confirmed, in milliseconds before the power went: under `never` all
  * that the system had not written; what is left must be older and nothing else.
  */
-function allowedAfter(fsync: Fsync, flushMs: number): number {
+function allowedAfter(fsync: FsyncPolicy, flushMs: number): number {
   if (fsync === 'never') return Number.POSITIVE_INFINITY;
   return fsync === 'always' ? 0 : PERIOD_MS + 2 * flushMs;
 }
@@ -133,7 +133,9 @@ class FlushWatch {
 
   async #look(server: TestServer): Promise<void> {
     const stats = await (await fetch(`${server.httpUrl}/v1/stats`)).json();
-    const { syncs, syncMsMax } = (stats as { log: { syncs: number; syncMsMax: number } }).log;
+    const { syncs, sync_ms_max: syncMsMax } = (
+      stats as { log: { syncs: number; sync_ms_max: number } }
+    ).log;
     if (syncs !== this.#syncs) this.#lastMs = performance.now();
     this.#syncs = syncs;
     this.#longestMs = Math.max(this.#longestMs, syncMsMax);

@@ -9,15 +9,15 @@
  *                                              synced            end
  */
 import { type Random, seededRandom } from '../../../../src/base/random.js';
-import { logPath, MANIFEST } from '../../../../src/persistence/disk/names.js';
-import { LogDamage } from '../../../../src/persistence/format/damage.js';
+import { logPath, MANIFEST } from '../../../../src/persistence/disk/fileNames.js';
+import { LogDamageError } from '../../../../src/persistence/format/damage.js';
 import type { FileHeader } from '../../../../src/persistence/format/fileHeader.js';
 import { FileScan } from '../../../../src/persistence/format/fileScan.js';
-import { replaceManifest } from '../../../../src/persistence/format/folder.js';
 import { LogFile } from '../../../../src/persistence/format/logFile.js';
+import { replaceManifest } from '../../../../src/persistence/format/manifest.js';
 import { encodeRecord } from '../../../../src/persistence/format/record.js';
-import { scanBlocks } from '../../../../src/persistence/format/survey.js';
-import { lookInto } from '../../../../src/persistence/recovery/opening.js';
+import { scanBlocks } from '../../../../src/persistence/format/verify.js';
+import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
 import { MemoryDevice } from '../memoryDevice.js';
 import { bookFailure, emptyTally, type Tally } from '../oracle.js';
 
@@ -95,7 +95,7 @@ function makeSample(random: Random): Sample {
 
 function newFile(device: MemoryDevice, number: number, random: Random): LogFile {
   const [salt, keyId] = [random.bytes(32), new Uint8Array(16)];
-  const header: FileHeader = { purpose: 'feed', number, node: NODE, salt, keyId, madeMs: 0 };
+  const header: FileHeader = { purpose: 'feed', number, node: NODE, salt, keyId, createdMs: 0 };
   return LogFile.create(device, FOLDER, header);
 }
 
@@ -119,26 +119,26 @@ function blocksOf(device: MemoryDevice): Pick<Sample, 'blocks' | 'proven'> {
 }
 
 /** The records of the log, or that the start was refused. */
-function openSample(sample: Sample, ended: Uint8Array, bytes: Uint8Array): number | LogDamage {
+function openSample(sample: Sample, ended: Uint8Array, bytes: Uint8Array): number | LogDamageError {
   const { device, random } = sample;
   device.put(logPath(FOLDER, 1), ended);
   device.put(logPath(FOLDER, 2), bytes);
   device.put(`${FOLDER}/${MANIFEST}`, sample.manifest);
   try {
-    const { files } = lookInto({ device, random }, FOLDER);
+    const { files } = openLockedFolder({ device, random }, FOLDER);
     let count = 0;
     for (const { number, end } of files) {
       const scan = new FileScan(device, logPath(FOLDER, number), end);
       scanBlocks(scan, (walk) => {
         while (walk.next()) {
-          if (walk.kind === 'summary') continue;
+          if (walk.kind === 'footer') continue;
           if (walk.version() !== BigInt(++count) << 22n) count = Number.NaN;
         }
       });
     }
     return count;
   } catch (error) {
-    if (error instanceof LogDamage) return error;
+    if (error instanceof LogDamageError) return error;
     throw error;
   }
 }
@@ -162,7 +162,7 @@ function expectPrefix(
   tally.acked += expected;
   const count = openSample(sample, sample.ended, bytes);
   if (count === expected) return;
-  if (count instanceof LogDamage) bookFailure(tally, `${name}: refused, ${count.message}`);
+  if (count instanceof LogDamageError) bookFailure(tally, `${name}: refused, ${count.message}`);
   else if (count < expected) {
     tally.lost++;
     tally.problems.push(`${name}: ${count} of ${expected} records came back`);
@@ -173,7 +173,7 @@ function expectRefusal(sample: Sample, ended: Uint8Array, tally: Tally, name: st
   tally.faultsFired++;
   tally.checks++;
   const count = openSample(sample, ended, sample.bytes);
-  if (!(count instanceof LogDamage)) bookFailure(tally, `${name}: taken for whole`);
+  if (!(count instanceof LogDamageError)) bookFailure(tally, `${name}: taken for whole`);
 }
 
 /** Disk blocks written since the sync are not there, or in each other's places. */
@@ -207,7 +207,7 @@ function flipBits(sample: Sample, tally: Tally, name: string): void {
   tally.faultsFired++;
   tally.checks++;
   const count = openSample(sample, sample.ended, bytes);
-  if (count instanceof LogDamage) return;
+  if (count instanceof LogDamageError) return;
   // Before a block that proves it was synced it is damage, and behind that it may be a torn tail.
   if (count !== recordsIn(sample, intact)) bookFailure(tally, `${name}: wrong records came back`);
   const block = sample.blocks.findIndex(({ end }) => end > intact);

@@ -235,7 +235,8 @@ describe('the memory of a comparison', () => {
 
 describe('the verdict of a comparison', () => {
   const row = (system: MemoryRow['system'], misses: number, trace = 'web'): MemoryRow => {
-    const about = { trace, system, capacity: 2000, copies: 50, memoryBytes: 8 * 1024 ** 2 };
+    const server = system.startsWith('redis') ? 'Redis 8.8.0' : system;
+    const about = { trace, system, server, capacity: 2000, copies: 50, memoryBytes: 8 * 1024 ** 2 };
     return { ...about, misses, requests: 10_000, refusals: 0, items: 50_000, seconds: 1 };
   };
   const rows = [
@@ -251,7 +252,7 @@ describe('the verdict of a comparison', () => {
     expect(savedOver(row('memcached', 1000), rows)).toBeCloseTo(0.2);
     expect(savedOver(row('memcached', 1000, 'orm'), rows)).toBeCloseTo(0.11);
     expect(memoryVerdicts(rows)).toEqual([
-      `orlop under redis allkeys-lru ${SAVES} 22.9 % ${FEWER}, at least 25 % NOT MET`,
+      `orlop under Redis 8.8.0 allkeys-lru ${SAVES} 22.9 % ${FEWER}, at least 25 % NOT MET`,
       `orlop under memcached ${SAVES} 15.5 % ${FEWER}, at least 15 % met`,
     ]);
     expect(memoryVerdicts([row('orlop', 1)])).toEqual([]);

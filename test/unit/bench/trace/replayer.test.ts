@@ -32,7 +32,7 @@ function replay(keys: readonly number[], expiries?: readonly number[]) {
     lanes: 1,
   });
   const shared = sharedFor(keys, shape, expiries);
-  const replayer = new Replayer(arena.openLane(0), arena.constant('GRANTS_CLIENT'), shared);
+  const replayer = new Replayer(arena.openLane(0), arena.constant('PERMISSIONS_CLIENT'), shared);
   return { replayed: replayer.run(), shared, stats: arena.stats() };
 }
 
@@ -71,7 +71,7 @@ describe('a replay', () => {
     const { memoryBytes, segmentBytes } = shape;
     const arena = Arena.create({ memoryBytes, segmentBytes, lanes: 2 });
     const shared = sharedFor([4, 5, 4, 6, 5, 4], shape);
-    const grants = arena.constant('GRANTS_CLIENT');
+    const grants = arena.constant('PERMISSIONS_CLIENT');
     const [first, second] = [0, 1].map(
       (lane) => new Replayer(arena.openLane(lane), grants, shared),
     );

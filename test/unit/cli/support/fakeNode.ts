@@ -1,4 +1,4 @@
-/** A node that is none, for commands that ask one over HTTP. */
+/** A fake HTTP node and shell for testing CLI commands. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -6,27 +6,27 @@ import { PassThrough } from 'node:stream';
 import { onTestFinished } from 'vitest';
 import type { Shell } from '../../../../src/cli/context.js';
 
-/** What a command is called from; what it says can be read from `stdout`. */
+/** A shell whose output can be read from `stdout`. */
 export function newShell(): Shell {
   return {
     stdin: new PassThrough(),
     stdout: new PassThrough(),
     stderr: new PassThrough(),
     environment: {},
-    startNode: () => Promise.reject(new Error('there is no node to start')),
+    startNode: () => Promise.reject(new Error('the fake shell cannot start a node')),
     exit: () => undefined,
     exitCode: 0,
   };
 }
 
-/** Has something answer the same to each request until the test ends. */
+/** Serves `document` for every request until the test ends, recording non-GET requests. */
 export async function fakeNode(
-  answer: object,
+  document: object,
 ): Promise<{ readonly address: string; readonly changes: readonly string[] }> {
   const changes: string[] = [];
   const server = createServer(({ method, url }, response) => {
     if (method !== 'GET') changes.push(`${method} ${url}`);
-    response.end(JSON.stringify(answer));
+    response.end(JSON.stringify(document));
   });
   onTestFinished(() => {
     server.closeAllConnections();

@@ -8,13 +8,14 @@ import { messageOf } from '../../../../src/base/errors.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import {
   Discovery,
-  fixedSource,
-  LOOK_EVERY_MS,
+  REFRESH_INTERVAL_MS,
   type Resolve,
   splitAddress,
+  staticSource,
   textSource,
 } from '../../../../src/cluster/discovery/discovery.js';
-import { addressOfHost, openUdp, resolveAt } from '../../../../src/cluster/transport/udp.js';
+import { resolveAt, resolveHost } from '../../../../src/cluster/discovery/dns.js';
+import { openUdp } from '../../../../src/cluster/transport/udp.js';
 import { World } from '../../../sim/world.js';
 
 const closers: (() => void)[] = [];
@@ -22,7 +23,7 @@ afterEach(() => {
   for (const close of closers.splice(0)) close();
 });
 
-/** Answers to a DNS query of type A: the header, the question again, and the addresses. */
+/** Builds the response to a DNS A query: header, question and address records. */
 function responseTo(query: Buffer, hosts: readonly string[]): Buffer {
   let end = 12;
   while (query[end] !== 0) end += (query[end] ?? 0) + 1;
@@ -44,27 +45,27 @@ function responseTo(query: Buffer, hosts: readonly string[]): Buffer {
   return Buffer.concat([header, question, ...responses]);
 }
 
-/** A small DNS server that answers every question about an IPv4 address with `hosts`. */
+/** A DNS server that responds to every A query with `hosts.now`. */
 async function dnsServer(hosts: { now: readonly string[] }) {
   const socket: Socket = createSocket('udp4');
-  let asked = 0;
+  let queries = 0;
   socket.on('message', (query, from) => {
-    asked++;
+    queries++;
     socket.send(responseTo(query, hosts.now), from.port, from.address);
   });
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve));
   closers.push(() => socket.close());
-  return { server: `127.0.0.1:${socket.address().port}`, asked: () => asked };
+  return { server: `127.0.0.1:${socket.address().port}`, asked: () => queries };
 }
 
 async function until(done: () => boolean): Promise<void> {
   for (let waitedMs = 0; !done() && waitedMs < 15_000; waitedMs += 20) await wait(20);
 }
 
-const never: Resolve = (_, found) => found([]);
+const never: Resolve = (_, callback) => callback([]);
 
-describe('addresses', () => {
-  it('are a host and a port', () => {
+describe('splitAddress', () => {
+  it('parses a host and a port', () => {
     expect(splitAddress('10.0.0.1:7701')).toEqual({ host: '10.0.0.1', port: 7701 });
     expect(splitAddress('[fd00::1]:1')).toEqual({ host: 'fd00::1', port: 1 });
     expect(splitAddress('node-1.example:65535')).toEqual({ host: 'node-1.example', port: 65_535 });
@@ -76,42 +77,42 @@ describe('addresses', () => {
 });
 
 describe('discovery', () => {
-  it('knows fixed addresses at once', () => {
+  it('lists static addresses immediately', () => {
     const world = new World(1);
-    const source = fixedSource(['10.0.0.1:7701', '[fd00::1]:7701']);
+    const source = staticSource(['10.0.0.1:7701', '[fd00::1]:7701']);
     const discovery = new Discovery([source], never, world.addHost().timers);
     discovery.start();
-    expect(discovery.places()).toEqual([
+    expect(discovery.seeds()).toEqual([
       { address: '10.0.0.1:7701', endpoints: ['10.0.0.1:7701'] },
       { address: '[fd00::1]:7701', endpoints: ['[fd00::1]:7701'] },
     ]);
   });
 
-  it('asks a DNS server again, and follows its answers', async () => {
+  it('follows DNS changes and keeps the last result on failure', async () => {
     const hosts = { now: ['10.0.0.1', '10.0.0.2'] };
-    const { server, asked } = await dnsServer(hosts);
-    const source = fixedSource(['nodes.example:7701']);
-    // A clock of its own, so that the second look does not take its five seconds.
+    const { server, asked: queries } = await dnsServer(hosts);
+    const source = staticSource(['nodes.example:7701']);
+    // Simulated timers avoid waiting for the refresh interval.
     const world = new World(1);
     const discovery = new Discovery([source], resolveAt(server), world.addHost().timers);
     discovery.start();
-    const endpoints = (): string => discovery.places()[0]?.endpoints.join() ?? '';
+    const endpoints = (): string => discovery.seeds()[0]?.endpoints.join() ?? '';
     await until(() => endpoints() !== '');
     expect(endpoints()).toBe('10.0.0.1:7701,10.0.0.2:7701');
     hosts.now = ['10.0.0.3'];
-    world.run(LOOK_EVERY_MS);
+    world.run(REFRESH_INTERVAL_MS);
     await until(() => endpoints() === '10.0.0.3:7701');
     expect(endpoints()).toBe('10.0.0.3:7701');
     hosts.now = [];
-    const before = asked();
-    world.run(LOOK_EVERY_MS);
-    await until(() => asked() > before + 1);
+    const before = queries();
+    world.run(REFRESH_INTERVAL_MS);
+    await until(() => queries() > before + 1);
     await wait(50);
     expect(endpoints()).toBe('10.0.0.3:7701');
     discovery.stop();
   });
 
-  it('reads a file again, and keeps what was in it while it is gone', () => {
+  it('rereads a seed file and keeps its last contents if it is missing', () => {
     const folder = mkdtempSync(join(tmpdir(), 'orlop-seeds-'));
     closers.push(() => rmSync(folder, { recursive: true }));
     const path = join(folder, 'seeds');
@@ -124,26 +125,26 @@ describe('discovery', () => {
     };
     const world = new World(1);
     const discovery = new Discovery([textSource(read)], never, world.addHost().timers);
-    const addresses = (): string[] => discovery.places().map(({ address }) => address);
+    const addresses = (): string[] => discovery.seeds().map(({ address }) => address);
     discovery.start();
     expect(addresses()).toEqual([]);
     writeFileSync(path, '10.0.0.1:7701 # the first\n10.0.0.2:7701, 10.0.0.3:7701\nnonsense\n');
-    world.run(LOOK_EVERY_MS);
+    world.run(REFRESH_INTERVAL_MS);
     expect(addresses()).toEqual(['10.0.0.1:7701', '10.0.0.2:7701', '10.0.0.3:7701']);
     rmSync(path);
-    world.run(LOOK_EVERY_MS);
+    world.run(REFRESH_INTERVAL_MS);
     expect(addresses().length).toBe(3);
     writeFileSync(path, '10.0.0.9:7701\n');
-    world.run(LOOK_EVERY_MS);
+    world.run(REFRESH_INTERVAL_MS);
     expect(addresses()).toEqual(['10.0.0.9:7701']);
   });
 
-  it('looks at so many addresses and no more', () => {
+  it('limits the number of addresses', () => {
     const world = new World(1);
     const many = Array.from({ length: 100 }, (_, n) => `10.0.0.${n}:7701`);
-    const discovery = new Discovery([fixedSource(many)], never, world.addHost().timers);
+    const discovery = new Discovery([staticSource(many)], never, world.addHost().timers);
     discovery.start();
-    expect(discovery.places().length).toBe(64);
+    expect(discovery.seeds().length).toBe(64);
   });
 });
 
@@ -152,7 +153,7 @@ describe('a UDP socket', () => {
     return openUdp(host, port, (error) => expect.unreachable(messageOf(error)));
   };
 
-  it('drops a datagram that the handler fails at, and says so', async () => {
+  it('reports handler errors and keeps receiving', async () => {
     const failures: string[] = [];
     const socket = await openUdp('127.0.0.1', 0, (error) => failures.push(messageOf(error)));
     socket.onDatagram((_, bytes) => {
@@ -164,7 +165,7 @@ describe('a UDP socket', () => {
     await socket.close();
   });
 
-  it('carries datagrams, and tells where they come from', async () => {
+  it('delivers datagrams with their source endpoint', async () => {
     const [a, b] = [await open(), await open()];
     const got: string[] = [];
     b.onDatagram((from, bytes) => got.push(`${from} ${Buffer.from(bytes).toString()}`));
@@ -175,7 +176,7 @@ describe('a UDP socket', () => {
     a.send('127.0.0.1:9', Buffer.from('after the end'));
   });
 
-  it('knows where its own datagrams come from', async () => {
+  it('recognizes its own endpoints', async () => {
     const [bound, any] = [await open(), await open('0.0.0.0')];
     const from: string[] = [];
     any.onDatagram((endpoint) => from.push(endpoint));
@@ -190,13 +191,15 @@ describe('a UDP socket', () => {
     await Promise.all([bound.close(), any.close()]);
   });
 
-  it('on a port that is taken is refused with advice', async () => {
+  it('fails with advice if its port is in use', async () => {
     const first = await open();
-    await expect(open('127.0.0.1', first.port)).rejects.toThrow(/is taken: set gossip-port/);
+    await expect(open('127.0.0.1', first.port)).rejects.toThrow(
+      /is already in use: set gossip-port/,
+    );
     await first.close();
   });
 
-  it('survives peers that are not there', async () => {
+  it('survives sending to a closed port', async () => {
     const socket = await open();
     const gone = await open();
     await gone.close();
@@ -205,16 +208,16 @@ describe('a UDP socket', () => {
     await socket.close();
   });
 
-  it('loses what is for a port that there is not', async () => {
+  it('drops datagrams for an invalid port', async () => {
     const socket = await open();
-    // A datagram may come from port 0, and its answer goes where it came from.
+    // A datagram may come from port 0, and responses go to the source port.
     for (const port of [0, 65_536]) socket.send(`127.0.0.1:${port}`, Buffer.from('x'));
     await socket.close();
   });
 
-  it('is on the address of a name', async () => {
-    expect(await addressOfHost('10.0.0.1')).toBe('10.0.0.1');
-    expect(['127.0.0.1', '::1']).toContain(await addressOfHost('localhost'));
-    await expect(addressOfHost('no-such-name.invalid')).rejects.toThrow(/set host to an IP/);
+  it('resolves the host to bind to', async () => {
+    expect(await resolveHost('10.0.0.1')).toBe('10.0.0.1');
+    expect(['127.0.0.1', '::1']).toContain(await resolveHost('localhost'));
+    await expect(resolveHost('no-such-name.invalid')).rejects.toThrow(/set host to an IP/);
   });
 });

@@ -1,81 +1,90 @@
 import { describe, expect, it } from 'vitest';
 import { Awareness, SCORE_MAX } from '../../../../src/cluster/membership/awareness.js';
-import { Rumours, tellsFor } from '../../../../src/cluster/membership/rumours.js';
+import {
+  BroadcastQueue,
+  retransmitLimit,
+} from '../../../../src/cluster/membership/broadcastQueue.js';
 import {
   LATE_MS,
   SUSPICION_MS,
   Suspicion,
+  suspicionBounds,
   suspicionMs,
-  termFor,
 } from '../../../../src/cluster/membership/suspicion.js';
 import { World } from '../../../sim/world.js';
 
-/** What arrived is read before the verdict. */
+/** The final delay before a suspicion times out. */
 const GRACE_MS = 50;
 
-describe('the term of a suspicion', () => {
-  it('grows with the logarithm of the nodes, and is confirmed by as many as there are', () => {
-    expect(termFor(2)).toEqual({ shortestMs: 1_500, longestMs: 3_000, wanted: 0 });
-    expect(termFor(3)).toEqual({ shortestMs: 1_500, longestMs: 4_500, wanted: 1 });
-    expect(termFor(10)).toEqual({ shortestMs: 1_500, longestMs: 4_500, wanted: 3 });
-    expect(termFor(100)).toEqual({ shortestMs: 2_000, longestMs: 6_000, wanted: 3 });
+describe('the suspicion timeout', () => {
+  it('has bounds that scale with the cluster size', () => {
+    expect(suspicionBounds(2)).toEqual({ minMs: 1_500, maxMs: 3_000, expected: 0 });
+    expect(suspicionBounds(3)).toEqual({ minMs: 1_500, maxMs: 4_500, expected: 1 });
+    expect(suspicionBounds(10)).toEqual({ minMs: 1_500, maxMs: 4_500, expected: 3 });
+    expect(suspicionBounds(100)).toEqual({ minMs: 2_000, maxMs: 6_000, expected: 3 });
   });
 
-  it('shrinks with each accuser, the first ones most', () => {
-    const term = { shortestMs: 1_000, longestMs: 3_000, wanted: 3 };
-    const times = [0, 1, 2, 3, 4].map((accusers) => Math.round(suspicionMs(term, accusers)));
+  it('shrinks with each confirmation, the first ones most', () => {
+    const bounds = { minMs: 1_000, maxMs: 3_000, expected: 3 };
+    const times = [0, 1, 2, 3, 4].map((confirmations) =>
+      Math.round(suspicionMs(bounds, confirmations)),
+    );
     expect(times).toEqual([3_000, 2_000, 1_415, 1_000, 1_000]);
   });
 
-  it('of two nodes is never confirmed', () => {
-    expect(suspicionMs(termFor(2), 0)).toBe(2 * SUSPICION_MS);
+  it('is fixed in a two-node cluster', () => {
+    expect(suspicionMs(suspicionBounds(2), 0)).toBe(2 * SUSPICION_MS);
   });
 });
 
 function suspicion(world: World, ended: number[]) {
   const { clock, timers } = world.addHost();
   const startMs = clock.monotonicMs();
-  const term = { shortestMs: 1_000, longestMs: 3_000, wanted: 3 };
-  const onEnd = (): void => {
+  const bounds = { minMs: 1_000, maxMs: 3_000, expected: 3 };
+  const onTimeout = (): void => {
     ended.push(Math.round(clock.monotonicMs() - startMs - GRACE_MS));
   };
-  return new Suspicion({ term, clock, timers, onEnd }, 'a');
+  return new Suspicion({ bounds, clock, timers, onTimeout }, 'a');
 }
 
 describe('a suspicion', () => {
-  it('ends after its longest time without further accusers', () => {
+  it('times out at the maximum without confirmations', () => {
     const [world, ended] = [new World(1), [] as number[]];
     suspicion(world, ended);
     world.run(10_000);
     expect(ended).toEqual([3_000]);
   });
 
-  it('ends earlier with accusers, each of which counts once', () => {
+  it('times out earlier with confirmations, counting each node once', () => {
     const [world, ended] = [new World(1), [] as number[]];
-    const one = suspicion(world, ended);
+    const pending = suspicion(world, ended);
     world.run(500);
-    expect([one.confirm('a'), one.confirm('b'), one.confirm('b')]).toEqual([false, true, false]);
+    expect([pending.confirm('a'), pending.confirm('b'), pending.confirm('b')]).toEqual([
+      false,
+      true,
+      false,
+    ]);
     world.run(10_000);
     expect(ended).toEqual([2_000]);
   });
 
-  it('ends at once when the accusers are late', () => {
+  it('times out immediately if late confirmations shorten it enough', () => {
     const [world, ended] = [new World(1), [] as number[]];
-    const one = suspicion(world, ended);
+    const pending = suspicion(world, ended);
     world.run(2_500);
-    expect(['b', 'c', 'd'].map((id) => one.confirm(id))).toEqual([true, true, true]);
+    expect(['b', 'c', 'd'].map((id) => pending.confirm(id))).toEqual([true, true, true]);
     world.run(1 + GRACE_MS);
     expect(ended).toEqual([2_500]);
   });
 
-  it('does not end when it is called off', () => {
+  it('does not time out once cancelled', () => {
     const [world, ended] = [new World(1), [] as number[]];
     suspicion(world, ended).cancel();
     world.run(10_000);
     expect(ended).toEqual([]);
   });
 
-  it('grants time again after the node stood still', () => {
+  it('is extended after a process pause', () => {
     const [world, ended] = [new World(1), [] as number[]];
     suspicion(world, ended);
     world.run(2_900);
@@ -86,48 +95,48 @@ describe('a suspicion', () => {
 });
 
 describe('awareness', () => {
-  it('stretches times with what speaks against the node, within bounds', () => {
+  it('scales timeouts by a bounded health score', () => {
     const awareness = new Awareness();
-    expect(awareness.scaled(100)).toBe(100);
-    awareness.blame(2);
-    expect(awareness.scaled(100)).toBe(300);
-    awareness.blame(100);
+    expect(awareness.scaleTimeout(100)).toBe(100);
+    awareness.applyDelta(2);
+    expect(awareness.scaleTimeout(100)).toBe(300);
+    awareness.applyDelta(100);
     expect(awareness.score).toBe(SCORE_MAX);
-    awareness.blame(-100);
+    awareness.applyDelta(-100);
     expect(awareness.score).toBe(0);
   });
 });
 
-describe('rumours', () => {
-  const told = (rumours: Rumours, room: number, nodes = 3): string[] => {
+describe('BroadcastQueue', () => {
+  const fill = (queue: BroadcastQueue, maxBytes: number, nodes = 3): string[] => {
     const all: string[] = [];
-    rumours.tell(room, nodes, (bytes) => all.push(Buffer.from(bytes).toString()));
+    queue.fill(maxBytes, nodes, (bytes) => all.push(Buffer.from(bytes).toString()));
     return all;
   };
 
-  it('are told so often and no more', () => {
-    const rumours = new Rumours();
-    rumours.add('a', Buffer.from('a1'));
-    expect([tellsFor(2), tellsFor(9), tellsFor(99)]).toEqual([4, 4, 8]);
-    expect([1, 2, 3, 4, 5].map(() => told(rumours, 100).length)).toEqual([1, 1, 1, 1, 0]);
-    expect(rumours.size).toBe(0);
+  it('drops a broadcast at the retransmit limit', () => {
+    const queue = new BroadcastQueue();
+    queue.add('a', Buffer.from('a1'));
+    expect([retransmitLimit(2), retransmitLimit(9), retransmitLimit(99)]).toEqual([4, 4, 8]);
+    expect([1, 2, 3, 4, 5].map(() => fill(queue, 100).length)).toEqual([1, 1, 1, 1, 0]);
+    expect(queue.size).toBe(0);
   });
 
-  it('fill the room there is, the least told and newest first', () => {
-    const rumours = new Rumours();
-    rumours.add('a', Buffer.from('a1'));
-    rumours.add('b', Buffer.from('b1'));
-    expect(told(rumours, 3)).toEqual(['b1']);
-    expect(told(rumours, 3)).toEqual(['a1']);
-    rumours.add('c', Buffer.from('long'));
-    expect(told(rumours, 3)).toEqual(['b1']);
-    expect(told(rumours, 6)).toEqual(['long', 'a1']);
+  it('fills the available space, least transmitted and newest first', () => {
+    const queue = new BroadcastQueue();
+    queue.add('a', Buffer.from('a1'));
+    queue.add('b', Buffer.from('b1'));
+    expect(fill(queue, 3)).toEqual(['b1']);
+    expect(fill(queue, 3)).toEqual(['a1']);
+    queue.add('c', Buffer.from('long'));
+    expect(fill(queue, 3)).toEqual(['b1']);
+    expect(fill(queue, 6)).toEqual(['long', 'a1']);
   });
 
-  it('take the place of older ones about the same', () => {
-    const rumours = new Rumours();
-    rumours.add('a', Buffer.from('a1'));
-    rumours.add('a', Buffer.from('a2'));
-    expect(told(rumours, 100)).toEqual(['a2']);
+  it('replaces an older broadcast on the same subject', () => {
+    const queue = new BroadcastQueue();
+    queue.add('a', Buffer.from('a1'));
+    queue.add('a', Buffer.from('a2'));
+    expect(fill(queue, 100)).toEqual(['a2']);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
-import { TOMBSTONE_MS } from '../../../../src/cluster/replication/change.js';
-import { encodeFence, fenceOf } from '../../../../src/cluster/replication/fence.js';
+import { decodeFence, encodeFence } from '../../../../src/cluster/replication/epochFence.js';
+import { TOMBSTONE_GRACE_MS } from '../../../../src/cluster/replication/replicatedWrite.js';
 import { Sender } from '../../../../src/cluster/replication/sender.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
@@ -10,60 +10,64 @@ import { FLAG_EXPIRY, FLAG_TOMBSTONE, FLAG_VERSION } from '../../../../src/proto
 import { MIB } from '../../../support/rig.js';
 import { seed } from '../../../support/seed.js';
 import { FLAG, OP } from '../../../support/wire.js';
-import { founding, member } from '../support/clusters.js';
+import { firstTopology, member } from '../support/clusters.js';
 import { LIMITS, Pair, viewOf } from '../support/pair.js';
 
 function ping(): Uint8Array {
   return requestFrame({ id: 0, opcode: OP.PING });
 }
 
-describe('a sender and a distributor', () => {
-  test('hand back what is too far ahead of the peer, and go on behind it', () => {
+describe('Sender and FanOut', () => {
+  test('hand back a frame with future timestamps and continue', () => {
     const pair = new Pair();
     const sent: Uint8Array[] = [];
     pair.sender.connect((frame) => sent.push(frame));
     pair.node.set('a', '1');
     pair.node.set('b', '1');
-    pair.distributor.pump();
+    pair.fanOut.pump();
     const [first] = sent.splice(0);
-    pair.sender.answered(1, STATUS.OK, 0);
-    expect(pair.ahead).toEqual([]);
-    pair.sender.answered(1, STATUS.AHEAD, 0);
-    expect(pair.ahead).toEqual([first]);
-    expect([pair.sender.idle, pair.refused]).toEqual([true, []]);
+    pair.sender.onResponse(1, STATUS.OK, 0);
+    expect(pair.deferred).toEqual([]);
+    pair.sender.onResponse(1, STATUS.FUTURE_TIMESTAMP, 0);
+    expect(pair.deferred).toEqual([first]);
+    expect([pair.sender.idle, pair.rejected]).toEqual([true, []]);
     pair.node.set('a', '2');
-    pair.distributor.pump();
-    for (const frame of sent) pair.response(frame);
+    pair.fanOut.pump();
+    for (const frame of sent) pair.deliver(frame);
     expect(pair.sender.idle).toBe(true);
     expect(pair.peer.get('a')).toBe('2');
     expect(pair.peer.get('b')).toBeUndefined();
   });
 
-  test('let nobody count on a peer for what a node changes that was passed over', () => {
+  test("withhold a demoted primary's writes and start a new generation", () => {
     const pair = new Pair();
-    const two = [member('a', { passedOver: true }), member('b')];
-    pair.view.learn({ ...founding(two), strategy: 'primary-replica' });
-    const before = pair.reach.generation(pair.row);
-    // A thread that does not know the step yet lets it in.
+    const two = [member('a', { demoted: true }), member('b')];
+    pair.view.setTopology({ ...firstTopology(two), strategy: 'primary-replica' });
+    const before = pair.progress.generation(pair.row);
+    // A thread that has not seen the new topology yet accepts the write.
     pair.node.set('k', '1');
-    pair.distributor.pump();
+    pair.fanOut.pump();
     expect(pair.sender.idle).toBe(true);
-    expect(pair.reach.generation(pair.row)).toBeGreaterThan(before);
+    expect(pair.progress.generation(pair.row)).toBeGreaterThan(before);
   });
 
-  test('tell under which configuration a frame was begun, and hear if that is outdated', () => {
+  test('fence frames with their topology version and report outdated ones', () => {
     const sent: Uint8Array[] = [];
     let [number, outdated] = [3, 0];
     const sender = new Sender({
       limits: LIMITS,
-      givenUp: () => {},
-      ahead: () => {},
-      refused: () => {},
-      number: () => number,
-      fence: (id, begun) => ({ bytes: encodeFence(id, 'a', begun), isAnswered: false }),
-      outdated: () => outdated++,
+      onDropped: () => {},
+      onFutureTimestamp: () => {},
+      onRejected: () => {},
+      topologyVersion: () => number,
+      fence: (id, topologyVersion) => ({
+        bytes: encodeFence(id, 'a', topologyVersion),
+        expectsResponse: false,
+      }),
+      onOutdatedTopology: () => outdated++,
     });
-    const epochs = (): (number | undefined)[] => sent.splice(0).map((one) => fenceOf(one)?.epoch);
+    const epochs = (): (number | undefined)[] =>
+      sent.splice(0).map((frame) => decodeFence(frame)?.epoch);
     sender.putRequest(ping());
     sender.putRequest(ping());
     number = 4;
@@ -73,51 +77,51 @@ describe('a sender and a distributor', () => {
     sender.disconnect();
     sender.connect((frame) => sent.push(frame));
     expect(epochs()).toEqual([3, 4]);
-    sender.answered(1, STATUS.VERSION_MISMATCH, 0);
-    sender.answered(1, STATUS.OK, 0);
+    sender.onResponse(1, STATUS.VERSION_MISMATCH, 0);
+    sender.onResponse(1, STATUS.OK, 0);
     expect([outdated, sender.lag]).toEqual([1, 3]);
-    sender.answered(1, STATUS.OK, 0);
+    sender.onResponse(1, STATUS.OK, 0);
     expect([outdated, sender.lag]).toEqual([1, 1]);
-    sender.answered(2, STATUS.OK, 0);
+    sender.onResponse(2, STATUS.OK, 0);
     expect([outdated, sender.idle]).toEqual([1, true]);
   });
 
-  test('carry every change, and tell what the peer has', () => {
+  test('replicate sets, deletes and clears, and track acknowledgements', () => {
     const pair = new Pair();
-    pair.sender.connect((frame) => pair.response(frame));
+    pair.sender.connect((frame) => pair.deliver(frame));
     pair.node.set('a', '1');
-    pair.beside.set('b', '2', { ttlMs: 5000, encoding: 2 });
+    pair.otherLane.set('b', '2', { ttlMs: 5000, encoding: 2 });
     pair.node.delete('a');
-    pair.distributor.pump();
-    expect(pair.told).toBe(true);
+    pair.fanOut.pump();
+    expect(pair.allAcked).toBe(true);
     expect(pair.sender.idle).toBe(true);
     const peek = { op: OP.GET, flags: FLAG.PEEK | FLAG.WITH_META };
     for (const key of ['a', 'b']) {
-      const there = pair.node.one({ ...peek, key });
-      expect(pair.peer.one({ ...peek, key })).toMatchObject({
+      const there = pair.node.call({ ...peek, key });
+      expect(pair.peer.call({ ...peek, key })).toMatchObject({
         status: there.status,
         version: there.version,
         value: there.value,
       });
     }
     pair.node.clear();
-    pair.distributor.pump();
+    pair.fanOut.pump();
     expect(pair.peer.get('b')).toBeUndefined();
   });
 
-  test('say how long a removal is to be remembered that says it not', () => {
+  test('give a tombstone without an expiry the grace period', () => {
     const pair = new Pair();
     const frames: Uint8Array[] = [];
     pair.sender.connect((frame) => frames.push(frame));
-    pair.node.one({ op: OP.MERGE, key: 'k', version: 7n << 22n, flags: FLAG.TOMBSTONE });
-    pair.distributor.pump();
+    pair.node.call({ op: OP.MERGE, key: 'k', version: 7n << 22n, flags: FLAG.TOMBSTONE });
+    pair.fanOut.pump();
     const reader = new RequestReader(frames[0] ?? new Uint8Array());
     expect(reader.next()).toBe(true);
     expect(reader.flags).toBe(FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE);
-    expect(reader.field(FLAG_EXPIRY)).toBe(BigInt(pair.node.nowMs + TOMBSTONE_MS));
+    expect(reader.field(FLAG_EXPIRY)).toBe(BigInt(pair.node.nowMs + TOMBSTONE_GRACE_MS));
   });
 
-  test('do not tell on what a peer told, nor tell who does not own the key', () => {
+  test('skip writes received from peers and keys the peer does not own', () => {
     const pair = new Pair(LIMITS, 1);
     const view = viewOf('a', ['a', 'b'], 1);
     const sent: string[] = [];
@@ -127,53 +131,53 @@ describe('a sender and a distributor', () => {
     });
     const keys = Array.from({ length: 50 }, (_, n) => `key ${n}`);
     for (const key of keys) pair.node.set(key, 'v');
-    pair.node.grants = pair.node.arena.constant('GRANTS_PEER');
-    pair.node.one({ op: OP.MERGE, key: 'told', value: 'v', version: 7n << 22n });
-    pair.distributor.pump();
+    pair.node.permissions = pair.node.arena.constant('PERMISSIONS_PEER');
+    pair.node.call({ op: OP.MERGE, key: 'told', value: 'v', version: 7n << 22n });
+    pair.fanOut.pump();
     const ofB = keys.filter((key) => view.route(Buffer.from(key))[0]?.id === 'b');
     expect(sent).toEqual(ofB);
     expect(ofB.length).toBeGreaterThan(10);
     expect(ofB.length).toBeLessThan(40);
   });
 
-  test('know up to where the cluster was cleared, and not what was cleared before', () => {
+  test('track the latest CLEAR version since replication started', () => {
     const pair = new Pair();
     const clear = (ms: number): bigint => {
       const version = BigInt(pair.node.nowMs + ms) << 22n;
-      pair.node.one({ op: OP.CLEAR, flags: FLAG.VERSION, version });
+      pair.node.call({ op: OP.CLEAR, flags: FLAG.VERSION, version });
       return version;
     };
     clear(1);
-    pair.distributor.begin();
-    pair.distributor.pump();
-    expect(pair.distributor.cleared).toBe(0n);
+    pair.fanOut.start();
+    pair.fanOut.pump();
+    expect(pair.fanOut.clearVersion).toBe(0n);
     const version = clear(2);
-    pair.distributor.pump();
-    expect(pair.distributor.cleared).toBe(version);
+    pair.fanOut.pump();
+    expect(pair.fanOut.clearVersion).toBe(version);
   });
 
-  test('tell nothing of what was not answered, and send it again over a new connection', () => {
+  test('resend unacknowledged frames after a reconnect', () => {
     const pair = new Pair();
     const lost: Uint8Array[] = [];
     pair.sender.connect((frame) => lost.push(frame));
     pair.node.set('k', 'v');
-    pair.distributor.pump();
+    pair.fanOut.pump();
     expect(lost).toHaveLength(1);
-    expect(pair.told).toBe(false);
+    expect(pair.allAcked).toBe(false);
     pair.sender.disconnect();
     pair.node.set('l', 'v');
-    pair.distributor.pump();
+    pair.fanOut.pump();
     const again: Uint8Array[] = [];
     pair.sender.connect((frame) => again.push(frame));
     expect(again).toHaveLength(2);
-    // The later frame alone is not everything up to a point.
-    pair.response(again[1] as Uint8Array);
-    expect(pair.told).toBe(false);
-    pair.response(again[0] as Uint8Array);
-    expect(pair.told).toBe(true);
+    // Progress needs a contiguous prefix, so the later frame alone does not count.
+    pair.deliver(again[1] as Uint8Array);
+    expect(pair.allAcked).toBe(false);
+    pair.deliver(again[0] as Uint8Array);
+    expect(pair.allAcked).toBe(true);
   });
 
-  test('send again what is refused for now, and report what is refused for good', () => {
+  test('retry transient errors and report permanent ones', () => {
     const pair = new Pair();
     let frame = new Uint8Array();
     let times = 0;
@@ -182,35 +186,35 @@ describe('a sender and a distributor', () => {
       times++;
     });
     pair.node.set('k', 'v');
-    pair.distributor.pump();
+    pair.fanOut.pump();
     const reader = new RequestReader(frame);
     reader.next();
-    pair.sender.answered(reader.id, STATUS.BUSY, pair.nowMs);
-    pair.distributor.pump();
-    expect([times, pair.told]).toEqual([1, false]);
+    pair.sender.onResponse(reader.id, STATUS.BUSY, pair.nowMs);
+    pair.fanOut.pump();
+    expect([times, pair.allAcked]).toEqual([1, false]);
     pair.nowMs += 100;
-    pair.distributor.pump();
+    pair.fanOut.pump();
     expect(times).toBe(2);
-    pair.sender.answered(reader.id, STATUS.TOO_LARGE, pair.nowMs);
-    expect(pair.refused).toEqual([STATUS.TOO_LARGE]);
+    pair.sender.onResponse(reader.id, STATUS.TOO_LARGE, pair.nowMs);
+    expect(pair.rejected).toEqual([STATUS.TOO_LARGE]);
     expect(pair.sender.idle).toBe(true);
   });
 
-  test('refuse by themselves what the peer would end the connection for', () => {
+  test("reject a write above the peer's frame limit without sending it", () => {
     const pair = new Pair();
     const lengths: number[] = [];
     const send = (frame: Uint8Array): void => {
       lengths.push(frame.length);
-      pair.response(frame);
+      pair.deliver(frame);
     };
     pair.node.set('small', 'v');
     pair.node.set('large', 'x'.repeat(300_000));
     pair.node.set('next', 'v');
-    while (pair.distributor.pump());
+    while (pair.fanOut.pump());
     pair.sender.connect(send, 200_000);
     expect(Math.max(...lengths)).toBeLessThan(1000);
-    expect(pair.refused).toEqual([STATUS.TOO_LARGE]);
-    expect([pair.sender.idle, pair.told]).toEqual([true, true]);
+    expect(pair.rejected).toEqual([STATUS.TOO_LARGE]);
+    expect([pair.sender.idle, pair.allAcked]).toEqual([true, true]);
     expect(['small', 'large', 'next'].map((key) => pair.peer.get(key))).toEqual([
       'v',
       undefined,
@@ -218,165 +222,165 @@ describe('a sender and a distributor', () => {
     ]);
   });
 
-  test('wait longer where the disk of the peer takes nothing', () => {
+  test('back off longer after a disk error on the peer', () => {
     const pair = new Pair();
     const sent: Uint8Array[] = [];
     pair.sender.connect((frame) => sent.push(Uint8Array.from(frame)));
     pair.node.set('k', 'v');
     for (const status of [STATUS.DISK_FULL, STATUS.DISK_FAILED]) {
-      pair.distributor.pump();
+      pair.fanOut.pump();
       expect(sent.splice(0).length).toBe(1);
-      pair.sender.answered(1, status, pair.nowMs);
+      pair.sender.onResponse(1, status, pair.nowMs);
       pair.nowMs += 900;
-      pair.distributor.pump();
-      expect([sent.length, pair.refused]).toEqual([0, []]);
+      pair.fanOut.pump();
+      expect([sent.length, pair.rejected]).toEqual([0, []]);
       pair.nowMs += 100;
     }
-    pair.distributor.pump();
-    for (const frame of sent) pair.response(frame);
+    pair.fanOut.pump();
+    for (const frame of sent) pair.deliver(frame);
     expect([pair.peer.get('k'), pair.sender.idle]).toEqual(['v', true]);
   });
 
-  test('keep full frames for a peer that is away, each with one mark of a feed', () => {
+  test('fill frames while disconnected, with one callback per feed', () => {
     const pair = new Pair({ window: MIB, capacity: MIB });
-    const told: number[] = [];
+    const acked: number[] = [];
     for (let n = 0; n < 100; n++, pair.nowMs += 10) {
       pair.node.set(`key ${n}`, 'v');
-      pair.distributor.pump();
-      pair.sender.whenApplied(() => told.push(n), 8 + (n % 2));
+      pair.fanOut.pump();
+      pair.sender.whenApplied(() => acked.push(n), 8 + (n % 2));
     }
     expect([pair.sender.lag, pair.sender.lagMs(pair.nowMs)]).toEqual([100, 1_000]);
-    pair.sender.connect((frame) => pair.response(frame));
-    expect(told).toEqual([98, 99]);
+    pair.sender.connect((frame) => pair.deliver(frame));
+    expect(acked).toEqual([98, 99]);
   });
 
-  test('never hold a write back: what is too much is given up, oldest first, and told', () => {
+  test('drop and report the oldest frames instead of blocking writers', () => {
     const pair = new Pair({ window: MIB, capacity: MIB });
     let applied = 0;
     pair.node.set('first', 'v');
-    pair.distributor.pump();
+    pair.fanOut.pump();
     pair.sender.whenApplied(() => {
       applied++;
     });
     const value = 'x'.repeat(10_000);
     for (let n = 0; n < 400; n++) {
       expect(pair.node.set(`key ${n}`, value).status).toBe(STATUS.OK);
-      pair.distributor.pump();
+      pair.fanOut.pump();
     }
     expect(pair.sender.bytes).toBeLessThan(1.2 * MIB);
-    expect(pair.givenUp.length).toBeGreaterThan(2);
-    const reader = new RequestReader(pair.givenUp[0] ?? new Uint8Array());
+    expect(pair.dropped.length).toBeGreaterThan(2);
+    const reader = new RequestReader(pair.dropped[0] ?? new Uint8Array());
     reader.next();
     expect(Buffer.from(reader.key()).toString()).toBe('first');
-    pair.sender.connect((frame) => pair.response(frame));
+    pair.sender.connect((frame) => pair.deliver(frame));
     expect(pair.sender.idle).toBe(true);
     expect(applied).toBe(0);
     expect(pair.peer.get('key 399')).toBe(value);
     expect(pair.peer.get('first')).toBeUndefined();
   });
 
-  test('never take who stays behind for one who is ahead, however long that is', () => {
-    // A ring that starts over leaves most of itself out, so positions wrap around soon.
+  test('never mistake a lagging peer for a current one after wraparound', () => {
+    // A ring that restarts skips most of its positions, so they wrap around quickly.
     const pair = new Pair(LIMITS, 2, ['a', 'b'], 64 * MIB);
     const value = 'x'.repeat(MIB / 2);
-    const before = pair.reach.generation(pair.row);
+    const before = pair.progress.generation(pair.row);
     pair.sender.connect(() => {});
     for (let n = 0; n < 200; n++) {
-      const generation = pair.reach.generation(pair.row);
+      const generation = pair.progress.generation(pair.row);
       pair.node.set('k', value);
-      pair.distributor.pump();
-      // As who waits for a quorum looks at it.
-      expect(pair.told && pair.reach.generation(pair.row) === generation).toBe(false);
+      pair.fanOut.pump();
+      // The same check that a pending quorum write makes.
+      expect(pair.allAcked && pair.progress.generation(pair.row) === generation).toBe(false);
     }
-    expect(pair.reach.generation(pair.row)).toBeGreaterThan(before);
+    expect(pair.progress.generation(pair.row)).toBeGreaterThan(before);
     pair.sender.disconnect();
-    pair.sender.connect((frame) => pair.response(frame));
+    pair.sender.connect((frame) => pair.deliver(frame));
     pair.node.set('k', 'last');
-    pair.distributor.pump();
-    expect([pair.told, pair.peer.get('k')]).toEqual([true, 'last']);
+    pair.fanOut.pump();
+    expect([pair.allAcked, pair.peer.get('k')]).toEqual([true, 'last']);
   });
 
-  test('keep all that waits for a peer, though positions come half around meanwhile', () => {
+  test('keep queued writes while positions are fast-forwarded', () => {
     const pair = new Pair({ window: MIB, capacity: 32 * MIB }, 2, ['a', 'b'], 64 * MIB);
     const value = 'x'.repeat(0.6 * MIB);
     const sent: Uint8Array[] = [];
-    const before = pair.reach.generation(pair.row);
+    const before = pair.progress.generation(pair.row);
     pair.sender.connect((frame) => sent.push(frame));
-    pair.beside.set('silent', 'v');
+    pair.otherLane.set('silent', 'v');
     for (let n = 0; n < 40; n++) {
       pair.node.set('k', value);
-      pair.distributor.pump();
+      pair.fanOut.pump();
     }
-    expect(pair.givenUp).toEqual([]);
-    // Nobody who has waited until now may take the positions that follow for its own.
-    expect([pair.told, pair.reach.generation(pair.row)]).toEqual([false, before + 1]);
+    expect(pair.dropped).toEqual([]);
+    // The new generation stops earlier waiters from trusting the positions that follow.
+    expect([pair.allAcked, pair.progress.generation(pair.row)]).toEqual([false, before + 1]);
     while (sent.length > 1) {
-      pair.response(sent.shift() as Uint8Array);
-      expect(pair.told).toBe(false);
+      pair.deliver(sent.shift() as Uint8Array);
+      expect(pair.allAcked).toBe(false);
     }
-    for (const frame of sent) pair.response(frame);
-    expect([pair.told, pair.peer.get('silent')]).toEqual([true, 'v']);
+    for (const frame of sent) pair.deliver(frame);
+    expect([pair.allAcked, pair.peer.get('silent')]).toEqual([true, 'v']);
   });
 
-  test('tell of every feed where a peer is after a while away, also of one that is silent', () => {
+  test('advance the position of a quiet feed after writes were dropped', () => {
     const pair = new Pair();
     pair.node.set('a', '1');
-    pair.beside.set('b', '1');
-    pair.distributor.pump();
-    pair.sender.giveUp();
-    pair.sender.connect((frame) => pair.response(frame));
+    pair.otherLane.set('b', '1');
+    pair.fanOut.pump();
+    pair.sender.dropAll();
+    pair.sender.connect((frame) => pair.deliver(frame));
     pair.node.set('a', '2');
-    pair.distributor.pump();
-    pair.distributor.pump();
-    expect([pair.peer.get('a'), pair.told]).toEqual(['2', true]);
+    pair.fanOut.pump();
+    pair.fanOut.pump();
+    expect([pair.peer.get('a'), pair.allAcked]).toEqual(['2', true]);
   });
 
-  test('end with the same, whatever is lost, late, refused or repeated', () => {
+  test('converge despite lost, delayed, rejected and duplicated frames', () => {
     const random = seededRandom(seed);
     const pair = new Pair();
-    let wires: Uint8Array[] = [];
-    pair.sender.connect((frame) => wires.push(frame));
+    let inFlight: Uint8Array[] = [];
+    pair.sender.connect((frame) => inFlight.push(frame));
     for (let step = 0; step < 3000; step++) {
-      const rig = random.below(2) === 0 ? pair.node : pair.beside;
+      const rig = random.below(2) === 0 ? pair.node : pair.otherLane;
       const key = `key ${random.below(200)}`;
       if (random.below(4) === 0) rig.delete(key);
       else rig.set(key, `value ${step}`);
-      if (random.below(3) === 0) pair.distributor.pump();
+      if (random.below(3) === 0) pair.fanOut.pump();
       pair.nowMs += 10;
-      if (wires.length > 0 && random.below(2) === 0) {
-        const [frame] = wires.splice(random.below(wires.length), 1);
+      if (inFlight.length > 0 && random.below(2) === 0) {
+        const [frame] = inFlight.splice(random.below(inFlight.length), 1);
         if (frame === undefined) continue;
-        if (random.below(5) > 0) pair.response(frame);
+        if (random.below(5) > 0) pair.deliver(frame);
         else {
           const reader = new RequestReader(frame);
-          while (reader.next()) pair.sender.answered(reader.id, STATUS.BUSY, pair.nowMs);
+          while (reader.next()) pair.sender.onResponse(reader.id, STATUS.BUSY, pair.nowMs);
         }
       }
       if (random.below(100) > 0) continue;
-      wires = [];
+      inFlight = [];
       pair.sender.disconnect();
-      pair.sender.connect((frame) => wires.push(frame));
+      pair.sender.connect((frame) => inFlight.push(frame));
     }
     for (let round = 0; round < 100; round++) {
       pair.nowMs += 200;
-      pair.distributor.pump();
-      for (const frame of wires.splice(0)) pair.response(frame);
+      pair.fanOut.pump();
+      for (const frame of inFlight.splice(0)) pair.deliver(frame);
     }
-    expect(pair.told).toBe(true);
+    expect(pair.allAcked).toBe(true);
     for (let n = 0; n < 200; n++) {
       expect(pair.peer.get(`key ${n}`)).toBe(pair.node.get(`key ${n}`));
     }
   });
 });
 
-describe('the age of what a peer lacks', () => {
-  test('is that of the oldest change that is not acknowledged', () => {
+describe('replication lag', () => {
+  test('is the age of the oldest unacknowledged write', () => {
     const sent: Uint8Array[] = [];
     const sender = new Sender({
       limits: LIMITS,
-      givenUp: () => {},
-      ahead: () => {},
-      refused: () => {},
+      onDropped: () => {},
+      onFutureTimestamp: () => {},
+      onRejected: () => {},
     });
     sender.connect((frame) => sent.push(frame));
     const put = (nowMs: number): void => {
@@ -391,10 +395,10 @@ describe('the age of what a peer lacks', () => {
     expect([sender.lagMs(1000), sender.lag]).toEqual([900, 2]);
     const idOf = (frame: Uint8Array | undefined): number =>
       new DataView((frame as Uint8Array).buffer).getUint32(4, true);
-    sender.answered(idOf(sent[0]), STATUS.OK, 1000);
+    sender.onResponse(idOf(sent[0]), STATUS.OK, 1000);
     sender.tick(1000);
     expect([sender.lagMs(1000), sender.lag]).toEqual([600, 1]);
-    sender.answered(idOf(sent[1]), STATUS.OK, 1100);
+    sender.onResponse(idOf(sent[1]), STATUS.OK, 1100);
     expect([sender.lagMs(1100), sender.lag]).toEqual([0, 0]);
   });
 });

@@ -1,47 +1,47 @@
 import { beforeAll, describe, expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
 import { SLOTS } from '../../../../src/base/slot.js';
-import type { Member } from '../../../../src/cluster/topology/configuration.js';
 import {
   loadsOf,
   ownersOf,
   type Placement,
   placementOf,
 } from '../../../../src/cluster/topology/placement.js';
+import type { Member } from '../../../../src/cluster/topology/topology.js';
 import { equalNodes, layout, member, mixedNodes } from '../support/clusters.js';
 
-/** Of some hundred draws of nodes one is beyond a limit, which says nothing of a change. */
+/** Fixed, because about one random cluster in a few hundred exceeds the limits by chance. */
 const SEED = Number(process.env.RING_SEED ?? 1);
 
 beforeAll(() => {
-  console.info(`RING_SEED=${SEED}; try others, too`);
+  console.info(`RING_SEED=${SEED}`);
 });
 
 const slotsOf = (members: readonly Member[], replicas: number): Placement =>
   placementOf(layout(members, replicas), 'hash');
 
-/** How many copies of slots are somewhere in `after` where they were not in `before`. */
+/** Counts the slot replicas in `after` that are on a new node. */
 function movedBetween(before: Placement, after: Placement): number {
   let moved = 0;
   for (let slot = 0; slot < SLOTS; slot++) {
-    const were = new Set(ownersOf(before, slot).map(({ id }) => id));
-    moved += ownersOf(after, slot).filter(({ id }) => !were.has(id)).length;
+    const oldOwners = new Set(ownersOf(before, slot).map(({ id }) => id));
+    moved += ownersOf(after, slot).filter(({ id }) => !oldOwners.has(id)).length;
   }
   return moved;
 }
 
 function loadOf(placement: Placement, id: string): number {
-  const at = placement.members.findIndex((one) => one.id === id);
+  const at = placement.members.findIndex((candidate) => candidate.id === id);
   return loadsOf(placement)[at] as number;
 }
 
-/** A few sizes of clusters: the smallest, the largest, and others between. */
+/** Cluster sizes to test: the extremes and a few random ones. */
 function sizes(random: Random): number[] {
   return [3, 4, 5, 50, ...Array.from({ length: 6 }, () => 3 + random.below(48))];
 }
 
-describe('owners of slots', () => {
-  test.each([1, 2, 3])('are spread evenly over equal nodes, %i copies', (replicas) => {
+describe('slot placement', () => {
+  test.each([1, 2, 3])('is balanced over equal nodes with %i replicas', (replicas) => {
     const random = seededRandom(SEED + replicas);
     for (const count of sizes(random)) {
       const placement = slotsOf(equalNodes(random, count), replicas);
@@ -57,25 +57,25 @@ describe('owners of slots', () => {
     }
   });
 
-  test.each([1, 3])('stay where they are when one node comes or goes, %i copies', (replicas) => {
+  test.each([1, 3])('moves little when a node joins or leaves, %i replicas', (replicas) => {
     const random = seededRandom(SEED + 10 + replicas);
     for (const count of sizes(random)) {
       const nodes = equalNodes(random, count + 1);
-      const comer = nodes[random.below(nodes.length)] as Member;
+      const joiner = nodes[random.below(nodes.length)] as Member;
       const without = slotsOf(
-        nodes.filter((node) => node !== comer),
+        nodes.filter((node) => node !== joiner),
         replicas,
       );
-      const whole = slotsOf(nodes, replicas);
+      const withJoiner = slotsOf(nodes, replicas);
       const share = (SLOTS * replicas) / (count + 1);
-      const hint = `${count} nodes and ${comer.id}, seed ${SEED}`;
-      expect(movedBetween(without, whole) / share, hint).toBeLessThanOrEqual(1.3);
-      const held = loadOf(whole, comer.id);
-      expect(movedBetween(whole, without) / held, hint).toBeLessThanOrEqual(1.3);
+      const hint = `${count} nodes and ${joiner.id}, seed ${SEED}`;
+      expect(movedBetween(without, withJoiner) / share, hint).toBeLessThanOrEqual(1.3);
+      const held = loadOf(withJoiner, joiner.id);
+      expect(movedBetween(withJoiner, without) / held, hint).toBeLessThanOrEqual(1.3);
     }
   });
 
-  test('follow the weights', () => {
+  test('is proportional to weight', () => {
     const nodes = [member('a'), member('b', { weight: 2 }), member('c', { weight: 5 })];
     const placement = slotsOf(nodes, 1);
     for (const { id, weight } of nodes) {
@@ -85,7 +85,7 @@ describe('owners of slots', () => {
     }
   });
 
-  test('move by the difference when a weight changes', () => {
+  test('moves only the difference when a weight changes', () => {
     const random = seededRandom(SEED + 20);
     const nodes = equalNodes(random, 8).map((node) => ({ ...node, weight: 4 }));
     const heavier = nodes.map((node, at) => (at === 3 ? { ...node, weight: 5 } : node));
@@ -94,7 +94,7 @@ describe('owners of slots', () => {
     expect(movedBetween(before, after) / gain, `seed ${SEED}`).toBeLessThanOrEqual(1.3);
   });
 
-  test('are distinct nodes, distinct zones, and never one that stands by', () => {
+  test('uses distinct nodes and zones, and no standby', () => {
     const random = seededRandom(SEED + 30);
     for (let round = 0; round < 30; round++) {
       const replicas = 1 + random.below(5);
@@ -117,7 +117,7 @@ describe('owners of slots', () => {
     }
   });
 
-  test('share what a small zone cannot take', () => {
+  test('redistributes the share that a small zone cannot hold', () => {
     const lone = member('a', { zone: 'north' });
     const others = ['b', 'c', 'd', 'e', 'f'].map((id) => member(id, { zone: 'south' }));
     const placement = slotsOf([lone, ...others], 2);
@@ -127,9 +127,9 @@ describe('owners of slots', () => {
     }
   });
 
-  test('go last when they are passed over, and stay owners', () => {
+  test('orders demoted members last without changing ownership', () => {
     const nodes = ['a', 'b', 'c', 'd'].map((id) => member(id));
-    const without = nodes.map((node) => ({ ...node, passedOver: node.id === 'b' }));
+    const without = nodes.map((node) => ({ ...node, demoted: node.id === 'b' }));
     const [before, after] = [slotsOf(nodes, 3), slotsOf(without, 3)];
     expect(movedBetween(before, after)).toBe(0);
     for (let slot = 0; slot < SLOTS; slot++) {
@@ -141,13 +141,13 @@ describe('owners of slots', () => {
     }
   });
 
-  test('do not depend on addresses or boots', () => {
+  test('does not depend on addresses or instance ids', () => {
     const nodes = ['a', 'b', 'c', 'd'].map((id) => member(id));
-    const moved = nodes.map((node) => ({ ...node, host: 'elsewhere', boot: 'f'.repeat(16) }));
+    const moved = nodes.map((node) => ({ ...node, host: 'elsewhere', instanceId: 'f'.repeat(16) }));
     expect(slotsOf(moved, 2).owners).toEqual(slotsOf(nodes, 2).owners);
   });
 
-  test('are computed in a few milliseconds', () => {
+  test('is computed in a few milliseconds', () => {
     const nodes = equalNodes(seededRandom(SEED), 50);
     slotsOf(nodes, 3);
     const runs = 10;
@@ -159,8 +159,8 @@ describe('owners of slots', () => {
   });
 });
 
-describe('owners of ranges', () => {
-  test('are found by the same walk, and a split moves only one half', () => {
+describe('range placement', () => {
+  test('is balanced, and a split moves few other ranges', () => {
     const nodes = ['a', 'b', 'c', 'd', 'e'].map((id) => member(id));
     const ranges = Array.from({ length: 40 }, (_, n) => ({ id: n, from: keyAt(n) }));
     const before = placementOf({ ...layout(nodes, 3), ranges }, 'range');
@@ -171,8 +171,8 @@ describe('owners of ranges', () => {
     let moved = 0;
     for (const [at, { id }] of ranges.entries()) {
       const now = divided.findIndex((range) => range.id === id);
-      const were = new Set(ownersOf(before, at));
-      moved += ownersOf(after, now).filter((owner) => !were.has(owner)).length;
+      const oldOwners = new Set(ownersOf(before, at));
+      moved += ownersOf(after, now).filter((owner) => !oldOwners.has(owner)).length;
     }
     expect(moved).toBeLessThanOrEqual(6);
   });

@@ -2,64 +2,64 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { packageFile } from '../../../../src/base/packageRoot.js';
 import { slotOf } from '../../../../src/base/slot.js';
-import type { Member } from '../../../../src/cluster/topology/configuration.js';
-import {
-  decodeConfiguration,
-  digestOfConfiguration,
-  encodeConfiguration,
-} from '../../../../src/cluster/topology/configurationCodec.js';
 import { digestOf } from '../../../../src/cluster/topology/murmur.js';
 import { loadsOf, ownersOf, placementOf } from '../../../../src/cluster/topology/placement.js';
+import type { Member } from '../../../../src/cluster/topology/topology.js';
+import {
+  decodeTopology,
+  encodeTopology,
+  topologyDigest,
+} from '../../../../src/cluster/topology/topologyCodec.js';
 import { bytesOf, fieldOf, numberOf, vectorsOf } from '../../protocol/support/vectors.js';
 import { layout, member } from '../support/clusters.js';
 
 const PAGE = 'cluster.md';
 const page = readFileSync(packageFile('docs', PAGE), 'utf8');
 
-/** A member as the page writes it, without its address: `id*weight/zone`. */
+/** Parses a member of a placement vector: `id*weight/zone`. */
 function memberOf(text: string): Member {
   const [, id = '', weight = '1', zone = ''] =
     /^([\w.-]+)(?:\*(\d+))?(?:\/(\w+))?$/.exec(text) ?? [];
   return member(id, { weight: Number(weight), zone });
 }
 
-/** A member as the page writes it. */
+/** Formats a member as in the topology vectors. */
 function textOf({ id, host, port, gossipPort, weight, zone }: Member): string {
   const share = weight === 1 ? '' : `*${weight}`;
   return `${id}@${host}:${port}/${gossipPort}${share}${zone === '' ? '' : `/${zone}`}`;
 }
 
-describe('the page about clusters', () => {
+describe('the vectors in docs/internals/cluster.md', () => {
   const slots = [...page.matchAll(/^\| `([^`]+)` \| (\d+) \|$/gm)];
 
   test.each(slots.map((match) => [match[1] ?? '', Number(match[2])] as const))(
-    'has the slot of %s',
+    'match the slot of %s',
     (key, slot) => {
       expect(slotOf(new TextEncoder().encode(key))).toBe(slot);
     },
   );
 
-  test('has slots, configurations and placements', () => {
+  test('cover slots, topologies and placements', () => {
     expect(slots.length).toBeGreaterThan(5);
     expect(vectorsOf('configuration', PAGE).length).toBeGreaterThan(1);
     expect(vectorsOf('placement', PAGE).length).toBeGreaterThan(2);
   });
 
-  test.each(vectorsOf('configuration', PAGE))('has the bytes of $name', (vector) => {
+  test.each(vectorsOf('configuration', PAGE))('match the encoding of $name', (vector) => {
     const bytes = bytesOf(vector);
-    const configuration = decodeConfiguration(bytes);
-    expect(encodeConfiguration(configuration)).toEqual(bytes);
-    expect(digestOfConfiguration(configuration)).toBe(fieldOf(vector, 'digest'));
-    expect(configuration.number).toBe(numberOf(vector, 'number'));
-    expect(configuration.epoch).toBe(numberOf(vector, 'epoch'));
-    expect(configuration.strategy).toBe(fieldOf(vector, 'strategy'));
-    expect(configuration.partitioner).toBe(fieldOf(vector, 'partitioner'));
-    expect(configuration.layout.replicas).toBe(numberOf(vector, 'replicas'));
-    const members = configuration.layout.members.map(textOf).join(' ');
+    const topology = decodeTopology(bytes);
+    expect(encodeTopology(topology)).toEqual(bytes);
+    expect(topologyDigest(topology)).toBe(fieldOf(vector, 'digest'));
+    expect(topology.version).toBe(numberOf(vector, 'number'));
+    expect(topology.epoch).toBe(numberOf(vector, 'epoch'));
+    expect(topology.strategy).toBe(fieldOf(vector, 'strategy'));
+    expect(topology.partitioner).toBe(fieldOf(vector, 'partitioner'));
+    expect(topology.target.replicas).toBe(numberOf(vector, 'replicas'));
+    const members = topology.target.members.map(textOf).join(' ');
     expect(members).toBe(fieldOf(vector, 'members'));
   });
 
-  test.each(vectorsOf('placement', PAGE))('has the owners of $name', (vector) => {
+  test.each(vectorsOf('placement', PAGE))('match the owners of $name', (vector) => {
     const members = (fieldOf(vector, 'members') ?? '').split(' ').map(memberOf);
     const placement = placementOf(layout(members, numberOf(vector, 'replicas')), 'hash');
     for (const entry of (fieldOf(vector, 'owners') ?? '').split(' ')) {

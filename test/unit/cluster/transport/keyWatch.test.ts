@@ -1,20 +1,20 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { watchKeys } from '../../../../src/cluster/transport/keyWatch.js';
-import { HandTimers } from '../../../support/handTimers.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
 import { newFolder } from '../../persistence/support/files.js';
 
-test('a file of keys that is lost is told of once, and read when it is back', () => {
+test('a missing key file is logged once and reloaded when it returns', () => {
   const file = `${newFolder()}/keys`;
   const write = (byte: number): void =>
     writeFileSync(file, Buffer.alloc(32, byte).toString('base64'), { mode: 0o600 });
-  const [timers, warn, changed] = [new HandTimers(), vi.fn(), vi.fn()];
+  const [timers, warn, changed] = [new ManualTimers(), vi.fn(), vi.fn()];
   write(1);
-  watchKeys(file, { timers, changed, log: { warn, info() {} } });
+  watchKeys(file, { timers, onChange: changed, log: { warn, info() {} } });
   rmSync(file);
-  timers.pass(10_000);
+  timers.advance(10_000);
   expect([warn.mock.calls.length, changed.mock.calls.length]).toEqual([1, 0]);
   write(2);
-  timers.pass(10_000);
+  timers.advance(10_000);
   expect([warn.mock.calls.length, changed.mock.calls.length]).toEqual([1, 1]);
 });

@@ -4,21 +4,21 @@ import { afterEach, expect, test } from 'vitest';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { seededRandom } from '../../../../src/base/random.js';
 import { sleep, systemTimers } from '../../../../src/base/timers.js';
-import { LinkKeys } from '../../../../src/cluster/transport/linkKeys.js';
-import { ListenerSeal, NO_FRAME } from '../../../../src/cluster/transport/linkSeal.js';
+import { encodeReply } from '../../../../src/cluster/transport/handshakeCodec.js';
+import { NO_FRAME, ResponderCipher } from '../../../../src/cluster/transport/linkCipher.js';
+import { LinkKeyring } from '../../../../src/cluster/transport/linkKeyring.js';
+import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import { PeerLink } from '../../../../src/cluster/transport/peerLink.js';
-import { encodeReply } from '../../../../src/cluster/transport/sealWire.js';
-import { NO_PASS } from '../../../../src/cluster/transport/secret.js';
-import { responseMessage } from '../../../../src/protocol/answer.js';
-import type { Greeting } from '../../../../src/protocol/hello.js';
+import type { HelloResponse } from '../../../../src/protocol/hello.js';
+import { responseMessage } from '../../../../src/protocol/response.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { ENCODING_UTF8, OP_HELLO, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
-import { HandTimers } from '../../../support/handTimers.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
 
 const BOOT = '00000000000000b0';
 const RUN = '00000000000000c0';
 
-const GREETING = responseMessage({
+const HELLO_RESPONSE = responseMessage({
   id: 0,
   opcode: OP_HELLO,
   status: STATUS.OK,
@@ -32,15 +32,15 @@ afterEach(() => {
   for (const close of closing.splice(0)) close();
 });
 
-/** Somebody who answers hello with `said`, which may change. */
-async function listener(said: () => string): Promise<number> {
+/** Starts a server that responds to HELLO with the current result of `helloBody`. */
+async function listener(helloBody: () => string): Promise<number> {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   closing.push(() => server.close());
   server.on('connection', (socket) => {
     closing.push(() => socket.terminate());
     socket.on('message', () => {
       const response = { id: 0, opcode: OP_HELLO, status: STATUS.OK, flags: RESPONSE_HAS_VALUE };
-      socket.send(responseMessage({ ...response, encoding: ENCODING_UTF8, body: said() }));
+      socket.send(responseMessage({ ...response, encoding: ENCODING_UTF8, body: helloBody() }));
     });
   });
   await once(server, 'listening');
@@ -48,85 +48,85 @@ async function listener(said: () => string): Promise<number> {
 }
 
 test.each([
-  ['the node that is meant', { node: 'b', boot: BOOT, run: RUN }, true],
-  ['a node of another name', { node: 'c', boot: BOOT, run: RUN }, false],
-  ['a node that has lost its memory', { node: 'b', boot: RUN, run: RUN }, false],
-  ['a node that keeps to itself', { server: 'orlop/0' }, false],
-])('a link to %s', async (_, first, isMeant) => {
-  let said: object = first;
-  const port = await listener(() => JSON.stringify(said));
-  const strangers: Greeting[] = [];
+  ['the expected node', { node: 'b', boot: BOOT, run: RUN }, true],
+  ['a node with another name', { node: 'c', boot: BOOT, run: RUN }, false],
+  ['a node with another instance id', { node: 'b', boot: RUN, run: RUN }, false],
+  ['a standalone node', { server: 'orlop/0' }, false],
+])('a link checks the identity of %s', async (_, first, isExpected) => {
+  let helloBody: object = first;
+  const port = await listener(() => JSON.stringify(helloBody));
+  const wrongPeers: HelloResponse[] = [];
   const runs: (string | undefined)[] = [];
   const link = new PeerLink({
     host: '127.0.0.1',
     port,
     name: 'peer a',
-    pass: NO_PASS,
+    credentials: NO_CREDENTIALS,
     timers: systemTimers,
     random: seededRandom(1),
-    expected: () => ({ id: 'b', boot: BOOT }),
-    onStranger: (greeting) => strangers.push(greeting),
+    expected: () => ({ id: 'b', instanceId: BOOT }),
+    onWrongPeer: (hello) => wrongPeers.push(hello),
     onUp: (_send, run) => runs.push(run),
     onDown: () => {},
     onResponses: () => {},
   });
   closing.push(() => link.stop());
   link.start();
-  if (!isMeant) {
-    await expect.poll(() => strangers.length, { timeout: 5000 }).toBeGreaterThan(0);
+  if (!isExpected) {
+    await expect.poll(() => wrongPeers.length, { timeout: 5000 }).toBeGreaterThan(0);
     expect([link.up, runs]).toEqual([false, []]);
-    said = { node: 'b', boot: BOOT, run: RUN };
+    helloBody = { node: 'b', boot: BOOT, run: RUN };
   }
   await expect.poll(() => link.up, { timeout: 5000 }).toBe(true);
   expect(runs).toEqual([RUN]);
 });
 
-test('a link to somebody who makes no sense is not up', async () => {
-  let asked = 0;
+test('a link stays down if the HELLO response is malformed', async () => {
+  let attempts = 0;
   const port = await listener(() => {
-    asked++;
+    attempts++;
     return 'no greeting';
   });
   const link = new PeerLink({
     host: '127.0.0.1',
     port,
     name: 'peer a',
-    pass: NO_PASS,
+    credentials: NO_CREDENTIALS,
     timers: systemTimers,
     random: seededRandom(1),
-    expected: () => ({ id: 'b', boot: BOOT }),
+    expected: () => ({ id: 'b', instanceId: BOOT }),
     onUp: () => {},
     onDown: () => {},
     onResponses: () => {},
   });
   closing.push(() => link.stop());
   link.start();
-  await expect.poll(() => asked, { timeout: 5000 }).toBeGreaterThan(1);
+  await expect.poll(() => attempts, { timeout: 5000 }).toBeGreaterThan(1);
   expect(link.up).toBe(false);
 });
 
-test('a link on which nothing comes any more is given up, with what was sent over it', async () => {
+test('a silent connection is reset, discarding unsent data', async () => {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   closing.push(() => server.close());
   const failures: unknown[] = [];
   let other: WebSocket | undefined;
   server.on('connection', (socket, { socket: stream }) => {
     stream.on('error', (error: NodeJS.ErrnoException) => failures.push(error.code));
-    socket.on('message', () => socket.send(GREETING));
+    socket.on('message', () => socket.send(HELLO_RESPONSE));
     other = socket;
   });
   await once(server, 'listening');
-  const timers = new HandTimers();
+  const timers = new ManualTimers();
   const { port } = server.address() as AddressInfo;
   let downs = 0;
   const link = new PeerLink({
     host: '127.0.0.1',
     port,
     name: 'peer a',
-    pass: NO_PASS,
+    credentials: NO_CREDENTIALS,
     timers,
     random: seededRandom(1),
-    expected: () => ({ id: 'b', boot: BOOT }),
+    expected: () => ({ id: 'b', instanceId: BOOT }),
     onUp: () => {},
     onDown: () => downs++,
     onResponses: () => {},
@@ -136,7 +136,7 @@ test('a link on which nothing comes any more is given up, with what was sent ove
   await expect.poll(() => link.up, { timeout: 5000 }).toBe(true);
   const passSeconds = async (seconds: number): Promise<void> => {
     for (let n = 0; n < seconds; n++) {
-      timers.pass(1000);
+      timers.advance(1000);
       await sleep(systemTimers, 10);
     }
   };
@@ -151,15 +151,15 @@ test('a link on which nothing comes any more is given up, with what was sent ove
 
 const KEY = seededRandom(2).bytes(32);
 
-/** A link that is sealed, to somebody who does with each message what `hears` says. */
-async function sealedLink(hears: (socket: WebSocket, message: Uint8Array) => void) {
+/** Starts an encrypted link to a server that passes each message to `onMessage`. */
+async function encryptedLink(onMessage: (socket: WebSocket, message: Uint8Array) => void) {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   closing.push(() => server.close());
-  let asked = 0;
+  let attempts = 0;
   server.on('connection', (socket) => {
-    asked++;
+    attempts++;
     closing.push(() => socket.terminate());
-    socket.on('message', (message: Buffer) => hears(socket, message));
+    socket.on('message', (message: Buffer) => onMessage(socket, message));
   });
   await once(server, 'listening');
   let refused = 0;
@@ -169,56 +169,56 @@ async function sealedLink(hears: (socket: WebSocket, message: Uint8Array) => voi
     port,
     name: 'peer a',
     timers: systemTimers,
-    pass: { token: '', keys: new LinkKeys([KEY], 'c') },
+    credentials: { token: '', keys: new LinkKeyring([KEY], 'c') },
     random: seededRandom(1),
-    expected: () => ({ id: 'b', boot: BOOT }),
+    expected: () => ({ id: 'b', instanceId: BOOT }),
     onUp: () => {},
     onDown: () => {},
     onResponses: () => {},
-    onRefused: () => refused++,
+    onKeyRejected: () => refused++,
   });
   closing.push(() => link.stop());
   link.start();
-  return { link, asked: () => asked, refused: () => refused };
+  return { link, asked: () => attempts, refused: () => refused };
 }
 
-test('a link with a key is up when the other side has it, too', async () => {
-  const seals = new Map<WebSocket, ListenerSeal>();
-  const { link } = await sealedLink((socket, message) => {
-    const tell = (bytes: Uint8Array): void => socket.send(bytes);
-    const parts = { keys: new LinkKeys([KEY], 'c'), random: seededRandom(3), tell };
-    const seal = seals.get(socket) ?? new ListenerSeal(parts);
-    seals.set(socket, seal);
-    if (seal.take(message) !== NO_FRAME) socket.send(seal.seal(GREETING));
+test('an encrypted link comes up if the peer has the key', async () => {
+  const ciphers = new Map<WebSocket, ResponderCipher>();
+  const { link } = await encryptedLink((socket, message) => {
+    const send = (bytes: Uint8Array): void => socket.send(bytes);
+    const deps = { keys: new LinkKeyring([KEY], 'c'), random: seededRandom(3), send };
+    const cipher = ciphers.get(socket) ?? new ResponderCipher(deps);
+    ciphers.set(socket, cipher);
+    if (cipher.receive(message) !== NO_FRAME) socket.send(cipher.encrypt(HELLO_RESPONSE));
   });
   await expect.poll(() => link.up, { timeout: 5000 }).toBe(true);
 });
 
 test.each([
-  ['refuses the key', 1, (socket: WebSocket) => socket.close(4401)],
-  ['knows of no keys', 1, (socket: WebSocket) => socket.close(4400)],
-  ['answers in the clear', 0, (socket: WebSocket) => socket.send(GREETING)],
+  ['rejects the key', 1, (socket: WebSocket) => socket.close(4401)],
+  ['has no keys', 1, (socket: WebSocket) => socket.close(4400)],
+  ['responds in plaintext', 0, (socket: WebSocket) => socket.send(HELLO_RESPONSE)],
   [
     'replies without the key',
     0,
     (socket: WebSocket) => {
       socket.send(encodeReply(new Uint8Array(32)));
-      socket.send(GREETING);
+      socket.send(HELLO_RESPONSE);
     },
   ],
-])('a link with a key is not up when the other side %s', async (_, told, hears) => {
-  const { link, asked, refused } = await sealedLink(hears);
-  await expect.poll(asked, { timeout: 5000 }).toBeGreaterThan(2);
-  expect([link.up, refused()]).toEqual([false, told]);
+])('an encrypted link stays down if the peer %s', async (_, rejections, onMessage) => {
+  const { link, asked: attempts, refused } = await encryptedLink(onMessage);
+  await expect.poll(attempts, { timeout: 5000 }).toBeGreaterThan(2);
+  expect([link.up, refused()]).toEqual([false, rejections]);
 });
 
-test('a link to an address that there can’t be has failed, and ends nobody', () => {
-  const timers = new HandTimers();
+test('a link to an invalid address fails without throwing', () => {
+  const timers = new ManualTimers();
   const link = new PeerLink({
     host: '127.0.0.300',
     port: 7700,
     name: 'peer a',
-    pass: NO_PASS,
+    credentials: NO_CREDENTIALS,
     timers,
     random: seededRandom(1),
     expected: () => undefined,

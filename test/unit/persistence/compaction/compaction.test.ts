@@ -2,40 +2,40 @@ import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemDevice } from '../../../../src/persistence/disk/device.js';
-import { numberIn } from '../../../../src/persistence/disk/names.js';
-import { reportOn } from '../../../../src/persistence/recovery/report.js';
-import { replaceFiles } from '../../../../src/persistence/wal/replacement.js';
+import { parseFileNumber } from '../../../../src/persistence/disk/fileNames.js';
+import { inspectFolder } from '../../../../src/persistence/recovery/inspect.js';
+import { applyManifestEdit } from '../../../../src/persistence/wal/manifestEdit.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
-import { openCompacted, restarted, settle } from '../support/compacted.js';
+import { compactUntilIdle, openCompacted, recoverCopy } from '../support/compactionRig.js';
 import type { LogRig } from '../support/logRig.js';
-import { recoverRig } from '../support/recovering.js';
+import { recoverRig } from '../support/recoveryRig.js';
 
 const FILE = 'test/unit/persistence/compaction/compaction.test.ts';
 
 const filesOf = (log: LogRig): number[] => log.writer.manifest.files.map(({ number }) => number);
 
-test('a file keeps what is alive, in the place before what came later', async () => {
+test('keeps live records and places the output before the active file', async () => {
   const { log, compactor } = openCompacted();
   const { rig, writer } = log;
   for (let n = 0; n < 1000; n++) {
     rig.set(`key ${n % 100}`, `${n} `.repeat(20));
     if (n % 5 === 0) rig.set(`once ${n}`, 'kept');
-    writer.round();
+    writer.commit();
   }
   const before = filesOf(log);
   expect(before.length).toBeGreaterThan(3);
   await compactor.compact();
   const after = filesOf(log);
   const last = before.at(-1) ?? 0;
-  // What took the place of 1 and 2 stands before what is written now.
+  // The output that replaces files 1 and 2 precedes the active file.
   expect(after).toEqual([...before.slice(2), last + 2, last + 1]);
   const onDisk = readdirSync(log.folder)
-    .map(numberIn)
+    .map(parseFileNumber)
     .filter((number) => number !== undefined);
   expect(onDisk.sort()).toEqual([...after].sort());
-  expect(log.signals.figure('compactions')).toBe(1);
+  expect(log.walState.counter('compactions')).toBe(1);
   const { rig: copy } = await recoverRig({
     folder: log.folder,
     memoryBytes: 16 * MIB,
@@ -45,26 +45,26 @@ test('a file keeps what is alive, in the place before what came later', async ()
   for (let n = 0; n < 1000; n += 5) expect(copy.get(`once ${n}`)).toBe('kept');
 });
 
-test('replacing keeps the order of ages', () => {
+test('a manifest edit preserves the file order', () => {
   const node = new Uint8Array(16);
   const files = [3, 4, 5, 9, 11].map((number) => ({ number }));
   const sizes = { bytesDropped: 0, bytesAdded: 0 };
-  const change = { dropped: [3, 4], added: 8, before: 9, floor: 7n, ...sizes };
+  const edit = { dropped: [3, 4], added: 8, before: 9, floor: 7n, ...sizes };
   const manifest = { node, next: 12, floor: 5n, files };
-  expect(replaceFiles(manifest, change)).toEqual({
+  expect(applyManifestEdit(manifest, edit)).toEqual({
     node,
     next: 12,
     floor: 7n,
     files: [5, 8, 9, 11].map((number) => ({ number })),
   });
-  const empty = replaceFiles(manifest, { ...change, added: undefined, floor: 1n });
+  const empty = applyManifestEdit(manifest, { ...edit, added: undefined, floor: 1n });
   expect(empty).toMatchObject({ floor: 5n, files: [5, 9, 11].map((number) => ({ number })) });
 });
 
-test('whatever is done meanwhile, nothing is lost and nothing comes back', async () => {
+test('random writes and compactions never lose or resurrect a value', async () => {
   const random = seededRandom(seed);
   for (let run = 0; run < 12; run++) {
-    const { log, compactor, told } = openCompacted({ lanes: 4, memoryBytes: 7 * MIB });
+    const { log, compactor, messages } = openCompacted({ lanes: 4, memoryBytes: 7 * MIB });
     const oracle = new Map<string, string | undefined>();
     const steps = 2000 + random.below(4000);
     for (let step = 0; step < steps; step++) {
@@ -82,13 +82,13 @@ test('whatever is done meanwhile, nothing is lost and nothing comes back', async
         rig.clear();
         for (const each of oracle.keys()) oracle.set(each, undefined);
       }
-      if (random.below(20) === 0) log.writer.round();
+      if (random.below(20) === 0) log.writer.commit();
       if (random.below(10) === 0) for (const each of log.rigs) each.nowMs += random.below(4);
       if (random.below(150) === 0) await compactor.compact();
     }
-    log.writer.round();
-    expect(told.filter((each) => each.startsWith('{'))).toEqual([]);
-    expect(log.signals.figure('compactions')).toBeGreaterThan(3);
+    log.writer.commit();
+    expect(messages.filter((each) => each.startsWith('{'))).toEqual([]);
+    expect(log.walState.counter('compactions')).toBeGreaterThan(3);
     const { rig, recovered } = await recoverRig({
       folder: log.folder,
       memoryBytes: 16 * MIB,
@@ -98,7 +98,7 @@ test('whatever is done meanwhile, nothing is lost and nothing comes back', async
     expect(recovered.sinceMs).toBe(0);
     for (const [key, value] of oracle) {
       const live = log.rig.get(key);
-      // What was evicted may be gone; what is there is the newest, before and after.
+      // An evicted key may be absent, but a present key has its newest value.
       expect([live, undefined]).toContain(live === undefined ? undefined : value);
       const kept = rig.get(key);
       if (live !== undefined || kept !== undefined) expect(kept, replayLine(FILE)).toBe(value);
@@ -106,11 +106,11 @@ test('whatever is done meanwhile, nothing is lost and nothing comes back', async
   }
 }, 60_000);
 
-/** Sets each of the cold keys once, and then hot ones over and over. */
+/** Sets each cold key once, then overwrites hot keys repeatedly. */
 async function checkBounds(cold: number, hot: number): Promise<void> {
   const fileBytes = 400_000;
   const { log, compactor } = openCompacted({ lanes: 2, memoryBytes: 16 * MIB, fileBytes });
-  const { signals, rig } = log;
+  const { walState, rig } = log;
   const random = seededRandom(seed);
   const keys = new Set<string>();
   for (let n = 0; n < 120_000; n++) {
@@ -119,79 +119,79 @@ async function checkBounds(cold: number, hot: number): Promise<void> {
     rig.set(key, 'x'.repeat(100));
     if (n % 100 !== 0) continue;
     rig.nowMs += 1;
-    await settle(log, compactor);
+    await compactUntilIdle(log, compactor);
     const { items, itemBytes } = rig.arena.stats();
     const alive = itemBytes + items * 14;
-    expect(signals.figure('logBytes')).toBeLessThan(alive * 2.5 + 3 * fileBytes);
+    expect(walState.counter('logBytes')).toBeLessThan(alive * 2.5 + 3 * fileBytes);
   }
   expect(rig.arena.stats().items).toBe(keys.size);
   const user = 120_000 * 108;
-  const written = signals.figure('bytes') + signals.figure('compactedBytes');
+  const written = walState.counter('bytes') + walState.counter('compactedBytes');
   expect(written / user).toBeLessThan(2.5);
 }
 
-test('the log stays within its bound, and so does what is written', async () => {
+test('bounds space and write amplification', async () => {
   await checkBounds(0, 10_000);
 }, 60_000);
 
-test('keys that never change again do not hold up compaction', async () => {
+test('cold keys do not stall compaction', async () => {
   await checkBounds(20_000, 1000);
 }, 60_000);
 
-test('a damaged file is left as it is, and said', async () => {
-  const { log, compactor, told } = openCompacted();
+test('leaves a damaged file in place and reports it', async () => {
+  const { log, compactor, messages } = openCompacted();
   for (let n = 0; n < 1200; n++) {
     log.rig.set(`key ${n % 100}`, 'x'.repeat(200));
-    log.writer.round();
+    log.writer.commit();
   }
   const file = systemDevice.openToWrite(`${log.folder}/0000000001.orlop`);
   file.write(Uint8Array.of(7), 0, 1, 1000);
   file.close();
   const before = filesOf(log);
-  const refusal = /0000000001.orlop, \d+: the checksum of the block is wrong/;
-  await expect(compactor.compact()).rejects.toThrow(refusal);
+  const expectedError = /0000000001.orlop, \d+: block checksum mismatch/;
+  await expect(compactor.compact()).rejects.toThrow(expectedError);
   expect(filesOf(log).slice(0, before.length)).toEqual(before);
-  compactor.look();
+  compactor.maybeCompact();
   await new Promise((resolve) => setTimeout(resolve, 100));
-  expect(told.join()).toMatch(refusal);
+  expect(messages.join()).toMatch(expectedError);
 });
 
-test('it is given up when the node stops', async () => {
-  const { log, compactor, told } = openCompacted();
+test('stop cancels compaction and leaves no orphaned file', async () => {
+  const { log, compactor, messages } = openCompacted();
   for (let n = 0; n < 600; n++) {
     log.rig.set(`key ${n}`, 'x'.repeat(200));
-    log.writer.round();
+    log.writer.commit();
   }
   await compactor.stop();
-  compactor.look();
+  compactor.maybeCompact();
   expect(await compactor.compact()).toBe(false);
-  expect(told).toEqual([]);
-  expect(log.signals.figure('compactions')).toBe(0);
+  expect(messages).toEqual([]);
+  expect(log.walState.counter('compactions')).toBe(0);
   expect(log.writer.close()).toBe(true);
-  const { surveys, strangers } = reportOn(systemDevice, log.folder);
-  expect(strangers).toEqual([]);
-  expect(surveys.every(({ condition }) => condition === 'whole')).toBe(true);
+  const { files, orphans } = inspectFolder(systemDevice, log.folder);
+  expect(orphans).toEqual([]);
+  expect(files.every(({ condition }) => condition === 'intact')).toBe(true);
 });
 
-test('what is in use comes back though the log has more that is newer than fits', async () => {
+test('recovery restores old hot keys when newer data exceeds memory', async () => {
   const memoryBytes = 8 * MIB;
   const { log, compactor } = openCompacted({ memoryBytes, fileBytes: 1_000_000 });
-  const { rig, writer, signals } = log;
+  const { rig, writer, walState } = log;
   const used = Array.from({ length: 1000 }, (_, n) => `used ${n}`);
   for (const key of used) rig.set(key, `${key} `.padEnd(1000, 'x'));
   for (let n = 0; n < 30_000; n++) {
     if (n % 10 === 0) rig.nowMs++;
     rig.set(`once ${n}`, `${n} `.padEnd(1000, 'y'));
     if (n % 250 !== 0) continue;
-    writer.round();
-    if (signals.figure('logBytes') > 2.5 * memoryBytes) await compactor.compact();
-    // One of them is changed now and then, and must not come back as it was.
+    writer.commit();
+    if (walState.counter('logBytes') > 2.5 * memoryBytes) await compactor.compact();
+    // Overwrite a hot key occasionally; its old value must not reappear.
     rig.set(used[n / 250] ?? '', `${n} anew`);
     for (const key of used) rig.get(key);
   }
-  writer.round();
-  const there = (key: string): boolean => rig.get(key) !== undefined;
-  const before = used.filter(there);
+  writer.commit();
+  const isPresent = (key: string): boolean => rig.get(key) !== undefined;
+  const before = used.filter(isPresent);
   expect(before.length).toBeGreaterThan(500);
   const { rig: copy } = await recoverRig({ folder: log.folder, memoryBytes, nowMs: rig.nowMs });
   const after = used.filter((key) => copy.get(key) !== undefined);
@@ -200,29 +200,29 @@ test('what is in use comes back though the log has more that is newer than fits'
   for (let n = 29_000; n < 30_000; n++) expect(copy.get(`once ${n}`)).toMatch(`${n} `);
 }, 60_000);
 
-/** Writes a few files' worth of other keys. */
+/** Writes a few files' worth of unrelated keys. */
 function fill({ rig, writer }: LogRig): void {
   for (let n = 0; n < 600; n++) {
     rig.set(`key ${n % 100}`, 'x'.repeat(200));
-    writer.round();
+    writer.commit();
   }
 }
 
-test('among peers, what was removed is remembered for as long as before', async () => {
+test('keeps replicated tombstones until their grace period ends', async () => {
   const { log, compactor } = openCompacted();
   const { rig } = log;
   rig.arena.publish(true, 'peers');
-  const graveOf = (of: Rig): bigint | undefined =>
-    of.one({ op: OP.GET, key: 'gone', flags: FLAG.PEEK | FLAG.WITH_META }).version;
+  const tombstoneOf = (of: Rig): bigint | undefined =>
+    of.call({ op: OP.GET, key: 'gone', flags: FLAG.PEEK | FLAG.WITH_META }).version;
   for (const key of ['gone', 'back']) {
     rig.set(key, 'v');
     rig.delete(key);
   }
   rig.set('back', 'again');
-  const grave = graveOf(rig);
-  expect(grave).toBeGreaterThan(0n);
+  const tombstone = tombstoneOf(rig);
+  expect(tombstone).toBeGreaterThan(0n);
   for (const [hours, known] of [
-    [0, grave],
+    [0, tombstone],
     [24, undefined],
   ] as const) {
     rig.nowMs += hours * 3_600_000;
@@ -231,12 +231,12 @@ test('among peers, what was removed is remembered for as long as before', async 
       fill(log);
       await compactor.compact();
     }
-    const copy = await restarted(log);
-    expect([graveOf(copy), copy.get('back')]).toEqual([known, 'again']);
+    const copy = await recoverCopy(log);
+    expect([tombstoneOf(copy), copy.get('back')]).toEqual([known, 'again']);
   }
 });
 
-test('what others own stays away, and what came back from them stays', async () => {
+test('a purged key stays absent unless it was received again', async () => {
   const { log, compactor } = openCompacted();
   const { rig } = log;
   const keys = ['away', 'back'];
@@ -244,13 +244,13 @@ test('what others own stays away, and what came back from them stays', async () 
   fill(log);
   for (const [n, key] of keys.entries()) {
     const flags = FLAG.PEEK | FLAG.VERSION;
-    rig.one({ op: OP.DELETE, key, version: versions[n] ?? 0n, flags });
+    rig.call({ op: OP.DELETE, key, version: versions[n] ?? 0n, flags });
   }
   fill(log);
-  rig.one({ op: OP.MERGE, key: 'back', value: 'v', encoding: 1, version: versions[1] ?? 0n });
-  for (let turn = 0; turn < 4; turn++) {
+  rig.call({ op: OP.MERGE, key: 'back', value: 'v', encoding: 1, version: versions[1] ?? 0n });
+  for (let pass = 0; pass < 4; pass++) {
     fill(log);
-    const copy = await restarted(log);
+    const copy = await recoverCopy(log);
     expect(keys.map((key) => copy.get(key))).toEqual([undefined, 'v']);
     await compactor.compact();
   }

@@ -1,50 +1,54 @@
-/** Compaction with a tier: values that only the disk has move from file to file. */
+/** Compaction with the disk tier, which moves disk-only values between files. */
 import { expect, test } from 'vitest';
 import type { Compactor, CompactorDeps } from '../../../../src/persistence/compaction/compactor.js';
 import { systemAsyncDevice } from '../../../../src/persistence/disk/asyncDevice.js';
-import { NO_KEYS } from '../../../../src/persistence/disk/dataKeys.js';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
+import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import { Footer } from '../../../../src/persistence/format/footer.js';
 import { encodeManifest } from '../../../../src/persistence/format/manifest.js';
-import { Summary } from '../../../../src/persistence/format/summary.js';
 import { Locator } from '../../../../src/persistence/tier/locator.js';
 import { RecordReader } from '../../../../src/persistence/tier/recordReader.js';
-import { wantsOf } from '../../../model/support/disk.js';
-import { ALL_GRANTS, MIB, Rig } from '../../../support/rig.js';
+import { pendingReadsOf } from '../../../model/support/disk.js';
+import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
 import { decodeResponses, encodeFrame, OP, STATUS } from '../../../support/wire.js';
-import { compactorOver } from '../support/compacting.js';
 import { FaultyDevice } from '../support/faultyDevice.js';
 import { headerOf } from '../support/files.js';
+import { inlineCompactor } from '../support/inlineCompactor.js';
 import { LogRig } from '../support/logRig.js';
 
 const VALUES = 8000;
 const longValue = (n: number): string => `${n} `.padEnd(1000, 'z');
 
-/** A log with more values than its store has room for, which is told where they lie. */
+/** Opens a tiered log that holds more values than fit in memory. */
 function openTiered(device: Device): { log: LogRig; compactor: Compactor } {
-  const tier = { leastBytes: 256, stubs: 10_000 };
+  const tier = { minValueBytes: 256, stubs: 10_000 };
   const lanes = 3;
   const sizes = { memoryBytes: 6 * MIB, segmentBytes: 16_384, maxValueBytes: 65_536 };
   const rig = new Rig({ ...sizes, lanes, feedBytes: MIB, tier, build: 'release' });
-  const grants = ALL_GRANTS;
-  const locator = new Locator({ lane: rig.store.openLane(1), grants, nowMs: () => rig.nowMs });
+  const permissions = ALL_PERMISSIONS;
+  const locator = new Locator({
+    lane: rig.store.openLane(1),
+    permissions,
+    nowMs: () => rig.nowMs,
+  });
   const fileBytes = 3 * MIB;
   const log = new LogRig({ lanes, rig, locator, device, fileBytes, fsync: 'never' });
   for (let n = 0; n < VALUES; n++) {
     rig.set(`key ${n}`, longValue(n));
-    if (n % 50 === 0) log.writer.round();
+    if (n % 50 === 0) log.writer.commit();
   }
-  log.writer.round();
-  return { log, compactor: compactorOver(log, { device, fileBytes, tierBytes: 1000 * MIB }) };
+  log.writer.commit();
+  return { log, compactor: inlineCompactor(log, { device, fileBytes, tierBytes: 1000 * MIB }) };
 }
 
-/** How many values the store has, in memory or where it says that they lie. */
+/** Counts the values that are readable from memory or from their recorded location. */
 async function countReadable({ rig, folder }: LogRig): Promise<number> {
   const reader = new RecordReader({ device: systemAsyncDevice, folder, keys: NO_KEYS });
   let found = 0;
   for (let n = 0; n < VALUES; n++) {
     const key = Buffer.from(`key ${n}`);
     const [message] = rig.send(encodeFrame([{ op: OP.GET, key }]));
-    const [want] = wantsOf(rig.lane);
+    const [want] = pendingReadsOf(rig.lane);
     const use = (value: Uint8Array): boolean => Buffer.from(value).toString() === longValue(n);
     if (want && (await reader.read({ ...want, key }, use).catch(() => false))) found++;
     else if (message && decodeResponses(message.bytes)[0]?.status === STATUS.OK) found++;
@@ -53,12 +57,12 @@ async function countReadable({ rig, folder }: LogRig): Promise<number> {
   return found;
 }
 
-test('a compaction that comes to nothing leaves what only the disk has readable', async () => {
+test('a failed compaction leaves disk-only values readable', async () => {
   const device = new FaultyDevice(systemDevice);
   const { log, compactor } = openTiered(device);
   const before = await countReadable(log);
   expect(before).toBeGreaterThan(0.9 * VALUES);
-  // The disk is full when most of the new file is written.
+  // The disk fills up after most of the output is written.
   const written = new Map<string, number>();
   device.plan = ({ name, path, bytes }) => {
     if (name !== 'write') return undefined;
@@ -74,45 +78,47 @@ test('a compaction that comes to nothing leaves what only the disk has readable'
   expect(await countReadable(log)).toBe(before);
 }, 60_000);
 
-test('where values lie is told as soon as a file may be opened again', async () => {
+test('relocation retries while out of file descriptors', async () => {
   const device = new FaultyDevice(systemDevice);
   const { log, compactor } = openTiered(device);
   const before = await countReadable(log);
-  // First comes the file that is divided off, then the one into which the job copies.
-  const made: string[] = [];
+  // The first file created is the new active file; the second is the compaction output.
+  const created: string[] = [];
   device.plan = ({ name, path }) => {
-    if (name === 'create' && path.endsWith('.orlop')) made.push(path);
-    return name === 'open' && path === made[1] && device.fired < 3 ? { code: 'EMFILE' } : undefined;
+    if (name === 'create' && path.endsWith('.orlop')) created.push(path);
+    return name === 'open' && path === created[1] && device.fired < 3
+      ? { code: 'EMFILE' }
+      : undefined;
   };
   expect(await compactor.compact()).toBe(true);
   expect(device.fired).toBe(3);
   expect(await countReadable(log)).toBe(before);
 }, 60_000);
 
-test('a file that others are compacted into is never longer than places can say', async () => {
+test('the output file never exceeds the range that a location can address', async () => {
   const GIB = 1024 * MIB;
   const { node } = headerOf(1);
   const files = Array.from({ length: 100 }, (_, n) => {
-    return { number: n + 1, end: GIB, summary: new Summary() };
+    return { number: n + 1, end: GIB, footer: new Footer() };
   });
   const manifest = encodeManifest({ node, next: 102, floor: 0n, files });
-  const asked: number[] = [];
+  const batchSizes: number[] = [];
   const compact: CompactorDeps['jobs']['compact'] = async (task) => {
-    asked.push(task.files.length);
+    batchSizes.push(task.files.length);
     return { damage: undefined, stopped: true, records: 0, bytes: 0 };
   };
-  const compactor = compactorOver(new LogRig(), {
+  const compactor = inlineCompactor(new LogRig(), {
     device: { ...systemDevice, freeBytes: () => 1000 * GIB },
     tierBytes: 1000 * GIB,
     fileBytes: GIB,
     jobs: { compact, relocate: async () => undefined, remove: async () => undefined },
     log: {
-      divide: async () => ({ manifest, before: 100, number: 101 }),
+      rotate: async () => ({ manifest, before: 100, number: 101 }),
       install: async () => false,
     },
   });
   await compactor.compact();
-  // The place of a block has 32 bits, in units of 8 bytes.
-  expect(asked[0]).toBeGreaterThan(1);
-  expect(asked[0]).toBeLessThan((2 ** 32 * 8) / GIB);
+  // A block offset has 32 bits, in units of 8 bytes.
+  expect(batchSizes[0]).toBeGreaterThan(1);
+  expect(batchSizes[0]).toBeLessThan((2 ** 32 * 8) / GIB);
 });

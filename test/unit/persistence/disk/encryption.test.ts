@@ -1,21 +1,21 @@
-/** Logs that are encrypted: what is in them, with which keys, and what is on the disk. */
+/** Encryption at rest: round trips, key selection, and absence of plaintext on disk. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
+import { encryptedDevice, systemDevice } from '../../../../src/persistence/disk/device.js';
 import {
   DataKeys,
   FileCipher,
   KEY_BYTES,
   TAG_BYTES,
-} from '../../../../src/persistence/disk/dataKeys.js';
-import { encryptedDevice, systemDevice } from '../../../../src/persistence/disk/device.js';
-import { logPath } from '../../../../src/persistence/disk/names.js';
+} from '../../../../src/persistence/disk/encryption.js';
+import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import { FILE_HEADER_BYTES } from '../../../../src/persistence/format/fileHeader.js';
 import { FileScan } from '../../../../src/persistence/format/fileScan.js';
-import { scanBlocks } from '../../../../src/persistence/format/survey.js';
-import { openFolder } from '../../../../src/persistence/recovery/opening.js';
-import { reportOn } from '../../../../src/persistence/recovery/report.js';
+import { scanBlocks } from '../../../../src/persistence/format/verify.js';
+import { inspectFolder } from '../../../../src/persistence/recovery/inspect.js';
+import { openFolder } from '../../../../src/persistence/recovery/open.js';
 import { salvageFolder } from '../../../../src/persistence/recovery/salvage.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { BufferGrowth } from '../support/bufferGrowth.js';
@@ -27,14 +27,14 @@ const random = seededRandom(seed);
 const keyOf = (): Uint8Array => random.bytes(KEY_BYTES);
 const deviceWith = (...keys: Uint8Array[]) => encryptedDevice(new DataKeys(keys));
 
-/** The records of a file as text, and how the scan ended. */
+/** Returns the puts of a file as text, followed by how the scan ended. */
 function contentOf(folder: string, number: number, device = systemDevice): string[] {
   const scan = new FileScan(device, logPath(folder, number));
   const found: string[] = [];
-  scanBlocks(scan, (walk) => {
-    while (walk.next()) {
-      if (walk.kind === 'put')
-        found.push(`${Buffer.from(walk.key())}=${Buffer.from(walk.value())}`);
+  scanBlocks(scan, (cursor) => {
+    while (cursor.next()) {
+      if (cursor.kind === 'put')
+        found.push(`${Buffer.from(cursor.key())}=${Buffer.from(cursor.value())}`);
     }
   });
   found.push(String(scan.ended ?? ''), scan.problem);
@@ -44,7 +44,7 @@ function contentOf(folder: string, number: number, device = systemDevice): strin
 
 const BLOCKS = [[putRecord(1), putRecord(2, 300)], [putRecord(3, 20_000)], [putRecord(4, 0)]];
 
-test('an encrypted file says the same as one that is not, and shows none of it', () => {
+test('an encrypted file has the same records and no plaintext on disk', () => {
   const [plain, secret] = [newFolder(), newFolder()];
   const device = deviceWith(keyOf());
   for (const [folder, where] of [[plain, systemDevice] as const, [secret, device] as const]) {
@@ -59,18 +59,18 @@ test('an encrypted file says the same as one that is not, and shows none of it',
   for (const text of ['key 1', 'value 2', 'value 3']) expect(bytes.includes(text)).toBe(false);
 });
 
-test('a scan leaves nothing that waits for the collector', () => {
+test('a scan frees its decryption buffers immediately', () => {
   const [folder, device] = [newFolder(), deviceWith(keyOf())];
   fileOf(folder, 1, Array(500).fill([putRecord(1, 20_000)]), device).close();
   const scan = new FileScan(device, logPath(folder, 1));
   const growth = new BufferGrowth();
-  while (scan.step()) growth.look();
+  while (scan.step()) growth.sample();
   scan.close();
   expect([scan.ended, scan.block.number]).toEqual(['end', 499]);
   expect(growth.bytes).toBeLessThan(2 ** 20);
 });
 
-test('the same records are never encrypted to the same bytes', () => {
+test('identical records never produce the same ciphertext', () => {
   const device = deviceWith(keyOf());
   const folder = newFolder();
   const same = putRecord(1, 64);
@@ -86,23 +86,23 @@ test('the same records are never encrypted to the same bytes', () => {
 test.each([
   { how: 'crashed', closes: false },
   { how: 'closed', closes: true },
-])('a wrong or a missing key is refused, and says which it would have to be ($how)', (end) => {
+])('a wrong or missing key fails with the required key id ($how)', (end) => {
   const key = keyOf();
   const log = new LogRig({ device: deviceWith(key) });
   log.rig.set('key', 'v');
-  log.writer.round();
+  log.writer.commit();
   if (end.closes) expect(log.writer.close()).toBe(true);
-  const name = new DataKeys([key]).writingName ?? '';
+  const name = new DataKeys([key]).activeKeyHex ?? '';
   const open = (device = systemDevice) => openFolder({ device, random }, log.folder);
   expect(() => open()).toThrow(`encrypted with the key ${name}, and no key was given`);
   const other = keyOf();
-  const wrong = new DataKeys([other]).writingName;
+  const wrong = new DataKeys([other]).activeKeyHex;
   expect(() => open(deviceWith(other))).toThrow(`${name}, and the keys given are ${wrong}`);
   open(deviceWith(other, key)).lock.release();
   open(deviceWith(key)).lock.release();
 });
 
-test('what is written after a new key is written with it, and both are read', () => {
+test('after a key rotation, writes use the new key and reads accept both', () => {
   const [old, fresh] = [keyOf(), keyOf()];
   const folder = newFolder();
   fileOf(folder, 1, [[putRecord(1)]]).close();
@@ -122,42 +122,43 @@ test('what is written after a new key is written with it, and both are read', ()
   expect(() => contentOf(folder, 3, deviceWith(old))).toThrow(/is encrypted with the key/);
 });
 
-test('every change of a block is found, that of a header included, by the tag alone', () => {
+test('the GCM tag alone detects any change to a block or its header', () => {
   const cipher = new FileCipher(keyOf(), random.bytes(32));
   const bytes = random.bytes(32 + 64 + TAG_BYTES);
   const plain = bytes.slice(32, 96);
-  cipher.seal(bytes, 0, 32, 96, 7);
-  expect(cipher.open(bytes, 0, 32, bytes.length, 8)).toBe(false);
+  cipher.encrypt(bytes, 0, 32, 96, 7);
+  expect(cipher.decrypt(bytes, 0, 32, bytes.length, 8)).toBe(false);
   for (let at = 4; at < bytes.length; at++) {
     const changed = bytes.with(at, (bytes[at] ?? 0) ^ (1 << random.below(8)));
     const into = new Uint8Array(64);
-    expect(cipher.open(changed, 0, 32, bytes.length, 7, into), `byte ${at}`).toBe(false);
-    expect(into, 'nothing comes out that was not proven').toEqual(new Uint8Array(64));
+    expect(cipher.decrypt(changed, 0, 32, bytes.length, 7, into), `byte ${at}`).toBe(false);
+    expect(into, 'no unauthenticated plaintext is released').toEqual(new Uint8Array(64));
   }
-  expect(cipher.open(bytes, 0, 32, bytes.length, 7)).toBe(true);
+  expect(cipher.decrypt(bytes, 0, 32, bytes.length, 7)).toBe(true);
   expect(bytes.subarray(32, 96)).toEqual(plain);
 });
 
-test('damage of an encrypted log is found and salvaged with its key', () => {
+test('verifies and salvages an encrypted log', () => {
   const key = keyOf();
   const device = deviceWith(key);
   const log = new LogRig({ device, fileBytes: 4000 });
   for (let n = 0; n < 60; n++) {
     log.rig.set(`key ${n}`, 'secret'.repeat(20));
-    log.writer.round();
+    log.writer.commit();
   }
   expect(log.writer.close()).toBe(true);
   const path = logPath(log.folder, 2);
   const bytes = readFileSync(path);
   bytes[FILE_HEADER_BYTES + 40] = (bytes[FILE_HEADER_BYTES + 40] ?? 0) ^ 1;
   writeFileSync(path, bytes);
-  const conditions = () => reportOn(device, log.folder).surveys.map(({ condition }) => condition);
+  const conditions = () =>
+    inspectFolder(device, log.folder).files.map(({ condition }) => condition);
   expect(conditions()[1]).toBe('damaged');
   const clock = { nowMs: () => 0, monotonicMs: () => 0 };
   const { files } = salvageFolder({ device, clock, random }, log.folder);
   expect(files).toHaveLength(1);
   expect(files[0]?.keptRecords).toBeGreaterThan(10);
-  expect(conditions().every((condition) => condition === 'whole')).toBe(true);
+  expect(conditions().every((condition) => condition === 'intact')).toBe(true);
   const into = readFileSync(join(log.folder, files[0]?.into ?? ''));
   expect(into.includes('secret')).toBe(false);
 });

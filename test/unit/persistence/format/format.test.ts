@@ -2,17 +2,17 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { BackupReader } from '../../../../src/persistence/backup/backupReader.js';
 import { systemAsyncDevice } from '../../../../src/persistence/disk/asyncDevice.js';
-import { NO_KEYS } from '../../../../src/persistence/disk/dataKeys.js';
 import {
   type Device,
   encryptedDevice,
   systemDevice,
 } from '../../../../src/persistence/disk/device.js';
-import { logPath } from '../../../../src/persistence/disk/names.js';
+import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import {
   BLOCK_HEADER_BYTES,
-  openBlock,
-  sealBlock,
+  finalizeBlock,
+  verifyBlock,
 } from '../../../../src/persistence/format/block.js';
 import { checksum } from '../../../../src/persistence/format/checksum.js';
 import {
@@ -22,19 +22,22 @@ import {
   seedOf,
 } from '../../../../src/persistence/format/fileHeader.js';
 import { FileScan } from '../../../../src/persistence/format/fileScan.js';
-import { readManifest } from '../../../../src/persistence/format/folder.js';
-import { decodeManifest, encodeManifest } from '../../../../src/persistence/format/manifest.js';
+import { FOOTER_BYTES, Footer } from '../../../../src/persistence/format/footer.js';
+import {
+  decodeManifest,
+  encodeManifest,
+  readManifest,
+} from '../../../../src/persistence/format/manifest.js';
 import {
   encodeRecord,
   KIND,
   type LogRecord,
   RECORD_HEADER_BYTES,
-  RecordWalk,
+  RecordCursor,
 } from '../../../../src/persistence/format/record.js';
-import { SUMMARY_BYTES, Summary } from '../../../../src/persistence/format/summary.js';
-import { scanBlocks } from '../../../../src/persistence/format/survey.js';
-import { reportOn } from '../../../../src/persistence/recovery/report.js';
-import { RecordReader, type Sought } from '../../../../src/persistence/tier/recordReader.js';
+import { scanBlocks } from '../../../../src/persistence/format/verify.js';
+import { inspectFolder } from '../../../../src/persistence/recovery/inspect.js';
+import { type RecordLookup, RecordReader } from '../../../../src/persistence/tier/recordReader.js';
 import { instantiateCore } from '../../../../src/store/core.js';
 import { createMemory, loadCore } from '../../../../src/store/wasm.js';
 import { fileOf, headerOf, newFolder, putRecord, START_MS, versionAt } from '../support/files.js';
@@ -55,7 +58,7 @@ test('the checksum is CRC32C', () => {
   expect(checksum(Buffer.from('56789'), checksum(Buffer.from('1234')))).toBe(0xe3069283);
 });
 
-test('a file header lies as it is drawn', () => {
+test('the file header has the documented layout', () => {
   const header = headerOf(7, 'compacted');
   const bytes = encodeFileHeader({ ...header, keyId: new Uint8Array(16).fill(0xee) });
   const view = new DataView(bytes.buffer);
@@ -74,22 +77,22 @@ test('a file header lies as it is drawn', () => {
   expect(decodeFileHeader(bytes)).toEqual({ ...header, keyId: new Uint8Array(16).fill(0xee) });
 });
 
-test('a damaged file header is told from a foreign one and from one of another format', () => {
+test('distinguishes a damaged header, a foreign file and an unknown format', () => {
   const bytes = encodeFileHeader(headerOf(7));
   for (let at = 8; at < FILE_HEADER_BYTES; at++) {
     const damaged = bytes.slice();
     damaged[at] = (damaged[at] ?? 0) ^ 1;
-    expect(decodeFileHeader(damaged)).toBe("the file's header is damaged");
+    expect(decodeFileHeader(damaged)).toBe('file header checksum mismatch');
   }
   expect(decodeFileHeader(bytes.subarray(0, 127))).toMatch(/only 127 bytes/);
-  expect(decodeFileHeader(new Uint8Array(128))).toBe('this is no log file');
+  expect(decodeFileHeader(new Uint8Array(128))).toBe('not a log file');
   const view = new DataView(bytes.buffer);
   view.setUint16(8, 2, true);
   view.setUint32(124, seedOf(bytes), true);
   expect(decodeFileHeader(bytes)).toBe('the file has format 2; this version reads 1');
 });
 
-test('a record lies as it is drawn', () => {
+test('a record has the documented layout', () => {
   const bytes = encodeRecord({
     kind: 'put',
     encoding: 2,
@@ -109,7 +112,7 @@ test('a record lies as it is drawn', () => {
   expect(Buffer.from(bytes.subarray(32)).toString()).toBe('keyvalue');
 });
 
-test('a record is what the feed of the core holds', () => {
+test("record constants match the core's change feed", () => {
   const core = instantiateCore(loadCore('release'), createMemory(1));
   expect(core.constant('RECORD_HEADER_BYTES')).toBe(RECORD_HEADER_BYTES);
   expect(core.constant('RECORD_PUT')).toBe(KIND.put);
@@ -119,22 +122,22 @@ test('a record is what the feed of the core holds', () => {
   expect(core.constant('RECORD_FILLER')).toBe(0);
 });
 
-test('a walk over records believes nothing', () => {
+test('the record cursor stops at truncated or invalid records', () => {
   const records = [putRecord(1), putRecord(2, 0), putRecord(3, 1000)].map(encodeRecord);
   const bytes = new Uint8Array(Buffer.concat(records));
-  const walk = new RecordWalk();
+  const cursor = new RecordCursor();
   const steps = (of: Uint8Array): number => {
     let count = 0;
-    walk.reset(of, 0, of.length);
-    while (walk.next()) count++;
+    cursor.reset(of, 0, of.length);
+    while (cursor.next()) count++;
     return count;
   };
   expect(steps(bytes)).toBe(3);
-  expect(walk.problem).toBeUndefined();
+  expect(cursor.problem).toBeUndefined();
   const ends = [64, 64 + 40];
   for (let end = 8; end < bytes.length; end += 8) {
-    expect(steps(bytes.subarray(0, end))).toBe(ends.filter((whole) => whole <= end).length);
-    expect(walk.problem === undefined).toBe(ends.includes(end));
+    expect(steps(bytes.subarray(0, end))).toBe(ends.filter((boundary) => boundary <= end).length);
+    expect(cursor.problem === undefined).toBe(ends.includes(end));
   }
   for (const [at, value] of [
     [4, 0],
@@ -147,16 +150,16 @@ test('a walk over records believes nothing', () => {
     const broken = bytes.slice();
     broken[at] = value;
     expect(steps(broken)).toBe(0);
-    expect(walk.problem).toMatch(/record/);
+    expect(cursor.problem).toMatch(/record/);
   }
 });
 
-test('a block lies as it is drawn', () => {
+test('a block has the documented layout', () => {
   const record = encodeRecord(putRecord(1));
   const bytes = new Uint8Array(BLOCK_HEADER_BYTES + record.length);
   bytes.set(record, BLOCK_HEADER_BYTES);
   const header = { bytes: record.length, number: 5, synced: 4096, records: 1, flags: 1 };
-  sealBlock(bytes, 0, header, 0xcafe, 8192);
+  finalizeBlock(bytes, 0, header, 0xcafe, 8192);
   const view = new DataView(bytes.buffer);
   expect(view.getUint32(0, true)).toBe(checksum(bytes.subarray(4), 0xcafe ^ 8192));
   expect(Buffer.from(bytes.subarray(4, 8)).toString()).toBe('OBLK');
@@ -166,12 +169,12 @@ test('a block lies as it is drawn', () => {
   expect(view.getUint32(20, true)).toBe(1);
   expect(view.getUint16(24, true)).toBe(1);
   expect(hex(bytes.subarray(26, 32))).toBe('00'.repeat(6));
-  expect(openBlock(bytes, 0, 0xcafe, 8192)).toEqual(header);
-  expect(openBlock(bytes, 0, 0xcafe, 8200)).toBe('the checksum of the block is wrong');
-  expect(openBlock(bytes, 0, 0xcaff, 8192)).toBe('the checksum of the block is wrong');
+  expect(verifyBlock(bytes, 0, 0xcafe, 8192)).toEqual(header);
+  expect(verifyBlock(bytes, 0, 0xcafe, 8200)).toBe('block checksum mismatch');
+  expect(verifyBlock(bytes, 0, 0xcaff, 8192)).toBe('block checksum mismatch');
 });
 
-test('a summary counts what is in a file, and is read back', () => {
+test('the footer counts records and has the documented layout', () => {
   const folder = newFolder();
   const clear = { ...putRecord(9, 0), kind: 'clear', key: new Uint8Array(0) } as const;
   const removal = { ...putRecord(4, 0), kind: 'remove' } as const;
@@ -180,18 +183,18 @@ test('a summary counts what is in a file, and is read back', () => {
     [putRecord(2), putRecord(7)],
     [removal, clear, purge],
   ]);
-  const { summary } = file;
-  const encoded = summary.encode();
-  expect(encoded.length).toBe(SUMMARY_BYTES);
-  for (const each of [summary, Summary.decode(encoded)]) {
+  const { footer } = file;
+  const encoded = footer.encode();
+  expect(encoded.length).toBe(FOOTER_BYTES);
+  for (const each of [footer, Footer.decode(encoded)]) {
     expect(each).toMatchObject({ records: 5, puts: 2, removes: 1, clears: 1, bytes: 168 });
     expect(each?.purges).toBe(1);
-    expect(each?.lowest).toBe(versionAt(START_MS + 2));
-    expect(each?.highest).toBe(versionAt(START_MS + 9));
-    expect(each?.cleared).toBe(versionAt(START_MS + 9));
+    expect(each?.minVersion).toBe(versionAt(START_MS + 2));
+    expect(each?.maxVersion).toBe(versionAt(START_MS + 9));
+    expect(each?.clearVersion).toBe(versionAt(START_MS + 9));
     expect(each?.ages.bytes.reduce((sum, bytes) => sum + bytes, 0)).toBe(168);
   }
-  expect(Summary.decode(encoded.subarray(1))).toBeUndefined();
+  expect(Footer.decode(encoded.subarray(1))).toBeUndefined();
   const view = new DataView(encoded.buffer);
   expect([0, 4, 8, 12].map((at) => view.getUint32(at, true))).toEqual([5, 2, 1, 1]);
   expect(view.getBigUint64(16, true)).toBe(168n);
@@ -202,18 +205,18 @@ test('a summary counts what is in a file, and is read back', () => {
   file.close();
 });
 
-test('a manifest is text that nobody changes by accident', () => {
+test('the manifest round-trips, and any edit or truncation is detected', () => {
   const manifest = {
     node: Uint8Array.from({ length: 16 }, (_, index) => index * 16),
     next: 9,
     floor: 77n,
-    files: [{ number: 6, end: 1_048_576, summary: new Summary() }, { number: 8 }],
+    files: [{ number: 6, end: 1_048_576, footer: new Footer() }, { number: 8 }],
   };
   const text = encodeManifest(manifest);
-  const summary = Buffer.from(new Summary().encode()).toString('base64');
+  const footer = Buffer.from(new Footer().encode()).toString('base64');
   expect(text.split('\n')[0]).toBe(
     '{"format":1,"node":"00102030405060708090a0b0c0d0e0f0","next":9,"floor":"77",' +
-      `"files":[{"number":6,"end":1048576,"summary":"${summary}"},{"number":8}]}`,
+      `"files":[{"number":6,"end":1048576,"summary":"${footer}"},{"number":8}]}`,
   );
   expect(decodeManifest(text)).toEqual(manifest);
   for (let at = 0; at < text.length; at++) {
@@ -223,25 +226,25 @@ test('a manifest is text that nobody changes by accident', () => {
   }
 });
 
-test('a manifest that says the impossible is refused', () => {
+test('rejects a manifest with invalid file numbers', () => {
   const node = new Uint8Array(16);
-  const refused = (next: number, number: number): unknown =>
+  const decodeWith = (next: number, number: number): unknown =>
     decodeManifest(encodeManifest({ node, next, floor: 0n, files: [{ number }] }));
-  expect(refused(9, 8)).toBeTypeOf('object');
-  expect(refused(8, 8)).toMatch(/impossible/);
-  expect(refused(9, 0)).toMatch(/impossible/);
-  expect(refused(0, 0)).toMatch(/no files/);
+  expect(decodeWith(9, 8)).toBeTypeOf('object');
+  expect(decodeWith(8, 8)).toMatch(/invalid file entry/);
+  expect(decodeWith(9, 0)).toMatch(/invalid file entry/);
+  expect(decodeWith(0, 0)).toMatch(/invalid file list/);
 });
 
 const encrypted = encryptedDevice(GOLDEN_KEYS);
 const [ORDINARY, COMPACTED] = [
   [
-    ['whole', 4, 0],
+    ['intact', 4, 0],
     ['torn', 4, 1],
   ],
   [
-    ['whole', 4, 0],
-    ['whole', 2, 1],
+    ['intact', 4, 0],
+    ['intact', 2, 1],
     ['torn', 3, 1],
   ],
 ];
@@ -251,42 +254,42 @@ test.each([
   ['format-1-encrypted', encrypted, makeGolden, ORDINARY],
   ['format-1-compacted', systemDevice, makeGoldenCompacted, COMPACTED],
   ['format-1-compacted-encrypted', encrypted, makeGoldenCompacted, COMPACTED],
-] as const)('the files of %s are written as they always were, and read', async (...row) => {
+] as const)('writes and reads the golden files of %s', async (...row) => {
   const [golden, device, make, found] = row;
   const folder = newFolder();
   for (const name of make(folder, device)) {
     const bytes = readFileSync(goldenPath(`${golden}/${name}`));
     expect(hex(readFileSync(`${folder}/${name}`))).toBe(hex(bytes));
   }
-  const { surveys } = reportOn(device, goldenPath(golden));
-  const seen = surveys.map(({ condition, summary }) => [condition, summary.puts, summary.clears]);
+  const { files } = inspectFolder(device, goldenPath(golden));
+  const seen = files.map(({ condition, footer }) => [condition, footer.puts, footer.clears]);
   expect(seen).toEqual(found);
 });
 
-/** Where each value of a file lies, as a tier knows it. */
-function placesIn(device: Device, folder: string, number: number, end?: number): Sought[] {
+/** Returns a lookup for each put in a file. */
+function lookupsIn(device: Device, folder: string, number: number, end?: number): RecordLookup[] {
   const scan = new FileScan(device, logPath(folder, number), end);
-  const places: Sought[] = [];
-  scanBlocks(scan, (walk) => {
-    while (walk.next()) {
-      if (walk.kind !== 'put') continue;
-      const [key, version] = [walk.key().slice(), walk.version()];
-      places.push({ file: number, offset: scan.offset, key, version, length: walk.valueLength });
+  const lookups: RecordLookup[] = [];
+  scanBlocks(scan, (cursor) => {
+    while (cursor.next()) {
+      if (cursor.kind !== 'put') continue;
+      const [key, version] = [cursor.key().slice(), cursor.version()];
+      lookups.push({ file: number, offset: scan.offset, key, version, length: cursor.valueLength });
     }
   });
   scan.close();
-  return places;
+  return lookups;
 }
 
 test.each([
   ['format-1-compacted', systemDevice, NO_KEYS],
   ['format-1-compacted-encrypted', encrypted, GOLDEN_KEYS],
-] as const)('a tier reads the values of %s', async (golden, device, keys) => {
+] as const)('the disk tier reads the values of %s', async (golden, device, keys) => {
   const folder = goldenPath(golden);
   const reader = new RecordReader({ device: systemAsyncDevice, folder, keys });
   const { files } = readManifest(device, folder) ?? { files: [] };
-  const places = files.flatMap(({ number, end }) => placesIn(device, folder, number, end));
-  const values = await Promise.all(places.map((place) => reader.read(place, textOf)));
+  const lookups = files.flatMap(({ number, end }) => lookupsIn(device, folder, number, end));
+  const values = await Promise.all(lookups.map((lookup) => reader.read(lookup, textOf)));
   const numbers = [1, 2, 3, 4, 5001, 5002, 6000, 6001, 6002];
   const lengths = [20, 100, 20, 7, 300, 1000, 20, 0, 20_000];
   const wanted = numbers.map((n, at) => textOf(putRecord(n, lengths[at]).value));
@@ -297,20 +300,20 @@ test.each([
 test.each([
   ['format-1-backup.orlop', NO_KEYS],
   ['format-1-backup-encrypted.orlop', GOLDEN_KEYS],
-] as const)('%s is written as it always was, and read', (golden, keys) => {
+] as const)('writes and reads the golden backup %s', (golden, keys) => {
   const bytes = readFileSync(goldenPath(golden));
   expect(hex(makeGoldenBackup(keys))).toBe(hex(bytes));
   const found: LogRecord[] = [];
   const reader = new BackupReader(
     1 << 20,
-    (walk) => {
-      const { kind, encoding, expiryMs } = walk;
-      const [key, value] = [walk.key().slice(), walk.value().slice()].map((part) => hex(part));
-      found.push({ kind, encoding, expiryMs, version: walk.version(), key, value } as never);
+    (cursor) => {
+      const { kind, encoding, expiryMs } = cursor;
+      const [key, value] = [cursor.key().slice(), cursor.value().slice()].map((part) => hex(part));
+      found.push({ kind, encoding, expiryMs, version: cursor.version(), key, value } as never);
     },
     keys,
   );
-  reader.take(bytes);
+  reader.push(bytes);
   reader.finish();
   expect(found).toEqual(
     GOLDEN_ITEMS.map((item) => ({ ...item, key: hex(item.key), value: hex(item.value) })),

@@ -1,11 +1,11 @@
-/** What comes back from a log when the clock was wrong, is wrong, or goes on meanwhile. */
+/** Recovery when the clock was wrong, is wrong, or advances during the replay. */
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
-import { recoverRig } from '../support/recovering.js';
+import { recoverRig } from '../support/recoveryRig.js';
 
 const FILE = 'test/unit/persistence/recovery/clocks.test.ts';
 const DAY_MS = 24 * 3_600_000;
@@ -14,8 +14,8 @@ const memoryBytes = 8 * MIB;
 
 const valueFor = (write: number): string => `${write} `.padEnd(1000, 'x');
 
-/** Four times the memory, written after the clock was a day ahead for one key, or for a clear. */
-function outgrownAfter(ahead: 'one key' | 'all keys'): LogRig {
+/** Writes four times the memory size after one write or a clear that was a day in the future. */
+function writeOversizedLog(ahead: 'one key' | 'all keys'): LogRig {
   const log = new LogRig({ fileBytes: 500_000, fsync: 'never', memoryBytes });
   log.rig.nowMs += DAY_MS;
   log.rig.set('counter', '0');
@@ -26,7 +26,7 @@ function outgrownAfter(ahead: 'one key' | 'all keys'): LogRig {
     if (n % 50 !== 49) continue;
     log.rig.nowMs += 10;
     log.rig.set('counter', `${n}`);
-    log.writer.round();
+    log.writer.commit();
   }
   return log;
 }
@@ -35,9 +35,9 @@ test.each([
   ['one key', false],
   ['all keys', false],
   ['all keys', true],
-] as const)('the newest comes back with %s in the future (tier: %s)', async (ahead, hasTier) => {
-  const { folder, rig: before } = outgrownAfter(ahead);
-  const tier = hasTier ? { leastBytes: 256, bytes: 64 * MIB, stubs: KEYS } : undefined;
+] as const)('recovers the newest data with %s in the future (tier: %s)', async (ahead, hasTier) => {
+  const { folder, rig: before } = writeOversizedLog(ahead);
+  const tier = hasTier ? { minValueBytes: 256, bytes: 64 * MIB, stubs: KEYS } : undefined;
   const options = { folder, memoryBytes, nowMs: before.nowMs, tier };
   const { rig } = await recoverRig({ ...options, random: seededRandom(seed) });
   expect(rig.get('counter')).toBe(`${WRITES - 1}`);
@@ -49,13 +49,13 @@ test.each([
   }
 });
 
-test('what expires while the log is loaded does not give way to older values', async () => {
+test('a value that expires during recovery does not uncover older values', async () => {
   const log = new LogRig({ fileBytes: 500_000, fsync: 'never', memoryBytes });
-  const write = (count: number, one: (n: number) => unknown): void => {
+  const write = (count: number, action: (n: number) => unknown): void => {
     for (let n = 0; n < count; n++) {
-      one(n);
+      action(n);
       log.rig.nowMs++;
-      if (n % 100 === 99) log.writer.round();
+      if (n % 100 === 99) log.writer.commit();
     }
   };
   write(2500, (n) => log.rig.set(`key ${n}`, 'old'));
@@ -67,22 +67,22 @@ test('what expires while the log is loaded does not give way to older values', a
   expect(rig.scan('key')).toEqual([]);
 });
 
-test('a value that the core refuses hides older ones', async () => {
+test('a value that the core rejects still shadows older values', async () => {
   const log = new LogRig({ fsync: 'never' });
   log.rig.set('key', 'old');
   log.rig.set('key', 'new', { ttlMs: 1000 });
-  log.writer.round();
-  // Seen from 1970, it expires later than any item can.
+  log.writer.commit();
+  // With the clock at 1970, the expiry is beyond the maximum TTL.
   const { rig, recovered } = await recoverRig({ folder: log.folder, memoryBytes, nowMs: 5000 });
-  expect([rig.get('key'), recovered.refused]).toEqual([undefined, 1]);
+  expect([rig.get('key'), recovered.rejected]).toEqual([undefined, 1]);
 });
 
-test('a value that has expired by this clock is not said to be removed', async () => {
+test('the tombstone for an expired value is one version below it', async () => {
   const log = new LogRig({ fsync: 'never' });
   const { version = 0n } = log.rig.set('key', 'v', { ttlMs: 1000 });
-  log.writer.round();
+  log.writer.commit();
   const nowMs = log.rig.nowMs + DAY_MS;
   const { rig } = await recoverRig({ folder: log.folder, memoryBytes, nowMs });
   const flags = FLAG.PEEK | FLAG.WITH_META;
-  expect(rig.one({ op: OP.GET, key: 'key', flags }).version).toBe(version - 1n);
+  expect(rig.call({ op: OP.GET, key: 'key', flags }).version).toBe(version - 1n);
 });

@@ -2,59 +2,59 @@ import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemDevice } from '../../../../src/persistence/disk/device.js';
-import { logPath } from '../../../../src/persistence/disk/names.js';
-import { LogDamage } from '../../../../src/persistence/format/damage.js';
-import { readManifest } from '../../../../src/persistence/format/folder.js';
-import { reportOn } from '../../../../src/persistence/recovery/report.js';
+import { logPath } from '../../../../src/persistence/disk/fileNames.js';
+import { LogDamageError } from '../../../../src/persistence/format/damage.js';
+import { readManifest } from '../../../../src/persistence/format/manifest.js';
+import { inspectFolder } from '../../../../src/persistence/recovery/inspect.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { newFolder } from '../support/files.js';
 import { LogRig } from '../support/logRig.js';
-import { recoverRig } from '../support/recovering.js';
+import { recoverRig } from '../support/recoveryRig.js';
 
 const FILE = 'test/unit/persistence/recovery/recovery.test.ts';
 
-/** What was last done to each key: its value, or nothing when it was deleted. */
+/** The latest value of each key, or undefined if it was deleted. */
 type Oracle = Map<string, string | undefined>;
 
-/** Where the oracle has this key, nothing expires. */
-const ETERNAL = 'nothing expires';
+/** If the oracle contains this key, the workload sets no TTLs. */
+const NO_TTL_KEY = 'nothing expires';
 
-/** Deeds of every kind on a few thousand keys; the oracle knows the newest of each. */
+/** Runs a random mix of sets, deletes and clears, and records the results in the oracle. */
 function work(log: LogRig, oracle: Oracle, steps: number, keys: number, valueBytes: number): void {
   const random = seededRandom(seed);
   for (let step = 0; step < steps; step++) {
     const rig = log.rigs[random.below(log.rigs.length)] as Rig;
     const key = `key ${random.below(keys)}`;
-    const deed = random.below(100);
+    const draw = random.below(100);
     const value = `${step} `.padEnd(random.below(2 * valueBytes), `${key} `);
-    if (deed < 80) {
+    if (draw < 80) {
       expect(rig.set(key, value).status).toBe(STATUS.OK);
       oracle.set(key, value);
-    } else if (deed < 95) {
+    } else if (draw < 95) {
       rig.delete(key);
       oracle.set(key, undefined);
-    } else if (deed < 96) {
-      // With a clock that is set back, what has expired lives again.
-      const lives = oracle.has(ETERNAL);
-      rig.set(key, value, lives ? {} : { ttlMs: 1 + random.below(20) });
-      oracle.set(key, lives ? value : undefined);
+    } else if (draw < 96) {
+      // Setting the clock back would revive expired values.
+      const noTtl = oracle.has(NO_TTL_KEY);
+      rig.set(key, value, noTtl ? {} : { ttlMs: 1 + random.below(20) });
+      oracle.set(key, noTtl ? value : undefined);
     } else if (step === Math.floor(steps / 3)) {
       rig.clear();
       for (const each of oracle.keys()) oracle.set(each, undefined);
     }
-    if (random.below(50) === 0) log.writer.round();
+    if (random.below(50) === 0) log.writer.commit();
     if (random.below(10) === 0) for (const each of log.rigs) each.nowMs += random.below(5);
   }
-  log.writer.round();
+  log.writer.commit();
 }
 
-/** The version under which a key that is not there is known to be gone. */
-const graveOf = (rig: Rig, key: string): bigint | undefined =>
-  rig.one({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META }).version;
+/** The tombstone version of an absent key. */
+const tombstoneOf = (rig: Rig, key: string): bigint | undefined =>
+  rig.call({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META }).version;
 
-/** Every key is at its newest value or absent; how many are there. */
+/** Asserts that each key is absent or has its latest value. Returns the number present. */
 function check(rig: Rig, oracle: Oracle): number {
   let present = 0;
   for (const [key, value] of oracle) {
@@ -66,10 +66,10 @@ function check(rig: Rig, oracle: Oracle): number {
   return present;
 }
 
-const living = (oracle: Oracle): number =>
+const countLive = (oracle: Oracle): number =>
   [...oracle.values()].filter((value) => value !== undefined).length;
 
-test('everything comes back when there is room for it', async () => {
+test('recovers all data if it fits in memory', async () => {
   const log = new LogRig({ lanes: 3, fileBytes: 100_000, fsync: 'never' });
   const oracle: Oracle = new Map();
   work(log, oracle, 8000, 600, 200);
@@ -80,13 +80,13 @@ test('everything comes back when there is room for it', async () => {
     random: seededRandom(seed),
   });
   expect(opened.files.length).toBeGreaterThan(5);
-  expect(check(rig, oracle)).toBe(living(oracle));
-  expect(recovered).toMatchObject({ sinceMs: 0, refused: 0, files: opened.files.length });
+  expect(check(rig, oracle)).toBe(countLive(oracle));
+  expect(recovered).toMatchObject({ sinceMs: 0, rejected: 0, files: opened.files.length });
   expect(stores).toBe(1);
-  expect(recovered.records).toBe(log.signals.figure('records'));
+  expect(recovered.records).toBe(log.walState.counter('records'));
 });
 
-test('of data of four times the memory the newest comes back, and nothing old', async () => {
+test('recovers the newest data of an oversized log, and no stale value', async () => {
   const memoryBytes = 8 * MIB;
   const log = new LogRig({ lanes: 2, fileBytes: 500_000, fsync: 'never', memoryBytes });
   const oracle: Oracle = new Map();
@@ -109,7 +109,7 @@ test('of data of four times the memory the newest comes back, and nothing old', 
   expect(newest.length).toBeGreaterThan(100);
 }, 60_000);
 
-test('a clock that was set back makes no new write lose', async () => {
+test('new writes win after the clock was set back', async () => {
   const log = new LogRig({ fsync: 'never' });
   log.rig.set('kept', 'old');
   log.rig.set('gone', 'old');
@@ -117,7 +117,7 @@ test('a clock that was set back makes no new write lose', async () => {
   log.rig.set('cleared', 'old');
   log.rig.clear();
   log.rig.set('after', 'old');
-  log.writer.round();
+  log.writer.commit();
   const nowMs = log.rig.nowMs - 288_000;
   const { rig } = await recoverRig({ folder: log.folder, memoryBytes: 16 * MIB, nowMs });
   expect(['kept', 'gone', 'cleared', 'after'].map((key) => rig.get(key))).toEqual([
@@ -131,17 +131,17 @@ test('a clock that was set back makes no new write lose', async () => {
     expect(rig.set(key, 'new').status).toBe(STATUS.OK);
     expect(rig.get(key)).toBe('new');
   }
-  next.writer.round();
+  next.writer.commit();
   const again = await recoverRig({ folder: log.folder, memoryBytes: 16 * MIB, nowMs });
   for (const key of ['kept', 'gone', 'cleared', 'after', 'new']) {
     expect(again.rig.get(key)).toBe('new');
   }
 });
 
-test('whatever came before, after a clock was set back new writes are read and last', async () => {
+test('new writes survive restarts after evictions and a clock rollback', async () => {
   const memoryBytes = 8 * MIB;
   const log = new LogRig({ lanes: 3, fileBytes: 500_000, fsync: 'never', memoryBytes });
-  const oracle: Oracle = new Map([[ETERNAL, undefined]]);
+  const oracle: Oracle = new Map([[NO_TTL_KEY, undefined]]);
   work(log, oracle, 54_000, 24_000, 1000);
   const evicted = log.rig.arena.stats().evicted.policy;
   expect(evicted).toBeGreaterThan(10_000);
@@ -159,9 +159,9 @@ test('whatever came before, after a clock was set back new writes are read and l
       first.rig.delete(key);
       oracle.set(key, undefined);
     }
-    if (n % 100 === 0) next.writer.round();
+    if (n % 100 === 0) next.writer.commit();
   });
-  next.writer.round();
+  next.writer.commit();
   for (let restart = 0; restart < 2; restart++) {
     const { rig } = await recoverRig({ ...options, random });
     expect(check(rig, oracle)).toBeGreaterThan(1500);
@@ -171,7 +171,7 @@ test('whatever came before, after a clock was set back new writes are read and l
 test('a deleted key stays deleted through any number of restarts', async () => {
   const log = new LogRig({ fsync: 'never' });
   log.rig.set('key', '1');
-  log.writer.round();
+  log.writer.commit();
   let { nowMs } = log.rig;
   for (let start = 0; start < 5; start++) {
     nowMs += 1000;
@@ -181,7 +181,7 @@ test('a deleted key stays deleted through any number of restarts', async () => {
     const next = new LogRig({ rig, folder: log.folder, fsync: 'never' });
     if (start === 0) rig.delete('key');
     rig.set('other', `${start}`);
-    next.writer.round();
+    next.writer.commit();
     if (start === 3) expect(next.writer.close()).toBe(true);
   }
 });
@@ -191,10 +191,10 @@ test('a key that was evicted and then deleted does not come back', async () => {
   log.rig.set('key', 'value');
   for (let n = 0; n < 10_000; n++) {
     log.rig.set(`other ${n}`, 'x'.repeat(1000));
-    if (n % 100 === 0) log.writer.round();
+    if (n % 100 === 0) log.writer.commit();
   }
   expect(log.rig.delete('key').status).toBe(STATUS.NOT_FOUND);
-  log.writer.round();
+  log.writer.commit();
   const { nowMs } = log.rig;
   const { rig, recovered } = await recoverRig({ folder: log.folder, memoryBytes: 64 * MIB, nowMs });
   expect(recovered.sinceMs).toBe(0);
@@ -202,12 +202,12 @@ test('a key that was evicted and then deleted does not come back', async () => {
   expect(rig.get('key')).toBeUndefined();
 });
 
-test('a value that expired does not give way to an older one, and times go on', async () => {
+test('an expired value does not uncover an older one, and TTLs keep running', async () => {
   const log = new LogRig({ fsync: 'never' });
   log.rig.set('a', 'forever');
   log.rig.set('a', 'short', { ttlMs: 500 });
   log.rig.set('b', 'v', { ttlMs: 5000 });
-  log.writer.round();
+  log.writer.commit();
   const nowMs = log.rig.nowMs + 1000;
   const { rig } = await recoverRig({ folder: log.folder, memoryBytes: 16 * MIB, nowMs });
   expect(rig.get('a')).toBeUndefined();
@@ -215,17 +215,17 @@ test('a value that expired does not give way to an older one, and times go on', 
   expect(rig.set('a', 'x', { flags: FLAG.IF_ABSENT }).status).toBe(STATUS.OK);
 });
 
-test('when values need more memory than thought, everything starts over with less', async () => {
+test('recovers without evictions when values need more memory than their size', async () => {
   const memoryBytes = 6 * MIB;
   const log = new LogRig({ fileBytes: 500_000, fsync: 'never', memoryBytes, feedBytes: 4 * MIB });
   const oracle: Oracle = new Map();
-  // Pages of 8 KiB: a value of 33 000 bytes takes five, a fifth more than it has.
+  // With 8 KiB pages, a 33,000-byte value takes five pages, about 25% more than its size.
   for (let n = 0; n < 600; n++) {
     log.rig.nowMs += 20;
     const value = `${n} `.padEnd(33_000, 'x');
     log.rig.set(`key ${n % 250}`, value);
     oracle.set(`key ${n % 250}`, value);
-    log.writer.round();
+    log.writer.commit();
   }
   const { nowMs } = log.rig;
   const { rig, stores } = await recoverRig({ folder: log.folder, memoryBytes, nowMs });
@@ -234,7 +234,7 @@ test('when values need more memory than thought, everything starts over with les
   expect(stores).toBeGreaterThanOrEqual(1);
 });
 
-test('values that the settings no longer allow are left out, and nothing else', async () => {
+test('skips only the values that exceed a lowered max-value', async () => {
   const log = new LogRig({
     fsync: 'never',
     maxValueBytes: 4 * MIB,
@@ -244,92 +244,92 @@ test('values that the settings no longer allow are left out, and nothing else', 
   log.rig.set('big', 'small once');
   for (let n = 0; n < 100; n++) log.rig.set(`small ${n}`, 'x');
   const { version } = log.rig.set('big', 'x'.repeat(4 * MIB));
-  log.writer.round();
+  log.writer.commit();
   const { nowMs } = log.rig;
   const { rig, recovered } = await recoverRig({
     folder: log.folder,
     memoryBytes: 16 * MIB,
     nowMs,
   });
-  expect(recovered.refused).toBe(1);
+  expect(recovered.rejected).toBe(1);
   expect(rig.scan('small')).toHaveLength(100);
   expect(rig.get('big')).toBeUndefined();
-  // A peer that has the value keeps it.
-  expect(graveOf(rig, 'big')).toBeLessThan(version ?? 0n);
+  // The tombstone is older than the value, so a peer that has the value keeps it.
+  expect(tombstoneOf(rig, 'big')).toBeLessThan(version ?? 0n);
 });
 
-test('what is left out can be deleted, and does not come back when there is room', async () => {
+test('a skipped value can be deleted and stays deleted', async () => {
   const log = new LogRig({ fsync: 'never' });
   log.rig.set('big', 'x'.repeat(2000));
   log.rig.set('bigger', 'x'.repeat(3000));
-  log.writer.round();
+  log.writer.commit();
   const { folder } = log;
   const options = { folder, memoryBytes: 16 * MIB, nowMs: log.rig.nowMs + 1000 };
   const { rig } = await recoverRig({ ...options, maxValueBytes: 1024 });
   const next = new LogRig({ rig, folder, fsync: 'never' });
   for (let n = 0; n < 2; n++) expect(rig.delete('big').status).toBe(STATUS.NOT_FOUND);
-  next.writer.round();
+  next.writer.commit();
   const { rig: last } = await recoverRig(options);
   expect([last.get('big'), last.get('bigger')?.length]).toEqual([undefined, 3000]);
 });
 
-test('what is left out can be deleted though it was set right after a clear', async () => {
+test('a skipped value written right after a clear can be deleted', async () => {
   const log = new LogRig({ fsync: 'never' });
   log.rig.clear();
   log.rig.set('big', 'x'.repeat(2000));
-  log.writer.round();
+  log.writer.commit();
   const { folder } = log;
   const options = { folder, memoryBytes: 16 * MIB, nowMs: log.rig.nowMs };
   const { rig } = await recoverRig({ ...options, maxValueBytes: 1024 });
   const next = new LogRig({ rig, folder, fsync: 'never' });
   expect(rig.delete('big').status).toBe(STATUS.NOT_FOUND);
-  next.writer.round();
+  next.writer.commit();
   expect((await recoverRig(options)).rig.get('big')).toBeUndefined();
 });
 
-test('among peers a removal is remembered for as long as before', async () => {
+test('a replicated tombstone keeps its grace period across a restart', async () => {
   const log = new LogRig({ fsync: 'never' });
   log.rig.arena.publish(true, 'peers');
   log.rig.set('key', 'v');
   log.rig.delete('key');
-  log.writer.round();
-  const version = graveOf(log.rig, 'key');
+  log.writer.commit();
+  const version = tombstoneOf(log.rig, 'key');
   const { nowMs } = log.rig;
   const { rig } = await recoverRig({ folder: log.folder, memoryBytes: 16 * MIB, nowMs });
-  for (const [hours, there] of [
+  for (const [hours, expected] of [
     [23, version],
     [24, undefined],
   ] as const) {
     rig.nowMs = nowMs + hours * 3_600_000;
     rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
-    expect(graveOf(rig, 'key')).toBe(there);
+    expect(tombstoneOf(rig, 'key')).toBe(expected);
   }
 });
 
-test('a torn tail is cut off, once', async () => {
+test('truncates a torn tail once', async () => {
   const log = new LogRig({ fsync: 'never' });
   for (let n = 0; n < 20; n++) {
     log.rig.set(`key ${n}`, 'v'.repeat(100));
-    log.writer.round();
+    log.writer.commit();
   }
   const path = logPath(log.folder, 1);
   const { length } = readFileSync(path);
   truncateSync(path, length - 15);
   const options = { folder: log.folder, memoryBytes: 16 * MIB, nowMs: log.rig.nowMs };
   const { rig, opened } = await recoverRig(options);
-  expect(opened.cut).toMatchObject({ name: '0000000001.orlop', bytes: 176 - 15 });
+  expect(opened.truncated).toMatchObject({ name: '0000000001.orlop', bytes: 176 - 15 });
   expect(rig.scan()).toHaveLength(19);
   expect(readFileSync(path)).toHaveLength(length - 176);
   const again = await recoverRig(options);
-  expect(again.opened.cut).toBeUndefined();
+  expect(again.opened.truncated).toBeUndefined();
   expect(again.rig.scan()).toHaveLength(19);
 });
 
-test('a damaged middle refuses the start, with file, offset and what to run', async () => {
+test('damage mid-file fails the start with file, offset and remedy', async () => {
   const log = new LogRig({ fileBytes: 3000 });
   for (let n = 0; n < 60; n++) {
     log.rig.set(`key ${n}`, 'v'.repeat(100));
-    log.writer.round();
+    log.writer.commit();
   }
   const files = readManifest(systemDevice, log.folder)?.files ?? [];
   expect(files.length).toBeGreaterThan(3);
@@ -339,9 +339,9 @@ test('a damaged middle refuses the start, with file, offset and what to run', as
     const bytes = readFileSync(path);
     bytes[300] = (bytes[300] ?? 0) ^ 4;
     writeFileSync(path, bytes);
-    const refusal = recoverRig(options);
-    await expect(refusal).rejects.toThrow(LogDamage);
-    await expect(refusal).rejects.toThrow(
+    const attempt = recoverRig(options);
+    await expect(attempt).rejects.toThrow(LogDamageError);
+    await expect(attempt).rejects.toThrow(
       new RegExp(`000000000${number}.orlop, offset (128|304): .*orlop log salvage ${log.folder}`),
     );
     bytes[300] = (bytes[300] ?? 0) ^ 4;
@@ -350,38 +350,38 @@ test('a damaged middle refuses the start, with file, offset and what to run', as
   expect((await recoverRig(options)).rig.scan()).toHaveLength(60);
 });
 
-test('files that are missing, foreign or of another node are refused', async () => {
+test('rejects invalid, misnumbered, truncated and missing files', async () => {
   const log = new LogRig({ fileBytes: 3000 });
   for (let n = 0; n < 60; n++) {
     log.rig.set(`key ${n}`, 'v'.repeat(100));
-    log.writer.round();
+    log.writer.commit();
   }
   const options = { folder: log.folder, memoryBytes: 16 * MIB, nowMs: log.rig.nowMs };
   const path = logPath(log.folder, 2);
   const bytes = readFileSync(path);
   writeFileSync(path, 'something else');
-  await expect(recoverRig(options)).rejects.toThrow(/only 14 bytes of the file's header/);
+  await expect(recoverRig(options)).rejects.toThrow(/truncated file header: only 14 bytes/);
   writeFileSync(path, readFileSync(logPath(log.folder, 3)));
-  await expect(recoverRig(options)).rejects.toThrow(/the file is number 3 of its log/);
+  await expect(recoverRig(options)).rejects.toThrow(/the header has file number 3/);
   writeFileSync(path, bytes.subarray(0, 1000));
-  await expect(recoverRig(options)).rejects.toThrow(LogDamage);
+  await expect(recoverRig(options)).rejects.toThrow(LogDamageError);
   systemDevice.remove(path);
   await expect(recoverRig(options)).rejects.toThrow(/the file is missing/);
 });
 
-test('what interrupted steps left behind is removed', async () => {
+test('removes orphaned files', async () => {
   const log = new LogRig({ fsync: 'never' });
   log.rig.set('key', 'v');
-  log.writer.round();
+  log.writer.commit();
   writeFileSync(logPath(log.folder, 77), 'half of a file');
   const options = { folder: log.folder, memoryBytes: 16 * MIB, nowMs: log.rig.nowMs };
   const { opened, rig } = await recoverRig(options);
   expect(opened.removed).toEqual(['0000000077.orlop']);
   expect(rig.get('key')).toBe('v');
-  expect(reportOn(systemDevice, log.folder).strangers).toEqual([]);
+  expect(inspectFolder(systemDevice, log.folder).orphans).toEqual([]);
 });
 
-test('an empty folder is a log without anything in it', async () => {
+test('a new folder recovers as an empty log', async () => {
   const { rig, opened } = await recoverRig({
     folder: `${newFolder()}/new/one`,
     memoryBytes: 16 * MIB,

@@ -1,13 +1,12 @@
-/** Watches how many bytes of buffers wait for the collector. */
+/** Measures the growth of ArrayBuffer memory that awaits garbage collection. */
 export class BufferGrowth {
-  /** The most that there were beyond the least: what other tests left may go meanwhile. */
+  /** Peak above the lowest sample, since garbage from other tests may be collected meanwhile. */
   bytes = 0;
-  #leastBytes = Number.POSITIVE_INFINITY;
+  #minBytes = Number.POSITIVE_INFINITY;
 
-  /** Takes one reading. */
-  look(): void {
+  sample(): void {
     const { arrayBuffers } = process.memoryUsage();
-    this.#leastBytes = Math.min(this.#leastBytes, arrayBuffers);
-    this.bytes = Math.max(this.bytes, arrayBuffers - this.#leastBytes);
+    this.#minBytes = Math.min(this.#minBytes, arrayBuffers);
+    this.bytes = Math.max(this.bytes, arrayBuffers - this.#minBytes);
   }
 }

@@ -1,7 +1,6 @@
-/** A device over real files that fails where a test says. */
+/** A `Device` wrapper that records calls and injects faults. */
 import type { Device, DeviceFile } from '../../../../src/persistence/disk/device.js';
 
-/** What can be asked of a device. */
 export type CallName =
   | 'makeFolder'
   | 'list'
@@ -16,43 +15,42 @@ export type CallName =
   | 'sync'
   | 'truncate';
 
-/** One call, before it is made. */
+/** A device call that is about to be made. */
 export interface Call {
   readonly name: CallName;
-  /** How many calls were made before, of any kind and of this one. */
+  /** Number of earlier calls. `indexOfName` counts only those with the same name. */
   readonly index: number;
   readonly indexOfName: number;
   readonly path: string;
-  /** Of a write or a read. */
+  /** Requested length of a read or write. */
   readonly bytes: number;
 }
 
-/** An error instead of the call, or a write or read of only so many bytes. */
+/** Either an error code to throw, or a byte limit for a short read or write. */
 export type Fault = { readonly code: string } | { readonly short: number };
 
-export type Plan = (call: Call) => Fault | undefined;
+export type FaultPlan = (call: Call) => Fault | undefined;
 
-/** What Node throws when a call fails. */
+/** Builds an error shaped like Node's system errors. */
 export function errorOf(code: string, call: string): NodeJS.ErrnoException {
-  return Object.assign(new Error(`${code}: made to fail, ${call}`), { code, syscall: call });
+  return Object.assign(new Error(`${code}: injected fault, ${call}`), { code, syscall: call });
 }
 
-/** Counts every call and lets some fail. */
 export class FaultyDevice implements Device {
   readonly calls: Call[] = [];
   fired = 0;
-  plan: Plan;
+  plan: FaultPlan;
   freeBytes = (folder: string): number => this.#device.freeBytes(folder);
   readonly #device: Device;
   readonly #counts = new Map<CallName, number>();
 
-  constructor(device: Device, plan: Plan = () => undefined) {
+  constructor(device: Device, plan: FaultPlan = () => undefined) {
     this.#device = device;
     this.plan = plan;
   }
 
-  /** Notes a call; throws or returns how many bytes it may move. */
-  ask(name: CallName, path: string, bytes = 0): number {
+  /** Records a call, then throws or returns the number of bytes that it may transfer. */
+  intercept(name: CallName, path: string, bytes = 0): number {
     const index = this.calls.length;
     const indexOfName = this.#counts.get(name) ?? 0;
     this.#counts.set(name, indexOfName + 1);
@@ -66,42 +64,42 @@ export class FaultyDevice implements Device {
   }
 
   makeFolder(folder: string): void {
-    this.ask('makeFolder', folder);
+    this.intercept('makeFolder', folder);
     this.#device.makeFolder(folder);
   }
 
   list(folder: string): string[] {
-    this.ask('list', folder);
+    this.intercept('list', folder);
     return this.#device.list(folder);
   }
 
   openToRead(path: string): DeviceFile {
-    this.ask('open', path);
+    this.intercept('open', path);
     return new FaultyFile(this, path, this.#device.openToRead(path));
   }
 
   openToWrite(path: string): DeviceFile {
-    this.ask('open', path);
+    this.intercept('open', path);
     return new FaultyFile(this, path, this.#device.openToWrite(path));
   }
 
   create(path: string): DeviceFile {
-    this.ask('create', path);
+    this.intercept('create', path);
     return new FaultyFile(this, path, this.#device.create(path));
   }
 
   rename(from: string, to: string): void {
-    this.ask('rename', from);
+    this.intercept('rename', from);
     this.#device.rename(from, to);
   }
 
   remove(path: string): void {
-    this.ask('remove', path);
+    this.intercept('remove', path);
     this.#device.remove(path);
   }
 
   syncFolder(folder: string): void {
-    this.ask('syncFolder', folder);
+    this.intercept('syncFolder', folder);
     this.#device.syncFolder(folder);
   }
 }
@@ -118,25 +116,25 @@ class FaultyFile implements DeviceFile {
   }
 
   size(): number {
-    this.#device.ask('size', this.#path);
+    this.#device.intercept('size', this.#path);
     return this.#file.size();
   }
 
   read(bytes: Uint8Array, at: number, length: number, offset: number): number {
-    return this.#file.read(bytes, at, this.#device.ask('read', this.#path, length), offset);
+    return this.#file.read(bytes, at, this.#device.intercept('read', this.#path, length), offset);
   }
 
   write(bytes: Uint8Array, at: number, length: number, offset: number): number {
-    return this.#file.write(bytes, at, this.#device.ask('write', this.#path, length), offset);
+    return this.#file.write(bytes, at, this.#device.intercept('write', this.#path, length), offset);
   }
 
   sync(): void {
-    this.#device.ask('sync', this.#path);
+    this.#device.intercept('sync', this.#path);
     this.#file.sync();
   }
 
   truncate(bytes: number): void {
-    this.#device.ask('truncate', this.#path);
+    this.#device.intercept('truncate', this.#path);
     this.#file.truncate(bytes);
   }
 

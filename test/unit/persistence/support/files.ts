@@ -1,27 +1,27 @@
-/** Log files for tests, made by the code that makes them in a node. */
+/** Builds log files for tests with the production writer. */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach } from 'vitest';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
-import { logPath } from '../../../../src/persistence/disk/names.js';
+import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import type { FileHeader, Purpose } from '../../../../src/persistence/format/fileHeader.js';
 import { FileScan } from '../../../../src/persistence/format/fileScan.js';
 import { LogFile } from '../../../../src/persistence/format/logFile.js';
 import { encodeRecord, type LogRecord } from '../../../../src/persistence/format/record.js';
-import { scanBlocks } from '../../../../src/persistence/format/survey.js';
+import { scanBlocks } from '../../../../src/persistence/format/verify.js';
 
-/** The time that versions in tests start from, Unix ms. */
+/** Base time for test versions, in Unix ms. */
 export const START_MS = 1_750_000_000_000;
 
 const folders: string[] = [];
 
-/** Files in memory, where there are such: these tests sync thousands of times. */
-const PLACE = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
+/** Prefer tmpfs, because these tests sync thousands of times. */
+const TEMP_ROOT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 
-/** A fresh folder, removed after the test. */
+/** Creates a temporary folder that is removed after the test. */
 export function newFolder(): string {
-  const folder = mkdtempSync(join(PLACE, 'orlop-log-'));
+  const folder = mkdtempSync(join(TEMP_ROOT, 'orlop-log-'));
   folders.push(folder);
   return folder;
 }
@@ -30,24 +30,23 @@ afterEach(() => {
   for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
 });
 
-/** The version of a write at `timeMs`. */
 export const versionAt = (timeMs: number): bigint => BigInt(timeMs) << 22n;
 
-/** A record of a key `n` with a value that tells it from others. */
+/** A put for `key ${n}` with a value unique to that key. */
 export function putRecord(n: number, valueBytes = 20, timeMs = START_MS + n): LogRecord {
   const value = Buffer.alloc(valueBytes, `value ${n} `);
   const key = Buffer.from(`key ${n}`);
   return { kind: 'put', encoding: 1, version: versionAt(timeMs), expiryMs: 0, key, value };
 }
 
-/** A header that is the same each time. */
+/** A deterministic file header. */
 export function headerOf(number: number, purpose: Purpose = 'feed'): FileHeader {
   const node = Uint8Array.from({ length: 16 }, (_, index) => index);
   const salt = Uint8Array.from({ length: 32 }, (_, index) => (number * 31 + index * 7) & 0xff);
-  return { purpose, number, node, salt, keyId: new Uint8Array(16), madeMs: START_MS };
+  return { purpose, number, node, salt, keyId: new Uint8Array(16), createdMs: START_MS };
 }
 
-/** A new file with blocks of these records, flushed but not ended. */
+/** Creates a file with the given blocks, flushed but without a footer. */
 export function fileOf(
   folder: string,
   number: number,
@@ -64,15 +63,16 @@ export function fileOf(
   return file;
 }
 
-/** What a file holds up to where it is whole: keys in order, and how the scan ended. */
+/** Returns the keys in a file's valid prefix, and how the scan ended. */
 export function readKeys(
   folder: string,
   number: number,
 ): { keys: string[]; ended: string; next: number; problem: string } {
   const scan = new FileScan(systemDevice, logPath(folder, number));
   const keys: string[] = [];
-  scanBlocks(scan, (walk) => {
-    while (walk.next()) if (walk.kind !== 'summary') keys.push(Buffer.from(walk.key()).toString());
+  scanBlocks(scan, (cursor) => {
+    while (cursor.next())
+      if (cursor.kind !== 'footer') keys.push(Buffer.from(cursor.key()).toString());
   });
   scan.close();
   return { keys, ended: String(scan.ended), next: scan.next, problem: scan.problem };

@@ -1,14 +1,13 @@
 /**
- * Logs and backups whose bytes are always the same. The folder `golden` holds them as they were
- * when format 1 was made: code that can't read them any more, or writes others, has changed the
- * format. What a tier reads are records of these files.
+ * Deterministic logs and backups. The `golden` folder holds their bytes as written when format 1
+ * was defined. Code that cannot read them, or writes different bytes, has changed the format.
  */
 import { fileURLToPath } from 'node:url';
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
-import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/dataKeys.js';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
-import { logName, MANIFEST } from '../../../../src/persistence/disk/names.js';
-import { replaceManifest } from '../../../../src/persistence/format/folder.js';
+import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import { logFileName, MANIFEST } from '../../../../src/persistence/disk/fileNames.js';
+import { replaceManifest } from '../../../../src/persistence/format/manifest.js';
 import type { LogRecord } from '../../../../src/persistence/format/record.js';
 import { fileOf, headerOf, putRecord, START_MS, versionAt } from './files.js';
 
@@ -21,7 +20,7 @@ const clearAt = (timeMs: number): LogRecord => ({
   value: new Uint8Array(0),
 });
 
-/** A remove, a clear, a value with an expiry, an empty one, one longer than a block. */
+/** A remove, a clear, a value with an expiry, an empty value, and one larger than a block. */
 const SPECIAL: readonly LogRecord[] = [
   { ...putRecord(3, 0), kind: 'remove', encoding: 0 },
   clearAt(START_MS + 5000),
@@ -32,17 +31,14 @@ const SPECIAL: readonly LogRecord[] = [
 
 const BLOCKS = [[putRecord(1), putRecord(2, 100), putRecord(3)], [putRecord(4, 7)]];
 
-/** The key of what is encrypted. */
 export const GOLDEN_KEY = Uint8Array.from({ length: 32 }, (_, index) => index * 5 + 1);
-/** The ring of what is encrypted. */
 export const GOLDEN_KEYS = new DataKeys([GOLDEN_KEY]);
 
-/** The path of what is kept under a name. */
 export function goldenPath(name: string): string {
   return fileURLToPath(new URL(`../golden/${name}`, import.meta.url));
 }
 
-/** Writes a log with an ended file and one that is not into a folder; the names of its files. */
+/** Writes a log with one finished and one unfinished file. Returns the file names. */
 export function makeGolden(folder: string, device: Device = systemDevice): string[] {
   const ended = fileOf(folder, 1, BLOCKS, device);
   ended.finish();
@@ -57,16 +53,16 @@ export function makeGolden(folder: string, device: Device = systemDevice): strin
     floor: 0n,
     files: [{ number: 1 }, { number: 2 }],
   });
-  return [MANIFEST, logName(1), logName(2)];
+  return [MANIFEST, logFileName(1), logFileName(2)];
 }
 
 /**
- * Writes a log that was killed, started again and compacted: a file without an end, which the
- * manifest knows, one that others were compacted into, and the one that is being written.
+ * Writes a log as after a crash, a restart and a compaction: a file without a footer whose end is
+ * in the manifest, a compacted file, and the active file.
  */
 export function makeGoldenCompacted(folder: string, device: Device = systemDevice): string[] {
   const torn = fileOf(folder, 5, BLOCKS, device);
-  const [end, summary] = [torn.length, torn.summary];
+  const [end, footer] = [torn.length, torn.footer];
   torn.close();
   const kept = [[clearAt(START_MS + 4000), putRecord(5001, 300)], [putRecord(5002, 1000)]];
   const compacted = fileOf(folder, 8, kept, device, 'compacted');
@@ -77,12 +73,11 @@ export function makeGoldenCompacted(folder: string, device: Device = systemDevic
     node: headerOf(1).node,
     next: 10,
     floor: versionAt(START_MS + 4500),
-    files: [{ number: 5, end, summary }, { number: 8 }, { number: 9 }],
+    files: [{ number: 5, end, footer }, { number: 8 }, { number: 9 }],
   });
-  return [MANIFEST, logName(5), logName(8), logName(9)];
+  return [MANIFEST, logFileName(5), logFileName(8), logFileName(9)];
 }
 
-/** Items that a backup has, and the bytes of one with all of them. */
 export const GOLDEN_ITEMS: readonly LogRecord[] = [
   putRecord(1),
   { ...putRecord(2), expiryMs: 4_102_444_800_000, encoding: 2 },
@@ -91,7 +86,6 @@ export const GOLDEN_ITEMS: readonly LogRecord[] = [
   putRecord(5, 300),
 ];
 
-/** The bytes of a backup. */
 export function makeGoldenBackup(keys: DataKeys = NO_KEYS): Uint8Array {
   const pieces: Uint8Array[] = [];
   const { salt } = headerOf(0);

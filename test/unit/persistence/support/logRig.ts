@@ -1,26 +1,25 @@
-/** A store, its feeds and a writer over real files, on a clock that the test turns. */
+/** Test harness: a store, its feeds and a WAL writer on real files, with a manual clock. */
 
 import type { Clock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import type { Fsync } from '../../../../src/config/config.js';
+import type { FsyncPolicy } from '../../../../src/config/config.js';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
-import { logPath } from '../../../../src/persistence/disk/names.js';
+import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import { FileScan } from '../../../../src/persistence/format/fileScan.js';
-import { readManifest, replaceManifest } from '../../../../src/persistence/format/folder.js';
 import type { Manifest } from '../../../../src/persistence/format/manifest.js';
-import { scanBlocks } from '../../../../src/persistence/format/survey.js';
-import { Merger } from '../../../../src/persistence/recovery/merger.js';
+import { readManifest, replaceManifest } from '../../../../src/persistence/format/manifest.js';
+import { scanBlocks } from '../../../../src/persistence/format/verify.js';
+import { Replayer } from '../../../../src/persistence/recovery/replayer.js';
 import type { Locator } from '../../../../src/persistence/tier/locator.js';
-import { Signals } from '../../../../src/persistence/wal/signals.js';
-import { Writer, type WriterNews } from '../../../../src/persistence/wal/writer.js';
+import { WalState } from '../../../../src/persistence/wal/walState.js';
+import { type WalEvent, WalWriter } from '../../../../src/persistence/wal/writeAheadLog.js';
 import type { FeedReader } from '../../../../src/store/feedReader.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { headerOf, newFolder } from './files.js';
 
-/** What a log rig is made from. */
 export interface LogRigOptions {
   readonly lanes?: number;
-  readonly fsync?: Fsync;
+  readonly fsync?: FsyncPolicy;
   readonly fileBytes?: number;
   readonly feedBytes?: number;
   readonly device?: Device;
@@ -28,48 +27,47 @@ export interface LogRigOptions {
   readonly memoryBytes?: number;
   readonly maxValueBytes?: number;
   readonly locator?: Locator;
-  /** A rig over a store that is there already. */
+  /** Reuses an existing store. */
   readonly rig?: Rig;
 }
 
-/** See the top of this file. */
 export class LogRig {
   readonly rig: Rig;
   readonly rigs: readonly Rig[];
   readonly folder: string;
-  readonly signals = Signals.create();
-  readonly news: WriterNews[] = [];
-  /** What the writer reads, one for each lane. */
+  readonly walState = WalState.create();
+  readonly events: WalEvent[] = [];
+  /** One per lane. */
   readonly feeds: readonly FeedReader[];
-  readonly writer: Writer;
-  /** The clock and the device of the writer, for others that work on the same log. */
+  readonly writer: WalWriter;
+  /** The writer's clock, for other components that work on the same log. */
   readonly clock: Clock;
   clockMs = 0;
 
   constructor(options: LogRigOptions = {}) {
     const lanes = options.lanes ?? 1;
     this.rig = options.rig ?? freshRig(options, lanes);
-    const others = Array.from({ length: lanes - 1 }, (_, n) => this.rig.beside(n + 1));
+    const others = Array.from({ length: lanes - 1 }, (_, n) => this.rig.onLane(n + 1));
     this.rigs = [this.rig, ...others];
     this.rig.arena.publish(true);
     this.folder = options.folder ?? newFolder();
     const clock: Clock = { nowMs: () => this.rig.nowMs, monotonicMs: () => this.clockMs };
     this.clock = clock;
     this.feeds = this.rigs.map((_, lane) => this.rig.arena.openFeed(lane));
-    this.writer = new Writer(
+    this.writer = new WalWriter(
       {
         device: options.device ?? systemDevice,
         clock,
         random: seededRandom(7),
         folder: this.folder,
         feeds: this.feeds,
-        signals: this.signals,
+        walState: this.walState,
         fsync: options.fsync ?? 'always',
         fileBytes: options.fileBytes ?? 1 << 30,
-        earlierBytes: 0,
+        existingBytes: 0,
         locator: options.locator,
-        refuse: (status) => this.rig.arena.refuseChanges(status),
-        tell: (news) => this.news.push(news),
+        setReadOnly: (status) => this.rig.arena.rejectWrites(status),
+        notify: (events) => this.events.push(events),
       },
       startingManifest(this.folder),
     );
@@ -81,7 +79,7 @@ function freshRig(options: LogRigOptions, lanes: number): Rig {
   return new Rig({ lanes, feedBytes, memoryBytes, maxValueBytes, build: 'release' });
 }
 
-/** The manifest of a folder, made if it never held a log. */
+/** Reads the folder's manifest, creating it if there is none. */
 export function startingManifest(folder: string): Manifest {
   const known = readManifest(systemDevice, folder);
   if (known !== undefined) return known;
@@ -90,26 +88,26 @@ export function startingManifest(folder: string): Manifest {
   return manifest;
 }
 
-/** A store with whatever the files in a folder hold, file after file. */
+/** Replays the folder's files in order into a new store. */
 export function replay(folder: string, nowMs: number): Rig {
   const rig = new Rig({ build: 'release' });
   rig.nowMs = nowMs;
-  const merger = new Merger({
+  const replayer = new Replayer({
     lane: rig.lane,
-    grants: rig.grants,
+    permissions: rig.permissions,
     nowMs,
     pause: () => undefined,
   });
   for (const { number } of readManifest(systemDevice, folder)?.files ?? []) {
     const scan = new FileScan(systemDevice, logPath(folder, number));
-    scanBlocks(scan, (walk) => {
-      while (walk.next()) {
-        if (walk.kind === 'put') merger.put(scan.bytes, walk);
-        else if (walk.kind === 'remove') merger.bury(scan.bytes, walk);
+    scanBlocks(scan, (cursor) => {
+      while (cursor.next()) {
+        if (cursor.kind === 'put') replayer.put(scan.bytes, cursor);
+        else if (cursor.kind === 'remove') replayer.remove(scan.bytes, cursor);
       }
     });
     scan.close();
   }
-  merger.flush();
+  replayer.flush();
   return rig;
 }

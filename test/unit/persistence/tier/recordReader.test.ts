@@ -4,18 +4,18 @@ import {
   type AsyncDevice,
   systemAsyncDevice,
 } from '../../../../src/persistence/disk/asyncDevice.js';
-import { DataKeys, KEY_BYTES, NO_KEYS } from '../../../../src/persistence/disk/dataKeys.js';
 import { encryptedDevice } from '../../../../src/persistence/disk/device.js';
-import { logPath } from '../../../../src/persistence/disk/names.js';
+import { DataKeys, KEY_BYTES, NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import { BLOCK_BYTES, LogFile } from '../../../../src/persistence/format/logFile.js';
 import { encodeRecord } from '../../../../src/persistence/format/record.js';
-import { RecordReader, type Sought } from '../../../../src/persistence/tier/recordReader.js';
+import { type RecordLookup, RecordReader } from '../../../../src/persistence/tier/recordReader.js';
 import { BufferGrowth } from '../support/bufferGrowth.js';
 import { headerOf, newFolder } from '../support/files.js';
 
 interface Written {
   readonly folder: string;
-  readonly sought: readonly Sought[];
+  readonly lookups: readonly RecordLookup[];
 }
 
 function flipByte(path: string, at: number): void {
@@ -27,7 +27,7 @@ function flipByte(path: string, at: number): void {
 const valueFor = (n: number, length: number): Uint8Array =>
   Uint8Array.from({ length }, (_, at) => (at * 31 + n) & 0xff);
 
-/** A log file with one record for each length; what to ask for to read them. */
+/** Writes a log file with one record per length, and returns the lookups for them. */
 function write(
   folder: string,
   number: number,
@@ -35,11 +35,11 @@ function write(
   keys = NO_KEYS,
 ): Written {
   const file = LogFile.create(encryptedDevice(keys), folder, headerOf(number));
-  const sought: Sought[] = [];
-  file.onRecord = (walk, offset) => {
-    const { valueLength: length } = walk;
-    const key = walk.key().slice();
-    sought.push({ file: number, offset, key, version: walk.version(), length });
+  const lookups: RecordLookup[] = [];
+  file.onRecord = (cursor, offset) => {
+    const { valueLength: length } = cursor;
+    const key = cursor.key().slice();
+    lookups.push({ file: number, offset, key, version: cursor.version(), length });
   };
   lengths.forEach((length, n) => {
     const fields = { kind: 'put', encoding: 0, version: BigInt(n + 7), expiryMs: 0 } as const;
@@ -49,7 +49,7 @@ function write(
   file.onRecord = undefined;
   file.finish();
   file.close();
-  return { folder, sought };
+  return { folder, lookups };
 }
 
 function open(
@@ -60,15 +60,18 @@ function open(
   return new RecordReader({ device, folder, keys });
 }
 
-const read = (reader: RecordReader, sought: Sought | undefined): Promise<Uint8Array | undefined> =>
+const read = (
+  reader: RecordReader,
+  sought: RecordLookup | undefined,
+): Promise<Uint8Array | undefined> =>
   sought === undefined ? Promise.reject(new Error('none')) : reader.read(sought, (v) => v.slice());
 
-test('reads each record of a file, short and long ones', async () => {
+test('reads small and large records', async () => {
   const lengths = [256, 1000, 1, 16_000, BLOCK_BYTES, 70_000, 300, 1 << 20, 256];
-  const { folder, sought } = write(newFolder(), 3, lengths);
-  expect(sought).toHaveLength(lengths.length);
+  const { folder, lookups } = write(newFolder(), 3, lengths);
+  expect(lookups).toHaveLength(lengths.length);
   const reader = open(folder);
-  const values = await Promise.all(sought.map((each) => read(reader, each)));
+  const values = await Promise.all(lookups.map((each) => read(reader, each)));
   values.forEach((value, n) => {
     const wanted = valueFor(n, lengths[n] ?? 0);
     expect([n, Buffer.compare(value ?? Buffer.of(), wanted)]).toEqual([n, 0]);
@@ -76,35 +79,35 @@ test('reads each record of a file, short and long ones', async () => {
   reader.close();
 });
 
-test('what was decrypted does not wait for the collector', async () => {
+test('frees decryption buffers immediately', async () => {
   const keys = new DataKeys([new Uint8Array(KEY_BYTES)]);
-  const { folder, sought } = write(newFolder(), 3, Array(1000).fill(10_000), keys);
+  const { folder, lookups } = write(newFolder(), 3, Array(1000).fill(10_000), keys);
   const reader = open(folder, systemAsyncDevice, keys);
   const growth = new BufferGrowth();
-  for (const each of sought) {
+  for (const each of lookups) {
     expect(await reader.read(each, ({ length }) => length)).toBe(10_000);
-    growth.look();
+    growth.sample();
   }
   reader.close();
   expect(growth.bytes).toBeLessThan(2 ** 20);
 });
 
-test('reads what is encrypted, with the right key alone', async () => {
+test('reads an encrypted file only with the right key', async () => {
   const keyOf = (byte: number): Uint8Array => new Uint8Array(KEY_BYTES).fill(byte);
   const lengths = [256, BLOCK_BYTES, 70_000, 300];
-  const { folder, sought } = write(newFolder(), 3, lengths, new DataKeys([keyOf(1)]));
+  const { folder, lookups } = write(newFolder(), 3, lengths, new DataKeys([keyOf(1)]));
   const reader = open(folder, systemAsyncDevice, new DataKeys([keyOf(2), keyOf(1)]));
-  for (const [n, each] of sought.entries()) {
+  for (const [n, each] of lookups.entries()) {
     const value = (await read(reader, each)) ?? Buffer.of();
     expect([n, Buffer.compare(value, valueFor(n, lengths[n] ?? 0))]).toEqual([n, 0]);
   }
   reader.close();
   for (const keys of [NO_KEYS, new DataKeys([keyOf(2)])]) {
-    await expect(read(open(folder, systemAsyncDevice, keys), sought[0])).rejects.toThrow('key');
+    await expect(read(open(folder, systemAsyncDevice, keys), lookups[0])).rejects.toThrow('key');
   }
 });
 
-test('reads what is not ended and still grows', async () => {
+test('reads from the active file while it grows', async () => {
   const folder = newFolder();
   const file = LogFile.create(encryptedDevice(NO_KEYS), folder, headerOf(1));
   let offset = 0;
@@ -124,17 +127,17 @@ test('reads what is not ended and still grows', async () => {
   file.close();
 });
 
-test('finds nothing for another key, version, length or block', async () => {
-  const { folder, sought } = write(newFolder(), 1, [400, 400, 20_000, 400]);
+test('finds nothing if the key, version, length or offset differs', async () => {
+  const { folder, lookups } = write(newFolder(), 1, [400, 400, 20_000, 400]);
   const reader = open(folder);
-  const [first] = sought;
+  const [first] = lookups;
   if (first === undefined) throw new Error('nothing was written');
   for (const wrong of [
     { key: Buffer.from('key 1') },
     { version: 8n },
     { length: 401 },
     { length: 20_000 },
-    { offset: sought[2]?.offset ?? 0 },
+    { offset: lookups[2]?.offset ?? 0 },
     { offset: first.offset + 8 },
     { offset: 8 },
     { offset: 1 << 30 },
@@ -145,9 +148,9 @@ test('finds nothing for another key, version, length or block', async () => {
   reader.close();
 });
 
-test('a changed bit anywhere in the block is found', async () => {
-  const { folder, sought } = write(newFolder(), 1, [300]);
-  const [first] = sought;
+test('detects a flipped bit anywhere in the block', async () => {
+  const { folder, lookups } = write(newFolder(), 1, [300]);
+  const [first] = lookups;
   const at = first?.offset ?? 0;
   for (let byte = at; byte < at + 32 + 340; byte += 7) {
     flipByte(logPath(folder, 1), byte);
@@ -161,11 +164,11 @@ test('a changed bit anywhere in the block is found', async () => {
   reader.close();
 });
 
-test('a file that is cut off, of another number, or no log file has nothing', async () => {
-  const { folder, sought } = write(newFolder(), 1, [300, 300]);
+test('finds nothing in a truncated or misnumbered file', async () => {
+  const { folder, lookups } = write(newFolder(), 1, [300, 300]);
   renameSync(logPath(folder, 1), logPath(folder, 2));
   const reader = open(folder);
-  const [first] = sought;
+  const [first] = lookups;
   if (first === undefined) throw new Error('nothing was written');
   expect(await read(reader, { ...first, file: 2 })).toBeUndefined();
   renameSync(logPath(folder, 2), logPath(folder, 1));
@@ -176,24 +179,24 @@ test('a file that is cut off, of another number, or no log file has nothing', as
   expect(await read(reader, first)).toBeUndefined();
 });
 
-test('a file that is gone is an error, and is looked for again', async () => {
+test('rejects for a missing file and retries on the next read', async () => {
   const folder = newFolder();
   const reader = open(folder);
   const sought = { file: 1, offset: 128, key: Buffer.from('key 0'), version: 7n, length: 300 };
   await expect(read(reader, sought)).rejects.toMatchObject({ code: 'ENOENT' });
   write(folder, 1, [300]);
   expect(await read(reader, sought)).toEqual(valueFor(0, 300));
-  // One that is open is still there.
+  // An open file stays readable after it is unlinked.
   rmSync(logPath(folder, 1));
   expect(await read(reader, sought)).toEqual(valueFor(0, 300));
-  reader.tidy();
+  reader.closeIdle();
   expect(await read(reader, sought)).toEqual(valueFor(0, 300));
-  reader.tidy();
-  reader.tidy();
+  reader.closeIdle();
+  reader.closeIdle();
   await expect(read(reader, sought)).rejects.toMatchObject({ code: 'ENOENT' });
 });
 
-test('opens a file once for many reads, and closes those that are too many', async () => {
+test('caches open files and closes those beyond the limit', async () => {
   const folder = newFolder();
   let opened = 0;
   let closed = 0;
@@ -209,7 +212,7 @@ test('opens a file once for many reads, and closes those that are too many', asy
     },
   };
   const reader = open(folder, device);
-  const all = Array.from({ length: 100 }, (_, n) => write(folder, n + 1, [300]).sought[0]);
+  const all = Array.from({ length: 100 }, (_, n) => write(folder, n + 1, [300]).lookups[0]);
   await Promise.all(Array.from({ length: 20 }, () => read(reader, all[0])));
   expect(opened).toBe(1);
   for (const sought of all) expect(await read(reader, sought)).toEqual(valueFor(0, 300));

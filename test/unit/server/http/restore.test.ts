@@ -1,55 +1,54 @@
 import { gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { firstVersionOf } from '../../../../src/base/versionTime.js';
+import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
-import { NO_KEYS } from '../../../../src/persistence/disk/dataKeys.js';
 import { systemDevice } from '../../../../src/persistence/disk/device.js';
+import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
 import {
   Restore,
-  type Restored,
   type RestoreFailure,
+  type RestoreSummary,
 } from '../../../../src/server/http/restore.js';
-import { RestoreRoom } from '../../../../src/server/http/restoreRoom.js';
-import { Loop } from '../../../support/loop.js';
+import { RestoreBuffers } from '../../../../src/server/http/restoreBuffers.js';
+import { PipelineHarness } from '../../../support/pipelineHarness.js';
 
 const MAX_SKEW_MS = 500;
 
-/** A backup with an item for each of these times. */
+/** Builds a backup with one item per version timestamp. */
 function backupOf(timesMs: readonly number[]): Uint8Array {
-  const pieces: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   const writer = new BackupWriter(
     new Uint8Array(32),
     0,
-    (bytes) => void pieces.push(bytes.slice()),
+    (bytes) => void chunks.push(bytes.slice()),
   );
   for (const [n, timeMs] of timesMs.entries()) {
     const fields = {
       kind: 'put',
       encoding: 0,
-      version: firstVersionOf(timeMs),
+      version: firstVersionAt(timeMs),
       expiryMs: 0,
     } as const;
     writer.put(fields, Buffer.from(`key ${n}`), Buffer.from('value'));
   }
   writer.finish();
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }
 
-function rig(merge = false) {
-  const loop = new Loop();
-  const { gather, timers, store } = loop;
-  const results: (Restored | RestoreFailure)[] = [];
+function setUp(merge = false) {
+  const loop = new PipelineHarness();
+  const { pipeline, timers } = loop;
+  const results: (RestoreSummary | RestoreFailure)[] = [];
   const restore = new Restore({
-    gather,
+    pipeline,
     timers,
     clock: timers,
-    grants: store.constant('GRANTS_ALL'),
     merge,
     maxSkewMs: MAX_SKEW_MS,
-    mergeObstacle: () => undefined,
+    checkMerge: () => undefined,
     maxFrameBytes: 1024 * 1024,
     keys: NO_KEYS,
-    room: new RestoreRoom(),
+    buffers: new RestoreBuffers(),
     done: (result) => results.push(result),
   });
   return { restore, timers, results };
@@ -58,59 +57,61 @@ function rig(merge = false) {
 test.each([
   { merge: true, restored: 2, refused: 2 },
   { merge: false, restored: 4, refused: 0 },
-])('items from the future are not merged: $merge', ({ merge, restored, refused }) => {
-  const { restore, timers, results } = rig(merge);
+])('future timestamps are rejected only when merging: $merge', ({ merge, restored, refused }) => {
+  const { restore, timers, results } = setUp(merge);
   const nowMs = timers.nowMs();
   const skews = [-1, MAX_SKEW_MS, MAX_SKEW_MS + 1, 1e12];
-  restore.take(backupOf(skews.map((skewMs) => nowMs + skewMs)), true);
-  timers.settle();
+  restore.push(backupOf(skews.map((skewMs) => nowMs + skewMs)), true);
+  timers.runUntilIdle();
   expect(results).toEqual([{ items: 4, restored, older: 0, expired: 0, refused }]);
 });
 
-describe('a body that comes faster than it is restored', () => {
+describe('a body that arrives faster than it is restored', () => {
   const ITEMS = 60_000;
-  const PIECE_BYTES = 100_001;
+  const CHUNK_BYTES = 100_001;
   const backup = backupOf(Array(ITEMS).fill(1));
   afterEach(() => {
     vi.unstubAllEnvs();
     vi.restoreAllMocks();
   });
 
-  /** Hands all of it over in one turn. */
+  /** Pushes the whole body within one event loop iteration. */
   function flood(body: Uint8Array): unknown[] {
-    const { restore, timers, results } = rig();
-    for (let at = 0; at < body.length; at += PIECE_BYTES) {
-      restore.take(body.subarray(at, at + PIECE_BYTES), false);
+    const { restore, timers, results } = setUp();
+    for (let at = 0; at < body.length; at += CHUNK_BYTES) {
+      restore.push(body.subarray(at, at + CHUNK_BYTES), false);
     }
-    restore.take(new Uint8Array(0), true);
-    timers.settle();
+    restore.push(new Uint8Array(0), true);
+    timers.runUntilIdle();
     return results;
   }
 
-  test('waits for its turn', () => {
+  test('is spooled and fully restored', () => {
     expect(flood(backup)).toMatchObject([{ items: ITEMS, restored: ITEMS }]);
   });
 
-  test('is checked to its end', () => {
-    const message = expect.stringContaining(`its end is missing; ${ITEMS} items before`);
+  test('is checked for truncation', () => {
+    const message = expect.stringContaining(`the footer is missing; ${ITEMS} items were restored`);
     expect(flood(backup.subarray(0, -8))).toEqual([{ status: 'BAD_REQUEST', message }]);
   });
 
-  test('is refused where it can not wait', () => {
+  test('is rejected if the spool cannot be created', () => {
     vi.stubEnv('TMPDIR', '/dev/null');
     const message = expect.stringContaining('ENOTDIR');
     expect(flood(backup)).toEqual([{ status: 'TOO_LARGE', message }]);
   });
 
-  test('takes half of what is free on its disk at most: the log may be there, too', () => {
-    const free = vi.spyOn(systemDevice, 'freeBytes').mockReturnValue(4 * PIECE_BYTES);
+  test('uses at most half the free disk space, which the data log may share', () => {
+    const free = vi.spyOn(systemDevice, 'freeBytes').mockReturnValue(4 * CHUNK_BYTES);
     const message = expect.stringContaining('ENOSPC');
     expect(flood(backup)).toEqual([{ status: 'TOO_LARGE', message }]);
     free.mockReturnValue(2 * backup.length);
     expect(flood(backup)).toMatchObject([{ restored: ITEMS }]);
   });
 
-  test('is not taken for damaged if it is compressed', () => {
-    expect(flood(gzipSync(backup))).toMatchObject([{ message: expect.stringMatching(/unpack/) }]);
+  test('is reported as compressed, not as corrupt', () => {
+    expect(flood(gzipSync(backup))).toMatchObject([
+      { message: expect.stringMatching(/decompress it first/) },
+    ]);
   });
 });

@@ -3,19 +3,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../../src/base/random.js';
+import { HintBuffer } from '../../../../../src/cluster/replication/hints/hintBuffer.js';
 import {
   HINT_FILE,
   HintFile,
   readHints,
 } from '../../../../../src/cluster/replication/hints/hintFile.js';
-import { Hints } from '../../../../../src/cluster/replication/hints/hints.js';
-import { DataKeys, KEY_BYTES } from '../../../../../src/persistence/disk/dataKeys.js';
 import {
   type Device,
   encryptedDevice,
   systemDevice,
 } from '../../../../../src/persistence/disk/device.js';
-import { FILE_HEAD_BYTES } from '../../../../../src/persistence/format/blockFile.js';
+import { DataKeys, KEY_BYTES } from '../../../../../src/persistence/disk/encryption.js';
+import { BLOCK_FILE_HEADER_BYTES } from '../../../../../src/persistence/format/blockFile.js';
 
 const LIMITS = { bytes: 1000, ageMs: 10_000 };
 const [OLD, FRESH] = [1, 2].map((byte) => new Uint8Array(KEY_BYTES).fill(byte)) as [
@@ -23,7 +23,7 @@ const [OLD, FRESH] = [1, 2].map((byte) => new Uint8Array(KEY_BYTES).fill(byte)) 
   Uint8Array,
 ];
 const deviceWith = (...keys: readonly Uint8Array[]): Device => encryptedDevice(new DataKeys(keys));
-/** No two salts of this file are the same, as none of a machine are. */
+/** Shared by all tests so that salts never repeat, as in production. */
 const random = seededRandom(1);
 
 let folder = '';
@@ -34,24 +34,24 @@ afterEach(() => rmSync(folder, { recursive: true }));
 
 const path = (): string => join(folder, HINT_FILE);
 
-/** A process: its wall clock goes on from run to run, its monotonic one does not. */
+/** One process lifetime. The wall clock continues across runs; the monotonic clock restarts. */
 class Run {
   readonly failures: unknown[] = [];
-  readonly clock = { nowMs: () => this.nowMs, monotonicMs: () => this.nowMs - this.bornMs };
+  readonly clock = { nowMs: () => this.nowMs, monotonicMs: () => this.nowMs - this.startedMs };
   readonly file: HintFile;
-  readonly hints: Hints;
-  readonly damagedBytes: number;
+  readonly hints: HintBuffer;
+  readonly corruptBytes: number;
   nowMs: number;
-  readonly bornMs: number;
+  readonly startedMs: number;
 
   constructor(nowMs: number, device: Device = systemDevice) {
     this.nowMs = nowMs;
-    this.bornMs = nowMs - 77;
+    this.startedMs = nowMs - 77;
     const failed = (error: unknown): void => void this.failures.push(error);
-    this.file = new HintFile({ device, folder, clock: this.clock, random, failed });
-    this.hints = new Hints(LIMITS, this.file);
+    this.file = new HintFile({ device, folder, clock: this.clock, random, onError: failed });
+    this.hints = new HintBuffer(LIMITS, this.file);
     const found = readHints(device, folder, this.clock);
-    this.damagedBytes = found.damagedBytes;
+    this.corruptBytes = found.corruptBytes;
     for (const [id, kept] of found.hints) {
       this.hints.restore(id, kept, this.clock.monotonicMs());
     }
@@ -60,26 +60,26 @@ class Run {
 
   keep(id: string, key: string, version: number, bytes = 10): void {
     const record = new Uint8Array(bytes).fill(version);
-    this.hints.keep(id, { key, version: BigInt(version), record }, this.clock.monotonicMs());
+    this.hints.add(id, { key, version: BigInt(version), record }, this.clock.monotonicMs());
   }
 
   flush(): void {
     this.file.flush(this.hints.entryBytes, () => this.hints.all());
   }
 
-  /** What is kept: for whom, of which key, in which version. */
+  /** The stored hints as "node key version". */
   get kept(): string[] {
     return [...this.hints.all()].map(([id, { key, version }]) => `${id} ${key} ${version}`);
   }
 }
 
 const KINDS = [
-  ['in the clear', systemDevice],
+  ['unencrypted', systemDevice],
   ['encrypted', deviceWith(OLD)],
 ] as const;
 
-describe.each(KINDS)('hints of a run, %s,', (_, device) => {
-  test('are there in the next one, but for what was delivered, replaced or settled', () => {
+describe.each(KINDS)('hints across restarts (%s)', (_, device) => {
+  test('survive unless delivered, replaced or discarded', () => {
     const first = new Run(1_000_000, device);
     for (const key of ['x', 'y', 'ÿ\u0000']) first.keep('b', key, 1);
     first.keep('b', 'x', 3);
@@ -87,19 +87,19 @@ describe.each(KINDS)('hints of a run, %s,', (_, device) => {
     first.keep('c', 'x', 9);
     first.keep('d', 'z', 1);
     first.flush();
-    first.hints.delivered('b', first.hints.next('b', 10, 0, 9n).slice(0, 1));
-    first.hints.settle('d');
+    first.hints.markDelivered('b', first.hints.nextBatch('b', 10, 0, 9n).slice(0, 1));
+    first.hints.discardFor('d');
     first.flush();
     const second = new Run(1_000_500, device);
     expect(second.kept).toEqual(first.kept);
     expect([...second.hints.all()].map(([, kept]) => kept.record)).toEqual(
       [...first.hints.all()].map(([, kept]) => kept.record),
     );
-    expect([second.damagedBytes, second.kept.length]).toEqual([0, 3]);
+    expect([second.corruptBytes, second.kept.length]).toEqual([0, 3]);
     expect(new Run(1_001_000, device).kept).toEqual(first.kept);
   });
 
-  test('grow old over all runs, and are let go in the end', () => {
+  test('keep aging and eventually expire', () => {
     const first = new Run(1_000_000, device);
     first.keep('b', 'x', 1);
     first.flush();
@@ -108,16 +108,16 @@ describe.each(KINDS)('hints of a run, %s,', (_, device) => {
     second.flush();
     const third = new Run(1_010_500, device);
     expect(third.kept).toEqual(['b y 1']);
-    expect(third.hints.isIncomplete('b')).toBe(true);
+    expect(third.hints.needsRepair('b')).toBe(true);
   });
 
-  test('of which there are none are no damage', () => {
+  test('do not report an empty file as corrupt', () => {
     const first = new Run(1_000_000, device);
-    expect(statSync(path()).size).toBe(FILE_HEAD_BYTES);
-    expect([first.damagedBytes, new Run(1_000_001, device).damagedBytes]).toEqual([0, 0]);
+    expect(statSync(path()).size).toBe(BLOCK_FILE_HEADER_BYTES);
+    expect([first.corruptBytes, new Run(1_000_001, device).corruptBytes]).toEqual([0, 0]);
   });
 
-  test('that were not flushed are not there, as after a kill', () => {
+  test('are lost if the process is killed before a flush', () => {
     const first = new Run(1_000_000, device);
     first.keep('b', 'x', 1);
     first.flush();
@@ -126,24 +126,24 @@ describe.each(KINDS)('hints of a run, %s,', (_, device) => {
   });
 });
 
-describe.each(KINDS)('a file, %s,', (_, device) => {
-  test('that is cut anywhere keeps what is whole, and says how much is not', () => {
+describe.each(KINDS)('hint file (%s)', (_, device) => {
+  test('keeps complete blocks after truncation and counts the rest', () => {
     const first = new Run(1_000_000, device);
     first.keep('b', 'x', 1);
     first.flush();
-    const whole = statSync(path()).size;
+    const intactBytes = statSync(path()).size;
     first.keep('b', 'y', 2);
     first.flush();
     const bytes = readFileSync(path());
-    for (let length = whole; length < bytes.length; length++) {
+    for (let length = intactBytes; length < bytes.length; length++) {
       writeFileSync(path(), bytes.subarray(0, length));
       const found = readHints(device, folder, first.clock);
       expect(found.hints.map(([, { key }]) => key)).toEqual(['x']);
-      expect(found.damagedBytes).toBe(length - whole);
+      expect(found.corruptBytes).toBe(length - intactBytes);
     }
   });
 
-  test('in which any byte is another loses what is behind it, and never says what was not', () => {
+  test('loads only a valid prefix when any byte is corrupt', () => {
     const first = new Run(1_000_000, device);
     for (const [n, key] of ['x', 'y', 'z'].entries()) {
       first.keep('b', key, n + 1);
@@ -155,16 +155,16 @@ describe.each(KINDS)('a file, %s,', (_, device) => {
       broken[at] = (broken[at] ?? 0) ^ 0x10;
       writeFileSync(path(), broken);
       const found = readHints(device, folder, first.clock);
-      expect(found.damagedBytes).toBeGreaterThan(0);
-      const said = found.hints.map(([id, { key, version }]) => `${id} ${key} ${version}`);
-      expect(['b x 1', 'b y 2', 'b z 3'].slice(0, said.length)).toEqual(said);
+      expect(found.corruptBytes).toBeGreaterThan(0);
+      const loaded = found.hints.map(([id, { key, version }]) => `${id} ${key} ${version}`);
+      expect(['b x 1', 'b y 2', 'b z 3'].slice(0, loaded.length)).toEqual(loaded);
     }
     const next = new Run(1_000_001, device);
-    expect(next.damagedBytes).toBeGreaterThan(0);
-    expect(new Run(1_000_002, device).damagedBytes).toBe(0);
+    expect(next.corruptBytes).toBeGreaterThan(0);
+    expect(new Run(1_000_002, device).corruptBytes).toBe(0);
   });
 
-  test('is written anew when most of it says nothing any more', () => {
+  test('is compacted when most entries are obsolete', () => {
     const run = new Run(1_000_000, device);
     for (let n = 1; n <= 12_000; n++) {
       run.keep('b', 'x', n, 500);
@@ -175,7 +175,7 @@ describe.each(KINDS)('a file, %s,', (_, device) => {
     expect(new Run(1_000_001, device).kept).toEqual(['b x 12000']);
   });
 
-  test('that the device refuses is given up, once, and the hints stay in memory', () => {
+  test('is abandoned after an I/O error, and hints stay in memory', () => {
     let closed = 0;
     const full: Device = {
       ...device,
@@ -208,31 +208,31 @@ describe.each(KINDS)('a file, %s,', (_, device) => {
   });
 });
 
-describe('an encrypted file', () => {
+describe('encrypted hint file', () => {
   const known = { id: 'a-known-node', key: 'a known key', bytes: Buffer.from('a known value') };
   const found = (): string[] => {
     const bytes = readFileSync(path());
     return [known.id, known.key, known.bytes].filter((part) => bytes.includes(part)).map(String);
   };
-  const leave = (device: Device): void => {
+  const writeKnownHint = (device: Device): void => {
     const run = new Run(1_000_000, device);
     const hint = { key: known.key, version: 1n, record: known.bytes };
-    run.hints.keep(known.id, hint, run.clock.monotonicMs());
+    run.hints.add(known.id, hint, run.clock.monotonicMs());
     run.flush();
   };
 
-  test('shows nothing of what it says, which one in the clear does', () => {
-    leave(systemDevice);
+  test('contains no plaintext, unlike an unencrypted one', () => {
+    writeKnownHint(systemDevice);
     expect(found()).toEqual([known.id, known.key, 'a known value']);
-    // The file of before is gone as soon as there is a key.
+    // The unencrypted file is replaced as soon as a key is configured.
     expect(new Run(1_000_001, deviceWith(OLD)).kept).toEqual(['a-known-node a known key 1']);
     expect(found()).toEqual([]);
-    leave(deviceWith(OLD));
+    writeKnownHint(deviceWith(OLD));
     expect(found()).toEqual([]);
   });
 
-  test('is written with the first key, and read with any that is there', () => {
-    leave(deviceWith(OLD));
+  test('is written with the first key and read with any configured key', () => {
+    writeKnownHint(deviceWith(OLD));
     expect(new Run(1_000_001, deviceWith(FRESH, OLD)).kept.length).toBe(1);
     expect(new Run(1_000_002, deviceWith(FRESH)).kept.length).toBe(1);
     expect(() => new Run(1_000_003, deviceWith(OLD))).toThrow(/encrypted with the key/);
@@ -240,10 +240,10 @@ describe('an encrypted file', () => {
     expect(new Run(1_000_005, deviceWith(FRESH)).kept.length).toBe(1);
   });
 
-  test('never has the same key as another one, so that no block passes in another place', () => {
+  test('uses a unique key per file, so blocks cannot be transplanted', () => {
     const blocks = [1, 2].map(() => {
-      leave(deviceWith(OLD));
-      return readFileSync(path()).subarray(FILE_HEAD_BYTES);
+      writeKnownHint(deviceWith(OLD));
+      return readFileSync(path()).subarray(BLOCK_FILE_HEADER_BYTES);
     });
     expect(blocks[0]?.length).toBe(blocks[1]?.length);
     const halves = blocks.map((block) => block.subarray(8).toString('hex'));
@@ -251,7 +251,7 @@ describe('an encrypted file', () => {
   });
 });
 
-test('a file of hints that are smaller than their names is not written anew for each', () => {
+test('does not compact on every flush when keys are larger than records', () => {
   const run = new Run(1_000_000);
   for (let n = 0; n < 100; n++) run.keep('b', `${n}`.padEnd(60_000), 1, 1);
   run.flush();

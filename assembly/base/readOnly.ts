@@ -1,0 +1,19 @@
+/**
+ * Read-only mode: writes are rejected with a status while the data log's disk is full or has
+ * failed. Replicated writes are rejected too, since they would fill the unconsumed feeds and block
+ * all requests behind them.
+ */
+import { H_READ_ONLY_STATUS } from "./layout";
+
+/** The status for writes as of the start of this batch; `STATUS_OK` if they are accepted. */
+export let readOnlyStatus: u32 = 0;
+
+@inline
+export function refreshReadOnlyStatus(): void {
+  readOnlyStatus = atomic.load<u32>(H_READ_ONLY_STATUS);
+}
+
+/** Rejects writes with `status` from the next batch on; `STATUS_OK` accepts them again. */
+export function rejectWrites(status: u32): void {
+  atomic.store<u32>(H_READ_ONLY_STATUS, status);
+}

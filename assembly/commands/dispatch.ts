@@ -1,0 +1,212 @@
+/**
+ * Validates and authorizes one request, then dispatches it to its command. The checks run in the
+ * order in which `docs/internals/protocol.md` lists their statuses.
+ */
+import { COUNTER_GET_ERROR, COUNTER_UNKNOWN, count } from "../base/counters";
+import { tierMinBytes } from "../base/layout";
+import {
+  COMMAND_CLEAR, COMMAND_DELETE, COMMAND_GET, COMMAND_INCR, COMMAND_MERGE, COMMAND_NONE,
+  COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, authorize,
+} from "../base/permissions";
+import { readOnlyStatus } from "../base/readOnly";
+import {
+  FLAG_CURSOR, FLAG_DELTA, FLAG_EXPIRY, FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_INITIAL,
+  FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_PEEK, FLAG_RETURN_OLD,
+  FLAG_TOMBSTONE, FLAG_TTL, FLAG_VERSION, FLAG_WITH_META, OP_CLEAR, OP_DELETE, OP_GET, OP_HELLO,
+  OP_INCR, OP_MERGE, OP_PING, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE,
+  STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT, STATUS_UNSUPPORTED,
+} from "../base/wire";
+import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
+import { setOrigin } from "../table/feed";
+import { clear } from "./clear";
+import { remove } from "./delete";
+import { get } from "./get";
+import { incr } from "./incr";
+import { merge } from "./merge";
+import { DONE } from "./outcome";
+import { ping } from "./ping";
+import { purge } from "./purge";
+import {
+  deadlineMs, field, flags, has, isExpiryValid, keyAt, keyLength, kind, level, namespace_,
+  reservedByte, valueLength,
+} from "./request";
+import { respondStatus } from "./response";
+import { scan } from "./scan";
+import { set } from "./set";
+import { touch } from "./touch";
+
+const GET_FLAGS: u32 = FLAG_WITH_META | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION;
+const SET_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT
+  | FLAG_KEEP_TTL | FLAG_RETURN_OLD | FLAG_WITH_META;
+const DELETE_FLAGS: u32 = FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK;
+const TOUCH_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_WITH_META;
+const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLAG_IF_PRESENT
+  | FLAG_WITH_META;
+const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
+  | FLAG_IF_PRESENT | FLAG_NO_VALUE;
+const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK;
+/** The highest consistency level. The coordinator enforces levels; the core only validates them. */
+const LEVEL_MAX: u32 = 2;
+/** The highest encoding; the type above it is reserved and 0. */
+export const KIND_MAX: u32 = 2;
+
+@inline
+function flagsFor(op: u32): u32 {
+  switch (op) {
+    case OP_GET: return GET_FLAGS;
+    case OP_SET: return SET_FLAGS;
+    case OP_DELETE: return DELETE_FLAGS;
+    case OP_TOUCH: return TOUCH_FLAGS;
+    case OP_INCR: return INCR_FLAGS;
+    case OP_MERGE: return MERGE_FLAGS;
+    case OP_SCAN: return SCAN_FLAGS;
+    case OP_CLEAR: return FLAG_VERSION;
+    default: return 0;
+  }
+}
+
+@inline
+function commandFor(op: u32): u32 {
+  switch (op) {
+    case OP_GET: return COMMAND_GET;
+    case OP_SET: return COMMAND_SET;
+    case OP_DELETE: return COMMAND_DELETE;
+    case OP_TOUCH: return COMMAND_TOUCH;
+    case OP_INCR: return COMMAND_INCR;
+    case OP_MERGE: return COMMAND_MERGE;
+    case OP_SCAN: return COMMAND_SCAN;
+    case OP_CLEAR: return COMMAND_CLEAR;
+    case OP_PING: return COMMAND_PING;
+    default: return COMMAND_NONE;
+  }
+}
+
+@inline
+export function hasKey(op: u32): bool {
+  return op - OP_GET <= OP_MERGE - OP_GET;
+}
+
+/** Runs the request parsed by `readRequest` with the given permissions. */
+export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): u32 {
+  const status = validate(op, permissions, arrivalMs);
+  if (status != STATUS_OK) return reject(op, status);
+  switch (op) {
+    case OP_GET: return get(hash);
+    case OP_SET: return set(hash);
+    case OP_DELETE: return has(FLAG_PEEK) ? runRecord(op, hash, permissions) : remove(hash);
+    case OP_TOUCH: return touch(hash);
+    case OP_INCR: return incr(hash);
+    case OP_MERGE: return runRecord(op, hash, permissions);
+    case OP_SCAN: return scan();
+    case OP_CLEAR: return isReplayedClear(op) ? runRecord(op, hash, permissions) : clear();
+    default: return ping();
+  }
+}
+
+/** Runs a merge, purge or replayed clear. Its feed record is marked if it came from a peer. */
+function runRecord(op: u32, hash: u64, permissions: u32): u32 {
+  setOrigin(permissions & PERMISSION_PEER);
+  const outcome = op == OP_MERGE ? merge(hash) : op == OP_DELETE ? purge(hash) : clear();
+  setOrigin(0);
+  return outcome;
+}
+
+/** Returns the status to reject the request with, or STATUS_OK. */
+function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
+  const command = commandFor(op);
+  if (command == COMMAND_NONE) return op == OP_HELLO ? STATUS_BAD_REQUEST : STATUS_UNSUPPORTED;
+  if (level() > LEVEL_MAX) return STATUS_UNSUPPORTED;
+  if (namespace_() != 0) return STATUS_BAD_NAMESPACE;
+  if ((flags & ~flagsFor(op)) != 0 || reservedByte() != 0 || kind() > KIND_MAX) {
+    return STATUS_BAD_REQUEST;
+  }
+  if (!hasKey(op) ? !isKeylessValid(op) : !isKeyedValid(op)) return STATUS_BAD_REQUEST;
+  // Disk locations are local to a node, so peers may not send them.
+  if ((permissions & PERMISSION_PEER) != 0 && has(FLAG_LOCATION)) return STATUS_BAD_REQUEST;
+  if (!authorize(permissions, command, namespace_(), keyAt, keyLength)) return STATUS_FORBIDDEN;
+  if (isInternal(op) && !authorize(permissions, COMMAND_MERGE, namespace_(), keyAt, keyLength)) {
+    return STATUS_FORBIDDEN;
+  }
+  if (readOnlyStatus != STATUS_OK && isWrite(op)) return readOnlyStatus;
+  if (isPastDeadline(deadlineMs(), arrivalMs)) return STATUS_TIMEOUT;
+  return STATUS_OK;
+}
+
+/** Whether a request has waited past its deadline (0 = none). */
+@inline
+export function isPastDeadline(deadlineMs: u32, arrivalMs: u32): bool {
+  return waitedMs(arrivalMs) > select<i32>(deadlineMs, i32.MAX_VALUE, deadlineMs != 0);
+}
+
+/** How long a request has waited; negative if the clock has gone back since. */
+@inline
+export function waitedMs(arrivalMs: u32): i32 {
+  return i32(u32(nowMs) - arrivalMs);
+}
+
+/** Whether the request is a write that the data log must record. */
+@inline
+function isWrite(op: u32): bool {
+  // A merge with a location refers to a record that is already in the data log.
+  return (op >= OP_SET && op <= OP_MERGE && !has(FLAG_LOCATION)) || op == OP_CLEAR;
+}
+
+/** Whether the request replays a clear made elsewhere. */
+@inline
+function isReplayedClear(op: u32): bool {
+  return op == OP_CLEAR && has(FLAG_VERSION);
+}
+
+/** Whether the request is reserved for the data log and peers, and so needs MERGE permission. */
+@inline
+function isInternal(op: u32): bool {
+  return isReplayedClear(op) || has(FLAG_PEEK);
+}
+
+/** PING has a body and no key, SCAN a prefix and no body, CLEAR nothing but a version. */
+@inline
+function isKeylessValid(op: u32): bool {
+  if (op == OP_PING) return keyLength == 0;
+  if (isReplayedClear(op) && field(FLAG_VERSION) > CLEAR_VERSION_MAX) return false;
+  if (op == OP_SCAN && has(FLAG_LIMIT)) {
+    const limit = field(FLAG_LIMIT);
+    if (limit == 0 || limit > u64(SCAN_LIMIT_MAX)) return false;
+  }
+  return valueLength == 0 && (op == OP_SCAN || keyLength == 0);
+}
+
+@inline
+function isKeyedValid(op: u32): bool {
+  if (keyLength == 0) return false;
+  // The version in a PEEK is used only for routing.
+  if (op == OP_GET) return valueLength == 0 && (has(FLAG_PEEK) || !has(FLAG_VERSION));
+  if (op != OP_SET && op != OP_MERGE && valueLength != 0) return false;
+  if (!isExpiryValid()) return false;
+  if (op == OP_DELETE && has(FLAG_PEEK)) return flags == (FLAG_PEEK | FLAG_VERSION);
+  if (has(FLAG_KEEP_TTL) && has(FLAG_TTL | FLAG_EXPIRY)) return false;
+  return !(has(FLAG_IF_ABSENT) && has(FLAG_IF_PRESENT | FLAG_VERSION))
+    && (op != OP_MERGE || isMergeValid());
+}
+
+/** A record has a version, and a tombstone has no value. */
+@inline
+function isMergeValid(): bool {
+  return has(FLAG_VERSION) && field(FLAG_VERSION) <= VERSION_MAX
+    && !(has(FLAG_TOMBSTONE) && valueLength != 0) && isLocationValid();
+}
+
+/** With a disk tier, a record may carry its location, and may then omit its value. */
+@inline
+function isLocationValid(): bool {
+  if (!has(FLAG_LOCATION)) return !has(FLAG_IF_PRESENT | FLAG_NO_VALUE);
+  if (tierMinBytes == 0 || (has(FLAG_NO_VALUE) && has(FLAG_TOMBSTONE))) return false;
+  return !has(FLAG_NO_VALUE) || valueLength == (has(FLAG_IF_PRESENT) ? 0 : 4);
+}
+
+/** Responds with an error status and counts it. */
+export function reject(op: u32, status: u32): u32 {
+  const command = commandFor(op);
+  count(command == COMMAND_NONE ? COUNTER_UNKNOWN : COUNTER_GET_ERROR + command * 3);
+  respondStatus(status);
+  return DONE;
+}

@@ -1,0 +1,40 @@
+/**
+ * Value fingerprints distinguish different values of a key with the same version, which arise when
+ * two nodes write it concurrently in the same millisecond. Anti-entropy detects the difference by
+ * the fingerprint, and MERGE picks the winner.
+ *
+ * A fingerprint covers the kind, the length and the first bytes of the value; reading whole values
+ * would dominate the cost of repair. The bytes are left out for values that may be only on disk.
+ * The expiry is left out because peers exchange it as a remaining TTL.
+ */
+import { tierMinBytes } from "../base/layout";
+import { itemInlineAt, itemKind } from "../memory/item";
+import { isAlive, isPaged, valueLength } from "../memory/itemStatus";
+import { PAGE_LIST_HEADER } from "../memory/pages";
+import { isStub, stubLength } from "../memory/stub";
+
+/** The length of the value prefix that is hashed; less than a page. */
+const PREFIX_BYTES: u32 = 128;
+const FACTOR: u64 = 0x9e3779b97f4a7c15;
+
+@inline
+function mix(sum: u64, word: u64): u64 {
+  const product = (sum ^ word) * FACTOR;
+  return product ^ (product >> 32);
+}
+
+/** The fingerprint of an item: 0 if and only if it is not visible to reads. */
+export function valueFingerprint(item: u32): u32 {
+  if (!isAlive(item)) return 0;
+  const length = isStub(item) ? stubLength(item) : valueLength(item);
+  let sum = mix(u64(length), u64(itemKind(item)));
+  if (tierMinBytes == 0 || length < tierMinBytes) {
+    const inlineAt = itemInlineAt(item);
+    const at = isPaged(item) ? load<u32>(inlineAt + PAGE_LIST_HEADER) : inlineAt;
+    const end = at + min<u32>(length, PREFIX_BYTES);
+    let from = at;
+    for (; from + 8 <= end; from += 8) sum = mix(sum, load<u64>(from));
+    for (; from < end; from++) sum = mix(sum, u64(load<u8>(from)));
+  }
+  return u32(sum ^ (sum >> 32)) | 1;
+}

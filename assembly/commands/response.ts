@@ -1,0 +1,182 @@
+/**
+ * Writes responses directly into the outbox, grouped into messages:
+ *
+ *   0 connection u32 | 4 length u32 | 8 close code u32 | 12 zero u32 | responses, padded to 8
+ *
+ * Consecutive responses to one connection share a message of up to MESSAGE_BYTES_MAX.
+ */
+import { outboxAt_, outboxBytes_ } from "../base/layout";
+import {
+  FIELD_BYTES, MESSAGE_BYTES_MAX, RESPONSE_CURSOR, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES,
+  RESPONSE_TTL, RESPONSE_VERSION,
+} from "../base/wire";
+import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
+import { copyValue, valueLength } from "../memory/itemStatus";
+import { nowMs } from "../memory/version";
+import { opcode, requestId } from "./request";
+
+export const MESSAGE_HEADER_BYTES: u32 = 16;
+const MESSAGE_LENGTH: u32 = 4;
+const MESSAGE_CLOSE: u32 = 8;
+const FIELDS: u32 = RESPONSE_VERSION | RESPONSE_TTL | RESPONSE_CURSOR;
+
+/** The write position in the outbox. */
+let next: u32 = 0;
+/** The open message (0 = none) and its connection. */
+let message: u32 = 0;
+let messageConnection: u32 = 0;
+/** The offset the open message may grow to; below `next` if no message is open. */
+let messageLimit: u32 = 0;
+/** The connection of the current request. */
+let connection: u32 = 0;
+
+export function openOutbox(): void {
+  next = outboxAt_;
+  message = 0;
+  messageLimit = next - 1;
+}
+
+@inline
+export function responseBytes(): u32 {
+  return next - outboxAt_;
+}
+
+@inline
+export function outboxFull(): bool {
+  return responseBytes() >= MESSAGE_BYTES_MAX;
+}
+
+@inline
+export function setConnection(to: u32): void {
+  connection = to;
+}
+
+/** The connection of the current request. */
+@inline
+export function currentConnection(): u32 {
+  return connection;
+}
+
+/** Completes the open message; returns the end of the outbox. */
+export function closeMessage(): u32 {
+  if (message != 0) {
+    store<u32>(message, next - message - MESSAGE_HEADER_BYTES, MESSAGE_LENGTH);
+    next = (next + 7) & ~7;
+    message = 0;
+    messageLimit = next - 1;
+  }
+  return next;
+}
+
+/** Ensures that the open message belongs to the current connection and has space. */
+@inline
+function openMessage(bytes: u32): void {
+  if ((u32(i32(messageLimit - next) < i32(bytes)) | (messageConnection ^ connection)) != 0) {
+    beginMessage();
+  }
+}
+
+function beginMessage(): void {
+  closeMessage();
+  message = next;
+  messageConnection = connection;
+  store<u32>(message, connection);
+  store<u32>(message, 0, MESSAGE_CLOSE);
+  store<u32>(message, 0, MESSAGE_CLOSE + 4);
+  next += MESSAGE_HEADER_BYTES;
+  messageLimit = next + MESSAGE_BYTES_MAX;
+}
+
+/** Tells the host to close the connection with `code` after sending the responses so far. */
+export function requestClose(code: u32): void {
+  openMessage(0);
+  store<u32>(message, code, MESSAGE_CLOSE);
+  closeMessage();
+}
+
+/**
+ * Writes a response header and returns the offset of its fields and body. The caller must write
+ * exactly the fields selected by `flags`, then `bodyBytes` of body.
+ */
+export function respond(status: u32, flags: u32, kind: u32, bodyBytes: u32): u32 {
+  return respondTo(requestId(), opcode(), status, flags, kind, bodyBytes);
+}
+
+/** Like `respond`, for a request that has not been parsed by `readRequest`. */
+@inline
+export function respondTo(
+  id: u32, op: u32, status: u32, flags: u32, kind: u32, bodyBytes: u32,
+): u32 {
+  const bytes = RESPONSE_HEADER_BYTES + popcnt<u32>(flags & FIELDS) * FIELD_BYTES + bodyBytes;
+  assert(responseBytes() + bytes + 2 * MESSAGE_HEADER_BYTES <= outboxBytes_);
+  openMessage(bytes);
+  const at = next;
+  store<u32>(at, bytes);
+  store<u32>(at, id, 4);
+  store<u32>(at, status | (flags << 8) | (kind << 16) | (op << 24), 8);
+  next = at + bytes;
+  return at + RESPONSE_HEADER_BYTES;
+}
+
+@inline
+export function respondStatus(status: u32): void {
+  respond(status, 0, 0, 0);
+}
+
+/** Responds to unparseable input, of which at most the id is known. */
+export function respondMalformed(status: u32, id: u32): void {
+  openMessage(RESPONSE_HEADER_BYTES);
+  store<u32>(next, RESPONSE_HEADER_BYTES);
+  store<u32>(next, id, 4);
+  store<u32>(next, status, 8);
+  next += RESPONSE_HEADER_BYTES;
+}
+
+@inline
+function metaFlags(item: u32): u32 {
+  return itemExpiryMs(item) == 0 ? RESPONSE_VERSION : RESPONSE_VERSION | RESPONSE_TTL;
+}
+
+/** Writes the version and remaining TTL of `item` at `at`; returns the offset after them. */
+function writeMeta(at: u32, item: u32, flags: u32): u32 {
+  if (flags & RESPONSE_VERSION) {
+    store<u64>(at, itemVersion(item));
+    at += FIELD_BYTES;
+  }
+  if (flags & RESPONSE_TTL) {
+    const expiry = itemExpiryMs(item);
+    store<u64>(at, expiry > nowMs ? expiry - nowMs : 0);
+    at += FIELD_BYTES;
+  }
+  return at;
+}
+
+/** Responds with the value of `item`, plus its version and TTL if `meta`. */
+export function respondValue(status: u32, item: u32, meta: bool): void {
+  const flags = RESPONSE_HAS_VALUE | (meta ? metaFlags(item) : 0);
+  const length = valueLength(item);
+  const at = respond(status, flags, itemKind(item), length);
+  copyValue(writeMeta(at, item, flags), item, length);
+}
+
+/** Responds with the version and TTL of `item`, without its value. */
+export function respondMeta(status: u32, item: u32): void {
+  const flags = metaFlags(item);
+  writeMeta(respond(status, flags, itemKind(item), 0), item, flags);
+}
+
+/**
+ * Responds to a write, with the metadata of `subject` if `meta` and the value of `old` unless 0.
+ */
+export function respondWrite(status: u32, subject: u32, meta: bool, old: u32): void {
+  let flags: u32 = meta && subject != 0 ? metaFlags(subject) : 0;
+  if (old == 0) {
+    const at = respond(status, flags, 0, 0);
+    if (flags != 0) writeMeta(at, subject, flags);
+    return;
+  }
+  flags |= RESPONSE_HAS_VALUE;
+  const length = valueLength(old);
+  const at = respond(status, flags, itemKind(old), length);
+  copyValue(writeMeta(at, subject, flags), old, length);
+}

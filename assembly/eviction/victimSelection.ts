@@ -1,0 +1,251 @@
+/**
+ * Selects the segments to clean next, and the cleaning mode. In order of preference:
+ *   1. segments whose items are all dead or expired;
+ *   2. if overwrites and deletes have left too many dead bytes, the segments with the most. Their
+ *      live items are all kept, and retain the segment's age (compaction);
+ *   3. the oldest stub segment if stubs exceed their limits, or else the oldest segments of the
+ *      pool that exceeds its share, in which the policy decides on each item.
+ *
+ * A scan of all segments reads every lane's dead-byte counters, cache lines that other cores write
+ * constantly. So one scan selects several victims, each used only if its segment word is unchanged,
+ * and it stops early once it has enough fully dead segments. Each lane resumes at its own position,
+ * so that lanes choose different victims.
+ *
+ *   lists    four, of VICTIMS victims each, lowest key first: by live bytes, and by age in the
+ *            small, main and stub pools
+ *   victim   0 key u64 | 8 word u64 | 16 header u32 | 20 zero
+ */
+import {
+  L_VICTIMS, lane, laneAt, lanes, policy, segmentBytes, segments, tierMinBytes,
+} from "../base/layout";
+import { POLICY_SIEVE, usesSampling } from "../base/policyKind";
+import {
+  CURSORS, CURSOR_COMPACT_MAIN, CURSOR_COMPACT_STUB, CURSOR_MAIN, CURSOR_STUB, sealCursor,
+} from "../memory/allocator";
+import { pooledPageBytes } from "../memory/pages";
+import {
+  POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY, SEGMENT_SEALED, segmentDead,
+  segmentHeader, segmentUsed, segmentWord, setPressure, wordPool, wordStamp, wordState,
+} from "../memory/segment";
+import { STUB_SHARE_PERCENT, tierIsFull } from "../memory/stub";
+import { nowMs } from "../memory/version";
+import { SMALL_SHARE_PERCENT } from "../policy/s3fifo";
+import { setSieveAtHead, sieveHasPassed, sieveLimit, sieveOrder } from "../policy/sieve";
+
+export const MODE_POLICY: u32 = 0;
+export const MODE_COMPACT: u32 = 1;
+/** The segment has no live items, so cleaning it does not advance the policy's queue. */
+export const MODE_DEAD: u32 = 2;
+
+export const VICTIMS: u32 = 4;
+export const VICTIM_BYTES: u32 = 24;
+export const VICTIM_LISTS: u32 = 4;
+const VICTIM_WORD: u32 = 8;
+const VICTIM_HEADER: u32 = 16;
+
+const LIST_ALIVE: u32 = 0;
+const LIST_SMALL: u32 = 1;
+const LIST_MAIN: u32 = 2;
+const LIST_STUB: u32 = 3;
+
+/** Compaction starts when dead bytes exceed this share of the arena. */
+const DEAD_PERCENT_MAX: u32 = 4;
+/** The share of dead bytes from which a segment is worth compacting. */
+const SEGMENT_DEAD_PERCENT_MIN: u32 = 7;
+/** For sampling policies: the compaction threshold, and the dead share that eviction aims for. */
+const DEAD_PERCENT_SAMPLING: u32 = 12;
+const DEAD_PERCENT_TARGET: u32 = 14;
+const KEY_MAX: u64 = u64.MAX_VALUE - 1;
+/** A scan selects at most 1/n of all segments. */
+const SEGMENTS_PER_VICTIM: u32 = 64;
+
+/** The remaining victims of the last scan, and their cleaning mode. */
+let next: u32 = 0;
+let end: u32 = 0;
+export let victimMode: u32 = 0;
+
+/** The segment at which the next scan starts. */
+let scanPosition: u32 = 0;
+/** Totals of the last scan. */
+let smallSegments: u32 = 0;
+let mainSegments: u32 = 0;
+let stubSegments: u32 = 0;
+let deadBytes: u64 = 0;
+/** Whether the last scan filled its list with fully dead segments. */
+export let hasManyDeadSegments: bool = false;
+/** Bytes to evict by sampling before a scan will find segments worth compacting. */
+export let deadBytesNeeded: u64 = 0;
+
+@inline
+function listAt(list: u32): u32 {
+  return laneAt + L_VICTIMS + list * VICTIMS * VICTIM_BYTES;
+}
+
+export function resetVictims(): void {
+  next = end = 0;
+  scanPosition = lane * segments / lanes;
+  deadBytesNeeded = 0;
+  hasManyDeadSegments = false;
+}
+
+export function recordEvicted(bytes: u32): void {
+  deadBytesNeeded -= min<u64>(deadBytesNeeded, bytes);
+}
+
+/**
+ * The header of the next victim whose word is unchanged, or 0. With `evicting`, selects a segment
+ * to evict from even if memory is free.
+ */
+export function nextVictim(evicting: bool): u32 {
+  while (true) {
+    if (next == end && !choose(evicting)) return 0;
+    const at = next;
+    next += VICTIM_BYTES;
+    const header = load<u32>(at, VICTIM_HEADER);
+    if (segmentWord(header) == load<u64>(at, VICTIM_WORD)) return header;
+  }
+}
+
+/** Whether the next victim is fully dead. Called only while such segments are plentiful. */
+export function isNextVictimDead(): bool {
+  if (next == end) {
+    scanSegments();
+    selectFrom(LIST_ALIVE, MODE_DEAD, 0);
+  }
+  return next != end && load<u64>(next) == 0;
+}
+
+/** Scans all segments once, or until enough fully dead ones are found. */
+function scanSegments(): void {
+  const limit = max<u32>(1, min<u32>(VICTIMS, segments / SEGMENTS_PER_VICTIM));
+  smallSegments = mainSegments = stubSegments = 0;
+  deadBytes = 0;
+  for (let list: u32 = 0; list < VICTIM_LISTS; list++) clearList(listAt(list));
+  const last = listAt(LIST_ALIVE) + (limit - 1) * VICTIM_BYTES;
+  // SIEVE needs the true next segment for its hand, so it never stops early.
+  const scanAll = policy == POLICY_SIEVE;
+  for (let i: u32 = 0; i < segments && (scanAll || load<u64>(last) != 0); i++) {
+    const header = segmentHeader(scanPosition);
+    if (++scanPosition >= segments) scanPosition = 0;
+    const word = segmentWord(header);
+    const state = wordState(word);
+    if (state != SEGMENT_SEALED && state != SEGMENT_ACTIVE) continue;
+    const pool = wordPool(word);
+    if (pool == POOL_SMALL) smallSegments++;
+    else if (pool == POOL_MAIN) mainSegments++;
+    else stubSegments++;
+    if (state == SEGMENT_ACTIVE) continue;
+    if (pool == POOL_STUB) {
+      insertVictim(listAt(LIST_STUB), limit, wordStamp(word), word, header);
+      rateByLiveBytes(header, word, limit);
+      continue;
+    }
+    const small = pool == POOL_SMALL;
+    const order = policy == POLICY_SIEVE ? sieveOrder(wordStamp(word)) : wordStamp(word);
+    insertVictim(listAt(small ? LIST_SMALL : LIST_MAIN), limit, order, word, header);
+    rateByLiveBytes(header, word, limit);
+  }
+  hasManyDeadSegments = load<u64>(last) == 0;
+}
+
+@inline
+function rateByLiveBytes(header: u32, word: u64, limit: u32): void {
+  const dead = segmentDead(header);
+  const used = segmentUsed(header);
+  deadBytes += dead;
+  const isDead = dead >= used || load<u64>(header, SEGMENT_EXPIRES_BY) <= nowMs;
+  insertVictim(
+    listAt(LIST_ALIVE), limit, isDead ? 0 : max<u32>(1, segmentBytes - dead), word, header,
+  );
+}
+
+function clearList(list: u32): void {
+  for (let i: u32 = 0; i < VICTIMS; i++) {
+    store<u64>(list + i * VICTIM_BYTES, u64.MAX_VALUE);
+  }
+}
+
+/** Inserts a victim into a sorted list of the `limit` lowest keys. */
+function insertVictim(list: u32, limit: u32, key: u64, word: u64, header: u32): void {
+  let at = list + (limit - 1) * VICTIM_BYTES;
+  if (key >= load<u64>(at)) return;
+  while (at > list && load<u64>(at - VICTIM_BYTES) > key) {
+    memory.copy(at, at - VICTIM_BYTES, VICTIM_BYTES);
+    at -= VICTIM_BYTES;
+  }
+  store<u64>(at, key);
+  store<u64>(at, word, VICTIM_WORD);
+  store<u32>(at, header, VICTIM_HEADER);
+}
+
+/** Selects the victims of a list whose keys are at most `keyMax`; false if there are none. */
+function selectFrom(list: u32, mode: u32, keyMax: u64): bool {
+  next = end = listAt(list);
+  const last = next + VICTIMS * VICTIM_BYTES;
+  while (end < last && load<u64>(end) <= keyMax) end += VICTIM_BYTES;
+  victimMode = mode;
+  return next != end;
+}
+
+/**
+ * Chooses the next victims; false if there are none. With an item limit, a SIEVE hand that has
+ * passed all sealed segments continues into this lane's active segment. Otherwise it wraps around,
+ * because an active segment holds many items that were only just written.
+ */
+function choose(evicting: bool): bool {
+  scanSegments();
+  if (evicting && policy == POLICY_SIEVE && sieveHasPassed(load<u64>(listAt(LIST_MAIN)))) {
+    const atHead = sealCursor(CURSOR_MAIN);
+    setSieveAtHead(atHead);
+    if (atHead || sealCursor(CURSOR_COMPACT_MAIN)) scanSegments();
+  }
+  if (!evicting) setPressure(false);
+  if (selectFrom(LIST_ALIVE, MODE_DEAD, 0)) return true;
+  const percent = u64(segments) * segmentBytes / 100;
+  const limit = percent * (usesSampling() ? DEAD_PERCENT_SAMPLING : DEAD_PERCENT_MAX);
+  const liveBytesMax = segmentBytes - segmentBytes / 100 * SEGMENT_DEAD_PERCENT_MIN;
+  if (deadBytes > limit && !evicting && selectFrom(LIST_ALIVE, MODE_COMPACT, liveBytesMax)) {
+    return true;
+  }
+  if (!evicting) setPressure(true);
+  const tooManyStubs = stubSegments * 100 > segments * STUB_SHARE_PERCENT || tierIsFull();
+  if (tooManyStubs && selectFrom(LIST_STUB, MODE_POLICY, KEY_MAX)) {
+    // One segment may be enough, since small stubs reference a lot of disk data.
+    end = next + VICTIM_BYTES;
+    return true;
+  }
+  if (usesSampling()) {
+    deadBytesNeeded = max<u64>(percent * DEAD_PERCENT_TARGET, deadBytes + segmentBytes) - deadBytes;
+    return false;
+  }
+  if (selectItemSegments()) return true;
+  // A few paged items, all in active segments, can fill the whole arena.
+  if (tierMinBytes != 0 && sealItemSegments()) {
+    scanSegments();
+    if (selectItemSegments()) return true;
+  }
+  return selectFrom(LIST_STUB, MODE_POLICY, KEY_MAX);
+}
+
+/** Selects victims from the small or main pool; false if there are none. */
+function selectItemSegments(): bool {
+  const first = isSmallPoolOverShare() ? LIST_SMALL : LIST_MAIN;
+  const keyMax = policy == POLICY_SIEVE ? sieveLimit(load<u64>(listAt(LIST_MAIN))) : KEY_MAX;
+  return selectFrom(first, MODE_POLICY, keyMax) || selectFrom(first ^ 3, MODE_POLICY, keyMax);
+}
+
+/** Seals this lane's active segments except those for stubs; returns whether there were any. */
+function sealItemSegments(): bool {
+  let sealed = false;
+  for (let cursor: u32 = 0; cursor < CURSORS; cursor++) {
+    if (cursor == CURSOR_STUB || cursor == CURSOR_COMPACT_STUB) continue;
+    if (sealCursor(cursor)) sealed = true;
+  }
+  return sealed;
+}
+
+function isSmallPoolOverShare(): bool {
+  const small = u64(smallSegments) * segmentBytes + pooledPageBytes(POOL_SMALL);
+  const main = u64(mainSegments) * segmentBytes + pooledPageBytes(POOL_MAIN);
+  return small * 100 >= (small + main) * SMALL_SHARE_PERCENT;
+}

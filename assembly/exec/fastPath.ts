@@ -1,0 +1,202 @@
+/**
+ * The fast path for GETs and unconditional SETs with short keys and inline values, which make up
+ * most cache traffic.
+ *
+ * `dispatch.ts` handles these too, but its generality costs a dozen calls and fifty branches, more
+ * than the cache misses. The two loops here only recognize the common case, from the decoded header
+ * and the entry found by prefetching. They never reject, wait or retry: the first doubtful request
+ * falls back to `dispatch.ts`, so both paths give the same responses.
+ *
+ * Each condition is a separate `if`, because V8 materializes `a || b` before branching on it.
+ */
+import { copyBytes, difference } from "../base/bytes";
+import { COUNTER_GET_MISS, COUNTER_GET_OK, COUNTER_SET_OK, count } from "../base/counters";
+import { FRAME_ARRIVAL, FRAME_PERMISSIONS } from "../base/frame";
+import { itemsMax, valueBytesMax } from "../base/layout";
+import { COMMAND_GET, COMMAND_SET, authorize } from "../base/permissions";
+import { readOnlyStatus } from "../base/readOnly";
+import {
+  FLAG_TTL, FLAG_WITH_META, OP_GET, OP_SET, REQUEST_HEADER_BYTES, RESPONSE_HAS_VALUE,
+  STATUS_NOT_FOUND, STATUS_OK,
+} from "../base/wire";
+import {
+  ITEM_HEADER_BYTES, ITEM_SHORT_KEY_MAX, ITEM_SPECIAL_FLAGS, STATE_LIVE, STATE_PENDING, itemFlags,
+  itemKind, shortKeyLength, shortValueLength,
+} from "../memory/item";
+import { isCleared, isExpired } from "../memory/itemStatus";
+import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
+import { nowMs, readFloor, versionAfter, versionOfInsert } from "../memory/version";
+import { accountSimpleReplace } from "../table/entry";
+import { publishRecord } from "../table/feed";
+import {
+  entryItem, entryOf, find, isCommitted, loadEntry, setLookupHint, swapEntry, wasAbsent,
+} from "../table/table";
+import {
+  initialPolicyState, onHit, onWritten, policyStateAfter, poolAfter, poolForNew,
+} from "../policy/policy";
+import { KIND_MAX, isPastDeadline } from "../commands/dispatch";
+import {
+  deadlineAt, flagsAt, idAt, isValidTtl, keyAtOf, keyLengthOf, kindAt, opcodeAt, readRequest,
+  requestSize, simpleOpcodeAt,
+} from "../commands/request";
+import {
+  outboxFull, respondTo, respondValue, respondWrite, setConnection,
+} from "../commands/response";
+import { WRITTEN, abortWrite, checkFits, prepare, publish } from "../commands/write";
+import {
+  BATCH_SLOT_BYTES, SLOT_ENTRY, SLOT_FAST_OPCODE, SLOT_FRAME, SLOT_HASH, SLOT_KEY, SLOT_KEY_LENGTH,
+  freeEntryOf,
+} from "./slot";
+
+/**
+ * The opcode of a well-framed request if its header qualifies for the fast path and it is
+ * authorized and within its deadline; otherwise 0.
+ */
+@inline
+export function fastPathOpcode(at: u32, frame: u32): u32 {
+  const isSet = opcodeAt(at) == OP_SET;
+  const op = simpleOpcodeAt(at, select<u32>(FLAG_TTL | FLAG_WITH_META, FLAG_WITH_META, isSet));
+  const keyLength = keyLengthOf(at);
+  if (op - OP_GET > OP_SET - OP_GET) return 0;
+  if (keyLength - 1 >= ITEM_SHORT_KEY_MAX) return 0;
+  if (kindAt(at) > KIND_MAX) return 0;
+  if (isPastDeadline(deadlineAt(at), load<u32>(frame, FRAME_ARRIVAL))) return 0;
+  const permissions = load<u32>(frame, FRAME_PERMISSIONS);
+  const command = select<u32>(COMMAND_SET, COMMAND_GET, isSet);
+  return select<u32>(op, 0, authorize(permissions, command, 0, keyAtOf(at), keyLength));
+}
+
+/** Runs consecutive fast-path GETs from `slot` on; returns the next slot. */
+export function runFastGets(slot: u32, end: u32): u32 {
+  do {
+    if (load<u8>(slot, SLOT_FAST_OPCODE) != OP_GET) break;
+    const at = load<u32>(slot);
+    const keyAt = at + REQUEST_HEADER_BYTES;
+    const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
+    if (requestSize(at) != REQUEST_HEADER_BYTES + keyLength) break;
+    setConnection(load<u32>(load<u32>(slot, SLOT_FRAME)));
+    const hint = load<u32>(slot, SLOT_ENTRY);
+    if (hint != 0) {
+      const entry = loadEntry(hint);
+      const item = entryItem(entry);
+      if (!isCommitted(entry)) break;
+      if (shapeMismatch(item, keyLength) != 0) break;
+      if (difference(item + ITEM_HEADER_BYTES, keyAt, keyLength) != 0) break;
+      if (isCleared(item)) break;
+      if (isExpired(item)) break;
+      onHit(load<u64>(slot, SLOT_HASH), item);
+      count(COUNTER_GET_OK);
+      if (flagsAt(at) & FLAG_WITH_META) respondWithMeta(at, item);
+      else respondHit(at, item, keyLength);
+    } else {
+      // The key may have been inserted since the prefetch.
+      if (find(load<u64>(slot, SLOT_HASH), keyAt, keyLength)) break;
+      count(COUNTER_GET_MISS);
+      respondTo(idAt(at), OP_GET, STATUS_NOT_FOUND, 0, 0, 0);
+    }
+    slot += BATCH_SLOT_BYTES;
+    if (outboxFull()) break;
+  } while (slot != end);
+  return slot;
+}
+
+/** Runs consecutive fast-path SETs from `slot` on; returns the next slot. */
+export function runFastSets(slot: u32, end: u32): u32 {
+  const lengthMax = min<u32>(simpleLengthMax(), valueBytesMax);
+  if (readOnlyStatus != STATUS_OK || itemsMax != 0) return slot;
+  if (checkFits(ITEM_SHORT_KEY_MAX, lengthMax) != STATUS_OK) return slot;
+  do {
+    if (load<u8>(slot, SLOT_FAST_OPCODE) != OP_SET) break;
+    const at = load<u32>(slot);
+    const keyAt = load<u32>(slot, SLOT_KEY);
+    const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
+    const length = at + requestSize(at) - keyAt - keyLength;
+    if (length > lengthMax) break;
+    let expiryMs: u64 = 0;
+    if (flagsAt(at) & FLAG_TTL) {
+      const ttlMs = load<u64>(at, REQUEST_HEADER_BYTES);
+      if (!isValidTtl(ttlMs)) break;
+      expiryMs = nowMs + ttlMs;
+    }
+    const item = load<u32>(slot, SLOT_ENTRY) != 0
+      ? overwrite(slot, keyAt, keyLength, length, kindAt(at), expiryMs)
+      : insert(slot, keyAt, keyLength, length, kindAt(at), expiryMs);
+    if (item == 0) break;
+
+    count(COUNTER_SET_OK);
+    setConnection(load<u32>(load<u32>(slot, SLOT_FRAME)));
+    if (flagsAt(at) & FLAG_WITH_META) respondWithMeta(at, item);
+    else respondTo(idAt(at), OP_SET, STATUS_OK, 0, 0, 0);
+    slot += BATCH_SLOT_BYTES;
+    if (outboxFull()) break;
+  } while (slot != end);
+  return slot;
+}
+
+/** Overwrites the entry found by prefetching; returns the new item, or 0 to fall back. */
+@inline
+function overwrite(
+  slot: u32, keyAt: u32, keyLength: u32, length: u32, kind: u32, expiryMs: u64,
+): u32 {
+  const hash = load<u64>(slot, SLOT_HASH);
+  const hint = load<u32>(slot, SLOT_ENTRY);
+  const entry = loadEntry(hint);
+  const old = entryItem(entry);
+  if (!isCommitted(entry)) return 0;
+  if (shapeMismatch(old, keyLength) != 0) return 0;
+  if (difference(old + ITEM_HEADER_BYTES, keyAt, keyLength) != 0) return 0;
+  readFloor(old, hash);
+  if (isCleared(old)) return 0;
+  if (isExpired(old)) return 0;
+  const policyState = policyStateAfter(old);
+  const item = buildSimpleItem(
+    poolAfter(old, policyState), versionAfter(old), expiryMs, STATE_LIVE, keyAt, keyLength,
+    length, kind, policyState,
+  );
+  if (item == 0) return 0;
+  if (!prepare(item)) return 0;
+  if (!swapEntry(hint, entry, entryOf(hash, item))) {
+    abortWrite(item);
+    return 0;
+  }
+  accountSimpleReplace(old, ITEM_HEADER_BYTES + keyLength + length, policyState);
+  publishRecord();
+  onWritten(hash, false);
+  return item;
+}
+
+/** Inserts into the empty entry found by prefetching; returns the new item, or 0 to fall back. */
+@inline
+function insert(slot: u32, keyAt: u32, keyLength: u32, length: u32, kind: u32, expiryMs: u64): u32 {
+  const hash = load<u64>(slot, SLOT_HASH);
+  setLookupHint(0, freeEntryOf(slot));
+  if (!wasAbsent()) return 0;
+  const version = versionOfInsert(hash);
+  const policyState = initialPolicyState();
+  const item = buildSimpleItem(
+    poolForNew(hash), version, expiryMs, STATE_PENDING, keyAt, keyLength, length, kind, policyState,
+  );
+  if (item == 0) return 0;
+  if (publish(hash, item, 0, 0) != WRITTEN) return 0;
+  onWritten(hash, true);
+  return item;
+}
+
+@inline
+function respondHit(at: u32, item: u32, keyLength: u32): void {
+  const length = shortValueLength(item);
+  const to = respondTo(idAt(at), OP_GET, STATUS_OK, RESPONSE_HAS_VALUE, itemKind(item), length);
+  copyBytes(to, item + ITEM_HEADER_BYTES + keyLength, length);
+}
+
+function respondWithMeta(at: u32, item: u32): void {
+  readRequest(at);
+  if (opcodeAt(at) == OP_GET) respondValue(STATUS_OK, item, true);
+  else respondWrite(STATUS_OK, item, true, 0);
+}
+
+/** Returns 0 if the item is simple and has a key of this length. */
+@inline
+function shapeMismatch(item: u32, keyLength: u32): u32 {
+  return (shortKeyLength(item) ^ keyLength) | (itemFlags(item) & ITEM_SPECIAL_FLAGS);
+}

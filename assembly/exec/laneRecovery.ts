@@ -1,0 +1,99 @@
+/**
+ * Recovers the lane of a thread that has exited. The core has no locks, so only memory needs to be
+ * released: the lane is unpinned, its taken pages and prepared feed record are resolved against the
+ * table, its active segments are sealed, and the segment it was cleaning is put back.
+ */
+import {
+  H_LANES_ATTACHED, L_ATTACHED, PAGES_PER_SEGMENT, laneBlock, pageShift, segments,
+} from "../base/layout";
+import { sealLane } from "../memory/allocator";
+import { advanceEpoch, pin, unpin, unpinLane } from "../memory/epoch";
+import { hashOfItem } from "../memory/hash";
+import {
+  ITEM_PAGED, STATE_DEAD, STATE_PENDING, decideItem, itemFlags, itemInlineAt, itemKeyAt,
+  itemKeyLength, itemState,
+} from "../memory/item";
+import {
+  PAGE_LIST_HEADER, PAGE_OWNED, PAGE_RETIRED, PAGE_STATE_SHIFT, PAGE_TAKEN, pagedLength, pagesFor,
+  wordsOf,
+} from "../memory/pages";
+import {
+  SEGMENT_CLEANING, SEGMENT_PAGES, SEGMENT_SEALED, isFilledBy, segmentBase, segmentHeader,
+  segmentWord, wordLane, wordOf, wordPool, wordStamp, wordState,
+} from "../memory/segment";
+import { readClearVersion, setClock } from "../memory/version";
+import { recoverRemoval } from "../table/entry";
+import { recoverFeed } from "../table/feed";
+import {
+  entryItem, find, findItem, foundAt, foundEntry, isTentative, resolveTentative,
+} from "../table/table";
+import { abandonCleaning } from "../eviction/cleaner";
+
+/** Recovers lane `n`, whose thread must have exited. The lane can then be attached again. */
+export function recoverLane(n: u32, now: f64): void {
+  setClock(u64(now));
+  pin();
+  readClearVersion();
+  recoverPages(n);
+  recoverRemoval(n);
+  recoverFeed(n);
+  sealLane(n);
+  abandonCleaning(n);
+  for (let s: u32 = 0; s < segments; s++) releaseSegment(segmentHeader(s), n);
+  unpinLane(n);
+  if (atomic.xchg<u32>(laneBlock(n), 0, L_ATTACHED) != 0) atomic.sub<u32>(H_LANES_ATTACHED, 1);
+  unpin();
+}
+
+/**
+ * Releases a segment that lane `n` was cleaning or claiming. A segment without an age was entering
+ * or leaving state PAGES; it returns there and is closed once idle. A segment that was claimed but
+ * never filled has no items.
+ */
+function releaseSegment(header: u32, n: u32): void {
+  const word = segmentWord(header);
+  const isCleaned = wordState(word) == SEGMENT_CLEANING && wordLane(word) == n;
+  if (!isCleaned && !isFilledBy(word, n)) return;
+  const age = wordStamp(word);
+  const state = age == 0 ? SEGMENT_PAGES : SEGMENT_SEALED;
+  atomic.store<u64>(header, wordOf(state, 0, wordPool(word), age));
+}
+
+/**
+ * Whether the table references a page that a dead lane took for `item`, through that item or a
+ * later copy. Aborts the item if it is still pending.
+ */
+function isPageReferenced(page: u32, item: u32): bool {
+  const hash = hashOfItem(item);
+  if (findItem(hash, item) && isTentative(foundEntry)) {
+    if (itemState(item) == STATE_PENDING) decideItem(item, STATE_DEAD);
+    resolveTentative(foundAt, foundEntry);
+  }
+  if (!find(hash, itemKeyAt(item), itemKeyLength(item))) return false;
+  const stored = entryItem(foundEntry);
+  if ((itemFlags(stored) & ITEM_PAGED) == 0) return false;
+  const first = itemInlineAt(stored) + PAGE_LIST_HEADER;
+  const end = first + (pagesFor(pagedLength(stored)) << 2);
+  for (let at = first; at < end; at += 4) if (load<u32>(at) == page) return true;
+  return false;
+}
+
+/**
+ * Recovers the pages taken by dead lane `n`. Unreferenced pages are retired rather than freed: the
+ * item may have been in the table, so other threads may be reading or retiring them.
+ */
+export function recoverPages(n: u32): void {
+  for (let segment: u32 = 0; segment < segments; segment++) {
+    const words = wordsOf(segment);
+    for (let page: u32 = 0; page < PAGES_PER_SEGMENT; page++) {
+      const at = words + page * 8;
+      const word = atomic.load<u64>(at);
+      if (word >> PAGE_STATE_SHIFT != PAGE_TAKEN || (u32(word >> 32) & 0xff) != n) continue;
+      const item = u32(word & 0x7fffffff) << 1;
+      const offset = segmentBase(segmentHeader(segment)) + (page << pageShift);
+      const resolved = isPageReferenced(offset, item) ? PAGE_OWNED << PAGE_STATE_SHIFT
+        : (PAGE_RETIRED << PAGE_STATE_SHIFT) | advanceEpoch();
+      atomic.cmpxchg<u64>(at, word, resolved);
+    }
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Item predicates (alive, expired, cleared), value access, and the rules for expiry tombstones.
+ *
+ * With replication, an expired item is replaced by an expiry tombstone. Otherwise a peer that
+ * missed an overwrite could serve the old value forever once the new one has expired everywhere:
+ * only the slot's eviction watermark would remain, and it says nothing about a specific key.
+ *
+ * Each replica detects expiry by its own clock, so that one fast clock cannot expire items across
+ * the cluster. Peers therefore see an expired item as a tombstone just below its version
+ * (`replicatedVersion`), which supersedes older values but not the item itself.
+ *
+ * Most cache items expire, so expiry tombstones can far outnumber those of deletes. They are kept
+ * only while memory allows: they never use the cleaners' reserve, and they are evicted first, which
+ * raises the eviction watermark like any eviction.
+ *
+ * An expiry tombstone is marked by KIND_EXPIRED. The copy sent to a peer has an ordinary kind.
+ */
+import { copyBytes } from "../base/bytes";
+import { FEED_PEERS, H_FEED_CONSUMERS, pageBytes, pageShift } from "../base/layout";
+import {
+  ITEM_PAGED, ITEM_TOMBSTONE, itemBytes, itemExpiryMs, itemFlags, itemInlineAt, itemInlineLength,
+  itemKind, itemVersion,
+} from "./item";
+import { PAGE_LIST_HEADER, pagedLength, pagesFor, readPages } from "./pages";
+import { clearVersion, nowMs } from "./version";
+
+/** The tombstone grace period in milliseconds, longer than any wait for an absent peer. */
+export const TOMBSTONE_GRACE_MS: u64 = 24 * 3600 * 1000;
+
+/** The kind of an expiry tombstone; never used by a value. */
+export const KIND_EXPIRED: u32 = 0xff;
+
+@inline
+export function isPaged(item: u32): bool {
+  return (itemFlags(item) & ITEM_PAGED) != 0;
+}
+
+/** The length of an item's value, whether inline or paged. */
+@inline
+export function valueLength(item: u32): u32 {
+  return isPaged(item) ? pagedLength(item) : itemInlineLength(item);
+}
+
+/** Compares `length` bytes at `at` with an item's value of the same length, like memcmp. */
+export function compareValue(at: u32, item: u32, length: u32): i32 {
+  if (!isPaged(item)) return memory.compare(at, itemInlineAt(item), length);
+  let page = itemInlineAt(item) + PAGE_LIST_HEADER;
+  for (let done: u32 = 0; done < length; done += pageBytes) {
+    const part = min<u32>(pageBytes, length - done);
+    const order = memory.compare(at + done, load<u32>(page), part);
+    if (order != 0) return order;
+    page += 4;
+  }
+  return 0;
+}
+
+/** Copies an item's value to `at`. */
+export function copyValue(at: u32, item: u32, length: u32): void {
+  if (isPaged(item)) readPages(itemInlineAt(item), at);
+  else copyBytes(at, itemInlineAt(item), length);
+}
+
+/** Bytes that an item occupies in its segment and in pages. */
+@inline
+export function itemFootprint(item: u32): u32 {
+  return itemBytes(item) + (isPaged(item) ? pagesFor(pagedLength(item)) << pageShift : 0);
+}
+
+@inline
+export function isExpired(item: u32): bool {
+  // An expiry of 0 (never) wraps around to the maximum.
+  return itemExpiryMs(item) - 1 < nowMs;
+}
+
+@inline
+export function isCleared(item: u32): bool {
+  return itemVersion(item) <= clearVersion;
+}
+
+/** Whether the item is visible to reads: not expired, not cleared and not a tombstone. */
+@inline
+export function isAlive(item: u32): bool {
+  return !isCleared(item) && !isTombstone(item) && !isExpired(item);
+}
+
+/** Whether peers see the item, as a value or as a tombstone. */
+@inline
+export function isVisibleToPeers(item: u32): bool {
+  return !isCleared(item) && (!isExpired(item) || needsExpiryTombstone(item));
+}
+
+@inline
+export function isTombstone(item: u32): bool {
+  return (itemFlags(item) & ITEM_TOMBSTONE) != 0;
+}
+
+@inline
+export function isExpiryTombstone(item: u32): bool {
+  return (itemFlags(item) & ITEM_TOMBSTONE) != 0 && itemKind(item) == KIND_EXPIRED;
+}
+
+/**
+ * Whether an expired item should leave a tombstone: replication is on, the item is not itself a
+ * tombstone, and the grace period has not passed.
+ */
+export function needsExpiryTombstone(item: u32): bool {
+  if ((atomic.load<u32>(H_FEED_CONSUMERS) & FEED_PEERS) == 0) return false;
+  return (itemFlags(item) & ITEM_TOMBSTONE) == 0 && itemExpiryMs(item) + TOMBSTONE_GRACE_MS > nowMs;
+}
+
+/** Whether an item is an expiry tombstone, or has expired and is due to become one. */
+export function isExpiredForPeers(item: u32): bool {
+  return isExpiryTombstone(item) || (isExpired(item) && needsExpiryTombstone(item));
+}
+
+/** Whether an expiry tombstone was created early, by a clock that has since been set back. */
+@inline
+export function isPrematureTombstone(item: u32): bool {
+  return isExpiryTombstone(item) && itemExpiryMs(item) > nowMs + TOMBSTONE_GRACE_MS;
+}
+
+/** The version of an item as reported to peers. */
+export function replicatedVersion(item: u32): u64 {
+  return itemVersion(item) - u64(isExpiredForPeers(item));
+}

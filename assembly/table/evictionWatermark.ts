@@ -1,0 +1,69 @@
+/**
+ * Eviction watermarks: for each key slot, the highest version evicted from it. A peer's copy of a
+ * locally absent key is accepted only above the watermark, so deleted, expired and evicted values
+ * are not resurrected.
+ *
+ * Version floors cannot serve this purpose. A restart also raises them, to the highest version in
+ * the data log, and so does the cleanup of keys owned by other nodes. Writes missed during downtime
+ * lie below the floors and would never be repaired.
+ *
+ * The host places the table after the lane buffers, in arenas that have feeds. It is updated only
+ * while replication consumes the feed.
+ *
+ *   H_WATERMARKS_AT + 8 * slot   version u64
+ */
+import { FEED_PEERS, H_FEED_CONSUMERS, H_WATERMARKS_AT } from "../base/layout";
+import { itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
+import { floorVersion, raise } from "../memory/version";
+
+export const WATERMARK_SLOTS: u32 = 16384;
+
+const OPEN_BRACE: u32 = 0x7b;
+const CLOSE_BRACE: u32 = 0x7d;
+
+/** CRC16/XMODEM without tables: the module has no static data, and removals are not a hot path. */
+function crcBetween(at: u32, end: u32): u32 {
+  let crc: u32 = 0;
+  for (; at < end; at++) {
+    let byte = (crc >> 8) ^ u32(load<u8>(at));
+    byte ^= byte >> 4;
+    crc = ((crc << 8) ^ (byte << 12) ^ (byte << 5) ^ byte) & 0xffff;
+  }
+  return crc;
+}
+
+/** The offset of the first occurrence of `byte`, or `end`. */
+function indexOf(at: u32, end: u32, byte: u32): u32 {
+  while (at < end && u32(load<u8>(at)) != byte) at++;
+  return at;
+}
+
+/** The slot of a key, as in `split.ts`, whose CRC tables are in a different memory. */
+export function slotOfKey(at: u32, length: u32): u32 {
+  const end = at + length;
+  const open = indexOf(at, end, OPEN_BRACE);
+  const close = indexOf(open, end, CLOSE_BRACE);
+  const tagged = close < end && close > open + 1;
+  const crc = tagged ? crcBetween(open + 1, close) : crcBetween(at, end);
+  return crc & (WATERMARK_SLOTS - 1);
+}
+
+/** Raises the watermark for an item that is about to be removed. */
+@inline
+export function raiseWatermark(item: u32): void {
+  if (atomic.load<u32>(H_FEED_CONSUMERS) & FEED_PEERS) raiseSlotWatermark(item);
+}
+
+function raiseSlotWatermark(item: u32): void {
+  const table = load<u32>(H_WATERMARKS_AT);
+  if (table == 0) return;
+  const slot = slotOfKey(itemKeyAt(item), itemKeyLength(item));
+  raise(table + (slot << 3), itemVersion(item));
+}
+
+/** The eviction watermark of a key's slot, or its version floor if there is no table. */
+export function evictionWatermark(hash: u64, keyAt: u32, keyLength: u32): u64 {
+  const table = load<u32>(H_WATERMARKS_AT);
+  if (table == 0) return floorVersion(hash);
+  return atomic.load<u64>(table + (slotOfKey(keyAt, keyLength) << 3));
+}

@@ -1,0 +1,78 @@
+/**
+ * The server programs that a benchmark can start. Each peer binary is asked for its version, so
+ * that every result says which release it was measured against.
+ */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import type { Program, System } from './driver/messages.js';
+
+/** A server program. */
+export interface Binary<P extends Program = System> {
+  /** The `system` of its result rows. */
+  readonly id: Program | PeerId | 'baseline';
+  /** The `server` of its result rows, and its name in tables: `Redis 8.8.0`. */
+  readonly name: string;
+  /** Determines its protocol and command line. Valkey shares both with Redis. */
+  readonly system: P;
+  /** The executable, or the entry script of another Orlop build. Undefined for this checkout. */
+  readonly path?: string;
+}
+
+/** The Orlop build of this checkout. */
+export const ORLOP: Binary = { id: 'orlop', name: 'Orlop', system: 'orlop' };
+
+const PEERS = {
+  redis: { product: 'Redis', command: 'redis-server', system: 'redis' },
+  valkey: { product: 'Valkey', command: 'valkey-server', system: 'redis' },
+  memcached: { product: 'memcached', command: 'memcached', system: 'memcached' },
+} as const;
+
+/** A server that Orlop is compared with. */
+export type PeerId = keyof typeof PEERS;
+/** All peers, in the order of table columns. */
+export const PEER_IDS = Object.keys(PEERS) as readonly PeerId[];
+/** The values of `--redis`, `--valkey` and `--memcached`. */
+export type PeerFlags = Readonly<Partial<Record<PeerId, string>>>;
+
+/** Adds a `--<peer> <path>` option for each of `ids`. */
+export function withPeerOptions(command: Command, ids = PEER_IDS): Command {
+  for (const id of ids) {
+    const { product, command: program } = PEERS[id];
+    command.option(`--${id} <path>`, `${product} binary (default: ${program} on PATH)`);
+  }
+  return command;
+}
+
+/** Returns `Redis 8.8.0` or similar for the output of `--version`; undefined if unrecognized. */
+export function parseVersion(output: string): string | undefined {
+  const match = /^(Redis|Valkey|memcached)(?: server v=| )(\d\S*)/.exec(output);
+  return match === null ? undefined : `${match[1]} ${match[2]}`;
+}
+
+/** Locates the peers `ids` and reads their versions. Unusable ones are reported and skipped. */
+export function findPeers(
+  flags: PeerFlags,
+  print: (text: string) => void,
+  ids = PEER_IDS,
+): Binary[] {
+  return ids.flatMap((id) => {
+    const { product, command, system } = PEERS[id];
+    const path = flags[id] ?? command;
+    const { stdout, error } = spawnSync(path, ['--version'], { encoding: 'utf8' });
+    const name = error === undefined ? parseVersion(stdout) : undefined;
+    if (name?.startsWith(product)) return [{ id, name, system, path }];
+    // Valkey packages install a `redis-server` link, which must not be measured as Redis.
+    const problem = error ? 'was not found' : `is ${name ?? 'an unknown program'}`;
+    print(`skipping ${product}: ${path} ${problem}; pass its binary with --${id} <path>`);
+    return [];
+  });
+}
+
+/** Another built Orlop checkout. Throws if `directory` has no build. */
+export function baselineAt(directory: string): Binary {
+  const path = resolve(directory, 'dist', 'src', 'main.js');
+  if (!existsSync(path)) throw new Error(`${path} does not exist; build that checkout first`);
+  return { id: 'baseline', name: `Orlop at ${directory}`, system: 'orlop', path };
+}

@@ -1,0 +1,171 @@
+/**
+ * Response bodies of the admin API for nodes, partitioning and replication. Fields are listed
+ * explicitly, so that internal renames cannot change the API.
+ */
+
+import { systemClock } from '../base/clock.js';
+import type { ClusterNode } from '../cluster/clusterNode.js';
+import type { Member } from '../cluster/membership/member.js';
+import type { Cleanup, CleanupStats } from '../cluster/rebalance/cleanup.js';
+import type { RangeReport } from '../cluster/rebalance/splitPolicy.js';
+import type { RepairScheduler, RepairStats } from '../cluster/repair/antiEntropy.js';
+import type { PeerLag } from '../cluster/replication/peerLag.js';
+import { ownersOf, type Placement } from '../cluster/topology/placement.js';
+import type { Topology } from '../cluster/topology/topology.js';
+import { distributionOf } from './status.js';
+
+const MS_PER_S = 1000;
+
+function topologySummary({ cluster, version, target, previous }: Topology): object {
+  const members = target.members.map(({ id, weight }) => ({ id, weight }));
+  return {
+    cluster,
+    version,
+    replicas: target.replicas,
+    members,
+    migrating: previous !== undefined,
+  };
+}
+
+/** The body of `GET /cache/cluster/nodes`: the members as this node sees them. */
+export function nodesDocument({ gossip, cluster, view }: ClusterNode): object {
+  const nowMs = systemClock.monotonicMs();
+  const nodes = gossip.members().map((member: Member) => ({
+    id: member.id,
+    boot_id: member.bootId,
+    host: member.host,
+    port: member.port,
+    gossip_port: member.gossipPort,
+    zone: member.zone,
+    weight: member.weight,
+    version: member.version,
+    incarnation: member.incarnation,
+    state: member.state,
+    ...(member.suspectedBy && { suspected_by: member.suspectedBy }),
+    state_age_ms: Math.round(nowMs - member.sinceMs),
+  }));
+  nodes.sort((a, b) => (a.id < b.id ? -1 : 1));
+  const topology = view.topology && topologySummary(view.topology);
+  return { cluster, self: gossip.self.id, nodes, seeds: gossip.seeds(), topology };
+}
+
+/** Consecutive partitions with the same owners; `to` is inclusive. */
+export interface OwnerRun {
+  readonly from: number;
+  readonly to: number;
+  /** Member ids in preference order. */
+  readonly owners: readonly string[];
+}
+
+/** Run-length encodes partition ownership. */
+export function ownerRunsOf(placement: Placement): OwnerRun[] {
+  const runs: { from: number; to: number; owners: string[] }[] = [];
+  for (let partition = 0; partition < placement.partitions; partition++) {
+    const owners = ownersOf(placement, partition).map(({ id }) => id);
+    const last = runs.at(-1);
+    if (last !== undefined && last.owners.join() === owners.join()) last.to = partition;
+    else runs.push({ from: partition, to: partition, owners });
+  }
+  return runs;
+}
+
+/** The ranges with their estimated loads. Split points are binary, so they are shown in hex. */
+function rangesOf(
+  { partitioner, target }: Topology,
+  reports: readonly RangeReport[] | undefined,
+): object {
+  if (partitioner === 'hash') return {};
+  const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+  // Ranges are split but never merged, so an equal count means the same ranges.
+  const known = reports?.length === target.ranges.length ? reports : [];
+  const ranges = target.ranges.map(({ id, from }, at) => {
+    const { bytes, requestsPerSecond } = known[at] ?? {};
+    return { id, from: hex(from), bytes, requests_per_second: requestsPerSecond };
+  });
+  return { ranges };
+}
+
+/** The body of `GET /cache/partitioning`. */
+export function partitioningDocument(
+  topology: Topology,
+  placement: Placement,
+  reports?: readonly RangeReport[],
+): object {
+  const { version, epoch, partitioner } = topology;
+  return {
+    algorithm: partitioner === 'hash' ? 'consistent-hashing' : 'range',
+    topology_version: version,
+    epoch,
+    migrating: topology.previous !== undefined,
+    partitions: placement.partitions,
+    copies: placement.copies,
+    distribution: distributionOf(placement),
+    ...rangesOf(topology, reports),
+    owners: ownerRunsOf(placement),
+  };
+}
+
+/** Replication lag, hints and last repair of each peer. */
+function peersOf(peers: ReplicaSource, nowMs: number): object[] {
+  return peers.lags().map(({ id, connected, records, ageMs, hints, hintBytes }) => {
+    const last = peers.repairs.lastRepairOf(id);
+    return {
+      id,
+      connected,
+      lag: { records, seconds: ageMs / MS_PER_S },
+      hints: { count: hints, bytes: hintBytes },
+      last_repair: last && {
+        seconds_ago: Math.round((nowMs - last.endedMs) / MS_PER_S),
+        complete: last.complete,
+        slots: last.slots,
+        repaired: last.items,
+      },
+    };
+  });
+}
+
+function repairTotals(stats: RepairStats): object {
+  const { runs, equal, slots, keys, items, itemBytes, digestBytes } = stats;
+  return { runs, equal, slots, keys, items, item_bytes: itemBytes, digest_bytes: digestBytes };
+}
+
+function cleanupTotals({ dropped, handedOver, kept }: CleanupStats): object {
+  return { dropped, handed_over: handedOver, kept };
+}
+
+/** The replication state that the admin API reads. */
+export interface ReplicaSource {
+  lags(): readonly PeerLag[];
+  readonly repairs: Pick<RepairScheduler, 'stats' | 'lastRepairOf' | 'isRecovering'>;
+  readonly cleanup: Pick<Cleanup, 'stats'>;
+}
+
+/** `nowMs` is on the monotonic clock. */
+export interface ReplicationSources {
+  readonly topology: Topology;
+  readonly placement: Placement;
+  readonly peers: ReplicaSource | undefined;
+  readonly nowMs: number;
+}
+
+/** The body of `GET /cache/replication`. */
+export function replicationDocument(sources: ReplicationSources): object {
+  const { topology, placement, peers, nowMs } = sources;
+  const { strategy, target, epoch } = topology;
+  const { copies } = placement;
+  const demoted = target.members.filter((member) => member.demoted).map(({ id }) => id);
+  return {
+    factor: target.replicas,
+    copies,
+    strategy,
+    epoch,
+    demoted,
+    consistency: 'one',
+    ...(peers && {
+      recovering: peers.repairs.isRecovering,
+      peers: peersOf(peers, nowMs),
+      repairs: repairTotals(peers.repairs.stats),
+      cleanup: cleanupTotals(peers.cleanup.stats),
+    }),
+  };
+}

@@ -1,0 +1,26 @@
+/** Requests and responses of the admin API, independent of the server that carries them. */
+
+/** A request to one of the cluster admin endpoints. */
+export interface ClusterRequest {
+  /** `GET`, `POST` or `DELETE`. */
+  readonly method: string;
+  /** `status`, `nodes`, `rebalance`, `partitioning` or `replication`. */
+  readonly resource: string;
+  /** The node id from the path, if it has one. */
+  readonly node: string | undefined;
+  /** The parsed JSON body, if any. */
+  readonly body: unknown;
+}
+
+/** A rendered response. */
+export interface AdminResponse {
+  readonly contentType: string;
+  readonly body: string;
+  /** The HTTP status; 200 if absent. */
+  readonly status?: number;
+}
+
+/** A response with a JSON body that ends in a newline. */
+export function jsonResponse(status: number, document: object): AdminResponse {
+  return { status, contentType: 'application/json', body: `${JSON.stringify(document)}\n` };
+}

@@ -1,0 +1,53 @@
+/** Collects statistics and metrics from the other nodes for cluster-wide views. */
+
+import type { ClusterNode } from '../cluster/clusterNode.js';
+import { membersOf } from '../cluster/topology/topology.js';
+import type { AdminRpc } from '../cluster/transport/adminRpc.js';
+import { aggregate, parseFamilies } from '../metrics/aggregation.js';
+import type { Family } from '../metrics/family.js';
+
+/** A node's summary for the cluster status. Sent between nodes as JSON. */
+export interface NodeStats {
+  readonly keys: number;
+  readonly memoryBytes: number;
+  readonly uptimeMs: number;
+  /** Set in a peer's response: its cluster id, or empty if it has no cluster. */
+  readonly cluster?: string;
+}
+
+function isCount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isFinite(value) && value >= 0;
+}
+
+/** Returns undefined if the response is missing or malformed. */
+function parseNodeStats(response: unknown): NodeStats | undefined {
+  const { keys, memoryBytes, uptimeMs, cluster } = (response ?? {}) as Partial<NodeStats>;
+  if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
+  return { keys, memoryBytes, uptimeMs, ...(typeof cluster === 'string' && { cluster }) };
+}
+
+/** Fetches statistics by node id, omitting nodes that do not respond in time. */
+export async function fetchNodeStats(
+  rpc: AdminRpc,
+  ids: readonly string[],
+): Promise<Map<string, NodeStats>> {
+  const responses = await Promise.all(ids.map((id) => rpc.call(id, 'figures', null)));
+  const entries = ids.map((id, at) => [id, parseNodeStats(responses[at])] as const);
+  return new Map(entries.filter((entry): entry is [string, NodeStats] => entry[1] !== undefined));
+}
+
+/** Aggregates this node's metrics with those of all other members. */
+export async function collectClusterMetrics(
+  own: readonly Family[],
+  node: ClusterNode | undefined,
+): Promise<readonly Family[]> {
+  if (node === undefined) return own;
+  const { rpc, gossip, view } = node;
+  const seen = gossip.members().filter(({ state }) => state !== 'left');
+  const ids = new Set([...membersOf(view.topology), ...seen].map(({ id }) => id));
+  ids.delete(gossip.self.id);
+  const others = [...ids].sort().map(async (id) => {
+    return { id, families: parseFamilies(await rpc.call(id, 'metrics', null)) };
+  });
+  return aggregate([{ id: gossip.self.id, families: own }, ...(await Promise.all(others))]);
+}

@@ -1,0 +1,75 @@
+/** Formats values for terminals, pipes, files and JSON output. */
+import { formatSize } from '../base/sizes.js';
+
+/** A value in JSON output. Bytes are serialized as base64 and bigints as strings. */
+export interface JsonValue {
+  readonly type: 'text' | 'bytes' | 'data';
+  readonly value: unknown;
+}
+
+/** A replacer receives the result of `toJSON`, so the original value is read from its holder. */
+function jsonReplacer(
+  this: Readonly<Record<string, unknown>>,
+  key: string,
+  serialized: unknown,
+): unknown {
+  const value = this[key];
+  if (typeof value === 'bigint') return value.toString();
+  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
+  if (value instanceof Set) return [...value];
+  if (value instanceof Map) return Object.fromEntries(value);
+  return serialized;
+}
+
+/** Control characters that `JSON.stringify` does not escape but some terminals interpret. */
+const BARE_CONTROLS = /[\x7f-\x9f]/g;
+
+/** Serializes any value to JSON that is safe to print on a terminal. */
+export function jsonText(value: unknown, indent = 0): string {
+  const text = JSON.stringify(value, jsonReplacer, indent) ?? 'null';
+  return text.replace(BARE_CONTROLS, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
+}
+
+export function jsonValue(value: unknown): JsonValue {
+  if (typeof value === 'string') return { type: 'text', value };
+  if (value instanceof Uint8Array) return { type: 'bytes', value };
+  return { type: 'data', value };
+}
+
+/** The bytes to write to a file: text as UTF-8, data as JSON. */
+export function fileBytes(value: unknown): Uint8Array {
+  if (value instanceof Uint8Array) return value;
+  return Buffer.from(typeof value === 'string' ? value : jsonText(value));
+}
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
+const CONTROLS = /[\x00-\x08\x0b-\x1f\x7f-\x9f]/g;
+
+/** Escapes control characters, to prevent terminal escape sequence injection. */
+export function escapeControls(text: string): string {
+  const code = (char: string): string => char.charCodeAt(0).toString(16).padStart(2, '0');
+  return text.replace(CONTROLS, (char) => `\\x${code(char)}`);
+}
+
+/** Decodes bytes that are valid UTF-8 without control characters; otherwise undefined. */
+function readableText(bytes: Uint8Array): string | undefined {
+  try {
+    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    return escapeControls(text) === text ? text : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Formats a value for stdout. Bytes go to a pipe unchanged, but are shown on a terminal only if
+ * they are printable text.
+ */
+export function formatValue(value: unknown, isTerminal: boolean): string | Uint8Array {
+  if (typeof value === 'string') return `${isTerminal ? escapeControls(value) : value}\n`;
+  if (!(value instanceof Uint8Array)) return `${jsonText(value, 2)}\n`;
+  if (!isTerminal) return value;
+  const text = readableText(value);
+  if (text !== undefined) return text.endsWith('\n') ? text : `${text}\n`;
+  return `(${formatSize(value.length)} of binary data: use --out FILE)\n`;
+}

@@ -1,0 +1,22 @@
+/** Non-default V8 flags for a serving process; see docs/internals/performance.md. */
+import { setFlagsFromString } from 'node:v8';
+
+/**
+ * Each uWebSockets.js message is an ArrayBuffer, for which V8 keeps a small off-heap record. By
+ * default a background thread frees these records, so they move to another core and are cache-cold
+ * when reallocated. With 64 requests in flight, that costs an I/O thread a quarter of its time.
+ * Freeing them on the allocating thread keeps them in its cache.
+ */
+const SWEEPING = '--no-concurrent-array-buffer-sweeping';
+
+/**
+ * V8 allows a stable heap only 8 MB of growth before the next major GC, and young ArrayBuffers
+ * count toward it. Replication frames exceed that between two minor GCs, which turns every GC into
+ * a major one. The heap is only about 20 MB, so allowing 200% growth is cheap.
+ */
+const GROWTH = '--heap-growing-percent=200';
+
+/** Applies to all threads; call it before starting any. */
+export function setV8Flags(): void {
+  for (const flag of [SWEEPING, GROWTH]) setFlagsFromString(flag);
+}

@@ -1,0 +1,295 @@
+/**
+ * A reconnecting connection to one node:
+ *
+ *   idle --start--> connecting --opened--> handshake --HELLO OK--> up
+ *     ^                 |                      |                   |
+ *     +---- backoff ----+----------------------+------- lost ------+
+ *
+ * Any state moves to `ended` on `stop`, or when the only known node rejects the token or protocol
+ * version at all of its addresses. A cluster node that does so is retried after a delay, since it
+ * may not yet have a token that the others accept. An abandoned attempt can still emit events (a
+ * browser cannot drop a socket immediately), so only those of the current attempt are handled.
+ */
+
+import { messageOf } from '../base/errors.js';
+import type { Random } from '../base/random.js';
+import type { Timer } from '../base/timers.js';
+import { DisconnectedError, OrlopError, ProtocolError } from '../protocol/errors.js';
+import type { HelloResponse } from '../protocol/hello.js';
+import { ResponseReader } from '../protocol/responseReader.js';
+import { CLOSE_NORMAL, CLOSE_TOO_MANY } from '../protocol/wire.js';
+import { type EventListener, safeListener } from './events.js';
+import { fatalErrorOf, helloFrame, isFatal, readHelloResponse } from './handshake.js';
+import type { Settings } from './options.js';
+import type { Runtime } from './runtime.js';
+import type { Socket, SocketEvents } from './socket.js';
+
+/**
+ * Exponential backoff with full jitter: a random delay of up to `minMs * 2^attempt`, capped at
+ * `maxMs`; `attempt` is 0 for the first retry. The jitter keeps clients that lost the same node
+ * from reconnecting at the same time.
+ */
+export function backoffMs(attempt: number, minMs: number, maxMs: number, random: Random): number {
+  const ceilingMs = Math.min(maxMs, minMs * 2 ** Math.min(attempt, 30));
+  return Math.round(random.fraction() * ceilingMs);
+}
+
+/** Receives the events of a connection. */
+export interface ConnectionOwner {
+  /** Whether this is the only known node, which makes a fatal handshake error permanent. */
+  readonly isOnlyNode: boolean;
+  /** The handshake completed; requests may be sent. */
+  onUp(hello: HelloResponse): void;
+  /** A message of responses arrived. */
+  onMessage(message: Uint8Array): void;
+  /** The connection was lost or an attempt failed; another attempt follows. */
+  onDown(error: OrlopError): void;
+  /** The connection failed permanently. */
+  onFailed(error: OrlopError): void;
+}
+
+type State = 'idle' | 'connecting' | 'handshake' | 'up' | 'ended';
+
+/** Timeout of the WebSocket closing handshake, in milliseconds. */
+const CLOSE_TIMEOUT_MS = 1000;
+/** A connection that stays up this long resets the backoff, in milliseconds. */
+const STABLE_MS = 1000;
+/** Maximum backoff after a node rejects the client or is at its connection limit, in ms. */
+const REJECTED_BACKOFF_MS = 5000;
+
+/** A connection to one node. With several URLs, each failed attempt moves on to the next. */
+export class Connection {
+  readonly #urls: readonly string[];
+  readonly #settings: Settings;
+  readonly #runtime: Runtime;
+  readonly #owner: ConnectionOwner;
+  readonly #emit: EventListener;
+  readonly #reader = new ResponseReader();
+  #state: State = 'idle';
+  #socket: Socket | undefined;
+  #events: SocketEvents | undefined;
+  #timer: Timer | undefined;
+  #attempt = 0;
+  /** Selects the URL of the next attempt, modulo their number. */
+  #urlIndex = 0;
+  /** Consecutive attempts that ended with a fatal error. */
+  #rejections = 0;
+  #upSinceMs = 0;
+
+  /** The connection is idle until `start`. */
+  constructor(
+    urls: readonly string[],
+    settings: Settings,
+    runtime: Runtime,
+    owner: ConnectionOwner,
+  ) {
+    this.#urls = urls;
+    this.#settings = settings;
+    this.#runtime = runtime;
+    this.#owner = owner;
+    this.#emit = safeListener(settings.onEvent);
+  }
+
+  get #url(): string {
+    return this.#urls[this.#urlIndex % this.#urls.length] ?? '';
+  }
+
+  /** Whether there is no connection and no attempt in progress. */
+  get idle(): boolean {
+    return this.#state === 'idle' || this.#state === 'ended';
+  }
+
+  /** Whether requests may be sent; false as soon as the socket starts closing. */
+  get up(): boolean {
+    return this.#state === 'up' && this.#socket?.open === true;
+  }
+
+  /** Whether a connection attempt is in progress. */
+  get connecting(): boolean {
+    return this.#state === 'connecting' || this.#state === 'handshake';
+  }
+
+  /** Failures since the last stable connection. */
+  get failures(): number {
+    return this.#attempt;
+  }
+
+  /** Whether every URL has failed since the last stable connection. */
+  get triedAll(): boolean {
+    return this.#attempt >= this.#urls.length;
+  }
+
+  /** Bytes passed to `send` that have not reached the network yet. */
+  get bufferedBytes(): number {
+    return this.#socket?.bufferedBytes ?? 0;
+  }
+
+  /** Starts a connection attempt. */
+  start(): void {
+    if (this.#state !== 'idle') return;
+    this.#state = 'connecting';
+    const events: SocketEvents = {
+      onOpen: () => this.#isCurrent(events) && this.#onOpen(),
+      onMessage: (message) => this.#isCurrent(events) && this.#onMessage(message),
+      onProtocolError: (description) =>
+        this.#isCurrent(events) && this.#onProtocolError(description),
+      onClose: (code, reason, cause) =>
+        this.#isCurrent(events) && this.#onClose(code, reason, cause),
+    };
+    this.#events = events;
+    const hedgeMs = this.#attemptTimeoutMs;
+    this.#timer = this.#runtime.timers.after(hedgeMs, () =>
+      this.drop(new DisconnectedError(`${this.#url} did not respond within ${hedgeMs} ms`)),
+    );
+    this.#openSocket(events);
+  }
+
+  /** The number of complete passes over the URLs that have failed. */
+  get #round(): number {
+    return Math.floor(this.#attempt / this.#urls.length);
+  }
+
+  /** The timeout of this attempt. With several URLs it starts short, to fail over quickly. */
+  get #attemptTimeoutMs(): number {
+    const { connectTimeoutMs, hedgeMs } = this.#settings;
+    if (this.#urls.length === 1) return connectTimeoutMs;
+    return Math.min(connectTimeoutMs, hedgeMs * 4 ** this.#round);
+  }
+
+  #openSocket(events: SocketEvents): void {
+    try {
+      this.#socket = this.#runtime.openSocket(this.#url, events);
+    } catch (cause) {
+      this.#end(
+        new DisconnectedError(`cannot connect to ${this.#url}: ${messageOf(cause)}`, { cause }),
+      );
+    }
+  }
+
+  #isCurrent(events: SocketEvents): boolean {
+    return this.#events === events;
+  }
+
+  #onOpen(): void {
+    this.#state = 'handshake';
+    this.#socket?.send(helloFrame(this.#settings.name, this.#settings.token));
+  }
+
+  #onMessage(message: Uint8Array): void {
+    if (this.#state === 'up') this.#owner.onMessage(message);
+    else if (this.#state === 'handshake') this.#onHelloResponse(message);
+  }
+
+  #onHelloResponse(message: Uint8Array): void {
+    try {
+      this.#reader.reset(message);
+      if (!this.#reader.next()) throw new ProtocolError('the node sent an empty message');
+      this.#becomeUp(readHelloResponse(this.#reader));
+    } catch (error) {
+      this.drop(error instanceof OrlopError ? error : new ProtocolError(messageOf(error)));
+    } finally {
+      this.#reader.release();
+    }
+  }
+
+  #becomeUp(hello: HelloResponse): void {
+    this.#timer?.cancel();
+    this.#state = 'up';
+    this.#upSinceMs = this.#runtime.clock.monotonicMs();
+    this.#owner.onUp(hello);
+    this.#emit({ type: 'connected', url: this.#url, server: hello.server });
+  }
+
+  #onProtocolError(description: string): void {
+    this.drop(new ProtocolError(`the node sent ${description}`));
+  }
+
+  #onClose(code: number, reason: string, cause: unknown): void {
+    const fatal = fatalErrorOf(code, reason);
+    this.drop(fatal ?? this.#disconnectError(code, reason, cause));
+  }
+
+  #disconnectError(closeCode: number, reason: string, cause: unknown): DisconnectedError {
+    const prefix = this.#state === 'up' ? 'lost the connection to' : 'cannot connect to';
+    const detail = cause === undefined ? reason : messageOf(cause);
+    const message = `${prefix} ${this.#url}: ${detail === '' ? 'closed' : detail} (${closeCode})`;
+    return new DisconnectedError(message, { closeCode, cause });
+  }
+
+  /** Sends a frame. The connection must be up. */
+  send(frame: Uint8Array<ArrayBuffer>): void {
+    this.#socket?.send(frame);
+  }
+
+  /** Aborts the connection or attempt, and schedules a retry unless the failure is permanent. */
+  drop(error: OrlopError): void {
+    if (this.#state === 'ended' || this.#state === 'idle') return;
+    this.#rejections = isFatal(error) ? this.#rejections + 1 : 0;
+    const isRejected = this.#rejections >= this.#urls.length;
+    if (isRejected && this.#owner.isOnlyNode) {
+      this.#end(error);
+      return;
+    }
+    if (this.#wasStable()) this.#attempt = 0;
+    const url = this.#url;
+    if (this.#state !== 'up') this.#urlIndex++;
+    this.#abandon();
+    this.#state = 'idle';
+    const { backoffMinMs, backoffMaxMs } = this.#settings;
+    const isFull = error instanceof DisconnectedError && error.closeCode === CLOSE_TOO_MANY;
+    const [minMs, maxMs] =
+      isRejected || isFull
+        ? [REJECTED_BACKOFF_MS, REJECTED_BACKOFF_MS]
+        : [backoffMinMs, backoffMaxMs];
+    const retryInMs = backoffMs(this.#round, minMs, maxMs, this.#runtime.random);
+    this.#attempt++;
+    // Unref'd so that an idle process can exit; the deadline of a pending call keeps it alive.
+    this.#timer = this.#runtime.timers.after(retryInMs, () => this.start()).unref();
+    this.#owner.onDown(error);
+    this.#emit({ type: 'disconnected', url, error, attempt: this.#attempt, retryInMs });
+  }
+
+  /** A connection that drops right after the handshake does not reset the backoff. */
+  #wasStable(): boolean {
+    if (this.#state !== 'up') return false;
+    return this.#runtime.clock.monotonicMs() - this.#upSinceMs >= STABLE_MS;
+  }
+
+  #abandon(): void {
+    this.#timer?.cancel();
+    this.#events = undefined;
+    const socket = this.#socket;
+    this.#socket = undefined;
+    socket?.terminate();
+  }
+
+  #end(error: OrlopError): void {
+    if (this.#state === 'ended') return;
+    this.#state = 'ended';
+    this.#abandon();
+    this.#owner.onFailed(error);
+    this.#emit({ type: 'failed', error });
+  }
+
+  /** Closes gracefully and stops reconnecting. Resolves when the socket is closed. */
+  stop(): Promise<void> {
+    const wasUp = this.#state === 'up';
+    const ended = this.#state === 'ended';
+    this.#state = 'ended';
+    const closed = wasUp ? this.#closeSocket() : Promise.resolve(this.#abandon());
+    return ended ? closed : closed.then(() => this.#emit({ type: 'closed' }));
+  }
+
+  #closeSocket(): Promise<void> {
+    return new Promise((resolve) => {
+      const closed = (): void => {
+        this.#abandon();
+        resolve();
+      };
+      const events = this.#events;
+      if (events !== undefined) events.onClose = closed;
+      this.#timer = this.#runtime.timers.after(CLOSE_TIMEOUT_MS, closed);
+      this.#socket?.close(CLOSE_NORMAL, '');
+    });
+  }
+}

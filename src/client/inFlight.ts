@@ -1,0 +1,120 @@
+/**
+ * The table of in-flight requests. A request's id is its slot, so a response finds its call in
+ * O(1). A slot is freed only by its response or by a disconnect: a timed-out call keeps its slots,
+ * so that a late response cannot be matched to another call.
+ *
+ *   slot          0      1      2      3   ...
+ *   calls       [ A    | -    | B    | B    ]     the waiting call
+ *   indexes     [ 0    | -    | 0    | 1    ]     the request's index within the call
+ *   sizes       [ 36   | -    | 40   | 40   ]     bytes on the wire
+ *   sequences   [ 4    | -    | 2    | 3    ]     write order
+ *   free        [ 1 ]                             stack of unused slots
+ */
+import type { Call } from './call.js';
+
+const INITIAL_SLOTS = 256;
+
+/** A request that was in flight when the connection was lost. */
+export interface InFlightRequest {
+  readonly call: Call;
+  readonly index: number;
+  /** Whether its frame was handed to the socket. */
+  readonly sent: boolean;
+}
+
+/** Requests that were written to a frame and have no response yet. */
+export class InFlightTable {
+  #calls: (Call | undefined)[] = [];
+  #indexes = new Uint32Array(INITIAL_SLOTS);
+  #sizes = new Uint32Array(INITIAL_SLOTS);
+  #sequences = new Float64Array(INITIAL_SLOTS);
+  #free: number[] = [];
+  #sequence = 0;
+  /** The sequence number of the last request handed to the socket. */
+  #sentSequence = 0;
+  #count = 0;
+  #bytes = 0;
+
+  /** The number of in-flight requests. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Total wire size of the in-flight requests. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The id that the next `add` will use. */
+  nextId(): number {
+    return this.#free.at(-1) ?? this.#calls.length;
+  }
+
+  /** Registers a request of `size` bytes under the id returned by `nextId`. */
+  add(call: Call, index: number, size: number): void {
+    const slot = this.#free.pop() ?? this.#calls.length;
+    if (slot >= this.#indexes.length) this.#grow();
+    this.#calls[slot] = call;
+    this.#indexes[slot] = index;
+    this.#sizes[slot] = size;
+    this.#sequences[slot] = ++this.#sequence;
+    this.#count++;
+    this.#bytes += size;
+  }
+
+  #grow(): void {
+    const indexes = new Uint32Array(this.#indexes.length * 2);
+    const sizes = new Uint32Array(this.#indexes.length * 2);
+    const sequences = new Float64Array(this.#indexes.length * 2);
+    indexes.set(this.#indexes);
+    sizes.set(this.#sizes);
+    sequences.set(this.#sequences);
+    this.#indexes = indexes;
+    this.#sizes = sizes;
+    this.#sequences = sequences;
+  }
+
+  /** Marks all requests so far as sent: the node may have run them. */
+  markSent(): void {
+    this.#sentSequence = this.#sequence;
+  }
+
+  /** The index of request `id` within its call. */
+  indexOf(id: number): number {
+    return this.#indexes[id] ?? 0;
+  }
+
+  /** Frees an id and returns its call, or undefined if the id is not in use. */
+  release(id: number): Call | undefined {
+    const call = this.#calls[id];
+    if (call === undefined) return undefined;
+    this.#calls[id] = undefined;
+    this.#free.push(id);
+    this.#count--;
+    this.#bytes -= this.#sizes[id] ?? 0;
+    return call;
+  }
+
+  /** Visits each call once per in-flight request. */
+  forEach(visit: (call: Call) => void): void {
+    for (const call of this.#calls) if (call !== undefined) visit(call);
+  }
+
+  /** Empties the table and returns its requests in write order. */
+  takeAll(): InFlightRequest[] {
+    const sequenceOf = (slot: number): number => this.#sequences[slot] ?? 0;
+    const slots = [...this.#calls.keys()].filter((slot) => this.#calls[slot] !== undefined);
+    const requests = slots
+      .sort((a, b) => sequenceOf(a) - sequenceOf(b))
+      .map((slot) => ({
+        call: this.#calls[slot] as Call,
+        index: this.indexOf(slot),
+        sent: sequenceOf(slot) <= this.#sentSequence,
+      }));
+    this.#calls = [];
+    this.#free = [];
+    this.#count = 0;
+    this.#bytes = 0;
+    return requests;
+  }
+}

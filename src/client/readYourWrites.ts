@@ -1,0 +1,111 @@
+/**
+ * Read-your-writes on the client. Nodes return watermarks for the writes that they acknowledge, and
+ * the client merges them into one token shared by all its connections. Before a connection sends
+ * its next request, it sends the token if that has changed.
+ */
+import { FormatError } from '../base/fields.js';
+import { InvalidArgumentError, ProtocolError } from '../protocol/errors.js';
+import type { Request } from '../protocol/request.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import { SessionToken } from '../protocol/sessionToken.js';
+import { STATUS } from '../protocol/status.js';
+import { OP_SESSION } from '../protocol/wire.js';
+
+/** The request id of SESSION on every connection. */
+export const SESSION_ID = 0xffff_fffe;
+
+const BASE64URL = /^[A-Za-z0-9_-]*$/;
+
+/** A client's read-your-writes session, available as `client.session`. */
+export interface ReadYourWritesSession {
+  /**
+   * An opaque base64url string that covers all writes acknowledged so far, suitable for a cookie or
+   * header. Any client given this token, in any process, reads those writes or newer ones.
+   */
+  readonly token: string;
+  /** Also observe the writes that `token` covers. Throws `InvalidArgumentError` if malformed. */
+  merge(token: string): void;
+}
+
+function toBase64Url(bytes: Uint8Array): string {
+  const text = btoa(String.fromCharCode(...bytes));
+  return text.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
+}
+
+function fromBase64Url(text: string): Uint8Array {
+  if (!BASE64URL.test(text)) throw new InvalidArgumentError('the session token is malformed');
+  const plain = atob(text.replaceAll('-', '+').replaceAll('_', '/'));
+  return Uint8Array.from(plain, (char) => char.charCodeAt(0));
+}
+
+/** Tracks a client's watermarks, and which revision of them each connection has sent. */
+export class SessionTracker implements ReadYourWritesSession {
+  readonly #token = new SessionToken();
+  /** Incremented whenever a watermark advances. */
+  #revision = 0;
+
+  /** `token` continues an earlier session. Throws `InvalidArgumentError` if it is malformed. */
+  constructor(token = '') {
+    if (token !== '') this.merge(token);
+  }
+
+  get token(): string {
+    return toBase64Url(this.#token.encode());
+  }
+
+  merge(token: string): void {
+    try {
+      this.#mergeBytes(fromBase64Url(token));
+    } catch (cause) {
+      if (cause instanceof InvalidArgumentError) throw cause;
+      throw new InvalidArgumentError('the session token is malformed', { cause });
+    }
+  }
+
+  #mergeBytes(bytes: Uint8Array): void {
+    for (const watermark of SessionToken.decode(bytes).watermarks)
+      if (this.#token.record(watermark)) this.#revision++;
+  }
+
+  /** Creates the sync state for one connection. */
+  createSync(): TokenSync {
+    let sentRevision = -1;
+    let enabled = false;
+    const nextRequest = (): Request | undefined => {
+      if (!enabled || sentRevision === this.#revision) return undefined;
+      sentRevision = this.#revision;
+      return { id: SESSION_ID, opcode: OP_SESSION, value: this.#token.encode() };
+    };
+    const reset = (supported: boolean): void => {
+      enabled = supported;
+      sentRevision = -1;
+    };
+    const onResponse = (response: ResponseReader): void => {
+      if (response.status !== STATUS.OK || !response.hasValue) return;
+      const current = sentRevision === this.#revision;
+      this.#mergeResponse(response.body());
+      // No need to send a node its own watermarks back.
+      if (current) sentRevision = this.#revision;
+    };
+    return { nextRequest, reset, onResponse };
+  }
+
+  #mergeResponse(bytes: Uint8Array): void {
+    try {
+      this.#mergeBytes(bytes);
+    } catch (cause) {
+      if (!(cause instanceof FormatError)) throw cause;
+      throw new ProtocolError(`the node sent malformed watermarks: ${cause.message}`, { cause });
+    }
+  }
+}
+
+/** Keeps one connection's copy of the token up to date. */
+export interface TokenSync {
+  /** The SESSION request to send before the next request, or undefined if the node is current. */
+  nextRequest(): Request | undefined;
+  /** Resets the state for a new connection; `supported` if the node accepts tokens. */
+  reset(supported: boolean): void;
+  /** Merges the watermarks in a response. Throws `ProtocolError` if they are malformed. */
+  onResponse(response: ResponseReader): void;
+}

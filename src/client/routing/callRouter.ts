@@ -1,0 +1,17 @@
+import type { Key } from '../../protocol/apiTypes.js';
+import type { Peer } from './peer.js';
+import type { ParkedCall } from './retryQueue.js';
+import type { Intent } from './routingTable.js';
+
+/** The part of the router that routed calls use. */
+export interface CallRouter {
+  /** How long to wait for a node before trying another, in milliseconds. */
+  readonly hedgeMs: number;
+  /** Whether the client has been closed. */
+  readonly closed: boolean;
+  nowMs(): number;
+  /** The next node to try for `key` (any node without a key), or undefined if none is eligible. */
+  pick(key: Key | undefined, intent: Intent, tried: readonly Peer[]): Peer | undefined;
+  /** Queues a call until a node becomes available. */
+  park(parked: ParkedCall): void;
+}

@@ -1,0 +1,156 @@
+/**
+ * Maps a key to the nodes to try: the owners of its partition in the latest known topology.
+ *
+ * During a migration the previous owners have all the data and the target owners may not, so the
+ * previous ones come first. Reads prefer the client's zone if any owner may serve them.
+ * Multi-master writes go to the first owner, so that concurrent writes to a key are ordered on one
+ * node instead of conflicting later.
+ */
+import { slotOf } from '../../base/slot.js';
+import { partitionOf } from '../../cluster/topology/partition.js';
+import { ownersOf, type Placement, placementOf } from '../../cluster/topology/placement.js';
+import { hasPrimaries, inSyncOwners, ownersFor, type Role } from '../../cluster/topology/roles.js';
+import {
+  type Layout,
+  type Member,
+  membersOf,
+  type Partitioner,
+  type Topology,
+} from '../../cluster/topology/topology.js';
+import type { Key } from '../../protocol/apiTypes.js';
+import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
+
+/** The purpose of a call, which selects owners by replication strategy; `list` is a scan. */
+export type Intent = Role | 'list';
+
+/** Size of the reusable buffer for encoding string keys, in bytes. */
+const SCRATCH_BYTES = 1024;
+const scratch = new Uint8Array(SCRATCH_BYTES);
+
+/** A layout with its lazily computed placement. */
+class OwnerMap {
+  readonly #layout: Layout;
+  readonly #partitioner: Partitioner;
+  #placement: Placement | undefined;
+
+  constructor(layout: Layout, partitioner: Partitioner) {
+    this.#layout = layout;
+    this.#partitioner = partitioner;
+  }
+
+  get #lazyPlacement(): Placement {
+    this.#placement ??= placementOf(this.#layout, this.#partitioner);
+    return this.#placement;
+  }
+
+  ownersOf(partition: number): readonly Member[] {
+    return ownersOf(this.#lazyPlacement, partition);
+  }
+
+  partitionOf(key: Key): number {
+    if (typeof key !== 'string') return this.#partitionOfBytes(key);
+    if (maxTextBytes(key) > SCRATCH_BYTES) return this.#partitionOfBytes(textBytes(key));
+    const end = writeText(scratch, 0, key);
+    if (this.#partitioner === 'hash') return slotOf(scratch, 0, end);
+    return this.#partitionOfBytes(scratch.subarray(0, end));
+  }
+
+  #partitionOfBytes(key: Uint8Array): number {
+    return partitionOf(this.#layout, this.#partitioner, key);
+  }
+}
+
+/** Cached routes by partition, filled on demand. */
+type Routes = (readonly Member[] | undefined)[];
+
+/** The client's view of key ownership. */
+export class RoutingTable {
+  readonly #zone: string;
+  #topology: Topology | undefined;
+  #target: OwnerMap | undefined;
+  #previous: OwnerMap | undefined;
+  #routes: Readonly<Record<Intent, Routes>> = { read: [], write: [], list: [] };
+
+  /** `zone` is the client's zone, or empty for no preference. */
+  constructor(zone = '') {
+    this.#zone = zone;
+  }
+
+  /** The latest accepted topology. */
+  get topology(): Topology | undefined {
+    return this.#topology;
+  }
+
+  /** All members of the topology, including those that are leaving. */
+  get members(): Member[] {
+    return membersOf(this.#topology);
+  }
+
+  /** Accepts a topology if it is newer or from a different cluster; returns whether it did. */
+  update(topology: Topology): boolean {
+    const known = this.#topology;
+    const sameCluster = known?.cluster === topology.cluster;
+    if (sameCluster && known.version >= topology.version) return false;
+    const { target, previous, partitioner } = topology;
+    this.#topology = topology;
+    this.#target = new OwnerMap(target, partitioner);
+    this.#previous = previous === undefined ? undefined : new OwnerMap(previous, partitioner);
+    this.#routes = { read: [], write: [], list: [] };
+    return true;
+  }
+
+  /**
+   * The nodes to try for a key, in order of preference; empty if no topology is known. Throws
+   * `InvalidArgumentError` for a key with a lone surrogate.
+   */
+  routeOf(key: Key, intent: Intent): readonly Member[] {
+    const target = this.#target;
+    if (target === undefined) return [];
+    const partition = target.partitionOf(key);
+    const routes = this.#routes[intent];
+    const known = routes[partition];
+    if (known !== undefined) return known;
+    const previousPartition = this.#previous?.partitionOf(key);
+    const route = this.#jointRoute(
+      this.#owners(this.#previous, previousPartition, intent),
+      target,
+      partition,
+      intent,
+    );
+    // Hash slots are the same in both layouts, but ranges may differ and cannot be cached.
+    const cacheable = previousPartition === undefined || this.#topology?.partitioner === 'hash';
+    if (cacheable) routes[partition] = route;
+    return route;
+  }
+
+  #jointRoute(
+    old: readonly Member[],
+    target: OwnerMap,
+    partition: number,
+    intent: Intent,
+  ): readonly Member[] {
+    // Primary and chain roles stay with the previous owners until the migration commits.
+    if (old.length > 0 && hasPrimaries(this.#topology?.strategy)) return old;
+    const isNew = ({ id }: Member): boolean => !old.some((other) => other.id === id);
+    return [...old, ...this.#owners(target, partition, intent).filter(isNew)];
+  }
+
+  #owners(
+    map: OwnerMap | undefined,
+    partition: number | undefined,
+    intent: Intent,
+  ): readonly Member[] {
+    if (map === undefined || partition === undefined) return [];
+    const { strategy = 'multi-master' } = this.#topology ?? {};
+    const all = map.ownersOf(partition);
+    if (intent === 'list') return hasPrimaries(strategy) ? inSyncOwners(all) : all;
+    const owners = ownersFor(intent, strategy, all);
+    if (intent === 'write') return owners;
+    return this.#zone === '' ? owners : moveToEnd(owners, ({ zone }) => zone !== this.#zone);
+  }
+}
+
+/** A stable partition that moves the members matching `isLast` to the end. */
+function moveToEnd(members: readonly Member[], isLast: (member: Member) => boolean): Member[] {
+  return [...members.filter((member) => !isLast(member)), ...members.filter(isLast)];
+}

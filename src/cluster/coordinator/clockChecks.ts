@@ -1,0 +1,46 @@
+/**
+ * The coordinator's clock checks: responds to a peer's CLOCK request, rejects replicated writes
+ * with future timestamps, and rejects CLEAR while this node's clock skew exceeds the limit.
+ */
+import type { Clock } from '../../base/clock.js';
+import type { Session } from '../../pipeline/session.js';
+import type { RequestReader } from '../../protocol/requestReader.js';
+import { type Response, responseMessage } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import { OP_CLEAR, OP_CLOCK, RESPONSE_VERSION } from '../../protocol/wire.js';
+import { clockResponse, firstVersionAfter, isFutureWrite } from '../replication/clockMonitor.js';
+import type { ReplicationProgress } from '../replication/replicationProgress.js';
+
+export interface ClockChecksDeps {
+  readonly clock: Clock;
+  readonly progress: ReplicationProgress;
+  readonly deliver: (session: Session, responses: Uint8Array) => void;
+}
+
+/** Returns true if it has responded to the request. */
+export function applyClockChecks(
+  { clock, progress, deliver }: ClockChecksDeps,
+  session: Session,
+  { id, opcode, at }: RequestReader,
+  frame: Uint8Array,
+): boolean {
+  const reject = (status: number, fields: Partial<Response> = {}): boolean => {
+    deliver(session, responseMessage({ id, opcode, status, ...fields }));
+    return true;
+  };
+  if (opcode === OP_CLEAR && !session.isPeer && progress.isSkewExceeded)
+    return reject(STATUS.UNAVAILABLE);
+  if (opcode === OP_CLOCK) {
+    if (!session.isPeer) return reject(STATUS.FORBIDDEN);
+    deliver(session, clockResponse(id, clock.nowMs(), progress.replicaState.flags));
+    return true;
+  }
+  const limitMs = clock.nowMs() + progress.maxSkewMs;
+  if (!session.isPeer || !isFutureWrite(frame, at, limitMs)) return false;
+  progress.countFutureWriteRejected();
+  // All writes of a frame share one id, so the version identifies the rejected ones.
+  return reject(STATUS.FUTURE_TIMESTAMP, {
+    flags: RESPONSE_VERSION,
+    version: firstVersionAfter(limitMs),
+  });
+}

@@ -1,0 +1,113 @@
+/**
+ * Direct write retry: sends this node's version of a key straight to its owners. It is used when a
+ * write's stream acknowledgements cannot count, because the write was dropped from the stream or
+ * replicated under an outdated topology (`writeAcks.ts`). Each owner gets a MERGE and is then read
+ * back under this node's topology version. If an owner has a newer topology, the retry restarts
+ * once this node has it too.
+ *
+ *   local store ─▶ MERGE ─▶ owner ─▶ read back ─▶ counts towards the level
+ *                                       └ newer topology ─▶ restart
+ */
+import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { STATUS } from '../../protocol/status.js';
+import { LEVEL_ALL } from '../../protocol/wire.js';
+import { QuorumTracker } from '../replication/consistencyLevel.js';
+import {
+  decodeReplicaResponse,
+  isMerged,
+  mergeRequest,
+  peekRequest,
+  quorumPeekRequest,
+  type ReplicaResponse,
+} from '../replication/replicaRequests.js';
+import { type Member, membersOf } from '../topology/topology.js';
+import type { ReplicaAccess } from './quorumRead.js';
+import { TopologyRetry } from './topologyRetry.js';
+
+export interface DirectWriteRequest {
+  readonly key: Uint8Array;
+  readonly level: ConsistencyLevel;
+  /** On the monotonic clock. */
+  readonly deadlineMs: number;
+}
+
+/** Calls `done` only if enough owners have the write before the deadline. */
+export function writeDirectly(
+  deps: ReplicaAccess,
+  write: DirectWriteRequest,
+  done: () => void,
+): void {
+  deps.callLocal(peekRequest(write.key, true), (response) => {
+    const local = response && decodeReplicaResponse(deps.view.self, response);
+    // A key that has been evicted in the meantime cannot be sent.
+    if (local?.version !== undefined) new DirectWrite(deps, write, local, done).start();
+  });
+}
+
+class DirectWrite {
+  readonly #deps: ReplicaAccess;
+  readonly #write: DirectWriteRequest;
+  readonly #local: ReplicaResponse;
+  readonly #done: () => void;
+
+  constructor(
+    deps: ReplicaAccess,
+    write: DirectWriteRequest,
+    local: ReplicaResponse,
+    done: () => void,
+  ) {
+    this.#deps = deps;
+    this.#write = write;
+    this.#local = local;
+    this.#done = done;
+  }
+
+  start(): void {
+    const { view, clock } = this.#deps;
+    const { key, level, deadlineMs } = this.#write;
+    if (clock.monotonicMs() >= deadlineMs) return;
+    const groups = view.groupsOf(key).map((group) => group.map(({ id }) => id));
+    const tracker = new QuorumTracker(groups, level);
+    const retry = new TopologyRetry<boolean>(this.#deps, deadlineMs, (isReached) => {
+      if (isReached === undefined) this.start();
+      else if (isReached) this.#done();
+    });
+    const record = (id: string, has: boolean): void => {
+      const status = has ? tracker.acknowledge(id) : tracker.fail(id);
+      if (status !== 'pending') retry.end(status === 'reached', status === 'reached');
+    };
+    const owners = new Set(groups.flat());
+    for (const member of membersOf(view.topology)) {
+      if (member.id === view.self) record(member.id, true);
+      else if (owners.has(member.id)) this.#send(member, retry, (has) => record(member.id, has));
+    }
+  }
+
+  #send(member: Member, retry: TopologyRetry<boolean>, record: (has: boolean) => void): void {
+    const { forwarder, clock, view } = this.#deps;
+    const { key, deadlineMs } = this.#write;
+    const { version = 0 } = view.topology ?? {};
+    forwarder.request(
+      member,
+      mergeRequest(key, this.#local, clock.nowMs()),
+      deadlineMs,
+      (merged) => {
+        if (!isMerged(merged)) {
+          record(false);
+          return;
+        }
+        // Level `all` makes a recovering replica respond too: writes it receives now do count.
+        forwarder.request(
+          member,
+          quorumPeekRequest(key, LEVEL_ALL, version),
+          deadlineMs,
+          (response) => {
+            if (response?.status === STATUS.VERSION_MISMATCH) retry.markOutdated();
+            const has = response && decodeReplicaResponse(member.id, response)?.version;
+            record(has !== undefined && has >= (this.#local.version ?? 0n));
+          },
+        );
+      },
+    );
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * The local fast path: a frame whose requests can all be executed by this node alone goes to the
+ * executor unchanged. That is nearly every frame from a topology-aware client, so this code
+ * allocates nothing and looks up ownership by partition.
+ */
+
+import type { Clock } from '../../base/clock.js';
+import type { Session } from '../../pipeline/session.js';
+import { u32At } from '../../protocol/bytes.js';
+import { isRead, isReadModifyWrite, isRouted, isRoutedWrite } from '../../protocol/commands.js';
+import {
+  FIELD_BYTES,
+  FLAG_PEEK,
+  fieldsIn,
+  OP_CHECK_WATERMARK,
+  OP_CLEAR,
+  OP_CLOCK,
+  OP_GET,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_KEY_LENGTH_AT,
+  REQUEST_LEVEL_AT,
+  REQUEST_OPCODE_AT,
+  SIZE_AT,
+} from '../../protocol/wire.js';
+import { isFutureWrite } from '../replication/clockMonitor.js';
+import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { ClusterView } from '../topology/view.js';
+
+export interface FastPathDeps {
+  readonly view: ClusterView;
+  readonly progress: ReplicationProgress;
+  readonly clock: Clock;
+}
+
+const u16At = (bytes: Uint8Array, at: number): number =>
+  (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
+
+/** `ownsAll` means that this node is a replica of every key. */
+export function isLocalFrame(
+  { view, clock, progress }: FastPathDeps,
+  { isPeer, tokenState }: Session,
+  frame: Uint8Array,
+  ownsAll: boolean,
+): boolean {
+  const hasUnmetWatermarks = tokenState !== undefined && tokenState.unmet.length > 0;
+  const { hasPrimaries } = view;
+  // Reads do not depend on the time, and reading the clock costs more than all the rest.
+  const from =
+    hasPrimaries || hasUnmetWatermarks ? 0 : skipLocalReads(view, frame, isPeer || ownsAll);
+  if (from === frame.length) return true;
+  const nowMs = clock.nowMs();
+  progress.detectClockJump(nowMs, clock);
+  if (hasPrimaries)
+    return !isPeer && !hasUnmetWatermarks && isLocalWithPrimaries(view, progress, frame);
+  // A process pause must be detected before any read-modify-write that arrived during it runs.
+  progress.replicaState.detectPause(nowMs);
+  const { isSkewExceeded } = progress;
+  const limitMs = nowMs + progress.maxSkewMs;
+  const end = frame.length - REQUEST_HEADER_BYTES;
+  for (let at = from; at <= end; ) {
+    const opcode = frame[at + REQUEST_OPCODE_AT] as number;
+    if (isRouted(opcode)) {
+      if (!isLocalReplica(view, frame, at, isPeer || ownsAll)) return false;
+      if (hasUnmetWatermarks && isRead(opcode)) return false;
+      if (!isBlind(frame, at, opcode) && (!isPeer || progress.replicaState.isCatchingUp))
+        return false;
+    } else if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK) return false;
+    else if (isPeer && isFutureWrite(frame, at, limitMs)) return false;
+    if (isSkewExceeded && (isRoutedWrite(opcode) || opcode === OP_CLEAR)) return false;
+    const size = u32At(frame, at + SIZE_AT);
+    if (size < REQUEST_HEADER_BYTES) return true;
+    at += size;
+  }
+  return true;
+}
+
+/** Returns the offset of the first request that is not a GET of a local key. */
+function skipLocalReads(view: ClusterView, frame: Uint8Array, holdsAll: boolean): number {
+  let at = 0;
+  while (at + REQUEST_HEADER_BYTES <= frame.length && frame[at + REQUEST_OPCODE_AT] === OP_GET) {
+    const size = u32At(frame, at + SIZE_AT);
+    if (size < REQUEST_HEADER_BYTES || !isLocalReplica(view, frame, at, holdsAll)) break;
+    at += size;
+  }
+  return at;
+}
+
+/** Multi-master: whether the request has level `one` and this node holds its key. */
+function isLocalReplica(
+  view: ClusterView,
+  frame: Uint8Array,
+  at: number,
+  holdsAll: boolean,
+): boolean {
+  return holdsAll ? frame[at + REQUEST_LEVEL_AT] === 0 : canServeAlone(view, frame, at);
+}
+
+function isBlind(frame: Uint8Array, at: number, opcode: number): boolean {
+  return !isReadModifyWrite(opcode, u16At(frame, at + REQUEST_FLAGS_AT));
+}
+
+/** The check for a client's frame under primary-replica or chain replication. */
+function isLocalWithPrimaries(
+  view: ClusterView,
+  progress: ReplicationProgress,
+  frame: Uint8Array,
+): boolean {
+  const { isSkewExceeded } = progress;
+  const isChain = view.topology?.strategy === 'chain';
+  const end = frame.length - REQUEST_HEADER_BYTES;
+  for (let at = 0; at <= end; ) {
+    const opcode = frame[at + REQUEST_OPCODE_AT] as number;
+    const isWrite = isRoutedWrite(opcode);
+    if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK) return false;
+    if (isSkewExceeded && (isWrite || opcode === OP_CLEAR)) return false;
+    // The response to a chain write has to be held.
+    if (isWrite && isChain) return false;
+    if (isRouted(opcode) && !canServeAlone(view, frame, at)) return false;
+    const size = u32At(frame, at + SIZE_AT);
+    if (size < REQUEST_HEADER_BYTES) return true;
+    at += size;
+  }
+  return true;
+}
+
+/** Whether the request needs no other node, and this node has its key and the required role. */
+function canServeAlone(view: ClusterView, frame: Uint8Array, at: number): boolean {
+  const flags = u16At(frame, at + REQUEST_FLAGS_AT);
+  if (frame[at + REQUEST_LEVEL_AT] !== 0 || (flags & FLAG_PEEK) !== 0) return false;
+  const keyAt = at + REQUEST_HEADER_BYTES + FIELD_BYTES * fieldsIn(flags);
+  const keyEnd = keyAt + u16At(frame, at + REQUEST_KEY_LENGTH_AT);
+  const end = at + u32At(frame, at + SIZE_AT);
+  // Malformed: leave it to the slow path and the core.
+  if (keyEnd === keyAt || keyEnd > end || end > frame.length) return false;
+  if (!view.hasPrimaries) return view.holds(frame, keyAt, keyEnd);
+  const role = isRead(frame[at + REQUEST_OPCODE_AT] as number) ? 'read' : 'write';
+  return view.canServe(role, frame, keyAt, keyEnd);
+}

@@ -1,0 +1,50 @@
+/**
+ * Sends a request to one member after another: to the next when one fails (failover) and, if a
+ * duplicate is harmless, also when one is slow (a hedged request; Dean and Barroso, "The Tail at
+ * Scale"). The first acceptable response wins.
+ */
+import type { Timers } from '../../base/timers.js';
+import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import type { Member } from '../topology/topology.js';
+
+export interface FailoverOptions {
+  readonly targets: readonly Member[];
+  readonly timers: Timers;
+  /** The delay after which the next target is tried in parallel. Omit it to disable hedging. */
+  readonly hedgeMs?: number | undefined;
+  /** Calls back once, asynchronously, or never if the caller handles the request another way. */
+  readonly send: (target: Member, callback: ResponseCallback) => void;
+  /** Whether to try another target after this response or failure. */
+  readonly shouldRetry: (response: ResponseReader | undefined) => boolean;
+  /** Called once, with the final response and its sender. */
+  readonly done: (response: ResponseReader | undefined, target: Member) => void;
+}
+
+export function sendWithFailover({
+  targets,
+  timers,
+  hedgeMs,
+  send,
+  shouldRetry,
+  done,
+}: FailoverOptions): void {
+  const remaining = [...targets];
+  let [inFlight, isDone] = [0, false];
+  const sendNext = (): void => {
+    const target = remaining.shift();
+    if (isDone || target === undefined) return;
+    inFlight++;
+    const isHedged = hedgeMs !== undefined && remaining.length > 0;
+    const hedge = isHedged ? timers.after(hedgeMs, sendNext) : undefined;
+    send(target, (response) => {
+      hedge?.cancel();
+      inFlight--;
+      if (isDone) return;
+      isDone = inFlight + remaining.length === 0 || !shouldRetry(response);
+      if (isDone) done(response, target);
+      else sendNext();
+    });
+  };
+  sendNext();
+}

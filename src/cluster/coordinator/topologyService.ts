@@ -1,0 +1,76 @@
+/**
+ * Serves the topology to clients. TOPOLOGY gets one response. WATCH_TOPOLOGY gets one at once and
+ * another, under the same request id, for each later topology until the connection closes.
+ */
+
+import type { Service } from '../../pipeline/services.js';
+import type { Session } from '../../pipeline/session.js';
+import { commandOf } from '../../protocol/commands.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import type { RequestReader } from '../../protocol/requestReader.js';
+import { encodeResponse, type Response } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  FLAG_VERSION,
+  OP_TOPOLOGY,
+  OP_WATCH_TOPOLOGY,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_VERSION,
+} from '../../protocol/wire.js';
+import { encodeTopology } from '../topology/topologyCodec.js';
+import type { ClusterView } from '../topology/view.js';
+
+export class TopologyService implements Service {
+  readonly opcodes = [OP_TOPOLOGY, OP_WATCH_TOPOLOGY];
+  readonly #view: ClusterView;
+  /** The request id of each session's watch. */
+  readonly #watchers = new Map<Session, number>();
+  #encoded: Uint8Array | undefined;
+
+  constructor(view: ClusterView) {
+    this.#view = view;
+    view.onTopology(() => this.#push());
+  }
+
+  handle(session: Session, reader: RequestReader): void {
+    const { id, opcode } = reader;
+    const knownVersion = reader.field(FLAG_VERSION);
+    const validity = reader.validate(commandOf(opcode));
+    if (knownVersion === undefined || validity !== STATUS.OK) {
+      session.send(message({ id, opcode, status: validity || STATUS.BAD_REQUEST }));
+      return;
+    }
+    if (opcode === OP_WATCH_TOPOLOGY) this.#watchers.set(session, id);
+    session.send(this.#responseFor(id, opcode, Number(knownVersion)));
+  }
+
+  close(session: Session): void {
+    this.#watchers.delete(session);
+  }
+
+  #responseFor(id: number, opcode: number, knownVersion: number): Uint8Array {
+    const { topology } = this.#view;
+    const current = topology?.version ?? 0;
+    if (topology === undefined || current <= knownVersion) {
+      const version = BigInt(current);
+      return message({ id, opcode, status: STATUS.NOT_FOUND, flags: RESPONSE_VERSION, version });
+    }
+    this.#encoded ??= encodeTopology(topology);
+    const flags = RESPONSE_HAS_VALUE | RESPONSE_VERSION;
+    const response = { id, opcode, status: STATUS.OK, flags, version: BigInt(current) };
+    return message({ ...response, body: this.#encoded });
+  }
+
+  #push(): void {
+    this.#encoded = undefined;
+    for (const [session, id] of [...this.#watchers]) {
+      session.send(this.#responseFor(id, OP_WATCH_TOPOLOGY, 0));
+    }
+  }
+}
+
+function message(response: Response): Uint8Array {
+  const writer = new FrameWriter(256);
+  encodeResponse(writer, response);
+  return writer.frame();
+}

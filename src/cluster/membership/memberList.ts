@@ -1,0 +1,156 @@
+/**
+ * The local member list and SWIM's rules for merging updates into it (see `member.ts`). It has no
+ * I/O or timers.
+ */
+import type { Clock } from '../../base/clock.js';
+import {
+  isPresent,
+  type Member,
+  type MemberRecord,
+  type NodeInfo,
+  precedenceOf,
+} from './member.js';
+import { INCARNATION_MAX } from './recordCodec.js';
+
+/** New members beyond this limit are ignored. */
+export const MEMBERS_MAX = 1_024;
+
+/**
+ * The result of merging an update: ignored (`stale`), applied (`accepted`), a repeated report of a
+ * suspect (`confirmation`), or a false claim about this node, which raised its incarnation
+ * (`refuted`).
+ */
+export type MergeOutcome = 'stale' | 'accepted' | 'confirmation' | 'refuted';
+
+/** A previous boot of this node needs one or two refutations. This many means it is running. */
+const CONFLICT_THRESHOLD = 3;
+
+/** All known members, including this node. */
+export class MemberList {
+  readonly #clock: Clock;
+  readonly #members = new Map<string, Member>();
+  readonly #idsByBoot = new Map<string, string>();
+  #self: Member;
+  /** Cache for `others()`. */
+  #others: Member[] | undefined;
+  /** Refutation counts, by boot id, of other processes that use this node's name. */
+  readonly #conflictCounts = new Map<string, number>();
+  #conflictingNode: MemberRecord | undefined;
+
+  constructor(info: NodeInfo, clock: Clock) {
+    this.#clock = clock;
+    const sinceMs = clock.monotonicMs();
+    this.#self = { ...info, incarnation: 1, state: 'alive', suspectedBy: '', sinceMs };
+    this.#put(this.#self);
+  }
+
+  /** This node. */
+  get self(): Member {
+    return this.#self;
+  }
+
+  /** The number of alive or suspect members, including this node. */
+  get presentCount(): number {
+    return this.others().length + 1;
+  }
+
+  /** All members, in any state. */
+  all(): Member[] {
+    return [...this.#members.values()];
+  }
+
+  /** Finds a member by id. */
+  get(id: string): Member | undefined {
+    return this.#members.get(id);
+  }
+
+  /** Finds a member by its current boot id. */
+  byBootId(bootId: string): Member | undefined {
+    const id = this.#idsByBoot.get(bootId);
+    return id === undefined ? undefined : this.#members.get(id);
+  }
+
+  /** Alive or suspect members other than this node. The array is shared. */
+  others(): readonly Member[] {
+    this.#others ??= this.all().filter((member) => member !== this.#self && isPresent(member));
+    return this.#others;
+  }
+
+  /** The latest other process that persistently claimed this node's name. */
+  get conflictingNode(): MemberRecord | undefined {
+    return this.#conflictingNode;
+  }
+
+  #put(member: Member): void {
+    const before = this.#members.get(member.id);
+    if (before !== undefined) this.#idsByBoot.delete(before.bootId);
+    this.#members.set(member.id, member);
+    this.#idsByBoot.set(member.bootId, member.id);
+    this.#others = undefined;
+  }
+
+  /** Removes another member from the list. */
+  remove(id: string): void {
+    const member = this.#members.get(id);
+    if (member === undefined || member === this.#self) return;
+    this.#members.delete(id);
+    this.#idsByBoot.delete(member.bootId);
+    this.#others = undefined;
+  }
+
+  /** Updates this node's record under a new incarnation. */
+  updateSelf(change: Partial<Pick<MemberRecord, 'state' | 'weight' | 'zone' | 'port'>>): Member {
+    return this.#setIncarnation(this.#self.incarnation + 1, change);
+  }
+
+  #setIncarnation(incarnation: number, change: Partial<MemberRecord> = {}): Member {
+    const sinceMs = this.#clock.monotonicMs();
+    this.#self = { ...this.#self, ...change, incarnation, sinceMs };
+    this.#put(this.#self);
+    return this.#self;
+  }
+
+  /** Merges an update according to incarnation and state precedence. */
+  merge(record: MemberRecord): MergeOutcome {
+    if (record.incarnation >= INCARNATION_MAX) return 'stale';
+    if (record.id === this.#self.id) return this.#mergeOwn(record);
+    const known = this.#members.get(record.id);
+    if (known === undefined) return this.#mergeUnknown(record);
+    if (record.incarnation < known.incarnation) return 'stale';
+    if (record.incarnation === known.incarnation) {
+      const order = precedenceOf(record.state) - precedenceOf(known.state);
+      if (order < 0) return 'stale';
+      if (order === 0) return record.state === 'suspect' ? 'confirmation' : 'stale';
+    }
+    this.#accept(record, known);
+    return 'accepted';
+  }
+
+  /** An unknown member is not added if it is already dead or has left. */
+  #mergeUnknown(record: MemberRecord): MergeOutcome {
+    if (!isPresent(record) || this.#members.size >= MEMBERS_MAX) return 'stale';
+    this.#accept(record, undefined);
+    return 'accepted';
+  }
+
+  #accept(record: MemberRecord, known: Member | undefined): void {
+    const same = known !== undefined && known.state === record.state;
+    this.#put({ ...record, sinceMs: same ? known.sinceMs : this.#clock.monotonicMs() });
+  }
+
+  /** Updates about this node are never accepted. One that would win is refuted. */
+  #mergeOwn(record: MemberRecord): MergeOutcome {
+    const own = this.#self;
+    if (record.incarnation < own.incarnation) return 'stale';
+    if (record.bootId === own.bootId) {
+      const same = record.incarnation === own.incarnation;
+      if (same && precedenceOf(record.state) <= precedenceOf(own.state)) return 'stale';
+    } else if (isPresent(record)) {
+      const count = (this.#conflictCounts.get(record.bootId) ?? 0) + 1;
+      this.#conflictCounts.set(record.bootId, count);
+      if (count >= CONFLICT_THRESHOLD) this.#conflictingNode = record;
+    }
+    this.#setIncarnation(record.incarnation + 1);
+    return 'refuted';
+  }
+}

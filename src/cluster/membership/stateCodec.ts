@@ -1,0 +1,114 @@
+/**
+ * Binary encoding of the full state exchanged by push/pull:
+ *
+ *   0         2                    2+n
+ *   +---------+--------------------+------------+----------------------------------+
+ *   | record  | records, each with | app state  | each: topic u8, version u53,     |
+ *   | count   | a u16 length       | count, u8  | sender id, length u16, bytes     |
+ *   +---------+--------------------+------------+----------------------------------+
+ *
+ * The first record is the sender's own.
+ */
+import { FieldReader, FieldWriter, FormatError } from '../../base/fields.js';
+import type { Random } from '../../base/random.js';
+import { RPC_BODY_MAX } from '../transport/rpc.js';
+import type { Member, MemberRecord } from './member.js';
+import { MEMBERS_MAX } from './memberList.js';
+import { APP_STATE_MAX, type AppState } from './message.js';
+import { ID_PATTERN, readRecord, writeRecord } from './recordCodec.js';
+
+/** At most one application state per topic. */
+const APP_STATES_MAX = 255;
+/** Size of the two count fields. */
+const COUNTS_BYTES = 3;
+/** Limit on application state, which leaves most of the body for members. */
+const APP_STATES_BYTES_MAX = RPC_BODY_MAX / 4;
+
+/** A node's member records and application state. */
+export interface PushPullState {
+  readonly records: readonly MemberRecord[];
+  readonly appStates: readonly AppState[];
+}
+
+/** Encodes each item into its own buffer. */
+function encodeEach<T>(items: readonly T[], put: (to: FieldWriter, item: T) => void) {
+  const writer = new FieldWriter();
+  return items.map((item) => {
+    writer.clear();
+    put(writer, item);
+    return writer.toBytes();
+  });
+}
+
+/** Drops random items until the rest fit, so that every item is eventually sent. */
+function trimToFit(all: readonly Uint8Array[], maxBytes: number, random: Random) {
+  let bytes = all.reduce((sum, piece) => sum + piece.length, 0);
+  const kept = [...all];
+  while (bytes > maxBytes) {
+    const [dropped] = kept.splice(random.below(kept.length), 1);
+    bytes -= dropped?.length ?? bytes;
+  }
+  return kept;
+}
+
+function writeAppState(to: FieldWriter, { topic, version, from, bytes }: AppState): void {
+  to.u8(topic);
+  to.count(version);
+  to.text(from);
+  to.sized(() => to.raw(bytes));
+}
+
+function writeSized(to: FieldWriter, record: MemberRecord): void {
+  to.sized(() => writeRecord(to, record));
+}
+
+/**
+ * Encodes a node's state, with `self` first. Other nodes control the length of their names and
+ * values, so the state may exceed one RPC body. A random subset is sent in that case.
+ */
+export function encodeState(
+  self: Member,
+  members: readonly Member[],
+  appStates: readonly AppState[],
+  random: Random,
+): Uint8Array {
+  const [own = new Uint8Array(0)] = encodeEach([self], writeSized);
+  const included = trimToFit(encodeEach(appStates, writeAppState), APP_STATES_BYTES_MAX, random);
+  const appStateBytes = included.reduce((sum, piece) => sum + piece.length, 0);
+  const others = members.filter((member) => member !== self);
+  const available = RPC_BODY_MAX - COUNTS_BYTES - own.length - appStateBytes;
+  const records = [own, ...trimToFit(encodeEach(others, writeSized), available, random)];
+  const writer = new FieldWriter();
+  writer.u16(records.length);
+  for (const record of records) writer.raw(record);
+  writer.u8(included.length);
+  for (const appState of included) writer.raw(appState);
+  return writer.toBytes();
+}
+
+/** Decodes a state. Throws `FormatError`. */
+export function readState(body: Uint8Array): PushPullState {
+  const from = new FieldReader(body);
+  const count = from.u16();
+  if (count === 0 || count > MEMBERS_MAX) throw new FormatError('invalid member count');
+  const records = Array.from({ length: count }, () => {
+    return readRecord(new FieldReader(from.raw(from.u16())));
+  });
+  const appStates = Array.from({ length: from.u8() }, () => readAppState(from));
+  return { records, appStates };
+}
+
+function readAppState(from: FieldReader): AppState {
+  const topic = from.u8();
+  const version = from.count();
+  const sender = from.text(ID_PATTERN);
+  const length = from.u16();
+  if (length > APP_STATE_MAX) throw new FormatError('application state is too long');
+  return { kind: 'appState', topic, version, from: sender, bytes: from.raw(length) };
+}
+
+/** With names of typical length, the state of the largest cluster must fit in one body. */
+const TYPICAL_RECORD_BYTES = 120;
+if (MEMBERS_MAX * TYPICAL_RECORD_BYTES + APP_STATES_MAX > RPC_BODY_MAX) {
+  throw new Error('the state of the largest cluster exceeds the RPC body limit');
+}

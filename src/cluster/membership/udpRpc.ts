@@ -1,0 +1,256 @@
+/**
+ * Reliable RPC over UDP. Requests and responses are split into fragments, each of which is
+ * acknowledged or retransmitted. The server identifies a request by the sender's boot id and call
+ * number, runs its handler at most once, and retains the response while retransmissions are
+ * possible.
+ *
+ *   client    request 0, request 1 ------>  <------ response 0     ack ------>
+ *   server    <------ ack, ack              handler ^
+ *
+ * This is for control traffic such as member state, votes and topologies. Bulk data needs a stream
+ * with flow control.
+ */
+
+import type { Clock } from '../../base/clock.js';
+import type { Random } from '../../base/random.js';
+import type { Timer, Timers } from '../../base/timers.js';
+import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
+import { Fragmenter, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
+import {
+  FRAGMENT_BYTES,
+  FRAGMENTS_MAX,
+  type FragmentAck,
+  type RequestFragment,
+  type ResponseFragment,
+} from './message.js';
+import type { PacketWriter } from './packetWriter.js';
+
+/** How long an inbound request is retained for deduplication, from its first fragment. */
+export const RETENTION_MS = 15_000;
+/** Maximum retained inbound requests. */
+const INBOUND_MAX = 4_096;
+/** Maximum total size of retained inbound requests, in bytes. */
+const INBOUND_BYTES_MAX = 16 * 1024 * 1024;
+/** Call numbers start at a random base, so responses to an earlier boot do not match. */
+const CALL_BASES = 2 ** 32;
+const CALLS_PER_BASE = 2 ** 16;
+/** Maximum boot ids for which the highest expired call number is tracked. */
+const FLOORS_MAX = 4_096;
+
+export interface UdpRpcDeps {
+  readonly packets: PacketWriter;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  /** This node's id. */
+  readonly self: string;
+  /** Resolves a node id or address to an endpoint; undefined if it is unknown. */
+  readonly endpointOf: (to: string) => string | undefined;
+}
+
+interface OutboundCall {
+  readonly callback: RpcCallback;
+  readonly fragmenter: Fragmenter | undefined;
+  readonly timer: Timer;
+  reassembler: Reassembler | undefined;
+}
+
+/** A request from another node. */
+interface InboundRequest {
+  readonly reassembler: Reassembler;
+  readonly timer: Timer;
+  response: Fragmenter | undefined;
+  handled: boolean;
+}
+
+/** `Rpc` over the gossip channel. */
+export class UdpRpc implements Rpc {
+  readonly #deps: UdpRpcDeps;
+  readonly #handlers = new Map<number, RpcHandler>();
+  readonly #calls = new Map<number, OutboundCall>();
+  readonly #inbound = new Map<string, InboundRequest>();
+  /** The highest expired call number per boot id. */
+  readonly #floors = new Map<string, number>();
+  #call: number;
+  #inboundBytes = 0;
+  #stopped = false;
+
+  constructor(deps: UdpRpcDeps) {
+    this.#deps = deps;
+    this.#call = deps.random.below(CALL_BASES) * CALLS_PER_BASE;
+  }
+
+  serve(topic: number, handler: RpcHandler): void {
+    this.#handlers.set(topic, handler);
+  }
+
+  request(
+    to: string,
+    topic: number,
+    body: Uint8Array,
+    timeoutMs: number,
+    callback: RpcCallback,
+  ): void {
+    if (body.length > RPC_BODY_MAX)
+      throw new RangeError(`RPC body of ${body.length} bytes is too long`);
+    const { timers, self, endpointOf } = this.#deps;
+    const endpoint = this.#stopped ? undefined : endpointOf(to);
+    this.#call++;
+    const call = this.#call;
+    const timer = timers.after(timeoutMs, () => this.#complete(call, undefined));
+    if (to === self) {
+      this.#calls.set(call, { callback, fragmenter: undefined, timer, reassembler: undefined });
+      timers.soon(() => this.#callSelf(call, topic, body));
+    } else if (endpoint === undefined) {
+      timer.cancel();
+      timers.soon(() => callback(undefined));
+    } else this.#sendRequest({ call, topic, body, endpoint, callback, timer });
+  }
+
+  #sendRequest(outbound: {
+    call: number;
+    topic: number;
+    body: Uint8Array;
+    endpoint: string;
+    callback: RpcCallback;
+    timer: Timer;
+  }): void {
+    const { packets, self } = this.#deps;
+    const { call, topic, endpoint, callback, timer } = outbound;
+    const fragmenter = new Fragmenter(outbound.body, this.#deps, (part, parts, bytes) => {
+      packets.send(endpoint, {
+        kind: 'request',
+        call,
+        part,
+        parts,
+        topic,
+        from: self,
+        bytes,
+      });
+    });
+    this.#calls.set(call, { callback, fragmenter, timer, reassembler: undefined });
+    fragmenter.start();
+  }
+
+  #callSelf(call: number, topic: number, body: Uint8Array): void {
+    const reply = (bytes: Uint8Array): void => this.#complete(call, Uint8Array.from(bytes));
+    this.#handlers.get(topic)?.(this.#deps.self, Uint8Array.from(body), reply);
+  }
+
+  #complete(call: number, response: Uint8Array | undefined): void {
+    const pending = this.#calls.get(call);
+    if (pending === undefined) return;
+    this.#calls.delete(call);
+    pending.timer.cancel();
+    pending.fragmenter?.stop();
+    pending.callback(response);
+  }
+
+  /** Handles a request fragment. */
+  onRequest(bootId: string, endpoint: string, part: RequestFragment): void {
+    const handler = this.#handlers.get(part.topic);
+    if (this.#stopped || handler === undefined) return;
+    const key = `${bootId}/${part.call}`;
+    const inbound = this.#inbound.get(key) ?? this.#beginRequest(key, bootId, part);
+    if (inbound === undefined || !inbound.reassembler.add(part)) return;
+    const { call } = part;
+    this.#deps.packets.send(endpoint, {
+      kind: 'fragmentAck',
+      call,
+      part: part.part,
+      of: 'request',
+    });
+    if (!inbound.reassembler.complete || inbound.handled) return;
+    inbound.handled = true;
+    const body = inbound.reassembler.assemble();
+    handler(part.from, body, (response) => this.#respond(inbound, endpoint, call, response));
+  }
+
+  #beginRequest(
+    key: string,
+    bootId: string,
+    { call, parts }: RequestFragment,
+  ): InboundRequest | undefined {
+    if (call <= (this.#floors.get(bootId) ?? -1)) return undefined;
+    const bytes = parts * FRAGMENT_BYTES;
+    if (this.#inbound.size >= INBOUND_MAX || this.#inboundBytes + bytes > INBOUND_BYTES_MAX)
+      return undefined;
+    this.#inboundBytes += bytes;
+    const reassembler = new Reassembler(parts);
+    const timer = this.#deps.timers.after(RETENTION_MS, () => {
+      this.#expire(key, bootId, call, bytes);
+    });
+    const inbound: InboundRequest = { reassembler, timer, response: undefined, handled: false };
+    this.#inbound.set(key, inbound);
+    return inbound;
+  }
+
+  /** Call numbers increase within a boot, so any call at or below an expired one is rejected. */
+  #expire(key: string, bootId: string, call: number, bytes: number): void {
+    this.#inboundBytes -= bytes;
+    this.#inbound.get(key)?.response?.stop();
+    this.#inbound.delete(key);
+    const floor = Math.max(call, this.#floors.get(bootId) ?? 0);
+    this.#floors.delete(bootId);
+    this.#floors.set(bootId, floor);
+    const [oldest] = this.#floors.keys();
+    if (this.#floors.size > FLOORS_MAX && oldest !== undefined) this.#floors.delete(oldest);
+  }
+
+  #respond(inbound: InboundRequest, endpoint: string, call: number, response: Uint8Array): void {
+    if (this.#stopped || inbound.response !== undefined) return;
+    // Remote input can inflate a response, so drop it instead of throwing.
+    if (response.length > RPC_BODY_MAX) return;
+    const { packets } = this.#deps;
+    inbound.response = new Fragmenter(
+      Uint8Array.from(response),
+      this.#deps,
+      (part, parts, bytes) => {
+        packets.send(endpoint, { kind: 'response', call, part, parts, bytes });
+      },
+    );
+    inbound.response.start();
+  }
+
+  /** Handles a response fragment. It is acknowledged even for a finished call, to stop retries. */
+  onResponse(endpoint: string, part: ResponseFragment): void {
+    const { call } = part;
+    const pending = this.#calls.get(call);
+    if (pending !== undefined) {
+      // A response implies that the request arrived, even if its acks were lost.
+      pending.fragmenter?.stop();
+      pending.reassembler ??= new Reassembler(part.parts);
+      if (!pending.reassembler.add(part)) return;
+    }
+    this.#deps.packets.send(endpoint, {
+      kind: 'fragmentAck',
+      call,
+      part: part.part,
+      of: 'response',
+    });
+    if (pending?.reassembler?.complete) this.#complete(call, pending.reassembler.assemble());
+  }
+
+  /** Handles an acknowledgement of a fragment sent by this node. */
+  onAck(bootId: string, { call, part, of }: FragmentAck): void {
+    if (of === 'request') this.#calls.get(call)?.fragmenter?.acknowledge(part);
+    else this.#inbound.get(`${bootId}/${call}`)?.response?.acknowledge(part);
+  }
+
+  /** Stops, completing all pending calls with undefined. */
+  stop(): void {
+    this.#stopped = true;
+    for (const { timer, response } of this.#inbound.values()) {
+      timer.cancel();
+      response?.stop();
+    }
+    this.#inbound.clear();
+    for (const call of [...this.#calls.keys()]) this.#complete(call, undefined);
+  }
+}
+
+/** Requests must be retained for longer than they can be retransmitted, plus network delay. */
+if (RETENTION_MS < SEND_TIMEOUT_MS + 5_000) throw new Error('request retention is too short');
+/** The longest body must fit in the maximum number of fragments. */
+if (RPC_BODY_MAX > FRAGMENTS_MAX * FRAGMENT_BYTES)
+  throw new Error('RPC bodies need too many fragments');

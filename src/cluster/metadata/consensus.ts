@@ -1,0 +1,418 @@
+/**
+ * Consensus on the cluster topology, as a pure state machine: an event goes in, effects come out.
+ * The driver must persist the hard state before it sends the messages.
+ *
+ * All nodes must agree on ownership despite failures and partitions. A ring built from the nodes
+ * that look alive would give each side of a partition its own ring and its own quorum. Instead
+ * there is one history of topologies. Each version is decided by one instance of single-decree
+ * Paxos whose acceptors are the members of the previous version. By induction there is at most one
+ * topology per version, and a minority cannot change anything.
+ *
+ * Bootstrap is a Paxos instance too. Its acceptors are the seeds, identified by address, and it
+ * needs a majority of them, so it cannot succeed twice. The seeds that promised become the first
+ * members; the others join later. A node without seeds is its own only seed.
+ *
+ * A node that lost its hard state has a new instance id, so it is not an acceptor under its old
+ * name until it is readmitted. (During bootstrap no instance ids are known yet, so a diskless seed
+ * that restarts counts as a new node. See docs/internals/cluster.md.)
+ *
+ * A one-node cluster may have to join another cluster: on an operator's request, on meeting one of
+ * its seeds, or on learning that it is a member there and lost its state. It first dissolves its
+ * own cluster. As the only acceptor it thereby freezes that topology and can safely discard it.
+ */
+import { FormatError } from '../../base/fields.js';
+import { higherBallot } from '../consensus/paxos/ballot.js';
+import {
+  handleRequest,
+  handleResponse,
+  isMajority,
+  type ProposerRules,
+  startRound,
+} from '../consensus/paxos/paxos.js';
+import { initialTopology } from '../topology/bootstrap.js';
+import { applyChange, type Change, ChangeError } from '../topology/change.js';
+import { type Member, memberOf, NO_DIGEST, type Topology } from '../topology/topology.js';
+import { decodeTopology, encodeTopology } from '../topology/topologyCodec.js';
+import {
+  type Attempt,
+  type ConsensusState,
+  type Effects,
+  type Event,
+  excludingSelf,
+  isAlone,
+  isJoinTarget,
+  isValidRequest,
+  isVoter,
+  MAX_PROPOSALS,
+  maySwitchTo,
+  type OutgoingMessage,
+  proposalsAfter,
+  shouldJoin,
+  withoutRemovalsOf,
+} from './consensusState.js';
+import {
+  type EncodedTopology,
+  type HardState,
+  isDissolved,
+  isSamePaxosInstance,
+  MAX_JOIN_TARGETS,
+  type PaxosInstanceId,
+} from './hardState.js';
+import type { Message } from './message.js';
+
+/** Processes one event, collecting the new state and the outgoing messages. */
+class MetadataConsensus {
+  state: ConsensusState;
+  readonly #before: HardState;
+  readonly #sends: OutgoingMessage[] = [];
+  /** Messages addressed to this node, handled within the same step. */
+  readonly #loopback: Message[] = [];
+  #rejected: Effects['rejected'];
+
+  constructor(state: ConsensusState) {
+    this.state = state;
+    this.#before = state.hardState;
+  }
+
+  effects(): Effects {
+    for (let local = this.#loopback.shift(); local !== undefined; local = this.#loopback.shift()) {
+      this.onMessage(this.#voterIdFor(local), local);
+    }
+    const { state } = this;
+    const { current } = state.hardState;
+    const learned = current === this.#before.current ? undefined : current;
+    const persist = state.hardState !== this.#before;
+    return { state, persist, sends: this.#sends, learned, rejected: this.#rejected };
+  }
+
+  /** This node's id as a voter: its seed address during bootstrap, otherwise its member id. */
+  #voterIdFor(local: Message): string {
+    const { bootstrap, self, hardState } = this.state;
+    const isBootstrap = 'instance' in local && local.instance.group !== hardState.current?.cluster;
+    return isBootstrap && bootstrap?.self !== undefined ? bootstrap.self : self.id;
+  }
+
+  #send(to: string, message: Message): void {
+    const { self, bootstrap } = this.state;
+    if (to === self.id || to === bootstrap?.self) this.#loopback.push(message);
+    else this.#sends.push({ to, message });
+  }
+
+  #updateHardState(changes: Partial<HardState>): void {
+    this.state = { ...this.state, hardState: { ...this.state.hardState, ...changes } };
+  }
+
+  // Learner.
+
+  /** Adopts a newer topology of this cluster, or that of another cluster it may move to. */
+  learn(topology: Topology): boolean {
+    const { current } = this.state.hardState;
+    const isOwnCluster = current?.cluster === topology.cluster;
+    if (isOwnCluster && topology.version <= current.version) return false;
+    if (!isOwnCluster && !isVoter(this.state, topology)) return false;
+    if (!isOwnCluster && !maySwitchTo(this.state, topology)) return false;
+    const proposals = proposalsAfter(this.state, topology);
+    const instance = { group: topology.cluster, version: topology.version + 1 };
+    this.#updateHardState({ current: topology, instance, acceptor: {}, joinTargets: [] });
+    this.state = {
+      ...this.state,
+      attempt: undefined,
+      preemptedBy: undefined,
+      reconcileActions: [],
+      proposals,
+    };
+    return true;
+  }
+
+  #onChosen({ instance, voters, round }: Attempt): void {
+    const topology = decodeTopology(round.value as EncodedTopology);
+    const before = this.state.hardState.current;
+    this.state = { ...this.state, attempt: undefined };
+    if (!this.learn(topology) && instance.group === before?.cluster) return;
+    const recipients = new Set([...voters, ...topology.target.members.map(({ id }) => id)]);
+    for (const to of excludingSelf(this.state, [...recipients])) {
+      this.#send(to, { kind: 'learned', topology });
+    }
+    this.proposeNext();
+  }
+
+  // Proposer.
+
+  #startRound(instance: PaxosInstanceId, voters: readonly string[]): void {
+    const { self, hardState, preemptedBy } = this.state;
+    const highest = higherBallot(preemptedBy, hardState.acceptor.promised);
+    const ballot = { round: (highest?.round ?? 0) + 1, id: self.id, instanceId: self.instanceId };
+    const round = startRound<EncodedTopology>(ballot);
+    this.state = { ...this.state, attempt: { instance, voters, round, promisers: [] } };
+    const request = { kind: 'prepare', ballot } as const;
+    for (const to of voters) this.#send(to, { kind: 'request', instance, request });
+  }
+
+  /** Starts a round for the first pending reconcile action or, failing that, proposal. */
+  proposeNext(): void {
+    const { hardState, attempt } = this.state;
+    const { current } = hardState;
+    if (attempt !== undefined || current === undefined || !isVoter(this.state, current)) return;
+    const reconcileActions = this.#pendingOf(current, this.state.reconcileActions);
+    const proposals = this.#pendingOf(current, this.state.proposals);
+    this.state = { ...this.state, reconcileActions, proposals };
+    if (reconcileActions.length + proposals.length === 0 || isDissolved(hardState)) return;
+    const voters = current.target.members.map(({ id }) => id);
+    this.#startRound({ group: current.cluster, version: current.version + 1 }, voters);
+  }
+
+  /** Drops the leading changes that are already applied or invalid. */
+  #pendingOf(current: Topology, changes: readonly Change[]): readonly Change[] {
+    const firstPending = changes.findIndex((change) => this.#isPending(current, change));
+    return firstPending < 0 ? [] : changes.slice(firstPending);
+  }
+
+  #isPending(current: Topology, change: Change): boolean {
+    try {
+      const next = applyChange(current, change);
+      if (next !== current) encodeTopology(next);
+      return next !== current;
+    } catch (error) {
+      if (!(error instanceof ChangeError || error instanceof FormatError)) throw error;
+      this.#rejected = { change, reason: error.message };
+      return false;
+    }
+  }
+
+  /** The value to propose when no acceptor reports an accepted one. */
+  #valueToPropose(promisers: readonly Member[]): EncodedTopology | undefined {
+    const { hardState, bootstrap } = this.state;
+    const { current } = hardState;
+    if (current === undefined) {
+      const first = bootstrap === undefined ? undefined : initialTopology(bootstrap, promisers);
+      return first === undefined ? undefined : encodeTopology(first);
+    }
+    this.onMembersAlive(promisers.map(({ id }) => id));
+    const [change] = [...this.state.reconcileActions, ...this.state.proposals];
+    return change !== undefined && this.#isPending(current, change)
+      ? encodeTopology(applyChange(current, change))
+      : undefined;
+  }
+
+  #onResponse(from: string, { response, instance, member }: Message & { kind: 'response' }): void {
+    const { attempt } = this.state;
+    if (attempt === undefined || !isSamePaxosInstance(attempt.instance, instance)) return;
+    if (!attempt.voters.includes(from)) return;
+    const isNewPromise = response.kind === 'promised' && !attempt.round.votes.has(from);
+    const promisers =
+      isNewPromise && member !== undefined ? [...attempt.promisers, member] : attempt.promisers;
+    const rules: ProposerRules<EncodedTopology> = {
+      isQuorum: (responders) => isMajority(responders, attempt.voters),
+      change: (found) => found ?? this.#valueToPropose(promisers),
+    };
+    const round = handleResponse(attempt.round, from, response, rules);
+    const next = { ...attempt, round, promisers };
+    this.state = { ...this.state, attempt: next };
+    if (round.phase !== attempt.round.phase) this.#onPhaseChange(next);
+  }
+
+  #onPhaseChange(attempt: Attempt): void {
+    const { round, instance, voters } = attempt;
+    if (round.phase === 'chosen') {
+      this.#onChosen(attempt);
+    } else if (round.phase === 'lost') {
+      const above = higherBallot(this.state.preemptedBy, round.preemptedBy);
+      this.state = { ...this.state, attempt: undefined, preemptedBy: above };
+    } else if (round.phase === 'accepting' && round.value !== undefined) {
+      const request = { kind: 'accept', ballot: round.ballot, value: round.value } as const;
+      for (const to of voters) this.#send(to, { kind: 'request', instance, request });
+    }
+  }
+
+  // Acceptor.
+
+  #onRequest(from: string, message: Message & { kind: 'request' }): void {
+    const { hardState } = this.state;
+    const { current } = hardState;
+    const { instance, request } = message;
+    const isOwnCluster =
+      current?.cluster === instance.group && current.version + 1 === instance.version;
+    const isAcceptor = isOwnCluster && isVoter(this.state, current) && !isDissolved(hardState);
+    const mayVote = isAcceptor || this.#isBootstrapVoter(instance);
+    if (!mayVote) this.#syncTopology(from, instance);
+    else if (isValidRequest(hardState, message)) {
+      const { acceptor, response } = handleRequest(this.#acceptorOf(instance), request);
+      this.#updateHardState({ instance, acceptor });
+      this.#send(from, { kind: 'response', instance, response, member: this.state.self });
+    }
+  }
+
+  /** Whether this node has no topology and is a seed of this bootstrap instance. */
+  #isBootstrapVoter(instance: PaxosInstanceId): boolean {
+    const { hardState, bootstrap } = this.state;
+    const isSeed = bootstrap?.self !== undefined;
+    const isSameInstance = bootstrap?.group === instance.group && instance.version === 1;
+    return hardState.current === undefined && isSeed && isSameInstance;
+  }
+
+  #acceptorOf(instance: PaxosInstanceId): HardState['acceptor'] {
+    const { hardState } = this.state;
+    return isSamePaxosInstance(hardState.instance, instance) ? hardState.acceptor : {};
+  }
+
+  /** Sends the topology to a peer that is behind, or fetches it from one that is ahead. */
+  #syncTopology(from: string, { group, version }: PaxosInstanceId): void {
+    const { current } = this.state.hardState;
+    if (current === undefined) return;
+    const ahead = group === current.cluster && version > current.version + 1;
+    const { cluster } = current;
+    if (ahead) this.#send(from, { kind: 'fetch', cluster, version: current.version });
+    else if (version <= current.version || group !== cluster) {
+      this.#send(from, { kind: 'learned', topology: current });
+    }
+  }
+
+  // Joining.
+
+  #onJoin(from: string, { member, dissolved, cluster }: Message & { kind: 'join' }): void {
+    const { self, hardState } = this.state;
+    const { current } = hardState;
+    if (current === undefined || !isVoter(this.state, current) || member.id === self.id) return;
+    if (isDissolved(hardState)) {
+      // Each node dissolved its cluster to join the other's. The lower cluster id survives, which
+      // is safe because neither frozen cluster can have admitted the other node. All other joiners
+      // wait until this node has been admitted.
+      if (!dissolved || !isJoinTarget(this.state, member) || current.cluster > cluster) return;
+      this.#updateHardState({ joinTargets: [] });
+    }
+    if (memberOf(current.target, member.id)?.instanceId === member.instanceId) {
+      this.#send(from, { kind: 'learned', topology: current });
+    }
+    this.propose({ kind: 'admit', member });
+  }
+
+  propose(change: Change): void {
+    const { proposals } = this.state;
+    const key = JSON.stringify(change);
+    const known = proposals.some((other) => JSON.stringify(other) === key);
+    if (!known && proposals.length < MAX_PROPOSALS) {
+      this.state = { ...this.state, proposals: [...proposals, change] };
+    }
+    this.proposeNext();
+  }
+
+  setReconcileActions(reconcileActions: readonly Change[]): void {
+    this.state = { ...this.state, reconcileActions };
+    this.proposeNext();
+  }
+
+  #sendJoin(to: string): void {
+    const { self, hardState } = this.state;
+    const cluster = hardState.current?.cluster ?? NO_DIGEST;
+    this.#send(to, { kind: 'join', member: self, dissolved: isDissolved(hardState), cluster });
+  }
+
+  /** Adopts a received topology or, if this node is not in it, considers joining its cluster. */
+  #onTopology(from: string, topology: Topology): void {
+    const { hardState } = this.state;
+    if (this.learn(topology)) this.proposeNext();
+    else if (hardState.current?.cluster === topology.cluster) return;
+    else if (isDissolved(hardState)) return;
+    else if (maySwitchTo(this.state, topology)) this.#sendJoin(from);
+    else if (shouldJoin(this.state, from, topology)) {
+      this.dissolve(topology.target.members.map(({ id }) => id));
+    }
+  }
+
+  #onFetch(from: string, { cluster, version }: Message & { kind: 'fetch' }): void {
+    const { current } = this.state.hardState;
+    if (current === undefined) return;
+    if (current.cluster === cluster && current.version <= version) return;
+    this.#send(from, { kind: 'learned', topology: current });
+  }
+
+  // Events.
+
+  onMessage(from: string, message: Message): void {
+    switch (message.kind) {
+      case 'request':
+        this.#onRequest(from, message);
+        break;
+      case 'response':
+        this.#onResponse(from, message);
+        break;
+      case 'learned':
+        this.#onTopology(from, message.topology);
+        break;
+      case 'fetch':
+        this.#onFetch(from, message);
+        break;
+      case 'join':
+        this.#onJoin(from, message);
+    }
+  }
+
+  retry(peers: readonly string[]): void {
+    const { hardState, bootstrap } = this.state;
+    const { current } = hardState;
+    this.state = { ...this.state, attempt: undefined };
+    this.proposeNext();
+    if (current !== undefined && !isDissolved(hardState) && isVoter(this.state, current)) return;
+    if (current === undefined && bootstrap?.self !== undefined) {
+      this.#startRound({ group: bootstrap.group, version: 1 }, bootstrap.seeds);
+    }
+    const seeds = current === undefined ? (bootstrap?.seeds ?? []) : [];
+    // A dissolved node contacts only its join targets. Other peers may be about to dissolve too,
+    // and joining one of them could form a second cluster.
+    for (const to of isDissolved(hardState)
+      ? hardState.joinTargets
+      : new Set([...peers, ...seeds])) {
+      if (to !== bootstrap?.self) this.#sendJoin(to);
+    }
+  }
+
+  onMembersAlive(ids: readonly string[]): void {
+    this.state = withoutRemovalsOf(this.state, ids);
+  }
+
+  onSeedsResolved({ self, firstSeed }: Event & { kind: 'seedsResolved' }): void {
+    const { bootstrap } = this.state;
+    if (bootstrap === undefined) return;
+    this.state = {
+      ...this.state,
+      bootstrap: { ...bootstrap, self: self ?? bootstrap.self, firstSeed },
+    };
+  }
+
+  dissolve(peers: readonly string[]): void {
+    // The list may include this node, which must not admit itself.
+    const hosts = excludingSelf(this.state, peers).slice(0, MAX_JOIN_TARGETS);
+    if (!isAlone(this.state) || hosts.length === 0) return;
+    this.state = { ...this.state, attempt: undefined, reconcileActions: [], proposals: [] };
+    this.#updateHardState({ joinTargets: hosts });
+    for (const to of hosts) this.#sendJoin(to);
+  }
+}
+
+/** Applies one event. Pure: the new state is returned in the effects. */
+export function consensusStep(state: ConsensusState, event: Event): Effects {
+  const machine = new MetadataConsensus(state);
+  switch (event.kind) {
+    case 'message':
+      machine.onMessage(event.from, event.message);
+      break;
+    case 'propose':
+      machine.propose(event.change);
+      break;
+    case 'reconcile':
+      machine.setReconcileActions(event.changes);
+      break;
+    case 'retry':
+      machine.retry(event.peers);
+      break;
+    case 'alive':
+      machine.onMembersAlive(event.ids);
+      break;
+    case 'seedsResolved':
+      machine.onSeedsResolved(event);
+      break;
+    case 'dissolve':
+      machine.dissolve(event.peers);
+  }
+  return machine.effects();
+}

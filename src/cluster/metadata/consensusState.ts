@@ -1,0 +1,215 @@
+/**
+ * State, events and effects of the metadata consensus state machine (`consensus.ts`), with the
+ * predicates over them. Everything here is immutable plain data.
+ */
+
+import { tryDecode } from '../../base/fields.js';
+import type { Ballot } from '../consensus/paxos/ballot.js';
+import type { Round } from '../consensus/paxos/paxos.js';
+import type { Bootstrap } from '../topology/bootstrap.js';
+import type { Change } from '../topology/change.js';
+import { type Member, memberOf, NO_DIGEST, type Topology } from '../topology/topology.js';
+import { decodeTopology, topologyDigest } from '../topology/topologyCodec.js';
+import {
+  type EncodedTopology,
+  type HardState,
+  isDissolved,
+  type PaxosInstanceId,
+} from './hardState.js';
+import type { Message } from './message.js';
+
+/** A Paxos round that this node is running as the proposer. */
+export interface Attempt {
+  readonly instance: PaxosInstanceId;
+  /** Member ids or, during bootstrap, seed addresses (`@host:port`). */
+  readonly voters: readonly string[];
+  readonly round: Round<EncodedTopology>;
+  /** The acceptors that have promised, as they describe themselves. */
+  readonly promisers: readonly Member[];
+}
+
+/** The complete consensus state of one node. */
+export interface ConsensusState {
+  /** This node, with the instance id from its hard state. */
+  readonly self: Member;
+  readonly hardState: HardState;
+  /** The cluster this node may bootstrap with its seeds. */
+  readonly bootstrap?: Bootstrap | undefined;
+  /** Ordered changes derived from member liveness. Discarded when the topology changes. */
+  readonly reconcileActions: readonly Change[];
+  /** Requested changes, in order. */
+  readonly proposals: readonly Change[];
+  readonly attempt?: Attempt | undefined;
+  /** The highest ballot that preempted one of this node's rounds. */
+  readonly preemptedBy?: Ballot | undefined;
+}
+
+/** An input to the state machine. */
+export type Event =
+  | { readonly kind: 'message'; readonly from: string; readonly message: Message }
+  | { readonly kind: 'propose'; readonly change: Change }
+  /** Replaces all earlier reconcile actions. */
+  | { readonly kind: 'reconcile'; readonly changes: readonly Change[] }
+  /** The retry timer fired. `peers` are the ids or addresses to send join requests to. */
+  | { readonly kind: 'retry'; readonly peers: readonly string[] }
+  /** These members are alive: cancel pending changes that would remove them. */
+  | { readonly kind: 'alive'; readonly ids: readonly string[] }
+  /** Identifies this node and the preferred seed in the seed list. `self` is never unset. */
+  | ({ readonly kind: 'seedsResolved' } & Pick<Bootstrap, 'firstSeed' | 'self'>)
+  /** Dissolves a one-node cluster and sends join requests to `peers`. */
+  | { readonly kind: 'dissolve'; readonly peers: readonly string[] };
+
+export interface OutgoingMessage {
+  readonly to: string;
+  readonly message: Message;
+}
+
+/** The result of one event. */
+export interface Effects {
+  readonly state: ConsensusState;
+  /** Whether the hard state must be persisted before any message is sent. */
+  readonly persist: boolean;
+  readonly sends: readonly OutgoingMessage[];
+  /** The new topology, if it changed. */
+  readonly learned?: Topology | undefined;
+  /** A change that cannot be applied, with the reason. */
+  readonly rejected?: { readonly change: Change; readonly reason: string } | undefined;
+}
+
+/** Maximum number of queued proposals. */
+export const MAX_PROPOSALS = 64;
+
+/** The state of a node at startup. */
+export function initialState(
+  self: Member,
+  hardState: HardState,
+  bootstrap?: Bootstrap,
+): ConsensusState {
+  const state = {
+    self: { ...self, instanceId: hardState.instanceId },
+    hardState,
+    reconcileActions: [],
+    proposals: [],
+  };
+  return bootstrap === undefined ? state : { ...state, bootstrap };
+}
+
+/** Whether this node, with its current instance id, is a member of the topology. */
+export function isVoter({ self }: ConsensusState, { target }: Topology): boolean {
+  return memberOf(target, self.id)?.instanceId === self.instanceId;
+}
+
+/** Rejects an accept request whose value is not a direct successor of the current topology. */
+export function isValidRequest(
+  { current }: HardState,
+  { instance, request }: Message & { kind: 'request' },
+): boolean {
+  if (request.kind === 'prepare') return true;
+  const step = tryDecode(() => decodeTopology(request.value));
+  if (step === undefined || step.version !== instance.version) return false;
+  if (current === undefined) return step.previousDigest === NO_DIGEST;
+  return step.cluster === current.cluster && step.previousDigest === topologyDigest(current);
+}
+
+/**
+ * The proposals that stay queued once `next` is adopted. Admissions are dropped: a joining node
+ * retries, and one that does not may have been replaced by another instance. Nothing carries over
+ * to another cluster, where the same version means something else.
+ */
+export function proposalsAfter({ proposals, hardState }: ConsensusState, next: Topology): Change[] {
+  const { cluster } = hardState.current ?? next;
+  return cluster === next.cluster ? proposals.filter(({ kind }) => kind !== 'admit') : [];
+}
+
+/** Drops pending changes that remove or replace one of `ids`, except this node's own removal. */
+export function withoutRemovalsOf(state: ConsensusState, ids: readonly string[]): ConsensusState {
+  const isKept = (change: Change): boolean => {
+    const removes = change.kind === 'remove' || change.kind === 'replace';
+    return !removes || change.id === state.self.id || !ids.includes(change.id);
+  };
+  const { reconcileActions, proposals } = state;
+  return {
+    ...state,
+    reconcileActions: reconcileActions.filter(isKept),
+    proposals: proposals.filter(isKept),
+  };
+}
+
+/** Whether this node is the only member of its cluster. */
+export function isAlone(state: ConsensusState): boolean {
+  const { current } = state.hardState;
+  return current?.target.members.length === 1 && isVoter(state, current);
+}
+
+/** A member's gossip address in seed list form. */
+function addressOf({ host, gossipPort }: Member): string {
+  return host.includes(':') ? `@[${host}]:${gossipPort}` : `@${host}:${gossipPort}`;
+}
+
+/** Filters this node out of a list of ids and addresses. */
+export function excludingSelf(
+  { self, bootstrap }: ConsensusState,
+  peers: readonly string[],
+): readonly string[] {
+  const own = [self.id, addressOf(self), bootstrap?.self];
+  return peers.filter((peer) => !own.includes(peer));
+}
+
+/** Whether this node is alone although it was started with other seeds. */
+export function isAloneWithSeeds(state: ConsensusState): boolean {
+  const { bootstrap } = state;
+  return isAlone(state) && (bootstrap?.seeds.some((entry) => entry !== bootstrap.self) ?? false);
+}
+
+/**
+ * Whether this node, if alone, should join the cluster of `from`: it is a member there and lost its
+ * hard state, or its seeds point there. Among one-node clusters it joins only the preferred seed. A
+ * two-member cluster has no majority to readmit it, so in that case the other member joins this
+ * node instead.
+ */
+export function shouldJoin(
+  state: ConsensusState,
+  from: string,
+  { name, target: { members } }: Topology,
+): boolean {
+  const { self, bootstrap, hardState } = state;
+  if (hardState.current?.name !== name) return false;
+  if (members.length > 2 && members.some(({ id }) => id === self.id)) return true;
+  const isFirst =
+    bootstrap?.firstSeed === from || members.map(addressOf)[0] === bootstrap?.firstSeed;
+  return isAloneWithSeeds(state) && (members.length > 1 || isFirst);
+}
+
+/** Whether this node dissolved its cluster in order to join that member. */
+export function isJoinTarget({ hardState }: ConsensusState, member: Member): boolean {
+  return (
+    hardState.joinTargets.includes(member.id) || hardState.joinTargets.includes(addressOf(member))
+  );
+}
+
+/**
+ * Whether this node may become a member of another cluster: it has none, it dissolved its own, or
+ * its own has no majority without the members that belong to the other one. Those are members that
+ * lost their hard state and have a new instance id there, and nodes admitted by both clusters. The
+ * latter go to the larger cluster or, on a tie, to the lower cluster id.
+ */
+export function maySwitchTo(
+  { self, hardState }: ConsensusState,
+  { target, name, cluster }: Topology,
+): boolean {
+  const { current } = hardState;
+  if (current === undefined || isDissolved(hardState)) return true;
+  if (current.name !== name) return false;
+  const { members } = current.target;
+  const sizeDifference = target.members.length - members.length;
+  const otherWins = sizeDifference > 0 || (sizeDifference === 0 && cluster < current.cluster);
+  const staying = members.filter(({ id, instanceId }) => {
+    const counterpart = memberOf(target, id);
+    // A different instance id there means the member lost its state, unless it is this node.
+    return (
+      counterpart === undefined ||
+      (counterpart.instanceId === instanceId ? !otherWins : id === self.id)
+    );
+  });
+  return 2 * staying.length <= members.length;
+}

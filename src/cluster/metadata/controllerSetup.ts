@@ -1,0 +1,140 @@
+/**
+ * Sets up the controller of a real node: bootstrap settings from the configuration, hard state from
+ * the data directory, logging, and updates of the cluster view that the rest of the node reads.
+ */
+import { systemClock } from '../../base/clock.js';
+import { InputError } from '../../base/errors.js';
+import { FormatError } from '../../base/fields.js';
+import type { Logger } from '../../base/logger.js';
+import { systemRandom } from '../../base/random.js';
+import { systemTimers } from '../../base/timers.js';
+import type { Config } from '../../config/config.js';
+import { encryptedDevice } from '../../persistence/disk/device.js';
+import { DataKeys } from '../../persistence/disk/encryption.js';
+import type { Gossip } from '../membership/gossip.js';
+import { isPresent } from '../membership/member.js';
+import type { Bootstrap } from '../topology/bootstrap.js';
+import { membersOf, type Topology } from '../topology/topology.js';
+import type { ClusterView } from '../topology/view.js';
+import { bootstrapFor, ignoredSettings } from './bootstrap.js';
+import { type Controller, startController } from './controller.js';
+import { decodeHardState } from './hardState.js';
+import type { HardStateStore } from './metadataService.js';
+import { StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
+
+export interface ControllerSetupDeps {
+  readonly gossip: Gossip;
+  readonly config: Config;
+  /** The addresses in the join file. */
+  readonly joinFileSeeds: readonly string[];
+  readonly log: Logger;
+  readonly view: ClusterView;
+  /** Metadata consensus has stopped because of a fatal error. */
+  readonly onFailure: (error: Error) => void;
+  /** The node has no state for its cluster, so any data it once held may be lost. */
+  readonly onEmptyState: () => void;
+  /** Whether a demoted member has caught up with the in-sync owners. */
+  readonly hasCaughtUp: (id: string) => boolean;
+}
+
+/** The configured seeds or, without any, this node alone. */
+function configuredBootstrap({ gossip, joinFileSeeds, config }: ControllerSetupDeps): Bootstrap {
+  const { cluster: name, join, joinFile, strategy, partitioner, replicas } = config.cluster;
+  const others = [...join, ...joinFileSeeds];
+  const isAlone = others.length === 0 && joinFile === undefined;
+  const id = Buffer.from(systemRandom.bytes(8)).toString('hex');
+  const settings = { name, strategy, partitioner, replicas };
+  return bootstrapFor(gossip, isAlone ? undefined : others, id, settings);
+}
+
+function storeFor({ dataDir, dataKeys = [] }: Config): HardStateStore {
+  if (dataDir === undefined) return volatileStore;
+  return stateFile(encryptedDevice(new DataKeys(dataKeys)), dataDir, systemRandom);
+}
+
+function logTopology(topology: Topology, self: string, log: Logger): void {
+  const { cluster, version, target, previous } = topology;
+  const members = target.members.map(({ id }) => id);
+  const fields = { cluster, version, members, migrating: previous !== undefined };
+  const isMember = members.includes(self);
+  log.info(fields, isMember ? 'topology updated' : 'topology updated; this node is not a member');
+}
+
+/** Returns a topology listener that warns once about each ignored bootstrap setting. */
+function ignoredSettingsLogger({ cluster }: Config, log: Logger): (topology: Topology) => void {
+  const logged = new Set<string>();
+  return (topology) => {
+    for (const line of ignoredSettings(cluster, topology)) {
+      if (!logged.has(line)) log.warn({}, line);
+      logged.add(line);
+    }
+  };
+}
+
+/** Keeps the view's set of down members up to date. */
+function watchLiveness(gossip: Gossip, view: ClusterView): void {
+  const update = (): void => {
+    const present = new Set(
+      gossip
+        .members()
+        .filter(isPresent)
+        .map(({ id }) => id),
+    );
+    const ids = membersOf(view.topology).map(({ id }) => id);
+    view.setDown(ids.filter((id) => !present.has(id)));
+  };
+  gossip.onChange(update);
+  view.onTopology(update);
+}
+
+/** Runs `read`, turning a corrupt hard state into an `InputError`. */
+function withStateErrors<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof StateFileCorruptError || error instanceof FormatError)) throw error;
+    throw new InputError(`cannot load the cluster state: ${error.message}`);
+  }
+}
+
+/**
+ * This node's name in the saved topology, if any. Throws `InputError` if the state file is corrupt.
+ */
+export function savedNodeName(config: Config): string | undefined {
+  const saved = withStateErrors(() => storeFor(config).load());
+  if (saved === undefined) return undefined;
+  const { instanceId, current } = withStateErrors(() => decodeHardState(saved));
+  return membersOf(current).find((member) => member.instanceId === instanceId)?.id;
+}
+
+/** Call before gossip starts. Throws `InputError` if the state file is corrupt. */
+export function setUpController(deps: ControllerSetupDeps): Controller {
+  const { gossip, config, log, view } = deps;
+  watchLiveness(gossip, view);
+  const { replaceAfterMs } = config.cluster;
+  const warnIgnored = ignoredSettingsLogger(config, log);
+  return withStateErrors(() =>
+    startController({
+      gossip,
+      clock: systemClock,
+      timers: systemTimers,
+      random: systemRandom,
+      bootstrap: configuredBootstrap(deps),
+      store: storeFor(config),
+      policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp },
+      onEmptyState: deps.onEmptyState,
+      onTopology: (topology) => {
+        logTopology(topology, gossip.self.id, log);
+        warnIgnored(topology);
+        view.setTopology(topology);
+      },
+      onRejected: (change, reason) =>
+        log.warn({ change: change.kind, reason }, 'topology change rejected'),
+      onWaiting: (reason) => log.warn({ reason }, 'waiting to join a cluster'),
+      onFailure: (error) => {
+        log.error({ reason: error.message }, 'metadata consensus stopped');
+        deps.onFailure(error);
+      },
+    }),
+  );
+}

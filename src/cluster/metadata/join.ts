@@ -1,0 +1,95 @@
+/**
+ * Adds a running one-node cluster to this cluster. The node receives the addresses of the members,
+ * dissolves its own cluster and sends join requests to those members only. A member of a larger
+ * cluster declines. So does a node that is already joining another cluster, because it may have
+ * been admitted there without knowing it yet.
+ */
+
+import { endpointOf, isIp } from '../../base/hosts.js';
+import { isMemberId } from '../../base/memberId.js';
+import { type Discovery, normalizeAddress, splitAddress } from '../discovery/discovery.js';
+import type { ClusterView } from '../topology/view.js';
+import type { AdminRpc } from '../transport/adminRpc.js';
+import { MAX_JOIN_TARGETS } from './hardState.js';
+import type { MetadataService } from './metadataService.js';
+
+export interface JoinServiceDeps {
+  readonly rpc: AdminRpc;
+  readonly view: ClusterView;
+  readonly metadata: MetadataService;
+  readonly discovery: Discovery;
+  /** This node's gossip address. */
+  readonly ownAddress: string;
+}
+
+/** Maximum length of an IP address in text form. */
+const MAX_IP_LENGTH = 45;
+
+function isValidTarget(name: string): boolean {
+  if (!name.startsWith('@')) return isMemberId(name);
+  const host = splitAddress(name.slice(1))?.host;
+  return host !== undefined && host.length <= MAX_IP_LENGTH && isIp(host);
+}
+
+function parseTargets(request: unknown): string[] {
+  const { hosts } = (request ?? {}) as { hosts?: unknown };
+  if (!Array.isArray(hosts)) return [];
+  return hosts
+    .filter((host) => typeof host === 'string' && isValidTarget(host))
+    .slice(0, MAX_JOIN_TARGETS);
+}
+
+/** Sends and serves requests to join a cluster. */
+export class JoinService {
+  readonly #deps: JoinServiceDeps;
+
+  constructor(deps: JoinServiceDeps) {
+    this.#deps = deps;
+    deps.rpc.serve('join', (_, request) => ({ refusal: this.#onJoinRequest(request) }));
+  }
+
+  /**
+   * Asks the node with gossip address `address` to join. Resolves to an empty string if it accepts,
+   * to the reason if it declines, and to undefined on timeout.
+   */
+  async addNode(address: string): Promise<string | undefined> {
+    const { rpc, discovery, view, ownAddress } = this.#deps;
+    const plain = normalizeAddress(address);
+    if (plain === ownAddress) return "that is this node's own address";
+    discovery.add([plain]);
+    const members = view.topology?.target.members ?? [];
+    // The address works before gossip has found a member, and the id after an address change.
+    const others = members.flatMap(({ id, host, gossipPort }) => [
+      id,
+      `@${endpointOf(host, gossipPort)}`,
+    ]);
+    const hosts = [...new Set([`@${ownAddress}`, ...others])].slice(0, MAX_JOIN_TARGETS);
+    const response = await rpc.call(`@${plain}`, 'join', { hosts, cluster: this.#cluster });
+    const { refusal } = (response ?? {}) as { refusal?: unknown };
+    // Otherwise any node started at that address later would be drawn into this cluster's gossip.
+    if (refusal !== '') discovery.remove(plain);
+    return typeof refusal === 'string' ? refusal : undefined;
+  }
+
+  get #cluster(): string {
+    return this.#deps.view.topology?.cluster ?? '';
+  }
+
+  #onJoinRequest(request: unknown): string {
+    const { metadata, discovery, view } = this.#deps;
+    const { cluster } = (request ?? {}) as { cluster?: unknown };
+    const hosts = parseTargets(request);
+    if (hosts.length === 0) return 'the request lists no members to join';
+    if (cluster === this.#cluster && this.#cluster !== '') return '';
+    if (view.topology !== undefined && !metadata.isAlone) {
+      return 'the node is a member of another multi-node cluster and must leave it first';
+    }
+    const { joinTargets: pending } = metadata;
+    if (pending.length > 0 && !hosts.some((host) => pending.includes(host))) {
+      return 'the node is already joining another cluster and is waiting to be admitted';
+    }
+    discovery.add(hosts.filter((host) => host.startsWith('@')).map((host) => host.slice(1)));
+    metadata.dissolve(hosts);
+    return '';
+  }
+}

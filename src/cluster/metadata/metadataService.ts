@@ -1,0 +1,299 @@
+/**
+ * The I/O driver of the consensus state machine (`consensus.ts`): RPC, stable storage and a retry
+ * timer. Events are processed one at a time. Later events wait while the hard state is being saved,
+ * and no message is sent before the save is durable. If the disk is full the event is rolled back,
+ * which peers see as a lost message. Any other storage failure stops the service, because the node
+ * can no longer keep its Paxos promises.
+ */
+import { tryDecode } from '../../base/fields.js';
+import type { Random } from '../../base/random.js';
+import type { Timer, Timers } from '../../base/timers.js';
+import type { Bootstrap } from '../topology/bootstrap.js';
+import type { Change } from '../topology/change.js';
+import type { Member, Topology } from '../topology/topology.js';
+import { topologyDigest } from '../topology/topologyCodec.js';
+import { consensusStep } from './consensus.js';
+import {
+  type ConsensusState,
+  type Effects,
+  type Event,
+  initialState,
+  isAlone,
+  isAloneWithSeeds,
+  isVoter,
+} from './consensusState.js';
+import { decodeHardState, emptyHardState, encodeHardState, isDissolved } from './hardState.js';
+import { decodeMessage, encodeMessage, type Message } from './message.js';
+
+/** Request/response transport. A destination is a member id or a gossip address (`@host:port`). */
+export interface MetadataRpc {
+  /** `callback` gets the response, or undefined on timeout. It is never called synchronously. */
+  request(
+    to: string,
+    topic: number,
+    body: Uint8Array,
+    timeoutMs: number,
+    callback: (response: Uint8Array | undefined) => void,
+  ): void;
+  serve(
+    topic: number,
+    handler: (from: string, body: Uint8Array, reply: (response: Uint8Array) => void) => void,
+  ): void;
+}
+
+/** The hard state could not be saved for lack of space; a later save may succeed. */
+export class StateStoreFullError extends Error {
+  override readonly name = 'MemoryFullError';
+}
+
+/** Stable storage for the encoded hard state. */
+export interface HardStateStore {
+  /** The last saved state, or undefined if there is none. Throws if it is corrupt. */
+  load(): Uint8Array | undefined;
+  /** Replaces the saved state. `done` is called once it is durable, or with the error. */
+  save(bytes: Uint8Array, done: (error?: Error) => void): void;
+}
+
+export interface MetadataServiceDeps {
+  readonly rpc: MetadataRpc;
+  readonly topic: number;
+  readonly store: HardStateStore;
+  readonly timers: Timers;
+  readonly random: Random;
+  /** Ids or addresses of the nodes to send join requests to. */
+  readonly peers: () => readonly string[];
+  readonly onTopology: (topology: Topology) => void;
+  readonly onRejected: (change: Change, reason: string) => void;
+  /** The service has stopped: storage failed, or a peer has a conflicting topology. */
+  readonly onFailure: (error: Error) => void;
+}
+
+const RPC_TIMEOUT_MS = 1000;
+/** Mean retry interval; the actual delay is jittered. */
+const RETRY_MS = 1000;
+/** For this many retries, a lone node that may still join its seeds admits no new members. */
+const ADMISSION_DELAY_RETRIES = 5;
+/** Events that recur anyway, and so are not replayed after a rollback. */
+const RECURRING_EVENTS: readonly Event['kind'][] = ['message', 'retry', 'reconcile'];
+
+interface QueuedEvent {
+  readonly event: Event;
+  /** Set if the event arrived as an RPC request. */
+  readonly requester?: { readonly id: string; readonly reply: (response: Uint8Array) => void };
+}
+
+/** One node's participant in metadata consensus. */
+export class MetadataService {
+  readonly #deps: MetadataServiceDeps;
+  #state: ConsensusState;
+  readonly #queue: QueuedEvent[] = [];
+  /** Local events that were rolled back on a full disk, replayed at the next retry. */
+  readonly #deferred: QueuedEvent[] = [];
+  /** Whether the node started without a topology. */
+  readonly startedEmpty: boolean;
+  #retries = 0;
+  #saving = false;
+  #stopped = false;
+  #timer: Timer | undefined;
+
+  /**
+   * A saved instance id takes precedence over the one in `self`. Throws the store's errors, and
+   * `FormatError` if the saved state is malformed.
+   */
+  constructor(deps: MetadataServiceDeps, self: Member, bootstrap: Bootstrap) {
+    this.#deps = deps;
+    const saved = deps.store.load();
+    const hardState =
+      saved === undefined ? emptyHardState(self.instanceId) : decodeHardState(saved);
+    this.startedEmpty = hardState.current === undefined;
+    this.#state = initialState(self, hardState, bootstrap);
+  }
+
+  /** This node as it appears in topologies. */
+  get self(): Member {
+    return this.#state.self;
+  }
+
+  /** The latest topology known to this node. */
+  get topology(): Topology | undefined {
+    return this.#state.hardState.current;
+  }
+
+  /** Whether this node is a member of the latest topology it knows. */
+  get isMember(): boolean {
+    const { current } = this.#state.hardState;
+    return current !== undefined && isVoter(this.#state, current);
+  }
+
+  /** Starts serving requests, and bootstraps or joins a cluster if necessary. */
+  start(): void {
+    const { rpc, topic } = this.#deps;
+    rpc.serve(topic, (id, body, reply) => {
+      const message = tryDecodeMessage(body);
+      if (message === undefined) return;
+      const isNew = message.kind === 'join' && !message.dissolved;
+      if (isNew && this.#retries < ADMISSION_DELAY_RETRIES && isAloneWithSeeds(this.#state)) return;
+      this.#enqueue({ event: { kind: 'message', from: id, message }, requester: { id, reply } });
+    });
+    if (this.#hasPendingWork()) this.#retry();
+    this.#schedule();
+  }
+
+  /** Stops immediately, like a crash. Saved state is unaffected. */
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    this.#queue.length = 0;
+  }
+
+  /** Proposes a change and retries until it is applied or rejected. */
+  propose(change: Change): void {
+    this.#enqueue({ event: { kind: 'propose', change } });
+  }
+
+  /** Sets the automatic changes to propose, until the next call or topology change. */
+  setReconcileActions(changes: readonly Change[]): void {
+    this.#enqueue({ event: { kind: 'reconcile', changes } });
+  }
+
+  /** Cancels the pending removal of a member that is alive again. */
+  onMemberAlive(id: string): void {
+    this.#enqueue({ event: { kind: 'alive', ids: [id] } });
+  }
+
+  /** Whether this node is the only member of its cluster. */
+  get isAlone(): boolean {
+    return isAlone(this.#state);
+  }
+
+  /** Records which seed is this node, if known, and which seed it should join. */
+  resolveSeeds(self: string | undefined, first: string | undefined): void {
+    const { bootstrap } = this.#state;
+    if (bootstrap?.firstSeed === first && (self ?? bootstrap?.self) === bootstrap?.self) return;
+    this.#enqueue({ event: { kind: 'seedsResolved', self, firstSeed: first } });
+  }
+
+  /** Requests a newer topology from `peer`, an id or an address. */
+  fetchTopology(peer: string): void {
+    const { current } = this.#state.hardState;
+    if (current === undefined || this.#stopped) return;
+    this.#send(peer, { kind: 'fetch', cluster: current.cluster, version: current.version });
+  }
+
+  /** Dissolves a one-node cluster and sends join requests to the given ids or addresses. */
+  dissolve(hosts: readonly string[]): void {
+    this.#enqueue({ event: { kind: 'dissolve', peers: hosts } });
+  }
+
+  /** The nodes this node is trying to join after dissolving its cluster; usually empty. */
+  get joinTargets(): readonly string[] {
+    return this.#state.hardState.joinTargets;
+  }
+
+  /** Handles a topology version gossiped by `from`, and fetches the topology if it is newer. */
+  onAnnouncement(cluster: string, version: number, digest: string, from: string): void {
+    const { current } = this.#state.hardState;
+    if (current === undefined || this.#stopped) return;
+    if (current.cluster !== cluster) {
+      // A node that lost its hard state may turn out to be a member of that cluster.
+      if (this.isAlone) this.fetchTopology(from);
+    } else if (version === current.version && digest !== topologyDigest(current)) {
+      this.#fail(new Error(`${from} has a conflicting topology version ${version}`));
+    } else if (version > current.version) {
+      this.#send(from, { kind: 'fetch', cluster, version: current.version });
+    }
+  }
+
+  #schedule(): void {
+    if (this.#stopped) return;
+    const delayMs = RETRY_MS / 2 + this.#deps.random.below(RETRY_MS);
+    this.#timer = this.#deps.timers.after(delayMs, () => {
+      this.#retries++;
+      for (const pending of this.#deferred.splice(0)) this.#enqueue(pending);
+      if (this.#hasPendingWork()) this.#retry();
+      this.#schedule();
+    });
+  }
+
+  #retry(): void {
+    const { id } = this.self;
+    const peers = this.#deps.peers().filter((peer) => peer !== id);
+    this.#enqueue({ event: { kind: 'retry', peers } });
+  }
+
+  #hasPendingWork(): boolean {
+    const { reconcileActions, proposals, hardState } = this.#state;
+    return (
+      !this.isMember || isDissolved(hardState) || reconcileActions.length + proposals.length > 0
+    );
+  }
+
+  #enqueue(pending: QueuedEvent): void {
+    if (this.#stopped) return;
+    this.#queue.push(pending);
+    this.#drain();
+  }
+
+  #drain(): void {
+    while (!this.#saving) {
+      const pending = this.#queue.shift();
+      if (pending === undefined) return;
+      const before = this.#state;
+      const effects = consensusStep(before, pending.event);
+      this.#state = effects.state;
+      if (effects.persist) this.#save(effects, pending, before);
+      else this.#runEffects(effects, pending);
+    }
+  }
+
+  #save(effects: Effects, pending: QueuedEvent, before: ConsensusState): void {
+    this.#saving = true;
+    this.#deps.store.save(encodeHardState(effects.state.hardState), (error) => {
+      this.#saving = false;
+      if (this.#stopped) return;
+      if (error instanceof StateStoreFullError) this.#rollBack(pending, before);
+      else if (error !== undefined) return this.#fail(error);
+      else this.#runEffects(effects, pending);
+      this.#drain();
+    });
+  }
+
+  #rollBack(pending: QueuedEvent, before: ConsensusState): void {
+    this.#state = before;
+    if (!RECURRING_EVENTS.includes(pending.event.kind)) this.#deferred.push(pending);
+  }
+
+  #fail(error: Error): void {
+    this.stop();
+    this.#deps.onFailure(error);
+  }
+
+  /** Runs the effects of an event once its hard state is durable. */
+  #runEffects({ sends, learned, rejected }: Effects, { requester }: QueuedEvent): void {
+    let reply = requester?.reply;
+    for (const { to, message } of sends) {
+      if (reply !== undefined && to === requester?.id) {
+        reply(encodeMessage(message));
+        reply = undefined;
+      } else {
+        this.#send(to, message);
+      }
+    }
+    if (learned !== undefined) this.#deps.onTopology(learned);
+    if (rejected !== undefined) this.#deps.onRejected(rejected.change, rejected.reason);
+  }
+
+  #send(to: string, message: Message): void {
+    const { rpc, topic } = this.#deps;
+    rpc.request(to, topic, encodeMessage(message), RPC_TIMEOUT_MS, (response) => {
+      const decoded = response === undefined ? undefined : tryDecodeMessage(response);
+      if (decoded !== undefined)
+        this.#enqueue({ event: { kind: 'message', from: to, message: decoded } });
+    });
+  }
+}
+
+/** Returns undefined for malformed input. */
+function tryDecodeMessage(bytes: Uint8Array): Message | undefined {
+  return tryDecode(() => decodeMessage(bytes));
+}

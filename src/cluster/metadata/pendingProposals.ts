@@ -1,0 +1,66 @@
+/**
+ * Lets a caller await a topology change. The change is proposed once, and the wait ends when a
+ * topology includes it, when it becomes invalid, or on a timeout.
+ */
+import type { Timers } from '../../base/timers.js';
+import { applyChange, type Change, ChangeError } from '../topology/change.js';
+import type { Topology } from '../topology/topology.js';
+import type { ClusterView } from '../topology/view.js';
+
+export type ProposalOutcome =
+  | { readonly kind: 'committed'; readonly topology: Topology }
+  | { readonly kind: 'rejected'; readonly reason: string }
+  /** Timed out; the proposal is still being retried. */
+  | { readonly kind: 'pending' };
+
+export interface PendingProposalsDeps {
+  readonly view: ClusterView;
+  readonly timers: Timers;
+  readonly propose: (change: Change) => void;
+}
+
+/** Shorter than the request timeout of the command line. */
+const TIMEOUT_MS = 4_000;
+
+export class PendingProposals {
+  readonly #deps: PendingProposalsDeps;
+
+  constructor(deps: PendingProposalsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Proposes a change and waits for its outcome. */
+  submit(change: Change): Promise<ProposalOutcome> {
+    const { view, timers, propose } = this.#deps;
+    const known = this.#outcomeOf(change);
+    if (known !== undefined) return Promise.resolve(known);
+    return new Promise((resolve) => {
+      const finish = (outcome: ProposalOutcome): void => {
+        unsubscribe();
+        timer.cancel();
+        resolve(outcome);
+      };
+      const unsubscribe = view.onTopology(() => {
+        const outcome = this.#outcomeOf(change);
+        if (outcome !== undefined) finish(outcome);
+      });
+      const timer = timers.after(TIMEOUT_MS, () => finish({ kind: 'pending' }));
+      propose(change);
+    });
+  }
+
+  /** The outcome if the change is already applied or is invalid, otherwise undefined. */
+  #outcomeOf(change: Change): ProposalOutcome | undefined {
+    const { topology } = this.#deps.view;
+    if (topology === undefined)
+      return { kind: 'rejected', reason: 'this node has not joined a cluster yet' };
+    try {
+      return applyChange(topology, change) === topology
+        ? { kind: 'committed', topology }
+        : undefined;
+    } catch (error) {
+      if (error instanceof ChangeError) return { kind: 'rejected', reason: error.message };
+      throw error;
+    }
+  }
+}

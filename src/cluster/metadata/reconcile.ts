@@ -1,0 +1,119 @@
+/**
+ * Derives topology changes from member liveness, as a pure function. To avoid duelling proposers
+ * only the *controller*, the live member with the lowest id, proposes them. Two nodes with
+ * different views may both act as controller; consensus then orders their changes, and the loser
+ * reconciles again. A node that sees no majority proposes nothing, since it may be the one that is
+ * partitioned.
+ *
+ * A member that is down (stopped, dead or never seen) keeps its partitions for `replaceAfterMs`, so
+ * a restart moves no data. After that a standby takes over its weight or, without one, the other
+ * members share its partitions. Under strategies with primaries, a member that is down is also
+ * demoted immediately.
+ */
+import type { Change } from '../topology/change.js';
+import { hasPrimaries } from '../topology/roles.js';
+import { isDraining, type Member, membersOf, type Topology } from '../topology/topology.js';
+
+/** A member's state according to gossip. */
+export interface Liveness {
+  readonly state: 'alive' | 'suspect' | 'dead' | 'left';
+  /** When the state last changed, on the monotonic clock. */
+  readonly sinceMs: number;
+}
+
+export interface ReconcilePolicy {
+  /** How long a member may be down before it is replaced. */
+  readonly replaceAfterMs: number;
+  /** Whether a demoted member has caught up with the in-sync owners. */
+  readonly hasCaughtUp: (id: string) => boolean;
+}
+
+/** Liveness by member id. Members that gossip has not seen yet are absent. */
+export type LivenessMap = ReadonlyMap<string, Liveness>;
+
+const isAlive = (liveness: LivenessMap, { id }: Member): boolean => {
+  const state = liveness.get(id)?.state;
+  return state === 'alive' || state === 'suspect';
+};
+
+/** The id of the controller according to this view of liveness. */
+export function controllerOf(topology: Topology, liveness: LivenessMap): string | undefined {
+  return topology.target.members.find((member) => isAlive(liveness, member))?.id;
+}
+
+const isDown = (liveness: LivenessMap, { id }: Member): boolean => {
+  const state = liveness.get(id)?.state;
+  return state === 'dead' || state === 'left';
+};
+
+/** Members that have been down for at least `replaceAfterMs`. */
+function lostMembers(
+  members: readonly Member[],
+  liveness: LivenessMap,
+  nowMs: number,
+  replaceAfterMs: number,
+): Member[] {
+  return members.filter((member) => {
+    const sinceMs = liveness.get(member.id)?.sinceMs ?? nowMs;
+    return isDown(liveness, member) && nowMs - sinceMs >= replaceAfterMs;
+  });
+}
+
+/**
+ * Replaces each lost member with a standby while there are any, and removes the rest. No member is
+ * removed if fewer than `minOwners` owners would remain: no node could take over its replicas, and
+ * a smaller cluster tolerates fewer failures.
+ */
+function replacements(
+  lost: readonly Member[],
+  standbys: readonly Member[],
+  minOwners: number,
+  ownerCount: number,
+): Change[] {
+  const available = [...standbys];
+  return lost.flatMap(({ id, weight }): Change[] => {
+    const member = weight > 0 ? available.shift() : undefined;
+    if (member !== undefined) return [{ kind: 'replace', id, member: { ...member, weight } }];
+    return ownerCount >= minOwners ? [{ kind: 'remove', id }] : [];
+  });
+}
+
+function failoverChanges(
+  members: readonly Member[],
+  liveness: LivenessMap,
+  policy: ReconcilePolicy,
+): Change[] {
+  return members.flatMap((member): Change[] => {
+    const { id, demoted } = member;
+    const state = liveness.get(id)?.state;
+    if (isDown(liveness, member) && !demoted) return [{ kind: 'setDemoted', id, demoted: true }];
+    const canPromote = demoted && state === 'alive' && policy.hasCaughtUp(id);
+    return canPromote ? [{ kind: 'setDemoted', id, demoted: false }] : [];
+  });
+}
+
+/**
+ * The changes that node `self` should propose now. Empty unless it is the controller and a majority
+ * of the members is alive.
+ */
+export function reconcile(
+  self: string,
+  topology: Topology,
+  liveness: LivenessMap,
+  nowMs: number,
+  policy: ReconcilePolicy,
+): Change[] {
+  if (controllerOf(topology, liveness) !== self) return [];
+  const { members, replicas } = topology.target;
+  const alive = members.filter((member) => isAlive(liveness, member));
+  if (2 * alive.length <= members.length) return [];
+  const lost = lostMembers(members, liveness, nowMs, policy.replaceAfterMs);
+  // A member that is handing over its partitions may be about to leave.
+  const standbys = alive.filter(({ id, weight }) => weight === 0 && !isDraining(topology, id));
+  const ownerCount = members.filter((member) => member.weight > 0 && !lost.includes(member)).length;
+  const primaries = hasPrimaries(topology.strategy) ? membersOf(topology) : [];
+  return [
+    ...failoverChanges(primaries, liveness, policy),
+    ...replacements(lost, standbys, replicas, ownerCount),
+  ];
+}

@@ -1,0 +1,91 @@
+/**
+ * Stores the consensus hard state in the data directory. The file is replaced atomically (write a
+ * temporary file, fsync, rename, fsync the directory), so a power loss leaves the old or the new
+ * state.
+ *
+ * It is a block file with a single block, encrypted whenever the data log is, because range split
+ * points are derived from keys. A corrupt file is an error: a node that has lost its promises must
+ * not vote as if it still had them. Deleting the file makes the node a new member.
+ */
+import { join } from 'node:path';
+import { messageOf } from '../../base/errors.js';
+import type { Random } from '../../base/random.js';
+import { replaceFile } from '../../persistence/disk/atomicFile.js';
+import { type Device, isResourceExhausted, readWholeFile } from '../../persistence/disk/device.js';
+import { type DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
+import {
+  BLOCK_FILE_HEADER_BYTES,
+  encodeBlock,
+  isStaleFile,
+  newBlockFile,
+  readBlocks,
+} from '../../persistence/format/blockFile.js';
+import { copyBytes } from '../../protocol/bytes.js';
+import { DiskFailedError } from '../../protocol/errors.js';
+import { STATUS } from '../../protocol/status.js';
+import { type HardStateStore, StateStoreFullError } from './metadataService.js';
+
+const FILE_NAME = 'cluster.memory';
+/** "ORLM", little-endian. */
+const MAGIC = 0x4d4c524f;
+
+/** The state file is corrupt. The message tells the operator how to recover. */
+export class StateFileCorruptError extends Error {
+  override readonly name = 'MemoryDamagedError';
+}
+
+function encodeFile(hardState: Uint8Array, keys: DataKeys, random: Random): Uint8Array {
+  const { header, cipher } = newBlockFile(MAGIC, keys, random);
+  return Buffer.concat([header, encodeBlock([hardState], cipher, 0, BLOCK_FILE_HEADER_BYTES)]);
+}
+
+function decodeFile(file: Uint8Array, keys: DataKeys, path: string): Uint8Array {
+  const [[hardState, end] = []] = readBlocks(MAGIC, file, keys, path);
+  if (hardState !== undefined && end === file.length) return copyBytes(hardState);
+  throw new StateFileCorruptError(
+    `${path} is corrupt; delete it to rejoin the cluster (the node cannot vote until readmitted)`,
+  );
+}
+
+/**
+ * A store in `folder`, encrypted with the device's keys. After any write error other than a full
+ * disk, all further saves fail. `load` throws `InputError` if the file's key is missing.
+ */
+export function stateFile(device: Device, folder: string, random: Random): HardStateStore {
+  const { keys = NO_KEYS } = device;
+  const path = join(folder, FILE_NAME);
+  const write = (hardState: Uint8Array): Error | undefined => {
+    try {
+      replaceFile(device, folder, FILE_NAME, encodeFile(hardState, keys, random));
+      return undefined;
+    } catch (error) {
+      const reason = messageOf(error);
+      return isResourceExhausted(error)
+        ? new StateStoreFullError(reason)
+        : new DiskFailedError(STATUS.DISK_FAILED, reason);
+    }
+  };
+  let failure: Error | undefined;
+  return {
+    load() {
+      device.makeFolder(folder);
+      if (!device.list(folder).includes(FILE_NAME)) return undefined;
+      const file = readWholeFile(device, path);
+      const hardState = decodeFile(file, keys, path);
+      // Re-encrypt now so that the old key can be retired. An error will recur on the next save.
+      if (isStaleFile(file, keys)) write(hardState);
+      return hardState;
+    },
+    save(hardState, done) {
+      const error = failure ?? write(hardState);
+      if (error instanceof DiskFailedError) failure = error;
+      done(error);
+    },
+  };
+}
+
+/** The store of a node without a data directory: the state is lost when the process exits. */
+export const volatileStore: HardStateStore = {
+  load: () => undefined,
+  save: (_, done) => done(),
+};

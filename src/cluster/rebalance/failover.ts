@@ -1,0 +1,291 @@
+/**
+ * Failover for strategies with primaries: how a node takes up the primary role, and how a demoted
+ * node gets back in sync.
+ *
+ *   version 8: a is primary        version 9: b is primary, a is demoted
+ *   b: all in-sync members know 9 and have delivered their earlier writes ─▶ b takes over
+ *   a: stream from the in-sync owners ─▶ roll back writes that they lack ─▶ caught up
+ *   controller: a has caught up ─▶ version 10: a is in sync ─▶ a confirms its role as b did
+ *
+ * A majority decides a topology change, so the old primary may not know of it yet and may still
+ * accept writes. Waiting for every member would let one dead node block the cluster. A new primary
+ * therefore waits only for the in-sync members. A dead member is demoted by a further change, after
+ * which epoch fencing rejects its writes everywhere.
+ *
+ * Nodes that rejoin concurrently do not restart each other's catch-up: a member that is back in
+ * sync also replicates to those that are still demoted, so their progress stays valid.
+ *
+ * No state here needs to survive a crash: a restarted node polls, streams and rolls back again.
+ */
+import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
+import type { Timer, Timers } from '../../base/timers.js';
+import type { RollbackRequest, StreamRequest } from '../repair/operations.js';
+import { ownershipKey } from '../topology/change.js';
+import { inSyncOwners } from '../topology/roles.js';
+import { type Member, memberOf, type Topology } from '../topology/topology.js';
+import type { ClusterView } from '../topology/view.js';
+import type { Rpc } from '../transport/rpc.js';
+
+export interface FailoverDeps {
+  readonly view: ClusterView;
+  readonly rpc: Rpc;
+  readonly topic: number;
+  readonly timers: Timers;
+  /** The lowest topology version in use by any thread of this node. */
+  readonly minThreadVersion: () => number;
+  /** Whether node `id` has all writes made here before topology `version` was known. */
+  readonly hasDelivered: (id: string, version: number) => boolean;
+  /** Whether this node may have lost acknowledged writes that node `id` still has. */
+  readonly mayBeMissingWritesFrom: (id: string) => boolean;
+  /** Whether this node is a member with its hard state intact. */
+  readonly isMember: () => boolean;
+  readonly isController: () => boolean;
+  /** Scans another node's keys and pulls those that are missing or older here. */
+  readonly stream: (request: StreamRequest) => void;
+  /** Scans the local keys and rolls back the writes that no in-sync owner has. */
+  readonly rollBack: (request: RollbackRequest) => void;
+  /** Reports progress for logging. */
+  readonly onEvent: (
+    event: 'became primary' | 'catching up' | 'caught up',
+    version: number,
+    rolledBack: number,
+  ) => void;
+}
+
+/** The message that nodes exchange, as both request and response. */
+interface SyncStatus {
+  readonly cluster: string;
+  /** The topology version that all of the sender's threads know. */
+  readonly version: number;
+  /** Whether the requester has all writes that the sender made before that version. */
+  readonly delivered: boolean;
+  /** The epoch in which the sender caught up, or 0. */
+  readonly caughtUpEpoch: number;
+}
+
+const TICK_MS = 50;
+/** The controller polls demoted members once in this many ticks. */
+const POLL_EVERY_TICKS = 10;
+const RPC_TIMEOUT_MS = 500;
+/** Ticks between catch-up attempts. */
+const RETRY_DELAY_TICKS = 20;
+const NO_CLUSTER = '0'.repeat(16);
+
+function encode({ cluster, version, delivered, caughtUpEpoch }: SyncStatus): Uint8Array {
+  const writer = new FieldWriter();
+  writer.hex64(cluster);
+  writer.count(version);
+  writer.u8(delivered ? 1 : 0);
+  writer.count(caughtUpEpoch);
+  return writer.toBytes();
+}
+
+function decode(body: Uint8Array): SyncStatus | undefined {
+  return tryDecode(() => {
+    const reader = new FieldReader(body);
+    const [cluster, version] = [reader.hex64(), reader.count()];
+    const [delivered, caughtUp] = [reader.u8() === 1, reader.count()];
+    reader.end();
+    return { cluster, version, delivered, caughtUpEpoch: caughtUp };
+  });
+}
+
+/** Whether catch-up progress stays valid: the change at most put other members back in sync. */
+function preservesCatchUp(before: Topology | undefined, after: Topology | undefined): boolean {
+  if (before === undefined || before.cluster !== after?.cluster) return false;
+  if (before.epoch === after.epoch) return true;
+  const isDemoted = ({ target }: Topology, id: string): boolean =>
+    memberOf(target, id)?.demoted === true;
+  return (
+    after.version === before.version + 1 &&
+    (before.previous === undefined) === (after.previous === undefined) &&
+    ownershipKey(before.target) === ownershipKey(after.target) &&
+    after.target.members.every(({ id }) => !isDemoted(after, id) || isDemoted(before, id))
+  );
+}
+
+/** Runs one node's part of failover and catch-up. */
+export class Failover {
+  readonly #deps: FailoverDeps;
+  /** Peers that know the current topology and have delivered their earlier writes. */
+  readonly #confirmedPeers = new Set<string>();
+  readonly #polling = new Set<string>();
+  /** The latest status of each polled peer. */
+  readonly #statuses = new Map<string, SyncStatus>();
+  /** Whether this node has exactly the writes of the in-sync owners. */
+  #caughtUp = false;
+  /** Whether it has caught up at least once since it started. */
+  #hasEverCaughtUp = false;
+  #catchingUp = false;
+  /** Incremented when a topology change invalidates the catch-up in progress. */
+  #generation = 0;
+  #retryAtTick = 0;
+  #ticks = 0;
+  #timer: Timer | undefined;
+  #stopped = false;
+
+  constructor(deps: FailoverDeps) {
+    this.#deps = deps;
+    deps.rpc.serve(deps.topic, (from, body, reply) => {
+      const request = decode(body);
+      if (request !== undefined) reply(encode(this.#statusFor(from, request)));
+    });
+    let before = deps.view.topology;
+    deps.view.onTopology(() => {
+      const { topology } = deps.view;
+      this.#confirmedPeers.clear();
+      if (!preservesCatchUp(before, topology)) {
+        this.#caughtUp = false;
+        this.#generation++;
+      }
+      before = topology;
+    });
+  }
+
+  start(): void {
+    this.#timer = this.#deps.timers.every(TICK_MS, () => this.#tick());
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+  }
+
+  /** Whether a demoted member has exactly the writes of the in-sync owners. */
+  hasCaughtUp(id: string): boolean {
+    const { topology } = this.#deps.view;
+    if (id === this.#deps.view.self) return this.#caughtUp;
+    const status = this.#statuses.get(id);
+    return status?.cluster === topology?.cluster && status?.caughtUpEpoch === topology?.epoch;
+  }
+
+  #statusFor(from: string, { cluster, version }: SyncStatus): SyncStatus {
+    const { view, minThreadVersion, hasDelivered } = this.#deps;
+    const ownCluster = view.topology?.cluster ?? NO_CLUSTER;
+    const ownVersion = Math.min(minThreadVersion(), view.topology?.version ?? 0);
+    const knowsVersion = ownCluster === cluster && version > 0 && ownVersion >= version;
+    const delivered = knowsVersion && (view.isDemoted || hasDelivered(from, version));
+    const caughtUp = this.#caughtUp ? (view.topology?.epoch ?? 0) : 0;
+    return { cluster: ownCluster, version: ownVersion, delivered, caughtUpEpoch: caughtUp };
+  }
+
+  #tick(): void {
+    const { view, isController } = this.#deps;
+    const { topology } = view;
+    this.#ticks++;
+    if (topology === undefined || !view.hasPrimaries) return;
+    if (!view.isConfirmed) this.#confirm(topology);
+    if (view.isDemoted) this.#startCatchUp(topology);
+    if (this.#ticks % POLL_EVERY_TICKS === 0 && isController()) this.#pollDemoted(topology);
+  }
+
+  #confirm({ version }: Topology): void {
+    const { view, minThreadVersion, isMember, mayBeMissingWritesFrom, onEvent } = this.#deps;
+    if (!isMember() || minThreadVersion() < version) return;
+    const others = view.inSyncMembers.filter(({ id }) => id !== view.self);
+    const unconfirmed = others.filter(({ id }) => !this.#confirmedPeers.has(id));
+    for (const { id } of unconfirmed) this.#poll(id, version);
+    if (unconfirmed.length > 0) return;
+    // A node that restarts before it is declared dead is never demoted, so nothing else makes it
+    // wait for its lost writes.
+    const isUnverified = !view.isDemoted && !this.#hasEverCaughtUp;
+    if (isUnverified && others.some(({ id }) => mayBeMissingWritesFrom(id))) return;
+    view.confirm(version);
+    if (!view.isDemoted) onEvent('became primary', version, 0);
+  }
+
+  #poll(id: string, version: number): void {
+    if (this.#polling.has(id)) return;
+    this.#polling.add(id);
+    const { rpc, topic, view } = this.#deps;
+    const cluster = view.topology?.cluster ?? NO_CLUSTER;
+    const request = encode({ cluster, version, delivered: false, caughtUpEpoch: 0 });
+    rpc.request(id, topic, request, RPC_TIMEOUT_MS, (response) => {
+      this.#polling.delete(id);
+      const status = response && decode(response);
+      if (status?.cluster !== cluster) return;
+      this.#statuses.set(id, status);
+      const { topology } = this.#deps.view;
+      if (status.delivered && status.version === topology?.version) this.#confirmedPeers.add(id);
+    });
+  }
+
+  #pollDemoted(topology: Topology): void {
+    const { view } = this.#deps;
+    for (const { id, demoted } of topology.target.members) {
+      if (demoted && id !== view.self && view.isAlive(id)) this.#poll(id, 0);
+    }
+  }
+
+  /** Starts a catch-up attempt if possible. */
+  #startCatchUp({ version }: Topology): void {
+    if (this.#catchingUp || this.#caughtUp || this.#ticks < this.#retryAtTick) return;
+    // A thread on an older topology could still accept writes behind the rollback scan.
+    if (!this.#deps.isMember() || this.#deps.minThreadVersion() < version) return;
+    const sources = this.#sources();
+    if (sources === undefined) return;
+    this.#catchingUp = true;
+    this.#deps.onEvent('catching up', version, 0);
+    this.#streamFrom(sources, this.#generation);
+  }
+
+  /** The members to stream from, or undefined while any of them is down. */
+  #sources(): Member[] | undefined {
+    const { view } = this.#deps;
+    const isSelf = ({ id }: Member): boolean => id === view.self;
+    const sources = new Map(view.inSyncMembers.map((member) => [member.id, member]));
+    for (const owners of view.holders()) {
+      if (owners.some((member) => !member.demoted) || !owners.some(isSelf)) continue;
+      // These keys have no in-sync owner, so the newest version among all owners wins.
+      for (const owner of owners) if (!isSelf(owner)) sources.set(owner.id, owner);
+    }
+    const all = [...sources.values()];
+    return all.every(({ id }) => view.isAlive(id)) ? all : undefined;
+  }
+
+  #isCurrent(generation: number): boolean {
+    return !this.#stopped && this.#generation === generation;
+  }
+
+  #endAttempt(): void {
+    this.#catchingUp = false;
+    this.#retryAtTick = this.#ticks + RETRY_DELAY_TICKS;
+  }
+
+  #streamFrom(sources: readonly Member[], generation: number): void {
+    const [source, ...rest] = sources;
+    if (source === undefined) {
+      this.#rollBack(generation);
+      return;
+    }
+    const { view, stream } = this.#deps;
+    stream({
+      source: source.id,
+      cursor: 0n,
+      isWanted: (key) => view.owns(key),
+      onPage: () => 0,
+      shouldContinue: () => this.#isCurrent(generation),
+      done: ({ complete }) => {
+        if (complete && this.#isCurrent(generation)) this.#streamFrom(rest, generation);
+        else this.#endAttempt();
+      },
+    });
+  }
+
+  #rollBack(generation: number): void {
+    const { view, rollBack, onEvent } = this.#deps;
+    rollBack({
+      // Owners that are still receiving the key by migration are not authoritative.
+      successorsOf: (key) => inSyncOwners(view.groupsOf(key)[0] ?? []).map(({ id }) => id),
+      shouldContinue: () => this.#isCurrent(generation),
+      done: (end) => {
+        if (end.complete && this.#isCurrent(generation)) {
+          this.#caughtUp = true;
+          this.#hasEverCaughtUp = true;
+          onEvent('caught up', view.topology?.version ?? 0, end.rolledBack);
+        }
+        this.#endAttempt();
+      },
+    });
+  }
+}

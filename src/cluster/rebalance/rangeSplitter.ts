@@ -1,0 +1,211 @@
+/**
+ * Automatic range splitting. Every few seconds the controller collects range loads from all members
+ * and proposes the most urgent split. It splits one range at a time, never during a migration, and
+ * then pauses so that the halves can be measured.
+ */
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import type { Timer, Timers } from '../../base/timers.js';
+import { PendingProposals } from '../metadata/pendingProposals.js';
+import type { Change } from '../topology/change.js';
+import { compareKeys, type Topology } from '../topology/topology.js';
+import { encodeTopology } from '../topology/topologyCodec.js';
+import type { ClusterView } from '../topology/view.js';
+import type { AdminRpc } from '../transport/adminRpc.js';
+import { encodeLoads, mergeLoads, type NodeLoads, parseLoads } from './rangeLoad.js';
+import { chooseSplit, type RangeReport, type Split, type SplitLimits } from './splitPolicy.js';
+
+export interface RangeSplitterDeps {
+  readonly view: ClusterView;
+  readonly rpc: Pick<AdminRpc, 'call' | 'serve'>;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Logger;
+  readonly reporter: { readonly loads: NodeLoads | undefined };
+  readonly isController: () => boolean;
+  readonly propose: (change: Change) => void;
+  /** Size above which a range is split; 0 disables. */
+  readonly maxBytes: number;
+  /** Request rate from which a range may be split for load; 0 disables. */
+  readonly hotRequestsPerSecond: number;
+  /** How far a node may exceed its fair share, in percent. */
+  readonly thresholdPercent: number;
+}
+
+/** Splits made by this node as the controller, by reason. */
+export interface SplitStats {
+  readonly size: number;
+  readonly load: number;
+}
+
+/** The range summary in the admin API. */
+export interface SplittingDocument {
+  readonly limits: { readonly bytes: number; readonly requests_per_second: number };
+  readonly ranges: number;
+  readonly largest_bytes: number;
+  readonly hottest_requests_per_second: number;
+  /** Splits made by this node since it started. */
+  readonly splits: SplitStats;
+}
+
+const TICK_MS = 3_000;
+/** Pause after each split. */
+const COOLDOWN_MS = 10_000;
+/** How long an undecided split blocks further ones. */
+const PENDING_TIMEOUT_MS = 60_000;
+
+/**
+ * Encoded topology sizes above which automatic and manual splits are refused. During a migration
+ * the topology holds every split point twice; without room for that, no node could be added.
+ */
+const MAX_BYTES_FOR_AUTOMATIC_SPLIT = 48 * 1024;
+const MAX_BYTES_FOR_MANUAL_SPLIT = 56 * 1024;
+
+/** Encoded size of the topology without a migration. */
+function encodedSize({ previous, ...committed }: Topology): number {
+  return encodeTopology(committed).length;
+}
+
+/** Whether the topology is too large for a manual split. */
+export function isTooLargeToSplit(topology: Topology): boolean {
+  return encodedSize(topology) > MAX_BYTES_FOR_MANUAL_SPLIT;
+}
+
+const zeroAsInfinity = (limit: number): number => (limit === 0 ? Number.POSITIVE_INFINITY : limit);
+
+/** The number of members with a non-zero weight. */
+function countOwners({ target }: Topology): number {
+  return target.members.filter(({ weight }) => weight > 0).length;
+}
+
+/** Serves this node's range loads and, on the controller, splits ranges. */
+export class RangeSplitter {
+  /** How far a node may exceed its fair share, in percent. Adjustable at runtime. */
+  thresholdPercent: number;
+  readonly #deps: RangeSplitterDeps;
+  readonly #proposals: PendingProposals;
+  readonly #stats = { size: 0, load: 0 };
+  #timer: Timer | undefined;
+  #busy = false;
+  #stopped = false;
+  #pausedUntilMs = 0;
+  /** A proposed split that is still undecided. */
+  #pendingSplit: Uint8Array | undefined;
+  #pendingSinceMs = 0;
+
+  constructor(deps: RangeSplitterDeps) {
+    this.#deps = deps;
+    this.thresholdPercent = deps.thresholdPercent;
+    const { view, timers, propose } = deps;
+    this.#proposals = new PendingProposals({ view, timers, propose });
+    deps.rpc.serve('ranges', () => {
+      const { loads } = deps.reporter;
+      return loads === undefined ? null : encodeLoads(loads);
+    });
+  }
+
+  start(): void {
+    this.#timer = this.#deps.timers.every(TICK_MS, () => void this.#tick()).unref();
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+  }
+
+  get stats(): SplitStats {
+    return this.#stats;
+  }
+
+  /** Cluster-wide estimates in range order; undefined under hash partitioning. */
+  async reports(): Promise<readonly RangeReport[] | undefined> {
+    const { view, rpc, reporter } = this.#deps;
+    const { topology } = view;
+    if (topology?.partitioner !== 'range') return undefined;
+    const others = topology.target.members.filter(({ id }) => id !== view.self && view.isAlive(id));
+    const responses = await Promise.all(others.map(({ id }) => rpc.call(id, 'ranges', null)));
+    const all = [reporter.loads, ...responses.map(parseLoads)].filter(
+      (loads) => loads !== undefined,
+    );
+    const fresh = all.filter(({ version }) => version === topology.version);
+    return mergeLoads(topology.target.ranges, fresh);
+  }
+
+  /** Summarizes `reports` for the admin API. */
+  documentOf(reports: readonly RangeReport[]): SplittingDocument {
+    const { maxBytes, hotRequestsPerSecond } = this.#deps;
+    return {
+      limits: { bytes: maxBytes, requests_per_second: hotRequestsPerSecond },
+      ranges: reports.length,
+      largest_bytes: Math.max(0, ...reports.map(({ bytes }) => bytes)),
+      hottest_requests_per_second: Math.max(
+        0,
+        ...reports.map((report) => report.requestsPerSecond),
+      ),
+      splits: { ...this.#stats },
+    };
+  }
+
+  /** The current topology if a split is allowed now, otherwise undefined. */
+  get #splittableTopology(): Topology | undefined {
+    const { view, clock, isController } = this.#deps;
+    const { topology } = view;
+    if (topology?.partitioner !== 'range' || topology.previous !== undefined) {
+      return undefined;
+    }
+    if (clock.monotonicMs() < this.#pausedUntilMs || this.#hasPendingSplit(topology))
+      return undefined;
+    if (this.#stopped || !isController() || encodedSize(topology) > MAX_BYTES_FOR_AUTOMATIC_SPLIT)
+      return undefined;
+    return topology;
+  }
+
+  #hasPendingSplit({ target }: Topology): boolean {
+    const pending = this.#pendingSplit;
+    if (pending === undefined) return false;
+    const isApplied = target.ranges.some(({ from }) => compareKeys(from, pending) === 0);
+    const isExpired = this.#deps.clock.monotonicMs() - this.#pendingSinceMs > PENDING_TIMEOUT_MS;
+    if (isApplied || isExpired) this.#pendingSplit = undefined;
+    return !isApplied && !isExpired;
+  }
+
+  /** If every node is an equal owner of every range, splitting cannot spread load. */
+  #limitsFor(topology: Topology): SplitLimits {
+    const { view, maxBytes, hotRequestsPerSecond } = this.#deps;
+    const spreads = view.hasPrimaries || topology.target.replicas < countOwners(topology);
+    return {
+      maxBytes: zeroAsInfinity(maxBytes),
+      hotRequestsPerSecond: zeroAsInfinity(spreads ? hotRequestsPerSecond : 0),
+      threshold: this.thresholdPercent / 100,
+    };
+  }
+
+  async #tick(): Promise<void> {
+    const topology = this.#splittableTopology;
+    if (this.#busy || topology === undefined) return;
+    this.#busy = true;
+    const reports = (await this.reports()) ?? [];
+    const split = chooseSplit(reports, countOwners(topology), this.#limitsFor(topology));
+    // The topology may have changed while the reports were being collected.
+    if (split !== undefined && this.#splittableTopology === topology) await this.#split(split);
+    this.#busy = false;
+  }
+
+  async #split({ from, reason }: Split): Promise<void> {
+    const { clock, log } = this.#deps;
+    const outcome = await this.#proposals.submit({ kind: 'split', from });
+    const nowMs = clock.monotonicMs();
+    this.#pausedUntilMs = nowMs + COOLDOWN_MS;
+    [this.#pendingSplit, this.#pendingSinceMs] = [
+      outcome.kind === 'pending' ? from : undefined,
+      nowMs,
+    ];
+    // Never log the split point: it is derived from user keys.
+    if (outcome.kind === 'rejected')
+      log.warn({ reason, rejection: outcome.reason }, 'range split rejected');
+    if (outcome.kind !== 'committed') return;
+    this.#stats[reason]++;
+    const { version, target } = outcome.topology;
+    log.info({ reason, version, ranges: target.ranges.length }, 'range split');
+  }
+}

@@ -1,0 +1,330 @@
+/**
+ * Migrates partitions from the previous layout to the target layout. A node may have any of three
+ * roles:
+ *
+ *   new owner        streams from the previous owners, one at a time (`streamPlan.ts`)
+ *   previous owner   reports its topology version; from then on it replicates to both layouts
+ *   controller       polls the new owners, and proposes the commit once all are done
+ *
+ *   version 8: previous L, target M       version 9: layout M
+ *   ├── d streams from a, b, c ──┤ commit ├──▶
+ *         writes go to L and M
+ *
+ * No state here needs to survive a crash. A restarted new owner compares again without transferring
+ * the data it kept, a restarted previous owner is streamed from again, and a new controller repeats
+ * the polling.
+ */
+import type { Clock } from '../../base/clock.js';
+import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
+import type { Timer, Timers } from '../../base/timers.js';
+import type { StreamRequest, StreamResult } from '../repair/operations.js';
+import { ownershipKey } from '../topology/change.js';
+import { hasFullyDemotedPartition } from '../topology/placement.js';
+import { memberOf, type Topology } from '../topology/topology.js';
+import type { ClusterView } from '../topology/view.js';
+import type { Rpc } from '../transport/rpc.js';
+import { isInRange, type Migration, migrationsBetween, type Partition } from './migrations.js';
+import { RateLimiter } from './rateLimiter.js';
+import {
+  type MigrationProgress,
+  type SourceState,
+  StreamPlan,
+  type StreamTask,
+} from './streamPlan.js';
+
+export interface RebalancerDeps {
+  readonly view: ClusterView;
+  /** The lowest topology version in use by any thread of this node. */
+  readonly minThreadVersion?: () => number;
+  /** The boot id of this process: 16 hex digits. */
+  readonly bootId: string;
+  readonly rpc: Rpc;
+  readonly topic: number;
+  readonly timers: Timers;
+  readonly clock: Clock;
+  /** Scans another node's keys and pulls those that are missing or older here. */
+  readonly stream: (request: StreamRequest) => void;
+  /** Whether this node may have lost writes that it acknowledged. */
+  readonly isRecovering: () => boolean;
+  /** Whether this node is the active controller. */
+  readonly isController: () => boolean;
+  /** Proposes to commit the migration of topology `version`. */
+  readonly commit: (version: number) => void;
+  /** All incoming partitions are here. Called repeatedly until the migration is committed. */
+  readonly onComplete?: () => void;
+  readonly onStreamEvent: (event: 'started' | 'complete' | 'interrupted', task: StreamTask) => void;
+  /** Rate limit for incoming data. */
+  readonly bytesPerSecond: number;
+}
+
+const TICK_MS = 500;
+const RETRY_DELAY_MS = 2_000;
+const RPC_TIMEOUT_MS = 2_000;
+const COMPLETE = 1 << 0;
+const RECOVERING = 1 << 1;
+
+/** A node's topology version and migration progress, as reported to its peers. */
+export interface MigrationReport extends MigrationProgress {
+  /** Scan cursors are valid only within one boot of the source. */
+  readonly bootId: string;
+  readonly cluster: string;
+  readonly version: number;
+  readonly complete: boolean;
+  /** The node must not be used as a source yet. */
+  readonly recovering: boolean;
+}
+
+function encodeReport(report: MigrationReport): Uint8Array {
+  const writer = new FieldWriter();
+  writer.hex64(report.bootId);
+  writer.hex64(report.cluster);
+  writer.count(report.version);
+  writer.u8((report.complete ? COMPLETE : 0) | (report.recovering ? RECOVERING : 0));
+  const { total, done, stuck, bytes, items } = report;
+  for (const count of [total, done, stuck, bytes, items]) writer.count(count);
+  return writer.toBytes();
+}
+
+function decodeReport(body: Uint8Array): MigrationReport | undefined {
+  return tryDecode(() => {
+    const reader = new FieldReader(body);
+    const [bootId, cluster] = [reader.hex64(), reader.hex64()];
+    const [version, flags] = [reader.count(), reader.u8()];
+    const [complete, recovering] = [(flags & COMPLETE) !== 0, (flags & RECOVERING) !== 0];
+    const [total, done, stuck] = [reader.count(), reader.count(), reader.count()];
+    const [bytes, items] = [reader.count(), reader.count()];
+    reader.end();
+    return { bootId, cluster, version, complete, recovering, total, done, stuck, bytes, items };
+  });
+}
+
+const migrationCache = new WeakMap<Topology, readonly Migration[]>();
+
+/** The migrations that a topology requires, memoized. */
+export function migrationsOf(topology: Topology): readonly Migration[] {
+  const { previous, target, partitioner } = topology;
+  if (previous === undefined) return [];
+  let migrations = migrationCache.get(topology);
+  if (migrations === undefined) {
+    migrations = migrationsBetween(previous, target, partitioner);
+    migrationCache.set(topology, migrations);
+  }
+  return migrations;
+}
+
+/** Runs one node's part of a migration. */
+export class Rebalancer {
+  readonly #deps: RebalancerDeps;
+  readonly #limiter: RateLimiter;
+  #plan = new StreamPlan([]);
+  /** Ownership in the previous layout. Completed streams stay valid while it is unchanged. */
+  #previousOwnership = '';
+  /** The topology version of the current plan. */
+  #version = 0;
+  /** Ids of the nodes that receive partitions. */
+  #targets: readonly string[] = [];
+  #current: StreamTask | undefined;
+  /** Scan cursors by source id and boot id. Valid for the current plan only. */
+  readonly #cursors = new Map<string, bigint>();
+  /** The latest report of each peer. */
+  readonly #reports = new Map<string, MigrationReport>();
+  /** No stream starts before this monotonic time. */
+  #pausedUntilMs = 0;
+  #timer: Timer | undefined;
+  #stopped = false;
+  #items = 0;
+  #bytes = 0;
+
+  constructor(deps: RebalancerDeps) {
+    this.#deps = deps;
+    this.#limiter = new RateLimiter(deps.bytesPerSecond, deps.clock);
+    const { rpc, topic, view } = deps;
+    rpc.serve(topic, (_, __, reply) => reply(encodeReport(this.report())));
+    view.onTopology(() => this.#replan());
+    this.#replan();
+  }
+
+  start(): void {
+    this.#timer = this.#deps.timers.every(TICK_MS, () => this.#tick());
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+  }
+
+  /** Rate limit for incoming data. */
+  get bytesPerSecond(): number {
+    return this.#limiter.bytesPerSecond;
+  }
+
+  /** Also applies to a stream in progress. */
+  setRate(bytesPerSecond: number): void {
+    this.#limiter.setRate(bytesPerSecond);
+  }
+
+  report(): MigrationReport {
+    const { cluster = '0'.repeat(16), version: own = 0 } = this.#deps.view.topology ?? {};
+    const { bootId, isRecovering, minThreadVersion } = this.#deps;
+    const version = Math.min(own, minThreadVersion?.() ?? own);
+    const progress = this.#plan.progress((source) => this.#stateOf(source));
+    const complete = progress.done === progress.total;
+    return { bootId, cluster, version, complete, recovering: isRecovering(), ...progress };
+  }
+
+  /** Total data received since this node started. */
+  get received(): { readonly items: number; readonly bytes: number } {
+    return { items: this.#items, bytes: this.#bytes };
+  }
+
+  /** Cluster-wide progress according to the latest reports; undefined without a migration. */
+  clusterProgress(): MigrationProgress | undefined {
+    const { topology, self } = this.#deps.view;
+    if (topology?.previous === undefined) return undefined;
+    const all = this.#targets.map((id) => (id === self ? this.report() : this.#reportOf(id)));
+    const sum = (name: keyof MigrationProgress): number =>
+      all.reduce((total, report) => total + (report?.[name] ?? 0), 0);
+    const total = migrationsOf(topology).length;
+    const [done, stuck, bytes, items] = [sum('done'), sum('stuck'), sum('bytes'), sum('items')];
+    return { total, done, stuck, bytes, items };
+  }
+
+  #replan(): void {
+    const { topology, self } = this.#deps.view;
+    const { version = 0 } = topology ?? {};
+    // During a skipped version, partitions may have been owned and written elsewhere.
+    const isConsecutive = version === this.#version + 1;
+    this.#version = version;
+    this.#cursors.clear();
+    if (topology?.previous === undefined) {
+      this.#plan = new StreamPlan([]);
+      this.#targets = [];
+      this.#previousOwnership = '';
+      return;
+    }
+    const migrations = migrationsOf(topology);
+    const leaving = `${topology.cluster} ${ownershipKey(topology.previous)}`;
+    const previousPlan =
+      isConsecutive && leaving === this.#previousOwnership ? this.#plan : undefined;
+    this.#previousOwnership = leaving;
+    this.#targets = [...new Set(migrations.map(({ target }) => target))];
+    this.#plan = new StreamPlan(
+      migrations.filter(({ target }) => target === self),
+      previousPlan,
+    );
+  }
+
+  #tick(): void {
+    const { view, isController } = this.#deps;
+    const { topology, self } = view;
+    if (topology?.previous === undefined) return;
+    const polled = new Set(isController() ? this.#targets : []);
+    if (this.#targets.includes(self)) {
+      for (const { id } of topology.previous.members) polled.add(id);
+    }
+    polled.delete(self);
+    for (const id of polled) {
+      if (view.isAlive(id)) this.#poll(id);
+      // The peer may restart and come back with less data.
+      else this.#reports.delete(id);
+    }
+    this.#startNextStream();
+    if (this.report().complete) this.#deps.onComplete?.();
+    if (isController()) this.#commitIfComplete(topology);
+  }
+
+  #poll(id: string): void {
+    const { rpc, topic } = this.#deps;
+    rpc.request(id, topic, new Uint8Array(0), RPC_TIMEOUT_MS, (response) => {
+      const report = response && decodeReport(response);
+      if (report !== undefined) this.#reports.set(id, report);
+    });
+  }
+
+  /** A peer's report, if it is for the current topology version. */
+  #reportOf(id: string): MigrationReport | undefined {
+    const { topology } = this.#deps.view;
+    const report = this.#reports.get(id);
+    const isSameCluster = report?.cluster === topology?.cluster;
+    return isSameCluster && report?.version === topology?.version ? report : undefined;
+  }
+
+  #stateOf(source: string): SourceState {
+    const { view } = this.#deps;
+    const { topology, previousPlacement } = view;
+    const isMember = topology && memberOf(topology.target, source) !== undefined;
+    if (view.hasPrimaries && !view.isInSync(source)) {
+      // A demoted owner may have divergent writes and lack others. Wait for it only if some
+      // partition has no in-sync owner.
+      return isMember && previousPlacement && hasFullyDemotedPartition(previousPlacement)
+        ? 'behind'
+        : 'gone';
+    }
+    // A recovering source is waited for: it is still fetching its lost writes from others.
+    if (view.isAlive(source))
+      return this.#reportOf(source)?.recovering === false ? 'ready' : 'behind';
+    return isMember ? 'down' : 'gone';
+  }
+
+  #startNextStream(): void {
+    if (this.#current !== undefined) return;
+    if (this.#deps.clock.monotonicMs() < this.#pausedUntilMs) return;
+    const task = this.#plan.next((source) => this.#stateOf(source));
+    if (task === undefined) return;
+    const { view, onStreamEvent } = this.#deps;
+    const plan = this.#plan;
+    const boot = this.#reportOf(task.source)?.bootId;
+    const cursorKey = `${task.source} ${boot}`;
+    const isSourceUp = (): boolean =>
+      view.isAlive(task.source) && this.#reports.get(task.source)?.bootId === boot;
+    this.#current = task;
+    onStreamEvent('started', task);
+    this.#deps.stream({
+      source: task.source,
+      cursor: this.#cursors.get(cursorKey) ?? 0n,
+      isWanted: keyFilter(task.partitions, (key) => view.partitionOf(key)),
+      shouldContinue: () => !this.#stopped && this.#plan === plan && isSourceUp(),
+      onPage: ({ cursor, repaired, bytes }) => {
+        this.#cursors.set(cursorKey, cursor);
+        plan.recordTransfer(repaired, bytes);
+        this.#items += repaired;
+        this.#bytes += bytes;
+        return this.#limiter.pauseAfter(bytes);
+      },
+      done: (end) => this.#onStreamEnd(task, end, plan),
+    });
+  }
+
+  #onStreamEnd(task: StreamTask, { complete }: StreamResult, plan: StreamPlan): void {
+    this.#current = undefined;
+    if (this.#stopped || this.#plan !== plan) return;
+    if (complete) plan.markComplete(task);
+    else {
+      this.#pausedUntilMs = this.#deps.clock.monotonicMs() + RETRY_DELAY_MS;
+      this.#reports.delete(task.source);
+    }
+    this.#deps.onStreamEvent(complete ? 'complete' : 'interrupted', task);
+  }
+
+  #commitIfComplete(topology: Topology): void {
+    const { view } = this.#deps;
+    const complete = this.#targets.every((id) => {
+      const report = id === view.self ? this.report() : this.#reportOf(id);
+      return report?.complete === true && view.isAlive(id);
+    });
+    if (complete) this.#deps.commit(topology.version);
+  }
+}
+
+/** Returns a predicate for the keys in `partitions`. */
+function keyFilter(
+  partitions: readonly Partition[],
+  partitionOf: (key: Uint8Array) => number,
+): (key: Uint8Array) => boolean {
+  const slots = new Set(
+    partitions.map((partition) => (partition.kind === 'slot' ? partition.slot : -1)),
+  );
+  const ranges = partitions.filter((partition) => partition.kind === 'range');
+  if (ranges.length === 0) return (key) => slots.has(partitionOf(key));
+  return (key) => ranges.some((range) => isInRange(range, key));
+}

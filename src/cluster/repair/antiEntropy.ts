@@ -1,0 +1,411 @@
+/**
+ * Anti-entropy: schedules repair sessions with each peer, one at a time and throttled so that
+ * clients are not affected. A repair runs every ten minutes, and sooner when:
+ *
+ * - a connection comes up, or a peer that was down returns;
+ * - a node fails, since it may have replicated a write to only some owners;
+ * - a peer reports that it lost hints for this node;
+ * - a migration commits;
+ * - writes deferred for their future timestamps become acceptable.
+ *
+ * The scheduler also owns the checks for a rejoining replica (`rejoin/`), and provides streaming
+ * and rollback to the rebalancer.
+ */
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import type { Random } from '../../base/random.js';
+import type { Timers } from '../../base/timers.js';
+import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { SendRequest } from '../../pipeline/scan.js';
+import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import { fetchGeneration } from '../replication/watermarkCheck.js';
+import { partitionOf } from '../topology/partition.js';
+import { ownedBy, placementOf } from '../topology/placement.js';
+import type { Member } from '../topology/topology.js';
+import type { ClusterView } from '../topology/view.js';
+import type { Forwarder } from '../transport/forwarder.js';
+import type { Rpc } from '../transport/rpc.js';
+import type { SharedKeyFilter } from './hashTreeBuilder.js';
+import type { RollbackRequest, StreamRequest } from './operations.js';
+import { CatchUpGate } from './rejoin/catchUpGate.js';
+import { RecoveryGate, type ShutdownMarker } from './rejoin/recoveryGate.js';
+import { rollBackDivergentWrites } from './rejoin/rollback.js';
+import { type LastContactStore, StaleReplicaCheck } from './rejoin/staleReplicaCheck.js';
+import { RepairClient } from './repairClient.js';
+import { RepairHandler } from './repairHandler.js';
+import { type RepairReport, runRepairSession } from './repairSession.js';
+import { type StreamDeps, streamFrom } from './streaming.js';
+
+export interface RepairSchedulerDeps {
+  readonly view: ClusterView;
+  readonly progress: ReplicationProgress;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly log: Logger;
+  /** The main thread's forwarder. */
+  readonly forwarder: () => Pick<Forwarder, 'request'> | undefined;
+  /** Sends a request to the local store. */
+  readonly sendLocal: SendRequest;
+  /** Returns the member if its replication link is up. */
+  readonly connected: (id: string) => Member | undefined;
+  /** The latest CLEAR version that this node knows; 0n if none. */
+  readonly clearVersion: () => bigint;
+  /** Whether the store currently rejects writes, in which case repair could apply nothing. */
+  readonly isReadOnly: () => boolean;
+  /** Whether the node started with no keys. */
+  readonly isEmpty: boolean;
+  /** Absent without a data directory. */
+  readonly lastContact?: LastContactStore | undefined;
+  /** Absent without a data directory. */
+  readonly shutdownMarker?: ShutdownMarker | undefined;
+}
+
+/** Repair totals since the node started. */
+export interface RepairStats {
+  /** Completed sessions, and how many of them found no difference. */
+  readonly runs: number;
+  readonly equal: number;
+  /** Slots that differed, keys examined, and items fetched. */
+  readonly slots: number;
+  readonly keys: number;
+  readonly items: number;
+  readonly itemBytes: number;
+  /** Bytes of digests and key lists, in both directions. */
+  readonly digestBytes: number;
+}
+
+export interface LastRepair {
+  readonly endedMs: number;
+  readonly complete: boolean;
+  readonly slots: number;
+  readonly items: number;
+}
+
+/** Interval of periodic repair with each peer. */
+const REPAIR_INTERVAL_MS = 600_000;
+/** Delay before a triggered or retried repair. */
+const DELAY_MS = 1_000;
+/** The same delay while this node is recovering. */
+const RECOVERING_DELAY_MS = 100;
+/** Minimum delay after deferring future timestamps: a wrong clock tends to stay wrong. */
+const DEFERRED_MIN_DELAY_MS = 10_000;
+/** Timeout for requests to a peer's store. */
+const REQUEST_TIMEOUT_MS = 5_000;
+
+/** Runs anti-entropy repair with all peers. */
+export class RepairScheduler {
+  readonly #deps: RepairSchedulerDeps;
+  readonly #handler: RepairHandler;
+  readonly client: RepairClient;
+  readonly staleCheck: StaleReplicaCheck;
+  readonly recoveryGate: RecoveryGate;
+  readonly #catchUpGate: CatchUpGate;
+  /** The monotonic time of each peer's next repair. */
+  readonly #dueMs = new Map<string, number>();
+  readonly #last = new Map<string, LastRepair>();
+  #stats = { runs: 0, equal: 0, slots: 0, keys: 0, items: 0, itemBytes: 0, digestBytes: 0 };
+  /** Members that are down, with the epoch in which each went down. */
+  #down = new Map<string, number>();
+  #running = false;
+  #migrating = false;
+  #epoch = 0;
+  #stopped = false;
+
+  constructor(deps: RepairSchedulerDeps) {
+    this.#deps = deps;
+    const { timers, clock, sendLocal, view } = deps;
+    const isConnected = (id: string): boolean => deps.connected(id) !== undefined;
+    this.client = new RepairClient({ timers, isConnected });
+    this.staleCheck = new StaleReplicaCheck({
+      ...deps,
+      replicaState: deps.progress.replicaState,
+      lastContact: deps.lastContact,
+      isConnected,
+      requestDeletionHorizon: (id, callback) => this.client.requestDeletionHorizon(id, callback),
+      sendToPeer: (id, request, callback) => this.sendToPeer(id, request, callback),
+    });
+    this.#handler = new RepairHandler({
+      timers,
+      clock,
+      send: sendLocal,
+      sharedWith: (peer, cluster, version) => {
+        return this.staleCheck.isGraceExceeded
+          ? undefined
+          : this.#sharedWith(peer, cluster, version);
+      },
+      onRepairRequested: (peer) => this.schedule(peer),
+      // A node that started empty cannot vouch for deletions until it has recovered.
+      deletionHorizonMs: () =>
+        deps.isEmpty && deps.progress.replicaState.mayHaveLostWrites
+          ? 0
+          : this.staleCheck.deletionHorizonMs,
+      // With primaries, a CLEAR may have come from a demoted one and must not spread.
+      clearVersion: () => (view.hasPrimaries ? 0n : deps.clearVersion()),
+      stateFlags: () => deps.progress.replicaState.flags,
+    });
+    this.#catchUpGate = new CatchUpGate(deps);
+    this.recoveryGate = new RecoveryGate({ ...deps, repairAll: () => this.scheduleAll() });
+    this.#onLivenessChange();
+    view.onLiveness(() => this.#onLivenessChange());
+  }
+
+  /**
+   * A failed node may have replicated a write to only some owners, and a returning node still
+   * replicates to the owners of its old topology. Schedule repair in both cases.
+   */
+  #onLivenessChange(): void {
+    const { view } = this.#deps;
+    const { epoch = 0 } = view.topology ?? {};
+    const before = this.#down;
+    this.#down = new Map([...view.down].map((id) => [id, before.get(id) ?? epoch]));
+    const returned = [...before].filter(([id]) => !this.#down.has(id));
+    for (const [id] of returned) this.schedule(id);
+    const hasNewFailure = [...this.#down.keys()].some((id) => !before.has(id));
+    if (hasNewFailure || returned.some(([, downEpoch]) => downEpoch !== epoch)) this.scheduleAll();
+  }
+
+  /** Schedules a repair with every peer, with jitter that grows with the cluster size. */
+  scheduleAll(): void {
+    const withinMs = DELAY_MS * this.#dueMs.size;
+    for (const id of this.#dueMs.keys())
+      this.#scheduleWithin(id, DELAY_MS + this.#deps.random.below(withinMs));
+  }
+
+  /** Starts sending and serving repair requests over this transport. */
+  serve(links: Rpc): void {
+    this.client.links = links;
+    this.#handler.serve(links);
+  }
+
+  get stats(): RepairStats {
+    return this.#stats;
+  }
+
+  /** Whether this node is still excluded from quorum reads. */
+  get isRecovering(): boolean {
+    return this.#deps.progress.replicaState.isRecovering;
+  }
+
+  lastRepairOf(id: string): LastRepair | undefined {
+    return this.#last.get(id);
+  }
+
+  /** Updates the set of peers after a topology change. `ids` excludes this node. */
+  setPeers(ids: ReadonlySet<string>): void {
+    for (const id of [...this.#dueMs.keys()]) if (!ids.has(id)) this.#dueMs.delete(id);
+    const { view } = this.#deps;
+    const isMigrating = view.previousPlacement !== undefined;
+    const { epoch = 0 } = view.topology ?? {};
+    // A former primary may have replicated a write to only some owners.
+    const all = (this.#migrating && !isMigrating) || (view.hasPrimaries && epoch !== this.#epoch);
+    this.#epoch = epoch;
+    for (const id of ids) if (!this.#dueMs.has(id) || all) this.schedule(id);
+    this.#migrating = isMigrating;
+  }
+
+  /** Schedules a repair with one peer after a short delay. */
+  schedule(id: string): void {
+    this.#scheduleWithin(
+      id,
+      this.#deps.progress.replicaState.isRecovering ? RECOVERING_DELAY_MS : DELAY_MS,
+    );
+  }
+
+  /** Asks a peer to repair from this node. The callback reports whether it responded. */
+  requestRepair(id: string, callback: (acked: boolean) => void): void {
+    this.client.requestRepair(id, callback);
+  }
+
+  /** Schedules a repair with a peer in `inMs` at the latest. */
+  #scheduleWithin(id: string, inMs: number): void {
+    const dueMs = this.#deps.clock.monotonicMs() + inMs;
+    this.#dueMs.set(id, Math.min(this.#dueMs.get(id) ?? dueMs, dueMs));
+  }
+
+  /** Starts the next repair that is due, unless one is running. */
+  tick(nowMs: number): void {
+    this.staleCheck.tick(nowMs);
+    this.recoveryGate.tick(nowMs);
+    this.#catchUpGate.tick(nowMs);
+    if (this.#running || this.client.links === undefined || this.#stopped) return;
+    if (this.#deps.isReadOnly()) return;
+    for (const [id, dueMs] of this.#dueMs) {
+      this.#checkRepairRequest(id);
+      if (this.#catchUpGate.needsRepairFrom(id)) this.schedule(id);
+      if (nowMs < dueMs || this.#deps.connected(id) === undefined) continue;
+      if (!this.#deps.view.canRepairFrom(id)) continue;
+      this.#dueMs.set(id, nowMs + REPAIR_INTERVAL_MS);
+      this.#repairFrom(id);
+      return;
+    }
+  }
+
+  /** Schedules a repair if a read-your-writes request is waiting for writes the peer dropped. */
+  #checkRepairRequest(id: string): void {
+    const { progress } = this.#deps;
+    const row = progress.rowOf(id);
+    if (row !== undefined && !this.#migrating && progress.takeRepairRequest(row)) this.schedule(id);
+  }
+
+  /** Repairs from a peer, and records which of its stream generations that covers. */
+  #repairFrom(id: string): void {
+    const { progress, view } = this.#deps;
+    const row = progress.rowOf(id);
+    if (row === undefined) return;
+    this.#running = true;
+    const watermark = { id, run: progress.runIdOf(row), round: 0 };
+    const { version = 0 } = view.topology ?? {};
+    const check = { id: view.self, runId: progress.runId, watermark, topologyVersion: version };
+    const sendToPeer = this.#streamDeps(id).sendRemote;
+    fetchGeneration(check, REQUEST_TIMEOUT_MS, sendToPeer, (generation) => {
+      // Repair does not cover partitions that are migrating to this node.
+      const coversAll = view.previousPlacement === undefined;
+      const recordGeneration = (): void => {
+        const isSameRun = progress.runIdOf(row) === watermark.run;
+        if (generation !== undefined && isSameRun && coversAll)
+          progress.setRepairedGeneration(row, generation);
+      };
+      // The session may end before `#startSession` returns, if the peer has disconnected.
+      if (!this.#startSession(id, recordGeneration)) this.#running = false;
+    });
+  }
+
+  /** Returns whether a session was started. */
+  #startSession(id: string, done: () => void): boolean {
+    const { view, clock, random } = this.#deps;
+    const { cluster = '', version = 0 } = view.topology ?? {};
+    const isShared = this.#sharedWith(id, cluster, version);
+    if (isShared === undefined) return false;
+    const beganMs = clock.monotonicMs();
+    const { attempt } = this.recoveryGate;
+    runRepairSession(
+      {
+        ...this.#streamDeps(id),
+        maxSkewMs: this.#deps.progress.maxSkewMs,
+        clock,
+        random,
+        cluster,
+        topologyVersion: version,
+        isShared,
+        sendToHandler: (request, callback) => this.client.request(id, request, callback),
+        shouldContinue: () => this.#mayContinue(id),
+      },
+      (report) => {
+        this.#running = false;
+        const counts = report.complete && attempt === this.recoveryGate.attempt;
+        if (counts) {
+          this.#catchUpGate.onRepaired(id, beganMs);
+          this.recoveryGate.onFetchedFrom(id);
+        }
+        if (counts && report.deferredUntilMs === Number.POSITIVE_INFINITY) {
+          done();
+          this.recoveryGate.onRepaired(id, report.peerHealthy);
+        }
+        this.#onSessionEnd(id, report);
+      },
+    );
+    return true;
+  }
+
+  /** The peer may have disconnected or been demoted since the session began. */
+  #mayContinue(id: string): boolean {
+    const { connected, view } = this.#deps;
+    return !this.#stopped && connected(id) !== undefined && view.canRepairFrom(id);
+  }
+
+  #onSessionEnd(id: string, report: RepairReport): void {
+    const { complete, slots, keys, repaired, bytes, digestBytes } = report;
+    const { stats } = this;
+    this.#stats = {
+      runs: stats.runs + (complete ? 1 : 0),
+      equal: stats.equal + (complete && slots === 0 ? 1 : 0),
+      slots: stats.slots + slots,
+      keys: stats.keys + keys,
+      items: stats.items + repaired,
+      itemBytes: stats.itemBytes + bytes,
+      digestBytes: stats.digestBytes + digestBytes,
+    };
+    const { clock, log } = this.#deps;
+    this.#last.set(id, { endedMs: clock.monotonicMs(), complete, slots, items: repaired });
+    if (!complete && !this.#stopped) this.schedule(id);
+    // Otherwise the deferred writes would wait for the next periodic repair.
+    const deferMs = Math.max(report.deferredUntilMs - clock.nowMs(), DEFERRED_MIN_DELAY_MS);
+    if (deferMs < REPAIR_INTERVAL_MS) this.#scheduleWithin(id, deferMs);
+    if (repaired > 0)
+      log.info({ node: id, complete, slots, repaired }, 'repaired keys from a peer');
+  }
+
+  /** The filter for keys that both nodes own; undefined if the topology is not the local one. */
+  #sharedWith(peer: string, cluster: string, version: number): SharedKeyFilter | undefined {
+    const { view } = this.#deps;
+    const { topology, self } = view;
+    if (topology?.cluster !== cluster || topology.version !== version) return undefined;
+    // During a migration only the previous owners have the data. Targets get it by streaming.
+    const { target, previous = target, partitioner } = topology;
+    const placement = placementOf(previous, partitioner);
+    const [isMine, isTheirs] = [ownedBy(placement, self), ownedBy(placement, peer)];
+    const isShared = (partition: number): boolean => isMine(partition) && isTheirs(partition);
+    if (partitioner === 'hash') return isShared;
+    return (_, bytes, start, end) =>
+      isShared(partitionOf(previous, partitioner, bytes, start, end));
+  }
+
+  #streamDeps(id: string): StreamDeps {
+    const { timers, clock, sendLocal } = this.#deps;
+    const sendRemote: SendRequest = (request, callback) => this.sendToPeer(id, request, callback);
+    const requestClearVersion: StreamDeps['requestClearVersion'] = (callback) =>
+      this.client.requestClearVersion(id, callback);
+    return {
+      timers,
+      sendLocal,
+      sendRemote,
+      requestClearVersion,
+      nowMs: () => clock.nowMs(),
+    };
+  }
+
+  /**
+   * Sends a request to a peer's store. Calls back exactly once, asynchronously, with undefined if
+   * there is no connection.
+   */
+  sendToPeer(id: string, request: Uint8Array, callback: ResponseCallback): void {
+    const { timers, clock, forwarder, connected } = this.#deps;
+    const [transport, member] = [forwarder(), connected(id)];
+    if (transport === undefined || member === undefined) timers.soon(() => callback(undefined));
+    else transport.request(member, request, clock.monotonicMs() + REQUEST_TIMEOUT_MS, callback);
+  }
+
+  /**
+   * Streams the selected keys from a peer. Never throws; the stream ends incomplete if the peer is
+   * not connected.
+   */
+  stream(request: StreamRequest): void {
+    const { source } = request;
+    const shouldContinue = (): boolean =>
+      !this.#stopped && this.#deps.connected(source) !== undefined && request.shouldContinue();
+    streamFrom(this.#streamDeps(source), {
+      ...request,
+      shouldContinue,
+      ignoreWatermark: true,
+    });
+  }
+
+  /** Rolls back local writes that no in-sync owner has. Never throws. */
+  rollBack(request: RollbackRequest): void {
+    const { timers, clock, sendLocal, progress } = this.#deps;
+    const isRecovering = (id: string): boolean => progress.isPeerRecovering(id);
+    const sendRemote = (id: string): SendRequest => this.#streamDeps(id).sendRemote;
+    const shouldContinue = (): boolean => !this.#stopped && request.shouldContinue();
+    rollBackDivergentWrites(
+      { timers, sendLocal, sendRemote, isRecovering, nowMs: () => clock.nowMs() },
+      { ...request, shouldContinue },
+    );
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.staleCheck.stop();
+    this.#handler.stop();
+  }
+}

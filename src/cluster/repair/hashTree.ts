@@ -1,0 +1,116 @@
+/**
+ * A Merkle-style hash tree that lets two replicas find their differences with little traffic.
+ *
+ * Each key is hashed to 64 bits together with its version and its value fingerprint. The digest of
+ * a tree node is the count and the sum of the hashes below it, so insertion order does not matter.
+ * Equal digests mean equal contents, except with probability 2^-64. There are three levels:
+ *
+ *   root ── 128 groups ── 128 slots each ── 16 leaves each, by key hash ── keys
+ *
+ * The tree is not maintained incrementally, which would cost every write two key hashes and a
+ * shared counter. It is built by a scan for each repair session. Each session uses a new random
+ * seed, so an attacker cannot choose keys whose differences cancel out.
+ */
+import { SLOTS } from '../../base/slot.js';
+
+export const GROUPS = 128;
+export const GROUP_SLOTS = SLOTS / GROUPS;
+export const SLOT_LEAVES = 16;
+export const LEAVES = SLOTS * SLOT_LEAVES;
+/** A digest is the key count and the two halves of the hash sum. */
+export const DIGEST_WORDS = 3;
+
+const LEAF_SHIFT = 32 - Math.log2(SLOT_LEAVES);
+
+/** The MurmurHash3 32-bit finalizer. */
+function mix32(word: number): number {
+  let h = word;
+  h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
+  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
+  return h ^ (h >>> 16);
+}
+
+/** A tree level: all groups, the slots of a group, or the leaves of a slot. */
+export type Depth = 'groups' | 'slots' | 'leaves';
+
+/** The number of children per parent at a level. */
+export function fanoutAt(depth: Depth): number {
+  if (depth === 'groups') return GROUPS;
+  return depth === 'slots' ? GROUP_SLOTS : SLOT_LEAVES;
+}
+
+/** Adds a key's hash, given as two halves, to the digest at `index`. */
+function addTo(words: Uint32Array, index: number, first: number, second: number): void {
+  const at = DIGEST_WORDS * index;
+  words[at] = (words[at] as number) + 1;
+  words[at + 1] = (words[at + 1] as number) + first;
+  words[at + 2] = (words[at + 2] as number) + second;
+}
+
+export class HashTree {
+  readonly #seed: number;
+  readonly #leaves = new Uint32Array(DIGEST_WORDS * LEAVES);
+  readonly #slots = new Uint32Array(DIGEST_WORDS * SLOTS);
+  readonly #groups = new Uint32Array(DIGEST_WORDS * GROUPS);
+
+  /** `seed` is 32 bits. Only trees with the same seed are comparable. */
+  constructor(seed: number) {
+    this.#seed = seed | 0;
+  }
+
+  /** The leaf index of the key `bytes[start, end)`, which belongs to `slot`. */
+  leafOf(slot: number, bytes: Uint8Array, start: number, end: number): number {
+    let a = this.#seed;
+    for (let at = start; at < end; at++) a = Math.imul(a ^ (bytes[at] as number), 0x01000193);
+    return slot * SLOT_LEAVES + (mix32(a) >>> LEAF_SHIFT);
+  }
+
+  /** Adds the key `bytes[start, end)`. `low` and `high` are the halves of its version. */
+  add(
+    slot: number,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    low: number,
+    high: number,
+    fingerprint = 0,
+  ): void {
+    let a = this.#seed;
+    let b = ~this.#seed;
+    for (let at = start; at < end; at++) {
+      const byte = bytes[at] as number;
+      a = Math.imul(a ^ byte, 0x01000193);
+      b = Math.imul(b ^ (b >>> 15) ^ byte, 0x2c1b3c6d);
+    }
+    const first = mix32(mix32(a ^ low) ^ high ^ fingerprint);
+    const second = mix32(mix32(b ^ high) + low + Math.imul(fingerprint, 0x2545f491));
+    addTo(this.#leaves, slot * SLOT_LEAVES + (mix32(a) >>> LEAF_SHIFT), first, second);
+    addTo(this.#slots, slot, first, second);
+    addTo(this.#groups, Math.floor(slot / GROUP_SLOTS), first, second);
+  }
+
+  /** The digests of all groups, of a group's slots, or of a slot's leaves. */
+  children(depth: Depth, parent: number): Uint32Array {
+    if (depth === 'groups') return this.#groups;
+    const words = depth === 'slots' ? this.#slots : this.#leaves;
+    const width = DIGEST_WORDS * fanoutAt(depth);
+    return words.subarray(parent * width, (parent + 1) * width);
+  }
+}
+
+/** The indexes at which two digest lists differ and `theirs` is not empty. */
+export function diffDigests(mine: Uint32Array, theirs: Uint32Array): number[] {
+  const found: number[] = [];
+  for (let at = 0; at < theirs.length; at += DIGEST_WORDS) {
+    if (theirs[at] === 0) continue;
+    let same = true;
+    for (let n = at; n < at + DIGEST_WORDS; n++) same = same && mine[n] === theirs[n];
+    if (!same) found.push(at / DIGEST_WORDS);
+  }
+  return found;
+}
+
+/** The total key count of the digests at `indexes`. */
+export function countKeys(words: Uint32Array, indexes: readonly number[]): number {
+  return indexes.reduce((sum, index) => sum + (words[DIGEST_WORDS * index] ?? 0), 0);
+}

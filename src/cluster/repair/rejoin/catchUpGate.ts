@@ -1,0 +1,89 @@
+/**
+ * Keeps a node from running read-modify-writes (counters and conditional writes) on stale values.
+ * Another owner may have run them in its place, and continuing from the old local value would
+ * overwrite those results.
+ *
+ * The node is catching up after startup, after a process pause, and after being cut off from most
+ * of the cluster, until it has repaired from every live member. Meanwhile the next owner runs
+ * read-modify-writes. If all owners are catching up the coordinator ignores the flag, so requests
+ * are delayed only just after startup, while the live members are unknown.
+ */
+import type { Clock } from '../../../base/clock.js';
+import { MAX_PAUSE_MS, type ReplicaState } from '../../replication/replicaState.js';
+import type { ReplicationProgress } from '../../replication/replicationProgress.js';
+import { membersOf } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
+import { DISCOVERY_MS } from './recoveryGate.js';
+
+export interface CatchUpGateDeps {
+  readonly view: ClusterView;
+  readonly progress: ReplicationProgress;
+  readonly clock: Clock;
+}
+
+/** For this long after startup, gossip may not have found any live member yet. */
+const STARTUP_MS = 3_000;
+
+export class CatchUpGate {
+  readonly #deps: CatchUpGateDeps;
+  readonly #state: ReplicaState;
+  /** Peers repaired from since this node fell behind. */
+  readonly #repairedFrom = new Set<string>();
+  readonly #startMs: number;
+  #sinceMs: number;
+  #tickMs = Number.POSITIVE_INFINITY;
+
+  constructor(deps: CatchUpGateDeps) {
+    this.#deps = deps;
+    this.#state = deps.progress.replicaState;
+    this.#startMs = deps.clock.monotonicMs();
+    this.#sinceMs = this.#startMs;
+    this.#state.markStarting();
+    deps.view.onTopology(() => this.#checkSingleNode());
+    this.#checkSingleNode();
+  }
+
+  /** A single-node cluster cannot fall behind. */
+  #checkSingleNode(): void {
+    const { view } = this.#deps;
+    const members = membersOf(view.topology);
+    if (members.length === 1 && members[0]?.id === view.self) this.#state.setCatchingUp(false);
+  }
+
+  /** Whether a repair from this peer is still needed. */
+  needsRepairFrom(id: string): boolean {
+    const { view } = this.#deps;
+    return this.#state.isCatchingUp && !view.isInMinority && !this.#repairedFrom.has(id);
+  }
+
+  /** Records a completed repair that started at the monotonic time `beganMs`. */
+  onRepaired(id: string, beganMs: number): void {
+    if (beganMs >= this.#sinceMs) this.#repairedFrom.add(id);
+  }
+
+  /** Must be called continually, as it drives the heartbeat. `nowMs` is monotonic. */
+  tick(nowMs: number): void {
+    const { view, clock } = this.#deps;
+    // A suspended machine shows only on the wall clock, so check both clocks.
+    const wasPaused = this.#state.detectPause(clock.nowMs()) || nowMs - this.#tickMs > MAX_PAUSE_MS;
+    this.#tickMs = nowMs;
+    if (wasPaused || view.isInMinority) {
+      this.#sinceMs = nowMs;
+      this.#repairedFrom.clear();
+      this.#state.setCatchingUp(true);
+    }
+    this.#state.heartbeat(clock.nowMs());
+    if (this.#state.isCatchingUp || this.#state.isStarting) this.#evaluate(nowMs);
+  }
+
+  #evaluate(nowMs: number): void {
+    const { view } = this.#deps;
+    const others = membersOf(view.topology).filter(({ id }) => id !== view.self);
+    const hasLivePeer = others.some(({ id }) => view.isAlive(id));
+    if (hasLivePeer || nowMs - this.#startMs > STARTUP_MS) this.#state.markStarted();
+    const isDiscovering = nowMs - this.#sinceMs < DISCOVERY_MS;
+    const isRequired = (id: string): boolean => isDiscovering || view.isAlive(id);
+    if (others.every(({ id }) => this.#repairedFrom.has(id) || !isRequired(id)))
+      this.#state.setCatchingUp(false);
+  }
+}

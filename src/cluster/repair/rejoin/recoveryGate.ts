@@ -1,0 +1,184 @@
+/**
+ * Excludes a node from quorum reads from the time it starts without all its acknowledged writes
+ * until it has repaired from enough peers (`recoveryQuorum.ts`). This happens when it has no saved
+ * cluster state, or after an unclean shutdown if writes are acknowledged before fsync. A node that
+ * just bootstrapped the cluster has lost nothing, and one that just joined owns nothing yet, so
+ * neither waits.
+ *
+ * The unclean-shutdown marker exists:
+ *
+ *   acks before fsync   from startup until a clean shutdown with recovery complete
+ *   acks after fsync    only while the node is recovering
+ */
+import type { Clock } from '../../../base/clock.js';
+import { messageOf } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import type { ReplicationProgress } from '../../replication/replicationProgress.js';
+import { INITIAL_VERSION } from '../../topology/bootstrap.js';
+import { ownershipKey } from '../../topology/change.js';
+import { memberOf, membersOf, type Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
+import { RecoveryQuorum } from './recoveryQuorum.js';
+
+/** Persists across restarts that the node may be missing acknowledged writes. */
+export interface ShutdownMarker {
+  /** Whether writes are acknowledged before they reach the disk. */
+  readonly acksBeforeSync: boolean;
+  load(): boolean;
+  save(unclean: boolean): void;
+}
+
+export interface RecoveryGateDeps {
+  readonly view: ClusterView;
+  readonly progress: ReplicationProgress;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Schedules a repair from every peer. */
+  readonly repairAll: () => void;
+  /** Absent without a data directory. */
+  readonly shutdownMarker?: ShutdownMarker | undefined;
+}
+
+const CHECK_INTERVAL_MS = 1_000;
+/** For this long after startup, gossip may not have discovered all live members. */
+export const DISCOVERY_MS = 15_000;
+
+export class RecoveryGate {
+  readonly #deps: RecoveryGateDeps;
+  #quorum = new RecoveryQuorum();
+  /** Peers fully repaired from, apart from writes with future timestamps, which may take hours. */
+  readonly #fetchedFrom = new Set<string>();
+  /** Whether migrated data may have been lost and has not been streamed again. */
+  #mayMissMigrated: boolean;
+  /** The previous ownership of the migration that was in progress at startup. */
+  #previousOwnership: string | undefined;
+  readonly #startMs: number;
+  /**
+   * Whether the marker existed at startup. If so, having bootstrapped the cluster is not enough.
+   */
+  readonly #wasUnclean: boolean;
+  #dueMs = 0;
+  #attempt = 0;
+
+  constructor(deps: RecoveryGateDeps) {
+    this.#deps = deps;
+    this.#startMs = deps.clock.monotonicMs();
+    this.#wasUnclean = deps.shutdownMarker?.load() ?? false;
+    this.#mayMissMigrated = this.#wasUnclean;
+    if (this.#wasUnclean) deps.progress.replicaState.setLostWrites(true);
+    if (deps.shutdownMarker?.acksBeforeSync === true) this.#saveMarker(true);
+    const evaluate = (): void => this.#evaluate();
+    deps.view.onTopology(evaluate);
+    deps.view.onLiveness(evaluate);
+  }
+
+  /** Starts recovery because this node has no saved cluster state or has joined another cluster. */
+  beginRecovery(): void {
+    this.#restartRecovery();
+    // No owner can have run read-modify-writes in its place before it was a member.
+    this.#deps.progress.replicaState.setCatchingUp(false);
+  }
+
+  /** A repair counts only if this value did not change while it ran. */
+  get attempt(): number {
+    return this.#attempt;
+  }
+
+  /** Invalidates all repairs so far. */
+  #restartRecovery(): void {
+    this.#attempt++;
+    this.#quorum = new RecoveryQuorum();
+    this.#fetchedFrom.clear();
+    this.#deps.progress.replicaState.setLostWrites(true);
+    this.#saveMarker(true);
+    this.#deps.repairAll();
+  }
+
+  /** Call at shutdown, once all writes are on disk and no more can arrive. */
+  onCleanShutdown(): void {
+    if (!this.#deps.progress.replicaState.mayHaveLostWrites && !this.#mayMissMigrated)
+      this.#saveMarker(false);
+  }
+
+  #saveMarker(unclean: boolean): void {
+    try {
+      this.#deps.shutdownMarker?.save(unclean);
+    } catch (error) {
+      const reason = messageOf(error);
+      this.#deps.log.warn(
+        { reason },
+        'failed to update the unclean-shutdown marker; recovery state may be wrong after a restart',
+      );
+    }
+  }
+
+  /** Records a completed repair. `healthy` is false if the peer was recovering when it began. */
+  onRepaired(id: string, healthy: boolean): void {
+    if (!this.#deps.progress.replicaState.mayHaveLostWrites) return;
+    this.#quorum.onRepaired(id, healthy);
+    this.#evaluate();
+  }
+
+  /** Records that everything a peer has was fetched, except writes with future timestamps. */
+  onFetchedFrom(id: string): void {
+    if (this.#deps.progress.replicaState.mayHaveLostWrites) this.#fetchedFrom.add(id);
+  }
+
+  /** Records that all incoming partitions were streamed during this run. */
+  onMigrationStreamed(): void {
+    this.#mayMissMigrated = false;
+  }
+
+  /** A migration may commit on the previous run's report, and repair does not cover its data. */
+  #trackMigration({ previous }: Topology): void {
+    const owners = previous && ownershipKey(previous);
+    this.#previousOwnership ??= owners;
+    if (owners !== undefined && owners === this.#previousOwnership) return;
+    this.#mayMissMigrated = false;
+    if (this.#previousOwnership !== undefined) this.#restartRecovery();
+  }
+
+  /** Whether a peer may still have writes that this node lost. */
+  needsRepairFrom(id: string): boolean {
+    return this.#deps.progress.replicaState.mayHaveLostWrites && !this.#fetchedFrom.has(id);
+  }
+
+  /** Re-evaluates periodically, since an awaited owner may be gone by now. */
+  tick(nowMs: number): void {
+    if (nowMs < this.#dueMs) return;
+    this.#dueMs = nowMs + CHECK_INTERVAL_MS;
+    this.#evaluate();
+  }
+
+  #evaluate(): void {
+    const { view, progress, log } = this.#deps;
+    const { topology } = view;
+    if (topology === undefined) return;
+    if (this.#mayMissMigrated) this.#trackMigration(topology);
+    if (!progress.replicaState.mayHaveLostWrites || !this.#isMember(topology)) return;
+    const hasBootstrapped = topology.version === INITIAL_VERSION && !this.#wasUnclean;
+    if (!hasBootstrapped && !this.#hasRecovered(topology)) return;
+    progress.replicaState.setLostWrites(false);
+    if (this.#deps.shutdownMarker?.acksBeforeSync !== true) this.#saveMarker(false);
+    log.info({ number: topology.version }, 'recovery complete; serving quorum reads');
+  }
+
+  #isMember(configuration: Topology): boolean {
+    const { self, instanceId } = this.#deps.view;
+    return membersOf(configuration).some(
+      (member) => member.id === self && member.instanceId === instanceId,
+    );
+  }
+
+  #hasRecovered({ target }: Topology): boolean {
+    const { view, clock } = this.#deps;
+    const isDiscoveryOver = clock.monotonicMs() - this.#startMs > DISCOVERY_MS;
+    const isGone = (id: string): boolean =>
+      isDiscoveryOver && memberOf(target, id) === undefined && !view.isAlive(id);
+    return this.#quorum.isComplete(view.self, this.#groups(), isGone);
+  }
+
+  *#groups(): Iterable<readonly string[]> {
+    for (const owners of this.#deps.view.holders()) yield owners.map(({ id }) => id);
+  }
+}

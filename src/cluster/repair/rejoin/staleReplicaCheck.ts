@@ -1,0 +1,292 @@
+/**
+ * Prevents deleted keys from being resurrected by a node that was offline for longer than the
+ * tombstone grace period (Cassandra's `gc_grace_seconds` problem). The tombstones are gone, so
+ * repair would treat the node's old keys as missing elsewhere and copy them back.
+ *
+ *   in contact (reaches half the members) ─▶ record the time, on disk every ten minutes
+ *   in contact again after 24 h or more ─▶ ask the peers for their deletion horizons
+ *      ├ a majority responds, none is 24 h ahead ─▶ all were offline; nothing was missed
+ *      └ some are ─▶ scan local keys ─▶ older than 24 h and on none of those owners ─▶ drop
+ *
+ * Dropping everything would be simpler, but would lose data that only this node has: keys whose
+ * owners were all offline, and writes from the last 24 hours. Newer versions arrive through normal
+ * repair. Until the check completes, which needs a majority, the node rejects repair sessions from
+ * peers and is excluded from quorum reads.
+ *
+ * A single-node cluster cannot miss deletions.
+ */
+import type { Clock } from '../../../base/clock.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Timers } from '../../../base/timers.js';
+import { versionTimeMs } from '../../../base/versionTime.js';
+import type { ResponseCallback } from '../../../pipeline/localClient.js';
+import { entriesOf, type ScanEntry, type SendRequest, scanPages } from '../../../pipeline/scan.js';
+import { STATUS } from '../../../protocol/status.js';
+import { LEVEL_ALL } from '../../../protocol/wire.js';
+import {
+  decodeReplicaResponse,
+  dropRequest,
+  quorumPeekRequest,
+} from '../../replication/replicaRequests.js';
+import type { ReplicaState } from '../../replication/replicaState.js';
+import { TOMBSTONE_GRACE_MS } from '../../replication/replicatedWrite.js';
+import { membersOf } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
+import { mapConcurrently } from '../streaming.js';
+
+/** When a node was last in contact with its cluster, in Unix milliseconds. */
+export interface LastContact {
+  /** The last contact at which the node had missed no deletions. */
+  readonly contactMs: number;
+  /** The time up to which the node knows of all deletions; 0 if it never did. */
+  readonly deletionHorizonMs: number;
+}
+
+/** Persists `LastContact` across restarts. */
+export interface LastContactStore {
+  /** Returns undefined if the node never was in a cluster, and zeros if the times are unknown. */
+  readonly load: () => LastContact | undefined;
+  /** Throws on an I/O error. */
+  readonly save: (contact: LastContact) => void;
+}
+
+export interface StaleReplicaCheckDeps {
+  readonly view: ClusterView;
+  readonly replicaState: ReplicaState;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Logger;
+  /** Whether the node started empty, in which case it holds no deleted keys. */
+  readonly isEmpty: boolean;
+  /** Absent without a data directory, where a restarted node has no old keys anyway. */
+  readonly lastContact?: LastContactStore | undefined;
+  readonly isConnected: (id: string) => boolean;
+  /** Fetches a peer's deletion horizon. Calls back exactly once, asynchronously. */
+  readonly requestDeletionHorizon: (
+    id: string,
+    callback: (deletionHorizonMs: number | undefined) => void,
+  ) => void;
+  /** Sends a request to the local store. */
+  readonly sendLocal: SendRequest;
+  /** Sends a request to a peer's store. */
+  readonly sendToPeer: (id: string, request: Uint8Array, callback: ResponseCallback) => void;
+}
+
+const SAVE_INTERVAL_MS = 600_000;
+const CHECK_INTERVAL_MS = 1_000;
+/** Delay after an incomplete attempt. */
+const RETRY_MS = 5_000;
+const PAGE_KEYS = 256;
+const PAUSE_MS = 2;
+
+/** The result for one key; `unknown` if a request failed. */
+type KeyOutcome = 'kept' | 'dropped' | 'unknown';
+
+export class StaleReplicaCheck {
+  readonly #deps: StaleReplicaCheckDeps;
+  /** The last contact at which this node had missed no deletions, Unix ms. */
+  #contactMs: number;
+  /** When this node started or returned from its last long outage. */
+  #returnedMs: number;
+  /** The deletion horizon before that. */
+  #previousHorizonMs: number;
+  #savedMs: number;
+  #alone = false;
+  #busy = false;
+  #dueMs = 0;
+  #stopped = false;
+  #saveErrorLogged = false;
+
+  constructor(deps: StaleReplicaCheckDeps) {
+    this.#deps = deps;
+    const nowMs = deps.clock.nowMs();
+    const saved = deps.lastContact?.load();
+    this.#savedMs = saved?.contactMs ?? 0;
+    this.#contactMs = deps.isEmpty || saved === undefined ? nowMs : saved.contactMs;
+    this.#returnedMs = nowMs;
+    this.#previousHorizonMs = deps.isEmpty ? 0 : (saved?.deletionHorizonMs ?? 0);
+    deps.replicaState.setGraceExceeded(this.#isContactOverdue);
+    deps.view.onTopology(() => this.#onTopologyChange());
+    this.#onTopologyChange();
+  }
+
+  /**
+   * The Unix time in milliseconds up to which this node knows of all deletions. It advances only
+   * one grace period after the node returns. Until then tombstones cover new deletions, and
+   * claiming a recent horizon would make peers that were offline too drop keys that only they have.
+   */
+  get deletionHorizonMs(): number {
+    const isGraceElapsed = this.#contactMs - this.#returnedMs > TOMBSTONE_GRACE_MS;
+    return isGraceElapsed ? this.#contactMs : this.#previousHorizonMs;
+  }
+
+  /** Whether this node may hold keys that were deleted while it was offline. */
+  get isGraceExceeded(): boolean {
+    return this.#deps.replicaState.isGraceExceeded;
+  }
+
+  /** Checks for contact once a second. `nowMs` is monotonic. */
+  tick(nowMs: number): void {
+    if (nowMs < this.#dueMs || this.#busy || this.#stopped) return;
+    this.#dueMs = nowMs + CHECK_INTERVAL_MS;
+    const isOverdue = this.#isContactOverdue;
+    // Set the flag before any peer connects, so that none trusts this node's data.
+    if (isOverdue) this.#deps.replicaState.setGraceExceeded(true);
+    if (!this.#isInContact()) return;
+    if (isOverdue) this.#queryPeers();
+    else this.#recordContact();
+  }
+
+  /** Aborts a running check and saves the last contact. */
+  stop(): void {
+    if (!this.isGraceExceeded && !this.#stopped) this.#save();
+    this.#stopped = true;
+  }
+
+  /** Also records contact when the first peer joins, because `tick` does not run on a lone node. */
+  #onTopologyChange(): void {
+    const wasAlone = this.#alone;
+    this.#alone = this.#deps.view.selfIndex >= 0 && this.#others().length === 0;
+    if ((wasAlone || this.#alone) && !this.#stopped) this.#recordContact();
+  }
+
+  /** Whether tombstones written since the last contact may have expired. */
+  get #isContactOverdue(): boolean {
+    return this.#deps.clock.nowMs() - this.#contactMs > TOMBSTONE_GRACE_MS;
+  }
+
+  #others(): string[] {
+    const { view } = this.#deps;
+    return membersOf(view.topology).flatMap(({ id }) => (id === view.self ? [] : [id]));
+  }
+
+  /** Whether `count` peers and this node form a majority. */
+  #isMajority(count: number): boolean {
+    return 2 * (count + 1) > this.#others().length + 1;
+  }
+
+  #isInContact(): boolean {
+    const { view, isConnected } = this.#deps;
+    const others = this.#others();
+    const reached = others.filter(isConnected).length;
+    // Half is enough, so that the survivor of a two-node cluster stays in contact.
+    return view.selfIndex >= 0 && 2 * (reached + 1) >= others.length + 1;
+  }
+
+  /** Records that no deletions have been missed up to now. */
+  #recordContact(): void {
+    this.#deps.replicaState.setGraceExceeded(false);
+    this.#contactMs = this.#deps.clock.nowMs();
+    // The absolute value also covers a clock that jumped back.
+    if (Math.abs(this.#contactMs - this.#savedMs) >= SAVE_INTERVAL_MS) this.#save();
+  }
+
+  #save(): void {
+    const { lastContact, log } = this.#deps;
+    this.#savedMs = this.#contactMs;
+    try {
+      lastContact?.save({ contactMs: this.#contactMs, deletionHorizonMs: this.deletionHorizonMs });
+    } catch (error) {
+      const reason = error instanceof Error ? error.message : String(error);
+      if (!this.#saveErrorLogged)
+        log.warn({ reason }, 'failed to save the time of last cluster contact');
+      this.#saveErrorLogged = true;
+    }
+  }
+
+  /** Finds the peers that know of deletions made while this node was out of contact. */
+  #queryPeers(): void {
+    this.#busy = true;
+    const others = this.#others();
+    mapConcurrently(others, this.#deps.requestDeletionHorizon, (times) => {
+      const responded = times.filter((time) => time !== undefined).length;
+      const later = others.filter((_, n) => (times[n] ?? 0) - this.#contactMs > TOMBSTONE_GRACE_MS);
+      if (this.#stopped || !this.#isMajority(responded)) this.#finish(false);
+      else if (later.length === 0) this.#finish(true);
+      else this.#dropStaleKeys(new Set(later));
+    });
+  }
+
+  #finish(complete: boolean): void {
+    this.#busy = false;
+    if (this.#stopped) return;
+    if (!complete) {
+      this.#dueMs = this.#deps.clock.monotonicMs() + RETRY_MS;
+      return;
+    }
+    this.#previousHorizonMs = this.deletionHorizonMs;
+    this.#returnedMs = this.#deps.clock.nowMs();
+    this.#recordContact();
+  }
+
+  /** Drops old keys that none of the owners in `others`, which stayed in contact, still has. */
+  #dropStaleKeys(others: ReadonlySet<string>): void {
+    const { timers, sendLocal, clock, log } = this.#deps;
+    const beforeMs = clock.nowMs() - TOMBSTONE_GRACE_MS;
+    let [unknown, dropped] = [0, 0];
+    const sinceMs = this.#contactMs;
+    log.info(
+      { sinceMs },
+      'node was offline longer than the tombstone grace period (24h); verifying older keys ' +
+        'against other replicas',
+    );
+    scanPages({
+      timers,
+      send: sendLocal,
+      cursor: 0n,
+      pageKeys: PAGE_KEYS,
+      shouldContinue: () => !this.#stopped && this.#isInContact(),
+      onPage: (page, next) => {
+        const old = entriesOf(page).filter(({ version }) => versionTimeMs(version) < beforeMs);
+        const verify = (entry: ScanEntry, callback: (outcome: KeyOutcome) => void): void =>
+          this.#verifyKey(entry, others, callback);
+        mapConcurrently(old, verify, (outcomes) => {
+          unknown += outcomes.filter((outcome) => outcome === 'unknown').length;
+          dropped += outcomes.filter((outcome) => outcome === 'dropped').length;
+          next(PAUSE_MS);
+        });
+      },
+      done: (scannedAll) => {
+        const complete = scannedAll && unknown === 0;
+        log.info({ dropped, complete }, 'dropped stale keys that no other replica has');
+        this.#finish(complete);
+      },
+    });
+  }
+
+  #verifyKey(
+    { key, version }: ScanEntry,
+    others: ReadonlySet<string>,
+    callback: (outcome: KeyOutcome) => void,
+  ): void {
+    const { view, sendToPeer } = this.#deps;
+    // Ask only established owners: a migration target may not have the key yet.
+    const [owners = []] = view.groupsOf(key);
+    const targets = owners.map(({ id }) => id).filter((id) => others.has(id));
+    if (targets.length === 0) {
+      callback('kept');
+      return;
+    }
+    const { version: topologyVersion = 0 } = view.topology ?? {};
+    const request = quorumPeekRequest(key, LEVEL_ALL, topologyVersion, false);
+    const checkOwner = (id: string, responded: (has: boolean | undefined) => void): void =>
+      sendToPeer(id, request, (response) => {
+        const replica = response && decodeReplicaResponse(id, response);
+        responded(replica && replica.version !== undefined);
+      });
+    mapConcurrently(targets, checkOwner, (have) => {
+      if (have.includes(true)) callback('kept');
+      else if (have.includes(undefined)) callback('unknown');
+      else this.#drop(key, version, callback);
+    });
+  }
+
+  /** Leaves no tombstone, because it is not certain that the key was deleted. */
+  #drop(key: Uint8Array, version: bigint, callback: (outcome: KeyOutcome) => void): void {
+    this.#deps.sendLocal(dropRequest(key, version), (dropped) => {
+      if (dropped?.status === STATUS.OK) callback('dropped');
+      // NOT_FOUND means that the key was overwritten or removed meanwhile.
+      else callback(dropped?.status === STATUS.NOT_FOUND ? 'kept' : 'unknown');
+    });
+  }
+}

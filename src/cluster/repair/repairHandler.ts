@@ -1,0 +1,227 @@
+/**
+ * The server side of the repair protocol (`repairMessage.ts`). Holds at most one hash tree per
+ * requesting peer. Scans run one at a time, and idle trees expire.
+ */
+import type { Clock } from '../../base/clock.js';
+import { SLOTS } from '../../base/slot.js';
+import type { ScanEntry } from '../../pipeline/scan.js';
+import { hasRecoveringFlags } from '../replication/replicaState.js';
+import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
+import { type Depth, fanoutAt, GROUPS, HashTree, LEAVES } from './hashTree.js';
+import {
+  buildHashTree,
+  listLeafKeys,
+  type SharedKeyFilter,
+  type TreeScanDeps,
+} from './hashTreeBuilder.js';
+import {
+  decodeRepairRequest,
+  encodeRepairResponse,
+  encodeU64,
+  encodeWords,
+  type RepairRequest,
+} from './repairMessage.js';
+
+export interface RepairHandlerDeps extends Pick<TreeScanDeps, 'timers' | 'send'> {
+  readonly clock: Clock;
+  /** The filter for keys shared with a peer; undefined if this node has a different topology. */
+  readonly sharedWith: (
+    peer: string,
+    cluster: string,
+    topologyVersion: number,
+  ) => SharedKeyFilter | undefined;
+  /** Called when a peer asks this node to repair from it. */
+  readonly onRepairRequested: (peer: string) => void;
+  /** The Unix time in milliseconds up to which this node knows of all deletions. */
+  readonly deletionHorizonMs: () => number;
+  /** The latest CLEAR version that this node knows; 0n if none. */
+  readonly clearVersion: () => bigint;
+  /** This node's `ReplicaState` flags. */
+  readonly stateFlags: () => number;
+}
+
+interface PeerTree {
+  readonly id: number;
+  readonly tree: HashTree;
+  readonly isShared: SharedKeyFilter;
+  state: 'building' | 'done' | 'failed';
+  keys: readonly ScanEntry[] | undefined | 'listing';
+  usedMs: number;
+}
+
+/** A tree expires after this long without a request. */
+const IDLE_TIMEOUT_MS = 60_000;
+/** Maximum keys in a list. With more differences the peer streams instead. */
+export const LIST_KEYS_MAX = 65_536;
+/** Approximate maximum size of a response. */
+const PAGE_BYTES = 48 * 1024;
+const ENTRY_BYTES = 14;
+
+function parentCount(depth: Depth): number {
+  if (depth === 'groups') return 1;
+  return depth === 'slots' ? GROUPS : SLOTS;
+}
+
+export class RepairHandler {
+  readonly #deps: RepairHandlerDeps;
+  readonly #trees = new Map<string, PeerTree>();
+  readonly #waiting: (() => void)[] = [];
+  #busy = false;
+  #nextId = 1;
+  #stopped = false;
+
+  constructor(deps: RepairHandlerDeps) {
+    this.#deps = deps;
+  }
+
+  serve(links: Rpc): void {
+    links.serve(RPC_TOPICS.replication, (from, body, reply) => {
+      const request = decodeRepairRequest(body);
+      if (request !== undefined && !this.#stopped) reply(this.#respond(from, request));
+    });
+  }
+
+  /** Aborts running scans. */
+  stop(): void {
+    this.#stopped = true;
+    this.#trees.clear();
+  }
+
+  #respond(from: string, request: RepairRequest): Uint8Array {
+    if (request.kind === 'repair') {
+      this.#deps.onRepairRequested(from);
+      return encodeRepairResponse('ok');
+    }
+    if (request.kind === 'deletionHorizon') {
+      return encodeRepairResponse(
+        'ok',
+        encodeU64(BigInt(Math.floor(this.#deps.deletionHorizonMs()))),
+      );
+    }
+    if (request.kind === 'clearVersion') {
+      return encodeRepairResponse('ok', encodeU64(this.#deps.clearVersion()));
+    }
+    if (request.kind === 'replicaState') {
+      return encodeRepairResponse('ok', encodeU64(BigInt(this.#deps.stateFlags())));
+    }
+    this.#expireIdle();
+    if (request.kind === 'begin') return this.#begin(from, request);
+    const peerTree = this.#trees.get(from);
+    if (peerTree?.id !== request.treeId || peerTree.state === 'failed')
+      return encodeRepairResponse('rejected');
+    peerTree.usedMs = this.#deps.clock.monotonicMs();
+    if (peerTree.state === 'building') return encodeRepairResponse('pending');
+    if (request.kind === 'digests') return this.#digests(peerTree, request);
+    if (request.kind === 'list') return this.#list(from, peerTree, request.leaves);
+    return this.#page(peerTree, request.from);
+  }
+
+  #expireIdle(): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    for (const [id, { usedMs }] of this.#trees) {
+      if (nowMs - usedMs > IDLE_TIMEOUT_MS) this.#trees.delete(id);
+    }
+  }
+
+  #begin(
+    from: string,
+    { cluster, topologyVersion, seed }: RepairRequest & { kind: 'begin' },
+  ): Uint8Array {
+    const isShared = this.#deps.sharedWith(from, cluster, topologyVersion);
+    if (isShared === undefined) return encodeRepairResponse('rejected');
+    const peerTree: PeerTree = {
+      id: this.#nextId++,
+      tree: new HashTree(seed),
+      isShared,
+      state: 'building',
+      keys: undefined,
+      usedMs: this.#deps.clock.monotonicMs(),
+    };
+    this.#trees.set(from, peerTree);
+    this.#enqueue((next) => {
+      buildHashTree(this.#scanDeps(from, peerTree), peerTree.tree, (complete) => {
+        peerTree.state = complete ? 'done' : 'failed';
+        next();
+      });
+    });
+    const recovering = hasRecoveringFlags(this.#deps.stateFlags()) ? 1 : 0;
+    return encodeRepairResponse('ok', encodeWords([Uint32Array.of(peerTree.id, recovering)]));
+  }
+
+  #scanDeps(from: string, peerTree: PeerTree): TreeScanDeps {
+    const { timers, clock, send } = this.#deps;
+    const shouldContinue = (): boolean => !this.#stopped && this.#trees.get(from) === peerTree;
+    return { timers, clock, send, isShared: peerTree.isShared, shouldContinue };
+  }
+
+  /** Runs `work` after all previously queued scans. */
+  #enqueue(work: (next: () => void) => void): void {
+    this.#waiting.push(() =>
+      work(() => {
+        this.#busy = false;
+        this.#next();
+      }),
+    );
+    this.#next();
+  }
+
+  #next(): void {
+    if (this.#busy) return;
+    const work = this.#waiting.shift();
+    if (work === undefined) return;
+    this.#busy = true;
+    work();
+  }
+
+  #digests(
+    { tree }: PeerTree,
+    { depth, parents }: RepairRequest & { kind: 'digests' },
+  ): Uint8Array {
+    const count = parentCount(depth);
+    if (parents.length * fanoutAt(depth) > SLOTS || parents.some((parent) => parent >= count)) {
+      return encodeRepairResponse('rejected');
+    }
+    const words = parents.map((parent) => tree.children(depth, parent));
+    return encodeRepairResponse('ok', encodeWords(words));
+  }
+
+  /** Starts listing the keys in `leaves`, or reports the status of that scan. */
+  #list(from: string, peerTree: PeerTree, leaves: readonly number[]): Uint8Array {
+    if (peerTree.keys === 'listing') return encodeRepairResponse('pending');
+    if (peerTree.keys !== undefined) {
+      return encodeRepairResponse(peerTree.keys.length > LIST_KEYS_MAX ? 'tooMany' : 'ok');
+    }
+    peerTree.keys = 'listing';
+    const { tree } = peerTree;
+    const query = { tree, leaves: new Set(leaves.filter((leaf) => leaf < LEAVES)) };
+    this.#enqueue((next) => {
+      const deps = this.#scanDeps(from, peerTree);
+      listLeafKeys(deps, { ...query, max: LIST_KEYS_MAX }, (keys) => {
+        peerTree.keys = keys;
+        if (keys === undefined) peerTree.state = 'failed';
+        next();
+      });
+    });
+    return encodeRepairResponse('pending');
+  }
+
+  #page({ keys }: PeerTree, from: number): Uint8Array {
+    if (keys === undefined || keys === 'listing') return encodeRepairResponse('rejected');
+    let bytes = 0;
+    let end = from;
+    for (let key = keys[end]; key !== undefined && bytes < PAGE_BYTES; key = keys[++end]) {
+      bytes += ENTRY_BYTES + key.key.length;
+    }
+    const body = new Uint8Array(bytes);
+    const view = new DataView(body.buffer);
+    let at = 0;
+    for (const { key, version, fingerprint } of keys.slice(from, end)) {
+      view.setUint16(at, key.length, true);
+      body.set(key, at + 2);
+      view.setBigUint64(at + 2 + key.length, version, true);
+      view.setUint32(at + 10 + key.length, fingerprint, true);
+      at += ENTRY_BYTES + key.length;
+    }
+    return encodeRepairResponse('ok', body);
+  }
+}

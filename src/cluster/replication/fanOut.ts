@@ -1,0 +1,229 @@
+/**
+ * Fans local writes out to the replicas that own their keys. Reads every feed, hands each record to
+ * the senders of its owners, and records each peer's acknowledged position per feed.
+ *
+ * Replication must never block writers: records are copied into the senders' frames and the feed is
+ * released at once, however slow the peers are. A full sender drops its oldest frames. Writes
+ * received from a peer are skipped, because the node that accepts a write replicates it to all
+ * owners.
+ *
+ * A round ends when everything published before its start has been read. A peer has acknowledged a
+ * round once it has applied all records queued for it up to that point. Only one round per peer is
+ * awaited at a time.
+ */
+
+import type { Clock } from '../../base/clock.js';
+import { SLOTS, slotOf } from '../../base/slot.js';
+import type { FeedReader } from '../../store/feedReader.js';
+import type { ClusterView } from '../topology/view.js';
+import type { ReplicationProgress } from './replicationProgress.js';
+import type { Sender } from './sender.js';
+
+export interface FanOutDeps {
+  /** Ordered by lane, then by arena. */
+  readonly feeds: readonly FeedReader[];
+  readonly view: ClusterView;
+  readonly progress: ReplicationProgress;
+  readonly clock: Clock;
+  readonly senderOf: (id: string) => Sender | undefined;
+  /** The senders of all peers, by node id. */
+  readonly senders: () => Iterable<readonly [string, Sender]>;
+}
+
+/** Maximum bytes read from one feed per pump, so that no feed starves the others. */
+const PUMP_MAX_BYTES = 256 * 1024;
+/** Positions wrap at 2^32, so a lag must stay below 2^31. A feed's ring may take half of that. */
+const LAG_MAX_BYTES = 2 ** 30;
+
+export class FanOut {
+  readonly #deps: FanOutDeps;
+  /** The senders for each slot, computed lazily. */
+  readonly #routes = new Array<readonly Sender[] | undefined>(SLOTS);
+  /** Routes interned by owner ids. There are few distinct ones, so they stay in the CPU cache. */
+  readonly #internedRoutes = new Map<string, readonly Sender[]>();
+  /** The current round, and the position that each feed must reach to end it. */
+  #round: { readonly number: number; readonly heads: readonly number[] } | undefined;
+  #completedRound = 0;
+  /** Senders with an outstanding round acknowledgement, and their stream generation at the time. */
+  readonly #awaited = new Map<Sender, number>();
+  /** The stream generation in which a peer's positions were last fast-forwarded. */
+  readonly #fastForwards = new WeakMap<Sender, number>();
+  #clearVersion = 0n;
+  #cluster: string | undefined;
+
+  constructor(deps: FanOutDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * The highest CLEAR version seen, local or replicated, since this node first had peers in this
+   * cluster; 0n if none. Earlier clears were local to this node.
+   */
+  get clearVersion(): bigint {
+    return this.#clearVersion;
+  }
+
+  /**
+   * Starts replicating from the feeds' current heads. Earlier writes do not concern these peers.
+   */
+  start(): void {
+    for (const feed of this.#deps.feeds) feed.skip();
+    this.#clearVersion = 0n;
+    this.#cluster = this.#deps.view.topology?.cluster;
+  }
+
+  /** Must be called when the topology or the set of senders changes. */
+  invalidateRoutes(): void {
+    if (this.#deps.view.topology?.cluster !== this.#cluster) this.start();
+    this.#routes.fill(undefined);
+    this.#internedRoutes.clear();
+    this.#awaited.clear();
+  }
+
+  /** Hands newly published records to the senders. Returns true if more remain to be read. */
+  pump(): boolean {
+    const { feeds } = this.#deps;
+    this.#round ??= {
+      number: this.#deps.progress.beginRound(),
+      heads: feeds.map(({ head }) => head),
+    };
+    let more = false;
+    for (const [feedIndex, feed] of this.#deps.feeds.entries()) {
+      if (this.#drain(feedIndex, feed)) more = true;
+    }
+    const { number, heads } = this.#round;
+    if (feeds.every(({ position }, n) => ((position - (heads[n] ?? 0)) | 0) >= 0)) {
+      this.#completedRound = number;
+      this.#round = undefined;
+    }
+    const nowMs = this.#deps.clock.monotonicMs();
+    for (const [id, sender] of this.#deps.senders()) {
+      this.#awaitRound(id, sender);
+      if (sender.idle) this.#advanceIdlePeer(id);
+      sender.flush();
+      sender.tick(nowMs);
+    }
+    return more;
+  }
+
+  /** Records the last completed round as acknowledged once the peer has applied its queue. */
+  #awaitRound(id: string, sender: Sender): void {
+    const { progress } = this.#deps;
+    const row = progress.rowOf(id);
+    const round = this.#completedRound;
+    if (row === undefined || progress.ackedRound(row) >= round) return;
+    const generation = progress.generation(row);
+    if (this.#awaited.get(sender) === generation) return;
+    this.#awaited.set(sender, generation);
+    sender.whenApplied(() => {
+      // If writes were dropped meanwhile, the generation differs and a newer wait may be pending.
+      if (this.#awaited.get(sender) === generation) this.#awaited.delete(sender);
+      if (progress.ackedRound(row) < round) progress.setAckedRound(row, round);
+    });
+  }
+
+  #drain(feedIndex: number, feed: FeedReader): boolean {
+    const { clock, view } = this.#deps;
+    const nowMs = clock.nowMs();
+    let bytes = 0;
+    let isWithheld = false;
+    while (bytes < PUMP_MAX_BYTES && feed.next()) {
+      bytes += feed.keyLength + feed.valueLength;
+      if (feed.kind === 'clear' && feed.version() > this.#clearVersion)
+        this.#clearVersion = feed.version();
+      if (feed.fromPeer) continue;
+      // A demoted primary must not replicate writes that its successors do not have.
+      if (view.isDemoted) isWithheld = true;
+      else this.#dispatch(feed, nowMs);
+    }
+    if (feed.pendingBytes > 0) {
+      if (isWithheld) this.#markAllDropped();
+      this.#trackPosition(feedIndex, feed.position);
+      // Release last: the lane may switch to another ring afterwards.
+      feed.release();
+    }
+    return bytes >= PUMP_MAX_BYTES;
+  }
+
+  #dispatch(feed: FeedReader, nowMs: number): void {
+    if (feed.kind === 'clear') {
+      for (const [, sender] of this.#deps.senders()) sender.put(feed, nowMs);
+      return;
+    }
+    for (const sender of this.#routeOf(feed)) sender.put(feed, nowMs);
+  }
+
+  /** A pending write may be waiting for a record that was withheld, so invalidate all positions. */
+  #markAllDropped(): void {
+    const { progress, senders } = this.#deps;
+    for (const [id] of senders()) {
+      const row = progress.rowOf(id);
+      if (row !== undefined) progress.markDropped(row);
+    }
+  }
+
+  #routeOf(feed: FeedReader): readonly Sender[] {
+    const { view } = this.#deps;
+    const isHash = view.topology?.partitioner === 'hash';
+    if (!isHash || view.previousPlacement !== undefined)
+      return this.#sendersFor(view.groupsOf(feed.key()));
+    const slot = slotOf(feed.memory, feed.keyAt, feed.valueAt);
+    let route = this.#routes[slot];
+    if (route === undefined) {
+      route = this.#sendersFor(view.groupsOfSlot(slot));
+      this.#routes[slot] = route;
+    }
+    return route;
+  }
+
+  #sendersFor(groups: readonly (readonly { readonly id: string }[])[]): readonly Sender[] {
+    const ids = [...new Set(groups.flatMap((group) => group.map(({ id }) => id)))];
+    const name = ids.join();
+    const route =
+      this.#internedRoutes.get(name) ?? ids.flatMap((id) => this.#deps.senderOf(id) ?? []);
+    this.#internedRoutes.set(name, route);
+    return route;
+  }
+
+  /** Advances each peer's position once it has applied everything read so far. */
+  #trackPosition(feedIndex: number, position: number): void {
+    const { progress, senders } = this.#deps;
+    for (const [id, sender] of senders()) {
+      const row = progress.rowOf(id);
+      if (row === undefined) continue;
+      if (progress.lagBytes(row, feedIndex, position) > LAG_MAX_BYTES)
+        this.#fastForward(row, sender);
+      const fastForward = this.#fastForwards.get(sender);
+      sender.whenApplied(() => {
+        if (this.#fastForwards.get(sender) === fastForward)
+          progress.advance(row, feedIndex, position);
+      }, feedIndex);
+    }
+  }
+
+  /**
+   * Moves a lagging peer's positions to the read positions before they wrap around. The peer does
+   * not have those writes yet, so this starts a new stream generation.
+   */
+  #fastForward(row: number, sender: Sender): void {
+    const { progress, feeds } = this.#deps;
+    progress.markDropped(row);
+    this.#fastForwards.set(sender, progress.generation(row));
+    for (const [feedIndex, { position }] of feeds.entries())
+      progress.advance(row, feedIndex, position);
+  }
+
+  /**
+   * An idle sender has delivered everything read, except dropped writes. The callback that would
+   * have advanced a feed's position may have been dropped too, and that feed may stay quiet.
+   */
+  #advanceIdlePeer(id: string): void {
+    const { progress, feeds } = this.#deps;
+    const row = progress.rowOf(id);
+    if (row === undefined) return;
+    for (const [feedIndex, { position }] of feeds.entries()) {
+      if (!progress.hasApplied(row, feedIndex, position))
+        progress.advance(row, feedIndex, position);
+    }
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * Hinted handoff, as in Dynamo and Cassandra: writes that cannot be delivered to a replica are
+ * stored as hints and replayed when it returns.
+ *
+ * `HintStore` combines the in-memory `HintBuffer` with the `HintFile`, if the node has a data
+ * directory. It loads the previous run's hints at startup and is flushed after each replication
+ * tick. One `HintDispatcher` per peer replays them.
+ */
+import type { Clock } from '../../../base/clock.js';
+import { messageOf } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Random } from '../../../base/random.js';
+import type { Config } from '../../../config/config.js';
+import { type Device, encryptedDevice } from '../../../persistence/disk/device.js';
+import { DataKeys } from '../../../persistence/disk/encryption.js';
+import { RequestReader } from '../../../protocol/requestReader.js';
+import { FLAG_VERSION } from '../../../protocol/wire.js';
+import { HintBuffer, type HintLimits } from './hintBuffer.js';
+import { HintFile, readHints } from './hintFile.js';
+
+/** Location of the hint file, which is encrypted if the device has keys. */
+export interface HintLocation {
+  readonly device: Device;
+  readonly folder: string;
+}
+
+/** Returns undefined for a node without a data directory. */
+export function hintLocationOf({ dataDir, dataKeys = [] }: Config): HintLocation | undefined {
+  return dataDir === undefined
+    ? undefined
+    : { device: encryptedDevice(new DataKeys(dataKeys)), folder: dataDir };
+}
+
+export interface HintStoreDeps {
+  readonly limits: HintLimits;
+  /** Undefined keeps hints in memory only. */
+  readonly location: HintLocation | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+}
+
+export class HintStore {
+  readonly hints: HintBuffer;
+  /** Corrupt bytes discarded from the previous run's file; 1 if it was unreadable. */
+  readonly corruptBytes: number;
+  readonly #file: HintFile | undefined;
+
+  constructor({ limits, location, clock, random, log }: HintStoreDeps) {
+    if (location === undefined) {
+      this.hints = new HintBuffer(limits);
+      this.corruptBytes = 0;
+      return;
+    }
+    const { folder } = location;
+    const onError = (error: unknown): void => {
+      log.error(
+        { folder, reason: messageOf(error) },
+        'failed to write the hint file; hints are now kept in memory only',
+      );
+    };
+    const file = new HintFile({ ...location, clock, random, onError });
+    this.hints = new HintBuffer(limits, file);
+    this.#file = file;
+    this.corruptBytes = this.#restore(location, clock, log);
+    file.rewrite(this.hints.all());
+  }
+
+  #restore({ device, folder }: HintLocation, clock: Clock, log: Logger): number {
+    try {
+      const { hints, corruptBytes } = readHints(device, folder, clock);
+      const nowMs = clock.monotonicMs();
+      for (const [id, stored] of hints) this.hints.restore(id, stored, nowMs);
+      if (hints.length > 0) log.info({ hints: hints.length }, 'loaded hints from the previous run');
+      if (corruptBytes > 0) {
+        log.error({ folder, corruptBytes }, 'discarded a corrupt part of the hint file');
+      }
+      return corruptBytes;
+    } catch (error) {
+      log.error({ folder, reason: messageOf(error) }, 'failed to read the hint file');
+      return 1;
+    }
+  }
+
+  /** Stores the writes in `frames` as hints for node `id`, skipping those below `minVersion`. */
+  addFrames(id: string, frames: readonly Uint8Array[], nowMs: number, minVersion = 0n): void {
+    for (const frame of frames) {
+      const reader = new RequestReader(frame);
+      while (reader.next()) {
+        const key = Buffer.from(reader.key()).toString('latin1');
+        const version = reader.field(FLAG_VERSION) ?? 0n;
+        if (version < minVersion) continue;
+        const record = frame.slice(reader.at, reader.end);
+        this.hints.add(id, { key, version, record }, nowMs);
+      }
+    }
+  }
+
+  /** Whether hints survive a restart. */
+  get isPersistent(): boolean {
+    return this.#file !== undefined;
+  }
+
+  flush(): void {
+    this.#file?.flush(this.hints.entryBytes, () => this.hints.all());
+  }
+
+  close(): void {
+    this.flush();
+    this.#file?.close();
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Read repair: resolves the replicas' responses for one key. The newest version wins, and replicas
+ * with an older one are sent it.
+ *
+ * A replica without the key is repaired only if it never had that version. Each slot keeps an
+ * eviction watermark, the highest version it evicted or cleaned up, and anything at or below it is
+ * absent on purpose. Read repair thus never resurrects deleted, expired or evicted keys.
+ */
+
+/** The version of a key on one replica. */
+export interface ReplicaVersion {
+  readonly id: string;
+  /** The version of the item or tombstone; undefined if the replica has neither. */
+  readonly version: bigint | undefined;
+  readonly tombstone: boolean;
+  /** The highest version evicted or cleaned up from the key's slot; 0n if there is an item. */
+  readonly evictionWatermark: bigint;
+}
+
+export interface Resolution {
+  /** Undefined if no replica has the key. */
+  readonly newest: ReplicaVersion | undefined;
+  /** Ids of the replicas to repair. */
+  readonly stale: readonly string[];
+}
+
+/** Whether `a` supersedes `b`. As in a merge, a tombstone wins at equal versions. */
+function isNewer(a: ReplicaVersion, b: ReplicaVersion | undefined): boolean {
+  if (a.version === undefined) return false;
+  if (b?.version === undefined || a.version > b.version) return true;
+  return a.version === b.version && a.tombstone && !b.tombstone;
+}
+
+function needsRepair(
+  { version, tombstone, evictionWatermark }: ReplicaVersion,
+  newest: ReplicaVersion,
+): boolean {
+  const newestVersion = newest.version as bigint;
+  if (newestVersion <= evictionWatermark) return false;
+  if (version === undefined || version < newestVersion) return true;
+  return version === newestVersion && newest.tombstone && !tombstone;
+}
+
+/** Finds the newest version and the replicas that need it. */
+export function resolveVersions(replicas: readonly ReplicaVersion[]): Resolution {
+  let newest: ReplicaVersion | undefined;
+  for (const replica of replicas) if (isNewer(replica, newest)) newest = replica;
+  const best = newest;
+  if (best === undefined) return { newest, stale: [] };
+  return {
+    newest,
+    stale: replicas.filter((replica) => needsRepair(replica, best)).map(({ id }) => id),
+  };
+}

@@ -1,0 +1,102 @@
+/**
+ * Single-key requests between replicas: reading a key with its version, merging it into another
+ * replica, and dropping a local copy. Used by quorum reads, repair and cleanup.
+ */
+
+import { requestFrame } from '../../protocol/request.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  FLAG_EXPIRY,
+  FLAG_NO_VALUE,
+  FLAG_PEEK,
+  FLAG_TOMBSTONE,
+  FLAG_VERSION,
+  FLAG_WITH_META,
+  OP_DELETE,
+  OP_GET,
+  OP_MERGE,
+} from '../../protocol/wire.js';
+import type { ReplicaVersion } from './readRepair.js';
+import { TOMBSTONE_GRACE_MS } from './replicatedWrite.js';
+
+/** A replica's copy of a key. The value is copied out of the response buffer. */
+export interface ReplicaResponse extends ReplicaVersion {
+  readonly encoding: number;
+  readonly ttlMs: number | undefined;
+  readonly value: Uint8Array;
+}
+
+/**
+ * Builds a GET that returns a key's version, tombstones included, without counting as an access.
+ */
+export function peekRequest(key: Uint8Array, withValue: boolean): Uint8Array {
+  const flags = FLAG_PEEK | FLAG_WITH_META | (withValue ? 0 : FLAG_NO_VALUE);
+  return requestFrame({ id: 0, opcode: OP_GET, flags, key });
+}
+
+/**
+ * Like `peekRequest`, for a read that counts towards a consistency level. A replica with a topology
+ * newer than `topologyVersion` responds VERSION_MISMATCH, since ownership may have changed. At
+ * `quorum`, a recovering replica declines.
+ */
+export function quorumPeekRequest(
+  key: Uint8Array,
+  level: number,
+  topologyVersion: number,
+  withValue = true,
+): Uint8Array {
+  const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_VERSION | (withValue ? 0 : FLAG_NO_VALUE);
+  return requestFrame({
+    id: 0,
+    opcode: OP_GET,
+    flags,
+    key,
+    level,
+    version: BigInt(topologyVersion),
+  });
+}
+
+/** Decodes the response to a peek; undefined for an error status. */
+export function decodeReplicaResponse(
+  id: string,
+  response: ResponseReader,
+): ReplicaResponse | undefined {
+  const found = response.status === STATUS.OK;
+  if (!found && response.status !== STATUS.NOT_FOUND) return undefined;
+  const version = response.version();
+  return {
+    id,
+    version,
+    tombstone: !found && version !== undefined,
+    evictionWatermark: response.cursor() ?? 0n,
+    encoding: response.encoding,
+    ttlMs: response.ttlMs(),
+    value: response.bytes.slice(response.bodyAt, response.bodyEnd),
+  };
+}
+
+/** Builds the MERGE that writes `replica`'s item or tombstone to another node. */
+export function mergeRequest(key: Uint8Array, replica: ReplicaResponse, nowMs: number): Uint8Array {
+  const version = replica.version ?? 0n;
+  const base = { id: 0, opcode: OP_MERGE, key, version };
+  if (replica.tombstone) {
+    const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
+    const flags = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE;
+    return requestFrame({ ...base, flags, expiryMs });
+  }
+  const expiryMs = replica.ttlMs === undefined ? 0 : nowMs + replica.ttlMs;
+  const flags = FLAG_VERSION | (expiryMs === 0 ? 0 : FLAG_EXPIRY);
+  const { encoding, value } = replica;
+  return requestFrame({ ...base, flags, expiryMs, encoding, value });
+}
+
+/** Whether the target of a merge now has that version or a newer one. */
+export function isMerged(response: ResponseReader | undefined): boolean {
+  return response?.status === STATUS.OK || response?.status === STATUS.EXISTS;
+}
+
+/** Builds the DELETE that drops one version of a key locally without leaving a tombstone. */
+export function dropRequest(key: Uint8Array, version: bigint): Uint8Array {
+  return requestFrame({ id: 0, opcode: OP_DELETE, flags: FLAG_PEEK | FLAG_VERSION, key, version });
+}

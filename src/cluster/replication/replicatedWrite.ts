@@ -1,0 +1,86 @@
+/**
+ * Encodes a feed record as the protocol request that applies it on a replica: a MERGE, or a
+ * versioned CLEAR. Replication therefore needs no separate wire format.
+ */
+
+import type { FrameWriter } from '../../protocol/frameWriter.js';
+import {
+  FIELD_BYTES,
+  FLAG_EXPIRY,
+  FLAG_TOMBSTONE,
+  FLAG_VERSION,
+  ID_AT,
+  OP_CLEAR,
+  OP_MERGE,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_KEY_LENGTH_AT,
+  REQUEST_OPCODE_AT,
+} from '../../protocol/wire.js';
+import type { FeedReader } from '../../store/feedReader.js';
+
+/** Tombstone grace period in milliseconds. Must exceed the maximum age of a hint. */
+export const TOMBSTONE_GRACE_MS = 24 * 3600 * 1000;
+
+const TWO_32 = 2 ** 32;
+
+/** The current record of a feed reader. */
+export type FeedRecord = Pick<
+  FeedReader,
+  | 'kind'
+  | 'encoding'
+  | 'expiryMs'
+  | 'keyAt'
+  | 'keyLength'
+  | 'valueAt'
+  | 'valueLength'
+  | 'memory'
+  | 'version'
+>;
+
+/**
+ * Appends the request that applies `record`. A tombstone without an expiry gets one, counted from
+ * `nowMs`.
+ */
+export function encodeReplicatedWrite(
+  writer: FrameWriter,
+  id: number,
+  record: FeedRecord,
+  nowMs: number,
+): void {
+  const isClear = record.kind === 'clear';
+  const isRemoval = record.kind === 'remove';
+  const expiryMs =
+    isRemoval && record.expiryMs === 0 ? nowMs + TOMBSTONE_GRACE_MS : record.expiryMs;
+  const hasExpiry = !isClear && expiryMs !== 0;
+  const flags = FLAG_VERSION | (hasExpiry ? FLAG_EXPIRY : 0) | (isRemoval ? FLAG_TOMBSTONE : 0);
+  const dataBytes = isClear ? 0 : record.keyLength + record.valueLength;
+  const fieldBytes = hasExpiry ? 2 * FIELD_BYTES : FIELD_BYTES;
+  const size = REQUEST_HEADER_BYTES + fieldBytes + dataBytes;
+  writer.reserve(size);
+  const { at, view, bytes } = writer;
+  view.setUint32(at, size, true);
+  view.setUint32(at + ID_AT, id, true);
+  view.setUint32(at + REQUEST_OPCODE_AT, isClear ? OP_CLEAR : OP_MERGE, true);
+  view.setUint16(at + REQUEST_FLAGS_AT, flags, true);
+  view.setUint16(at + REQUEST_KEY_LENGTH_AT, isClear ? 0 : record.keyLength, true);
+  view.setUint32(
+    at + REQUEST_KEY_LENGTH_AT + 2,
+    isRemoval || isClear ? 0 : record.encoding << 16,
+    true,
+  );
+  view.setBigUint64(at + REQUEST_HEADER_BYTES, record.version(), true);
+  const keyAt = at + REQUEST_HEADER_BYTES + fieldBytes;
+  if (hasExpiry) {
+    view.setUint32(keyAt - FIELD_BYTES, expiryMs % TWO_32, true);
+    view.setUint32(keyAt - 4, Math.floor(expiryMs / TWO_32), true);
+  }
+  // Key and value are contiguous in both the record and the request.
+  bytes.set(record.memory.subarray(record.keyAt, record.keyAt + dataBytes), keyAt);
+  writer.at = at + size;
+}
+
+/** Overwrites the id of the request at offset `at`. */
+export function setRequestId(writer: FrameWriter, at: number, id: number): void {
+  writer.view.setUint32(at + ID_AT, id, true);
+}

@@ -1,0 +1,113 @@
+/**
+ * The sending side of failover, for the primary-replica and chain strategies. Under multi-master
+ * only the fence applies.
+ *
+ * - Every frame is prefixed with an epoch fence, so a peer with a newer topology can reject it (or,
+ *   under multi-master, report that it is outdated).
+ * - A demoted primary discards its unacknowledged writes, which its successors do not have.
+ * - A node taking over a role asks whether writes are still on their way to it.
+ */
+
+import type { ClusterView } from '../topology/view.js';
+import type { ClockMonitor } from './clockMonitor.js';
+import { encodeFence } from './epochFence.js';
+import type { HintBuffer } from './hints/hintBuffer.js';
+import type { HintDispatcher } from './hints/hintDispatcher.js';
+import type { ReplicationProgress } from './replicationProgress.js';
+import type { FencePrefix, Sender } from './sender.js';
+
+/** The part of `PeerState` that failover uses. */
+export interface FailoverPeer {
+  readonly sender: Sender;
+  readonly hintDispatcher: Pick<HintDispatcher, 'abandonBatch'>;
+  readonly row: number;
+}
+
+export interface ReplicationFailoverDeps {
+  readonly view: ClusterView;
+  readonly progress: ReplicationProgress;
+  readonly hints: HintBuffer;
+  readonly peers: ReadonlyMap<string, FailoverPeer>;
+  readonly clocks: Pick<ClockMonitor, 'minFutureVersion'>;
+  /** Runs the fan-out once. Returns true if more records remain. */
+  readonly pump: () => boolean;
+}
+
+/** Tracks delivery to one peer of the writes made before a topology version. */
+interface DeliveryBarrier {
+  readonly topologyVersion: number;
+  /** Versions from here on are not awaited, because new ones keep arriving. */
+  readonly endVersion: bigint;
+  /** Whether the peer has applied the queued writes, hints aside. Undefined until awaited. */
+  done: boolean | undefined;
+}
+
+export class ReplicationFailover {
+  readonly #deps: ReplicationFailoverDeps;
+  readonly #barriers = new Map<string, DeliveryBarrier>();
+
+  constructor(deps: ReplicationFailoverDeps) {
+    this.#deps = deps;
+  }
+
+  /** Builds the fence for a frame that was opened under `topologyVersion`. */
+  fence(id: number, topologyVersion: number): FencePrefix {
+    const { view } = this.#deps;
+    const { epoch = 0 } = view.topology ?? {};
+    const bytes = encodeFence(id, view.self, view.hasPrimaries ? epoch : topologyVersion);
+    return { bytes, expectsResponse: view.hasPrimaries };
+  }
+
+  /** Discards all undelivered writes if the new topology demotes this node. */
+  onTopologyChange(): void {
+    const { view, peers, hints, progress } = this.#deps;
+    if (!view.isDemoted) return;
+    for (const [id, { sender, hintDispatcher, row }] of peers) {
+      sender.discard();
+      hintDispatcher.abandonBatch();
+      hints.discardFor(id);
+      progress.markDropped(row);
+    }
+  }
+
+  /** Restarts the wait for a peer after writes for it were dropped. */
+  onWritesDropped(id: string): void {
+    const barrier = this.#barriers.get(id);
+    if (barrier !== undefined) barrier.done = undefined;
+  }
+
+  /**
+   * Whether a peer has every write made here before this node learned `topologyVersion`. Poll until
+   * true. Writes with future timestamps are not awaited, since that could take as long as the clock
+   * was wrong by.
+   */
+  hasDelivered(id: string, topologyVersion: number): boolean {
+    const { view, peers, hints } = this.#deps;
+    const peer = peers.get(id);
+    const known = view.topology?.version ?? 0;
+    if (peer === undefined || known < topologyVersion) return false;
+    const barrier = this.#barrierFor(id, known);
+    if (barrier.done === undefined) this.#awaitDelivery(barrier, peer);
+    return barrier.done === true && !hints.hasBelow(id, barrier.endVersion);
+  }
+
+  #barrierFor(id: string, topologyVersion: number): DeliveryBarrier {
+    const known = this.#barriers.get(id);
+    if (known?.topologyVersion === topologyVersion) return known;
+    const barrier = {
+      topologyVersion,
+      endVersion: this.#deps.clocks.minFutureVersion,
+      done: undefined,
+    };
+    this.#barriers.set(id, barrier);
+    return barrier;
+  }
+
+  #awaitDelivery(barrier: DeliveryBarrier, { sender }: FailoverPeer): void {
+    while (this.#deps.pump());
+    barrier.done = false;
+    sender.whenApplied(() => {
+      barrier.done = true;
+    });
+  }
+}

@@ -1,0 +1,384 @@
+/**
+ * Replication progress per peer, in memory shared by all threads. Server threads read it to decide
+ * when enough replicas have acknowledged a write.
+ *
+ *   header  0 change counter i32 | 4 wake counter i32 | 8 row count i32 | 16 run id u64
+ *           24 round u64 | 32 skew i32, ms | 36 max skew i32, ms
+ *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
+ *           56 cluster time minus monotonic time i32, ms | 60 late writes i32 | 64 rows
+ *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
+ *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
+ *           96 repair requested i32 | 100 peer's state flags i32 | 128 position u32 per feed
+ *
+ * There is one feed per lane and arena. A position means that the peer has applied every write up
+ * to there for the keys it owns. The stream generation increases when writes for a peer are
+ * dropped, or when it lags so far that positions could wrap (`fanOut.ts`). Positions reached
+ * afterwards say nothing about earlier writes. Waiters block on the change counter, and use the
+ * wake counter to wake the replicator.
+ *
+ * When all rows are taken, a new peer reuses the row of a former member. The row sequence changes
+ * before and after, which invalidates each thread's cached row index.
+ *
+ * For read-your-writes, the round is a single position over all feeds: a write acknowledged during
+ * round n is on every owner that has acknowledged round n + 1. Rounds restart with each run id. The
+ * repaired generation covers the opposite direction: it is the peer's stream generation up to which
+ * this node has repaired all writes that the peer dropped.
+ */
+import type { Clock } from '../../base/clock.js';
+import { Futex } from '../../base/futex.js';
+import { hasRecoveringFlags, ReplicaState } from './replicaState.js';
+
+const CHANGE_COUNT = 0;
+const WAKE_COUNT = 1;
+const ROWS = 2;
+const RUN_ID_AT = 16;
+const ROUND_AT = 24;
+const SKEW = 8;
+const MAX_SKEW = 9;
+const FUTURE_WRITES_REJECTED = 10;
+const REPLICA_STATE = 11;
+const REPLICA_STATE_END = 13;
+const ROW_SEQUENCE = 13;
+const CLUSTER_TIME_OFFSET = 14;
+const LATE_WRITES = 15;
+/** Disables the skew limit. */
+const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
+const HEADER_BYTES = 64;
+const ROW_HEADER_BYTES = 128;
+const GENERATION = 1;
+const CONNECTED = 2;
+const REPAIRED_GENERATION = 3;
+const ID_AT = 16;
+const PEER_RUN_ID_AT = 80;
+const ACKED_ROUND_AT = 88;
+const REPAIR_REQUESTED = 24;
+const PEER_STATE = 25;
+/** Placeholder for an unknown run id. */
+const NO_RUN_ID = '0'.repeat(16);
+/** The repaired generation until the first repair from the peer's current run. */
+const NO_GENERATION = -1;
+const ID_BYTES_MAX = 64;
+const ROWS_MAX = 256;
+
+/** A view of the shared buffer. Each thread constructs its own. */
+export class ReplicationProgress {
+  readonly buffer: SharedArrayBuffer;
+  readonly replicaState: ReplicaState;
+  readonly #words: Int32Array<SharedArrayBuffer>;
+  readonly #longs: BigUint64Array<SharedArrayBuffer>;
+  readonly #rowWords: number;
+  readonly #changed: Futex;
+  readonly #wake: Futex;
+  /** This thread's cached row index, by node id. */
+  readonly #rows = new Map<string, number>();
+  #rowSequence = 0;
+  #clockCheckedMs = 0;
+
+  constructor(buffer: SharedArrayBuffer) {
+    this.buffer = buffer;
+    this.#words = new Int32Array(buffer);
+    this.#longs = new BigUint64Array(buffer);
+    this.replicaState = new ReplicaState(this.#words.subarray(REPLICA_STATE, REPLICA_STATE_END));
+    this.#changed = new Futex(this.#words, CHANGE_COUNT);
+    this.#wake = new Futex(this.#words, WAKE_COUNT);
+    this.#rowWords = (this.#words.length - HEADER_BYTES / 4) / ROWS_MAX;
+  }
+
+  /** Allocates the shared buffer. `runId` is 16 hex digits. */
+  static create(
+    feeds: number,
+    runId = NO_RUN_ID,
+    maxSkewMs = UNLIMITED_SKEW_MS,
+  ): ReplicationProgress {
+    const rowBytes = ROW_HEADER_BYTES + Math.ceil(feeds / 16) * 64;
+    const progress = new ReplicationProgress(
+      new SharedArrayBuffer(HEADER_BYTES + ROWS_MAX * rowBytes),
+    );
+    progress.#longs[RUN_ID_AT / 8] = BigInt(`0x${runId}`);
+    progress.#words[MAX_SKEW] = Math.min(maxSkewMs, UNLIMITED_SKEW_MS);
+    return progress;
+  }
+
+  /** This node's run id, as 16 hex digits. */
+  get runId(): string {
+    return hexOf(this.#longs[RUN_ID_AT / 8] ?? 0n);
+  }
+
+  get maxSkewMs(): number {
+    return this.#words[MAX_SKEW] ?? 0;
+  }
+
+  /** How far this node's clock is ahead of the cluster median; negative if behind. */
+  get skewMs(): number {
+    return Atomics.load(this.#words, SKEW);
+  }
+
+  setSkew(skewMs: number): void {
+    const clamped = Math.max(-UNLIMITED_SKEW_MS, Math.min(UNLIMITED_SKEW_MS, Math.round(skewMs)));
+    Atomics.store(this.#words, SKEW, clamped);
+  }
+
+  /** Records the cluster's median time as an offset from the process-wide monotonic clock. */
+  setClusterTime(clusterMs: number, monotonicMs: number): void {
+    Atomics.store(this.#words, CLUSTER_TIME_OFFSET, (clusterMs - monotonicMs) | 1);
+  }
+
+  /**
+   * Lets any thread detect a forward clock jump before the main thread does. Otherwise every write
+   * until then would get a future timestamp. `nowMs` is the wall time just read.
+   */
+  detectClockJump(nowMs: number, clock: Clock): void {
+    if (nowMs === this.#clockCheckedMs) return;
+    this.#clockCheckedMs = nowMs;
+    const offsetMs = Atomics.load(this.#words, CLUSTER_TIME_OFFSET);
+    const skewMs = (nowMs - clock.monotonicMs() - offsetMs) | 0;
+    if (offsetMs !== 0 && skewMs > this.maxSkewMs && !this.isSkewExceeded) this.setSkew(skewMs);
+  }
+
+  /** Whether this replica may take part in quorum reads. */
+  get countsForQuorum(): boolean {
+    return !this.replicaState.isRecovering && !this.isSkewExceeded;
+  }
+
+  /**
+   * Records that writes arrived under an older topology, so current owners may have missed them.
+   */
+  markLateWrites(): void {
+    Atomics.store(this.#words, LATE_WRITES, 1);
+  }
+
+  /** Returns and clears the flag set by `markLateWrites`. */
+  takeLateWrites(): boolean {
+    return Atomics.exchange(this.#words, LATE_WRITES, 0) !== 0;
+  }
+
+  /** Whether the clock skew exceeds the limit, in which case this node rejects writes. */
+  get isSkewExceeded(): boolean {
+    return Math.abs(this.skewMs) > this.maxSkewMs;
+  }
+
+  /** Counts a replicated write rejected for its future timestamp. */
+  countFutureWriteRejected(): void {
+    Atomics.add(this.#words, FUTURE_WRITES_REJECTED, 1);
+  }
+
+  /** Wraps at 2^32. */
+  get futureWritesRejected(): number {
+    return Atomics.load(this.#words, FUTURE_WRITES_REJECTED) >>> 0;
+  }
+
+  get round(): number {
+    return Number(Atomics.load(this.#longs, ROUND_AT / 8));
+  }
+
+  /** Starts the next round and returns its number. Main thread only. */
+  beginRound(): number {
+    return Number(Atomics.add(this.#longs, ROUND_AT / 8, 1n)) + 1;
+  }
+
+  #at(row: number): number {
+    return HEADER_BYTES / 4 + row * this.#rowWords;
+  }
+
+  /** Returns a member's row, or undefined if it has none yet. */
+  rowOf(id: string): number | undefined {
+    const sequence = Atomics.load(this.#words, ROW_SEQUENCE);
+    if (sequence !== this.#rowSequence) this.#rows.clear();
+    this.#rowSequence = sequence;
+    const rows = Atomics.load(this.#words, ROWS);
+    for (let row = this.#rows.size; row < rows; row++) this.#rows.set(this.#idAt(row), row);
+    return this.#rows.get(id);
+  }
+
+  #idAt(row: number): string {
+    const at = this.#at(row);
+    const length = this.#words[at] ?? 0;
+    const bytes = new Uint8Array(this.buffer, at * 4 + ID_AT, length).slice();
+    return Buffer.from(bytes).toString('latin1');
+  }
+
+  /**
+   * Returns a member's row, allocating one if needed and reusing those of former members. Returns
+   * undefined if the table is full. Main thread only.
+   */
+  allocateRow(id: string, isMember: (id: string) => boolean = () => true): number | undefined {
+    const known = this.rowOf(id);
+    if (known !== undefined) return known;
+    const row = Atomics.load(this.#words, ROWS);
+    if (id.length > ID_BYTES_MAX) return undefined;
+    if (row >= ROWS_MAX) return this.#reuseRow(id, isMember);
+    this.#writeId(row, id);
+    Atomics.store(this.#words, ROWS, row + 1);
+    return row;
+  }
+
+  #writeId(row: number, id: string): void {
+    const at = this.#at(row);
+    new Uint8Array(this.buffer, at * 4 + ID_AT, id.length).set(Buffer.from(id, 'latin1'));
+    Atomics.store(this.#words, at, id.length);
+  }
+
+  #reuseRow(id: string, isMember: (id: string) => boolean): number | undefined {
+    const [, row] = [...this.#rows].find(([other]) => !isMember(other)) ?? [];
+    if (row === undefined) return undefined;
+    // Exceed all generations: a member that had another row before must appear to have a gap.
+    const generation = Math.max(...this.generations().values()) + 1;
+    const at = this.#at(row);
+    Atomics.store(this.#words, at, 0);
+    Atomics.add(this.#words, ROW_SEQUENCE, 1);
+    this.#words.fill(0, at + CONNECTED, at + ROW_HEADER_BYTES / 4);
+    Atomics.store(this.#words, at + GENERATION, generation);
+    this.#writeId(row, id);
+    Atomics.add(this.#words, ROW_SEQUENCE, 1);
+    this.#changed.notify();
+    return row;
+  }
+
+  /** Read this before checking progress, then pass it to `whenChanged`. */
+  get changeCount(): number {
+    return this.#changed.value;
+  }
+
+  /** Calls back once the progress has changed since `changeCount` was read. */
+  whenChanged(changeCount: number, callback: () => void): void {
+    this.#changed.waitAsync(changeCount, callback);
+  }
+
+  /** Wakes the replicator because a request is waiting for acknowledgements. */
+  wakeReplicator(): void {
+    this.#wake.notify();
+  }
+
+  /** Read this first, then pass it to `whenWoken`. */
+  get wakeCount(): number {
+    return this.#wake.value;
+  }
+
+  /** Calls back once `wakeReplicator` has been called since `wakeCount` was read. */
+  whenWoken(wakeCount: number, callback: () => void): void {
+    this.#wake.waitAsync(wakeCount, callback);
+  }
+
+  /** Records that a peer has applied a feed up to `position`. */
+  advance(row: number, feedIndex: number, position: number): void {
+    Atomics.store(this.#words, this.#at(row) + ROW_HEADER_BYTES / 4 + feedIndex, position | 0);
+    this.#changed.notify();
+  }
+
+  /** Whether a peer has applied a feed up to `position`. */
+  hasApplied(row: number, feedIndex: number, position: number): boolean {
+    // A distance of exactly 2^31 counts as behind.
+    return ((this.lagBytes(row, feedIndex, position) - 1) | 0) < 0;
+  }
+
+  /** Bytes of a feed before `position` that a peer has not applied, modulo 2^32. */
+  lagBytes(row: number, feedIndex: number, position: number): number {
+    const word = this.#at(row) + ROW_HEADER_BYTES / 4 + feedIndex;
+    return (position - Atomics.load(this.#words, word)) >>> 0;
+  }
+
+  #longAt(row: number, byte: number): number {
+    return (this.#at(row) * 4 + byte) / 8;
+  }
+
+  /** Records that a peer has applied all its writes up to and including `round`. */
+  setAckedRound(row: number, round: number): void {
+    Atomics.store(this.#longs, this.#longAt(row, ACKED_ROUND_AT), BigInt(round));
+    this.#changed.notify();
+  }
+
+  /** The last round that a peer has fully applied, apart from dropped writes. */
+  ackedRound(row: number): number {
+    return Number(Atomics.load(this.#longs, this.#longAt(row, ACKED_ROUND_AT)));
+  }
+
+  /** The run id that a peer last reported. */
+  runIdOf(row: number): string {
+    return hexOf(Atomics.load(this.#longs, this.#longAt(row, PEER_RUN_ID_AT)));
+  }
+
+  /**
+   * Records a peer's run id. After a restart, both its applied and its unsent writes may be lost.
+   */
+  setPeerRunId(row: number, runId: string): void {
+    const before = this.runIdOf(row);
+    if (before === runId) return;
+    if (before !== NO_RUN_ID) this.markDropped(row);
+    this.setRepairedGeneration(row, NO_GENERATION);
+    Atomics.store(this.#longs, this.#longAt(row, PEER_RUN_ID_AT), BigInt(`0x${runId}`));
+    this.#changed.notify();
+  }
+
+  /** Whether a peer last reported that it is catching up. */
+  isPeerCatchingUp(id: string): boolean {
+    return this.#peerState(id) !== 0;
+  }
+
+  /** Whether a peer last reported that it is recovering. */
+  isPeerRecovering(id: string): boolean {
+    return hasRecoveringFlags(this.#peerState(id));
+  }
+
+  #peerState(id: string): number {
+    const row = this.rowOf(id);
+    return row === undefined ? 0 : Atomics.load(this.#words, this.#at(row) + PEER_STATE);
+  }
+
+  setPeerState(row: number, flags: number): void {
+    Atomics.store(this.#words, this.#at(row) + PEER_STATE, flags);
+  }
+
+  /**
+   * Whether this node has repaired all writes that a peer dropped up to this run and generation.
+   */
+  isRepaired(row: number, runId: string, generation: number): boolean {
+    // Order matters: `setPeerRunId` resets the generation before it stores the run id.
+    if (this.runIdOf(row) !== runId) return false;
+    return Atomics.load(this.#words, this.#at(row) + REPAIRED_GENERATION) === generation;
+  }
+
+  /** Records that all writes a peer dropped up to `generation` have been repaired. */
+  setRepairedGeneration(row: number, generation: number): void {
+    Atomics.store(this.#words, this.#at(row) + REPAIRED_GENERATION, generation);
+  }
+
+  /** Asks the scheduler for a repair from this peer because a read is waiting for it. */
+  requestRepair(row: number): void {
+    Atomics.store(this.#words, this.#at(row) + REPAIR_REQUESTED, 1);
+  }
+
+  /** Returns and clears the flag set by `requestRepair`. */
+  takeRepairRequest(row: number): boolean {
+    return Atomics.exchange(this.#words, this.#at(row) + REPAIR_REQUESTED, 0) !== 0;
+  }
+
+  /** Starts a new stream generation because writes for a peer were dropped. */
+  markDropped(row: number): void {
+    Atomics.add(this.#words, this.#at(row) + GENERATION, 1);
+    this.#changed.notify();
+  }
+
+  /** A peer's stream generation, which counts the gaps in its stream. */
+  generation(row: number): number {
+    return Atomics.load(this.#words, this.#at(row) + GENERATION);
+  }
+
+  /** The stream generations of all peers, by node id. */
+  generations(): Map<string, number> {
+    this.rowOf('');
+    return new Map([...this.#rows].map(([id, row]) => [id, this.generation(row)]));
+  }
+
+  isConnected(row: number): boolean {
+    return Atomics.load(this.#words, this.#at(row) + CONNECTED) !== 0;
+  }
+
+  setConnected(row: number, connected: boolean): void {
+    Atomics.store(this.#words, this.#at(row) + CONNECTED, connected ? 1 : 0);
+    this.#changed.notify();
+  }
+}
+
+function hexOf(long: bigint): string {
+  return long.toString(16).padStart(16, '0');
+}

@@ -1,0 +1,299 @@
+/**
+ * Wires up a node's replication: a link and a sender per peer, the fan-out that feeds the senders,
+ * hinted handoff for peers that are down, and anti-entropy repair for everything else.
+ *
+ *   feeds ─▶ fan-out ─▶ peer's sender ─▶ link ─▶ peer      responses ─▶ progress
+ *                           └ dropped ─▶ hints ─▶ sender, once the peer is connected
+ *
+ * It runs on the main thread, next to the listener and gossip, so each tick does little work. When
+ * idle it polls the feeds 100 times a second.
+ */
+
+import { sleep, type Timer } from '../base/timers.js';
+import type { ResponseCallback } from '../pipeline/localClient.js';
+import type { FeedReader } from '../store/feedReader.js';
+import type { Store } from '../store/store.js';
+import { Cleanup } from './rebalance/cleanup.js';
+import { RepairScheduler } from './repair/antiEntropy.js';
+import type { ShutdownMarker } from './repair/rejoin/recoveryGate.js';
+import type { LastContactStore } from './repair/rejoin/staleReplicaCheck.js';
+import { ClockMonitor, type ClockMonitorDeps } from './replication/clockMonitor.js';
+import { FanOut } from './replication/fanOut.js';
+import type { HintBuffer } from './replication/hints/hintBuffer.js';
+import { type HintLocation, HintStore } from './replication/hints/hintedHandoff.js';
+import { lagsOf, type PeerLag } from './replication/peerLag.js';
+import { PeerState, type PeerStateDeps } from './replication/peerState.js';
+import { ReplicationFailover } from './replication/replicationFailover.js';
+import type { Sender } from './replication/sender.js';
+import { INITIAL_VERSION } from './topology/bootstrap.js';
+import { type Member, membersOf } from './topology/topology.js';
+import type { Forwarder } from './transport/forwarder.js';
+
+export interface ReplicatorDeps
+  extends Omit<PeerStateDeps, 'hintStore' | 'clocks' | 'failover' | 'repairs'> {
+  readonly store: Store;
+  /** The main thread's forwarder. */
+  readonly forwarder: () => Forwarder | undefined;
+  /** Sends a request to the local store. */
+  readonly sendLocal: (request: Uint8Array, callback: ResponseCallback) => void;
+  /** State that survives a restart. All three are absent without a data directory. */
+  readonly hints?: HintLocation | undefined;
+  readonly lastContact?: LastContactStore | undefined;
+  readonly shutdownMarker?: ShutdownMarker | undefined;
+}
+
+/** Size and age limits for hints, over all peers. */
+const HINT_LIMITS = { bytes: 64 * 1024 * 1024, ageMs: 3 * 3600 * 1000 };
+/**
+ * Delay after a tick that replicated writes. It lets frames fill, since a frame costs both sides as
+ * much as dozens of writes. A request waiting for acknowledgements cuts it short.
+ */
+const BUSY_MS = 5;
+/** Delay after a tick that found no writes. */
+const IDLE_MS = 10;
+
+export class Replicator {
+  readonly #deps: ReplicatorDeps;
+  readonly #feeds: readonly FeedReader[];
+  readonly #fanOut: FanOut;
+  readonly #hintStore: HintStore;
+  readonly #hints: HintBuffer;
+  readonly #peers = new Map<string, PeerState>();
+  readonly failover: ReplicationFailover;
+  readonly #unsubscribe: () => void;
+  readonly #clockMonitor: ClockMonitor;
+  #timer: Timer | undefined;
+  #publishing = false;
+  readonly repairs: RepairScheduler;
+  /** Drops keys that this node no longer owns. */
+  readonly cleanup: Cleanup;
+  #stopped = false;
+
+  constructor(deps: ReplicatorDeps) {
+    this.#deps = deps;
+    const { store, view, progress, clock, timers, random, log, forwarder, sendLocal } = deps;
+    this.#feeds = Array.from({ length: store.lanes }, (_, lane) =>
+      store.openFeeds(lane, 'peers'),
+    ).flat();
+    this.#fanOut = new FanOut({
+      feeds: this.#feeds,
+      view,
+      progress,
+      clock,
+      senderOf: (id) => this.#peers.get(id)?.sender,
+      senders: () => this.#senders(),
+    });
+    this.#hintStore = new HintStore({
+      limits: HINT_LIMITS,
+      location: deps.hints,
+      clock,
+      random,
+      log,
+    });
+    this.#hints = this.#hintStore.hints;
+    this.repairs = new RepairScheduler({
+      view,
+      progress,
+      clock,
+      timers,
+      random,
+      log,
+      forwarder,
+      sendLocal,
+      connected: (id) => this.#connectedPeer(id)?.member,
+      clearVersion: () => this.#fanOut.clearVersion,
+      isReadOnly: () => store.isRejectingWrites,
+      isEmpty: store.stats().items === 0,
+      lastContact: deps.lastContact,
+      shutdownMarker: deps.shutdownMarker,
+    });
+    const { client } = this.repairs;
+    const requestReplicaState: ClockMonitorDeps['requestReplicaState'] = (id, callback) =>
+      client.requestReplicaState(id, callback);
+    const onSkewResolved = (): void => this.repairs.scheduleAll();
+    this.#clockMonitor = new ClockMonitor({
+      clock,
+      progress,
+      log,
+      forwarder,
+      requestReplicaState,
+      onSkewResolved,
+    });
+    const failoverDeps = {
+      view,
+      progress,
+      clocks: this.#clockMonitor,
+      hints: this.#hints,
+      peers: this.#peers,
+    };
+    this.failover = new ReplicationFailover({ ...failoverDeps, pump: () => this.#fanOut.pump() });
+    this.cleanup = new Cleanup({
+      view,
+      clock,
+      timers,
+      log,
+      requestLocal: sendLocal,
+      request: (member, request, callback) => this.repairs.sendToPeer(member.id, request, callback),
+      replicate: ({ id }, request) => this.#peers.get(id)?.sender.putRequest(request),
+    });
+    this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
+    this.#syncWithTopology();
+    this.#listenForWakeups();
+  }
+
+  /** The connected peers if `up`, otherwise the live peers without a connection. */
+  *#livePeers(up: boolean): Iterable<Member> {
+    for (const { member, up: isUp } of this.#peers.values()) {
+      if (isUp === up && (up || this.#deps.view.isAlive(member.id))) yield member;
+    }
+  }
+
+  *#senders(): Iterable<readonly [string, Sender]> {
+    for (const [id, { sender }] of this.#peers) yield [id, sender];
+  }
+
+  /** Replication lag per peer, sorted by id. */
+  lags(): PeerLag[] {
+    return lagsOf(this.#senders(), this.#hints, this.#deps.clock.monotonicMs());
+  }
+
+  #connectedPeer(id: string): PeerState | undefined {
+    const peer = this.#peers.get(id);
+    return peer?.up === true ? peer : undefined;
+  }
+
+  /** Total size of the stored hints. */
+  get hintBytes(): number {
+    return this.#hints.bytes;
+  }
+
+  /** Opens and closes links to match the topology's members. */
+  #syncWithTopology(): void {
+    const { view } = this.#deps;
+    const members = new Map(membersOf(view.topology).map((member) => [member.id, member]));
+    members.delete(view.self);
+    this.failover.onTopologyChange();
+    for (const [id, peer] of [...this.#peers]) {
+      const { host, port } = peer.member;
+      const current = members.get(id);
+      if (current?.host === host && current.port === port) peer.member = current;
+      else this.#close(id, current === undefined);
+    }
+    // A node that once had peers keeps writing tombstones: a peer may return with old data.
+    this.#setPublishing(members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION);
+    for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
+    this.#fanOut.invalidateRoutes();
+    this.repairs.setPeers(new Set(members.keys()));
+  }
+
+  /** Feeds stay off until the node first has a peer. */
+  #setPublishing(on: boolean): void {
+    if (on === this.#publishing) return;
+    this.#publishing = on;
+    this.#deps.store.publish(on, 'peers');
+    if (!on) return;
+    this.#fanOut.start();
+    this.#schedule(BUSY_MS);
+  }
+
+  #open(member: Member): void {
+    const { progress, view, log } = this.#deps;
+    const { id } = member;
+    const row = progress.allocateRow(id, (other) => view.memberOf(other) !== undefined);
+    if (row === undefined) {
+      log.error({ node: id }, 'replication peer table is full');
+      return;
+    }
+    const { failover, repairs } = this;
+    const shared = {
+      hintStore: this.#hintStore,
+      clocks: this.#clockMonitor,
+      failover,
+      repairs,
+    };
+    const peer = new PeerState({ ...this.#deps, ...shared }, member, row);
+    this.#peers.set(id, peer);
+    if (this.#hintStore.corruptBytes > 0) this.#hints.markNeedsRepair(id);
+    for (const [feedIndex, feed] of this.#feeds.entries())
+      progress.advance(row, feedIndex, feed.position);
+    peer.start();
+  }
+
+  #close(id: string, permanently: boolean): void {
+    const peer = this.#peers.get(id);
+    peer?.stop();
+    // Release the writes that are waiting for this peer.
+    if (peer !== undefined) this.#deps.progress.markDropped(peer.row);
+    this.#peers.delete(id);
+    if (permanently) this.#hints.discardFor(id);
+  }
+
+  #schedule(pauseMs: number): void {
+    if (this.#stopped || !this.#publishing) return;
+    this.#timer?.cancel();
+    this.#timer = this.#deps.timers.after(pauseMs, () => this.#tick());
+  }
+
+  #tick(): void {
+    if (this.#stopped || !this.#publishing) return;
+    const before = this.#position();
+    const more = this.#fanOut.pump();
+    const nowMs = this.#deps.clock.monotonicMs();
+    // Treat late writes like lost hints: ask every peer to run a repair.
+    if (this.#deps.progress.takeLateWrites())
+      for (const id of this.#peers.keys()) this.#hints.markNeedsRepair(id);
+    for (const { hintDispatcher } of this.#peers.values()) hintDispatcher.tick(nowMs);
+    this.#clockMonitor.tick(this.#livePeers(true), this.#livePeers(false));
+    for (const peer of this.#peers.values()) peer.checkTimeouts(nowMs);
+    this.#hintStore.flush();
+    this.repairs.tick(nowMs);
+    this.cleanup.tick(nowMs);
+    if (more) {
+      this.#deps.timers.soon(() => this.#tick());
+      return;
+    }
+    this.#schedule(this.#position() === before ? IDLE_MS : BUSY_MS);
+  }
+
+  #position(): number {
+    return this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
+  }
+
+  /** Ticks immediately whenever a request starts waiting for acknowledgements. */
+  #listenForWakeups(): void {
+    const { progress } = this.#deps;
+    const { wakeCount } = progress;
+    progress.whenWoken(wakeCount, () => {
+      if (this.#stopped) return;
+      this.#listenForWakeups();
+      this.#tick();
+    });
+  }
+
+  /** Waits up to `drainMs` for the connected peers to acknowledge all queued writes. */
+  async drain(drainMs: number): Promise<void> {
+    const { clock, timers } = this.#deps;
+    const endMs = clock.monotonicMs() + drainMs;
+    const busy = (): boolean =>
+      [...this.#peers.values()].some(({ sender }) => sender.connected && !sender.idle);
+    while (clock.monotonicMs() < endMs) {
+      this.#tick();
+      if (!busy()) return;
+      await sleep(timers, IDLE_MS);
+    }
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#unsubscribe();
+    this.#timer?.cancel();
+    this.repairs.stop();
+    this.cleanup.stop();
+    for (const peer of this.#peers.values()) {
+      peer.stop();
+      if (this.#hintStore.isPersistent) peer.sender.dropAll();
+    }
+    this.#hintStore.close();
+    this.#deps.progress.wakeReplicator();
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Cluster state shared by all threads of a node. The main thread creates it and posts it to the
+ * workers, which rebuild their own views of it.
+ */
+import type { Config } from '../config/config.js';
+import { createSampleBuffer } from './rebalance/requestSampler.js';
+import { ReplicationProgress } from './replication/replicationProgress.js';
+import {
+  createCredentials,
+  deserializeCredentials,
+  type PeerCredentials,
+  type SerializedCredentials,
+  serializeCredentials,
+} from './transport/peerCredentials.js';
+
+export interface SharedClusterState {
+  readonly progress: ReplicationProgress;
+  /** Shared buffer for request load samples. */
+  readonly load: SharedArrayBuffer;
+  /** The credentials that nodes authenticate each other with. */
+  readonly credentials: PeerCredentials;
+}
+
+/** The form of `SharedClusterState` that can be posted to a worker. */
+export interface SerializedClusterState {
+  readonly progress: SharedArrayBuffer;
+  readonly load: SharedArrayBuffer;
+  readonly credentials: SerializedCredentials;
+}
+
+/** The store properties that size and identify the shared state. */
+export interface StoreInfo {
+  readonly runId: string;
+  readonly lanes: number;
+  readonly arenas: { readonly length: number };
+}
+
+/** Returns undefined for a standalone node. */
+export function createClusterState(
+  { cluster, authToken }: Config,
+  { runId, lanes, arenas }: StoreInfo,
+): SharedClusterState | undefined {
+  if (!cluster.gossipEnabled) return undefined;
+  return {
+    progress: ReplicationProgress.create(lanes * arenas.length, runId, cluster.maxSkewMs),
+    load: createSampleBuffer(lanes),
+    credentials: createCredentials({ cluster: cluster.cluster, keys: cluster.keys, authToken }),
+  };
+}
+
+export function serializeClusterState({
+  progress,
+  load,
+  credentials,
+}: SharedClusterState): SerializedClusterState {
+  return { progress: progress.buffer, load, credentials: serializeCredentials(credentials) };
+}
+
+export function deserializeClusterState({
+  progress,
+  load,
+  credentials,
+}: SerializedClusterState): SharedClusterState {
+  return {
+    progress: new ReplicationProgress(progress),
+    load,
+    credentials: deserializeCredentials(credentials),
+  };
+}

@@ -1,0 +1,79 @@
+/**
+ * Cluster bootstrap: the first topology and the seeds that vote on it. Nodes started with the same
+ * seed list form one cluster regardless of start order. Bootstrap needs a majority of the list, so
+ * it cannot succeed twice.
+ */
+
+import { digestOf } from './murmur.js';
+import {
+  type KeyRange,
+  type Member,
+  NO_DIGEST,
+  type Partitioner,
+  type Strategy,
+  type Topology,
+  validateTopology,
+} from './topology.js';
+
+/** Settings that are chosen when the cluster is created. */
+export interface BootstrapSettings {
+  readonly name: string;
+  readonly strategy: Strategy;
+  readonly partitioner: Partitioner;
+  readonly replicas: number;
+}
+
+/** One node's bootstrap parameters. */
+export interface Bootstrap {
+  /** Seed addresses as `@host:port`, deduplicated and sorted. */
+  readonly seeds: readonly string[];
+  /** Digest of the seeds and settings. Only nodes with the same digest bootstrap together. */
+  readonly group: string;
+  /** This node's seed address. A node that is not a seed only joins an existing cluster. */
+  readonly self: string | undefined;
+  /** The seed that formerly standalone nodes join. Joining any seed could split the cluster. */
+  readonly firstSeed: string | undefined;
+  /** The cluster id to use if this node's proposal is chosen: 16 hex digits. */
+  readonly cluster: string;
+  readonly settings: BootstrapSettings;
+}
+
+/**
+ * Builds the bootstrap parameters; `cluster` is a random id. The name, strategy and partitioner are
+ * part of the group digest, so nodes that disagree on them do not bootstrap together.
+ */
+export function createBootstrap(
+  addresses: readonly string[],
+  self: string | undefined,
+  cluster: string,
+  settings: BootstrapSettings,
+): Bootstrap {
+  const seeds = [...new Set(addresses)].sort();
+  const text = JSON.stringify([seeds, settings.name, settings.strategy, settings.partitioner]);
+  const group = digestOf(new TextEncoder().encode(text));
+  return { seeds, group, self, firstSeed: seeds[0], cluster, settings };
+}
+
+/** The version of a cluster's first topology. */
+export const INITIAL_VERSION = 1;
+/** The initial range, which covers all keys. */
+const FULL_RANGE: KeyRange = { id: 0, from: new Uint8Array(0) };
+
+/**
+ * Builds the first topology from the nodes that promised. Of nodes with the same name, only one is
+ * included. Returns undefined if the result is invalid, for example if all weights are 0.
+ */
+export function initialTopology(
+  bootstrap: Bootstrap,
+  promisers: readonly Member[],
+): Topology | undefined {
+  const { cluster, settings } = bootstrap;
+  const { name, strategy, partitioner, replicas } = settings;
+  const byId = new Map(promisers.map((member) => [member.id, member]));
+  const members = [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+  const ranges = partitioner === 'range' ? [FULL_RANGE] : [];
+  const start = { version: INITIAL_VERSION, previousDigest: NO_DIGEST, epoch: INITIAL_VERSION };
+  const target = { members, replicas, ranges };
+  const first = { cluster, name, ...start, strategy, partitioner, target };
+  return validateTopology(first) === undefined ? first : undefined;
+}

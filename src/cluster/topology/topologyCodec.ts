@@ -1,0 +1,180 @@
+/**
+ * Binary encoding of a topology, used for consensus, storage, clients and digests. Integers are
+ * little-endian; strings are ASCII with a u8 length prefix.
+ *
+ *    0        2          3             4       5     8         16        24         32      40
+ *   +--------+----------+-------------+-------+-----+---------+---------+----------+-------+
+ *   | format | strategy | partitioner | joint | 0   | cluster | version | previous | epoch |
+ *   | u16    | u8       | u8          | 0, 1  | 3 B | u64     | u64     | digest   | u64   |
+ *   +--------+----------+-------------+-------+-----+---------+---------+----------+-------+
+ *
+ * The cluster name follows, then the target layout and, in a joint topology, the previous one:
+ *
+ *    0          1    2         4        6
+ *   +----------+----+---------+--------+- - - - -+- - - - +
+ *   | replicas | 0  | members | ranges | members | ranges |
+ *   | u8       | u8 | u16     | u16    |         |        |
+ *   +----------+----+---------+--------+- - - - -+- - - - +
+ *
+ * A member, and a range:
+ *
+ *    0      8        10       12     14            16                     0    4
+ *   +------+--------+--------+------+-------------+- - +- - - +- - - +   +----+- - - -+
+ *   | boot | weight | flags  | port | gossip port | id | host | zone |   | id | from  |
+ *   | u64  | u16    | u16    | u16  | u16         |    |      |      |   | u32| u8, B |
+ *   +------+--------+--------+------+-------------+- - +- - - +- - - +   +----+- - - -+
+ *
+ * Bit 0 of a member's flags is set if it is demoted. The boot field is its instance id.
+ */
+import { FieldReader, FieldWriter, FormatError } from '../../base/fields.js';
+import { digestOf } from './murmur.js';
+import {
+  type KeyRange,
+  type Layout,
+  MAX_MEMBERS,
+  MAX_RANGES,
+  MAX_SPLIT_BYTES,
+  type Member,
+  type Partitioner,
+  type Strategy,
+  type Topology,
+  validateTopology,
+} from './topology.js';
+
+/** The format version written. */
+export const FORMAT = 1;
+/** Size of the fixed header, which precedes the name. */
+export const HEADER_BYTES = 40;
+/** Offset of the topology version (u64). */
+export const TOPOLOGY_VERSION_AT = 16;
+/** Maximum encoded size, chosen so that two topologies fit in one RPC message. */
+export const MAX_TOPOLOGY_BYTES = 120 * 1024;
+
+const STRATEGIES: readonly Strategy[] = ['multi-master', 'primary-replica', 'chain'];
+const PARTITIONERS: readonly Partitioner[] = ['hash', 'range'];
+const DEMOTED = 1 << 0;
+
+/** Writes a member in the encoding shared by topologies and metadata messages. */
+export function writeMember(writer: FieldWriter, member: Member): void {
+  writer.hex64(member.instanceId);
+  writer.u16(member.weight);
+  writer.u16(member.demoted ? DEMOTED : 0);
+  writer.u16(member.port);
+  writer.u16(member.gossipPort);
+  writer.text(member.id);
+  writer.text(member.host);
+  writer.text(member.zone);
+}
+
+/** Reads a member without validating its fields; `validateTopology` does that. */
+export function readMember(reader: FieldReader): Member {
+  const instanceId = reader.hex64();
+  const weight = reader.u16();
+  const flags = reader.u16();
+  if ((flags & ~DEMOTED) !== 0) throw new FormatError('member has unknown flags');
+  const [port, gossipPort] = [reader.u16(), reader.u16()];
+  const [id, host, zone] = [reader.text(), reader.text(), reader.text()];
+  return { id, instanceId, host, port, gossipPort, zone, weight, demoted: flags === DEMOTED };
+}
+
+function writeLayout(writer: FieldWriter, layout: Layout): void {
+  writer.u8(layout.replicas);
+  writer.u8(0);
+  writer.u16(layout.members.length);
+  writer.u16(layout.ranges.length);
+  for (const member of layout.members) writeMember(writer, member);
+  for (const { id, from } of layout.ranges) {
+    writer.u32(id);
+    writer.u8(from.length);
+    writer.raw(from);
+  }
+}
+
+function readRange(reader: FieldReader): KeyRange {
+  const id = reader.u32();
+  const length = reader.u8();
+  if (length > MAX_SPLIT_BYTES) throw new FormatError('split point is too long');
+  return { id, from: reader.raw(length) };
+}
+
+function readLayout(reader: FieldReader): Layout {
+  const replicas = reader.u8();
+  if (reader.u8() !== 0) throw new FormatError('reserved byte is not zero');
+  const [memberCount, rangeCount] = [reader.u16(), reader.u16()];
+  if (memberCount > MAX_MEMBERS) throw new FormatError(`${memberCount} members`);
+  if (rangeCount > MAX_RANGES) throw new FormatError(`${rangeCount} ranges`);
+  const members = Array.from({ length: memberCount }, () => readMember(reader));
+  const ranges = Array.from({ length: rangeCount }, () => readRange(reader));
+  return { members, replicas, ranges };
+}
+
+/** Encodes a topology. Throws `FormatError` if it is invalid or too large. */
+export function encodeTopology(topology: Topology): Uint8Array<ArrayBuffer> {
+  const problem = validateTopology(topology);
+  if (problem !== undefined) throw new FormatError(problem);
+  const { strategy, partitioner, previous } = topology;
+  const writer = new FieldWriter();
+  writer.u16(FORMAT);
+  writer.u8(STRATEGIES.indexOf(strategy));
+  writer.u8(PARTITIONERS.indexOf(partitioner));
+  writer.u8(previous === undefined ? 0 : 1);
+  writer.raw(new Uint8Array(3));
+  writer.hex64(topology.cluster);
+  writer.count(topology.version);
+  writer.hex64(topology.previousDigest);
+  writer.count(topology.epoch);
+  writer.text(topology.name);
+  writeLayout(writer, topology.target);
+  if (previous !== undefined) writeLayout(writer, previous);
+  const bytes = writer.toBytes();
+  if (bytes.length > MAX_TOPOLOGY_BYTES) {
+    throw new FormatError(`topology of ${bytes.length} bytes exceeds ${MAX_TOPOLOGY_BYTES}`);
+  }
+  return bytes;
+}
+
+function oneOf<T>(names: readonly T[], index: number, field: string): T {
+  const name = names[index];
+  if (name === undefined) throw new FormatError(`unknown ${field} ${index}`);
+  return name;
+}
+
+function readTopology(reader: FieldReader): Topology {
+  const format = reader.u16();
+  if (format !== FORMAT) throw new FormatError(`unsupported format ${format}, expected ${FORMAT}`);
+  const strategy = oneOf(STRATEGIES, reader.u8(), 'strategy');
+  const partitioner = oneOf(PARTITIONERS, reader.u8(), 'partitioner');
+  const isJoint = oneOf([false, true], reader.u8(), 'a layout');
+  if (reader.raw(3).some((byte) => byte !== 0)) throw new FormatError('reserved byte is not zero');
+  const [cluster, version] = [reader.hex64(), reader.count()];
+  const [previousDigest, epoch] = [reader.hex64(), reader.count()];
+  const name = reader.text();
+  const target = readLayout(reader);
+  const previous = isJoint ? readLayout(reader) : undefined;
+  reader.end();
+  const head = {
+    cluster,
+    name,
+    version,
+    previousDigest,
+    epoch,
+    strategy,
+    partitioner,
+    target,
+  };
+  return previous === undefined ? head : { ...head, previous };
+}
+
+/** Decodes a topology. Throws `FormatError` if it is malformed or invalid. */
+export function decodeTopology(bytes: Uint8Array): Topology {
+  if (bytes.length > MAX_TOPOLOGY_BYTES) throw new FormatError('topology is too large');
+  const topology = readTopology(new FieldReader(bytes));
+  const problem = validateTopology(topology);
+  if (problem !== undefined) throw new FormatError(problem);
+  return topology;
+}
+
+/** Digest of the encoded topology: 16 hex digits. */
+export function topologyDigest(topology: Topology): string {
+  return digestOf(encodeTopology(topology));
+}

@@ -1,0 +1,74 @@
+/**
+ * Administrative RPC between nodes: JSON over `Rpc`, for status queries and operator commands.
+ * Calls are small and infrequent; cache data never travels this way.
+ */
+import { RPC_TOPICS, type Rpc } from './rpc.js';
+
+/** Method names. These strings are sent on the wire. */
+export type AdminMethod =
+  | 'age'
+  | 'figures'
+  | 'metrics'
+  | 'moves'
+  | 'pace'
+  | 'join'
+  | 'leave'
+  | 'ranges';
+
+/** Handles one method; `from` is the caller's node id. */
+export type AdminHandler = (from: string, args: unknown) => unknown;
+
+const TIMEOUT_MS = 2_000;
+
+interface Call {
+  readonly name: string;
+  readonly question: unknown;
+}
+
+function encode(value: unknown): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify(value));
+}
+
+/** Parses untrusted JSON; undefined if it is malformed. */
+function decode(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
+  } catch {
+    return undefined;
+  }
+}
+
+function isCall(value: unknown): value is Call {
+  return typeof value === 'object' && value !== null && 'name' in value && 'question' in value;
+}
+
+/** Client and server for administrative calls. */
+export class AdminRpc {
+  readonly #rpc: Rpc;
+  readonly #handlers = new Map<string, AdminHandler>();
+
+  constructor(rpc: Rpc) {
+    this.#rpc = rpc;
+    rpc.serve(RPC_TOPICS.admin, (from, body, reply) => {
+      const call = decode(body);
+      const handler = isCall(call) ? this.#handlers.get(call.name) : undefined;
+      if (!isCall(call) || handler === undefined) return;
+      reply(encode(handler(from, call.question) ?? null));
+    });
+  }
+
+  /** Registers the handler of a method. */
+  serve(name: AdminMethod, handler: AdminHandler): void {
+    this.#handlers.set(name, handler);
+  }
+
+  /** Calls the node `to`, an id or an address. Resolves to undefined on timeout. */
+  call(to: string, name: AdminMethod, args: unknown): Promise<unknown> {
+    const body = encode({ name, question: args });
+    return new Promise((resolve) => {
+      this.#rpc.request(to, RPC_TOPICS.admin, body, TIMEOUT_MS, (response) => {
+        resolve(response === undefined ? undefined : decode(response));
+      });
+    });
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Configuration layers: the raw settings given by flags, environment variables and a YAML file.
+ * Each layer rejects unknown names; values are validated later, when the layers are resolved.
+ */
+
+import { createRequire } from 'node:module';
+import type * as Yaml from 'yaml';
+import { InputError, messageOf } from '../base/errors.js';
+import { didYouMean } from '../base/suggestion.js';
+import { readFile } from './readFile.js';
+import { SETTING_NAMES, type SettingName } from './settings.js';
+
+/** Sources of a value, in order of precedence. */
+export const ORIGINS = ['flag', 'environment', 'file', 'default'] as const;
+export type OriginKind = (typeof ORIGINS)[number];
+
+export interface Origin {
+  readonly kind: OriginKind;
+  /** `flag --port`, `environment ORLOP_PORT`, `file orlop.yaml` or `default`. */
+  readonly label: string;
+}
+
+/** A setting's value before validation. */
+export interface RawSetting {
+  readonly value: unknown;
+  readonly origin: Origin;
+}
+
+/** The settings given by one source, by name. */
+export type Layer = ReadonlyMap<string, RawSetting>;
+
+/** Raw flag values by setting name, without the leading dashes. */
+export type Flags = Readonly<Partial<Record<SettingName, string>>>;
+
+/** Settings from the command line or a calling program. Throws `InputError`. */
+export function flagLayer(flags: Flags): Layer {
+  // Programmatic callers can pass keys that the type checker did not see.
+  const unknownName = Object.keys(flags).find((key) => !SETTING_NAMES.some((name) => name === key));
+  if (unknownName !== undefined) {
+    const hint = didYouMean(unknownName, SETTING_NAMES);
+    throw new InputError(`unknown setting "${unknownName}"${hint}`);
+  }
+  const layer = new Map<string, RawSetting>();
+  for (const name of SETTING_NAMES) {
+    const value = flags[name];
+    if (value === undefined) continue;
+    layer.set(name, { value, origin: { kind: 'flag', label: `flag --${name}` } });
+  }
+  return layer;
+}
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+const PREFIX = 'ORLOP_';
+
+/** `ORLOP_` variables that are not node settings. */
+const NON_SETTINGS = new Set(['ORLOP_URL', 'ORLOP_CONFIG', 'ORLOP_FAULT_INJECTION']);
+const NON_SETTING_PREFIXES = ['ORLOP_TEST_', 'ORLOP_BENCH_'];
+
+/**
+ * For a service named `orlop`, Kubernetes injects variables into every pod of the namespace:
+ * `ORLOP_SERVICE_HOST`, `ORLOP_PORT_7700_TCP_ADDR` and even `ORLOP_PORT=tcp://10.0.0.7:7700`. They
+ * must be ignored.
+ */
+function isServiceLink(name: string, value: string): boolean {
+  if (/^ORLOP_(SERVICE_|PORT_\d+_)/.test(name)) return true;
+  return name === 'ORLOP_PORT' && /^(tcp|udp|sctp):\/\//.test(value);
+}
+
+/** The environment variable for a setting: `ORLOP_MAX_VALUE` for `max-value`. */
+export function environmentVariable(name: string): string {
+  return PREFIX + name.toUpperCase().replaceAll('-', '_');
+}
+
+function isSettingVariable(name: string, value: string): boolean {
+  if (!name.startsWith(PREFIX) || value === '' || NON_SETTINGS.has(name)) return false;
+  if (NON_SETTING_PREFIXES.some((prefix) => name.startsWith(prefix))) return false;
+  return !isServiceLink(name, value);
+}
+
+/** Throws `InputError` for an unknown `ORLOP_` variable. */
+export function environmentLayer(environment: Environment): Layer {
+  const names = new Map(SETTING_NAMES.map((name) => [environmentVariable(name), name]));
+  const layer = new Map<string, RawSetting>();
+  for (const [variable, value] of Object.entries(environment)) {
+    if (value === undefined || !isSettingVariable(variable, value)) continue;
+    const name = names.get(variable);
+    if (name === undefined) {
+      const hint = didYouMean(variable, [...names.keys(), ...NON_SETTINGS]);
+      throw new InputError(`unknown environment variable ${variable}${hint}`);
+    }
+    const label = `environment ${variable}`;
+    layer.set(name, { value, origin: { kind: 'environment', label } });
+  }
+  return layer;
+}
+
+/** Loaded lazily, because the package has about seventy modules. */
+const yaml = (): typeof Yaml => createRequire(import.meta.url)('yaml');
+
+/** Parses every scalar except `null` as a string, so that the token 007 does not become 7. */
+const STRINGS_ONLY: Yaml.SchemaOptions = { schema: 'failsafe', customTags: ['null'] };
+
+function parseYaml(text: string, path: string): Readonly<Record<string, unknown>> {
+  let content: unknown;
+  try {
+    content = yaml().parse(text, STRINGS_ONLY);
+  } catch (error) {
+    throw new InputError(`the configuration file ${path} is not valid YAML: ${messageOf(error)}`);
+  }
+  if (content === null || content === undefined) return {};
+  if (typeof content === 'object' && !Array.isArray(content)) {
+    return content as Readonly<Record<string, unknown>>;
+  }
+  throw new InputError(`the configuration file ${path} must be a mapping of "name: value" lines`);
+}
+
+/** Throws `InputError` for an unknown key or an unreadable file. */
+export function fileLayer(path: string): Layer {
+  const layer = new Map<string, RawSetting>();
+  const origin = { kind: 'file', label: `file ${path}` } as const;
+  for (const [key, value] of Object.entries(
+    parseYaml(readFile(path, 'configuration file'), path),
+  )) {
+    if (!SETTING_NAMES.some((name) => name === key)) {
+      throw new InputError(`unknown key "${key}" in ${path}${didYouMean(key, SETTING_NAMES)}`);
+    }
+    if (value !== null) layer.set(key, { value, origin });
+  }
+  return layer;
+}

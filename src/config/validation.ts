@@ -1,0 +1,128 @@
+/** Validation across settings. Each check throws an `InputError` that says how to fix it. */
+import { InputError } from '../base/errors.js';
+import { maxFrameBytes } from '../base/frameLimit.js';
+import { formatSize } from '../base/sizes.js';
+import { checkProtectedMode, isLoopback } from './bindAddress.js';
+import { ARENAS_MAX, feedBytes } from './config.js';
+import type { Values } from './settings.js';
+
+const MIB = 1024 * 1024;
+const PAGE_BYTES = 65_536;
+/**
+ * The largest WebAssembly memory minus its last page, which stays unused so pointers never wrap.
+ */
+const ARENA_BYTES = 65_535 * PAGE_BYTES;
+
+/** Size of one thread's inbox, outbox and feed. */
+function laneBytes(maxValueBytes: number, hasDataLog: boolean): number {
+  const inboxBytes = MIB + maxFrameBytes(maxValueBytes) + PAGE_BYTES;
+  const outboxBytes = MIB + maxValueBytes + 4 * PAGE_BYTES;
+  return inboxBytes + outboxBytes + (hasDataLog ? feedBytes(maxValueBytes) : 0);
+}
+
+/** The most item memory in one arena, rounded down to whole MiB. */
+function arenaCapacity(threads: number, maxValueBytes: number, hasDataLog: boolean): number {
+  // One lane each for the main thread, the I/O threads and the data log's background jobs.
+  const lanes = 1 + threads + (hasDataLog ? 1 : 0);
+  const bytes = ARENA_BYTES - PAGE_BYTES - lanes * laneBytes(maxValueBytes, hasDataLog);
+  return Math.max(0, Math.floor(bytes / MIB) * MIB);
+}
+
+/** Every arena must also hold the buffers of all threads. */
+function checkMemory(values: Values): void {
+  const { threads, memory, arenas } = values;
+  const constraints = `${threads} threads and values up to ${formatSize(values['max-value'])}`;
+  const hasDataLog = values['data-dir'] !== undefined;
+  const capacity = arenaCapacity(threads, values['max-value'], hasDataLog);
+  if (capacity === 0) {
+    throw new InputError(`${constraints} leave no memory for items. Lower threads or max-value.`);
+  }
+  const minArenas = Math.ceil(memory / capacity);
+  if (minArenas > ARENAS_MAX) {
+    const maxMemory = `${(ARENAS_MAX * capacity) / MIB}mb`;
+    throw new InputError(
+      `memory ${formatSize(memory)} exceeds the maximum of ${maxMemory} for ${constraints}. Set ` +
+        `memory to ${maxMemory} or less.`,
+    );
+  }
+  if (arenas === 0 || arenas >= minArenas) return;
+  throw new InputError(
+    `memory ${formatSize(memory)} does not fit in ${arenas} arenas: with ${constraints} each ` +
+      `holds at most ${capacity / MIB}mb. Set arenas to ${minArenas} or more, or omit it.`,
+  );
+}
+
+/** Whether other machines can reach the gossip port. */
+function isGossipExposed({ host, advertise }: Values): boolean {
+  return !isLoopback(host) || (advertise !== undefined && !isLoopback(advertise));
+}
+
+/** Gossip that other machines can reach requires a cluster key. */
+export function mayGossip(values: Values): boolean {
+  return !isGossipExposed(values) || values['cluster-key'] !== undefined;
+}
+
+/** Settings that require gossip. */
+const CLUSTER_ONLY = ['join', 'join-file', 'gossip-port', 'advertise'] as const;
+
+function checkGossip(values: Values): void {
+  const { port } = values;
+  if (port === 65_535 && values['gossip-port'] === undefined && mayGossip(values)) {
+    throw new InputError('the default gossip port (port + 1) exceeds 65535: set gossip-port');
+  }
+  const clusterSetting = CLUSTER_ONLY.find((name) => values[name] !== undefined);
+  if (mayGossip(values) || clusterSetting === undefined) return;
+  const where = isLoopback(values.host) ? values.advertise : values.host;
+  throw new InputError(
+    `refusing to gossip on ${where} without a cluster key: other machines could change the ` +
+      "cluster's membership. Set ORLOP_CLUSTER_KEY or cluster-key-file (generate a key with " +
+      `openssl rand -base64 32), listen on 127.0.0.1, or omit ${clusterSetting}.`,
+  );
+}
+
+function checkFitsFrame(values: Values, name: 'max-pipelined' | 'max-backpressure'): void {
+  const frameBytes = maxFrameBytes(values['max-value']);
+  if (values[name] >= frameBytes) return;
+  throw new InputError(
+    `${name} ${formatSize(values[name])} is smaller than the largest frame. Set ${name} to ` +
+      `${Math.ceil(frameBytes / MIB)}mb or more, or lower max-value.`,
+  );
+}
+
+function checkKeys(values: Values): void {
+  if (values['data-key-file'] === undefined || values['data-dir'] !== undefined) return;
+  throw new InputError('data-key-file requires a data log to encrypt. Set data-dir.');
+}
+
+function checkFsync(values: Values): void {
+  if (values.fsync !== 'always' || values['data-dir'] !== undefined) return;
+  throw new InputError('fsync always requires a data log. Set data-dir.');
+}
+
+/** Compaction works on whole files, so a tier must span several. */
+const TIER_FILES_MIN = 4;
+
+function checkTier(values: Values): void {
+  const { tier } = values;
+  if (tier === undefined) return;
+  if (values['data-dir'] === undefined) {
+    throw new InputError('tier requires a data log. Set data-dir.');
+  }
+  const minBytes = TIER_FILES_MIN * values['data-file-size'];
+  if (tier >= minBytes) return;
+  throw new InputError(
+    `tier ${formatSize(tier)} is smaller than ${TIER_FILES_MIN} data log files. Set tier to ` +
+      `ssd:${formatSize(minBytes)} or more, or lower data-file-size.`,
+  );
+}
+
+export function validateSettings(values: Values): void {
+  checkProtectedMode({ host: values.host, authToken: values['auth-token'] });
+  checkGossip(values);
+  checkMemory(values);
+  checkTier(values);
+  checkFitsFrame(values, 'max-pipelined');
+  checkFitsFrame(values, 'max-backpressure');
+  checkKeys(values);
+  checkFsync(values);
+}

@@ -1,0 +1,87 @@
+/**
+ * Aggregates the metrics of all members into cluster-wide metrics. `orlop_cluster_node_up` shows
+ * which members responded, so that a partial sum is not mistaken for the total.
+ */
+import type { Family, Sample } from './family.js';
+
+/** A member's metrics; `families` is undefined if it did not respond. */
+export interface MemberFamilies {
+  readonly id: string;
+  readonly families: readonly Family[] | undefined;
+}
+
+/** Ages, versions and scores are aggregated by maximum, since their sum is meaningless. */
+const AGGREGATED_BY_MAX: ReadonlySet<string> = new Set([
+  'orlop_cluster_topology_version',
+  'orlop_cluster_topology_members',
+  'orlop_cluster_migrating',
+  'orlop_cluster_ranges',
+  'orlop_event_loop_delay_seconds',
+  'orlop_gossip_health_score',
+  'orlop_log_sync_seconds_max',
+  'orlop_replication_lag_seconds',
+  'orlop_uptime_seconds',
+  'process_start_time_seconds',
+]);
+/** Every node reports on the whole cluster, so only the local value is used. */
+const LOCAL_ONLY: ReadonlySet<string> = new Set(['orlop_cluster_members']);
+const TYPES = ['counter', 'gauge', 'histogram'];
+
+function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function isSample(value: unknown): value is Sample {
+  if (!isRecord(value) || !isRecord(value.labels) || typeof value.value !== 'number') return false;
+  if (value.metricName !== undefined && typeof value.metricName !== 'string') return false;
+  return Object.values(value.labels).every((label) => ['string', 'number'].includes(typeof label));
+}
+
+function isFamily(value: unknown): value is Family {
+  if (!isRecord(value) || !Array.isArray(value.samples)) return false;
+  const named = typeof value.name === 'string' && typeof value.help === 'string';
+  return named && TYPES.includes(String(value.type)) && value.samples.every(isSample);
+}
+
+/** Validates a peer's response. Returns undefined if it is malformed. */
+export function parseFamilies(response: unknown): readonly Family[] | undefined {
+  return Array.isArray(response) && response.every(isFamily) ? response : undefined;
+}
+
+function seriesKey({ metricName = '', labels }: Sample): string {
+  return JSON.stringify([metricName, ...Object.entries(labels).sort()]);
+}
+
+function combine(a: Sample, b: Sample, useMax: boolean): Sample {
+  return { ...a, value: useMax ? Math.max(a.value, b.value) : a.value + b.value };
+}
+
+/** Merges families that have the same name. */
+function mergeFamilies(all: readonly Family[]): Family {
+  const [first, ...rest] = all as [Family, ...Family[]];
+  if (LOCAL_ONLY.has(first.name)) return first;
+  const samples = new Map(first.samples.map((sample) => [seriesKey(sample), sample]));
+  for (const sample of rest.flatMap((family) => family.samples)) {
+    const key = seriesKey(sample);
+    const known = samples.get(key);
+    const useMax = AGGREGATED_BY_MAX.has(first.name);
+    samples.set(key, known === undefined ? sample : combine(known, sample, useMax));
+  }
+  return { ...first, samples: [...samples.values()] };
+}
+
+/** Aggregates the members' metrics. The first member must be this node. */
+export function aggregate(members: readonly MemberFamilies[]): Family[] {
+  const byName = new Map<string, Family[]>();
+  for (const family of members.flatMap(({ families = [] }) => families)) {
+    byName.set(family.name, [...(byName.get(family.name) ?? []), family]);
+  }
+  const up = members.map(({ id, families }) => {
+    return { value: families === undefined ? 0 : 1, labels: { node: id } };
+  });
+  const help = '1 if the member responded and is included in the aggregated metrics';
+  return [
+    { name: 'orlop_cluster_node_up', help, type: 'gauge', samples: up },
+    ...[...byName.values()].map(mergeFamilies),
+  ];
+}

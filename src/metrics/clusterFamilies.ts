@@ -1,0 +1,142 @@
+/** Metrics for gossip, the topology and migrations. */
+import { PROBE_BOUNDS_MS } from '../cluster/membership/gossipStats.js';
+import { MEMBER_STATES } from '../cluster/membership/member.js';
+import { type Family, histogram, labelled, scalar } from './family.js';
+import type { ClusterSource } from './snapshot.js';
+
+const MS_PER_S = 1000;
+const PROBES = 'orlop_gossip_probe_seconds';
+
+function probeDurations({ gossip }: ClusterSource): Family {
+  const { buckets, probeMs } = gossip.stats;
+  const samples = histogram(
+    PROBES,
+    {},
+    {
+      bounds: PROBE_BOUNDS_MS.map((ms) => ms / MS_PER_S),
+      counts: Array.from(buckets),
+      sum: probeMs / MS_PER_S,
+    },
+  );
+  return {
+    name: PROBES,
+    help: 'Round-trip time of successful gossip probes',
+    type: 'histogram',
+    samples,
+  };
+}
+
+function topologyFamilies(source: ClusterSource): Family[] {
+  const { rebalancer, splitter } = source;
+  const { topology } = source.view;
+  const { size, load } = splitter.stats;
+  const { total, done, stuck } = rebalancer.report();
+  const { bytes, items } = rebalancer.received;
+  return [
+    labelled(
+      'gauge',
+      'orlop_migration_partitions',
+      'Partitions migrating to this node, by state',
+      'state',
+      [
+        ['done', done],
+        ['stuck', stuck],
+        ['pending', total - done - stuck],
+      ],
+    ),
+    scalar('counter', 'orlop_migration_bytes_total', 'Bytes received by migration', bytes),
+    scalar('counter', 'orlop_migration_items_total', 'Items received by migration', items),
+    labelled(
+      'counter',
+      'orlop_range_splits_total',
+      'Ranges split by this node, by reason',
+      'reason',
+      [
+        ['size', size],
+        ['load', load],
+      ],
+    ),
+    scalar(
+      'gauge',
+      'orlop_cluster_ranges',
+      'Ranges in the topology; 0 under hash partitioning',
+      topology?.target.ranges.length ?? 0,
+    ),
+    scalar(
+      'gauge',
+      'orlop_cluster_topology_version',
+      'Topology version known to this node; 0 if it has none',
+      topology?.version ?? 0,
+    ),
+    scalar(
+      'gauge',
+      'orlop_cluster_topology_members',
+      'Members in the topology',
+      topology?.target.members.length ?? 0,
+    ),
+    scalar(
+      'gauge',
+      'orlop_cluster_migrating',
+      '1 if a migration is in progress',
+      topology?.previous === undefined ? 0 : 1,
+    ),
+  ];
+}
+
+export function clusterFamilies(cluster: ClusterSource): Family[] {
+  const { gossip, channel } = cluster;
+  const members = gossip.members();
+  const states = MEMBER_STATES.map((state): [string, number] => {
+    return [state, members.filter((member) => member.state === state).length];
+  });
+  const { stats } = channel;
+  const { malformed } = gossip.stats;
+  return [
+    labelled('gauge', 'orlop_cluster_members', 'Cluster members by gossip state', 'state', states),
+    ...topologyFamilies(cluster),
+    probeDurations(cluster),
+    scalar(
+      'counter',
+      'orlop_gossip_failed_probes_total',
+      'Gossip probes that got no response',
+      gossip.stats.failedProbes,
+    ),
+    scalar(
+      'counter',
+      'orlop_gossip_refutations_total',
+      'Times this node refuted a gossip update about itself',
+      gossip.stats.refutations,
+    ),
+    scalar(
+      'gauge',
+      'orlop_gossip_health_score',
+      'Lifeguard local health score, from 0 (healthy) to 8',
+      gossip.healthScore,
+    ),
+    labelled(
+      'counter',
+      'orlop_gossip_datagrams_total',
+      'Gossip datagrams by direction',
+      'direction',
+      [
+        ['received', stats.received],
+        ['sent', stats.sent],
+      ],
+    ),
+    labelled('counter', 'orlop_gossip_bytes_total', 'Gossip bytes by direction', 'direction', [
+      ['received', stats.receivedBytes],
+      ['sent', stats.sentBytes],
+    ]),
+    labelled(
+      'counter',
+      'orlop_gossip_refused_total',
+      'Gossip datagrams rejected, by reason',
+      'reason',
+      [
+        ['malformed', stats.malformed + malformed],
+        ['forged', stats.forged],
+        ['replayed', stats.replayed],
+      ],
+    ),
+  ];
+}

@@ -1,0 +1,342 @@
+/**
+ * Builds a node's metric families. The core and the server threads maintain the counters; this
+ * module only names them, at scrape time.
+ */
+
+import {
+  COUNTER,
+  HISTOGRAM_WORDS,
+  HISTOGRAMS_AT,
+  LATENCY_BOUNDS_US,
+  type SharedState,
+  type ThreadCounters,
+  TIER_HISTOGRAM_AT,
+} from '../pipeline/counters.js';
+import { COMMANDS } from '../store/stats.js';
+import { clusterFamilies } from './clusterFamilies.js';
+import { type Family, histogram, labelled, type Sample, scalar } from './family.js';
+import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
+import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
+
+const US_PER_S = 1e6;
+const MS_PER_S = 1000;
+
+function operations({ store }: Snapshot): Family {
+  const samples = Object.entries(store.commands).flatMap(([command, counts]) =>
+    Object.entries(counts).map(([outcome, value]) => ({
+      value,
+      labels: { command, outcome },
+    })),
+  );
+  const help = 'Operations by command and outcome; a miss is an absent key or a failed condition';
+  return { name: 'orlop_operations_total', help, type: 'counter', samples };
+}
+
+function storeFamilies(snapshot: Snapshot): Family[] {
+  const { store } = snapshot;
+  const { memory, segments } = store;
+  return [
+    operations(snapshot),
+    scalar('counter', 'orlop_hits_total', 'Reads that found their key', store.hits),
+    scalar('counter', 'orlop_misses_total', 'Reads that did not find their key', store.misses),
+    labelled('counter', 'orlop_evictions_total', 'Items evicted, by cause', 'cause', [
+      ...Object.entries(store.evicted),
+    ]),
+    scalar(
+      'counter',
+      'orlop_expirations_total',
+      'Items removed because their TTL expired',
+      store.expired,
+    ),
+    scalar(
+      'counter',
+      'orlop_cleaner_relocated_items_total',
+      'Live items relocated by the segment cleaner',
+      store.relocated,
+    ),
+    scalar('counter', 'orlop_busy_total', 'Operations rejected with BUSY', store.busy),
+    scalar('gauge', 'orlop_items', 'Items in the store, tombstones included', store.items),
+    scalar(
+      'gauge',
+      'orlop_tombstones',
+      'Tombstones of deleted and expired items',
+      store.tombstones,
+    ),
+    labelled('gauge', 'orlop_bytes', 'Bytes of the store by use', 'use', [
+      ['items', store.itemBytes],
+      ['table', memory.tableBytes],
+      ['ghosts', memory.ghostBytes],
+      ['segments', memory.usedBytes],
+      ['dead', memory.deadBytes],
+      ['total', memory.storeBytes],
+    ]),
+    labelled('gauge', 'orlop_segments', 'Segments of the store by use', 'use', [
+      ['free', segments.free],
+      ['small', segments.small],
+      ['main', segments.main],
+      ['overflow', segments.overflow],
+      ['pages', segments.pages],
+      ['stubs', segments.stubs],
+    ]),
+    ...arenaFamilies(snapshot),
+    scalar(
+      'counter',
+      'orlop_segments_reclaimed_total',
+      'Segments reclaimed by the cleaner',
+      store.segmentsReclaimed,
+    ),
+  ];
+}
+
+/** Keys with the same hash tag share an arena, so arenas can fill unevenly. */
+function arenaFamilies({ arenas }: Snapshot): Family[] {
+  const perArena = (name: string, help: string, values: readonly number[]): Family => {
+    const samples = values.map((value, arena) => ({ value, labels: { arena } }));
+    return { name, help, type: 'gauge', samples };
+  };
+  const items = arenas.map((arena) => arena.items);
+  const bytes = arenas.map((arena) => arena.memory.usedBytes);
+  return [
+    perArena('orlop_arena_items', 'Items in each arena', items),
+    perArena('orlop_arena_used_bytes', 'Bytes of the segments in use in each arena', bytes),
+  ];
+}
+
+function serverFamilies({ connections, sums }: Snapshot): Family[] {
+  const counter = (name: string, help: string, value: number): Family =>
+    scalar('counter', name, help, value);
+  return [
+    scalar('gauge', 'orlop_connections', 'Open WebSocket connections', connections),
+    counter('orlop_connections_opened_total', 'WebSocket connections accepted', sums.opened),
+    counter('orlop_connections_closed_total', 'WebSocket connections closed', sums.closed),
+    labelled(
+      'counter',
+      'orlop_connections_refused_total',
+      'WebSocket connections rejected or closed by the node, by cause',
+      'cause',
+      [
+        ['too_many', sums.rejected],
+        ['text', sums.closedText],
+        ['too_big', sums.closedTooBig],
+        ['malformed', sums.closedMalformed],
+        ['unauthenticated', sums.closedUnauthenticated],
+        ['timeout', sums.closedFrameTimeout],
+        ['pipelined', sums.closedPipelined],
+        ['slow_reader', sums.closedSlow],
+      ],
+    ),
+    counter('orlop_frames_received_total', 'WebSocket messages received', sums.framesIn),
+    counter('orlop_messages_sent_total', 'WebSocket messages sent', sums.messagesOut),
+    counter('orlop_received_bytes_total', 'Bytes of WebSocket messages received', sums.bytesIn),
+    counter('orlop_sent_bytes_total', 'Bytes of WebSocket messages sent', sums.bytesOut),
+    labelled('counter', 'orlop_http_requests_total', 'HTTP requests by status class', 'class', [
+      ['2xx', sums.http2xx],
+      ['3xx', sums.http3xx],
+      ['4xx', sums.http4xx],
+      ['5xx', sums.http5xx],
+    ]),
+    counter(
+      'orlop_event_loop_batches_total',
+      'Request batches executed by the event loops',
+      sums.batches,
+    ),
+    counter('orlop_memory_waits_total', 'Batches that had to wait for memory', sums.memoryWaits),
+  ];
+}
+
+function threadCountersOf(shared: SharedState): ThreadCounters[] {
+  return Array.from({ length: shared.lanes }, (_, lane) => shared.counters(lane));
+}
+
+function loopDelays(shared: SharedState): Family {
+  const help = 'Recent event loop delay by thread; thread 0 is the main thread';
+  const quantiles = [
+    ['0.5', COUNTER.loopDelayP50Us],
+    ['0.99', COUNTER.loopDelayP99Us],
+    ['1', COUNTER.loopDelayMaxUs],
+  ] as const;
+  const samples = threadCountersOf(shared).flatMap((counters, thread) =>
+    quantiles.map(([quantile, at]) => ({
+      value: (counters[at] ?? 0) / US_PER_S,
+      labels: { thread, quantile },
+    })),
+  );
+  return { name: 'orlop_event_loop_delay_seconds', help, type: 'gauge', samples };
+}
+
+const DURATION = 'orlop_request_duration_seconds';
+
+function commandHistogram(
+  threads: readonly ThreadCounters[],
+  command: string,
+  index: number,
+): Sample[] {
+  const start = HISTOGRAMS_AT + index * HISTOGRAM_WORDS;
+  return histogramAt(threads, start, DURATION, { command });
+}
+
+/** Sums the histogram at offset `start` over the counters of all threads. */
+function histogramAt(
+  threads: readonly ThreadCounters[],
+  start: number,
+  name: string,
+  labels: Sample['labels'],
+): Sample[] {
+  const sum = (at: number): number =>
+    threads.reduce((all, counters) => all + (counters[at] ?? 0), 0);
+  return histogram(name, labels, {
+    bounds: LATENCY_BOUNDS_US.map((us) => us / US_PER_S),
+    counts: Array.from({ length: HISTOGRAM_WORDS - 1 }, (_, at) => sum(start + at)),
+    sum: sum(start + HISTOGRAM_WORDS - 1) / US_PER_S,
+  });
+}
+
+function durations(shared: SharedState): Family {
+  const threads = threadCountersOf(shared);
+  const samples = COMMANDS.flatMap((command, index) => commandHistogram(threads, command, index));
+  const help = 'Time from request arrival to response, sampled in every 16th batch';
+  return { name: DURATION, help, type: 'histogram', samples };
+}
+
+function processFamilies(snapshot: Snapshot, { info }: MetricSources): Family[] {
+  const cpu = process.cpuUsage();
+  const { version, policy, listener } = info;
+  const infoSample = { value: 1, labels: { version, policy, listener, node: process.version } };
+  return [
+    {
+      name: 'orlop_info',
+      help: 'Version and settings of the node',
+      type: 'gauge',
+      samples: [infoSample],
+    },
+    scalar(
+      'gauge',
+      'orlop_uptime_seconds',
+      'Time since the node started',
+      snapshot.uptimeMs / 1000,
+    ),
+    scalar(
+      'counter',
+      'process_cpu_seconds_total',
+      'User and system CPU time of the process',
+      (cpu.user + cpu.system) / US_PER_S,
+    ),
+    scalar(
+      'gauge',
+      'process_resident_memory_bytes',
+      'Resident memory of the process',
+      process.memoryUsage.rss(),
+    ),
+    scalar(
+      'gauge',
+      'process_start_time_seconds',
+      'Start time of the process since the Unix epoch',
+      info.startedMs / 1000,
+    ),
+  ];
+}
+
+function dataLogFamilies({ log, store }: Snapshot): Family[] {
+  if (log === undefined) return [];
+  const { stats, state } = log;
+  const states = LOG_STATES.map((name): [string, number] => [name, name === state ? 1 : 0]);
+  const deferred = 'Writes retried because the data log was behind';
+  return [
+    labelled(
+      'gauge',
+      'orlop_log_state',
+      'State of the data log; 1 for the current state',
+      'state',
+      states,
+    ),
+    scalar('counter', 'orlop_log_records_total', 'Records written to the data log', stats.records),
+    scalar(
+      'counter',
+      'orlop_log_written_bytes_total',
+      'Bytes of records written to the data log',
+      stats.bytes,
+    ),
+    scalar('counter', 'orlop_log_syncs_total', 'Fsync calls on the data log', stats.syncs),
+    scalar(
+      'counter',
+      'orlop_log_sync_seconds_total',
+      'Time spent in fsync of the data log',
+      stats.syncMs / MS_PER_S,
+    ),
+    scalar(
+      'gauge',
+      'orlop_log_sync_seconds_max',
+      'Longest fsync of the data log',
+      stats.syncMsMax / MS_PER_S,
+    ),
+    scalar(
+      'gauge',
+      'orlop_log_pending_bytes',
+      'Bytes waiting to be written to the data log',
+      stats.pendingBytes,
+    ),
+    scalar('gauge', 'orlop_log_files', 'Number of data log files', stats.files),
+    scalar('gauge', 'orlop_log_bytes', 'Total size of the data log files', stats.logBytes),
+    scalar(
+      'counter',
+      'orlop_log_compactions_total',
+      'Compactions of the data log',
+      stats.compactions,
+    ),
+    scalar(
+      'counter',
+      'orlop_log_compacted_bytes_total',
+      'Bytes written by compaction',
+      stats.compactedBytes,
+    ),
+    scalar(
+      'counter',
+      'orlop_log_dropped_bytes_total',
+      'Bytes of files removed by compaction',
+      stats.droppedBytes,
+    ),
+    scalar(
+      'counter',
+      'orlop_log_full_total',
+      "Times the data log's disk was full",
+      stats.diskFullEvents,
+    ),
+    scalar('counter', 'orlop_log_deferred_total', deferred, store.feedDeferred),
+  ];
+}
+
+function tierFamilies({ store, sums, tiered }: Snapshot, shared: SharedState): Family[] {
+  if (!tiered) return [];
+  const { tier } = store;
+  const counter = (name: string, help: string, value: number): Family =>
+    scalar('counter', `orlop_tier_${name}_total`, help, value);
+  const name = 'orlop_tier_read_duration_seconds';
+  const samples = histogramAt(threadCountersOf(shared), TIER_HISTOGRAM_AT, name, {});
+  return [
+    scalar('gauge', 'orlop_tier_items', 'Items whose value is only on disk', tier.items),
+    scalar('gauge', 'orlop_tier_bytes', "Bytes of the disk tier's records", tier.bytes),
+    counter('demotions', 'Values evicted from memory to the disk tier', tier.demoted),
+    counter('hits', 'Requests served from the disk tier', sums.tierHits),
+    counter('lost', 'Values that were no longer readable on disk', sums.tierLost),
+    counter('failed', 'Disk reads that failed; the item is kept', sums.tierFailed),
+    counter('promoted', 'Values promoted back into memory', tier.promoted),
+    counter('dropped', 'Items dropped from the disk tier', tier.dropped),
+    { name, help: 'Latency of disk tier reads', type: 'histogram', samples },
+  ];
+}
+
+/** All metric families of a node. */
+export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family[] {
+  return [
+    ...storeFamilies(snapshot),
+    ...serverFamilies(snapshot),
+    ...dataLogFamilies(snapshot),
+    ...(sources.cluster === undefined ? [] : clusterFamilies(sources.cluster)),
+    ...(sources.peers === undefined ? [] : replicationFamilies(sources.peers)),
+    ...(sources.clocks === undefined ? [] : clockFamilies(sources.clocks)),
+    ...tierFamilies(snapshot, sources.shared),
+    loopDelays(sources.shared),
+    durations(sources.shared),
+    ...processFamilies(snapshot, sources),
+  ];
+}

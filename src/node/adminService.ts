@@ -1,0 +1,57 @@
+/** Handles admin requests on the main thread: metrics, JSON stats and cluster administration. */
+
+import type { ClusterAdmin } from '../admin/admin.js';
+import type { AdminResponse } from '../admin/messages.js';
+import { jsonResponse } from '../admin/messages.js';
+import { collectClusterMetrics, type NodeStats } from '../admin/nodeStats.js';
+import type { ClusterNode } from '../cluster/clusterNode.js';
+import type { Replicator } from '../cluster/replicator.js';
+import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
+import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
+import { statsDocument } from '../metrics/stats.js';
+import type { AdminRequest } from '../server/http/router.js';
+
+interface NodeSources extends MetricSources {
+  readonly cluster?: ClusterNode | undefined;
+}
+
+export class AdminService {
+  #sources: NodeSources;
+  #admin: ClusterAdmin | undefined;
+
+  /** The node is treated as standalone until `attachCluster` is called. */
+  constructor(sources: Omit<MetricSources, 'cluster'>) {
+    this.#sources = sources;
+  }
+
+  attachReplicator(peers: Replicator): void {
+    this.#sources = { ...this.#sources, peers };
+  }
+
+  attachCluster(cluster: ClusterNode, admin: ClusterAdmin): void {
+    this.#sources = { ...this.#sources, cluster };
+    this.#admin = admin;
+  }
+
+  async handle(adminRequest: AdminRequest): Promise<AdminResponse> {
+    if (adminRequest.name === 'metrics') {
+      const node = adminRequest.scope && this.#sources.cluster;
+      return renderMetrics(await collectClusterMetrics(this.localMetrics(), node));
+    }
+    if (adminRequest.name === 'stats') return jsonResponse(200, statsDocument(this.#sources));
+    if (this.#admin !== undefined) return this.#admin.handle(adminRequest.request);
+    const message = 'this node is standalone and not part of a cluster';
+    return jsonResponse(503, { error: 'UNAVAILABLE', message });
+  }
+
+  /** The metrics of this node only. */
+  readonly localMetrics = (): ReturnType<typeof collectNodeMetrics> =>
+    collectNodeMetrics(this.#sources);
+
+  /** The summary that other nodes request for the cluster status. */
+  readonly nodeStats = (): NodeStats => {
+    const { store, uptimeMs } = takeSnapshot(this.#sources);
+    const keys = Math.max(0, store.items - store.tombstones);
+    return { keys, memoryBytes: store.memory.usedBytes, uptimeMs };
+  };
+}

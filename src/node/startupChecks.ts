@@ -1,0 +1,20 @@
+import type { Logger } from '../base/logger.js';
+import type { Config } from '../config/config.js';
+import { detectMachine } from '../config/machine.js';
+import type { Limits } from '../pipeline/limits.js';
+
+/** Warns at startup about limits that exceed the machine's and would only fail under load. */
+export function checkResourceLimits(config: Config, { maxConnections }: Limits, log: Logger): void {
+  const { memoryBytes } = config;
+  const machineBytes = detectMachine().memoryBytes;
+  if (memoryBytes > machineBytes) {
+    log.warn({ memoryBytes, machineBytes }, 'configured memory exceeds the memory of this machine');
+  }
+  if (maxConnections < config.maxConnections) {
+    const wanted = config.maxConnections;
+    log.warn(
+      { maxConnections, wanted },
+      'max connections reduced by the open file limit; raise ulimit -n',
+    );
+  }
+}

@@ -1,0 +1,86 @@
+/** Messages between the main thread and the I/O threads. */
+
+import type { AdminResponse } from '../admin/messages.js';
+import type { SerializedClusterState } from '../cluster/sharedClusterState.js';
+import { decodeTopology, encodeTopology } from '../cluster/topology/topologyCodec.js';
+import type { ClusterView } from '../cluster/topology/view.js';
+import type { FsyncPolicy } from '../config/config.js';
+import type { TierSource } from '../persistence/format/location.js';
+import type { Limits } from '../pipeline/limits.js';
+import type { AdminRequest } from '../server/http/router.js';
+import type { Descriptor } from '../server/listeners/uws/binding.js';
+import type { DrainScope } from '../server/serverThread.js';
+import type { StoreHandle } from '../store/store.js';
+
+/** The `workerData` of an I/O thread. */
+export interface IoThreadData {
+  readonly store: StoreHandle;
+  readonly lane: number;
+  readonly sharedState: SharedArrayBuffer;
+  readonly limits: Limits;
+  readonly tokenDigest: Uint8Array | undefined;
+  /** Absent on a standalone node. */
+  readonly clusterState: SerializedClusterState | undefined;
+  /** The data log, if persistence is on. */
+  readonly log:
+    | {
+        readonly walState: SharedArrayBuffer;
+        readonly fsync: FsyncPolicy;
+        readonly secrets: readonly Uint8Array[];
+        readonly tier: TierSource | undefined;
+      }
+    | undefined;
+}
+
+/** Brings an I/O thread's `ClusterView` up to date with the main thread's. */
+export interface ViewUpdate {
+  readonly self: string;
+  readonly instanceId: string;
+  /** The encoded topology. Omitted if only liveness changed. */
+  readonly topology: Uint8Array | undefined;
+  /** Ids of the unreachable members. */
+  readonly down: readonly string[];
+  /** The topology version under which the node took up its roles, or 0. */
+  readonly confirmedVersion: number;
+}
+
+/** From an I/O thread to the main thread. */
+export type FromIoThread =
+  /** Sockets can now be handed to this app. */
+  | { readonly kind: 'ready'; readonly descriptor: Descriptor }
+  | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }
+  /** The thread has stopped serving and waits for `close`. */
+  | { readonly kind: 'failed'; readonly reason: string; readonly stack: string | undefined }
+  /** The connections in the drain's scope are closed. */
+  | { readonly kind: 'drained' }
+  /** The app is closed, so the thread can be terminated safely. */
+  | { readonly kind: 'closed' };
+
+/** From the main thread to an I/O thread. */
+export type ToIoThread =
+  | { readonly kind: 'adminResponse'; readonly id: number; readonly response: AdminResponse }
+  | { readonly kind: 'adminError'; readonly id: number; readonly reason: string }
+  | { readonly kind: 'drain'; readonly drainMs: number; readonly scope: DrainScope }
+  | { readonly kind: 'cluster'; readonly update: ViewUpdate }
+  /** The cluster keys were rotated. */
+  | { readonly kind: 'keys'; readonly keys: readonly Uint8Array[] }
+  /** No more sockets will be handed over; the thread must close its app. */
+  | { readonly kind: 'close' }
+  /** Sent only by tests. */
+  | { readonly kind: 'injectFailure' };
+
+/** Captures the main thread's view for an I/O thread. */
+export function createViewUpdate(view: ClusterView, withTopology: boolean): ViewUpdate {
+  const { self, instanceId, topology, down, confirmedVersion } = view;
+  const include = withTopology && topology !== undefined;
+  const encoded = include ? encodeTopology(topology) : undefined;
+  return { self, instanceId, topology: encoded, down, confirmedVersion };
+}
+
+export function applyViewUpdate(view: ClusterView, update: ViewUpdate): void {
+  const { self, instanceId, topology, down, confirmedVersion } = update;
+  view.identify(self, instanceId);
+  if (topology !== undefined) view.setTopology(decodeTopology(topology));
+  view.setDown(down);
+  if (confirmedVersion > 0) view.confirm(confirmedVersion);
+}

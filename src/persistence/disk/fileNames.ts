@@ -1,0 +1,35 @@
+/** Names of the files in the data folder. */
+import { join } from 'node:path';
+import { TEMP_SUFFIX } from './atomicFile.js';
+
+/** Lists the files that make up the log. Replaced atomically. */
+export const MANIFEST = 'MANIFEST';
+/** The temporary file used while replacing the manifest. */
+export const MANIFEST_TEMP = `${MANIFEST}${TEMP_SUFFIX}`;
+/** Empty file, locked by the process that uses the folder. */
+export const LOCK = 'LOCK';
+/** Empty file that exists while the folder may be missing acknowledged writes. */
+export const UNCLEAN_SHUTDOWN_MARKER = 'cluster.gap';
+
+/** Not `.log`, so that log rotation and cleanup tools leave these files alone. */
+const SUFFIX = '.orlop';
+const LOG_FILE = /^(\d{10})\.orlop$/;
+const DIGITS = 10;
+
+/** For example `0000000007.orlop`. */
+export function logFileName(number: number): string {
+  return `${String(number).padStart(DIGITS, '0')}${SUFFIX}`;
+}
+
+/** Returns undefined if `name` is not a log file name. */
+export function parseFileNumber(name: string): number | undefined {
+  const digits = LOG_FILE.exec(name)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+}
+
+export function logPath(folder: string, number: number): string {
+  return join(folder, logFileName(number));
+}
+
+/** Appended to the name of a damaged file that salvage has replaced. */
+export const DAMAGED_SUFFIX = '.damaged';

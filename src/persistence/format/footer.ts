@@ -1,0 +1,141 @@
+/**
+ * File footer: statistics about a file's records, used to plan recovery and compaction without
+ * scanning the file. It is stored as the only record of the last block.
+ *
+ *    0 records u32       4 puts u32          8 removes u32       12 clears u32
+ *   16 bytes of puts and removes u64        24 lowest version of a put or remove u64, 0 = none
+ *   32 highest version u64                  40 highest version of a clear u64, 0 = none
+ *   48 age histogram: base u64, Unix ms     56 bucket width u64, ms
+ *   64 bytes per bucket, 64 × u32
+ */
+import { u64Of } from '../../protocol/bytes.js';
+import { AGE_BUCKETS, AgeHistogram } from './ageHistogram.js';
+import type { RecordCursor } from './record.js';
+
+export const FOOTER_BYTES = 64 + AGE_BUCKETS * 4;
+const U32_MAX = 2 ** 32 - 1;
+
+export class Footer {
+  records = 0;
+  puts = 0;
+  removes = 0;
+  clears = 0;
+  /** Total size of the put and remove records, including headers. */
+  bytes = 0;
+  readonly ages = new AgeHistogram();
+  // Versions are kept as two 32-bit halves to avoid a BigInt allocation per record.
+  #minHigh = U32_MAX;
+  #minLow = U32_MAX;
+  #maxHigh = 0;
+  #maxLow = 0;
+  #clearHigh = 0;
+  #clearLow = 0;
+
+  /** Not stored: derived from the other counts. */
+  get purges(): number {
+    return this.records - this.puts - this.removes - this.clears;
+  }
+
+  /** The lowest version of a put or remove, or 0 if there is none. */
+  get minVersion(): bigint {
+    return this.puts + this.removes === 0 ? 0n : u64Of(this.#minLow, this.#minHigh);
+  }
+
+  /** The highest version of any record, or 0 if there is none. */
+  get maxVersion(): bigint {
+    return u64Of(this.#maxLow, this.#maxHigh);
+  }
+
+  /** The highest version of a clear, or 0 if there is none. */
+  get clearVersion(): bigint {
+    return u64Of(this.#clearLow, this.#clearHigh);
+  }
+
+  /** Accounts for the cursor's current record. */
+  add(cursor: RecordCursor): void {
+    const { kind } = cursor;
+    if (kind === 'footer') return;
+    const high = cursor.versionHigh();
+    const low = cursor.versionLow();
+    this.records++;
+    this.#updateMax(high, low);
+    if (kind === 'purge') return;
+    if (kind === 'clear') {
+      this.clears++;
+      this.#updateClear(high, low);
+      return;
+    }
+    if (kind === 'put') this.puts++;
+    else this.removes++;
+    this.#updateMin(high, low);
+    this.bytes += cursor.size;
+    this.ages.add(versionTimeMs(high, low), cursor.size);
+  }
+
+  #updateMax(high: number, low: number): void {
+    if (high < this.#maxHigh || (high === this.#maxHigh && low <= this.#maxLow)) return;
+    this.#maxHigh = high;
+    this.#maxLow = low;
+  }
+
+  #updateClear(high: number, low: number): void {
+    if (high < this.#clearHigh || (high === this.#clearHigh && low <= this.#clearLow)) return;
+    this.#clearHigh = high;
+    this.#clearLow = low;
+  }
+
+  #updateMin(high: number, low: number): void {
+    if (high > this.#minHigh || (high === this.#minHigh && low >= this.#minLow)) return;
+    this.#minHigh = high;
+    this.#minLow = low;
+  }
+
+  encode(): Uint8Array<ArrayBuffer> {
+    const bytes = new Uint8Array(FOOTER_BYTES);
+    const view = new DataView(bytes.buffer);
+    const { ages } = this;
+    [this.records, this.puts, this.removes, this.clears].forEach((count, index) => {
+      view.setUint32(index * 4, count, true);
+    });
+    const times = [BigInt(ages.baseMs), BigInt(ages.bucketMs)];
+    const long = [
+      BigInt(this.bytes),
+      this.minVersion,
+      this.maxVersion,
+      this.clearVersion,
+      ...times,
+    ];
+    long.forEach((value, index) => {
+      view.setBigUint64(16 + index * 8, value, true);
+    });
+    ages.bytes.forEach((count, bucket) => {
+      view.setUint32(64 + bucket * 4, Math.min(count, U32_MAX), true);
+    });
+    return bytes;
+  }
+
+  /** Returns undefined if `bytes` has the wrong length. */
+  static decode(bytes: Uint8Array): Footer | undefined {
+    if (bytes.length !== FOOTER_BYTES) return undefined;
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    const word = (at: number): number => view.getUint32(at, true);
+    const long = (at: number): number => Number(view.getBigUint64(at, true));
+    const footer = new Footer();
+    footer.records = word(0);
+    footer.puts = word(4);
+    footer.removes = word(8);
+    footer.clears = word(12);
+    footer.bytes = long(16);
+    if (footer.puts + footer.removes > 0) footer.#updateMin(word(28), word(24));
+    footer.#updateMax(word(36), word(32));
+    footer.#updateClear(word(44), word(40));
+    const buckets = Array.from({ length: AGE_BUCKETS }, (_, bucket) => word(64 + bucket * 4));
+    footer.ages.restore(long(48), long(56), buckets);
+    return footer;
+  }
+}
+
+/** Extracts the Unix time in milliseconds, which is above the version's 22 counter bits. */
+function versionTimeMs(high: number, low: number): number {
+  return high * 2 ** 10 + (low >>> 22);
+}

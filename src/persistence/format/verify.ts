@@ -1,0 +1,87 @@
+/** Verifies a log file: scans every block and reports the file's contents and condition. */
+
+import type { Device } from '../disk/device.js';
+import { logFileName, logPath } from '../disk/fileNames.js';
+import type { Purpose } from './fileHeader.js';
+import { FileScan } from './fileScan.js';
+import { Footer } from './footer.js';
+import type { ManifestFile } from './manifest.js';
+import { RecordCursor } from './record.js';
+import {
+  classifyFile,
+  countTrailingBlocks,
+  countTrailingBytes,
+  type FileCondition,
+  type TrailingBlocks,
+} from './tornWrite.js';
+
+export interface FileReport {
+  readonly name: string;
+  readonly number: number;
+  /** Undefined if the file header is damaged. */
+  readonly purpose: Purpose | undefined;
+  /** False if the file is missing or belongs to another node. */
+  readonly belongsToLog: boolean;
+  readonly condition: FileCondition;
+  readonly fileBytes: number;
+  /** End of the valid prefix. `problem` says why it ends there, or is '' if no data follows. */
+  readonly end: number;
+  readonly problem: string;
+  readonly blocks: number;
+  /** The highest synced offset recorded in the valid blocks. */
+  readonly synced: number;
+  readonly footer: Footer;
+  /** Bytes after `end`, not counting zeros at the end of the file. */
+  readonly trailingBytes: number;
+  /** Valid blocks found after `end`. */
+  readonly trailingBlocks: TrailingBlocks;
+}
+
+/** Calls `onBlock` for each valid block. An invalid record ends the scan as `broken`. */
+export function scanBlocks(scan: FileScan, onBlock: (cursor: RecordCursor) => void): void {
+  const cursor = new RecordCursor();
+  while (scan.step()) {
+    cursor.reset(scan.bytes, scan.recordsAt, scan.recordsEnd);
+    onBlock(cursor);
+    if (cursor.problem !== undefined) scan.abort(cursor.problem);
+  }
+}
+
+/** `active` is true for the last file in the manifest. */
+export function verifyFile(
+  device: Device,
+  folder: string,
+  { number, end }: ManifestFile,
+  active: boolean,
+): FileReport {
+  const scan = new FileScan(device, logPath(folder, number), end);
+  try {
+    const footer = new Footer();
+    let blocks = 0;
+    let synced = 0;
+    scanBlocks(scan, (cursor) => {
+      blocks++;
+      synced = Math.max(synced, scan.block.synced);
+      while (cursor.next()) footer.add(cursor);
+    });
+    const condition = classifyFile(scan, active, end !== undefined);
+    const trailingBytes = countTrailingBytes(scan, scan.next);
+    return {
+      name: logFileName(number),
+      number,
+      purpose: scan.header?.purpose,
+      belongsToLog: true,
+      condition,
+      fileBytes: scan.fileBytes,
+      end: scan.next,
+      problem: condition === 'torn' && trailingBytes === 0 ? '' : scan.problem,
+      blocks,
+      synced,
+      footer,
+      trailingBytes,
+      trailingBlocks: countTrailingBlocks(scan, scan.next),
+    };
+  } finally {
+    scan.close();
+  }
+}

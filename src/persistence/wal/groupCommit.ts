@@ -1,0 +1,224 @@
+/**
+ * Group commit scheduling: the main loop of the write-ahead log thread. The thread blocks on disk
+ * I/O during a commit, and sleeps between commits until it is woken or its poll interval ends.
+ *
+ * With `fsync=always`, clients wait for each commit, and a commit takes as long for one write as
+ * for fifty. The clients released by one commit send their next writes at about the same time, and
+ * starting on the first arrival would make the rest wait for two commits. So the thread delays for
+ * a fraction of the sync time, until the batch nears its usual size (compare PostgreSQL's
+ * `commit_delay`). A lone writer is not delayed.
+ *
+ * On fast disks the CPU cost of a commit, which is taken from the serving threads, matters more
+ * than its latency. Commits that have several records are therefore spaced by a minimum interval,
+ * during which the thread sleeps rather than being woken for each write.
+ */
+import type { MessagePort } from 'node:worker_threads';
+import type { Clock } from '../../base/clock.js';
+import { Futex } from '../../base/futex.js';
+import type { Random } from '../../base/random.js';
+import type { FsyncPolicy } from '../../config/config.js';
+import { Store, type StoreHandle } from '../../store/store.js';
+import type { Device } from '../disk/device.js';
+import { decodeManifest, encodeManifest } from '../format/manifest.js';
+import { Locator } from '../tier/locator.js';
+import type { ManifestEdit, Rotation } from './manifestEdit.js';
+import { WalState } from './walState.js';
+import { type WalEvent, WalWriter } from './writeAheadLog.js';
+
+/** The `workerData` of the log thread. */
+export interface WalThreadOptions {
+  readonly store: StoreHandle;
+  readonly walState: SharedArrayBuffer;
+  readonly folder: string;
+  /** The encoded manifest, as it is on disk. */
+  readonly manifest: string;
+  readonly fsync: FsyncPolicy;
+  readonly fileBytes: number;
+  readonly existingBytes: number;
+  /** Encryption keys; empty if the log is unencrypted. */
+  readonly secrets: readonly Uint8Array[];
+  /** The lane for reporting value locations to the store, if the disk tier is enabled. */
+  readonly tierLane: number | undefined;
+  readonly commands: MessagePort;
+}
+
+/** Messages from the log thread to the main thread. */
+export type WalThreadMessage =
+  | WalEvent
+  | { readonly kind: 'ready' }
+  | { readonly kind: 'rotate-done'; readonly id: number; readonly rotation: Rotation | undefined }
+  | { readonly kind: 'install-done'; readonly id: number; readonly done: boolean }
+  /** The thread is exiting. `clean` is false if the final writes may be lost. */
+  | { readonly kind: 'closed'; readonly clean: boolean };
+
+/** Messages to the log thread, which checks for one before each commit. */
+export type WalThreadCommand =
+  | { readonly kind: 'rotate'; readonly id: number }
+  | { readonly kind: 'install'; readonly id: number; readonly edit: ManifestEdit }
+  | { readonly kind: 'close' };
+
+export interface WalThreadDeps {
+  readonly device: Device;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly notify: (message: WalThreadMessage) => void;
+  /** Returns the next command without blocking. */
+  readonly receive: () => WalThreadCommand | undefined;
+}
+
+/** Poll interval while writes are arriving but no request waits for them. */
+const BUSY_POLL_MS = 10;
+/** Maximum poll interval, which bounds the delay of a write that does not wake the thread. */
+const IDLE_POLL_MS = 100;
+/** Retry interval while the disk is full. */
+const DISK_FULL_RETRY_MS = 100;
+/** Retry interval while a preempted thread has a visible but unpublished write. */
+const UNPUBLISHED_RETRY_MS = 0.2;
+
+/** With `fsync=always`, the commit delay as a share of the last commit's duration. */
+const COMMIT_DELAY_SHARE = 0.15;
+const MAX_COMMIT_DELAY_MS = 1;
+/**
+ * Minimum time from the start of a commit with several records to the start of the next, unless the
+ * batch fills earlier. Each commit costs about 0.1 ms of CPU.
+ */
+const COMMIT_INTERVAL_MS = 1.2;
+/** The delay ends once this share of the usual batch size is pending. */
+const BATCH_FILL_SHARE = 0.8;
+/** The usual batch size is a running maximum that decays by this factor per commit. */
+const BATCH_SIZE_DECAY = 0.95;
+/** Poll interval during the delay. Backs off while batches do not fill early. */
+const BATCH_POLL_MS = 0.2;
+/** Never notified, so waiting on it is a plain sleep. */
+const sleepFutex = new Futex(new Int32Array(new SharedArrayBuffer(4)), 0);
+
+/** Runs group commits until a `close` command arrives. */
+export function runGroupCommitLoop(options: WalThreadOptions, deps: WalThreadDeps): void {
+  new GroupCommitLoop(options, deps).run();
+}
+
+class GroupCommitLoop {
+  readonly #deps: WalThreadDeps;
+  readonly #walState: WalState;
+  readonly #writer: WalWriter;
+  readonly #pendingBytes: () => number;
+  readonly #syncAlways: boolean;
+  #sleepMs = BUSY_POLL_MS;
+  #usualBatchBytes = 0;
+  #syncMs = 0;
+  /** Whether the last commit had more than one record. */
+  #wasBatched = false;
+  #commitStartMs = 0;
+  #batchPollMs = BATCH_POLL_MS;
+
+  constructor(options: WalThreadOptions, deps: WalThreadDeps) {
+    const { folder, fsync, fileBytes, existingBytes, tierLane } = options;
+    const { device, clock, random, notify } = deps;
+    const store = Store.attach(options.store);
+    const feeds = Array.from({ length: store.lanes }, (_, lane) => store.openFeeds(lane)).flat();
+    const walState = new WalState(options.walState);
+    const manifest = decodeManifest(options.manifest);
+    if (typeof manifest === 'string') throw new Error(manifest);
+    this.#deps = deps;
+    this.#walState = walState;
+    this.#syncAlways = fsync === 'always';
+    this.#pendingBytes = () => feeds.reduce((sum, feed) => sum + feed.pendingBytes, 0);
+    const locator = tierLane === undefined ? undefined : Locator.open(store, tierLane, clock);
+    const where = {
+      folder,
+      feeds,
+      walState,
+      fsync,
+      fileBytes,
+      existingBytes,
+      locator,
+    };
+    const setReadOnly = (status: number): void => store.rejectWrites(status);
+    this.#writer = new WalWriter(
+      { ...where, device, clock, random, setReadOnly, notify },
+      manifest,
+    );
+  }
+
+  run(): void {
+    const { notify, receive } = this.#deps;
+    notify({ kind: 'ready' });
+    for (;;) {
+      const { work } = this.#walState;
+      const command = receive();
+      if (command?.kind === 'close') {
+        notify({ kind: 'closed', clean: this.#writer.close() });
+        return;
+      }
+      if (command !== undefined) this.#handleCommand(command);
+      const sleepMs = this.#commit();
+      if (this.#wasBatched && this.#waitForInterval()) continue;
+      this.#walState.waitForWork(work, sleepMs);
+      if (this.#syncAlways) this.#waitForBatch(this.#commitDelayMs());
+    }
+  }
+
+  #handleCommand(command: Exclude<WalThreadCommand, { readonly kind: 'close' }>): void {
+    const { id } = command;
+    const { notify } = this.#deps;
+    if (command.kind === 'install') {
+      notify({ kind: 'install-done', id, done: this.#writer.install(command.edit) });
+      return;
+    }
+    notify({ kind: 'rotate-done', id, rotation: this.#rotate() });
+  }
+
+  #rotate(): Rotation | undefined {
+    if (!this.#writer.forceRotate()) return undefined;
+    const { manifest } = this.#writer;
+    const before = manifest.files.at(-1)?.number ?? 0;
+    return {
+      manifest: encodeManifest(manifest),
+      before,
+      number: this.#writer.allocateFileNumber(),
+    };
+  }
+
+  /** Runs one commit. Returns the time to sleep afterwards, in milliseconds. */
+  #commit(): number {
+    const { clock } = this.#deps;
+    this.#commitStartMs = clock.monotonicMs();
+    const before = this.#walState.counter('records');
+    const batchBytes = this.#writer.commit();
+    this.#wasBatched = false;
+    if (batchBytes > 0) {
+      this.#usualBatchBytes = Math.max(batchBytes, this.#usualBatchBytes * BATCH_SIZE_DECAY);
+      this.#syncMs = clock.monotonicMs() - this.#commitStartMs;
+    }
+    if (this.#writer.failed || this.#writer.full) return DISK_FULL_RETRY_MS;
+    if (this.#writer.hasUnpublishedWrites) return UNPUBLISHED_RETRY_MS;
+    this.#wasBatched = this.#syncAlways && this.#walState.counter('records') - before > 1;
+    this.#sleepMs = batchBytes > 0 ? BUSY_POLL_MS : Math.min(IDLE_POLL_MS, this.#sleepMs * 2);
+    return this.#sleepMs;
+  }
+
+  /** Sleeps until the next commit may start. Returns whether any writes are pending. */
+  #waitForInterval(): boolean {
+    const remainingMs = COMMIT_INTERVAL_MS - (this.#deps.clock.monotonicMs() - this.#commitStartMs);
+    const early = this.#waitForBatch(Math.max(remainingMs, this.#commitDelayMs()));
+    this.#batchPollMs = early ? BATCH_POLL_MS : Math.min(COMMIT_INTERVAL_MS, 2 * this.#batchPollMs);
+    return this.#pendingBytes() > 0;
+  }
+
+  #commitDelayMs(): number {
+    return Math.min(MAX_COMMIT_DELAY_MS, this.#syncMs * COMMIT_DELAY_SHARE);
+  }
+
+  /** Sleeps for up to `limitMs`. Returns true as soon as the batch nears its usual size. */
+  #waitForBatch(limitMs: number): boolean {
+    const { clock } = this.#deps;
+    const targetBytes = this.#usualBatchBytes * BATCH_FILL_SHARE;
+    const endMs = clock.monotonicMs() + limitMs;
+    for (let leftMs = limitMs; this.#pendingBytes() < targetBytes; ) {
+      if (leftMs <= 0) return false;
+      sleepFutex.wait(0, Math.min(this.#batchPollMs, leftMs));
+      leftMs = endMs - clock.monotonicMs();
+    }
+    return true;
+  }
+}

@@ -1,0 +1,35 @@
+/** The manifest changes with which the log thread prepares and installs a compaction. */
+import type { Manifest } from '../format/manifest.js';
+
+/** The state of the log after a rotation that was forced for compaction. */
+export interface Rotation {
+  /** The encoded manifest. */
+  readonly manifest: string;
+  /** The new active file. Only files listed before it may be compacted. */
+  readonly before: number;
+  /** The file number reserved for the compaction output. */
+  readonly number: number;
+}
+
+/** Replaces the input files of a compaction with its output, like a LevelDB `VersionEdit`. */
+export interface ManifestEdit {
+  readonly dropped: readonly number[];
+  /** The output file, or undefined if no record was live. */
+  readonly added: number | undefined;
+  /** The output is inserted before this file. */
+  readonly before: number;
+  /** The highest version in the dropped files. */
+  readonly floor: bigint;
+  readonly bytesDropped: number;
+  readonly bytesAdded: number;
+}
+
+export function applyManifestEdit(manifest: Manifest, edit: ManifestEdit): Manifest {
+  const { dropped, added, before } = edit;
+  const files = manifest.files.flatMap((file) => {
+    if (dropped.includes(file.number)) return [];
+    return file.number === before && added !== undefined ? [{ number: added }, file] : [file];
+  });
+  const floor = edit.floor > manifest.floor ? edit.floor : manifest.floor;
+  return { ...manifest, floor, files };
+}

@@ -1,0 +1,158 @@
+/**
+ * Shared-memory state between the write-ahead log thread and the threads that serve requests.
+ *
+ *    0 work | 4 started | 8 durable | 12 status | 16 progress, i32 each | 64 counters, f64 each
+ *
+ * Each group commit drains all feeds, writes and syncs. `started` is the sequence number of the
+ * latest commit to begin, and `durable` that of the latest one fully on disk. Any write that a
+ * thread has made or observed is included in commit `started + 1` at the latest. That number is the
+ * write's *sync sequence*: it is durable once `durable` reaches it. The numbers wrap around.
+ *
+ * `work` and `progress` are futexes. `work` wakes the log thread. `progress` changes whenever
+ * `durable` or `status` does: a waiter reads it, checks those two, and then waits for it to change.
+ */
+import { Futex } from '../../base/futex.js';
+import { STATUS } from '../../protocol/status.js';
+
+export const RUNNING = 0;
+/** The disk is full: accepted writes cannot be written until space is freed. */
+export const FULL = 1;
+/** A write or sync failed: nothing becomes durable until the node is restarted. */
+export const FAILED = 2;
+export const CLOSED = 3;
+/** Disk space is low: new writes are rejected, but accepted ones are still written. */
+export const LOW_SPACE = 4;
+
+export type WalStatus =
+  | typeof RUNNING
+  | typeof FULL
+  | typeof FAILED
+  | typeof CLOSED
+  | typeof LOW_SPACE;
+
+/** The response status with which writes are rejected, or 0 if they are accepted. */
+export function readOnlyStatusFor(status: WalStatus): number {
+  if (status === RUNNING) return 0;
+  return status === FULL || status === LOW_SPACE ? STATUS.DISK_FULL : STATUS.DISK_FAILED;
+}
+
+const WORK = 0;
+const STARTED = 1;
+const DURABLE = 2;
+const STATUS_WORD = 3;
+const PROGRESS = 4;
+const HEADER_BYTES = 64;
+
+/** Counters and gauges, in their order in shared memory. */
+export const WAL_COUNTERS = [
+  'records',
+  'bytes',
+  'commits',
+  'syncs',
+  'syncMs',
+  'syncMsMax',
+  'files',
+  'logBytes',
+  'pendingBytes',
+  'diskFullEvents',
+  // The remaining counters are updated by the main thread.
+  'compactions',
+  'compactedBytes',
+  'droppedBytes',
+] as const;
+
+export type WalCounter = (typeof WAL_COUNTERS)[number];
+
+const COUNTER_INDEX = Object.fromEntries(
+  WAL_COUNTERS.map((name, index) => [name, index]),
+) as Readonly<Record<WalCounter, number>>;
+
+/** Each thread constructs its own view over the shared buffer. */
+export class WalState {
+  readonly buffer: SharedArrayBuffer;
+  readonly #words: Int32Array<SharedArrayBuffer>;
+  readonly #counters: Float64Array<SharedArrayBuffer>;
+  readonly #work: Futex;
+  readonly #progress: Futex;
+
+  constructor(buffer: SharedArrayBuffer) {
+    this.buffer = buffer;
+    this.#words = new Int32Array(buffer, 0, HEADER_BYTES / 4);
+    this.#counters = new Float64Array(buffer, HEADER_BYTES, WAL_COUNTERS.length);
+    this.#work = new Futex(this.#words, WORK);
+    this.#progress = new Futex(this.#words, PROGRESS);
+  }
+
+  /** Allocates new state with status `RUNNING`. */
+  static create(): WalState {
+    return new WalState(new SharedArrayBuffer(HEADER_BYTES + WAL_COUNTERS.length * 8));
+  }
+
+  get status(): WalStatus {
+    return Atomics.load(this.#words, STATUS_WORD) as WalStatus;
+  }
+
+  /** Wakes all waiters. Set only by the log thread, or by the main thread if that has died. */
+  set status(status: WalStatus) {
+    Atomics.store(this.#words, STATUS_WORD, status);
+    this.#progress.notify();
+  }
+
+  /** The commit that will cover every write the caller has made or observed. */
+  syncSequence(): number {
+    return (Atomics.load(this.#words, STARTED) + 1) | 0;
+  }
+
+  isDurable(syncSequence: number): boolean {
+    return ((Atomics.load(this.#words, DURABLE) - syncSequence) | 0) >= 0;
+  }
+
+  /** Wakes the log thread. */
+  wake(): void {
+    this.#work.notify();
+  }
+
+  /** The token for `onProgress`. Read it before checking `isDurable` and `status`. */
+  get progress(): number {
+    return this.#progress.value;
+  }
+
+  /** Calls back once a commit completes or the status changes after `progress` was read. */
+  onProgress(progress: number, callback: () => void): void {
+    this.#progress.waitAsync(progress, callback);
+  }
+
+  /** Starts a group commit and returns its sequence number. */
+  beginCommit(): number {
+    return (Atomics.add(this.#words, STARTED, 1) + 1) | 0;
+  }
+
+  /** Publishes that all commits up to `sequence` are on disk. */
+  markDurable(sequence: number): void {
+    Atomics.store(this.#words, DURABLE, sequence);
+    this.#progress.notify();
+  }
+
+  /** The token for `waitForWork`. */
+  get work(): number {
+    return this.#work.value;
+  }
+
+  /** Blocks for up to `timeoutMs`, unless `wake` has been called since `work` was read. */
+  waitForWork(work: number, timeoutMs: number): void {
+    this.#work.wait(work, timeoutMs);
+  }
+
+  counter(name: WalCounter): number {
+    return this.#counters[COUNTER_INDEX[name]] ?? 0;
+  }
+
+  /** Not atomic: each counter has a single writer thread. */
+  set(name: WalCounter, value: number): void {
+    this.#counters[COUNTER_INDEX[name]] = value;
+  }
+
+  add(name: WalCounter, value: number): void {
+    this.set(name, this.counter(name) + value);
+  }
+}

@@ -1,0 +1,378 @@
+/**
+ * The write-ahead log (WAL) writer. It persists the change feeds of all threads by group commit:
+ * mark each feed, pack the records into blocks, write them, and sync if the fsync policy requires.
+ * With `fsync=always`, writes accumulate in the feeds during a sync, so a slower disk gives larger
+ * batches. Unlike in a classic WAL, a write is applied in memory first; it is the response that
+ * waits for the log.
+ *
+ * Failure handling:
+ *
+ * - Out of disk space or file descriptors: unwritten data stays buffered, the feeds are not drained
+ *   further, and each later commit retries. Writes are rejected meanwhile; reads continue.
+ *   Rejection starts before the disk is completely full, which leaves space for published records
+ *   and for compaction.
+ * - A failed write or sync leaves the contents on disk unknown. After a failed sync, even with
+ *   ENOSPC, the kernel may drop the dirty pages and report success next time ("fsyncgate"). The
+ *   writer therefore fails permanently and reports nothing more as durable.
+ * - A thread may be preempted after making a write visible but before publishing its record. A
+ *   request that observed the write must wait for it, so such a commit is written but does not
+ *   advance the durable sequence; a later commit does.
+ */
+
+import type { Clock } from '../../base/clock.js';
+import { messageOf } from '../../base/errors.js';
+import type { Random } from '../../base/random.js';
+import { formatSize } from '../../base/sizes.js';
+import type { FsyncPolicy } from '../../config/config.js';
+import type { FeedReader } from '../../store/feedReader.js';
+import { type Device, isResourceExhausted } from '../disk/device.js';
+import { SALT_BYTES } from '../format/fileHeader.js';
+import { LogFile } from '../format/logFile.js';
+import type { Manifest } from '../format/manifest.js';
+import { replaceManifest } from '../format/manifest.js';
+import type { Locator } from '../tier/locator.js';
+import { reserveBytes } from './diskReserve.js';
+import { WalHealth, type WalHealthDeps, type WalHealthEvent } from './health.js';
+import { applyManifestEdit, type ManifestEdit } from './manifestEdit.js';
+import { RotationOverlap } from './rotationOverlap.js';
+
+/** With `fsync=everysec`, the interval between the starts of two syncs. */
+export const SYNC_PERIOD_MS = 1000;
+/** The buffer is flushed when it reaches this size. */
+const WRITE_BYTES = 256 * 1024;
+
+/** Maximum attempts at a commit during which no thread has an unpublished write. */
+const MAX_COMMIT_ATTEMPTS = 100;
+
+export type WalEvent = WalHealthEvent | { readonly kind: 'rotated'; readonly number: number };
+
+export interface WalWriterDeps extends WalHealthDeps {
+  readonly device: Device;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly folder: string;
+  /** One per lane of each arena. */
+  readonly feeds: readonly FeedReader[];
+  readonly fsync: FsyncPolicy;
+  /** File size at which the log rotates. */
+  readonly fileBytes: number;
+  /** Total size of the files from earlier runs. */
+  readonly existingBytes: number;
+  /** Receives value locations if the disk tier is enabled. */
+  readonly locator?: Locator | undefined;
+  readonly notify: (event: WalEvent) => void;
+}
+
+export class WalWriter {
+  readonly #deps: WalWriterDeps;
+  #manifest: Manifest;
+  #file: LogFile;
+  /** Created, but not yet in the manifest. */
+  #next: LogFile | undefined;
+  /** A rotation has started but the next file is not active yet. */
+  #rotating = false;
+  #syncedMs: number;
+  /** The latest commit that is completely written, though not necessarily synced. */
+  #writtenSequence = 0;
+  readonly #health: WalHealth;
+  #allPublished = true;
+  /** Total size of all files except the active one. */
+  #finishedBytes: number;
+  #finishedRecords = 0;
+  /** Records from the file's last commit that must be repeated in the next file. */
+  #overlap: RotationOverlap | undefined;
+
+  /** Starts a new log file. Propagates I/O errors. */
+  constructor(deps: WalWriterDeps, manifest: Manifest) {
+    this.#deps = deps;
+    this.#health = new WalHealth(deps);
+    this.#manifest = manifest;
+    this.#finishedBytes = deps.existingBytes;
+    this.#file = this.#nextFile();
+    this.#syncedMs = deps.clock.monotonicMs();
+    this.#updateCounters();
+  }
+
+  get manifest(): Manifest {
+    return this.#manifest;
+  }
+
+  #nextFile(): LogFile {
+    const { device, folder, locator } = this.#deps;
+    // Reuse the file on a retry: the failed manifest update may have listed it already.
+    this.#next ??= this.#createFile();
+    const file = this.#next;
+    const files = [...this.#manifest.files, { number: file.number }];
+    const manifest = { ...this.#manifest, files };
+    replaceManifest(device, folder, manifest);
+    this.#manifest = manifest;
+    this.#next = undefined;
+    if (locator !== undefined) {
+      file.onRecord = (cursor, offset) => locator.add(cursor, file.number, offset);
+    }
+    return file;
+  }
+
+  #createFile(): LogFile {
+    const { device, folder, random, clock, fsync, fileBytes } = this.#deps;
+    const { node, next } = this.#manifest;
+    const named = { purpose: 'feed', number: next, node } as const;
+    const header = { ...named, salt: random.bytes(SALT_BYTES), createdMs: clock.nowMs() };
+    // Preallocation pays off only when clients wait for every sync.
+    const preallocLimit = fsync === 'always' ? fileBytes : 0;
+    const file = LogFile.create(device, folder, header, preallocLimit);
+    this.allocateFileNumber();
+    return file;
+  }
+
+  /** Whether a write or sync has failed, which is permanent. */
+  get failed(): boolean {
+    return this.#health.failed;
+  }
+
+  /** Whether writes are being rejected for lack of space. */
+  get full(): boolean {
+    return this.#health.full;
+  }
+
+  /** Whether the last commit may have missed a write that is visible but not yet published. */
+  get hasUnpublishedWrites(): boolean {
+    return !this.#allPublished;
+  }
+
+  /** Runs one group commit. Returns the number of record bytes drained. Never throws. */
+  commit(): number {
+    if (this.failed) return 0;
+    try {
+      const drainedBytes = this.#commit();
+      this.#checkDiskSpace();
+      return drainedBytes;
+    } catch (error) {
+      this.#handleError(error);
+      return 0;
+    } finally {
+      this.#updateCounters();
+    }
+  }
+
+  /** Drains all feeds, then rotates if the file has reached its size or `forceRotate` is set. */
+  #commit(forceRotate = false): number {
+    const { walState, feeds } = this.#deps;
+    // Data left over from an earlier commit must be written first.
+    this.#resumePending();
+    const commit = walState.beginCommit();
+    walState.add('commits', 1);
+    this.#allPublished = true;
+    for (const feed of feeds) if (!feed.mark()) this.#allPublished = false;
+    const shouldRotate =
+      forceRotate || this.#file.length + this.#publishedBytes() >= this.#deps.fileBytes;
+    // With an unpublished write outstanding, rotation is deferred to a later commit.
+    this.#overlap = shouldRotate && this.#allPublished ? RotationOverlap.capture(feeds) : undefined;
+    let drainedBytes = 0;
+    for (const feed of feeds) drainedBytes += this.#drain(feed);
+    this.#flush();
+    if (this.#allPublished) this.#writtenSequence = commit;
+    this.#syncIfDue();
+    if (this.#overlap !== undefined) this.#rotate();
+    return drainedBytes;
+  }
+
+  /** Completes the flush or rotation that a full disk interrupted. */
+  #resumePending(): void {
+    this.#flush();
+    if (this.#rotating) this.#rotate();
+  }
+
+  /** Reports locations before the sync: a value cannot move to the tier until it has one. */
+  #flush(): void {
+    this.#file.flush();
+    this.#deps.locator?.flush();
+  }
+
+  /** Copies a feed's records up to its mark into the file, releasing feed space as it goes. */
+  #drain(feed: FeedReader): number {
+    let drainedBytes = 0;
+    while (feed.nextSpan(this.#file.blockFreeBytes)) {
+      const { spanAt, spanBytes, memory } = feed;
+      const at = this.#file.reserve(spanBytes);
+      this.#file.bytes.set(memory.subarray(spanAt, spanAt + spanBytes), at);
+      this.#file.appendReserved(spanBytes);
+      drainedBytes += spanBytes;
+      this.#overlap?.examine(memory, spanAt, spanBytes);
+      feed.release();
+      if (this.#file.pendingBytes < WRITE_BYTES) continue;
+      this.#flush();
+      this.#checkDiskSpace();
+    }
+    feed.release();
+    this.#deps.walState.add('bytes', drainedBytes);
+    return drainedBytes;
+  }
+
+  #syncIfDue(): void {
+    const { fsync, clock } = this.#deps;
+    if (fsync === 'never') return;
+    if (fsync === 'everysec' && clock.monotonicMs() - this.#syncedMs < SYNC_PERIOD_MS) return;
+    this.#sync();
+  }
+
+  #sync(): void {
+    const { walState, clock } = this.#deps;
+    const startMs = clock.monotonicMs();
+    this.#syncedMs = startMs;
+    if (this.#file.synced !== this.#file.length) {
+      this.#file.sync();
+      const tookMs = clock.monotonicMs() - startMs;
+      walState.add('syncs', 1);
+      walState.add('syncMs', tookMs);
+      walState.set('syncMsMax', Math.max(walState.counter('syncMsMax'), tookMs));
+    }
+    this.#markDurable();
+  }
+
+  /** Updates the counters first, since a released client may read the statistics at once. */
+  #markDurable(): void {
+    this.#updateCounters();
+    this.#deps.walState.markDurable(this.#writtenSequence);
+  }
+
+  /** Finishes the active file and starts the next. Resumable after a full disk. */
+  #rotate(): void {
+    this.#rotating = true;
+    this.#file.finish();
+    const previous = this.#file;
+    this.#file = this.#nextFile();
+    for (const record of this.#overlap?.records ?? []) this.#file.add(record);
+    this.#rotating = false;
+    this.#finishedBytes += previous.length;
+    this.#finishedRecords += previous.footer.records;
+    this.#markDurable();
+    this.#deps.notify({ kind: 'rotated', number: this.#file.number });
+    previous.close();
+  }
+
+  /** Rotates regardless of the file size. Returns false if that is not possible at present. */
+  forceRotate(): boolean {
+    return this.#attempt(() => {
+      const { number } = this.#file;
+      for (let tries = 0; tries < MAX_COMMIT_ATTEMPTS; tries++) {
+        this.#commit(true);
+        if (this.#file.number !== number) return true;
+      }
+      return false;
+    });
+  }
+
+  /** Allocates a file number, for example for a compaction's output. */
+  allocateFileNumber(): number {
+    const number = this.#manifest.next;
+    this.#manifest = { ...this.#manifest, next: number + 1 };
+    return number;
+  }
+
+  /** Replaces a compaction's input files with its output. Returns false on failure. */
+  install(edit: ManifestEdit): boolean {
+    return this.#attempt(() => {
+      // The writes that superseded the dropped records must be durable first.
+      for (let tries = 0; tries < MAX_COMMIT_ATTEMPTS; tries++) {
+        this.#commit();
+        if (this.#allPublished) break;
+      }
+      if (!this.#allPublished) return false;
+      this.#sync();
+      const { device, folder } = this.#deps;
+      const manifest = applyManifestEdit(this.#manifest, edit);
+      replaceManifest(device, folder, manifest);
+      this.#manifest = manifest;
+      this.#finishedBytes += edit.bytesAdded - edit.bytesDropped;
+      return true;
+    });
+  }
+
+  /** Runs `work`. Returns false if the disk is full or the log has failed. */
+  #attempt(work: () => boolean): boolean {
+    if (this.failed || this.#health.blocked) return false;
+    try {
+      return work();
+    } catch (error) {
+      this.#handleError(error);
+      return false;
+    } finally {
+      this.#updateCounters();
+    }
+  }
+
+  #handleError(error: unknown): void {
+    const isTransient = isResourceExhausted(error) && !this.#file.syncFailed;
+    if (isTransient) this.#health.markFull(messageOf(error), true);
+    else this.#health.markFailed(messageOf(error));
+  }
+
+  /**
+   * Rejects writes before the disk is completely full. Only compaction reclaims space, and it needs
+   * free space for its output.
+   */
+  #checkDiskSpace(): void {
+    const { device, folder, fileBytes } = this.#deps;
+    const freeBytes = device.freeBytes(folder) - this.#publishedBytes();
+    const reserve = reserveBytes(this.#finishedBytes + this.#file.length, fileBytes);
+    if (freeBytes >= reserve) {
+      this.#health.markSpaceAvailable();
+      return;
+    }
+    const reason = `the last ${formatSize(reserve)} of the disk are reserved for compaction`;
+    this.#health.markFull(reason, false);
+  }
+
+  /** Bytes in the feeds that have not been drained yet. */
+  #publishedBytes(): number {
+    return this.#deps.feeds.reduce((sum, feed) => sum + feed.pendingBytes, 0);
+  }
+
+  #updateCounters(): void {
+    const { walState } = this.#deps;
+    walState.set('pendingBytes', this.#file.pendingBytes + this.#publishedBytes());
+    walState.set('files', this.#manifest.files.length);
+    walState.set('logBytes', this.#finishedBytes + this.#file.length);
+    walState.set('records', this.#finishedRecords + this.#file.footer.records);
+  }
+
+  /**
+   * Records the active file's length in the manifest, so that any later truncation is detected as
+   * damage. If this fails, the next start finds the end by scanning the file.
+   */
+  #recordFileEnd(): void {
+    const { device, folder } = this.#deps;
+    const { number, length: end, footer } = this.#file;
+    const files = [...this.#manifest.files.slice(0, -1), { number, end, footer }];
+    try {
+      replaceManifest(device, folder, { ...this.#manifest, files });
+    } catch {
+      // The file itself is complete and durable.
+    }
+  }
+
+  /**
+   * Drains the feeds, then finishes and closes the active file. Returns false on failure. All
+   * publishing threads must have stopped.
+   */
+  close(): boolean {
+    while (!this.failed && !this.#health.blocked && this.commit() > 0);
+    if (this.failed || this.#health.blocked) {
+      this.#file.close();
+      return false;
+    }
+    try {
+      this.#file.finish();
+      this.#markDurable();
+      this.#recordFileEnd();
+      this.#health.markClosed();
+      return true;
+    } catch (error) {
+      this.#health.markFailed(messageOf(error));
+      return false;
+    } finally {
+      this.#file.close();
+    }
+  }
+}

@@ -1,0 +1,49 @@
+/**
+ * The memory budget of requests that wait for other nodes. Such a request has left its session's
+ * queue, so without this accounting one frame could make a node allocate without bound.
+ */
+import type { Session } from './session.js';
+
+/** A session's budget as a multiple of its request queue limit: response values count too. */
+const BUDGET_FACTOR = 4;
+/** The estimated bookkeeping overhead of one request. */
+const REQUEST_OVERHEAD_BYTES = 1024;
+
+/** One request's share of its session's budget. */
+export class MemoryReservation {
+  readonly #session: Session;
+  readonly #maxBytes: number;
+  #bytes = 0;
+  #isClosed = false;
+
+  private constructor(session: Session, maxBytes: number) {
+    this.#session = session;
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Returns `undefined` if the session's budget is exhausted. */
+  static open(
+    session: Session,
+    request: Uint8Array,
+    maxWaitingBytes: number,
+  ): MemoryReservation | undefined {
+    const reservation = new MemoryReservation(session, BUDGET_FACTOR * maxWaitingBytes);
+    return reservation.tryReserve(request.length) ? reservation : undefined;
+  }
+
+  /** Grows the reservation to `bytes` if the budget allows. It never shrinks. */
+  tryReserve(bytes: number): boolean {
+    const extra = REQUEST_OVERHEAD_BYTES + bytes - this.#bytes;
+    if (extra <= 0 || this.#isClosed) return true;
+    if (this.#session.forwardedBytes + extra > this.#maxBytes) return false;
+    this.#session.forwardedBytes += extra;
+    this.#bytes += extra;
+    return true;
+  }
+
+  /** Returns the reservation to the budget. Idempotent. */
+  close(): void {
+    if (!this.#isClosed) this.#session.forwardedBytes -= this.#bytes;
+    this.#isClosed = true;
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * The request pipeline of one thread. Every protocol translates its requests to native frames and
+ * submits them here, so authorization, routing, consistency levels and durability exist once.
+ *
+ *   authorize ─▶ services ─▶ coordinator ─▶ executor ─▶ replica acks ─▶ fsync ─▶ token ─▶ session
+ *   └────────── request stages ─────────┘               └──── response stages ────┘
+ *
+ * Authorization always comes first and runs on the node that received the request: a forwarded
+ * request reaches its owner with the permissions of a peer. The other stages are added with `use`,
+ * and only if their feature is on. Frames and responses are passed as views, so a request that no
+ * stage diverts allocates nothing here.
+ */
+import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
+import { authorize } from './authorization.js';
+import { Executor, type ExecutorDeps } from './executor.js';
+import { LocalClient, type ResponseCallback, SingleCall } from './localClient.js';
+import type { Session } from './session.js';
+import type { Deliver, Stage } from './stage.js';
+import type { TokenState } from './tokenState.js';
+
+export type PipelineDeps = Omit<ExecutorDeps, 'deliver' | 'onExecuted'>;
+
+const toSession: Deliver = (session, responses, closeCode) => session.deliver(responses, closeCode);
+
+export class Pipeline {
+  readonly #executor: Executor;
+  readonly #stages: Stage[] = [];
+  readonly #requestStages: Stage[] = [];
+  /** The response stages in order, followed by the session. */
+  readonly #responsePath: Deliver[] = [toSession];
+  #localClient: LocalClient | undefined;
+
+  constructor(deps: PipelineDeps) {
+    this.#executor = new Executor({
+      ...deps,
+      deliver: this.#responsePathFrom(0),
+      onExecuted: () => {
+        for (const stage of this.#stages) stage.executed?.();
+      },
+    });
+  }
+
+  /**
+   * Appends a stage; requests and responses pass the stages in the order in which they were added.
+   * A stage that has a `response` method hands responses on by calling `next`.
+   */
+  use<S extends Stage>(create: (next: Deliver) => S): S {
+    const path = this.#responsePath;
+    const stage = create(this.#responsePathFrom(path.length));
+    this.#stages.push(stage);
+    if (stage.request !== undefined) this.#requestStages.push(stage);
+    if (stage.response !== undefined) path.splice(-1, 0, stage.response.bind(stage));
+    return stage;
+  }
+
+  #responsePathFrom(index: number): Deliver {
+    const path = this.#responsePath;
+    return (session, responses, closeCode) =>
+      (path[index] as Deliver)(session, responses, closeCode);
+  }
+
+  /** True when no request is queued for the core. */
+  get idle(): boolean {
+    return this.#executor.idle;
+  }
+
+  /** True when every submitted request has been executed and its response delivered. */
+  get done(): boolean {
+    return this.#executor.done && this.#stages.every(({ idle }) => idle !== false);
+  }
+
+  /** The Unix time in ms that TTLs in the responses now being delivered are relative to. */
+  get nowMs(): number {
+    return this.#executor.nowMs;
+  }
+
+  /** The open sessions by slot, with gaps. */
+  get sessions(): readonly (Session | undefined)[] {
+    return this.#executor.sessions;
+  }
+
+  open(session: Session): void {
+    this.#executor.open(session);
+  }
+
+  /** Drops the session's queued frames. Those already in the inbox run without a response. */
+  close(session: Session): void {
+    this.#executor.close(session);
+    for (const stage of this.#requestStages) stage.close?.(session);
+  }
+
+  /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
+  submit(session: Session, frame: Uint8Array): void {
+    const local = this.#runRequestStages(session, frame);
+    if (local !== undefined) this.#executor.submit(session, local);
+  }
+
+  /** Executes a frame on this node's store. Only the core's permission mask checks it. */
+  submitLocal(session: Session, frame: Uint8Array): void {
+    this.#executor.submit(session, frame);
+  }
+
+  #runRequestStages(session: Session, frame: Uint8Array): Uint8Array | undefined {
+    let rest = authorize(session, frame);
+    const stages = this.#requestStages;
+    for (let n = 0; n < stages.length && rest !== undefined; n++) {
+      rest = (stages[n] as Stage).request?.(session, rest);
+    }
+    return rest;
+  }
+
+  /**
+   * Submits one request in a session of its own, for protocols without connection state.
+   * `callback` gets a view that is valid only during the call. Returns a function that cancels it.
+   */
+  call(
+    principal: Principal,
+    request: Uint8Array,
+    callback: SingleCall['callback'],
+    tokenState?: TokenState,
+  ): () => void {
+    const session = new SingleCall(principal, (response) => {
+      this.close(session);
+      callback(response);
+    });
+    session.tokenState = tokenState;
+    this.open(session);
+    this.submit(session, request);
+    return () => this.close(session);
+  }
+
+  /** Executes one request on this node's store as a replica would; the callback runs later. */
+  callLocal(request: Uint8Array, callback: ResponseCallback): void {
+    if (this.#localClient === undefined) {
+      this.#localClient = new LocalClient(LOCAL_REPLICA);
+      this.open(this.#localClient);
+    }
+    this.submitLocal(this.#localClient, this.#localClient.expect(request, callback));
+  }
+
+  /** Passes responses that did not come from the local core through the response stages. */
+  respond(session: Session, responses: Uint8Array): void {
+    this.#executor.respond(session, responses);
+  }
+
+  /** Executes the queued requests now instead of at the end of the event loop iteration. */
+  flush(): void {
+    this.#executor.run();
+  }
+
+  resume(session: Session): void {
+    this.#executor.resume(session);
+  }
+
+  /**
+   * Routes the queued frames of paused sessions again after a topology change: they may have waited
+   * for long, and their keys may have other owners now.
+   */
+  reroute(): void {
+    for (const session of [...this.sessions]) {
+      if (session === undefined || !session.paused || session.principal.kind === 'node') continue;
+      for (const { bytes, arrivalMs } of session.queue.takeAll()) {
+        const local = this.#runRequestStages(session, bytes);
+        if (local !== undefined && session.slot >= 0) session.queue.push(local, arrivalMs);
+      }
+    }
+  }
+
+  stop(): void {
+    for (const stage of this.#stages) stage.stop?.();
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * Inspects and rewrites messages of encoded responses for the stages that hold them back. The
+ * messages were written by this node, so they are not validated.
+ */
+
+import { u32At } from '../protocol/bytes.js';
+import { isWrite } from '../protocol/commands.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import { FIRST_ERROR } from '../protocol/status.js';
+import {
+  ID_AT,
+  RESPONSE_HEADER_BYTES,
+  RESPONSE_OPCODE_AT,
+  RESPONSE_STATUS_AT,
+  SIZE_AT,
+} from '../protocol/wire.js';
+
+/**
+ * Whether the response at `at` is the outcome of a write. That includes a failed condition, which
+ * depends on earlier writes. Reads may return data that is not durable yet; errors promise nothing.
+ */
+function isWriteOutcome(responses: Uint8Array, at: number): boolean {
+  if ((responses[at + RESPONSE_STATUS_AT] ?? 0) >= FIRST_ERROR) return false;
+  return isWrite(responses[at + RESPONSE_OPCODE_AT] ?? 0);
+}
+
+export function acknowledgesWrite(responses: Uint8Array): boolean {
+  for (let at = 0; at < responses.length; at += u32At(responses, at + SIZE_AT)) {
+    if (isWriteOutcome(responses, at)) return true;
+  }
+  return false;
+}
+
+/** A copy of the message with every write outcome replaced by the error `status`. */
+export function failWrites(responses: Uint8Array, status: number): Uint8Array {
+  return replaceWithStatus(responses, status, (at) => isWriteOutcome(responses, at));
+}
+
+/** A copy of the message with the responses to `ids` replaced by the error `status`. */
+export function withStatus(
+  responses: Uint8Array,
+  ids: readonly number[],
+  status: number,
+): Uint8Array {
+  const view = new DataView(responses.buffer, responses.byteOffset, responses.byteLength);
+  return replaceWithStatus(responses, status, (at) =>
+    ids.includes(view.getUint32(at + ID_AT, true)),
+  );
+}
+
+/** Splits a message by request id into two copies. */
+export function partitionResponses(
+  responses: Uint8Array,
+  matches: (id: number) => boolean,
+): readonly [meant: Uint8Array, others: Uint8Array] {
+  const matching: Uint8Array[] = [];
+  const others: Uint8Array[] = [];
+  for (let at = 0; at < responses.length; ) {
+    const end = at + u32At(responses, at + SIZE_AT);
+    const part = matches(u32At(responses, at + ID_AT)) ? matching : others;
+    part.push(responses.subarray(at, end));
+    at = end;
+  }
+  return [Buffer.concat(matching), Buffer.concat(others)];
+}
+
+function replaceWithStatus(
+  responses: Uint8Array,
+  status: number,
+  matches: (at: number) => boolean,
+): Uint8Array {
+  const result = new Uint8Array(responses.length);
+  let end = 0;
+  for (let at = 0; at < responses.length; ) {
+    const size = u32At(responses, at + SIZE_AT);
+    const isReplaced = matches(at);
+    const length = isReplaced ? RESPONSE_HEADER_BYTES : size;
+    result.set(responses.subarray(at, at + length), end);
+    if (isReplaced) writeErrorHeader(result, end, status);
+    end += length;
+    at += size;
+  }
+  return result.subarray(0, end);
+}
+
+/** Turns the header that was copied to `at` into a response with only a status. */
+function writeErrorHeader(responses: Uint8Array, at: number, status: number): void {
+  const opcode = responses[at + RESPONSE_OPCODE_AT] ?? 0;
+  responses.fill(0, at, at + ID_AT);
+  responses[at] = RESPONSE_HEADER_BYTES;
+  responses.fill(0, at + RESPONSE_STATUS_AT, at + RESPONSE_HEADER_BYTES);
+  responses[at + RESPONSE_STATUS_AT] = status;
+  responses[at + RESPONSE_OPCODE_AT] = opcode;
+}
+
+/** Copies the reader's current response under another request id. */
+export function responseWithId(id: number, response: ResponseReader): Uint8Array {
+  const bytes = response.bytes.slice(response.at, response.bodyEnd);
+  new DataView(bytes.buffer).setUint32(ID_AT, id, true);
+  return bytes;
+}

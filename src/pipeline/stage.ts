@@ -1,0 +1,22 @@
+/** The interface between the request pipeline and the features that plug into it. */
+import type { Session } from './session.js';
+
+/**
+ * Hands on one message of responses, a view that is valid only during the call. A `closeCode` other
+ * than 0 ends the session after them. Returns true if the session must be paused.
+ */
+export type Deliver = (session: Session, responses: Uint8Array, closeCode: number) => boolean;
+
+export interface Stage {
+  /** Returns the requests of the frame that go on to the next stage, if any. */
+  request?(session: Session, frame: Uint8Array): Uint8Array | undefined;
+  /** Hands the responses on, now or later; see `Deliver`. */
+  response?(session: Session, responses: Uint8Array, closeCode: number): boolean;
+  /** A call of the core has returned, and its responses are about to be delivered. */
+  executed?(): void;
+  /** Tells a request stage that the session is closed. May be called more than once. */
+  close?(session: Session): void;
+  /** False while the stage still owes a response; a draining node waits for it. */
+  readonly idle?: boolean;
+  stop?(): void;
+}

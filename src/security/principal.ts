@@ -1,0 +1,28 @@
+/** The identity on whose behalf a session's requests run. */
+import { PERMISSION } from '../protocol/commands.js';
+
+export interface Principal {
+  /**
+   * `peer` is another node: its requests were already routed and are never forwarded again. `node`
+   * is this node's own background work, which shutdown does not wait for.
+   */
+  readonly kind: 'client' | 'peer' | 'node';
+  /** A mask of `PERMISSION` bits. */
+  readonly permissions: number;
+}
+
+const ALL_COMMANDS = Object.values(PERMISSION).reduce((mask, bit) => mask | bit, 0);
+/** Tells the core that merged records came from a replica and must not be replicated again. */
+const FROM_REPLICA = 1 << 9;
+
+/** A connection before its handshake. */
+export const UNAUTHENTICATED: Principal = { kind: 'client', permissions: 0 };
+/** An authenticated client. It may not merge records, because that chooses their versions. */
+export const CLIENT: Principal = { kind: 'client', permissions: ALL_COMMANDS & ~PERMISSION.merge };
+/** A backup or a merging restore, which read and write items together with their versions. */
+export const BACKUP: Principal = { kind: 'client', permissions: ALL_COMMANDS };
+export const PEER: Principal = { kind: 'peer', permissions: ALL_COMMANDS | FROM_REPLICA };
+/** This node acting as one of a key's replicas, in quorum reads, repair and cleanup. */
+export const LOCAL_REPLICA: Principal = { kind: 'node', permissions: PEER.permissions };
+/** This node moving values between memory and the disk tier. */
+export const TIER: Principal = { kind: 'node', permissions: ALL_COMMANDS };

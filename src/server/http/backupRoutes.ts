@@ -1,0 +1,129 @@
+/**
+ * Routes for `/cache/backup` and `/cache/restore`. Each thread runs at most one backup and one
+ * restore at a time. Any authenticated client may use them.
+ */
+
+import { mergeRejectionReason } from '../../admin/readiness.js';
+import type { Clock } from '../../base/clock.js';
+import type { Random } from '../../base/random.js';
+import type { Timers } from '../../base/timers.js';
+import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
+import type { ClusterView } from '../../cluster/topology/view.js';
+import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
+import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
+import type { LogLink } from '../../pipeline/executor.js';
+import type { Limits } from '../../pipeline/limits.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import { Backup } from './backup.js';
+import type { HttpExchange, Reply, ReplyStream } from './exchange.js';
+import { jsonReply, methodNotAllowed, statusReply } from './replies.js';
+import { Restore } from './restore.js';
+import { RestoreBuffers } from './restoreBuffers.js';
+
+export const CACHE_PATH = '/cache/';
+
+/** Maximum clock skew of merged versions on a standalone node. */
+const STANDALONE_MAX_SKEW_MS = 60_000;
+
+export interface BackupRoutesDeps {
+  readonly pipeline: Pipeline;
+  readonly limits: Limits;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  /** The data log, if persistence is on. Backups are encrypted with its key. */
+  readonly log: LogLink | undefined;
+  /** Source of the clock skew and recovery state. Absent on a standalone node. */
+  readonly progress?: ReplicationProgress | undefined;
+  readonly cluster: ClusterView;
+  /** Sends a reply and counts it in the metrics. */
+  readonly reply: (exchange: HttpExchange, reply: Reply) => void;
+  /** Counts a streamed reply in the metrics. */
+  readonly count: (status: number) => void;
+}
+
+export class BackupRoutes {
+  readonly #deps: BackupRoutesDeps;
+  /** The operations in progress on this thread. */
+  readonly #inProgress = new Set<string>();
+  readonly #keys: DataKeys;
+  readonly #buffers = new RestoreBuffers();
+
+  constructor(deps: BackupRoutesDeps) {
+    this.#deps = deps;
+    this.#keys = new DataKeys(deps.log?.secrets ?? []);
+  }
+
+  /** Returns false if the path is not one of these routes. */
+  handle(exchange: HttpExchange): boolean {
+    const { path, method, query } = exchange;
+    const name = path.slice(CACHE_PATH.length);
+    if (name !== 'backup' && name !== 'restore') return false;
+    const option = name === 'restore' ? 'merge' : 'plain';
+    if (method !== 'POST') this.#deps.reply(exchange, methodNotAllowed('POST'));
+    else if (query !== '' && query !== option) {
+      const hint = `unknown query parameter; expected ${option}`;
+      this.#deps.reply(exchange, statusReply('BAD_REQUEST', hint));
+    } else if (this.#inProgress.has(name)) {
+      this.#deps.reply(exchange, statusReply('BUSY', `a ${name} is already in progress`));
+    } else {
+      this.#inProgress.add(name);
+      if (name === 'backup') this.#backup(exchange, query === 'plain' ? NO_KEYS : this.#keys);
+      else this.#restore(exchange, query === 'merge');
+    }
+    return true;
+  }
+
+  #backup(exchange: HttpExchange, keys: DataKeys): void {
+    const { count } = this.#deps;
+    let backup: Backup | undefined;
+    exchange.onAborted(() => {
+      this.#inProgress.delete('backup');
+      backup?.stop();
+    });
+    const headers = [['content-type', 'application/octet-stream']] as const;
+    exchange.stream(
+      { status: 200, headers },
+      () => backup?.onDrain(),
+      (stream) => {
+        count(200);
+        backup = this.#createBackup(stream, keys);
+        backup.start();
+      },
+    );
+  }
+
+  #createBackup(stream: ReplyStream, keys: DataKeys): Backup {
+    const { pipeline, clock, timers, random } = this.#deps;
+    const salt = random.bytes(SALT_BYTES);
+    const done = (failure: Error | undefined): void => {
+      this.#inProgress.delete('backup');
+      if (failure !== undefined) stream.abort();
+    };
+    return new Backup({ pipeline, clock, timers, salt, keys, stream, done });
+  }
+
+  #restore(exchange: HttpExchange, merge: boolean): void {
+    const { pipeline, limits, clock, timers, reply } = this.#deps;
+    const { progress, cluster } = this.#deps;
+    const restore = new Restore({
+      pipeline,
+      merge,
+      maxSkewMs: progress?.maxSkewMs ?? STANDALONE_MAX_SKEW_MS,
+      checkMerge: () => mergeRejectionReason(progress, cluster),
+      clock,
+      timers,
+      maxFrameBytes: limits.maxFrameBytes,
+      keys: this.#keys,
+      buffers: this.#buffers,
+      done: (result) => {
+        this.#inProgress.delete('restore');
+        if ('status' in result) reply(exchange, statusReply(result.status, result.message));
+        else reply(exchange, jsonReply(200, result));
+      },
+    });
+    exchange.onAborted(() => restore.stop());
+    const flow = exchange.receive((chunk, isLast) => restore.push(chunk, isLast));
+    restore.start(flow);
+  }
+}

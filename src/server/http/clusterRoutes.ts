@@ -1,0 +1,114 @@
+/**
+ * Routes for `/cache/cluster/…`, `/cache/partitioning` and `/cache/replication`. The main thread
+ * handles the requests. A POST must have a JSON content type, which a browser cannot send
+ * cross-origin without a CORS preflight.
+ */
+
+import type { ClusterRequest } from '../../admin/messages.js';
+import type { HttpExchange, Reply } from './exchange.js';
+import { percentDecode } from './percentEncoding.js';
+import { methodNotAllowed, statusReply } from './replies.js';
+
+interface Route {
+  readonly path: string;
+  readonly resource: string;
+  readonly methods: readonly string[];
+}
+
+const ROUTES: readonly Route[] = [
+  { path: '/cache/cluster/status', resource: 'status', methods: ['GET'] },
+  { path: '/cache/cluster/nodes', resource: 'nodes', methods: ['GET', 'POST'] },
+  { path: '/cache/cluster/rebalance', resource: 'rebalance', methods: ['POST'] },
+  { path: '/cache/partitioning', resource: 'partitioning', methods: ['GET', 'POST'] },
+  { path: '/cache/replication', resource: 'replication', methods: ['GET'] },
+];
+const NODE_PATH = '/cache/cluster/nodes/';
+const NODE_ROUTE: Route = { path: NODE_PATH, resource: 'nodes', methods: ['DELETE'] };
+/** Listed in the 404 reply to an unknown path. */
+export const CLUSTER_PATHS = [...ROUTES.map(({ path }) => path), `${NODE_PATH}{id}`];
+
+const BODY_MAX_BYTES = 16 * 1024;
+const JSON_TYPE = /^application\/json\b/i;
+
+export interface ClusterRoutesDeps {
+  /** Sends a reply and counts it in the metrics. */
+  readonly reply: (exchange: HttpExchange, reply: Reply) => void;
+  /** Passes the request to the main thread and replies with its response. */
+  readonly forward: (exchange: HttpExchange, request: ClusterRequest) => void;
+}
+
+/** Returns undefined if the body is not valid UTF-8 JSON. An empty body is valid. */
+function parseJson(body: Uint8Array): { readonly value: unknown } | undefined {
+  if (body.length === 0) return { value: undefined };
+  try {
+    return { value: JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(body)) };
+  } catch {
+    return undefined;
+  }
+}
+
+export class ClusterRoutes {
+  readonly #deps: ClusterRoutesDeps;
+
+  constructor(deps: ClusterRoutesDeps) {
+    this.#deps = deps;
+  }
+
+  /** Returns false if the path is not one of these routes. */
+  handle(exchange: HttpExchange): boolean {
+    const { path, method } = exchange;
+    const isNode = path.startsWith(NODE_PATH) && path.length > NODE_PATH.length;
+    const route = isNode ? NODE_ROUTE : ROUTES.find((candidate) => candidate.path === path);
+    if (route === undefined) return false;
+    const { resource, methods } = route;
+    const effectiveMethod = method === 'HEAD' ? 'GET' : method;
+    if (!methods.includes(effectiveMethod)) {
+      const allowed = methods.includes('GET') ? ['GET', 'HEAD', ...methods.slice(1)] : methods;
+      this.#deps.reply(exchange, methodNotAllowed(allowed.join(', ')));
+    } else if (effectiveMethod === 'POST') this.#post(exchange, resource);
+    else
+      this.#forward(
+        exchange,
+        effectiveMethod,
+        resource,
+        isNode ? path.slice(NODE_PATH.length) : undefined,
+      );
+    return true;
+  }
+
+  #forward(
+    exchange: HttpExchange,
+    method: string,
+    resource: string,
+    encoded: string | undefined,
+  ): void {
+    const bytes = encoded === undefined ? undefined : percentDecode(encoded);
+    const node = bytes && new TextDecoder().decode(bytes);
+    if (encoded !== undefined && node === undefined)
+      this.#reject(exchange, 'the node name is not percent-encoded UTF-8');
+    else this.#deps.forward(exchange, { method, resource, node, body: undefined });
+  }
+
+  #post(exchange: HttpExchange, resource: string): void {
+    if (!JSON_TYPE.test(exchange.headers.contentType)) {
+      this.#reject(exchange, 'content-type must be application/json');
+      return;
+    }
+    exchange.collect(BODY_MAX_BYTES, (bytes) => {
+      const body = bytes && parseJson(bytes);
+      if (body === undefined) this.#reject(exchange, 'the body is not valid JSON or is too large');
+      else {
+        this.#deps.forward(exchange, {
+          method: 'POST',
+          resource,
+          node: undefined,
+          body: body.value,
+        });
+      }
+    });
+  }
+
+  #reject(exchange: HttpExchange, message: string): void {
+    this.#deps.reply(exchange, statusReply('BAD_REQUEST', message));
+  }
+}

@@ -1,0 +1,313 @@
+/**
+ * Routes for `/v1/keys/{key}`: GET, HEAD, PUT and DELETE of raw bytes. Each becomes one wire
+ * protocol request and passes through the same pipeline, with the same permissions, as a WebSocket
+ * request. An item's version is its entity tag.
+ */
+
+import { isUtf8 } from 'node:buffer';
+import { parseDuration } from '../../base/durations.js';
+import { messageOf } from '../../base/errors.js';
+import type { Limits } from '../../pipeline/limits.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import { TokenState } from '../../pipeline/tokenState.js';
+import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest, type Request } from '../../protocol/request.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { readToken, SessionToken } from '../../protocol/sessionToken.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  ENCODING_MASK,
+  ENCODING_MSGPACK,
+  ENCODING_RAW,
+  ENCODING_UTF8,
+  FLAG_TTL,
+  FLAG_WITH_META,
+  LEVEL_ONE,
+  MAX_KEY_BYTES,
+  MAX_TTL_MS,
+  OP_DELETE,
+  OP_GET,
+  OP_SET,
+} from '../../protocol/wire.js';
+import { CLIENT } from '../../security/principal.js';
+import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
+import type { HttpExchange, Reply } from './exchange.js';
+import { percentDecode } from './percentEncoding.js';
+import { parseCondition, type Rejection } from './preconditions.js';
+import { codeReply, methodNotAllowed, statusReply } from './replies.js';
+
+export const KEYS_PATH = '/v1/keys/';
+
+const METHODS = 'GET, HEAD, PUT, DELETE';
+/** The frame writer shrinks back to this size after a larger request. */
+const KEEP_BYTES = 64 * 1024;
+/** Memory budget for the bodies being read on one thread, in multiples of the frame limit. */
+const BODY_BUDGET_FRAMES = 8;
+
+const CONTENT_TYPES: Readonly<Record<number, string>> = {
+  [ENCODING_RAW]: 'application/octet-stream',
+  [ENCODING_UTF8]: 'text/plain; charset=utf-8',
+  [ENCODING_MSGPACK]: 'application/vnd.msgpack',
+};
+
+/** Stops browsers from interpreting a stored value as a script or a page. */
+const NO_SNIFFING = ['x-content-type-options', 'nosniff'] as const;
+
+export interface KeyRoutesDeps {
+  readonly pipeline: Pipeline;
+  readonly limits: Limits;
+  /** Sends a reply and counts it in the metrics. */
+  readonly reply: (exchange: HttpExchange, reply: Reply) => void;
+}
+
+interface KeyRequest {
+  readonly exchange: HttpExchange;
+  readonly key: Uint8Array;
+  readonly level: number;
+  readonly tokenState: TokenState | undefined;
+}
+
+export class KeyRoutes {
+  readonly #deps: KeyRoutesDeps;
+  readonly #writer = new FrameWriter(KEEP_BYTES);
+  #bodyBytes = 0;
+
+  constructor(deps: KeyRoutesDeps) {
+    this.#deps = deps;
+  }
+
+  /** The path must start with `KEYS_PATH`. */
+  handle(exchange: HttpExchange): void {
+    const key = percentDecode(exchange.path.slice(KEYS_PATH.length));
+    if (key === undefined)
+      this.#reject(exchange, badRequest('the key is not percent-encoded UTF-8'));
+    else if (key.length === 0) this.#reject(exchange, badRequest('the key is missing'));
+    else if (key.length > MAX_KEY_BYTES) this.#reject(exchange, badRequest('the key is too long'));
+    else this.#dispatch(exchange, key);
+  }
+
+  #dispatch(exchange: HttpExchange, key: Uint8Array): void {
+    const level = parseLevel(exchange);
+    const tokenState = parseToken(exchange);
+    if (level === undefined) this.#reject(exchange, BAD_LEVEL);
+    else if (tokenState === null) this.#reject(exchange, BAD_TOKEN);
+    else this.#routeMethod({ exchange, key, level, tokenState });
+  }
+
+  #routeMethod(call: KeyRequest): void {
+    const { exchange } = call;
+    const { method } = exchange;
+    if (method === 'GET' || method === 'HEAD') this.#get(call);
+    else if (method === 'PUT') this.#put(call);
+    else if (method === 'DELETE') this.#delete(call);
+    else this.#deps.reply(exchange, methodNotAllowed(METHODS));
+  }
+
+  #get(call: KeyRequest): void {
+    const { exchange, key } = call;
+    const { ifMatch, ifNoneMatch } = exchange.headers;
+    for (const header of [ifMatch, ifNoneMatch]) {
+      if (header !== '' && parseEtags(header) === undefined) {
+        this.#reject(
+          exchange,
+          badRequest('If-Match and If-None-Match must list quoted entity tags'),
+        );
+        return;
+      }
+    }
+    if (!this.#checkQuery(exchange, [])) return;
+    const request = { id: 0, opcode: OP_GET, flags: FLAG_WITH_META, key };
+    this.#execute(call, request, (response) => readReply(exchange, response));
+  }
+
+  #put(call: KeyRequest): void {
+    const { exchange, key } = call;
+    const condition = parseCondition('PUT', exchange.headers);
+    if ('status' in condition) {
+      this.#reject(exchange, condition);
+      return;
+    }
+    if (!this.#checkQuery(exchange, ['ttl'])) return;
+    const ttlMs = parseTtl(exchange.query);
+    if (typeof ttlMs === 'string') {
+      this.#reject(exchange, badRequest(ttlMs));
+      return;
+    }
+    const flags = condition.flags | FLAG_WITH_META | (ttlMs === undefined ? 0 : FLAG_TTL);
+    const base = { ...condition, id: 0, opcode: OP_SET, key, ...(ttlMs ? { ttlMs } : {}), flags };
+    this.#collect(exchange, (value) => {
+      const text = /^text\/plain\b/i.test(exchange.headers.contentType);
+      if (text && !isUtf8(value)) {
+        return this.#reject(exchange, badRequest('a text/plain body must be UTF-8'));
+      }
+      const request = { ...base, value, encoding: text ? ENCODING_UTF8 : ENCODING_RAW };
+      this.#execute(call, request, (response) => writeReply(response, condition.flags));
+    });
+  }
+
+  #delete(call: KeyRequest): void {
+    const { exchange, key } = call;
+    const condition = parseCondition('DELETE', exchange.headers);
+    if ('status' in condition) {
+      this.#reject(exchange, condition);
+      return;
+    }
+    if (!this.#checkQuery(exchange, [])) return;
+    // DELETE has no if-present flag: it already fails on an absent key.
+    const flags = condition.version === undefined ? 0 : condition.flags;
+    const request = { ...condition, id: 0, opcode: OP_DELETE, flags, key };
+    this.#execute(call, request, (response) => writeReply(response, condition.flags));
+  }
+
+  /** Reads a body of at most the value limit, within the thread's budget for all bodies. */
+  #collect(exchange: HttpExchange, done: (value: Uint8Array) => void): void {
+    const { limits } = this.#deps;
+    const { contentLength } = exchange.headers;
+    if (!/^\d*$/.test(contentLength)) {
+      // Not every listener validates the header, and NaN would corrupt the running total.
+      this.#reject(exchange, badRequest('content-length is not a number'));
+      return;
+    }
+    const declared = Number(contentLength);
+    if (declared > limits.maxValueBytes) {
+      this.#reject(exchange, TOO_LARGE);
+      return;
+    }
+    const reserved = contentLength === '' ? limits.maxValueBytes : declared;
+    if (this.#bodyBytes + reserved > BODY_BUDGET_FRAMES * limits.maxFrameBytes) {
+      this.#reject(exchange, { status: 'BUSY', message: 'too many request bodies in progress' });
+      return;
+    }
+    this.#bodyBytes += reserved;
+    let held = true;
+    const release = (): void => {
+      if (held) this.#bodyBytes -= reserved;
+      held = false;
+    };
+    exchange.onAborted(release);
+    exchange.collect(limits.maxValueBytes, (value) => {
+      release();
+      if (value === undefined) this.#reject(exchange, TOO_LARGE);
+      else done(value);
+    });
+  }
+
+  #execute(
+    call: KeyRequest,
+    request: Request,
+    translate: (response: ResponseReader) => Reply,
+  ): void {
+    const { pipeline, reply } = this.#deps;
+    const { exchange, level, tokenState } = call;
+    const respond = (response: ResponseReader): void =>
+      reply(exchange, withToken(translate(response), tokenState));
+    encodeRequest(this.#writer, { ...request, level });
+    const cancel = pipeline.call(CLIENT, this.#writer.frame(), respond, tokenState);
+    this.#writer.clear(KEEP_BYTES);
+    exchange.onAborted(cancel);
+    // Executed at once, so that the reply leaves in the same event loop iteration.
+    pipeline.flush();
+  }
+
+  #checkQuery(exchange: HttpExchange, known: readonly string[]): boolean {
+    if (exchange.query === '') return true;
+    for (const name of new URLSearchParams(exchange.query).keys()) {
+      if (known.includes(name)) continue;
+      const hint = known.length > 0 ? `; expected ${known.join(', ')}` : '';
+      this.#reject(exchange, badRequest(`unknown query parameter for ${exchange.method}${hint}`));
+      return false;
+    }
+    return true;
+  }
+
+  #reject(exchange: HttpExchange, rejection: Rejection): void {
+    this.#deps.reply(exchange, statusReply(rejection.status, rejection.message));
+  }
+}
+
+const TOO_LARGE: Rejection = {
+  status: 'TOO_LARGE',
+  message: 'the value exceeds the maximum value size',
+};
+
+const badRequest = (message: string): Rejection => ({ status: 'BAD_REQUEST', message });
+
+const BAD_LEVEL = badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.join(', ')}`);
+
+/** Returns the requested consistency level, or undefined if the header is invalid. */
+function parseLevel({ headers }: HttpExchange): number | undefined {
+  if (headers.level === '') return LEVEL_ONE;
+  const level = CONSISTENCY_LEVELS.indexOf(headers.level as ConsistencyLevel);
+  return level < 0 ? undefined : level;
+}
+
+const BAD_TOKEN = badRequest('orlop-session must be "new" or a token from an earlier reply');
+
+/** Parses `orlop-session`. Returns undefined if it is absent and null if it is malformed. */
+function parseToken({ headers }: HttpExchange): TokenState | undefined | null {
+  if (headers.session === '') return undefined;
+  if (headers.session === 'new') return new TokenState(0, new SessionToken());
+  const token = readToken(Uint8Array.from(Buffer.from(headers.session, 'base64url')));
+  return token === undefined ? null : new TokenState(0, token);
+}
+
+/** Returns the `ttl` parameter in ms, undefined if it is absent, or an error message. */
+function parseTtl(query: string): number | undefined | string {
+  const text = new URLSearchParams(query).get('ttl');
+  if (text === null) return undefined;
+  try {
+    const ttlMs = parseDuration(text);
+    return ttlMs >= 1 && ttlMs <= MAX_TTL_MS ? ttlMs : 'ttl must be between 1ms and about 34 years';
+  } catch (error) {
+    return messageOf(error);
+  }
+}
+
+function metaHeaders(response: ResponseReader): [string, string][] {
+  const headers: [string, string][] = [];
+  const version = response.version();
+  if (version !== undefined) headers.push(['etag', etagOf(version)]);
+  const ttlMs = response.ttlMs();
+  if (ttlMs !== undefined) headers.push(['orlop-ttl-ms', String(ttlMs)]);
+  return headers;
+}
+
+/** Builds the reply to GET or HEAD, evaluating the conditional headers. */
+function readReply(exchange: HttpExchange, response: ResponseReader): Reply {
+  const { ifMatch, ifNoneMatch } = exchange.headers;
+  if (response.status !== STATUS.OK) {
+    const conditional = ifMatch !== '' && response.status === STATUS.NOT_FOUND;
+    const reply = codeReply(response.status);
+    return conditional ? { ...reply, status: 412 } : reply;
+  }
+  const version = response.version() ?? 0n;
+  const required = ifMatch === '' ? undefined : parseEtags(ifMatch);
+  if (required !== undefined && !matchesStrongly(required, version)) {
+    return statusReply('VERSION_MISMATCH');
+  }
+  const headers = metaHeaders(response);
+  const known = ifNoneMatch === '' ? undefined : parseEtags(ifNoneMatch);
+  if (known !== undefined && matchesWeakly(known, version)) {
+    return { status: 304, headers, body: '' };
+  }
+  const type = CONTENT_TYPES[response.encoding & ENCODING_MASK] ?? 'application/octet-stream';
+  const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+  return { status: 200, headers: [['content-type', type], NO_SNIFFING, ...headers], body };
+}
+
+/** Builds the reply to PUT or DELETE. A conditional write to an absent key is a 412. */
+function writeReply(response: ResponseReader, conditionFlags: number): Reply {
+  if (response.status === STATUS.OK)
+    return { status: 204, headers: metaHeaders(response), body: '' };
+  const failed = conditionFlags !== 0 && response.status === STATUS.NOT_FOUND;
+  const reply = codeReply(response.status);
+  return failed ? { ...reply, status: 412 } : reply;
+}
+
+/** Adds the read-your-writes token, which the pipeline has advanced if the request was a write. */
+function withToken(reply: Reply, tokenState: TokenState | undefined): Reply {
+  if (tokenState === undefined) return reply;
+  const text = Buffer.from(tokenState.token.encode()).toString('base64url');
+  return { ...reply, headers: [...reply.headers, ['orlop-session', text]] };
+}

@@ -1,0 +1,98 @@
+/**
+ * Reads a request body: buffers or streams it if a handler wants it, and discards it otherwise.
+ *
+ * The body is always consumed before the reply is sent (a lingering close, as in nginx). If a
+ * server replies and closes while the client is still sending, the TCP reset makes the client's
+ * kernel drop the reply, and a rejection looks like a broken connection. After `LINGER_BYTES` of
+ * unwanted body the reply is sent regardless.
+ */
+
+/** Maximum bytes discarded before replying to a client that is still sending. */
+const LINGER_BYTES = 64 * 1024 * 1024;
+
+function concat(chunks: readonly Uint8Array[], length: number): Uint8Array {
+  const [first] = chunks;
+  if (first !== undefined && chunks.length === 1) return first;
+  const result = new Uint8Array(length);
+  let at = 0;
+  for (const chunk of chunks) {
+    result.set(chunk, at);
+    at += chunk.length;
+  }
+  return result;
+}
+
+export class RequestBody {
+  #pending: boolean;
+  #collector: ((body: Uint8Array | undefined) => void) | undefined;
+  #limitBytes = 0;
+  #chunks: Uint8Array[] = [];
+  #bytes = 0;
+  #onRead: (() => void) | undefined;
+  #sink: ((chunk: Uint8Array, isLast: boolean) => void) | undefined;
+
+  /** `expected` is whether the headers announce a body. */
+  constructor(expected: boolean) {
+    this.#pending = expected;
+  }
+
+  /** Whether the reply can be sent without reading any further. */
+  get isRead(): boolean {
+    return !this.#pending;
+  }
+
+  /** Calls `done` with the complete body, or with undefined as soon as it exceeds `limitBytes`. */
+  collect(limitBytes: number, done: (body: Uint8Array | undefined) => void): void {
+    this.#collector = done;
+    this.#limitBytes = limitBytes;
+    if (!this.#pending) this.#complete(concat([], 0));
+  }
+
+  /** Passes each chunk to `sink` as it arrives, until the request is replied to. */
+  receive(sink: (chunk: Uint8Array, isLast: boolean) => void): void {
+    this.#sink = sink;
+    if (!this.#pending) sink(concat([], 0), true);
+  }
+
+  /** Calls back once the body is consumed; synchronously if it already is. */
+  whenRead(callback: () => void): void {
+    // The remainder is discarded, and only it counts toward `LINGER_BYTES`.
+    if (this.#sink !== undefined) this.#bytes = 0;
+    this.#sink = undefined;
+    if (this.#pending) this.#onRead = callback;
+    else callback();
+  }
+
+  /** `chunk` is valid only during the call. */
+  push(chunk: Uint8Array, isLast: boolean): void {
+    if (!this.#pending) return;
+    if (this.#sink !== undefined) {
+      if (isLast) this.#pending = false;
+      this.#sink(chunk, isLast);
+      return;
+    }
+    this.#bytes += chunk.length;
+    if (this.#collector !== undefined) this.#buffer(chunk, isLast);
+    if (!isLast && this.#bytes <= LINGER_BYTES + this.#limitBytes) return;
+    this.#pending = false;
+    this.#onRead?.();
+    this.#onRead = undefined;
+  }
+
+  #buffer(chunk: Uint8Array, isLast: boolean): void {
+    if (this.#bytes > this.#limitBytes) {
+      this.#chunks = [];
+      this.#complete(undefined);
+      return;
+    }
+    if (chunk.length > 0) this.#chunks.push(chunk.slice());
+    if (isLast) this.#complete(concat(this.#chunks, this.#bytes));
+  }
+
+  #complete(body: Uint8Array | undefined): void {
+    const collector = this.#collector;
+    this.#collector = undefined;
+    this.#chunks = [];
+    collector?.(body);
+  }
+}

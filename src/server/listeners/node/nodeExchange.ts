@@ -1,0 +1,144 @@
+/** `HttpExchange` on top of node:http. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type {
+  ExchangeHost,
+  FlowControl,
+  HttpExchange,
+  Reply,
+  ReplyStream,
+  RequestHeaders,
+} from '../../http/exchange.js';
+import { copyReply } from '../../http/replies.js';
+import { RequestBody } from '../../http/requestBody.js';
+
+function headersOf(request: IncomingMessage): RequestHeaders {
+  const { headers } = request;
+  return {
+    authorization: headers.authorization ?? '',
+    contentType: headers['content-type'] ?? '',
+    contentLength: headers['content-length'] ?? '',
+    ifMatch: headers['if-match'] ?? '',
+    ifNoneMatch: headers['if-none-match'] ?? '',
+    level: String(headers['orlop-level'] ?? ''),
+    session: String(headers['orlop-session'] ?? ''),
+    origin: headers.origin ?? '',
+    fetchSite: String(headers['sec-fetch-site'] ?? ''),
+    host: headers.host ?? '',
+  };
+}
+
+/** How long a client may stop reading its reply. Matches uWebSockets.js. */
+const WRITE_TIMEOUT_MS = 10_000;
+
+const EMPTY = new Uint8Array(0);
+
+function hasBody({ headers }: IncomingMessage): boolean {
+  return (headers['content-length'] ?? '0') !== '0' || headers['transfer-encoding'] !== undefined;
+}
+
+export class NodeExchange implements HttpExchange {
+  readonly method: string;
+  readonly path: string;
+  readonly query: string;
+  readonly headers: RequestHeaders;
+  readonly #body: RequestBody;
+  readonly #request: IncomingMessage;
+  readonly #response: ServerResponse;
+  readonly #host: ExchangeHost;
+  #abortCallbacks: (() => void)[] = [];
+  #ended = false;
+
+  constructor(request: IncomingMessage, response: ServerResponse, host: ExchangeHost) {
+    const url = request.url ?? '/';
+    const queryAt = url.indexOf('?');
+    this.method = request.method ?? 'GET';
+    this.path = queryAt < 0 ? url : url.slice(0, queryAt);
+    this.query = queryAt < 0 ? '' : url.slice(queryAt + 1);
+    this.headers = headersOf(request);
+    this.#body = new RequestBody(hasBody(request));
+    this.#request = request;
+    this.#response = response;
+    this.#host = host;
+    request.on('data', (chunk: Buffer) => host.guard(() => this.#body.push(chunk, false)));
+    request.on('end', () => host.guard(() => this.#body.push(EMPTY, true)));
+    response.on('close', () => host.guard(() => this.#onClose()));
+  }
+
+  #onClose(): void {
+    this.#host.pendingReplies.delete(this);
+    if (this.#ended) return;
+    this.#ended = true;
+    for (const callback of this.#abortCallbacks) callback();
+  }
+
+  onAborted(callback: () => void): void {
+    this.#abortCallbacks.push(callback);
+  }
+
+  collect(limitBytes: number, done: (body: Uint8Array | undefined) => void): void {
+    this.#body.collect(limitBytes, done);
+  }
+
+  receive(onChunk: (chunk: Uint8Array, isLast: boolean) => void): FlowControl {
+    this.#body.receive(onChunk);
+    return { pause: () => this.#request.pause(), resume: () => this.#request.resume() };
+  }
+
+  stream(head: Omit<Reply, 'body'>, onDrain: () => void, open: (body: ReplyStream) => void): void {
+    this.#body.whenRead(() => {
+      if (this.#ended) return;
+      const response = this.#response;
+      response.on('drain', () => this.#host.guard(onDrain));
+      this.#writeHead(head.status, head.headers);
+      open({
+        write: (bytes) => this.#ended || response.write(bytes.slice()),
+        extendTimeout: () => response.setTimeout(WRITE_TIMEOUT_MS),
+        end: () => this.#finish(() => this.#endWhenSent()),
+        abort: () => this.#finish(() => response.destroy()),
+      });
+    });
+  }
+
+  #finish(end: () => void): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    end();
+  }
+
+  respond(reply: Reply): void {
+    if (this.#ended) return;
+    this.#abortCallbacks = [];
+    this.#request.resume();
+    // node:http sends asynchronously, and the caller may reuse its buffer before then.
+    const copy = copyReply(reply);
+    this.#body.whenRead(() => this.#send(copy));
+  }
+
+  #send(reply: Reply): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    const { body } = reply;
+    const headers = new Map(reply.headers);
+    const bodyless = reply.status === 204 || reply.status === 304;
+    if (!bodyless) headers.set('content-length', String(Buffer.byteLength(body)));
+    this.#writeHead(reply.status, [...headers]);
+    if (!bodyless && this.method !== 'HEAD' && body.length > 0) this.#response.write(body);
+    this.#endWhenSent();
+  }
+
+  #writeHead(status: number, headers: Reply['headers']): void {
+    this.#host.pendingReplies.add(this);
+    this.#response.setTimeout(WRITE_TIMEOUT_MS, () => this.#response.destroy());
+    this.#response.writeHead(status, headers.flat());
+  }
+
+  /**
+   * Ends the reply only after the buffer drains. A closing server treats a connection whose reply
+   * has ended as idle, and would drop the unsent part.
+   */
+  #endWhenSent(): void {
+    const response = this.#response;
+    if (response.writableNeedDrain) response.once('drain', () => response.end());
+    else response.end();
+  }
+}

@@ -1,0 +1,309 @@
+/**
+ * Everything one thread needs to serve requests: the pipeline over its lane, its WebSocket
+ * connections and their timeouts, and the HTTP router. A listener supplies the sockets.
+ */
+
+import type { Clock } from '../base/clock.js';
+import { type Random, seededRandom } from '../base/random.js';
+import { sleep, type Timer, type Timers } from '../base/timers.js';
+import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
+import type { SharedClusterState } from '../cluster/sharedClusterState.js';
+import type { ClusterView } from '../cluster/topology/view.js';
+import { Forwarder } from '../cluster/transport/forwarder.js';
+import { ResponderCipher } from '../cluster/transport/linkCipher.js';
+import { PeerAuthenticator } from '../cluster/transport/peerCredentials.js';
+import { systemAsyncDevice } from '../persistence/disk/asyncDevice.js';
+import { DataKeys } from '../persistence/disk/encryption.js';
+import { RecordReader } from '../persistence/tier/recordReader.js';
+import {
+  COUNTER,
+  type CounterName,
+  DRAINING,
+  increment,
+  type SharedState,
+  type ThreadCounters,
+} from '../pipeline/counters.js';
+import type { LogLink, TierLink } from '../pipeline/executor.js';
+import { commandTotals, LatencySampler } from '../pipeline/latency.js';
+import type { Limits } from '../pipeline/limits.js';
+import type { Pipeline } from '../pipeline/pipeline.js';
+import type { Session } from '../pipeline/session.js';
+import { CLOSE_GOING_AWAY, CLOSE_TOO_MANY } from '../protocol/wire.js';
+import { Authenticator } from '../security/authenticator.js';
+import type { StoreLane } from '../store/lane.js';
+import type { Store } from '../store/store.js';
+import type { ExchangeHost, HttpExchange } from './http/exchange.js';
+import { isLocalOrigin } from './http/origin.js';
+import { type AdminHandler, HttpRouter } from './http/router.js';
+import { buildPipeline } from './stages.js';
+import { CLOSE_OUTCOME_UNKNOWN, closeReason } from './websocket/closeCodes.js';
+import { Connection, type ConnectionDeps } from './websocket/connection.js';
+import { Handshake } from './websocket/handshake.js';
+import type { Socket } from './websocket/socket.js';
+import { Timeouts, tickMs } from './websocket/timeouts.js';
+
+/** The connections that a drain closes. */
+export type DrainScope = 'clients' | 'all';
+
+export interface ServerThreadDeps {
+  readonly store: Store;
+  readonly lane: StoreLane;
+  readonly sharedState: SharedState;
+  readonly limits: Limits;
+  /** Digest of the auth token, if one is set. */
+  readonly tokenDigest: Uint8Array | undefined;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly handleAdmin: AdminHandler;
+  readonly cluster: ClusterView;
+  /** The data log, if persistence is on. */
+  readonly log: LogLink | undefined;
+  /** Absent on a standalone node. */
+  readonly clusterState: SharedClusterState | undefined;
+  /** Called once, after an error that leaves this thread unable to serve. */
+  readonly onFailure: (error: unknown) => void;
+}
+
+const DRAIN_POLL_MS = 10;
+/** How often to check whether requests routed under the previous topology have executed. */
+const TOPOLOGY_POLL_MS = 2;
+/** Interval for closing data log files that have not been read recently. */
+const CLOSE_IDLE_FILES_MS = 10_000;
+
+export class ServerThread implements ExchangeHost {
+  readonly router: HttpRouter;
+  readonly limits: Limits;
+  readonly lane: StoreLane;
+  readonly counters: ThreadCounters;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly pendingReplies = new Set<HttpExchange>();
+  /** Absent on a standalone node. */
+  readonly forwarder: Forwarder | undefined;
+  readonly #deps: ServerThreadDeps;
+  readonly pipeline: Pipeline;
+  readonly #connectionDeps: ConnectionDeps;
+  readonly #timeouts: Timeouts;
+  readonly #authenticator: Authenticator;
+  readonly #timeoutTimer: Timer;
+  #failed = false;
+
+  constructor(deps: ServerThreadDeps) {
+    const { lane, sharedState, limits, clock, timers, cluster, clusterState } = deps;
+    this.#deps = deps;
+    this.lane = lane;
+    this.limits = limits;
+    this.clock = clock;
+    this.timers = timers;
+    this.counters = sharedState.counters(lane.index);
+    this.#authenticator = new Authenticator(deps.tokenDigest);
+    this.forwarder =
+      clusterState &&
+      new Forwarder({
+        self: () => cluster.self,
+        credentials: clusterState.credentials,
+        clock,
+        timers,
+        random: deps.random,
+      });
+    this.pipeline = this.#createPipeline();
+    this.#connectionDeps = this.#createConnectionDeps();
+    this.router = this.#createRouter();
+    this.#timeouts = new Timeouts(clock, limits.frameTimeoutMs);
+    this.#timeoutTimer = timers.every(tickMs(limits.frameTimeoutMs), () => this.guard(this.#tick));
+    this.#timeoutTimer.unref();
+    clusterState?.credentials.keys?.onChange(() => this.#rekey());
+    cluster.onTopology(() => this.#onTopologyChange());
+  }
+
+  #createConnectionDeps(): ConnectionDeps {
+    const { store, limits, cluster, clusterState, random } = this.#deps;
+    const peerAuthenticator = new PeerAuthenticator(clusterState?.credentials);
+    const keys = clusterState?.credentials.keys;
+    return {
+      pipeline: this.pipeline,
+      handshake: new Handshake(
+        this.#authenticator,
+        peerAuthenticator,
+        limits,
+        cluster,
+        store.runId,
+      ),
+      limits,
+      counters: this.counters,
+      createCipher: keys && ((send) => new ResponderCipher({ keys, random, send })),
+    };
+  }
+
+  #createRouter(): HttpRouter {
+    const { sharedState, clock, timers, random, handleAdmin, log, clusterState, cluster } =
+      this.#deps;
+    return new HttpRouter({
+      ...this.#connectionDeps,
+      sharedState,
+      clock,
+      timers,
+      random,
+      handleAdmin,
+      log,
+      progress: clusterState?.progress,
+      cluster,
+      authenticator: this.#authenticator,
+    });
+  }
+
+  /** Closes peer connections that use a cluster key that has been removed. */
+  #rekey(): void {
+    for (const session of [...this.pipeline.sessions]) {
+      if (session instanceof Connection) session.rekey();
+    }
+  }
+
+  replaceKeys(keys: readonly Uint8Array[]): void {
+    this.#deps.clusterState?.credentials.keys?.replace(keys);
+  }
+
+  /**
+   * Publishes this thread's topology version, but only after the requests routed under the previous
+   * topology have executed.
+   */
+  #onTopologyChange(): void {
+    if (!this.pipeline.idle) {
+      this.timers.after(TOPOLOGY_POLL_MS, () => this.#onTopologyChange()).unref();
+      return;
+    }
+    this.pipeline.reroute();
+    this.counters[COUNTER.topologyVersion] = this.#deps.cluster.topology?.version ?? 0;
+  }
+
+  readonly #tick = (): void => this.#timeouts.tick(this.pipeline.sessions);
+
+  #createPipeline(): Pipeline {
+    const { store, lane, clock, timers, limits, log } = this.#deps;
+    const { counters } = this;
+    const latency = new LatencySampler(commandTotals(store, lane), counters, clock);
+    const { maxPipelinedBytes } = limits;
+    const onFailure = (error: unknown): void => this.fail(error);
+    const shared = { lane, clock, timers, counters, latency, maxPipelinedBytes };
+    const tier = this.#createTierLink();
+    const { clusterState, cluster: view, random } = this.#deps;
+    const { forwarder } = this;
+    const cluster = clusterState &&
+      forwarder && {
+        progress: clusterState.progress,
+        forwarder,
+        sampler: new RequestSampler(
+          clusterState.load,
+          lane.index,
+          seededRandom(random.below(2 ** 32)),
+        ),
+      };
+    return buildPipeline({ ...shared, log, tier, view, cluster, onFailure });
+  }
+
+  /** Creates this thread's reader for values that are only on disk. */
+  #createTierLink(): TierLink | undefined {
+    const { log, timers } = this.#deps;
+    if (log?.tier === undefined) return undefined;
+    const { folder } = log.tier;
+    const keys = new DataKeys(log.secrets);
+    const reader = new RecordReader({ device: systemAsyncDevice, folder, keys });
+    timers.every(CLOSE_IDLE_FILES_MS, () => reader.closeIdle()).unref();
+    return { reader };
+  }
+
+  /** With an auth token any origin may connect, because the handshake checks the token. */
+  allowsOrigin(origin: string): boolean {
+    return this.#authenticator.requiresToken || isLocalOrigin(origin);
+  }
+
+  /** Accepts a socket, or closes it if the node is draining or at its connection limit. */
+  open(socket: Socket): Connection | undefined {
+    const { sharedState, limits, clock } = this.#deps;
+    if (sharedState.state === DRAINING || this.#failed) {
+      socket.end(CLOSE_GOING_AWAY, closeReason(CLOSE_GOING_AWAY));
+      return undefined;
+    }
+    if (!sharedState.tryAddConnection(limits.maxConnections)) {
+      this.#count('rejected');
+      socket.end(CLOSE_TOO_MANY, closeReason(CLOSE_TOO_MANY));
+      return undefined;
+    }
+    this.#count('opened');
+    const connection = new Connection(this.#connectionDeps, socket, clock.monotonicMs());
+    this.pipeline.open(connection);
+    return connection;
+  }
+
+  /** Must be called exactly once per connection, when its socket has closed. */
+  close(connection: Connection): void {
+    connection.onClose();
+    this.#count('closed');
+    this.#deps.sharedState.removeConnections(1);
+  }
+
+  #count(name: CounterName): void {
+    increment(this.counters, COUNTER[name]);
+  }
+
+  /** Runs `work`, such as a socket event handler. An exception fails this thread. */
+  guard(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  /** Reports that this thread can no longer serve. Only the first call has an effect. */
+  fail(error: unknown): void {
+    if (this.#failed) return;
+    this.#failed = true;
+    this.#timeoutTimer.cancel();
+    this.#deps.onFailure(error);
+  }
+
+  /** Waits up to `drainMs` for all responses to be sent, then closes the connections in `scope`. */
+  async drain(drainMs: number, scope: DrainScope): Promise<void> {
+    const { clock, timers } = this.#deps;
+    const deadlineMs = clock.monotonicMs() + drainMs;
+    while (!this.#isDrained() && clock.monotonicMs() < deadlineMs)
+      await sleep(timers, DRAIN_POLL_MS);
+    // Clients take GOING_AWAY as a guarantee that requests without a response were not executed.
+    const code = this.pipeline.done && !this.#failed ? CLOSE_GOING_AWAY : CLOSE_OUTCOME_UNKNOWN;
+    if (scope === 'all') this.endAll(code);
+    else this.#end(code, ({ isPeer }) => !isPeer);
+  }
+
+  #isDrained(): boolean {
+    const done = this.pipeline.done && this.pendingReplies.size === 0;
+    return this.#failed || (done && this.pipeline.sessions.every(isIdle));
+  }
+
+  /** Cancels the thread's timers. Connections stay open. */
+  stop(): void {
+    this.#timeoutTimer.cancel();
+    this.pipeline.stop();
+  }
+
+  endAll(closeCode: number): void {
+    this.stop();
+    this.#end(closeCode, () => true);
+  }
+
+  #end(closeCode: number, matches: (session: Connection) => boolean): void {
+    for (const session of [...this.pipeline.sessions]) {
+      if (session instanceof Connection && matches(session)) session.end(closeCode);
+    }
+  }
+}
+
+/** Whether a session has nothing pending. An HTTP request is pending until its session closes. */
+function isIdle(session: Session | undefined): boolean {
+  if (session === undefined) return true;
+  if (session.principal.kind === 'node') return true;
+  if (!(session instanceof Connection)) return false;
+  if (session.queue.length > 0) return false;
+  return (session.socket?.getBufferedAmount() ?? 0) === 0;
+}

@@ -1,0 +1,65 @@
+/** Assembles a thread's request pipeline from the stages that the node's configuration needs. */
+import { Coordinator, type CoordinatorDeps } from '../cluster/coordinator/coordinator.js';
+import { tokenService } from '../cluster/coordinator/tokenService.js';
+import { TopologyService } from '../cluster/coordinator/topologyService.js';
+import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
+import type { ClusterView } from '../cluster/topology/view.js';
+import { Durability } from '../pipeline/durability.js';
+import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
+import { Services } from '../pipeline/services.js';
+
+export interface StagesDeps extends PipelineDeps {
+  readonly view: ClusterView;
+  /** Absent on a node that can never have peers. */
+  readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
+}
+
+export function buildPipeline(deps: StagesDeps): Pipeline {
+  const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
+  const pipeline = new Pipeline(deps);
+  const topology = new TopologyService(view);
+  pipeline.use(() => new Services(cluster ? [topology, tokenService] : [topology]));
+  const acks =
+    cluster &&
+    pipeline.use(
+      (deliver) =>
+        new WriteAcks({
+          progress: cluster.progress,
+          view,
+          clock,
+          timers,
+          maxHeldBytes,
+          feedIndexes: lane.arenaLanes.map(
+            (_, arena) => lane.index * lane.arenaLanes.length + arena,
+          ),
+          heads: () => lane.arenaLanes.map(({ feedHead }) => feedHead),
+          deliver,
+        }),
+    );
+  if (log?.fsync === 'always') {
+    pipeline.use((deliver) => new Durability({ walState: log.walState, maxHeldBytes, deliver }));
+  }
+  if (cluster === undefined || acks === undefined) return pipeline;
+  const { readYourWrites } = pipeline.use(
+    () =>
+      new Coordinator({
+        ...cluster,
+        view,
+        clock,
+        timers,
+        acks,
+        maxWaitingBytes: maxHeldBytes,
+        submit: (session, frame) => pipeline.submitLocal(session, frame),
+        deliver: (session, responses) => pipeline.respond(session, responses),
+        callLocal: (request, callback) => pipeline.callLocal(request, callback),
+      }),
+  );
+  pipeline.use((next) => ({
+    response(session, responses, closeCode) {
+      const { tokenState } = session;
+      const withToken = tokenState ? readYourWrites.appendToken(tokenState, responses) : responses;
+      return next(session, withToken, closeCode);
+    },
+  }));
+  return pipeline;
+}

@@ -1,0 +1,223 @@
+/**
+ * The state of one WebSocket connection: handshake, encryption between nodes, backpressure and
+ * closing. It is independent of the listener, which calls its event methods and supplies a
+ * `Socket`.
+ *
+ *                      HELLO                    output buffer full
+ *    unauthenticated ────────▶ authenticated ◀────────────────────▶ paused
+ *           │                        │              drained           │
+ *           └────────────────────────┼────────────────────────────────┘
+ *                                    ▼
+ *                     closed (`socket` is undefined)
+ */
+
+import { AUTH_TAG_BYTES, isHandshakeMessage } from '../../cluster/transport/handshakeCodec.js';
+import { NO_FRAME, type ResponderCipher } from '../../cluster/transport/linkCipher.js';
+import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
+import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import { Session } from '../../pipeline/session.js';
+import {
+  CLOSE_FRAME_TIMEOUT,
+  CLOSE_GOING_AWAY,
+  CLOSE_MALFORMED,
+  CLOSE_SLOW_READER,
+  CLOSE_TEXT,
+  CLOSE_TOO_BIG,
+  CLOSE_TOO_MUCH_PIPELINED,
+  CLOSE_UNAUTHENTICATED,
+} from '../../protocol/wire.js';
+import { CLIENT, PEER, UNAUTHENTICATED } from '../../security/principal.js';
+import { closeCounter, closeReason } from './closeCodes.js';
+import type { Handshake } from './handshake.js';
+import type { Socket } from './socket.js';
+
+/** Shared by all connections of a thread. */
+export interface ConnectionDeps {
+  readonly pipeline: Pipeline;
+  readonly handshake: Handshake;
+  readonly limits: Limits;
+  readonly counters: ThreadCounters;
+  /** Creates the cipher for a connection from a peer. Absent without cluster keys. */
+  readonly createCipher?: ((send: (message: Uint8Array) => void) => ResponderCipher) | undefined;
+}
+
+/** Results of `Socket.send`. */
+const DROPPED = 2;
+const SENT = 1;
+
+export class Connection extends Session {
+  /** Monotonic time of the accept, or of the last timeout check that found activity. */
+  lastActiveMs: number;
+  /** A frame or a pong has arrived since the last timeout check. */
+  active = true;
+  /** A keepalive ping is outstanding. */
+  pingPending = false;
+  /** Size of the output buffer at the last timeout check. */
+  bufferedBytes = 0;
+  readonly #deps: ConnectionDeps;
+  #socket: Socket | undefined;
+  /** Set if the other side is a peer that uses encryption. */
+  #cipher: ResponderCipher | undefined;
+
+  constructor(deps: ConnectionDeps, socket: Socket, nowMs: number) {
+    super(UNAUTHENTICATED);
+    this.#deps = deps;
+    this.#socket = socket;
+    this.lastActiveMs = nowMs;
+  }
+
+  /** Undefined once the connection has ended. */
+  get socket(): Socket | undefined {
+    return this.#socket;
+  }
+
+  /** True after a successful HELLO. */
+  get isAuthenticated(): boolean {
+    return this.principal !== UNAUTHENTICATED;
+  }
+
+  /** Handles a binary message. `bytes` is not retained. */
+  receive(bytes: Uint8Array): void {
+    const { counters, limits } = this.#deps;
+    if (this.#socket === undefined) return;
+    const length = bytes.length;
+    this.active = true;
+    increment(counters, COUNTER.framesIn);
+    increment(counters, COUNTER.bytesIn, length);
+    const tagBytes = this.#cipher === undefined ? 0 : AUTH_TAG_BYTES;
+    if (length - tagBytes > limits.maxFrameBytes) {
+      this.#reject(CLOSE_TOO_BIG);
+      return;
+    }
+    const frame = this.#decrypt(bytes);
+    if (frame === undefined) this.#reject(CLOSE_UNAUTHENTICATED);
+    else if (frame === NO_FRAME) return;
+    else if (!this.isAuthenticated) this.#authenticate(frame);
+    else if (frame.length === 0) this.#reject(CLOSE_MALFORMED);
+    else this.#deps.pipeline.submit(this, frame);
+  }
+
+  /** Returns the plaintext frame, `NO_FRAME` for a control message, or undefined if invalid. */
+  #decrypt(bytes: Uint8Array): Uint8Array | undefined {
+    const { createCipher } = this.#deps;
+    const startsEncryption =
+      createCipher !== undefined && !this.isAuthenticated && isHandshakeMessage(bytes);
+    if (this.#cipher === undefined && startsEncryption) {
+      // The cipher protects its own control messages, so they bypass `#send`.
+      this.#cipher = createCipher((message) => this.#transmit(message));
+    }
+    return this.#cipher === undefined ? bytes : this.#cipher.receive(bytes);
+  }
+
+  /** Closes the connection if its cluster key has been removed; the peer then reconnects. */
+  rekey(): void {
+    if (this.#cipher?.hasValidKey === false) this.end(CLOSE_GOING_AWAY);
+  }
+
+  receiveText(): void {
+    this.#reject(CLOSE_TEXT);
+  }
+
+  /** Closes because of an invalid message, after executing the requests that preceded it. */
+  #reject(closeCode: number): void {
+    this.#deps.pipeline.flush();
+    this.end(closeCode);
+  }
+
+  #authenticate(bytes: Uint8Array): void {
+    const { handshake } = this.#deps;
+    const result = handshake.process(bytes, this.#cipher !== undefined);
+    const { responses, rest, isPeer, closeCode, reason } = result;
+    const bufferedBytes = this.#socket?.getBufferedAmount() ?? 0;
+    if (bufferedBytes + responses.length > MAX_HANDSHAKE_UNREAD_BYTES) {
+      this.end(CLOSE_SLOW_READER);
+      return;
+    }
+    if (responses.length > 0) this.#send(responses);
+    if (closeCode !== 0) {
+      this.end(closeCode, reason);
+      return;
+    }
+    if (rest === undefined) return;
+    this.principal = isPeer ? PEER : CLIENT;
+    if (rest.length > 0) this.#deps.pipeline.submit(this, rest);
+  }
+
+  /** Returns true if the output buffer is full and the session must be paused. */
+  #send(responses: Uint8Array): boolean {
+    if (this.#socket === undefined) return false;
+    return this.#transmit(this.#cipher === undefined ? responses : this.#cipher.encrypt(responses));
+  }
+
+  #transmit(message: Uint8Array): boolean {
+    const socket = this.#socket;
+    if (socket === undefined) return false;
+    const { counters, limits } = this.#deps;
+    const sent = socket.send(message, true);
+    increment(counters, COUNTER.messagesOut);
+    increment(counters, COUNTER.bytesOut, message.length);
+    if (sent === SENT) return false;
+    // The listener's limit is far above ours. A dropped message leaves a gap in the responses.
+    if (sent === DROPPED) this.end(CLOSE_SLOW_READER);
+    return sent !== DROPPED && socket.getBufferedAmount() >= limits.maxBackpressureBytes;
+  }
+
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
+    const backpressured = responses.length > 0 && this.#send(responses);
+    if (closeCode === 0) return backpressured;
+    this.end(closeCode);
+    return false;
+  }
+
+  override resumeIfWritable(): void {
+    this.onDrain();
+  }
+
+  override overflow(): void {
+    this.end(CLOSE_TOO_MUCH_PIPELINED);
+  }
+
+  /** Called when the output buffer has shrunk. */
+  onDrain(): void {
+    if (this.paused && this.#socket !== undefined && !this.isBackpressured)
+      this.#deps.pipeline.resume(this);
+  }
+
+  override get isBackpressured(): boolean {
+    const bufferedBytes = this.#socket?.getBufferedAmount() ?? 0;
+    return bufferedBytes >= this.#deps.limits.maxBackpressureBytes / 2;
+  }
+
+  /**
+   * Closes after a timeout or for a slow reader. An unauthenticated connection gets no close frame:
+   * the listener would keep its partial frame buffered until the other side closed too.
+   */
+  expire(slowReader: boolean): void {
+    const closeCode = slowReader ? CLOSE_SLOW_READER : CLOSE_FRAME_TIMEOUT;
+    if (this.isAuthenticated) this.end(closeCode);
+    else this.#detach(closeCode)?.close();
+  }
+
+  /** Closes with a close frame. */
+  end(closeCode: number, reason = closeReason(closeCode)): void {
+    this.#detach(closeCode)?.end(closeCode, reason);
+  }
+
+  /** Removes the session from the pipeline and returns the socket, which the caller must close. */
+  #detach(closeCode: number): Socket | undefined {
+    const socket = this.#socket;
+    if (socket === undefined) return undefined;
+    const counter = closeCounter(closeCode);
+    if (counter !== undefined) increment(this.#deps.counters, COUNTER[counter]);
+    this.#socket = undefined;
+    this.#deps.pipeline.close(this);
+    return socket;
+  }
+
+  /** Called when the socket has closed, from either side. */
+  onClose(): void {
+    this.#socket = undefined;
+    this.#deps.pipeline.close(this);
+  }
+}

@@ -1,0 +1,20 @@
+/**
+ * A WebSocket, independent of the listener. The method names are those of uWebSockets.js, so that
+ * its sockets need no wrapper on the response path. No method may be called after either side has
+ * closed the socket.
+ */
+export interface Socket {
+  /**
+   * Sends one binary message; `bytes` may be reused afterwards. Returns 1 if the kernel took all of
+   * it, 0 if some was buffered, and 2 if it was dropped because the buffer is full.
+   */
+  send(bytes: Uint8Array, isBinary: true): number;
+  /** Bytes buffered because the other side is not reading. */
+  getBufferedAmount(): number;
+  /** The other side responds with a pong as soon as it has no partly sent frame. */
+  ping(): number;
+  /** Sends a close frame after the buffered data. */
+  end(code: number, reason: string): void;
+  /** Closes without a close frame and discards partly sent or received data. */
+  close(): void;
+}

@@ -1,0 +1,106 @@
+/**
+ * Closes connections that hold resources without making progress (slowloris protection):
+ *
+ * - Unauthenticated connections that send no HELLO within the frame timeout, or leave responses
+ *   unread. Each can buffer a maximum-size frame, so the timeout is much shorter when many are
+ *   waiting.
+ * - Connections with an unfinished frame. Listeners do not report partial frames, and their idle
+ *   timers restart on every byte, so a trickle would hold a socket forever. But a WebSocket cannot
+ *   send a pong in the middle of a frame. A connection is therefore pinged after half a timeout of
+ *   silence, and closed if it completes neither a pong nor a frame within one more timeout. Healthy
+ *   clients send pongs automatically and may idle indefinitely. A frame always gets at least one
+ *   timeout, and less than two.
+ * - Slow readers: the ping is stuck behind their unread responses, or they are paused. A connection
+ *   counts as alive while its output buffer shrinks.
+ *
+ * One case is not detected: a fragmented message can stay unfinished while pongs are sent between
+ * its fragments. That holds at most one frame's worth of memory, and only an authenticated client
+ * can keep it up beyond the handshake timeout.
+ *
+ * Each tick checks all unauthenticated connections but only a fraction of the others, so that
+ * thousands of idle connections are not pinged at once.
+ */
+import type { Clock } from '../../base/clock.js';
+import { MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
+import type { Session } from '../../pipeline/session.js';
+import { Connection } from './connection.js';
+
+/** Each authenticated connection is checked once in this many ticks. */
+const STRIPES = 4;
+const CHECKS_PER_TIMEOUT = 8;
+const MIN_TICK_MS = 10;
+const MAX_TICK_MS = 1000;
+/** With more unauthenticated connections than this on a thread ... */
+const CROWDED_THRESHOLD = 16;
+/** ... each must send its HELLO within this time. */
+const CROWDED_HELLO_MS = 2000;
+
+/** The interval at which to call `Timeouts.tick`. */
+export function tickMs(frameTimeoutMs: number): number {
+  const wantedMs = Math.floor(frameTimeoutMs / (CHECKS_PER_TIMEOUT * STRIPES));
+  return Math.min(MAX_TICK_MS, Math.max(MIN_TICK_MS, wantedMs));
+}
+
+function isUnauthenticated(session: Session | undefined): session is Connection {
+  return session instanceof Connection && !session.isAuthenticated;
+}
+
+export class Timeouts {
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  #stripe = 0;
+
+  constructor(clock: Clock, frameTimeoutMs: number) {
+    this.#clock = clock;
+    this.#timeoutMs = frameTimeoutMs;
+  }
+
+  /** Checks all unauthenticated connections and the next stripe of the others. */
+  tick(sessions: readonly (Session | undefined)[]): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#checkUnauthenticated(sessions.filter(isUnauthenticated), nowMs);
+    this.#stripe = (this.#stripe + 1) % STRIPES;
+    for (let slot = this.#stripe; slot < sessions.length; slot += STRIPES) {
+      const session = sessions[slot];
+      if (session instanceof Connection && session.isAuthenticated) this.#check(session, nowMs);
+    }
+  }
+
+  #checkUnauthenticated(connections: readonly Connection[], nowMs: number): void {
+    const isCrowded = connections.length > CROWDED_THRESHOLD;
+    const timeoutMs = isCrowded ? Math.min(CROWDED_HELLO_MS, this.#timeoutMs) : this.#timeoutMs;
+    for (const connection of connections) {
+      const bufferedBytes = connection.socket?.getBufferedAmount() ?? 0;
+      if (bufferedBytes > MAX_HANDSHAKE_UNREAD_BYTES) connection.expire(true);
+      else if (nowMs - connection.lastActiveMs >= timeoutMs) connection.expire(false);
+    }
+  }
+
+  #check(connection: Connection, nowMs: number): void {
+    const socket = connection.socket;
+    if (socket === undefined) return;
+    const bufferedBytes = socket.getBufferedAmount();
+    const isReading = bufferedBytes < connection.bufferedBytes;
+    connection.bufferedBytes = bufferedBytes;
+    if (isReading || (connection.active && !connection.paused)) {
+      this.#markActive(connection, nowMs);
+    } else {
+      this.#pingOrExpire(connection, nowMs, bufferedBytes);
+    }
+  }
+
+  #markActive(connection: Connection, nowMs: number): void {
+    connection.active = false;
+    connection.pingPending = false;
+    connection.lastActiveMs = nowMs;
+  }
+
+  #pingOrExpire(connection: Connection, nowMs: number, bufferedBytes: number): void {
+    const silentMs = nowMs - connection.lastActiveMs;
+    if (silentMs >= this.#timeoutMs * 1.5) connection.expire(bufferedBytes > 0);
+    else if (silentMs >= this.#timeoutMs / 2 && !connection.pingPending) {
+      connection.pingPending = true;
+      connection.socket?.ping();
+    }
+  }
+}

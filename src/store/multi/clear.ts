@@ -1,0 +1,162 @@
+/**
+ * CLEAR for a store with several arenas.
+ *
+ * All arenas are cleared at one version, so every feed carries the same record: all items up to
+ * this version are gone. Replaying that record is then idempotent, even into a store with a
+ * different number of arenas. With a version per arena, one arena's record would erase writes made
+ * to another arena after its own clear.
+ *
+ * Within an arena, a clear takes a version that no thread's clock has reached, so a thread that
+ * read an older item cannot write a successor above the clear. Here the version must stay ahead of
+ * all clocks in all arenas until the last arena is cleared. It is therefore chosen a few
+ * milliseconds above the highest clock, and each arena reports its clock when it is cleared.
+ *
+ *   version   above 5, 7, 6   → 11
+ *   arena 0   clear at 11     → clock is 7
+ *   arena 1   clear at 11     → clock is 7
+ *   arena 2   clear at 11     → clock is 8         below 11: done
+ *
+ * If a clock catches up (this thread was preempted, or an arena made it wait), the pass restarts
+ * with a higher version. That also erases writes made in the meantime to arenas already cleared,
+ * which is the cost of not locking.
+ *
+ * The clear is not atomic across arenas. If an arena rejects it partway (its feed is not being
+ * read), only some arenas are cleared, and the response is INTERNAL: the outcome is unknown.
+ */
+import type { Lane } from '../lane.js';
+import {
+  type BarrierCodes,
+  executeOne,
+  isOk,
+  type LaneRequest,
+  type LaneResponse,
+  RESPONSE_FIELDS_AT,
+  RESPONSE_FLAGS_AT,
+  RESPONSE_STATUS_AT,
+  viewOf,
+} from './barrierRequest.js';
+import { DEADLINE_AT, FIELD_BYTES, FLAGS_AT, HEADER_BYTES, SIZE_AT } from './placement.js';
+
+/** How far the clear version leads the highest clock. A clear takes about 0.01 ms. */
+const LEAD_MS = 4n;
+
+/** The highest version the arena's clocks allow, as reported in its response. */
+function reportedClock({ bytes }: LaneResponse): bigint {
+  return viewOf(bytes).getBigUint64(RESPONSE_FIELDS_AT, true);
+}
+
+/** Strips the version from a response, since a client's CLEAR response has none. */
+function withoutVersion({ bytes, closeCode }: LaneResponse): LaneResponse {
+  const plain = bytes.slice(0, RESPONSE_FIELDS_AT);
+  viewOf(plain).setUint32(SIZE_AT, plain.length, true);
+  plain[RESPONSE_FLAGS_AT] = 0;
+  plain[RESPONSE_STATUS_AT] = 0;
+  return { bytes: plain, closeCode };
+}
+
+/** Copies the request, inserting an empty version field after the header. */
+function withVersion(request: Uint8Array, flag: number): Uint8Array {
+  const bytes = new Uint8Array(request.length + FIELD_BYTES);
+  bytes.set(request.subarray(0, HEADER_BYTES));
+  bytes.set(request.subarray(HEADER_BYTES), HEADER_BYTES + FIELD_BYTES);
+  viewOf(bytes).setUint32(SIZE_AT, bytes.length, true);
+  bytes[FLAGS_AT] = flag;
+  return bytes;
+}
+
+/** The state of one CLEAR in progress. */
+export class MultiArenaClear {
+  readonly #lanes: readonly Lane[];
+  readonly #codes: BarrierCodes;
+  readonly #original: LaneRequest;
+  /** True for a new CLEAR; false for a replicated or replayed one, which carries its version. */
+  readonly #isLocal: boolean;
+  /** The versioned request sent to each arena. */
+  readonly #bytes: Uint8Array;
+  #version = 0n;
+  /** The first arena's response, into which later ones are merged. */
+  #merged: LaneResponse | undefined;
+  #arena = 0;
+  /** Number of consecutive arenas cleared at the current version. */
+  #cleared = 0;
+  /** When the clear reached the current arena. Each arena gets the full wait timeout. */
+  #arrivalMs: number;
+
+  constructor(lanes: readonly Lane[], codes: BarrierCodes, request: LaneRequest) {
+    this.#lanes = lanes;
+    this.#codes = codes;
+    this.#original = request;
+    const { bytes } = request;
+    this.#isLocal = bytes[FLAGS_AT] === 0 && bytes[FLAGS_AT + 1] === 0;
+    this.#bytes = this.#isLocal ? withVersion(bytes, codes.flagVersion) : bytes.slice();
+    this.#arrivalMs = request.arrivalMs;
+  }
+
+  /** Resumes the clear. Returns its response, or undefined while an arena makes it wait. */
+  execute(nowMs: number): LaneResponse | undefined {
+    if (this.#isLocal && this.#version === 0n) this.#advanceVersion(BigInt(Math.floor(nowMs)));
+    while (this.#cleared < this.#lanes.length) {
+      const response = executeOne(this.#lanes[this.#arena] as Lane, this.#nextRequest(), nowMs);
+      if (response === undefined) return undefined;
+      if (!this.#isCleared(response)) return this.#rejection(response);
+      this.#merged ??= response;
+      this.#merge(this.#merged, response);
+      this.#nextArena(nowMs);
+    }
+    const result = this.#merged as LaneResponse;
+    return this.#isLocal ? withoutVersion(result) : result;
+  }
+
+  /** Picks a version above both `nowMs` and every arena's own next clear version. */
+  #advanceVersion(nowMs: bigint): void {
+    const bits = BigInt(this.#codes.counterBits);
+    const versions = this.#lanes.map((lane) => lane.clearVersion());
+    const highest = versions.reduce((a, b) => (a > b ? a : b), nowMs << bits);
+    this.#version = ((highest >> bits) + LEAD_MS) << bits;
+    viewOf(this.#bytes).setBigUint64(HEADER_BYTES, this.#version, true);
+  }
+
+  /** Only the first arena checks the caller's permissions. */
+  #nextRequest(): LaneRequest {
+    const { connection, permissions } = this.#original;
+    const { permissionsAll, permissionsMerge } = this.#codes;
+    const arrivalMs = this.#arrivalMs;
+    const bytes = this.#bytes;
+    if (this.#merged !== undefined)
+      return { connection, permissions: permissionsAll, arrivalMs, bytes };
+    const effective = this.#isLocal ? permissions | permissionsMerge : permissions;
+    return { connection, permissions: effective, arrivalMs, bytes };
+  }
+
+  /** EXISTS means the arena was already cleared at this version or a later one. */
+  #isCleared(result: LaneResponse): boolean {
+    return isOk(result) || result.bytes[RESPONSE_STATUS_AT] === this.#codes.exists;
+  }
+
+  /** A rejection by the first arena is final; after a partial clear the outcome is unknown. */
+  #rejection(response: LaneResponse): LaneResponse {
+    if (this.#merged === undefined) return response;
+    const result = withoutVersion(this.#merged);
+    result.bytes[RESPONSE_STATUS_AT] = this.#codes.internal;
+    return result;
+  }
+
+  /** Merges an arena's status and clock, and restarts the pass if the clock has caught up. */
+  #merge(result: LaneResponse, response: LaneResponse): void {
+    const clock = reportedClock(response);
+    if (isOk(response)) result.bytes[RESPONSE_STATUS_AT] = 0;
+    if (clock > reportedClock(result))
+      viewOf(result.bytes).setBigUint64(RESPONSE_FIELDS_AT, clock, true);
+    if (!this.#isLocal || clock < this.#version) return;
+    this.#advanceVersion(clock >> BigInt(this.#codes.counterBits));
+    this.#cleared = -1;
+  }
+
+  /** Moves to the next arena and drops the deadline, since a started clear must finish. */
+  #nextArena(nowMs: number): void {
+    this.#cleared++;
+    this.#arena = (this.#arena + 1) % this.#lanes.length;
+    this.#arrivalMs = nowMs;
+    this.#bytes.fill(0, DEADLINE_AT, DEADLINE_AT + 2);
+  }
+}

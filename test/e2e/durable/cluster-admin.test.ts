@@ -1,0 +1,292 @@
+/** Cluster administration over HTTP and the CLI, against real nodes. */
+import { spawn } from 'node:child_process';
+import { afterEach, describe, expect, it } from 'vitest';
+import { packageFile } from '../../../src/base/packageRoot.js';
+import { orlop } from '../support/cli.js';
+import { fetchNodes, freePorts, startMember, waitForView } from '../support/cluster.js';
+import { plainEnvironment, type TestServer } from '../support/server.js';
+
+const LIMIT = { timeout: 60_000, interval: 50 };
+const running: TestServer[] = [];
+afterEach(async () => {
+  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
+});
+
+async function startCluster(
+  flags: readonly string[] = [],
+): Promise<[TestServer, TestServer, TestServer]> {
+  const ports = await freePorts(3);
+  const names = ['a', 'b', 'c'];
+  const all = await Promise.all(
+    names.map((name, at) => startMember(name, ports[at] ?? 0, ports, flags)),
+  );
+  running.push(...all);
+  for (const server of all) {
+    await waitForView(server, 'a alive, b alive, c alive');
+    await expect
+      .poll(async () => (await fetchNodes(server)).topology?.members.length, LIMIT)
+      .toBe(3);
+  }
+  return all as [TestServer, TestServer, TestServer];
+}
+
+async function status({ httpUrl }: TestServer): Promise<{
+  nodes: { id: string; status: string; keys: number | null; uptime: number | null }[];
+  health: { overall: string; issues: string[] };
+}> {
+  return (await fetch(`${httpUrl}/cache/cluster/status`)).json() as ReturnType<typeof status>;
+}
+
+function send(server: TestServer, path: string, method: string, body?: object): Promise<Response> {
+  const headers = { 'content-type': 'application/json' };
+  const text = body === undefined ? null : JSON.stringify(body);
+  return fetch(`${server.httpUrl}${path}`, { method, headers, body: text });
+}
+
+describe('cluster administration', () => {
+  it('reports replication lag and cluster-wide metrics on any node', async () => {
+    const [a, b, c] = await startCluster();
+    for (let n = 0; n < 20; n++) {
+      const body = { method: 'PUT', body: 'x', headers: { 'orlop-level': 'all' } };
+      const put = async () => (await fetch(`${a.httpUrl}/v1/keys/k${n}`, body)).status;
+      await expect.poll(put, LIMIT).toBe(204);
+    }
+    const replication = async (): Promise<unknown> =>
+      (await fetch(`${b.httpUrl}/cache/replication`)).json();
+    await expect.poll(replication, LIMIT).toMatchObject({
+      factor: 3,
+      peers: ['a', 'c'].map((id) => ({
+        id,
+        connected: true,
+        lag: { records: 0, seconds: 0 },
+        hints: { count: 0, bytes: 0 },
+        last_repair: { complete: true },
+      })),
+      repairs: { runs: expect.any(Number), equal: expect.any(Number) },
+    });
+    const metric = async (server: TestServer, line: RegExp, query = ''): Promise<number> => {
+      const body = await (await fetch(`${server.httpUrl}/metrics${query}`)).text();
+      return Number(line.exec(body)?.[1] ?? Number.NaN);
+    };
+    const items = /^orlop_items (\d+)$/m;
+    expect(await metric(a, items)).toBe(20);
+    // A node that responds too slowly is omitted from the sum.
+    await expect.poll(() => metric(b, items, '?scope=cluster'), LIMIT).toBe(60);
+    expect(
+      await metric(b, /^orlop_cluster_members\{state="alive"\} (\d+)$/m, '?scope=cluster'),
+    ).toBe(3);
+    expect(await metric(b, /^orlop_replication_lag_records\{peer="a"\} (\d+)$/m)).toBe(0);
+    await c.freeze();
+    await expect.poll(() => metric(b, items, '?scope=cluster'), LIMIT).toBe(40);
+    expect(await metric(b, /^orlop_cluster_node_up\{node="c"\} (\d)$/m, '?scope=cluster')).toBe(0);
+    c.process.kill('SIGCONT');
+    expect((await fetch(`${a.httpUrl}/metrics?scope=all`)).status).toBe(400);
+  });
+
+  it('shows and changes the cluster through any node', async () => {
+    const [a, b, c] = await startCluster();
+    // A node that responds too slowly has no statistics.
+    const stats = { status: 'alive', keys: expect.any(Number), uptime: expect.any(Number) };
+    await expect
+      .poll(() => status(a), LIMIT)
+      .toMatchObject({
+        cluster_name: 'orlop',
+        partitioning: { algorithm: 'consistent-hashing' },
+        replication: { factor: 3, consistency: 'one' },
+        nodes: ['a', 'b', 'c'].map((id) => ({ id, ...stats })),
+      });
+    const weightResponse = await send(b, '/cache/cluster/nodes', 'POST', { id: 'c', weight: 3 });
+    expect([weightResponse.status, await weightResponse.json()]).toMatchObject([
+      200,
+      { topology_version: expect.any(Number) },
+    ]);
+    const { topology } = await fetchNodes(b);
+    expect(topology?.members).toContainEqual({ id: 'c', weight: 3 });
+    expect((await send(b, '/cache/cluster/nodes', 'POST', { id: 'x', weight: 3 })).status).toBe(
+      404,
+    );
+    expect((await send(b, '/cache/cluster/nodes', 'POST', { id: 'c' })).status).toBe(400);
+    expect((await send(b, '/cache/cluster/nodes/x', 'DELETE')).status).toBe(404);
+    const rebalanced = await orlop(['cluster', 'rebalance', '--url', c.url]);
+    expect(rebalanced).toMatchObject({ code: 0 });
+    await expect
+      .poll(async () => (await fetchNodes(a)).topology?.members, LIMIT)
+      .toContainEqual({ id: 'c', weight: 1 });
+    const partitioning = await (await fetch(`${a.httpUrl}/cache/partitioning`)).json();
+    expect(partitioning).toMatchObject({ partitions: 16_384, copies: 3 });
+    const rateSettings = { rate: 1 << 20, threshold: 25 };
+    const setRate = async () =>
+      (await send(a, '/cache/cluster/rebalance', 'POST', rateSettings)).json();
+    await expect.poll(setRate, LIMIT).toEqual({ ...rateSettings, unconfirmed: [] });
+    const fromPeer = await (await fetch(`${b.httpUrl}/cache/partitioning`)).json();
+    expect(fromPeer).toMatchObject({ rebalance: rateSettings });
+    for (const wrong of [{ rate: 1 }, []]) {
+      expect((await send(a, '/cache/cluster/rebalance', 'POST', wrong)).status).toBe(400);
+    }
+    expect(await orlop(['cluster', 'set-rate', '64mb', '--url', c.url])).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('64mb per second, threshold 25 %'),
+    });
+    const shown = await orlop(['cluster', 'status', '--url', a.url]);
+    expect(shown.stdout).toMatch(/^cluster orlop: /);
+    expect(shown.stdout).toMatch(/^c +127\.0\.0\.1:\d+ +alive +owner +33\.33 % /m);
+    const owners = await orlop(['cluster', 'slots', '866', '--url', a.url]);
+    expect(owners.stdout.trim().split(' ').sort()).toEqual(['a', 'b', 'c']);
+    expect(await orlop(['cluster', 'slots', '16384', '--url', a.url])).toMatchObject({ code: 2 });
+    expect(await orlop(['cluster', 'nodes', '--url', a.url])).toMatchObject({ code: 0 });
+    const forbidden = await orlop(['cluster', 'forget', 'b', '--url', a.url]);
+    expect(forbidden).toMatchObject({ code: 2 });
+    expect(forbidden.stderr).toContain('b is alive');
+  });
+
+  it('explains why a member cannot be replaced or removed', async () => {
+    const [a, b, c] = await startCluster();
+    const setWeight = async (id: string, weight: number): Promise<number> =>
+      (await send(a, '/cache/cluster/nodes', 'POST', { id, weight })).status;
+    expect([await setWeight('c', 3), await setWeight('b', 0)]).toEqual([200, 200]);
+    const replaced = await send(b, '/cache/cluster/nodes', 'POST', { id: 'b', replaces: 'c' });
+    expect([replaced.status, await replaced.json()]).toEqual([
+      409,
+      { error: 'REFUSED', message: expect.stringMatching(/^c is alive: run ".* set-weight b 3"/) },
+    ]);
+    expect(await setWeight('a', 0)).toBe(200);
+    for (const server of [a, c]) {
+      const needed = await send(server, '/cache/cluster/nodes/c', 'DELETE');
+      expect([needed.status, await needed.json()]).toEqual([
+        409,
+        { error: 'REFUSED', message: expect.stringMatching(/^the node cannot leave: /) },
+      ]);
+    }
+  });
+
+  it('reports a dead node and forgets it', async () => {
+    const [a, , c] = await startCluster();
+    await c.stop('SIGKILL');
+    await waitForView(a, 'a alive, b alive, c dead');
+    const { health } = await status(a);
+    expect(health.overall).toBe('degraded');
+    expect(health.issues[0]).toMatch(/^c has been dead for \d+ s$/);
+    expect(await orlop(['cluster', 'forget', 'c', '--url', a.url])).toMatchObject({ code: 0 });
+    const { topology } = await fetchNodes(a);
+    expect(topology?.members.map(({ id }) => id)).toEqual(['a', 'b']);
+  });
+
+  it('permanently replaces a dead node with a live standby', async () => {
+    const [a, , c] = await startCluster();
+    const list = (await fetchNodes(a)).nodes.map(({ gossip_port }) => gossip_port);
+    for (const id of ['d', 'e']) running.push(await startMember(id, 0, list, ['--weight', '0']));
+    const members = async () => (await fetchNodes(a)).topology?.members;
+    await expect.poll(members, LIMIT).toHaveLength(5);
+    await Promise.all([c, running.at(-1)].map((server) => server?.stop('SIGKILL')));
+    await waitForView(a, 'a alive, b alive, c dead, d alive, e dead');
+    const replace = async (id: string): Promise<number> =>
+      (await send(a, '/cache/cluster/nodes', 'POST', { id, replaces: 'c' })).status;
+    expect([await replace('e'), await replace('d')]).toEqual([409, 200]);
+    expect(await orlop(['cluster', 'rebalance', '--url', a.url])).toMatchObject({ code: 0 });
+    expect(await members()).toContainEqual({ id: 'd', weight: 1 });
+  });
+
+  it('reports a change as pending without a majority', async () => {
+    const [a, ...others] = await startCluster();
+    await Promise.all(others.map((server) => server.stop('SIGKILL')));
+    const { stdout } = await orlop(['cluster', 'set-weight', 'a', '2', '--url', a.url]);
+    expect(stdout).toContain('the change is pending');
+  });
+
+  it('stops the second node on a name conflict and keeps the first', async () => {
+    const [a, b] = await startCluster();
+    const list = (await fetchNodes(a)).nodes.map(({ gossip_port }) => gossip_port);
+    const second = await startMember('b', 0, list);
+    running.push(second);
+    await expect.poll(second.output, LIMIT).toContain('is already named b: use another --name');
+    expect((await second.exited).code).not.toBe(0);
+    const body = { method: 'PUT', body: 'x', headers: { 'orlop-level': 'all' } };
+    await expect
+      .poll(async () => (await fetch(`${a.httpUrl}/v1/keys/k`, body)).ok, LIMIT)
+      .toBe(true);
+    expect(await (await fetch(`${b.httpUrl}/v1/keys/k`)).text()).toBe('x');
+  });
+
+  it('rejects invalid or unreachable addresses and keeps none as a seed', async () => {
+    const [ownPort = 0, unused] = await freePorts(2);
+    const a = await startMember('a', ownPort, []);
+    running.push(a);
+    const add = async (port: unknown): Promise<number> =>
+      (await send(a, '/cache/cluster/nodes', 'POST', { address: `127.0.0.1:${port}` })).status;
+    expect(await Promise.all(['x', 99_999, ownPort, unused].map(add))).toEqual([
+      400, 400, 409, 504,
+    ]);
+    expect((await fetchNodes(a)).seeds.filter(({ self }) => !self)).toEqual([]);
+  });
+
+  it('requires the token', async () => {
+    const [port = 0] = await freePorts(1);
+    const token = { ORLOP_AUTH_TOKEN: 'let-me-in' };
+    const a = await startMember('a', port, [], [], token);
+    running.push(a);
+    for (const path of ['status', 'nodes']) {
+      expect((await fetch(`${a.httpUrl}/cache/cluster/${path}`)).status).toBe(401);
+    }
+    expect((await send(a, '/cache/cluster/nodes', 'POST', { id: 'a', weight: 2 })).status).toBe(
+      401,
+    );
+    const shown = await orlop(['cluster', 'status', '--url', a.url], { variables: token });
+    expect(shown).toMatchObject({ code: 0 });
+    const simple = await fetch(`${a.httpUrl}/cache/cluster/rebalance`, {
+      method: 'POST',
+      headers: { authorization: 'Bearer let-me-in' },
+    });
+    expect(simple.status).toBe(400);
+  });
+
+  it('adds a node that was started standalone', async () => {
+    const ports = await freePorts(2);
+    const [a, b] = [
+      await startMember('a', ports[0] ?? 0, []),
+      await startMember('b', ports[1] ?? 0, []),
+    ];
+    running.push(a, b);
+    const { cluster } = (await fetchNodes(a)).topology ?? {};
+    const added = await orlop(['cluster', 'add', `127.0.0.1:${ports[1]}`, '--url', a.url]);
+    expect(added).toMatchObject({ code: 0 });
+    for (const server of [a, b]) {
+      await expect
+        .poll(async () => (await fetchNodes(server)).topology, LIMIT)
+        .toMatchObject({ cluster, members: [{ id: 'a' }, { id: 'b' }] });
+    }
+  });
+});
+
+describe('a local cluster', () => {
+  it('rejects flags that it would have to ignore', async () => {
+    const stderr = expect.stringContaining('--name cannot be set for a local cluster');
+    expect(await orlop(['dev', '--name', 'a'])).toMatchObject({ code: 2, stderr });
+  });
+
+  it.each(['SIGINT', 'SIGHUP'] as const)('runs in one terminal and exits on %s', async (signal) => {
+    const base = 20_000 + 40 * Math.floor(Math.random() * 300);
+    const main = packageFile('dist', 'src', 'main.js');
+    const flags = ['dev', '--nodes', '3', '--port', String(base), '--memory', '16mb'];
+    const child = spawn(process.execPath, [main, ...flags], { env: plainEnvironment() });
+    let output = '';
+    child.stdout.on('data', (chunk: Buffer) => (output += chunk));
+    child.stderr.on('data', (chunk: Buffer) => (output += chunk));
+    const exited = new Promise<number | null>((resolve) => child.once('close', resolve));
+    try {
+      const memberCount = async (): Promise<number | undefined> => {
+        const reply = await fetch(`http://127.0.0.1:${base}/cache/cluster/nodes`).catch(
+          () => undefined,
+        );
+        const body = (await reply?.json()) as { topology?: { members: object[] } } | undefined;
+        return body?.topology?.members.length;
+      };
+      await expect.poll(memberCount, LIMIT).toBe(3);
+      for (const name of ['node-1', 'node-2', 'node-3']) expect(output).toContain(`${name} | `);
+      child.kill(signal);
+      expect(await exited).toBe(0);
+      expect(output.match(/exited with 0/g)?.length).toBe(3);
+    } finally {
+      child.kill('SIGKILL');
+    }
+  });
+});

@@ -1,0 +1,169 @@
+/**
+ * Read-your-writes sessions on three nodes. Replication lag is induced by writing a small value
+ * while a large one is still being replicated.
+ */
+import { execFile } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterEach, describe, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
+import { packageFile } from '../../../src/base/packageRoot.js';
+import { connect } from '../../../src/client/index.js';
+import { FrameWriter } from '../../../src/protocol/frameWriter.js';
+import {
+  decodeHelloResponse,
+  encodeHello,
+  type HelloResponse,
+} from '../../../src/protocol/hello.js';
+import { encodeRequest } from '../../../src/protocol/request.js';
+import { ResponseReader } from '../../../src/protocol/responseReader.js';
+import { OP_HELLO, SUBPROTOCOL } from '../../../src/protocol/wire.js';
+import { fetchNodes, freePorts, startMember, waitForView } from '../support/cluster.js';
+import type { TestServer } from '../support/server.js';
+
+const LIMIT = { timeout: 60_000, interval: 50 };
+const NAMES = ['a', 'b', 'c'];
+const LONG = 'x'.repeat(6 * 1024 * 1024);
+
+const running: TestServer[] = [];
+const cleanups: (() => Promise<unknown>)[] = [];
+afterEach(async () => {
+  await Promise.all(cleanups.splice(0).map((close) => close()));
+  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
+});
+
+async function put(server: TestServer, key: string, body: string, session = '') {
+  const headers = session === '' ? {} : { 'orlop-session': session };
+  return fetch(`${server.httpUrl}/v1/keys/${key}`, { method: 'PUT', body, headers });
+}
+
+async function get(server: TestServer, key: string, session = ''): Promise<string | undefined> {
+  const headers = session === '' ? {} : { 'orlop-session': session };
+  const reply = await fetch(`${server.httpUrl}/v1/keys/${key}`, { headers });
+  const body = await reply.text();
+  if (reply.status === 200) return body;
+  expect(reply.status).toBe(404);
+  return undefined;
+}
+
+/** Starts three nodes in separate zones and waits until each can write at level `all`. */
+async function startCluster(
+  flags: readonly string[],
+): Promise<[TestServer, TestServer, TestServer]> {
+  const ports = await freePorts(3);
+  const servers = await Promise.all(
+    NAMES.map((name, n) =>
+      startMember(name, ports[n] ?? 0, ports, ['--memory', '128mb', '--zone', name, ...flags]),
+    ),
+  );
+  running.push(...servers);
+  for (const server of servers) {
+    const topologyState = async (): Promise<string> => {
+      const { topology } = await fetchNodes(server);
+      return `${topology?.members.length} ${topology?.migrating}`;
+    };
+    await expect.poll(topologyState, LIMIT).toBe('3 false');
+    const all = { 'orlop-level': 'all' };
+    const url = `${server.httpUrl}/v1/keys/settled`;
+    const write = async () => (await fetch(url, { method: 'PUT', body: 'x', headers: all })).status;
+    await expect.poll(write, LIMIT).toBe(204);
+  }
+  return servers as [TestServer, TestServer, TestServer];
+}
+
+/** Returns a node's HELLO response. */
+function fetchHello({ url }: TestServer): Promise<HelloResponse> {
+  return new Promise((resolve, reject) => {
+    const socket = new WebSocket(`${url}/v1`, [SUBPROTOCOL]);
+    socket.on('error', reject);
+    socket.on('open', () => {
+      const writer = new FrameWriter(64);
+      encodeRequest(writer, { id: 1, opcode: OP_HELLO, key: 'test', value: encodeHello('') });
+      socket.send(writer.frame());
+    });
+    socket.on('message', (data: Buffer) => {
+      const reader = new ResponseReader();
+      reader.reset(new Uint8Array(data));
+      reader.next();
+      resolve(decodeHelloResponse(Buffer.from(reader.body()).toString()));
+      socket.close();
+    });
+  });
+}
+
+describe('read-your-writes', () => {
+  it('a session sees its writes while other reads may be stale', async () => {
+    const [a, b, c] = await startCluster(['--replicas', '3']);
+    let stale = 0;
+    for (let round = 0; round < 100 && (round < 10 || stale === 0); round++) {
+      const long = put(a, 'long', LONG);
+      const reply = await put(a, 'short', `round ${round}`, 'new');
+      expect(reply.status).toBe(204);
+      const token = reply.headers.get('orlop-session') ?? '';
+      const [plain, mine] = await Promise.all([get(c, 'short'), get(b, 'short', token)]);
+      if (plain !== `round ${round}`) stale++;
+      expect(mine).toBe(`round ${round}`);
+      expect((await long).status).toBe(204);
+    }
+    // Control: some reads without a session must be stale, or the test proves nothing.
+    expect(stale).toBeGreaterThan(0);
+    const invalid = { headers: { 'orlop-session': 'a token that nobody told' } };
+    expect((await fetch(`${b.httpUrl}/v1/keys/short`, invalid)).status).toBe(400);
+  });
+
+  it('a token works in another client and survives a node failure', async () => {
+    const [a, b, c] = await startCluster(['--replicas', '3']);
+    const writer = connect(a.url, { session: true, zone: 'a', timeoutMs: 20_000 });
+    cleanups.push(() => writer.close());
+    const initialToken = writer.session?.token ?? '';
+    await Promise.all(Array.from({ length: 100 }, (_, n) => writer.set(`key ${n}`, n)));
+    const token = writer.session?.token ?? '';
+    expect(token.length).toBeGreaterThan(initialToken.length);
+    const reader = connect([b.url, c.url], { session: token, zone: 'b', timeoutMs: 20_000 });
+    cleanups.push(() => reader.close());
+    const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
+    expect(await reader.getMany(keys)).toEqual(keys.map((_, n) => n));
+    await reader.set('key 0', 'mine');
+    writer.session?.merge(reader.session?.token ?? '');
+    expect(await writer.get('key 0')).toBe('mine');
+    await a.stop('SIGKILL');
+    await waitForView(b, 'a dead, b alive, c alive');
+    expect(await reader.get('key 1')).toBe(1);
+    expect(await writer.get('key 1')).toBe(1);
+    expect(await writer.set('key 1', 'after')).toBe(true);
+    reader.session?.merge(writer.session?.token ?? '');
+    expect(await reader.get('key 1')).toBe('after');
+    expect(() => reader.session?.merge('%')).toThrow(/token is malformed/);
+  });
+
+  it('a forwarded write returns the watermark of the node that executed it', async () => {
+    const servers = await startCluster(['--replicas', '1']);
+    for (let n = 0; n < 30; n++) {
+      const [at = servers[0], other = servers[1]] = [servers[n % 3], servers[(n + 1) % 3]];
+      const reply = await put(at, `key${n}`, String(n), 'new');
+      expect(reply.status).toBe(204);
+      expect(await get(other, `key${n}`, reply.headers.get('orlop-session') ?? '')).toBe(String(n));
+    }
+  });
+
+  it('HELLO identifies each node, and CLI commands share a session file', async () => {
+    const servers = await startCluster(['--replicas', '3']);
+    const hellos = await Promise.all(servers.map(fetchHello));
+    expect(hellos.map(({ node, session }) => [node, session])).toEqual(
+      NAMES.map((name) => [name, true]),
+    );
+    expect(new Set(hellos.map(({ run }) => run)).size).toBe(3);
+    for (const hello of hellos) expect(hello.boot).toMatch(/^[0-9a-f]{16}$/);
+    const folder = await mkdtemp(join(tmpdir(), 'orlop-session-'));
+    const file = join(folder, 'mine');
+    const run = (words: readonly string[], { url }: TestServer) => {
+      const command = [packageFile('dist', 'src', 'main.js'), ...words, '--session', file];
+      return promisify(execFile)(process.execPath, [...command, '--url', url]);
+    };
+    await run(['set', 'note', 'kept'], servers[0]);
+    expect((await run(['get', 'note'], servers[1])).stdout.trim()).toBe('kept');
+    await rm(folder, { recursive: true });
+  });
+});

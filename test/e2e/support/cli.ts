@@ -1,0 +1,50 @@
+/** Runs the `orlop` CLI as a child process and captures its output. */
+import { spawn } from 'node:child_process';
+import { packageFile } from '../../../src/base/packageRoot.js';
+import { plainEnvironment } from './server.js';
+
+export interface CliResult {
+  readonly code: number | null;
+  readonly stdout: string;
+  readonly stderr: string;
+  /** Raw stdout. */
+  readonly bytes: Buffer;
+}
+
+export interface CliOptions {
+  readonly variables?: Readonly<Record<string, string>>;
+  readonly stdin?: string | Uint8Array;
+  readonly cwd?: string;
+  /** Delay before stdout is read. */
+  readonly readAfterMs?: number;
+  /** Sends SIGINT once stdout matches this pattern. */
+  readonly until?: RegExp;
+}
+
+/** Runs `orlop` with the given arguments and waits for it to exit. */
+export function orlop(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
+  const env = { ...plainEnvironment(), ...options.variables };
+  const main = packageFile('dist', 'src', 'main.js');
+  const child = spawn(process.execPath, [main, ...args], { env, cwd: options.cwd });
+  const out: Buffer[] = [];
+  const err: Buffer[] = [];
+  child.stdout.on('data', (chunk: Buffer) => {
+    out.push(chunk);
+    if (options.until?.test(Buffer.concat(out).toString())) child.kill('SIGINT');
+  });
+  if (options.readAfterMs !== undefined) {
+    child.stdout.pause();
+    setTimeout(() => child.stdout.resume(), options.readAfterMs);
+  }
+  child.stderr.on('data', (chunk: Buffer) => err.push(chunk));
+  child.stdin.on('error', () => undefined);
+  child.stdin.end(options.stdin ?? '');
+  return new Promise((resolve, reject) => {
+    child.once('error', reject);
+    child.once('close', (code) => {
+      const bytes = Buffer.concat(out);
+      const stderr = Buffer.concat(err).toString();
+      resolve({ code, bytes, stdout: bytes.toString(), stderr });
+    });
+  });
+}

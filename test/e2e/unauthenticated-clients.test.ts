@@ -1,0 +1,57 @@
+/** Limits on the memory, file descriptors and time that unauthenticated clients can consume. */
+import { readdirSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
+import { afterEach, describe, expect, it } from 'vitest';
+import { LISTENERS } from './support/listeners.js';
+import { get, RawSocket, webSocketHeader } from './support/rawSocket.js';
+import { type ServerOptions, startServer, type TestServer } from './support/server.js';
+
+const TOKEN = 'secret';
+const repeat = <T>(count: number, make: () => T): T[] => Array.from({ length: count }, make);
+
+function silentSocket(port: number): Socket {
+  const socket = connect(port, '127.0.0.1');
+  socket.on('error', () => {});
+  return socket;
+}
+
+describe.each(LISTENERS.slice(0, 3))('unauthenticated clients ($name)', ({ flags }) => {
+  let server: TestServer | undefined;
+  const start = async (options: ServerOptions = {}) => {
+    server = await startServer({ ...options, flags: [...flags, '--auth-token', TOKEN] });
+    return server;
+  };
+  afterEach(async () => {
+    expect(await server?.stop()).toEqual({ code: 0, signal: null });
+    server = undefined;
+  });
+
+  it('are disconnected quickly when many send partial frames', async () => {
+    const { url } = await start();
+    const authenticated = await RawSocket.connect(url, TOKEN);
+    const unauthenticated = await Promise.all(repeat(100, () => RawSocket.open(url)));
+    const startMs = performance.now();
+    for (const { stream } of unauthenticated) stream.write(webSocketHeader(2 ** 24));
+    for (const { stream } of unauthenticated) stream.write(Buffer.alloc(1000));
+    const ends = await Promise.all(unauthenticated.map(({ closed }) => closed));
+    expect(new Set(ends.map(({ code }) => code))).toEqual(new Set([1006]));
+    expect(performance.now() - startMs).toBeLessThan(5000);
+    expect((await authenticated.request(get(1, 'k'))).status).toBe(1);
+    await authenticated.close();
+  });
+
+  it('cannot exhaust the file descriptors of the node', async () => {
+    const { url, pid, port, output } = await start({ openFiles: 200 });
+    expect(output()).toContain('raise ulimit -n');
+    const authenticated = await RawSocket.connect(url, TOKEN);
+    const sockets = repeat(300, () => silentSocket(port));
+    await pause(1000);
+    expect(sockets.filter(({ closed }) => closed).length).toBeGreaterThan(100);
+    expect(readdirSync(`/proc/${pid}/fd`).length).toBeLessThan(190);
+    expect((await authenticated.request(get(1, 'k'))).status).toBe(1);
+    for (const socket of sockets) socket.destroy();
+    await pause(100);
+    expect((await RawSocket.connect(url, TOKEN)).responses).toEqual([]);
+  });
+});

@@ -1,0 +1,17 @@
+/** Primary failover in virtual time: a demoted primary must not overwrite other replicas. */
+import { describe, expect, it } from 'vitest';
+import { runFailover } from './failoverScenario.js';
+import { problemsOf } from './report.js';
+
+const SEEDS = Array.from({ length: 4 }, (_, seed) => seed + 1);
+
+describe('failover', () => {
+  it.each(SEEDS)('never lets a lower epoch overwrite a higher one (seed %i)', (seed) => {
+    const report = runFailover(seed);
+    expect(problemsOf(report), `npm run sim -- --scenario failover --seed ${seed}`).toEqual([]);
+  });
+
+  it('is deterministic for a seed', () => {
+    expect(runFailover(2)).toEqual(runFailover(2));
+  });
+});

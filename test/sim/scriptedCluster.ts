@@ -1,0 +1,104 @@
+/** A small cluster for hand-written fault tests. Topology changes bypass consensus. */
+
+import { applyChange, type Change } from '../../src/cluster/topology/change.js';
+import type { Topology } from '../../src/cluster/topology/topology.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { OP_SET } from '../../src/protocol/wire.js';
+import { DataNode } from './dataNode.js';
+import type { Host } from './host.js';
+import { GOSSIP_PORT } from './memberNode.js';
+import { topologyOf } from './topology.js';
+import { World } from './world.js';
+
+const DAY_MS = 24 * 3_600_000;
+export const SECOND_MS = 1_000;
+
+/** All nodes learn each topology change immediately. */
+export class ScriptedCluster {
+  readonly world = new World(1);
+  readonly nodes = new Map<string, DataNode>();
+  #topology: Topology;
+  #skippedMs = 0;
+
+  constructor(...ids: readonly string[]) {
+    this.#topology = topologyOf(
+      ids.map((id) => this.#host(id)),
+      1,
+    );
+    for (const id of ids) this.start(id);
+  }
+
+  #host(id: string): Host {
+    const known = this.world.hosts.get(id);
+    if (known !== undefined) return known;
+    const host = this.world.addHost(id);
+    host.skewMs = this.#skippedMs;
+    return host;
+  }
+
+  /**
+   * Advances all clocks by a day, in steps short enough that connected nodes stay within the
+   * tombstone grace period. The clock of `absent` jumps in one step.
+   */
+  skipDay(absent?: string): void {
+    const { hosts } = this.world;
+    for (let step = 0; step < 2; step++) {
+      this.#skippedMs += DAY_MS / 2 + SECOND_MS;
+      for (const [id, host] of hosts) if (id !== absent) host.skewMs = this.#skippedMs;
+      this.world.run(3 * SECOND_MS);
+    }
+    for (const host of hosts.values()) host.skewMs = this.#skippedMs;
+  }
+
+  /** Partitions a node from `others`. */
+  cut(id: string, others: readonly string[]): void {
+    const endpointOf = (hostId: string): string => `${this.#host(hostId).address}:${GOSSIP_PORT}`;
+    for (const other of others) {
+      this.world.network.cut(endpointOf(id), endpointOf(other));
+      this.world.network.cut(endpointOf(other), endpointOf(id));
+    }
+  }
+
+  /** Starts a node, or restarts it with its store. */
+  start(id: string): void {
+    const host = this.#host(id);
+    if (host.running) host.crash(false);
+    host.start(() => {
+      const store = this.nodes.get(id)?.store;
+      const node = new DataNode(host, this.#topology, undefined, true, store);
+      this.nodes.set(id, node);
+      return node;
+    });
+  }
+
+  changeTopology(change: Change): void {
+    this.#topology = applyChange(this.#topology, change);
+    for (const { view } of this.nodes.values()) view.setTopology(this.#topology);
+  }
+
+  commit(): void {
+    this.changeTopology({ kind: 'commit', version: this.#topology.version });
+  }
+
+  admit(id: string): void {
+    const [member] = topologyOf([this.#host(id)], 1).target.members;
+    if (member !== undefined) this.changeTopology({ kind: 'admit', member });
+  }
+
+  /** Sends a request to a node. The result's `status` is set when the response arrives. */
+  send(id: string, opcode: number, key: string, level = 0): { status: number | undefined } {
+    const result: { status: number | undefined } = { status: undefined };
+    const value = opcode === OP_SET ? { value: 'v'.repeat(1_000) } : {};
+    this.nodes.get(id)?.send({ opcode, key, level, ...value }, ({ status }) => {
+      result.status = status;
+    });
+    return result;
+  }
+
+  /** Returns the ids of the nodes that store a key. */
+  nodesWith(key: string): string[] {
+    return [...this.nodes].flatMap(([id, node]) =>
+      node.peek(key).status === STATUS.OK ? [id] : [],
+    );
+  }
+}

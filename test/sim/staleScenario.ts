@@ -1,0 +1,194 @@
+/**
+ * The `stale` scenario: 4 to 6 nodes with three owners per key. A new node takes over keys in a
+ * topology change that one old owner never learns of. The new node cannot reach that owner and
+ * considers it down, while some other nodes still receive its writes.
+ *
+ * - Once the migration commits, every majority of a key's new owners includes one that has each
+ *   write acknowledged at `quorum`, by any node, before or after the commit.
+ * - A read at `quorum` on any node sees every earlier write acknowledged at `quorum`.
+ *
+ * Topology changes are applied directly; the `consensus` scenario covers agreeing on them.
+ * Replication, streaming and rebalancing are production code. Anti-entropy is off, because it would
+ * eventually hide missing writes.
+ */
+
+import type { Rebalancer } from '../../src/cluster/rebalance/rebalancer.js';
+import { applyChange } from '../../src/cluster/topology/change.js';
+import type { Topology } from '../../src/cluster/topology/topology.js';
+import { ClusterView } from '../../src/cluster/topology/view.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { FLAG_WITH_META, LEVEL_QUORUM, OP_GET, OP_SET } from '../../src/protocol/wire.js';
+import { DataNode } from './dataNode.js';
+import type { Host } from './host.js';
+import { GOSSIP_PORT } from './memberNode.js';
+import type { Report } from './report.js';
+import { topologyOf } from './topology.js';
+import { World } from './world.js';
+
+const STEP_MS = 10;
+const KEYS = 200;
+const DEADLINE_MS = 1_000;
+
+class StaleScenario {
+  readonly #seed: number;
+  readonly #world: World;
+  readonly #hosts: readonly Host[];
+  readonly #joiner: Host;
+  readonly #stale: Host;
+  readonly #nodes = new Map<string, DataNode>();
+  readonly #rebalancers = new Map<string, Rebalancer>();
+  readonly #view = new ClusterView();
+  readonly #violations = new Set<string>();
+  /** The highest acknowledged version of each key. */
+  readonly #acked = new Map<string, bigint>();
+  readonly #faults = { cut: 0, committed: 0, unknownOutcomes: 0, failedReads: 0 };
+  #newest: Topology;
+  #count = 0;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    this.#world = new World(seed);
+    const { random } = this.#world;
+    this.#hosts = Array.from({ length: 4 + random.below(3) }, () => this.#world.addHost());
+    this.#joiner = this.#hosts.at(-1) as Host;
+    this.#stale = this.#hosts[random.below(this.#hosts.length - 1)] as Host;
+    this.#newest = topologyOf(
+      this.#hosts.filter((host) => host !== this.#joiner),
+      1,
+    );
+    this.#view.identify('observer');
+    this.#view.setTopology(this.#newest);
+    for (const host of this.#hosts) this.#start(host);
+  }
+
+  #start(host: Host): void {
+    host.start(() => {
+      const members = topologyOf(this.#hosts, 1).target.members;
+      const addressOf = (id: string): string =>
+        members.find((member) => member.id === id)?.host ?? '';
+      const node = new DataNode(host, this.#newest);
+      const rebalancer = node.createRebalancer(addressOf, {
+        isController: () => host === this.#joiner,
+        commit: (topologyVersion) => this.#commit(topologyVersion),
+      });
+      rebalancer.start();
+      this.#nodes.set(host.id, node);
+      this.#rebalancers.set(host.id, rebalancer);
+      return node;
+    });
+  }
+
+  /** Gives a topology to every node but the stale one, each after a random delay. */
+  #publishTopology(topology: Topology): void {
+    const { scheduler, random, nowMs } = this.#world;
+    this.#newest = topology;
+    for (const { id } of this.#hosts) {
+      if (id === this.#stale.id) continue;
+      scheduler.at(nowMs + random.below(300), () =>
+        this.#nodes.get(id)?.view.setTopology(topology),
+      );
+    }
+  }
+
+  #commit(topologyVersion: number): void {
+    if (topologyVersion !== this.#newest.version || this.#newest.previous === undefined) return;
+    this.#publishTopology(applyChange(this.#newest, { kind: 'commit', version: topologyVersion }));
+    this.#view.setTopology(this.#newest);
+    this.#faults.committed++;
+    for (const [key, version] of this.#acked) this.#checkQuorum(key, version);
+  }
+
+  #checkQuorum(key: string, version: bigint): void {
+    const [owners = []] = this.#view.groupsOf(Buffer.from(key));
+    const upToDate = owners.filter(({ id }) => {
+      return (this.#nodes.get(id)?.peek(key).version ?? 0n) >= version;
+    });
+    if (2 * upToDate.length >= owners.length + (owners.length % 2)) return;
+    this.#violations.add('a majority of the new owners lacks an acknowledged write');
+  }
+
+  #write(): void {
+    const { random } = this.#world;
+    for (const node of this.#nodes.values()) {
+      const key = `k${random.below(KEYS)}`;
+      if (!node.view.holds(Buffer.from(key))) continue;
+      const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value: 'v' };
+      node.send({ ...request, level: LEVEL_QUORUM, deadlineMs: DEADLINE_MS }, (response) => {
+        const isStale = this.#faults.committed > 0 && node.view.self === this.#stale.id;
+        if (isStale && response.status === STATUS.OUTCOME_UNKNOWN) this.#faults.unknownOutcomes++;
+        if (response.status !== STATUS.OK) return;
+        this.#count++;
+        const version = response.version() ?? 0n;
+        if (version > (this.#acked.get(key) ?? 0n)) this.#acked.set(key, version);
+        if (this.#faults.committed > 0) this.#checkQuorum(key, version);
+      });
+    }
+  }
+
+  #read(): void {
+    const { random } = this.#world;
+    for (const node of this.#nodes.values()) {
+      const key = `k${random.below(KEYS)}`;
+      const minVersion = this.#acked.get(key) ?? 0n;
+      const request = { opcode: OP_GET, flags: FLAG_WITH_META, key, level: LEVEL_QUORUM };
+      node.send({ ...request, deadlineMs: DEADLINE_MS }, (response) => {
+        const isRead = response.status === STATUS.OK || response.status === STATUS.NOT_FOUND;
+        if (!isRead && node.view.self === this.#stale.id) this.#faults.failedReads++;
+        if (!isRead || (response.version() ?? 0n) >= minVersion) return;
+        this.#violations.add('a quorum read missed an acknowledged write');
+      });
+    }
+  }
+
+  #work(untilMs: number): void {
+    const { scheduler, nowMs } = this.#world;
+    this.#write();
+    this.#read();
+    if (nowMs + STEP_MS < untilMs) scheduler.at(nowMs + STEP_MS, () => this.#work(untilMs));
+  }
+
+  /** Partitions the stale node from the new node and, in most seeds, from one more. */
+  #cut(): void {
+    const { network, random } = this.#world;
+    const others = this.#hosts.filter((host) => host !== this.#stale && host !== this.#joiner);
+    const extra = others[random.below(others.length + 1)];
+    const own = `${this.#stale.address}:${GOSSIP_PORT}`;
+    for (const host of [this.#joiner, ...(extra === undefined ? [] : [extra])]) {
+      network.cut(own, `${host.address}:${GOSSIP_PORT}`);
+      network.cut(`${host.address}:${GOSSIP_PORT}`, own);
+      this.#nodes.get(host.id)?.view.setDown([this.#stale.id]);
+    }
+    this.#faults.cut++;
+  }
+
+  run(): Report {
+    const world = this.#world;
+    // No jitter, because a real link preserves order.
+    const delayMs = 0.2 + 5 * world.random.fraction();
+    Object.assign(world.network.conditions, { delayMs, jitterMs: 0 });
+    this.#work(14_000);
+    world.run(3_000);
+    this.#cut();
+    world.run(1_000);
+    const [member] = topologyOf([this.#joiner], 1).target.members;
+    if (member !== undefined)
+      this.#publishTopology(applyChange(this.#newest, { kind: 'admit', member }));
+    world.run(12_000);
+    for (const rebalancer of this.#rebalancers.values()) rebalancer.stop();
+    for (const node of this.#nodes.values()) node.stop();
+    return {
+      seed: this.#seed,
+      nodes: this.#hosts.length,
+      acked: this.#count,
+      faultsFired: this.#faults,
+      simulatedMs: world.nowMs,
+      events: world.scheduler.count,
+      hash: world.trace.hash,
+      violations: [...this.#violations],
+    };
+  }
+}
+
+export function runStale(seed: number): Report {
+  return new StaleScenario(seed).run();
+}

@@ -1,0 +1,20 @@
+import { Store } from '../../src/store/store.js';
+import type { Host } from './host.js';
+
+const MIB = 1024 * 1024;
+const KIB = 1024;
+
+/**
+ * Creates the store of a simulated node: the release core with little memory and a hash key derived
+ * from the seed. Every call passes the time in, so the store sees only the host's clock.
+ */
+export function createStore(host: Host, lanes = 1): Store {
+  return Store.create({
+    memoryBytes: 8 * MIB,
+    maxValueBytes: 64 * KIB,
+    lanes,
+    feedBytes: 256 * KIB,
+    build: 'release',
+    random: host.random,
+  });
+}

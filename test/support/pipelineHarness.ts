@@ -1,0 +1,86 @@
+import { ClusterView } from '../../src/cluster/topology/view.js';
+import { SharedState, type ThreadCounters } from '../../src/pipeline/counters.js';
+import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
+import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
+import type { Pipeline } from '../../src/pipeline/pipeline.js';
+import { Session } from '../../src/pipeline/session.js';
+import { CLIENT } from '../../src/security/principal.js';
+import { buildPipeline } from '../../src/server/stages.js';
+import type { StoreLane } from '../../src/store/lane.js';
+import { Store } from '../../src/store/store.js';
+import { type DecodedResponse, decodeResponses } from '../e2e/support/rawSocket.js';
+import { ManualTimers } from './manualTimers.js';
+
+const MIB = 1024 * 1024;
+
+/** A session that records its responses and can simulate backpressure. */
+export class RecordingSession extends Session {
+  readonly responses: DecodedResponse[] = [];
+  readonly closeCodes: number[] = [];
+  overflowed = 0;
+  resumeCalls = 0;
+  /** Messages accepted before it reports backpressure, which lasts until the test raises this. */
+  capacity = Number.POSITIVE_INFINITY;
+
+  override get isBackpressured(): boolean {
+    return this.capacity <= 0;
+  }
+
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
+    this.responses.push(...decodeResponses(Uint8Array.from(responses)));
+    if (closeCode !== 0) this.closeCodes.push(closeCode);
+    return --this.capacity <= 0;
+  }
+
+  override resumeIfWritable(): void {
+    this.resumeCalls++;
+  }
+
+  override overflow(): void {
+    this.overflowed++;
+  }
+}
+
+/** A single-node pipeline over a real store, with manual timers. */
+export class PipelineHarness {
+  readonly timers = new ManualTimers();
+  readonly store: Store;
+  readonly lane: StoreLane;
+  readonly counters: ThreadCounters;
+  readonly pipeline: Pipeline;
+  readonly failures: unknown[] = [];
+
+  constructor(
+    arenas = 1,
+    maxPipelinedBytes = 64 * MIB,
+    maxValueBytes = MIB,
+    log: LogLink | undefined = undefined,
+    reader: TierLink['reader'] | undefined = undefined,
+  ) {
+    const memoryBytes = arenas * 64 * MIB;
+    const tier = reader && { minValueBytes: 256, stubs: 1000 };
+    this.store = Store.create({ memoryBytes, arenas, lanes: 1, maxValueBytes, tier });
+    this.lane = this.store.openLane(0);
+    this.counters = SharedState.create(1).counters(0);
+    const { lane, timers, counters } = this;
+    this.pipeline = buildPipeline({
+      view: new ClusterView(),
+      lane,
+      timers,
+      counters,
+      clock: timers,
+      maxPipelinedBytes,
+      log,
+      tier: reader && { reader },
+      latency: new LatencySampler(commandTotals(this.store, lane), counters, timers),
+      onFailure: (error) => this.failures.push(error),
+    });
+  }
+
+  /** Opens a new session. */
+  session(principal = CLIENT): RecordingSession {
+    const session = new RecordingSession(principal);
+    this.pipeline.open(session);
+    return session;
+  }
+}

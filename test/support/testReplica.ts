@@ -1,0 +1,147 @@
+/** In-process replicas for testing anti-entropy repair. */
+import { expect } from 'vitest';
+import { systemClock } from '../../src/base/clock.js';
+import { seededRandom } from '../../src/base/random.js';
+import { systemTimers } from '../../src/base/timers.js';
+import { RepairHandler } from '../../src/cluster/repair/repairHandler.js';
+import { type RepairReport, runRepairSession } from '../../src/cluster/repair/repairSession.js';
+import type { Rpc, RpcHandler } from '../../src/cluster/transport/rpc.js';
+import type { SendRequest } from '../../src/pipeline/scan.js';
+import { ResponseReader } from '../../src/protocol/responseReader.js';
+import { MIB, Rig, START_MS } from './rig.js';
+import { FLAG, OP, STATUS } from './wire.js';
+
+/** The lowest version at the test's start time. */
+export const FIRST_VERSION = BigInt(START_MS) << 22n;
+export const CLUSTER = '1'.repeat(16);
+export const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31));
+
+/** Overrides for one repair session. */
+export interface RepairOptions {
+  readonly topologyVersion?: number;
+  readonly loss?: number;
+  readonly isShared?: (slot: number) => boolean;
+  readonly maxSkewMs?: number;
+}
+
+/** A store on the release core, with the handler that serves repair requests from peers. */
+export class TestReplica {
+  readonly rig = new Rig({ build: 'release', memoryBytes: 24 * MIB, feedBytes: 16 * MIB });
+  handler: RpcHandler | undefined;
+  readonly repairHandler: RepairHandler;
+  isRecovering = false;
+  /** The cluster's latest clear version. */
+  #clearVersion = 0n;
+  /** Selects the requests from a peer that get no response. */
+  shouldDrop: (request: Uint8Array) => boolean = () => false;
+
+  constructor(isShared: (slot: number) => boolean = () => true) {
+    this.rig.store.publish(true, 'peers');
+    this.repairHandler = new RepairHandler({
+      timers: systemTimers,
+      clock: systemClock,
+      send: this.send,
+      onRepairRequested: () => {},
+      deletionHorizonMs: () => this.rig.nowMs,
+      clearVersion: () => this.#clearVersion,
+      stateFlags: () => (this.isRecovering ? 1 : 0),
+      sharedWith: (_, cluster, number) =>
+        cluster === CLUSTER && number === 1 ? isShared : undefined,
+    });
+    const rpc: Rpc = {
+      request: () => {},
+      serve: (_, handler) => {
+        this.handler = handler;
+      },
+    };
+    this.repairHandler.serve(rpc);
+  }
+
+  readonly send: SendRequest = (request, callback) => {
+    systemTimers.soon(() => {
+      const [message] = this.rig.send(request);
+      const reader = new ResponseReader();
+      reader.reset(message?.bytes ?? new Uint8Array(0));
+      reader.next();
+      callback(reader);
+    });
+  };
+
+  /** Like `send`, but subject to `shouldDrop`. */
+  readonly sendFromPeer: SendRequest = (request, callback) => {
+    if (this.shouldDrop(request)) systemTimers.soon(() => callback(undefined));
+    else this.send(request, callback);
+  };
+
+  readonly requestClearVersion = (callback: (version: bigint | undefined) => void): void => {
+    systemTimers.soon(() => callback(this.#clearVersion));
+  };
+
+  /** Runs a repair session against `other`. Every `loss`th handler response is lost. */
+  repairWith(
+    other: TestReplica,
+    { topologyVersion = 1, loss = 0, isShared = () => true, maxSkewMs = 500 }: RepairOptions = {},
+  ): Promise<RepairReport> {
+    let responses = 0;
+    return new Promise<RepairReport>((resolve) => {
+      runRepairSession(
+        {
+          timers: systemTimers,
+          clock: systemClock,
+          random: seededRandom(seed),
+          nowMs: () => this.rig.nowMs,
+          maxSkewMs,
+          requestClearVersion: other.requestClearVersion,
+          sendLocal: this.send,
+          sendRemote: other.sendFromPeer,
+          cluster: CLUSTER,
+          topologyVersion,
+          isShared,
+          sendToHandler: (request, callback) => {
+            systemTimers.soon(() => {
+              other.handler?.('a', request, (response) => {
+                callback(loss > 0 && ++responses % loss === 0 ? undefined : response);
+              });
+            });
+          },
+          shouldContinue: () => true,
+        },
+        resolve,
+      );
+    });
+  }
+
+  /** Merges an item or a tombstone. */
+  merge(key: string, version: bigint, isTombstone = false): void {
+    const flags = FLAG.VERSION | (isTombstone ? FLAG.TOMBSTONE | FLAG.EXPIRY : 0);
+    const expiryMs = BigInt(this.rig.nowMs + 24 * 3_600_000);
+    const { status } = this.rig.call({
+      op: OP.MERGE,
+      key,
+      version,
+      flags,
+      ...(isTombstone ? { expiryMs } : { value: `${key} ${version}` }),
+    });
+    expect(status).toBe(STATUS.OK);
+  }
+
+  /** Applies a replicated CLEAR up to `version`. */
+  clear(version: bigint): void {
+    const { status } = this.rig.call({ op: OP.CLEAR, flags: FLAG.VERSION, version });
+    expect(status).toBe(STATUS.OK);
+    this.#clearVersion = version;
+  }
+
+  /** The stored version of a key. */
+  versionOf(key: string): bigint | undefined {
+    return this.rig.call({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META }).version;
+  }
+
+  /** Consumes the change feed to free space in it. */
+  drain(): void {
+    for (const feed of this.rig.store.openFeeds(0, 'peers')) {
+      while (feed.next()) if (feed.pendingBytes > 1000) feed.release();
+      feed.release();
+    }
+  }
+}

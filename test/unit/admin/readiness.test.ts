@@ -1,0 +1,84 @@
+import { expect, test } from 'vitest';
+import { mergeRejectionReason, recoveryReason } from '../../../src/admin/readiness.js';
+import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
+import type { Strategy } from '../../../src/cluster/topology/topology.js';
+import { ClusterView } from '../../../src/cluster/topology/view.js';
+import { firstTopology, member } from '../cluster/support/clusters.js';
+
+function viewOf(strategy: Strategy, demoted = false): ClusterView {
+  const view = new ClusterView();
+  view.identify('a');
+  const members = [member('a', { demoted }), member('b'), member('c')];
+  view.setTopology({ ...firstTopology(members), strategy });
+  return view;
+}
+
+test('merges are rejected if they would not reach the other nodes', () => {
+  const progress = ReplicationProgress.create(1, undefined, 500);
+  const withPrimaries = viewOf('primary-replica');
+  expect(mergeRejectionReason(undefined, new ClusterView())).toBeUndefined();
+  expect(mergeRejectionReason(progress, new ClusterView())).toMatch(/not joined a cluster/);
+  expect(mergeRejectionReason(progress, withPrimaries)).toBeUndefined();
+  expect(mergeRejectionReason(progress, viewOf('primary-replica', true))).toMatch(
+    /may no longer be a primary/,
+  );
+  withPrimaries.setDown(['b', 'c']);
+  expect(mergeRejectionReason(progress, withPrimaries)).toMatch(/may no longer be a primary/);
+  const multiMaster = viewOf('multi-master');
+  multiMaster.setDown(['b', 'c']);
+  expect(mergeRejectionReason(progress, multiMaster)).toBeUndefined();
+  progress.setSkew(501);
+  expect(mergeRejectionReason(progress, multiMaster)).toMatch(/the clock is 501 ms ahead/);
+});
+
+test('a recovering node is not ready while a peer may have more data', () => {
+  const progress = ReplicationProgress.create(1);
+  const view = viewOf('multi-master');
+  expect(recoveryReason(undefined, new ClusterView())).toBeUndefined();
+  expect(recoveryReason(progress, view)).toBeUndefined();
+  progress.replicaState.setLostWrites(true);
+  expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
+  progress.setPeerState(progress.allocateRow('b') ?? 0, 1);
+  expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
+  // No reachable peer has more data.
+  view.setDown(['c']);
+  expect(recoveryReason(progress, view)).toBeUndefined();
+  // It has not found any peer yet.
+  view.setDown(['b', 'c']);
+  expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
+});
+
+test('a restarted node is not ready unless all nodes have restarted', () => {
+  const progress = ReplicationProgress.create(1);
+  const view = viewOf('multi-master');
+  progress.replicaState.markStarting();
+  expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
+  // It has not found any peer yet.
+  view.setDown(['b', 'c']);
+  expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
+  view.setDown([]);
+  progress.replicaState.markStarted();
+  progress.setPeerState(progress.allocateRow('b') ?? 0, progress.replicaState.flags);
+  expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
+  // All nodes have restarted.
+  progress.setPeerState(progress.allocateRow('c') ?? 0, progress.replicaState.flags);
+  expect(recoveryReason(progress, view)).toBeUndefined();
+  progress.setPeerState(progress.allocateRow('c') ?? 0, 0);
+  expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
+  progress.replicaState.setCatchingUp(false);
+  expect(recoveryReason(progress, view)).toBeUndefined();
+  // A node that was only paused stays ready.
+  progress.replicaState.setCatchingUp(true);
+  expect(recoveryReason(progress, view)).toBeUndefined();
+});
+
+test('a node is not ready until it has confirmed its roles', () => {
+  const progress = ReplicationProgress.create(1);
+  const view = viewOf('primary-replica');
+  expect(recoveryReason(progress, view)).toMatch(/demoted until it has caught up/);
+  view.confirm(1);
+  expect(recoveryReason(progress, view)).toBeUndefined();
+  const demoted = viewOf('chain', true);
+  demoted.confirm(1);
+  expect(recoveryReason(progress, demoted)).toMatch(/demoted until it has caught up/);
+});

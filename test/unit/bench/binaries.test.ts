@@ -1,0 +1,35 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, test } from 'vitest';
+import { baselineAt, findPeers, parseVersion } from '../../../bench/lib/binaries.js';
+
+const directory = mkdtempSync(join(tmpdir(), 'orlop-binaries-'));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+describe('server binaries', () => {
+  test('are named by their version output', () => {
+    expect(parseVersion('Redis server v=8.8.0 sha=46690297:0 bits=64\n')).toBe('Redis 8.8.0');
+    expect(parseVersion('Valkey server v=9.1.0 sha=30d80890:0\n')).toBe('Valkey 9.1.0');
+    expect(parseVersion('memcached 1.6.18\n')).toBe('memcached 1.6.18');
+    expect(parseVersion('v20.20.2\n')).toBeUndefined();
+  });
+
+  test('are skipped with a note if missing or of another product', () => {
+    const path = join(directory, 'server');
+    writeFileSync(path, '#!/bin/sh\necho Valkey server v=9.1.0\n', { mode: 0o755 });
+    const notes: string[] = [];
+    const flags = { redis: path, valkey: path, memcached: join(directory, 'missing') };
+    expect(findPeers(flags, (note) => notes.push(note))).toEqual([
+      { id: 'valkey', name: 'Valkey 9.1.0', system: 'redis', path },
+    ]);
+    expect(notes).toEqual([
+      expect.stringMatching(/^skipping Redis: .* is Valkey 9\.1\.0;/),
+      expect.stringMatching(/^skipping memcached: .* was not found;/),
+    ]);
+  });
+
+  test('a baseline without a build is rejected', () => {
+    expect(() => baselineAt(directory)).toThrow('build that checkout first');
+  });
+});

@@ -1,0 +1,148 @@
+import { describe, expect, test } from 'vitest';
+import { type DirectRetry, WriteAcks } from '../../../../src/cluster/coordinator/writeAcks.js';
+import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import type { Topology } from '../../../../src/cluster/topology/topology.js';
+import { STATUS } from '../../../../src/protocol/status.js';
+import { CLIENT } from '../../../../src/security/principal.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
+import { RecordingSession } from '../../../support/pipelineHarness.js';
+import { Rig } from '../../../support/rig.js';
+import { encodeFrame, OP } from '../../../support/wire.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+const DEADLINE_MS = 1_000;
+
+function topologyOf(...ids: string[]): Topology {
+  return firstTopology(ids.map((id) => member(id)));
+}
+
+/** The core's responses to the requests, as one message. */
+function responsesTo(...requests: Parameters<typeof encodeFrame>[0]): Uint8Array {
+  return new Rig().send(encodeFrame(requests))[0]?.bytes ?? new Uint8Array(0);
+}
+
+/** The stage on node `a`, with peers `b` and `c`, and the response to one SET. */
+function open() {
+  const timers = new ManualTimers();
+  const progress = ReplicationProgress.create(1);
+  const [b, c] = [progress.allocateRow('b') ?? -1, progress.allocateRow('c') ?? -1];
+  const view = { self: 'a', topology: topologyOf('a', 'b', 'c') };
+  const session = new RecordingSession(CLIENT);
+  session.slot = 0;
+  const acks = new WriteAcks({
+    progress,
+    view,
+    feedIndexes: [0],
+    heads: () => [100],
+    clock: timers,
+    timers,
+    maxHeldBytes: 1_000,
+    deliver: (to, responses, code) => to.deliver(responses, code),
+  });
+  const responses = responsesTo({ op: OP.SET, key: 'k', value: 'v', id: 7 });
+  /** `meanwhile` runs between routing and the response, as the replication thread might. */
+  const write = (
+    owners: readonly (readonly string[])[],
+    meanwhile = (): void => {},
+    retry?: DirectRetry,
+  ): void => {
+    const deadlineMs = timers.monotonicMs() + DEADLINE_MS;
+    const generations = progress.generations();
+    const base = { owners: () => owners, level: 'quorum', deadlineMs, generations } as const;
+    const pending = { ...base, ...(retry && { retry }) };
+    acks.expect(session, 7, pending);
+    meanwhile();
+    acks.response(session, responses, 0);
+    timers.advance(100);
+  };
+  const received = (): number[] => session.responses.map(({ status }) => status);
+  return { timers, progress, view, session, acks, write, received, b, c };
+}
+
+test('a write is acknowledged when a majority of each group has it', () => {
+  const { progress, timers, write, received, b, c } = open();
+  write([
+    ['a', 'c'],
+    ['a', 'b'],
+  ]);
+  progress.advance(b, 0, 100);
+  timers.advance(100);
+  expect(received()).toEqual([]);
+  progress.advance(c, 0, 100);
+  timers.advance(100);
+  expect(received()).toEqual([STATUS.OK]);
+});
+
+test('responses that need no acknowledgement overtake held writes', () => {
+  const { progress, timers, session, acks, write, b } = open();
+  const received = (): number[] => session.responses.map(({ id }) => id);
+  write([['a', 'b', 'c']]);
+  acks.response(session, responsesTo({ op: OP.PING, id: 8 }), 0);
+  expect(received()).toEqual([8]);
+  acks.expect(session, 9, {
+    owners: () => [['a', 'b', 'c']],
+    level: 'quorum',
+    deadlineMs: timers.monotonicMs() + 1_000,
+    generations: progress.generations(),
+  });
+  const set = { op: OP.SET, key: 'k', value: 'v', id: 9 };
+  acks.response(session, responsesTo({ op: OP.PING, id: 10 }, set, { op: OP.PING, id: 11 }), 0);
+  expect(received()).toEqual([8, 10, 11]);
+  progress.advance(b, 0, 100);
+  timers.advance(100);
+  expect(received()).toEqual([8, 10, 11, 7, 9]);
+});
+
+test('a write without a quorum at its deadline gets OUTCOME_UNKNOWN', () => {
+  const { timers, write, received } = open();
+  write([['a', 'b', 'c']]);
+  timers.advance(DEADLINE_MS);
+  expect(received()).toEqual([STATUS.OUTCOME_UNKNOWN]);
+});
+
+test('a write dropped from the stream before its response does not count', () => {
+  const { progress, timers, write, received, b } = open();
+  write([['a', 'b', 'c']], () => progress.markDropped(b));
+  // The peer's position still advances with later writes.
+  progress.advance(b, 0, 100);
+  timers.advance(100);
+  expect(received()).toEqual([]);
+  timers.advance(DEADLINE_MS);
+  expect(received()).toEqual([STATUS.OUTCOME_UNKNOWN]);
+});
+
+describe('the direct retry', () => {
+  const expectRetries = (disrupt: (rig: ReturnType<typeof open>) => void, starts: number): void => {
+    const rig = open();
+    const { timers, progress, write, received, b, c } = rig;
+    const callbacks: (() => void)[] = [];
+    const retry = { topologyVersion: 1, start: (done: () => void) => void callbacks.push(done) };
+    write([['a', 'b', 'c']], () => disrupt(rig), retry);
+    expect(callbacks.length).toBe(starts);
+    for (const row of starts === 0 ? [c] : [b, c]) progress.advance(row, 0, 100);
+    timers.advance(100);
+    // Once the retry has started, feed positions no longer count.
+    expect(received()).toEqual(starts === 0 ? [STATUS.OK] : []);
+    for (const done of callbacks) done();
+    timers.advance(100);
+    expect(received()).toEqual([STATUS.OK]);
+    expect(callbacks.length).toBe(starts);
+  };
+
+  test('starts when the write was dropped for too many owners', () => {
+    expectRetries(({ progress, b, c }) => {
+      progress.markDropped(b);
+      progress.markDropped(c);
+    }, 1);
+  });
+
+  test('starts when the topology has changed', () => {
+    expectRetries(({ view }) => {
+      view.topology = { ...view.topology, version: 2 };
+    }, 1);
+  });
+
+  test('does not start while a quorum is still possible', () => {
+    expectRetries(({ progress, b }) => progress.markDropped(b), 0);
+  });
+});

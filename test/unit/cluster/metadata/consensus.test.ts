@@ -1,0 +1,330 @@
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { FormatError } from '../../../../src/base/fields.js';
+import { consensusStep } from '../../../../src/cluster/metadata/consensus.js';
+import {
+  type ConsensusState,
+  type Effects,
+  initialState,
+  isAlone,
+} from '../../../../src/cluster/metadata/consensusState.js';
+import {
+  decodeHardState,
+  emptyHardState,
+  encodeHardState,
+  type HardState,
+} from '../../../../src/cluster/metadata/hardState.js';
+import {
+  decodeMessage,
+  encodeMessage,
+  type Message,
+} from '../../../../src/cluster/metadata/message.js';
+import { createBootstrap } from '../../../../src/cluster/topology/bootstrap.js';
+import { applyChange } from '../../../../src/cluster/topology/change.js';
+import type { Topology } from '../../../../src/cluster/topology/topology.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+const SETTINGS = {
+  name: 'test',
+  strategy: 'multi-master',
+  partitioner: 'hash',
+  replicas: 3,
+} as const;
+
+const hexId = (n: number): string => n.toString(16).padStart(16, '0');
+const ballot = { round: 3, id: 'a', instanceId: hexId(9) };
+const register = { group: '00c0ffee00c0ffee', version: 2 };
+const single = firstTopology([member('a')]);
+
+/** A node that has bootstrapped a one-node cluster. */
+function alone(id: string, n: number): ConsensusState {
+  const cluster = n.toString(16).padStart(16, 'c');
+  const address = `@${id}:7701`;
+  const list = createBootstrap([address], address, cluster, SETTINGS);
+  const empty = initialState(member(id), emptyHardState(hexId(n)), list);
+  return consensusStep(empty, { kind: 'retry', peers: [] }).state;
+}
+
+/** Delivers the messages of `first`, and all that they cause, until none are left. */
+function deliverAll(states: Record<string, ConsensusState>, from: string, first: Effects): void {
+  const waiting = first.sends.map((send) => ({ from, ...send }));
+  states[from] = first.state;
+  for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
+    const to = next.to.replace(/^@(.*):7701$/, '$1');
+    const state = states[to];
+    if (state === undefined) continue;
+    const message = decodeMessage(encodeMessage(next.message));
+    const effects = consensusStep(state, { kind: 'message', from: next.from, message });
+    states[to] = effects.state;
+    waiting.push(...effects.sends.map((send) => ({ from: to, ...send })));
+  }
+}
+
+const clusterOf = (state: ConsensusState | undefined): string | undefined =>
+  state?.hardState.current?.cluster;
+
+describe('message and hard state codecs', () => {
+  const messages: Message[] = [
+    { kind: 'request', instance: register, request: { kind: 'prepare', ballot } },
+    {
+      kind: 'request',
+      instance: register,
+      request: { kind: 'accept', ballot, value: Uint8Array.of(1) },
+    },
+    {
+      kind: 'response',
+      instance: register,
+      member: member('b'),
+      response: { kind: 'promised', ballot },
+    },
+    {
+      kind: 'response',
+      instance: register,
+      member: member('b'),
+      response: { kind: 'promised', ballot, accepted: { ballot, value: Uint8Array.of(2, 3) } },
+    },
+    { kind: 'response', instance: register, response: { kind: 'accepted', ballot } },
+    {
+      kind: 'response',
+      instance: register,
+      response: { kind: 'refused', ballot, promised: ballot },
+    },
+    { kind: 'learned', topology: single },
+    { kind: 'fetch', cluster: register.group, version: 7 },
+    { kind: 'join', member: member('b'), dissolved: true, cluster: register.group },
+  ];
+  const hardStates: HardState[] = [
+    emptyHardState(hexId(1)),
+    {
+      ...emptyHardState(hexId(1)),
+      acceptor: { promised: ballot },
+      joinTargets: ['a', '@10.0.0.1:7701'],
+    },
+    {
+      instanceId: hexId(2),
+      current: single,
+      instance: register,
+      acceptor: { promised: ballot, accepted: { ballot, value: Uint8Array.of(9) } },
+      joinTargets: [],
+    },
+  ];
+
+  test.each(messages)('round-trip %j', (message) => {
+    expect(decodeMessage(encodeMessage(message))).toEqual(message);
+  });
+
+  test.each(hardStates)('round-trip %j', (memory) => {
+    expect(decodeHardState(encodeHardState(memory))).toEqual(memory);
+  });
+
+  test('throw FormatError on truncated, padded or random input', () => {
+    const encoded = [...messages.map(encodeMessage), ...hardStates.map(encodeHardState)];
+    const decoders = [decodeMessage, decodeHardState];
+    for (const bytes of encoded) {
+      const decode = decoders[
+        encoded.indexOf(bytes) < messages.length ? 0 : 1
+      ] as typeof decodeMessage;
+      for (let end = 0; end < bytes.length; end++) {
+        expect(() => decode(bytes.subarray(0, end))).toThrow(FormatError);
+      }
+      expect(() => decode(Uint8Array.of(...bytes, 0))).toThrow(FormatError);
+    }
+    const noise = fc.uint8Array({ maxLength: 200 });
+    fc.assert(
+      fc.property(noise, fc.constantFrom(...decoders), (bytes, decode) => {
+        try {
+          decode(bytes);
+        } catch (error) {
+          expect(error).toBeInstanceOf(FormatError);
+        }
+      }),
+      { numRuns: 3000 },
+    );
+  });
+});
+
+describe('a node without seeds', () => {
+  test('bootstraps immediately and changes its topology without peers', () => {
+    const state = alone('a', 1);
+    expect(state.hardState.current).toMatchObject({ version: 1, name: 'test' });
+    expect(isAlone(state)).toBe(true);
+    const change = { kind: 'setWeight', id: 'a', weight: 4 } as const;
+    const effects = consensusStep(state, { kind: 'propose', change });
+    expect(effects.learned).toMatchObject({ version: 2 });
+    expect(effects).toMatchObject({ persist: true, sends: [] });
+  });
+
+  test('dissolves its cluster and joins the given one', () => {
+    const states = { a: alone('a', 1), b: alone('b', 2) };
+    const cluster = clusterOf(states.a);
+    deliverAll(states, 'b', consensusStep(states.b, { kind: 'dissolve', peers: ['a'] }));
+    expect(clusterOf(states.b)).toBe(cluster);
+    expect(states.b.hardState).toEqual({ ...states.a.hardState, instanceId: hexId(2) });
+    expect(states.a.hardState.current?.target.members.map(({ id }) => id)).toEqual(['a', 'b']);
+  });
+
+  test('excludes itself from its join targets', () => {
+    const states: Record<string, ConsensusState> = { a: alone('a', 1), b: alone('b', 2) };
+    const cluster = clusterOf(states.a);
+    const own = member('b', { host: '10.0.0.2' });
+    const state = { ...(states.b as ConsensusState), self: { ...own, instanceId: hexId(2) } };
+    const peers = ['b', '@b:7701', '@10.0.0.2:7701', 'a'];
+    const effects = consensusStep(state, { kind: 'dissolve', peers });
+    expect(effects.state.hardState.joinTargets).toEqual(['a']);
+    deliverAll(states, 'b', effects);
+    expect(clusterOf(states.b)).toBe(cluster);
+    const noTargets = consensusStep(state, { kind: 'dissolve', peers: peers.slice(0, 3) });
+    expect(noTargets).toMatchObject({ persist: false, sends: [] });
+  });
+
+  test('does not admit another node with its own name', () => {
+    const impostor = member('a', { instanceId: hexId(2) });
+    const message = {
+      kind: 'join',
+      member: impostor,
+      dissolved: false,
+      cluster: hexId(0),
+    } as const;
+    const state = alone('a', 1);
+    const effects = consensusStep(state, { kind: 'message', from: 'a', message });
+    expect(effects).toMatchObject({ persist: false, sends: [] });
+  });
+
+  test('cannot change its topology after dissolving, even on restart', () => {
+    const { state } = consensusStep(alone('b', 2), { kind: 'dissolve', peers: ['a'] });
+    const change = { kind: 'setWeight', id: 'b', weight: 4 } as const;
+    expect(consensusStep(state, { kind: 'propose', change }).learned).toBeUndefined();
+    const restored = initialState(member('b'), decodeHardState(encodeHardState(state.hardState)));
+    expect(consensusStep(restored, { kind: 'propose', change }).learned).toBeUndefined();
+  });
+
+  test.each(['a', 'b'])(
+    'merges with a node that tries to join it concurrently, %s first',
+    (first) => {
+      const states: Record<string, ConsensusState> = { a: alone('a', 1), b: alone('b', 2) };
+      const other = first === 'a' ? 'b' : 'a';
+      for (const id of ['a', 'b']) {
+        const peers = [id === 'a' ? 'b' : 'a'];
+        const dissolved = consensusStep(states[id] as ConsensusState, { kind: 'dissolve', peers });
+        states[id] = dissolved.state;
+      }
+      for (const [id, peer] of [
+        [first, other],
+        [other, first],
+      ] as const) {
+        const state = states[id] as ConsensusState;
+        deliverAll(states, id, consensusStep(state, { kind: 'retry', peers: [peer] }));
+      }
+      expect(clusterOf(states.a)).toBe(clusterOf(states.b));
+      expect(states.a?.hardState.current?.target.members.length).toBe(2);
+    },
+  );
+
+  test('once dissolved, joins only its target and admits no other node', () => {
+    const states: Record<string, ConsensusState> = {
+      b: alone('b', 1),
+      c: alone('c', 2),
+      d: alone('d', 3),
+    };
+    // The join target is down.
+    for (const id of ['b', 'c', 'd']) {
+      const state = states[id] as ConsensusState;
+      states[id] = consensusStep(state, { kind: 'dissolve', peers: ['a'] }).state;
+    }
+    for (const id of ['b', 'c', 'd']) {
+      const restored = decodeHardState(encodeHardState((states[id] as ConsensusState).hardState));
+      const state = initialState(member(id), restored);
+      deliverAll(states, id, consensusStep(state, { kind: 'retry', peers: ['b', 'c', 'd'] }));
+    }
+    expect(new Set(Object.values(states).map(clusterOf)).size).toBe(3);
+    states.a = alone('a', 4);
+    for (const id of ['b', 'c', 'd']) {
+      const state = states[id] as ConsensusState;
+      deliverAll(states, id, consensusStep(state, { kind: 'retry', peers: ['b', 'c', 'd'] }));
+    }
+    expect(new Set(Object.values(states).map(clusterOf)).size).toBe(1);
+  });
+
+  test('rejects an invalid change with a reason', () => {
+    const change = { kind: 'remove', id: 'a' } as const;
+    const effects = consensusStep(alone('a', 1), { kind: 'propose', change });
+    expect(effects.rejected).toEqual({ change, reason: expect.stringMatching(/members/) });
+    expect(effects.state.proposals).toEqual([]);
+  });
+});
+
+test('a pending admission is dropped when the topology changes', () => {
+  const three = firstTopology(['a', 'b', 'c'].map((id) => member(id, { instanceId: hexId(1) })));
+  const before = initialState(member('a'), { ...emptyHardState(hexId(1)), current: three });
+  const receive = (state: ConsensusState, message: Message): ConsensusState =>
+    consensusStep(state, { kind: 'message', from: 'd', message }).state;
+  const older = member('d', { instanceId: hexId(2) });
+  const newer = member('d', { instanceId: hexId(3) });
+  const pending = receive(before, {
+    kind: 'join',
+    member: older,
+    dissolved: false,
+    cluster: hexId(0),
+  });
+  expect(pending.proposals).toEqual([{ kind: 'admit', member: older }]);
+  const topology = applyChange(three, { kind: 'admit', member: newer });
+  expect(receive(pending, { kind: 'learned', topology }).proposals).toEqual([]);
+});
+
+test('if two clusters admit the same node, the smaller one yields', () => {
+  const small = firstTopology(['b', 'new'].map((id) => member(id)));
+  const large = { ...firstTopology(['a', 'c', 'new'].map((id) => member(id))), cluster: hexId(7) };
+  const receiveTopology = (id: string, current: Topology, topology: Topology): Effects => {
+    const { instanceId } = member(id);
+    const state = initialState(member(id), { ...emptyHardState(instanceId), current });
+    const message = { kind: 'learned', topology } as const;
+    return consensusStep(state, { kind: 'message', from: 'x', message });
+  };
+  expect(receiveTopology('new', small, large).learned).toEqual(large);
+  expect(receiveTopology('b', small, large).sends).toMatchObject([
+    { to: 'x', message: { kind: 'join' } },
+  ]);
+  for (const id of ['a', 'new']) {
+    expect(receiveTopology(id, large, small)).toMatchObject({ persist: false, sends: [] });
+  }
+});
+
+test('proposals do not carry over to another cluster', () => {
+  const current = firstTopology(['b', 'new'].map((id) => member(id)));
+  const other = { ...firstTopology(['a', 'c', 'new'].map((id) => member(id))), cluster: hexId(7) };
+  const me = member('new');
+  const idle = initialState(me, { ...emptyHardState(me.instanceId), current });
+  const change = { kind: 'setWeight', id: 'new', weight: 2 } as const;
+  const { state } = consensusStep(idle, { kind: 'propose', change });
+  const message = { kind: 'learned', topology: other } as const;
+  const effects = consensusStep(state, { kind: 'message', from: 'a', message });
+  expect(effects).toMatchObject({ learned: other, sends: [], state: { proposals: [] } });
+});
+
+describe('a node whose cluster lost the hard state of a majority', () => {
+  test('joins the cluster that the other nodes bootstrapped again', () => {
+    const old = firstTopology([1, 2, 3].map((n) => member(`n${n}`, { instanceId: hexId(n) })));
+    const rebuilt = {
+      ...firstTopology([4, 5].map((n) => member(`n${n - 2}`, { instanceId: hexId(n) }))),
+      cluster: 'abababababababab',
+    };
+    const memory = { ...emptyHardState(hexId(1)), current: old };
+    const state = initialState(member('n1'), memory);
+    const event = { kind: 'message', from: 'n2' } as const;
+    const message = { kind: 'learned', topology: rebuilt } as const;
+    const effects = consensusStep(state, { ...event, message });
+    expect(effects.sends).toMatchObject([{ to: 'n2', message: { kind: 'join' } }]);
+    const members = [member('n1', { instanceId: hexId(1) }), ...rebuilt.target.members];
+    const listed = { ...rebuilt, version: 2, target: { ...rebuilt.target, members } };
+    const withSelf = { kind: 'learned', topology: listed } as const;
+    expect(consensusStep(state, { ...event, message: withSelf }).learned).toEqual(listed);
+    const single = {
+      ...rebuilt,
+      target: { ...rebuilt.target, members: rebuilt.target.members.slice(1) },
+    };
+    const few = { kind: 'learned', topology: single } as const;
+    expect(consensusStep(state, { ...event, message: few }).sends).toEqual([]);
+    const otherName = { kind: 'learned', topology: { ...rebuilt, name: 'other' } } as const;
+    expect(consensusStep(state, { ...event, message: otherName }).sends).toEqual([]);
+  });
+});

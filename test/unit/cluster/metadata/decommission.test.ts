@@ -1,0 +1,73 @@
+import { describe, expect, test } from 'vitest';
+import { addressOf } from '../../../sim/memberNode.js';
+import {
+  type MetadataNode,
+  type MetadataNodeOptions,
+  startMetadataNode,
+} from '../../../sim/metadataNode.js';
+import { World } from '../../../sim/world.js';
+
+/** A bootstrapped cluster of `count` nodes. */
+function cluster(count: number, options: MetadataNodeOptions = {}) {
+  const world = new World(count);
+  const hosts = Array.from({ length: count }, () => world.addHost());
+  const join = hosts.map(addressOf);
+  const nodes = hosts.map((host) => startMetadataNode(host, { ...options, join }));
+  world.run(20_000);
+  return { world, hosts, nodes: nodes as [MetadataNode, MetadataNode, ...MetadataNode[]] };
+}
+
+/** Formats a node's members as `a b*0 c!`: `*` gives a weight other than 1, `!` means demoted. */
+function membersOf({ view }: MetadataNode): string {
+  const members = view.topology?.target.members ?? [];
+  const words = members.map(({ id, weight, demoted }) => {
+    return `${id}${weight === 1 ? '' : `*${weight}`}${demoted ? '!' : ''}`;
+  });
+  return words.join(' ');
+}
+
+describe('a decommissioning node', () => {
+  test('refuses to leave if no owner would remain', () => {
+    const { world, nodes } = cluster(3);
+    for (const id of ['n2', 'n3'])
+      nodes[0].controller.metadata.propose({ kind: 'setWeight', id, weight: 0 });
+    world.run(5_000);
+    expect(membersOf(nodes[0])).toBe('n1 n2*0 n3*0');
+    expect(nodes[0].decommission.start()).toMatch(/^the node cannot leave: /);
+    expect(nodes[0].decommission.started).toBe(false);
+    expect(nodes[1].decommission.start()).toBeUndefined();
+    world.run(5_000);
+    expect(membersOf(nodes[0])).toBe('n1 n3*0');
+  });
+
+  test('stays a member until its data has been migrated', () => {
+    const { world, nodes } = cluster(4);
+    const [first] = nodes;
+    const seen: string[] = [];
+    first.view.onTopology(() => {
+      const moves = first.view.topology?.previous === undefined ? '' : ', moving';
+      seen.push(`${membersOf(first)}${moves}`);
+    });
+    nodes[3]?.decommission.start();
+    world.run(40_000);
+    expect(seen).toEqual(['n1 n2 n3 n4*0, moving', 'n1 n2 n3 n4*0', 'n1 n2 n3']);
+  });
+
+  test('keeps acting as the controller until it is removed', () => {
+    const { world, hosts, nodes } = cluster(3, { strategy: 'primary-replica' });
+    nodes[0].controller.suspendJoining();
+    hosts[2]?.crash(false);
+    world.run(15_000);
+    expect(membersOf(nodes[1])).toBe('n1 n2 n3!');
+  });
+
+  test('stays if the only other member leaves first', () => {
+    const { world, nodes } = cluster(2);
+    for (const { decommission } of nodes) expect(decommission.start()).toBeUndefined();
+    world.run(30_000);
+    const [left] = nodes.filter(({ decommission }) => !decommission.started);
+    expect(nodes.filter(({ decommission }) => decommission.started).length).toBe(1);
+    expect(membersOf(left as MetadataNode)).toBe(left?.host.id);
+    expect(left?.controller.isActive).toBe(true);
+  });
+});

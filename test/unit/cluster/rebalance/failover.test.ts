@@ -1,0 +1,127 @@
+import { expect, test } from 'vitest';
+import { Failover, type FailoverDeps } from '../../../../src/cluster/rebalance/failover.js';
+import type { RollbackRequest } from '../../../../src/cluster/repair/operations.js';
+import { applyChange, type Change } from '../../../../src/cluster/topology/change.js';
+import type { Topology } from '../../../../src/cluster/topology/topology.js';
+import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import type { Rpc, RpcHandler } from '../../../../src/cluster/transport/rpc.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+const KEYS = Array.from({ length: 100 }, (_, n) => Buffer.from(`k${n}`));
+const noPeers: Rpc = { serve: () => undefined, request: () => undefined };
+
+/** Starts node `a` after `changes`. `known` maps the latest version to that of its threads. */
+function start(
+  changes: readonly Change[],
+  known: (version: number) => number,
+  more: Partial<FailoverDeps> = {},
+) {
+  const two = firstTopology([member('a'), member('b')], 2);
+  const first: Topology = { ...two, strategy: 'primary-replica' };
+  const view = new ClusterView();
+  view.identify('a');
+  view.setTopology(changes.reduce(applyChange, first));
+  const timers = new ManualTimers();
+  const rollbacks: RollbackRequest[] = [];
+  const streamed: string[] = [];
+  const failover = new Failover({
+    view,
+    timers,
+    rpc: noPeers,
+    topic: 6,
+    minThreadVersion: () => known(view.topology?.version ?? 0),
+    hasDelivered: () => true,
+    isMember: () => true,
+    isController: () => false,
+    stream: ({ source, done }) => {
+      streamed.push(source);
+      done({ complete: true, cursor: 0n });
+    },
+    rollBack: (order) => void rollbacks.push(order),
+    onEvent: () => undefined,
+    mayBeMissingWritesFrom: () => false,
+    ...more,
+  });
+  failover.start();
+  return { timers, rollbacks, failover, view, streamed };
+}
+
+/** The owner lists, primary first, that `a` rolls back against after `changes`. */
+function successorsAfter(...changes: readonly Change[]): Set<string> {
+  const { timers, rollbacks, failover } = start(changes, (version) => version);
+  timers.advance(100);
+  failover.stop();
+  return new Set(KEYS.map((key) => (rollbacks[0] as RollbackRequest).successorsOf(key).join()));
+}
+
+const demote = (id: string, demoted = true) => ({ kind: 'setDemoted', id, demoted }) as const;
+const admit = (id: string, weight = 1) =>
+  ({ kind: 'admit', member: member(id, { weight }) }) as const;
+
+test('a demoted node rolls back against previous owners, not new ones', () => {
+  const joins = admit('c');
+  expect(successorsAfter(joins, demote('a'))).toEqual(new Set(['b']));
+  expect(successorsAfter(joins, demote('a'), demote('b'))).toEqual(new Set(['']));
+});
+
+test('rollback waits until all threads know of the demotion', () => {
+  let lateBy = 1;
+  const { timers, rollbacks, failover } = start([demote('a')], (version) => version - lateBy);
+  timers.advance(1_000);
+  expect(rollbacks).toHaveLength(0);
+  lateBy = 0;
+  timers.advance(100);
+  expect(rollbacks).toHaveLength(1);
+  failover.stop();
+});
+
+test('catch-up survives a promotion of another node, but not a demotion', () => {
+  const steps = [admit('c'), { kind: 'commit', version: 2 }, demote('a'), demote('b')] as const;
+  const { timers, rollbacks, failover, view } = start(steps, (version) => version);
+  const learn = (change: Change): void =>
+    view.setTopology(applyChange(view.topology as Topology, change));
+  timers.advance(100);
+  learn(demote('b', false));
+  expect(rollbacks[0]?.shouldContinue()).toBe(true);
+  rollbacks[0]?.done({ complete: true, rolledBack: 0 });
+  expect(failover.hasCaughtUp('a')).toBe(true);
+  learn(demote('c'));
+  expect(failover.hasCaughtUp('a')).toBe(false);
+  failover.stop();
+});
+
+test('without an in-sync owner, catch-up waits for co-owners only', () => {
+  const steps = [admit('d', 0), demote('a'), demote('b'), demote('d')];
+  const { timers, failover, view, streamed } = start(steps, (version) => version);
+  view.setDown(['b', 'd']);
+  timers.advance(1_000);
+  expect(streamed).toEqual([]);
+  view.setDown(['d']);
+  timers.advance(1_000);
+  expect(streamed).toEqual(['b']);
+  failover.stop();
+});
+
+test('a node that may have lost writes confirms no role until repaired', () => {
+  let response: RpcHandler | undefined;
+  let mayMissWrites = true;
+  // The peer responds exactly as this node would.
+  const links: Rpc = {
+    serve: (_, handler) => {
+      response = handler;
+    },
+    request: (to, _, body, __, callback) => response?.(to, body, callback),
+  };
+  const { timers, view } = start([], (version) => version, {
+    rpc: links,
+    mayBeMissingWritesFrom: () => mayMissWrites,
+  });
+  const isConfirmedSoon = (): boolean => {
+    for (let tick = 0; tick < 5; tick++) timers.advance(100);
+    return view.isConfirmed;
+  };
+  expect(isConfirmedSoon()).toBe(false);
+  mayMissWrites = false;
+  expect(isConfirmedSoon()).toBe(true);
+});

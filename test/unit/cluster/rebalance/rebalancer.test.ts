@@ -1,0 +1,124 @@
+import { describe, expect, test } from 'vitest';
+import { Rebalancer } from '../../../../src/cluster/rebalance/rebalancer.js';
+import type { StreamRequest } from '../../../../src/cluster/repair/operations.js';
+import { applyChange, type Change } from '../../../../src/cluster/topology/change.js';
+import type { Strategy, Topology } from '../../../../src/cluster/topology/topology.js';
+import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import type { Rpc, RpcHandler } from '../../../../src/cluster/transport/rpc.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+const completeImmediately = ({ done }: StreamRequest): void => done({ complete: true, cursor: 0n });
+
+/** Rebalancers for `a`, `b` and the new member `c`. */
+function rig(strategy: Strategy, replicas = 2, stream = completeImmediately) {
+  const timers = new ManualTimers();
+  const handlers = new Map<string, RpcHandler>();
+  const committed: number[] = [];
+  const streamed: string[] = [];
+  let newest: Topology = { ...firstTopology([member('a'), member('b')], replicas), strategy };
+  const views = new Map(['a', 'b', 'c'].map((id) => [id, new ClusterView()]));
+  const start = (id: string, boot = '0'): Rebalancer => {
+    const view = views.get(id) as ClusterView;
+    view.identify(id);
+    const links: Rpc = {
+      serve: (_, handler) => void handlers.set(id, handler),
+      request: (to, _, body, __, callback) =>
+        timers.soon(() => handlers.get(to)?.(id, body, (response) => callback(response))),
+    };
+    const rebalancer = new Rebalancer({
+      view,
+      rpc: links,
+      timers,
+      clock: timers,
+      topic: 4,
+      bootId: boot.repeat(16),
+      stream: (options) => {
+        streamed.push(options.source);
+        stream(options);
+      },
+      isRecovering: () => false,
+      isController: () => id === 'a',
+      commit: (version) => void committed.push(version),
+      onStreamEvent: () => undefined,
+      bytesPerSecond: 1,
+    });
+    rebalancer.start();
+    return rebalancer;
+  };
+  const rebalancers = [...views.keys()].map((id) => start(id));
+  /** Applies a change that all nodes except `unknownTo` learn. */
+  const step = (change: Change, unknownTo: readonly string[] = []): void => {
+    newest = applyChange(newest, change);
+    for (const [id, view] of views) if (!unknownTo.includes(id)) view.setTopology(newest);
+  };
+  const pass = (seconds: number): void => {
+    for (let half = 0; half < 2 * seconds; half++) {
+      timers.advance(500);
+      timers.runUntilIdle();
+    }
+  };
+  step({ kind: 'admit', member: member('c') });
+  return { start, step, pass, views, committed, streamed, newcomer: rebalancers[2] as Rebalancer };
+}
+
+describe('Rebalancer', () => {
+  test('streams again after skipping a topology version', () => {
+    const { step, pass, streamed, newcomer } = rig('multi-master');
+    pass(5);
+    expect([newcomer.report().complete, streamed.length]).toEqual([true, 2]);
+    step({ kind: 'admit', member: member('a', { port: 7000 }) });
+    expect(newcomer.report().complete).toBe(true);
+    step({ kind: 'setWeight', id: 'c', weight: 0 }, ['c']);
+    step({ kind: 'setWeight', id: 'c', weight: 1 });
+    expect(newcomer.report().complete).toBe(false);
+    pass(5);
+    expect([newcomer.report().complete, streamed.length]).toEqual([true, 4]);
+  });
+
+  test('resumes from its cursor only if the source has not restarted', () => {
+    const streams: StreamRequest[] = [];
+    const { start, pass, views } = rig('multi-master', 2, (options) => void streams.push(options));
+    const interrupt = (boot: string): bigint | undefined => {
+      streams.at(-1)?.onPage({ cursor: 7n, repaired: 0, bytes: 0 });
+      streams.at(-1)?.done({ complete: false, cursor: 7n });
+      views.get('c')?.setDown(['a', 'b']);
+      pass(5);
+      for (const id of ['a', 'b']) start(id, boot);
+      views.get('c')?.setDown([]);
+      pass(5);
+      return streams.at(-1)?.cursor;
+    };
+    pass(5);
+    expect([interrupt('0'), interrupt('1'), streams.at(-1)?.shouldContinue()]).toEqual([
+      7n,
+      0n,
+      true,
+    ]);
+    for (const id of ['a', 'b']) start(id, '2');
+    pass(1);
+    expect(streams.at(-1)?.shouldContinue()).toBe(false);
+  });
+
+  test('waits for a down source that is handing over its partitions', () => {
+    const { step, pass, views, committed } = rig('multi-master', 1);
+    step({ kind: 'setWeight', id: 'b', weight: 0 });
+    for (const view of views.values()) view.setDown(['b']);
+    pass(5);
+    expect(committed).toEqual([]);
+    for (const view of views.values()) view.setDown([]);
+    pass(5);
+    expect(committed.length).toBeGreaterThan(0);
+  });
+
+  test('waits while no previous owner is in sync', () => {
+    const { step, pass, committed, streamed } = rig('primary-replica');
+    step({ kind: 'setDemoted', id: 'a', demoted: true });
+    step({ kind: 'setDemoted', id: 'b', demoted: true });
+    pass(5);
+    expect([streamed, committed]).toEqual([[], []]);
+    step({ kind: 'setDemoted', id: 'b', demoted: false });
+    pass(5);
+    expect([streamed, committed.length > 0]).toEqual([['b'], true]);
+  });
+});

@@ -1,0 +1,234 @@
+/** Scheduling of anti-entropy repair. */
+import { describe, expect, test, vi } from 'vitest';
+import { seededRandom } from '../../../../src/base/random.js';
+import { systemTimers } from '../../../../src/base/timers.js';
+import { RepairScheduler } from '../../../../src/cluster/repair/antiEntropy.js';
+import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { watermarkResponse } from '../../../../src/cluster/replication/watermarkCheck.js';
+import { NO_DIGEST, type Topology } from '../../../../src/cluster/topology/topology.js';
+import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import type { Rpc } from '../../../../src/cluster/transport/rpc.js';
+import { responseMessage } from '../../../../src/protocol/response.js';
+import { ResponseReader } from '../../../../src/protocol/responseReader.js';
+import { OP_CHECK_WATERMARK, REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
+import { CLUSTER, FIRST_VERSION, seed, TestReplica } from '../../../support/testReplica.js';
+
+const SECOND_MS = 1_000;
+const LIMIT = { timeout: 20_000, interval: 5 };
+/** The stream generation that the peer reports. */
+const GENERATION = 7;
+
+const configuration: Topology = {
+  cluster: CLUSTER,
+  name: 'test',
+  version: 1,
+  previousDigest: NO_DIGEST,
+  epoch: 1,
+  strategy: 'multi-master',
+  partitioner: 'hash',
+  target: {
+    members: ['a', 'b'].map((id, n) => ({
+      id,
+      instanceId: '0'.repeat(16),
+      host: '127.0.0.1',
+      port: 7700 + n,
+      gossipPort: 7800 + n,
+      zone: '',
+      weight: 1,
+      demoted: false,
+    })),
+    replicas: 2,
+    ranges: [],
+  },
+};
+
+/** Node `a` and the peer `b` that it repairs from. */
+class Fixture {
+  readonly a = new TestReplica();
+  readonly b = new TestReplica();
+  readonly progress = ReplicationProgress.create(1, undefined, 500);
+  readonly row = this.progress.allocateRow('b') ?? -1;
+  readonly repairs: RepairScheduler;
+  readonly view = new ClusterView();
+  /** Whether `a` rejects writes. */
+  isReadOnly = false;
+  /** Runs before each repair request reaches the peer. */
+  beforeRequest = (): void => {};
+  #monotonicMs = 0;
+
+  constructor(first = configuration) {
+    const { view } = this;
+    view.identify('a');
+    view.setTopology(first);
+    const clock = { nowMs: () => this.a.rig.nowMs, monotonicMs: () => this.#monotonicMs };
+    const [, peer] = configuration.target.members;
+    this.repairs = new RepairScheduler({
+      view,
+      progress: this.progress,
+      clock,
+      timers: systemTimers,
+      random: seededRandom(seed),
+      log: { info: () => {}, warn: () => {}, error: () => {}, debug: () => {} },
+      forwarder: () => ({
+        request: (_, request, __, callback) => this.#askPeer(request, callback),
+      }),
+      sendLocal: this.a.send,
+      clearVersion: () => 0n,
+      isReadOnly: () => this.isReadOnly,
+      isEmpty: false,
+      connected: (id) => (id === 'b' ? peer : undefined),
+    });
+    this.repairs.serve(this.#links());
+    this.repairs.setPeers(new Set(['b']));
+  }
+
+  #links(): Rpc {
+    return {
+      serve: () => {},
+      request: (_, __, body, ___, callback) => {
+        this.beforeRequest();
+        systemTimers.soon(() => this.b.handler?.('a', body, callback));
+      },
+    };
+  }
+
+  #askPeer(request: Uint8Array, callback: (response: ResponseReader | undefined) => void): void {
+    if (request[REQUEST_OPCODE_AT] !== OP_CHECK_WATERMARK) {
+      this.b.sendFromPeer(request, callback);
+      return;
+    }
+    const current = { id: 'b', run: '0'.repeat(16), round: 0 };
+    const status = { generation: GENERATION, ackedRound: 0, current };
+    const reader = new ResponseReader();
+    reader.reset(responseMessage(watermarkResponse(0, status)));
+    reader.next();
+    systemTimers.soon(() => callback(reader));
+  }
+
+  /** Advances both nodes' clocks, ticking once a second. */
+  advance(ms: number): void {
+    for (let leftMs = ms; leftMs > 0; leftMs -= SECOND_MS) {
+      const spanMs = Math.min(leftMs, SECOND_MS);
+      this.#monotonicMs += spanMs;
+      this.a.rig.nowMs += spanMs;
+      this.b.rig.nowMs += spanMs;
+      this.repairs.tick(this.#monotonicMs);
+    }
+  }
+
+  /** Waits until `count` sessions have completed. */
+  async completed(count: number): Promise<void> {
+    await vi.waitFor(() => expect(this.repairs.stats.runs).toBe(count), LIMIT);
+  }
+}
+
+/** A primary-replica topology, followed by one in which `b` is demoted. */
+const withPrimary: Topology = { ...configuration, strategy: 'primary-replica' };
+const afterDemotion: Topology = {
+  ...withPrimary,
+  version: 2,
+  epoch: 2,
+  target: {
+    ...withPrimary.target,
+    members: withPrimary.target.members.map((one) => ({ ...one, demoted: one.id === 'b' })),
+  },
+};
+
+function isRepaired({ progress, row }: { progress: ReplicationProgress; row: number }): boolean {
+  return progress.isRepaired(row, progress.runIdOf(row), GENERATION);
+}
+
+describe('RepairScheduler', () => {
+  test('repairs again once a deferred future timestamp is acceptable', async () => {
+    const fixture = new Fixture();
+    fixture.b.merge('from ahead', BigInt(fixture.a.rig.nowMs + 60_000) << 22n);
+    fixture.advance(2_000);
+    await fixture.completed(1);
+    // A read-your-writes request must not assume that the deferred write is here.
+    expect(isRepaired(fixture)).toBe(false);
+    fixture.advance(40_000);
+    fixture.advance(20_000);
+    await fixture.completed(2);
+    expect(fixture.a.versionOf('from ahead')).toBe(fixture.b.versionOf('from ahead'));
+    expect(isRepaired(fixture)).toBe(true);
+  });
+
+  test('retries promptly after an incomplete session', async () => {
+    const fixture = new Fixture();
+    fixture.b.merge('key', FIRST_VERSION);
+    fixture.b.shouldDrop = (request) => Buffer.from(request).includes('key');
+    fixture.advance(2_000);
+    await vi.waitFor(() => expect(fixture.repairs.lastRepairOf('b')?.complete).toBe(false), LIMIT);
+    expect(isRepaired(fixture)).toBe(false);
+    fixture.b.shouldDrop = () => false;
+    fixture.advance(2_000);
+    await fixture.completed(1);
+    expect([fixture.a.versionOf('key'), isRepaired(fixture)]).toEqual([FIRST_VERSION, true]);
+  });
+
+  test('repairs again if the node joined another cluster meanwhile', async () => {
+    const fixture = new Fixture();
+    const { recoveryGate } = fixture.repairs;
+    fixture.beforeRequest = vi.fn().mockImplementationOnce(() => recoveryGate.beginRecovery());
+    fixture.advance(2_000);
+    await fixture.completed(1);
+    expect(recoveryGate.needsRepairFrom('b')).toBe(true);
+    fixture.advance(5_000);
+    await fixture.completed(2);
+    expect(recoveryGate.needsRepairFrom('b')).toBe(false);
+  });
+
+  test('waits while the store rejects writes', async () => {
+    const fixture = new Fixture();
+    fixture.b.merge('key', FIRST_VERSION);
+    fixture.isReadOnly = true;
+    for (let round = 0; round < 5; round++) fixture.advance(2_000);
+    expect(fixture.repairs.lastRepairOf('b')).toBeUndefined();
+    fixture.isReadOnly = false;
+    fixture.advance(2_000);
+    await fixture.completed(1);
+    expect(fixture.a.versionOf('key')).toBe(FIRST_VERSION);
+  });
+
+  test('repairs every ten minutes without a trigger', async () => {
+    const fixture = new Fixture();
+    fixture.advance(2_000);
+    await fixture.completed(1);
+    fixture.b.merge('unnoticed', FIRST_VERSION);
+    fixture.advance(590_000);
+    fixture.advance(11_000);
+    await fixture.completed(2);
+    expect(fixture.a.versionOf('unnoticed')).toBe(FIRST_VERSION);
+  });
+
+  test('repairs when a third node fails, which may have left a partial write', async () => {
+    const fixture = new Fixture();
+    fixture.advance(2_000);
+    await fixture.completed(1);
+    fixture.b.merge('told to one', FIRST_VERSION);
+    fixture.view.setDown(['c']);
+    fixture.advance(3_000);
+    await fixture.completed(2);
+    expect(fixture.a.versionOf('told to one')).toBe(FIRST_VERSION);
+  });
+
+  // The peer responds without knowing that it has been demoted.
+  test.each(['digests', 'the value'])(
+    'accepts nothing from a primary demoted while sending %s',
+    async (last) => {
+      const fixture = new Fixture(withPrimary);
+      fixture.b.merge('late', FIRST_VERSION);
+      if (last === 'digests') fixture.beforeRequest = () => fixture.view.setTopology(afterDemotion);
+      fixture.b.shouldDrop = (request) => {
+        if (Buffer.from(request).includes('late')) fixture.view.setTopology(afterDemotion);
+        return false;
+      };
+      fixture.advance(2_000);
+      await vi.waitFor(
+        () => expect(fixture.repairs.lastRepairOf('b')?.complete).toBe(false),
+        LIMIT,
+      );
+      expect(fixture.a.versionOf('late')).toBeUndefined();
+    },
+  );
+});

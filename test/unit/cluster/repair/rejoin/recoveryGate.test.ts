@@ -1,0 +1,101 @@
+/** Recovery after a restart from the data log, and the unclean-shutdown marker. */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { RecoveryGate } from '../../../../../src/cluster/repair/rejoin/recoveryGate.js';
+import { shutdownMarkerFile } from '../../../../../src/cluster/repair/rejoin/shutdownMarker.js';
+import { ReplicationProgress } from '../../../../../src/cluster/replication/replicationProgress.js';
+import { applyChange } from '../../../../../src/cluster/topology/change.js';
+import { ClusterView } from '../../../../../src/cluster/topology/view.js';
+import { systemDevice } from '../../../../../src/persistence/disk/device.js';
+import { ManualTimers } from '../../../../support/manualTimers.js';
+import { firstTopology, member } from '../../support/clusters.js';
+
+const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
+const MEMBERS = ['a', 'b', 'c'].map((id) => member(id));
+
+let folder = '';
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'orlop-gap-'));
+});
+afterEach(() => rmSync(folder, { recursive: true }));
+
+/** Starts node `a`, which knows its topology from the beginning. */
+function start(acksBeforeSync: boolean, configuration = firstTopology(MEMBERS)) {
+  const view = new ClusterView();
+  view.identify('a', MEMBERS[0]?.instanceId);
+  const progress = ReplicationProgress.create(1);
+  const marker = shutdownMarkerFile(systemDevice, folder, acksBeforeSync);
+  const repairAll = vi.fn();
+  const gate = new RecoveryGate({
+    view,
+    progress,
+    shutdownMarker: marker,
+    clock: new ManualTimers(),
+    log: QUIET,
+    repairAll,
+  });
+  view.setTopology(configuration);
+  const hasMarker = (): boolean => readdirSync(folder).length > 0;
+  return { view, progress, gate, hasMarker, repairAll };
+}
+
+test('with acks before fsync, only a clean shutdown skips recovery', () => {
+  const first = start(true);
+  expect([first.progress.replicaState.isRecovering, first.hasMarker()]).toEqual([false, true]);
+  first.gate.onCleanShutdown();
+  expect(first.hasMarker()).toBe(false);
+  expect(start(true).progress.replicaState.isRecovering).toBe(false);
+  // The previous run never shut down cleanly.
+  const { progress, gate } = start(true);
+  expect(progress.replicaState.isRecovering).toBe(true);
+  gate.onRepaired('b', true);
+  gate.onCleanShutdown();
+  const next = start(true);
+  expect(next.progress.replicaState.isRecovering).toBe(true);
+  for (const id of ['b', 'c']) next.gate.onRepaired(id, true);
+  expect(next.progress.replicaState.isRecovering).toBe(false);
+  next.gate.onCleanShutdown();
+  expect(next.hasMarker()).toBe(false);
+});
+
+test('with acks after fsync, a kill only resumes an unfinished recovery', () => {
+  const first = start(false);
+  expect([first.progress.replicaState.isRecovering, first.hasMarker()]).toEqual([false, false]);
+  first.gate.beginRecovery();
+  expect(first.hasMarker()).toBe(true);
+  const next = start(false);
+  expect(next.progress.replicaState.isRecovering).toBe(true);
+  for (const id of ['b', 'c']) next.gate.onRepaired(id, true);
+  expect([next.progress.replicaState.isRecovering, next.hasMarker()]).toEqual([false, false]);
+});
+
+test('joining another cluster restarts recovery, even with the same peers', () => {
+  const { view, progress, gate, repairAll } = start(false);
+  gate.beginRecovery();
+  view.setTopology({ ...firstTopology(MEMBERS), version: 2 });
+  for (const id of ['b', 'c']) gate.onRepaired(id, true);
+  repairAll.mockClear();
+  gate.beginRecovery();
+  view.setTopology({ ...firstTopology(MEMBERS), cluster: 'ab'.repeat(8), version: 7 });
+  expect([progress.replicaState.isRecovering, repairAll.mock.calls.length]).toEqual([true, 1]);
+});
+
+test.each([true, false])(
+  'a node killed while joining recovers unless it streamed again: %s',
+  (streamedAgain) => {
+    const migrating = applyChange(firstTopology(MEMBERS.slice(1)), {
+      kind: 'admit',
+      member: member('a'),
+    });
+    start(true, migrating);
+    const { view, progress, gate } = start(true, migrating);
+    expect(progress.replicaState.isRecovering).toBe(false);
+    if (streamedAgain) gate.onMigrationStreamed();
+    view.setTopology(applyChange(migrating, { kind: 'commit', version: migrating.version }));
+    expect(progress.replicaState.isRecovering).toBe(!streamedAgain);
+    for (const id of ['b', 'c']) gate.onRepaired(id, true);
+    expect(progress.replicaState.isRecovering).toBe(false);
+  },
+);

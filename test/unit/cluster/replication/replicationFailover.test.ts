@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest';
+import { HintBuffer } from '../../../../src/cluster/replication/hints/hintBuffer.js';
+import { ReplicationFailover } from '../../../../src/cluster/replication/replicationFailover.js';
+import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { Sender } from '../../../../src/cluster/replication/sender.js';
+import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+const MIN_FUTURE_VERSION = 100n;
+
+test('a successor waits for its hints, except those with future timestamps', () => {
+  const view = new ClusterView();
+  view.identify('a');
+  view.setTopology({ ...firstTopology([member('a'), member('b')]), strategy: 'primary-replica' });
+  const hints = new HintBuffer({ bytes: 1000, ageMs: 1000 });
+  const sender = new Sender({
+    limits: { window: 1000, capacity: 1000 },
+    onDropped: () => {},
+    onFutureTimestamp: () => {},
+    onRejected: () => {},
+  });
+  const failover = new ReplicationFailover({
+    view,
+    progress: ReplicationProgress.create(1),
+    clocks: { minFutureVersion: MIN_FUTURE_VERSION },
+    hints,
+    peers: new Map([['b', { sender, hintDispatcher: { abandonBatch() {} }, row: 0 }]]),
+    pump: () => false,
+  });
+  const record = new Uint8Array(10);
+  hints.add('b', { key: 'of a clock that was wrong', version: MIN_FUTURE_VERSION, record }, 0);
+  expect(failover.hasDelivered('b', 1)).toBe(true);
+  const now = { key: 'now', version: MIN_FUTURE_VERSION - 1n, record };
+  hints.add('b', now, 0);
+  expect(failover.hasDelivered('b', 1)).toBe(false);
+  hints.markDelivered('b', [now]);
+  expect(failover.hasDelivered('b', 1)).toBe(true);
+});

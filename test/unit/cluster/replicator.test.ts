@@ -1,0 +1,191 @@
+/** Replication while peers restart, disconnect or reject writes. */
+
+import { describe, expect, test } from 'vitest';
+import { seededRandom } from '../../../src/base/random.js';
+import { applyClockChecks } from '../../../src/cluster/coordinator/clockChecks.js';
+import {
+  decodeRepairRequest,
+  encodeRepairResponse,
+  encodeU64,
+} from '../../../src/cluster/repair/repairMessage.js';
+import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
+import { Replicator } from '../../../src/cluster/replicator.js';
+import type { Topology } from '../../../src/cluster/topology/topology.js';
+import { ClusterView } from '../../../src/cluster/topology/view.js';
+import { Forwarder } from '../../../src/cluster/transport/forwarder.js';
+import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
+import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
+import type { Session } from '../../../src/pipeline/session.js';
+import { RequestReader } from '../../../src/protocol/requestReader.js';
+import { responseMessage } from '../../../src/protocol/response.js';
+import { ResponseReader } from '../../../src/protocol/responseReader.js';
+import { STATUS } from '../../../src/protocol/status.js';
+import { PEER } from '../../../src/security/principal.js';
+import { ManualTimers } from '../../support/manualTimers.js';
+import { RecordingSession } from '../../support/pipelineHarness.js';
+import { MIB, Rig } from '../../support/rig.js';
+import { firstTopology, member } from './support/clusters.js';
+
+const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
+
+const MAX_SKEW_MS = 500;
+
+/** The responses to `frame` from a node whose clock is `behindMs` behind the sender's. */
+function responsesOf(frame: Uint8Array, timers: ManualTimers, behindMs: number): Uint8Array[] {
+  const responses: Uint8Array[] = [];
+  const nowMs = (): number => timers.nowMs() - behindMs;
+  const clock = { nowMs, monotonicMs: nowMs };
+  const progress = ReplicationProgress.create(1, undefined, MAX_SKEW_MS);
+  const deliver = (_: Session, response: Uint8Array): void => void responses.push(response);
+  const session = new RecordingSession(PEER);
+  const reader = new RequestReader(frame);
+  while (reader.next()) {
+    if (applyClockChecks({ clock, progress, deliver }, session, reader, frame)) continue;
+    responses.push(responseMessage({ id: reader.id, opcode: reader.opcode, status: STATUS.OK }));
+  }
+  return responses;
+}
+
+/** Node a with a live link to peer b, which responds only if `behindMs` is given. */
+function open(behindMs?: number) {
+  const timers = new ManualTimers();
+  const rig = new Rig({ feedBytes: MIB });
+  const progress = ReplicationProgress.create(1, undefined, MAX_SKEW_MS);
+  const view = new ClusterView();
+  view.identify('a');
+  let drop = (): void => {};
+  const makeLink = (deps: PeerLinkDeps): Link => {
+    const link = { up: false, failed: false, drop() {}, stop() {} };
+    const start = (): void => {
+      link.up = true;
+      drop = () => {
+        link.up = false;
+        deps.onDown();
+      };
+      deps.onUp((frame) => {
+        if (behindMs === undefined) return;
+        const reader = new ResponseReader();
+        for (const response of responsesOf(frame, timers, behindMs)) {
+          reader.reset(response);
+          deps.onResponses(reader);
+        }
+      }, undefined);
+    };
+    return Object.assign(link, { start });
+  };
+  const shared = { clock: timers, timers, random: seededRandom(1), credentials: NO_CREDENTIALS };
+  /** The instance ids that the forwarder's links expect. */
+  const instanceIds: (() => string | undefined)[] = [];
+  const forwarder = new Forwarder({
+    ...shared,
+    self: () => 'a',
+    makeLink: ({ expected }) => {
+      instanceIds.push(() => expected()?.instanceId);
+      return { up: false, failed: false, start() {}, drop() {}, stop() {} };
+    },
+  });
+  const replicator = new Replicator({
+    ...shared,
+    store: rig.store,
+    view,
+    progress,
+    log: QUIET,
+    topologyVersion: () => 1,
+    forwarder: () => forwarder,
+    sendLocal: () => {},
+    makeLink,
+  });
+  const expected = (): (string | undefined)[] => instanceIds.map((get) => get());
+  /** Writes a key and advances time. */
+  const write = (key: string, spanMs: number): void => {
+    rig.nowMs = timers.nowMs();
+    rig.set(key, 'v');
+    timers.advance(spanMs);
+  };
+  return { timers, view, replicator, progress, expected, write, drop: () => drop() };
+}
+
+test('expects the new instance id of a peer that was readmitted', () => {
+  const { timers, view, replicator, expected } = open();
+  const [before, now] = ['1'.repeat(16), '2'.repeat(16)];
+  view.setTopology(firstTopology([member('a'), member('b', { instanceId: before })]));
+  timers.advance(3_000);
+  expect(expected()).toEqual([before]);
+  view.setTopology({
+    ...firstTopology([member('a'), member('b', { instanceId: now })]),
+    version: 2,
+  });
+  timers.advance(3_000);
+  expect(expected()).toEqual([now]);
+  replicator.stop();
+});
+
+test('polls a live but unconnected peer for its state over gossip', () => {
+  const { timers, view, replicator, progress, drop } = open();
+  view.setTopology(firstTopology([member('a'), member('b')]));
+  let isCatchingUp = true;
+  replicator.repairs.serve({
+    serve: () => {},
+    request: (_id, _topic, body, _timeoutMs, callback) => {
+      if (decodeRepairRequest(body)?.kind !== 'replicaState') return;
+      callback(encodeRepairResponse('ok', encodeU64(isCatchingUp ? 1n : 0n)));
+    },
+  });
+  timers.advance(2_000);
+  expect(progress.isPeerCatchingUp('b')).toBe(false);
+  drop();
+  timers.advance(2_000);
+  expect(progress.isPeerCatchingUp('b')).toBe(true);
+  isCatchingUp = false;
+  timers.advance(2_000);
+  expect(progress.isPeerCatchingUp('b')).toBe(false);
+  replicator.stop();
+});
+
+test('asks peers to repair after writes arrive under an older topology', () => {
+  const { timers, view, replicator, progress } = open();
+  view.setTopology(firstTopology([member('a'), member('b')]));
+  const asked: string[] = [];
+  replicator.repairs.serve({
+    serve: () => {},
+    request: (id, _topic, body) => {
+      if (decodeRepairRequest(body)?.kind === 'repair') asked.push(id);
+    },
+  });
+  timers.advance(100);
+  expect(asked).toEqual([]);
+  progress.markLateWrites();
+  timers.advance(100);
+  expect(asked).toEqual(['b']);
+  replicator.stop();
+});
+
+/** With primaries, the fence gets a response like every other request in the frame. */
+const PRIMARY_REPLICA: Topology = {
+  ...firstTopology([member('a'), member('b')]),
+  strategy: 'primary-replica',
+};
+
+describe('while a peer keeps rejecting the newest writes as future timestamps', () => {
+  test('older writes are still delivered', () => {
+    const { view, replicator, write } = open(MAX_SKEW_MS + 100);
+    view.setTopology(PRIMARY_REPLICA);
+    for (let n = 0; n < 100; n++) {
+      write(`key ${n}`, 50);
+      expect(replicator.lags()[0]?.ageMs).toBeLessThan(1_500);
+    }
+    replicator.stop();
+  });
+
+  test('the writes that a successor waits for are eventually delivered', () => {
+    const { view, replicator, write } = open(MAX_SKEW_MS + 100);
+    view.setTopology(PRIMARY_REPLICA);
+    write('before', 50);
+    let polls = 0;
+    for (; polls < 100 && !replicator.failover.hasDelivered('b', 1); polls++)
+      write(`key ${polls}`, 50);
+    expect(polls).toBeGreaterThan(2);
+    expect(polls).toBeLessThan(60);
+    replicator.stop();
+  });
+});

@@ -1,0 +1,123 @@
+import { describe, expect, test } from 'vitest';
+import { STATUSES } from '../../../../src/protocol/status.js';
+import {
+  etagOf,
+  matchesStrongly,
+  matchesWeakly,
+  parseEtags,
+} from '../../../../src/server/http/etags.js';
+import { percentDecode } from '../../../../src/server/http/percentEncoding.js';
+import { parseCondition } from '../../../../src/server/http/preconditions.js';
+import { codeReply, statusLine } from '../../../../src/server/http/replies.js';
+
+const text = (encoded: string): string | undefined => {
+  const bytes = percentDecode(encoded);
+  return bytes === undefined ? undefined : Buffer.from(bytes).toString();
+};
+
+describe('percent decoding', () => {
+  test.each([
+    ['', ''],
+    ['plain', 'plain'],
+    ['a+b', 'a+b'],
+    ['a/b', 'a/b'],
+    ['%41%42', 'AB'],
+    ['%2f%2F', '//'],
+    ['gr%C3%BC%C3%9Fe', 'grüße'],
+    ['%F0%9F%9A%A2', '🚢'],
+    ['%00', '\0'],
+  ])('decodes %s', (encoded, decoded) => {
+    expect(text(encoded)).toBe(decoded);
+  });
+
+  test.each(['%', '%4', 'a%4', '%zz', '%4g', '%%', 'ü', '%FF', '%C3', '%C0%80', '%ED%A0%80'])(
+    'rejects %s',
+    (encoded) => {
+      expect(percentDecode(encoded)).toBeUndefined();
+    },
+  );
+});
+
+describe('entity tags', () => {
+  test('are versions in quotes', () => {
+    expect(etagOf(7n)).toBe('"7"');
+    expect(parseEtags('"7"')).toEqual({ any: false, strong: [7n], weak: [] });
+    expect(parseEtags(' W/"1" , "18446744073709551615" ')).toEqual({
+      any: false,
+      strong: [2n ** 64n - 1n],
+      weak: [1n],
+    });
+    expect(parseEtags('*')?.any).toBe(true);
+  });
+
+  test('that are not versions are ignored', () => {
+    const etags = parseEtags('"abc", "18446744073709551616", "007", ""');
+    expect(etags).toEqual({ any: false, strong: [], weak: [] });
+  });
+
+  test.each(['7', '"7', '7"', '"7" "8"', '"7",', ',"7"', 'w/"7"', '"7"; x'])(
+    'are rejected when malformed: %s',
+    (header) => {
+      expect(parseEtags(header)).toBeUndefined();
+    },
+  );
+
+  test('support strong and weak comparison', () => {
+    const etags = parseEtags('"1", W/"2"');
+    if (etags === undefined) throw new Error('the header should parse');
+    expect([1n, 2n, 3n].map((version) => matchesStrongly(etags, version))).toEqual([
+      true,
+      false,
+      false,
+    ]);
+    expect([1n, 2n, 3n].map((version) => matchesWeakly(etags, version))).toEqual([
+      true,
+      true,
+      false,
+    ]);
+  });
+});
+
+describe('preconditions of writes', () => {
+  const headers = (ifMatch: string, ifNoneMatch: string) => ({
+    authorization: '',
+    contentType: '',
+    contentLength: '',
+    ifMatch,
+    ifNoneMatch,
+    level: '',
+    session: '',
+    origin: '',
+    fetchSite: '',
+    host: '',
+  });
+
+  test('map to request flags', () => {
+    expect(parseCondition('PUT', headers('', ''))).toEqual({ flags: 0 });
+    expect(parseCondition('PUT', headers('*', ''))).toEqual({ flags: 1 << 9 });
+    expect(parseCondition('PUT', headers('"5"', ''))).toEqual({ flags: 1 << 1, version: 5n });
+    expect(parseCondition('PUT', headers('', '*'))).toEqual({ flags: 1 << 8 });
+    expect(parseCondition('DELETE', headers('"5"', ''))).toEqual({ flags: 1 << 1, version: 5n });
+  });
+
+  test.each([
+    ['PUT', 'bare', '', 'BAD_REQUEST'],
+    ['PUT', '"1", "2"', '', 'BAD_REQUEST'],
+    ['PUT', 'W/"1"', '', 'VERSION_MISMATCH'],
+    ['PUT', '*', '*', 'BAD_REQUEST'],
+    ['PUT', '', '"1"', 'BAD_REQUEST'],
+    ['DELETE', '', '*', 'BAD_REQUEST'],
+  ])('are rejected if unsupported: %s %s %s', (method, match, none, status) => {
+    expect(parseCondition(method, headers(match, none))).toMatchObject({ status });
+  });
+});
+
+test('every protocol status maps to an HTTP status with a reason phrase', () => {
+  for (const { code, name, http } of STATUSES) {
+    const reply = codeReply(code);
+    expect(reply.status).toBe(http);
+    expect(JSON.parse(String(reply.body)).error).toBe(name);
+    expect(statusLine(reply.status)).not.toMatch(/Status$/);
+  }
+  expect(codeReply(99).status).toBe(500);
+});

@@ -1,0 +1,71 @@
+import { describe, expect, test } from 'vitest';
+import { COUNTER } from '../../../../src/pipeline/counters.js';
+import { frameOf, get } from '../../../e2e/support/rawSocket.js';
+import { ConnectionHarness, TIMEOUT_MS } from '../../../support/connectionHarness.js';
+
+describe('connection timeouts', () => {
+  test('drop a connection that sends no HELLO, without a close frame', () => {
+    const harness = new ConnectionHarness(false);
+    expect(harness.advance(900)).toBe(true);
+    harness.advance(400);
+    expect(harness.socket.closeCode).toBe(1006);
+    expect(harness.loop.counters[COUNTER.closedFrameTimeout]).toBe(1);
+  });
+
+  test('do not let PINGs extend the handshake timeout', () => {
+    const harness = new ConnectionHarness(false);
+    harness.advance(1500, () => harness.connection.receive(frameOf({ id: 1, opcode: 2 })));
+    expect(harness.socket.closeCode).toBe(1006);
+  });
+
+  test('ping an idle connection and keep it open while it sends pongs', () => {
+    const harness = new ConnectionHarness();
+    let pongs = 0;
+    const sendPong = (): void => {
+      if (harness.socket.pings > pongs) harness.connection.active = true;
+      pongs = harness.socket.pings;
+    };
+    expect(harness.advance(20_000, sendPong)).toBe(true);
+    expect(harness.socket.pings).toBeGreaterThan(10);
+    expect(harness.socket.pings).toBeLessThan(45);
+  });
+
+  test('do not ping an active connection', () => {
+    const harness = new ConnectionHarness();
+    expect(harness.advance(5000, () => harness.connection.receive(frameOf(get(1, 'k'))))).toBe(
+      true,
+    );
+    expect(harness.socket.pings).toBe(0);
+  });
+
+  test('close a connection without pongs after one to two timeouts', () => {
+    const harness = new ConnectionHarness();
+    expect(harness.advance(TIMEOUT_MS)).toBe(true);
+    harness.advance(TIMEOUT_MS);
+    expect(harness.socket.closeCode).toBe(4408);
+  });
+
+  test('close a connection that never reads as a slow reader', () => {
+    const harness = new ConnectionHarness();
+    harness.socket.stalled = true;
+    const four = frameOf(...[1, 2, 3, 4].map((id) => get(id, 'k')));
+    harness.advance(4000, () => harness.connection.receive(four));
+    expect(harness.connection.paused).toBe(true);
+    expect(harness.socket.closeCode).toBe(4429);
+  });
+
+  test('keep a slow reader open while its buffer shrinks', () => {
+    const harness = new ConnectionHarness();
+    harness.socket.stalled = true;
+    harness.connection.receive(frameOf(...Array.from({ length: 99 }, (_, id) => get(id, 'k'))));
+    harness.loop.timers.runUntilIdle();
+    expect(harness.connection.paused).toBe(true);
+    const alive = harness.advance(4000, () => {
+      harness.socket.unread -= 5;
+    });
+    expect(alive).toBe(true);
+    harness.socket.unread = 0;
+    harness.connection.onDrain();
+    expect(harness.connection.paused).toBe(false);
+  });
+});
