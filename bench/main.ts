@@ -17,8 +17,7 @@ import {
 } from './lib/commandLine.js';
 import { type Row, rowsJson, writeReport } from './lib/report.js';
 import type { Settings } from './lib/settings.js';
-import { benchLoad } from './server/load.js';
-import { type Target, withTargets } from './server/loadTest.js';
+import { benchLoad, type Target, withTargets } from './server/loadTest.js';
 import { benchFloor, benchPeers } from './server/peers.js';
 import { benchEncryption } from './studies/encryption.js';
 import { benchLimit } from './studies/limit/main.js';
@@ -88,7 +87,7 @@ Examples:
   npm run bench -- scale --rounds 5     only the thread scaling benchmark
   npm run bench -- limit                the core versus raw memory accesses (needs 5 GB)
   npm run bench:peers                   compare with Redis, Valkey and memcached
-  npm run bench:peers -- --baseline ../old   also compare with another build
+  npm run bench -- peers --baseline DIR also compare with the Orlop build in DIR
   npm run bench -- load --json >rows.json`,
     );
 }

@@ -146,13 +146,13 @@ function report(rows: readonly Row[], share: number, print: Print): void {
   print('latencies and server CPU per operation in µs');
   const [, cluster, part, set] = rows;
   print(
-    `operations per CPU second, three copies to one: ${share.toFixed(2)}, ` +
+    `operations per CPU second, 3 replicas / 1: ${share.toFixed(2)}, ` +
       verdict(share >= SHARE_GOAL, `≥ ${SHARE_GOAL}`),
   );
   const load = (part?.opsPerSecond ?? 0) / (cluster?.opsPerSecond ?? 1);
   const p99 = set?.p99Us ?? Number.POSITIVE_INFINITY;
   print(
-    `at ${(load * 100).toFixed(0)} % of the load, p99 until all have a SET: ${usText(p99)} µs, ` +
+    `p99 replication lag at ${(load * 100).toFixed(0)} % load: ${usText(p99)} µs, ` +
       verdict(load >= 0.5 && p99 <= LAG_GOAL_US, '≤ 50 ms at half load'),
   );
 }

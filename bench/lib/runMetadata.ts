@@ -1,6 +1,7 @@
 /** Records the commit, machine and flags of a benchmark run. */
 import { execFileSync } from 'node:child_process';
 import { cpus, release, totalmem } from 'node:os';
+import { basename } from 'node:path';
 import { packageRoot } from '../../src/base/packageRoot.js';
 
 /** Stored next to the rows of a run. */
@@ -45,6 +46,7 @@ export function collectMetadata(flags: readonly string[]): RunMetadata {
     memoryBytes: totalmem(),
     kernel: release(),
     node: process.version,
-    flags,
+    // Local directories mean nothing to readers of published results.
+    flags: flags.map((flag) => basename(flag)),
   };
 }

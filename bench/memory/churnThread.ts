@@ -1,6 +1,6 @@
 /**
- * One thread of the live bench: it writes to the shared cache until it has written enough, and,
- * where it is told so, reads small values in between.
+ * A worker of the utilization benchmark. It writes a fixed volume to the shared cache, optionally
+ * reading small values between writes.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
@@ -8,27 +8,25 @@ import { attachCache, type CacheHandle } from '../../src/embedded/index.js';
 import { type Mix, MixedWrites } from './mixedWrites.js';
 import { SmallReads } from './smallReads.js';
 
-/** What a thread is born with. */
 export interface ChurnData {
   readonly handle: CacheHandle;
   readonly mix: Mix;
   readonly hotKeys: number;
   readonly thread: number;
   readonly seed: number;
-  /** Values that the thread writes, in bytes. */
+  /** The total value bytes to write. */
   readonly bytes: number;
-  /** Small values that it reads between writes; 0 for none. */
+  /** The number of small keys to read between writes, or 0 for none. */
   readonly smallKeys: number;
-  /** Batches of reads, without any writes; 0: a batch after every write. */
-  readonly batchesAlone: number;
+  /** If positive, runs this many read batches and no writes. */
+  readonly readOnlyBatches: number;
 }
 
-/** What a thread did. */
-export interface ChurnDone {
+export interface ChurnResult {
   readonly writtenBytes: number;
   readonly reads: number;
   readonly hits: number;
-  /** Of batches of reads: an HDR histogram, compressed, in base 64. */
+  /** Read batch latencies, as a compressed base64 HDR histogram. */
   readonly latencies: string;
 }
 
@@ -36,7 +34,7 @@ const data = workerData as ChurnData;
 const cache = attachCache(data.handle);
 const reads = new SmallReads(cache, data.smallKeys, data.seed + data.thread);
 
-/** Writes until enough is written; returns how much it was. */
+/** Returns the bytes written. */
 function churn(): number {
   const { mix, hotKeys, thread, seed, bytes, smallKeys } = data;
   const writes = new MixedWrites(mix, hotKeys, thread, seed);
@@ -51,9 +49,9 @@ function churn(): number {
   return written;
 }
 
-for (let n = 0; n < data.batchesAlone; n++) reads.batch();
-const done: ChurnDone = {
-  writtenBytes: data.batchesAlone > 0 ? 0 : churn(),
+for (let n = 0; n < data.readOnlyBatches; n++) reads.batch();
+const done: ChurnResult = {
+  writtenBytes: data.readOnlyBatches > 0 ? 0 : churn(),
   reads: reads.reads,
   hits: reads.hits,
   latencies: encodeIntoCompressedBase64(reads.latencies),

@@ -1,7 +1,6 @@
 /**
- * How much of the memory is alive after everything in it was written over many times: the bytes
- * that readers find, of all bytes of all segments. Writes go through an arena that two threads
- * share, and through a node.
+ * Measures memory utilization after heavy churn: the bytes of readable items as a fraction of all
+ * segment bytes. Runs against both an arena shared by two threads and a node.
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
@@ -10,8 +9,8 @@ import { connect } from '../../src/client/index.js';
 import { createCache } from '../../src/embedded/index.js';
 import { mergeHistograms, percentileUs } from '../lib/latencies.js';
 import { Server } from '../lib/servers.js';
-import type { ChurnData, ChurnDone } from './churnThread.js';
-import { Expiries } from './expiries.js';
+import type { ChurnData, ChurnResult } from './churnThread.js';
+import { ExpiryTracker } from './expiryTracker.js';
 import { hotKeysOf, LARGE_MIX, type Mix, MixedWrites, SMALL_MIX } from './mixedWrites.js';
 import { type Reachable, reachableIn } from './reachable.js';
 import { type NodeStats, nodeStatsOf } from './readings.js';
@@ -21,55 +20,52 @@ import { storeSmall } from './smallReads.js';
 const THREAD = new URL('./churnThread.js', import.meta.url);
 const THREADS = 2;
 const SEED = 20_250_923;
-/** The memory is written over so many times. */
+/** The volume written, as a multiple of the memory. */
 const ROUNDS = 20;
 /**
- * Small values that are read beside large ones: each about ten times while the memory is written
- * over once, so that all of them are worth keeping. And how often they are read alone.
+ * The small keys read during large writes. Each is read about ten times per memory turnover, so all
+ * are worth keeping. The baseline runs `READ_ONLY_BATCHES` batches without writes.
  */
 const SMALL_KEYS = 5000;
-const BATCHES_ALONE = 7000;
-/** Writes that are sent to the node together, by each of its clients. */
+const READ_ONLY_BATCHES = 7000;
+/** Pipelined writes per client. */
 const BATCH = 500;
 const MIB = 2 ** 20;
 
-/** What was alive after a churn. */
 export interface LiveResult {
   readonly through: 'arena' | 'node';
   readonly mix: Mix;
   readonly memoryBytes: number;
-  /** Values written, in bytes. */
+  /** The total value bytes written. */
   readonly writtenBytes: number;
   readonly reachable: Reachable;
-  /** All segments, in bytes. */
+  /** The total size of all segments. */
   readonly segmentBytes: number;
-  /** Headers, keys and values by the core's own counters, in bytes. */
+  /** Headers, keys and values according to the core's counters. */
   readonly countedBytes: number;
-  /** What readers find, of all segments: 0 to 1. */
+  /** Readable bytes divided by segment bytes. */
   readonly liveShare: number;
 }
 
-/** How reads of small values went. */
 export interface SmallResult {
   readonly reads: number;
-  /** 0 to 1; every value was there at the start. */
+  /** From 0 to 1. Every value is present at the start. */
   readonly hitRatio: number;
-  /** Of batches of 64 reads. */
+  /** Per batch of 64 reads. */
   readonly p50Us: number;
   readonly p99Us: number;
 }
 
-/** Reads of small values in an arena of their own, and beside writes of large ones. */
-export interface BesideResult {
+/** Reads of small values, without and with concurrent large writes. */
+export interface InterferenceResult {
   readonly mix: Mix;
   readonly alone: SmallResult;
   readonly beside: SmallResult;
 }
 
-/** Everything that this part measures. */
 export interface LiveBench {
   readonly live: readonly LiveResult[];
-  readonly beside: BesideResult;
+  readonly beside: InterferenceResult;
 }
 
 type Stats = Pick<NodeStats, 'segments'> & { readonly itemBytes: number };
@@ -89,61 +85,55 @@ function resultOf(
   };
 }
 
-/** Measures the small mix through an arena and a node, the large one through an arena. */
+/** Runs the small mix on an arena and a node, and the large mix on an arena. */
 export async function benchLive(settings: MemorySettings): Promise<LiveBench> {
-  const { memoryMb, say } = settings;
-  say(`small values through an arena, ${THREADS} threads`);
+  const { memoryMb, print } = settings;
+  print(`small values on an arena, ${THREADS} threads`);
   const { live: arena } = await churnArena({ mix: SMALL_MIX, memoryMb });
-  say('small values through a node');
+  print('small values on a node');
   const node = await churnNode(SMALL_MIX, memoryMb);
-  say(`values of all sizes through an arena, ${THREADS} threads`);
-  const [large, beside] = await benchBeside(memoryMb);
+  print(`values of all sizes on an arena, ${THREADS} threads`);
+  const [large, beside] = await benchInterference(memoryMb);
   return { live: [arena, node, large], beside };
 }
 
-/** An arena of two threads, and what they are to do with it. */
-interface ArenaChurn {
+interface ArenaChurnOptions {
   readonly mix: Mix;
   readonly memoryMb: number;
   readonly smallKeys?: number | undefined;
-  readonly batchesAlone?: number | undefined;
+  readonly readOnlyBatches?: number | undefined;
 }
 
-/** What two threads did to an arena, and what is left in it. */
-interface ArenaChurned {
+interface ArenaChurnResult {
   readonly live: LiveResult;
   readonly small: SmallResult;
 }
 
 /**
- * A clock that can be stopped. Reading everything back takes a second or more, in which several
- * percent of what was alive would expire, for the youngest items live half a second.
+ * Reading everything back takes a second or more. With TTLs as short as 500 ms, several percent of
+ * the items would expire meanwhile unless the clock is frozen.
  */
-class Stopwatch implements Clock {
-  #stoppedMs: number | undefined;
+class FreezableClock implements Clock {
+  #frozenMs: number | undefined;
 
   nowMs(): number {
-    return this.#stoppedMs ?? systemClock.nowMs();
+    return this.#frozenMs ?? systemClock.nowMs();
   }
 
   monotonicMs(): number {
     return systemClock.monotonicMs();
   }
 
-  /** From now on it is this moment. */
-  stop(): void {
-    this.#stoppedMs = systemClock.nowMs();
+  freeze(): void {
+    this.#frozenMs = systemClock.nowMs();
   }
 }
 
-/**
- * Lets two threads work on one arena until each of them has written its share, and reads what is
- * alive at that moment.
- */
-async function churnArena(churn: ArenaChurn): Promise<ArenaChurned> {
+/** Churns one arena from two threads, then measures the readable items. */
+async function churnArena(churn: ArenaChurnOptions): Promise<ArenaChurnResult> {
   const { mix } = churn;
   const memoryBytes = churn.memoryMb * MIB;
-  const clock = new Stopwatch();
+  const clock = new FreezableClock();
   const cache = createCache({ memory: memoryBytes, maxThreads: THREADS + 1 }, { clock });
   storeSmall(cache, churn.smallKeys ?? 0);
   const done = await Promise.all(
@@ -156,53 +146,54 @@ async function churnArena(churn: ArenaChurn): Promise<ArenaChurned> {
         seed: SEED,
         bytes: (memoryBytes * ROUNDS) / THREADS,
         smallKeys: churn.smallKeys ?? 0,
-        batchesAlone: churn.batchesAlone ?? 0,
+        readOnlyBatches: churn.readOnlyBatches ?? 0,
       };
       return runThread(workerData);
     }),
   );
-  clock.stop();
-  const writtenBytes = sumOf(done.map((one) => one.writtenBytes));
+  clock.freeze();
+  const writtenBytes = sumOf(done.map((result) => result.writtenBytes));
   const about = { through: 'arena', mix, memoryBytes, writtenBytes } as const;
   const live = resultOf(about, await reachableIn(cache), cache.stats());
   cache.close();
   return { live, small: smallResultOf(done) };
 }
 
-async function runThread(workerData: ChurnData): Promise<ChurnDone> {
+async function runThread(workerData: ChurnData): Promise<ChurnResult> {
   const worker = new Worker(THREAD, { workerData, transferList: [workerData.handle.port] });
-  const [done] = (await once(worker, 'message')) as [ChurnDone];
+  const [done] = (await once(worker, 'message')) as [ChurnResult];
   return done;
 }
 
-function smallResultOf(done: readonly ChurnDone[]): SmallResult {
-  const latencies = mergeHistograms(done.map((one) => one.latencies));
-  const reads = sumOf(done.map((one) => one.reads));
+function smallResultOf(done: readonly ChurnResult[]): SmallResult {
+  const latencies = mergeHistograms(done.map((result) => result.latencies));
+  const reads = sumOf(done.map((result) => result.reads));
   return {
     reads,
-    hitRatio: reads === 0 ? 0 : sumOf(done.map((one) => one.hits)) / reads,
+    hitRatio: reads === 0 ? 0 : sumOf(done.map((result) => result.hits)) / reads,
     p50Us: percentileUs(latencies, 50),
     p99Us: percentileUs(latencies, 99),
   };
 }
 
-const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, one) => sum + one, 0);
+const sumOf = (numbers: readonly number[]): number =>
+  numbers.reduce((sum, value) => sum + value, 0);
 
-/** Reads small values from an arena of their own, and then while others write large ones to it. */
-async function benchBeside(memoryMb: number): Promise<[LiveResult, BesideResult]> {
+/** Reads small values from an idle arena, then from one that receives large writes. */
+async function benchInterference(memoryMb: number): Promise<[LiveResult, InterferenceResult]> {
   const small = { mix: LARGE_MIX, memoryMb, smallKeys: SMALL_KEYS };
-  const alone = await churnArena({ ...small, batchesAlone: BATCHES_ALONE });
+  const alone = await churnArena({ ...small, readOnlyBatches: READ_ONLY_BATCHES });
   const beside = await churnArena(small);
   return [beside.live, { alone: alone.small, beside: beside.small, mix: LARGE_MIX }];
 }
 
-/** Lets two clients write to a node of two I/O threads. */
+/** Churns a node with two I/O threads from two clients. */
 async function churnNode(mix: Mix, memoryMb: number): Promise<LiveResult> {
   const memoryBytes = memoryMb * MIB;
   const server = await Server.start('orlop', { threads: THREADS, memoryMb });
   try {
     const share = (memoryBytes * ROUNDS) / THREADS;
-    const expiries = new Expiries();
+    const expiries = new ExpiryTracker();
     const written = await Promise.all(
       Array.from({ length: THREADS }, (_, client) =>
         writeTo(server, mix, memoryBytes, client, share, expiries),
@@ -226,7 +217,7 @@ async function writeTo(
   memoryBytes: number,
   thread: number,
   bytes: number,
-  expiries: Expiries,
+  expiries: ExpiryTracker,
 ): Promise<number> {
   const client = connect(`ws://127.0.0.1:${server.port}`);
   const writes = new MixedWrites(mix, hotKeysOf(mix, memoryBytes), thread, SEED);
@@ -236,7 +227,7 @@ async function writeTo(
     const nowMs = systemClock.nowMs();
     const batch = Array.from({ length: BATCH }, () => {
       const { key, valueBytes, ttl } = writes.next();
-      if (ttl !== undefined) expiries.note(key, nowMs + ttl, nowMs);
+      if (ttl !== undefined) expiries.record(key, nowMs + ttl, nowMs);
       written += valueBytes;
       return client.set(key, blob.subarray(0, valueBytes), { ttl });
     });

@@ -1,6 +1,5 @@
 /**
- * The memory bench's command line: `npm run bench:memory`. Rows go to `bench/results/memory.json`,
- * the circumstances beside them, tables to the terminal.
+ * `npm run bench:memory`. Writes the rows and run metadata to `bench/results/` and prints tables.
  */
 import { Command, InvalidArgumentError } from 'commander';
 import { type PeerFlags, withPeerOptions } from '../lib/binaries.js';
@@ -9,8 +8,8 @@ import { writeResult } from '../lib/report.js';
 import { benchLive } from './live.js';
 import { benchOverhead } from './overhead.js';
 import {
-  besideRow,
-  besideTable,
+  interferenceRow,
+  interferenceTable,
   liveRow,
   liveTable,
   type MemoryRow,
@@ -28,30 +27,34 @@ interface Flags extends PeerFlags {
   readonly memory: number;
 }
 
-function wholeMebibytes(text: string): number {
+function parseMebibytes(text: string): number {
   const value = Number(text);
   if (Number.isInteger(value) && value >= 64) return value;
-  throw new InvalidArgumentError('a whole number of MiB from 64 is needed');
+  throw new InvalidArgumentError('must be an integer of at least 64 (MiB)');
 }
 
 function commandLine(): Command {
   return new Command('bench:memory')
-    .description('Measures what items cost in memory, and how much of it is alive.')
-    .argument('[parts...]', `which: ${PARTS.join(', ')}; all by default`, oneOf('parts', PARTS))
-    .option('--json', 'print only the rows, as JSON; tables go to standard error', false)
-    .option('--memory <mb>', 'memory of the nodes and arenas in MiB', wholeMebibytes, 256);
+    .description('Measures per-item overhead and memory utilization.')
+    .argument(
+      '[parts...]',
+      `parts to run: ${PARTS.join(', ')} (default: all)`,
+      oneOf('parts', PARTS),
+    )
+    .option('--json', 'print the rows as JSON; tables go to stderr', false)
+    .option('--memory <mb>', 'memory per node or arena, in MiB', parseMebibytes, 256);
 }
 
 async function runPart(part: Part, settings: MemorySettings): Promise<MemoryRow[]> {
-  settings.say(`\n${part}`);
+  settings.print(`\n${part}`);
   if (part === 'live') {
     const { live, beside } = await benchLive(settings);
-    settings.say(liveTable(live));
-    settings.say(besideTable(beside));
-    return [...live.map(liveRow), besideRow(beside)];
+    settings.print(liveTable(live));
+    settings.print(interferenceTable(beside));
+    return [...live.map(liveRow), interferenceRow(beside)];
   }
   const results = await benchOverhead(settings);
-  settings.say(overheadTable(results));
+  settings.print(overheadTable(results));
   return results.map(overheadRow);
 }
 
@@ -61,14 +64,14 @@ async function main(): Promise<void> {
   const settings: MemorySettings = {
     memoryMb: flags.memory,
     peers: flags,
-    say: createPrinter(flags.json),
+    print: createPrinter(flags.json),
   };
-  const { about, seconds } = startRun(settings.say);
+  const { about, seconds } = startRun(settings.print);
   const rows: MemoryRow[] = [];
   for (const part of selectedOr(program, PARTS)) rows.push(...(await runPart(part, settings)));
   writeResult('memory.json', memoryJson(rows));
   writeResult('memory.about.json', `${JSON.stringify(about, undefined, 2)}\n`);
-  settings.say(`\n${rows.length} rows in bench/results/memory.json after ${seconds()} s`);
+  settings.print(`\nwrote ${rows.length} rows to bench/results/memory.json in ${seconds()} s`);
   if (flags.json) process.stdout.write(memoryJson(rows));
 }
 

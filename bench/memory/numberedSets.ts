@@ -1,7 +1,6 @@
 /**
- * SETs of values of one size under keys that are numbered anew before every use. Tens of millions
- * of them can't be encoded one by one in the time this bench has, so some are encoded once, and of
- * each only the digits of its key are replaced.
+ * Pre-encoded SETs with fixed-size values. Encoding tens of millions of requests individually would
+ * be too slow, so one pool is reused and only the digits of its keys are rewritten.
  *
  *     key   key:000001234567   the same sixteen bytes for every system
  */
@@ -21,21 +20,20 @@ import { BINARY, maskedHeadBytes, writeMaskedFrame } from '../lib/driver/websock
 import { sequentialWrites } from '../lib/requestSequence.js';
 import { KEY_BYTES, writeKey } from '../lib/workload.js';
 
-/** What a SET stores. */
 export interface SetShape {
   readonly valueBytes: number;
-  /** Whether items get a time to live of an hour, which none of them will see the end of. */
+  /** Whether items get a one-hour TTL, which outlasts the benchmark. */
   readonly hasTtl: boolean;
 }
 
 const TTL_SECONDS = 3600;
-/** Requests that are encoded, and in one frame where the protocol has frames. */
+/** Requests in the pool. */
 export const SETS = 16_384;
 const PER_FRAME = 64;
 const FILLER = 0x61;
 const END = '\r\n';
 
-/** How a system writes a SET: what stands before its key and between key and value, and behind. */
+/** The bytes of a SET before the key, between key and value, and after the value. */
 interface Layout {
   readonly head: Buffer;
   readonly middle: Buffer;
@@ -85,7 +83,7 @@ function encoderOf(system: System, shape: SetShape): Encoder & { readonly keyAt:
     getBytes: 0,
     setBytes: tailAt + tail.length,
     writeGet: () => {
-      throw new Error('the memory bench only stores');
+      throw new Error('the memory benchmark sends only SETs');
     },
     writeSet(bytes, at, key) {
       bytes.set(head, at);
@@ -94,19 +92,19 @@ function encoderOf(system: System, shape: SetShape): Encoder & { readonly keyAt:
       bytes.fill(FILLER, at + valueAt, at + tailAt);
       bytes.set(tail, at + tailAt);
     },
-    ...(system === 'orlop' && { headBytes: maskedHeadBytes, finish: sealUnmasked }),
+    ...(system === 'orlop' && { headBytes: maskedHeadBytes, finish: finishWithZeroMask }),
   };
 }
 
-/** A mask of zeros leaves the keys as they are, so that they can be replaced. */
-function sealUnmasked(bytes: Buffer, at: number, payloadAt: number, end: number): void {
+/** A zero WebSocket mask leaves the payload unchanged, so keys can be rewritten in place. */
+function finishWithZeroMask(bytes: Buffer, at: number, payloadAt: number, end: number): void {
   writeMaskedFrame(bytes, at, payloadAt, end, BINARY, 0);
 }
 
 /** A pool of `SETS` requests for one system. */
 export class NumberedSets {
   readonly pool: Pool;
-  /** Where the key of each request lies in the pool. */
+  /** The offset of each request's key in the pool. */
   readonly #keysAt: Uint32Array;
 
   constructor(system: System, shape: SetShape) {
@@ -121,7 +119,7 @@ export class NumberedSets {
     });
   }
 
-  /** Gives the requests the keys from `first` on. */
+  /** Assigns consecutive keys, starting at `first`. */
   renumber(first: number): void {
     const { bytes } = this.pool;
     this.#keysAt.forEach((at, index) => {

@@ -1,11 +1,11 @@
 /**
- * What an item costs beyond its key and value. A server is started for each size of value, filled
- * with N items and then with N more, and read at each step: what the kernel says is resident, and
- * what the server says it uses. Orlop, whose memory is fixed, is then filled far beyond it with new
- * keys, until it has evicted and reused all of it many times.
+ * Measures the memory cost of an item beyond its key and value. For each value size, a new server
+ * is filled with N items and then N more, recording its resident set and its self-reported usage at
+ * each step. Orlop has fixed memory, so it is then overfilled with new keys until all of its memory
+ * has been evicted and reused many times.
  *
- * Orlop gets the same flags for every size, and so few items that nothing is evicted before it is
- * to be full.
+ * Orlop runs with the same flags for every size, and N is small enough that nothing is evicted
+ * before the last step.
  */
 import { connect } from '../../src/client/index.js';
 import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
@@ -18,44 +18,42 @@ import { resp } from '../lib/driver/resp.js';
 import { Server } from '../lib/servers.js';
 import { KEY_BYTES } from '../lib/workload.js';
 import { NumberedSets, SETS, type SetShape } from './numberedSets.js';
-import { halfOf, type Overhead, overheadOf, type Reading, type Readings } from './perItem.js';
-import { readingOf } from './readings.js';
+import { itemsPerFill, type Overhead, overheadOf, type Reading, type Readings } from './perItem.js';
+import { isRehashing, readingOf } from './readings.js';
 import type { MemorySettings } from './settings.js';
 
-const DIALECTS: Readonly<Record<System, Protocol>> = { orlop, redis: resp, memcached };
+const PROTOCOLS: Readonly<Record<System, Protocol>> = { orlop, redis: resp, memcached };
 const VALUE_BYTES = [8, 32, 100, 200, 1000] as const;
 
 const CONNECTIONS = 4;
-/** Requests in flight on a connection. */
+/** Requests in flight per connection. */
 const DEPTH = 512;
-/** 2N items fill this much of Orlop's memory at most, if one costs so much beyond its payload. */
-const LIMITS = { fillShare: 0.87, roomBytes: 40, itemsMax: 2_000_000, step: SETS } as const;
+/** 2N items fill at most `fillShare` of Orlop's memory, assuming `overheadBytes` per item. */
+const LIMITS = { fillShare: 0.87, overheadBytes: 40, itemsMax: 2_000_000, step: SETS } as const;
 /**
- * A cache counts as full when this many times its memory was stored under new keys. Its table goes
- * on growing for some rounds after the first.
+ * The cache counts as full after this many times its capacity in new keys. The table keeps growing
+ * for several rounds after the first.
  */
 const FULL_ROUNDS = 10;
-/** Requests for keys that are not there, so that a node's code is compiled before it is read. */
+/** GETs of absent keys warm up the JIT before the first reading. */
 const WARM_KEYS = 500;
 const WARM_ROUNDS = 100;
 
-/** What was measured of one system with one size of value. */
 export interface OverheadResult extends SetShape {
   readonly system: Binary['id'];
   /** Name and version: `Valkey 9.1.0`. */
   readonly server: string;
-  /** Items at the second reading: 2N. */
+  /** The item count at the second reading: 2N. */
   readonly items: number;
-  /** Items in the full cache; null for servers without such a state. */
+  /** The item count of the full cache, or null for servers without a memory limit. */
   readonly itemsFull: number | null;
   readonly overhead: Overhead;
 }
 
-/** Measures every installed system with every size, with and without times to live. */
 export async function benchOverhead(settings: MemorySettings): Promise<OverheadResult[]> {
   const results: OverheadResult[] = [];
-  for (const binary of [ORLOP, ...findPeers(settings.peers, settings.say)]) {
-    settings.say(`${binary.name}: values of ${VALUE_BYTES.join(', ')} B, with and without a TTL`);
+  for (const binary of [ORLOP, ...findPeers(settings.peers, settings.print)]) {
+    settings.print(`${binary.name}: values of ${VALUE_BYTES.join(', ')} B, with and without a TTL`);
     for (const valueBytes of VALUE_BYTES) {
       for (const hasTtl of [true, false]) {
         results.push(await measure(binary, { valueBytes, hasTtl }, settings));
@@ -99,19 +97,19 @@ async function fillUp(
   payloadBytes: number,
   budgetBytes: number,
 ): Promise<Readings> {
-  const items = halfOf(payloadBytes, budgetBytes, LIMITS);
+  const items = itemsPerFill(payloadBytes, budgetBytes, LIMITS);
   const empty = await filler.reading(0);
   await filler.store(items);
   const half = await filler.reading(items);
   await filler.store(items);
   const whole = await filler.reading(2 * items);
   if (filler.system !== 'orlop') return { empty, half, whole };
-  const fitting = budgetBytes / (payloadBytes + LIMITS.roomBytes);
+  const fitting = budgetBytes / (payloadBytes + LIMITS.overheadBytes);
   await filler.store(fitting * FULL_ROUNDS - 2 * items);
   return { empty, half, whole, full: await filler.reading() };
 }
 
-/** Stores one item after the other, all under keys of their own. */
+/** Inserts items under consecutive new keys. */
 class Filler {
   readonly system: System;
   readonly #server: Server;
@@ -129,11 +127,11 @@ class Filler {
   static async open(server: Server, shape: SetShape): Promise<Filler> {
     const { system, port, pid } = server;
     if (system === 'orlop') await warm(port);
-    const engine = await Engine.open(DIALECTS[system], port, pid, CONNECTIONS);
+    const engine = await Engine.open(PROTOCOLS[system], port, pid, CONNECTIONS);
     return new Filler(server, engine, shape);
   }
 
-  /** Stores at least `items` more. */
+  /** Inserts at least `items` more items. */
   async store(items: number): Promise<void> {
     const end = this.#next + items;
     while (this.#next < end) {
@@ -142,9 +140,11 @@ class Filler {
       if (stored !== SETS) throw new Error(`${stored} of ${SETS} items were stored`);
       this.#next += SETS;
     }
+    // An unfinished rehash would count both tables. Overwriting the last keys advances it.
+    while (await isRehashing(this.#server)) await this.#engine.pass(this.#sets.pool, DEPTH);
   }
 
-  /** What the server says and takes; throws when it does not have `items`. */
+  /** Takes a reading. Throws if the server does not hold exactly `items` items. */
   async reading(items?: number): Promise<Reading> {
     const reading = await readingOf(this.#server);
     if (items !== undefined && reading.items !== items) {
@@ -158,7 +158,7 @@ class Filler {
   }
 }
 
-/** Asks for keys that are not there until the node's code for it is as compiled as it will be. */
+/** Warms up the node's JIT with GETs of absent keys. */
 async function warm(port: number): Promise<void> {
   const client = connect(`ws://127.0.0.1:${port}`);
   const keys = Array.from({ length: WARM_KEYS }, (_, index) => `no such key ${index}`);

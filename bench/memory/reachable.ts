@@ -1,28 +1,27 @@
 /**
- * What of a cache can be read: the bytes of all items that a scan lists and a read finds, each with
- * its header, key and value. None of the core's counters has a part in it.
+ * Measures the readable contents of a cache: the header, key and value bytes of every item that a
+ * scan lists and a read returns. Independent of the core's own counters.
  */
 
-/** Bytes of an item's header in the arena; the few of the longest values have four more. */
+/** The item header size. The few items with the longest values have four more bytes. */
 const ITEM_HEADER_BYTES = 18;
 const BATCH = 1000;
 const BATCHES_AT_A_TIME = 4;
 
-/** Items that readers find, and their bytes. */
 export interface Reachable {
   readonly items: number;
   /** Headers, keys and values. */
   readonly bytes: number;
 }
 
-/** As much of a cache as is needed to read all of it, in process or through a client. */
+/** The methods shared by the embedded cache and the client. */
 export interface Readable {
   scanBytes(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
   getMany(keys: readonly Uint8Array[]): readonly unknown[] | Promise<readonly unknown[]>;
 }
 
-/** Reads the values of some keys, and adds up what there is. */
-async function readSome(cache: Readable, keys: readonly Uint8Array[]): Promise<Reachable> {
+/** Reads the keys and sums the sizes of those present. */
+async function readBatch(cache: Readable, keys: readonly Uint8Array[]): Promise<Reachable> {
   let items = 0;
   let bytes = 0;
   (await cache.getMany(keys)).forEach((value, index) => {
@@ -34,13 +33,13 @@ async function readSome(cache: Readable, keys: readonly Uint8Array[]): Promise<R
   return { items, bytes };
 }
 
-/** Those keys, and then all that a cache has. */
+/** Yields `first`, then all keys in the cache. */
 async function* keysOf(cache: Readable, first: readonly string[]): AsyncGenerator<Uint8Array> {
   for (const key of first) yield Buffer.from(key);
   yield* cache.scanBytes();
 }
 
-/** Every key once, in batches. */
+/** Deduplicates and batches the keys. */
 async function* batchesOf(keys: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
   const listed = new Set<string>();
   let batch: Uint8Array[] = [];
@@ -58,9 +57,9 @@ async function* batchesOf(keys: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8
 }
 
 /**
- * Reads everything once, as it is listed and several batches at a time: the longer it takes, the
- * more has expired meanwhile. So keys that are about to are read `first`. Nobody may write. Throws
- * for values that are not bytes.
+ * Reads every item once, several batches at a time, because items expire during the scan. Keys that
+ * are about to expire should be passed in `first`. The cache must not be written concurrently.
+ * Throws if a value is not bytes.
  */
 export async function reachableIn(
   cache: Readable,
@@ -69,7 +68,7 @@ export async function reachableIn(
   const parts: Promise<Reachable>[] = [];
   for await (const batch of batchesOf(keysOf(cache, first))) {
     if (parts.length >= BATCHES_AT_A_TIME) await parts[parts.length - BATCHES_AT_A_TIME];
-    parts.push(readSome(cache, batch));
+    parts.push(readBatch(cache, batch));
   }
   const all = await Promise.all(parts);
   const sum = (pick: (part: Reachable) => number): number =>

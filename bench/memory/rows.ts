@@ -1,17 +1,19 @@
-/** The memory bench's results: rows for programs, tables and verdicts for people. */
+/**
+ * Formats the memory benchmark's results as JSON rows and tables, and checks them against goals.
+ */
 import { formatSize } from '../../src/base/sizes.js';
 import { verdict } from '../lib/goals.js';
 import { table, usText } from '../lib/report.js';
-import type { BesideResult, LiveResult, SmallResult } from './live.js';
+import type { InterferenceResult, LiveResult, SmallResult } from './live.js';
 import type { OverheadResult } from './overhead.js';
 import { worstOf } from './perItem.js';
 
-/** Items may cost so many bytes beyond key and value... */
+/** The goal for per-item overhead... */
 const OVERHEAD_BYTES_MAX = 36;
-/** ...when their values are at most this long. */
-const JUDGED_VALUE_BYTES_MAX = 200;
+/** ...which applies to values up to this size. */
+const GOAL_VALUE_BYTES_MAX = 200;
 
-/** One figure of the report; all sizes are bytes, `…PerItem` beyond key and value. */
+/** Sizes are in bytes. The `…PerItem` fields exclude key and value. */
 export interface OverheadRow {
   readonly bench: 'overhead';
   readonly system: string;
@@ -28,7 +30,7 @@ export interface OverheadRow {
   readonly fullPerItem: number | null;
 }
 
-/** What was alive after a churn; shares are 0 to 1. */
+/** Utilization after churn. Shares range from 0 to 1. */
 export interface LiveRow {
   readonly bench: 'live';
   readonly system: 'orlop';
@@ -40,12 +42,12 @@ export interface LiveRow {
   readonly reachableBytes: number;
   readonly segmentBytes: number;
   readonly liveShare: number;
-  /** The same by the core's own counters, which know nothing of what has expired unseen. */
+  /** Utilization according to the core's counters, which include unreclaimed expired items. */
   readonly countedShare: number;
 }
 
-/** Reads of small values, alone and beside large ones. */
-export interface BesideRow {
+/** Reads of small values, without and with concurrent large writes. */
+export interface InterferenceRow {
   readonly bench: 'beside';
   readonly system: 'orlop';
   readonly mix: string;
@@ -57,18 +59,17 @@ export interface BesideRow {
   readonly p99UsBeside: number;
 }
 
-/** A row of the report. */
-export type MemoryRow = OverheadRow | LiveRow | BesideRow;
+export type MemoryRow = OverheadRow | LiveRow | InterferenceRow;
 
-/** So much of all segments must be alive after a churn of small values, and of all sizes. */
+/** The utilization goals for the small and large mixes. */
 const LIVE_SHARE_MIN = { small: 0.9, large: 0.85 } as const;
-/** Small values beside large ones must be found at least so often, of what they are alone. */
+/** Small values must keep this fraction of their baseline hit ratio during large writes. */
 const HIT_RATIO_SHARE_MIN = 0.98;
 
 const tenths = (value: number): number => Number(value.toFixed(1));
 const tenThousandths = (value: number): number => Number(value.toFixed(4));
 
-/** The row of a result, figures cut to what they are worth. */
+/** Rounds the measurements to a meaningful precision. */
 export function overheadRow(result: OverheadResult): OverheadRow {
   const { overhead } = result;
   return {
@@ -87,13 +88,13 @@ export function overheadRow(result: OverheadResult): OverheadRow {
   };
 }
 
-/** Whether a result keeps to the goal; undefined where none is set. */
+/** Undefined if no goal applies to this result. */
 export function meetsGoal({ system, valueBytes, overhead }: OverheadResult): boolean | undefined {
-  if (system !== 'orlop' || valueBytes > JUDGED_VALUE_BYTES_MAX) return undefined;
+  if (system !== 'orlop' || valueBytes > GOAL_VALUE_BYTES_MAX) return undefined;
   return worstOf(overhead) <= OVERHEAD_BYTES_MAX;
 }
 
-/** A table of all results, in bytes per item beyond key and value. */
+/** All values are bytes per item beyond key and value. */
 export function overheadTable(results: readonly OverheadResult[]): string {
   const head = ['server', 'value', 'TTL', 'items', 'resident', 'accounted', 'slopes', 'full'];
   const lines = results.map((result) => {
@@ -111,10 +112,9 @@ export function overheadTable(results: readonly OverheadResult[]): string {
       met === undefined ? '–' : verdict(met, `≤ ${OVERHEAD_BYTES_MAX}`),
     ];
   });
-  return table([...head, 'must reach'], lines);
+  return table([...head, 'goal'], lines);
 }
 
-/** The row of a churn. */
 export function liveRow(result: LiveResult): LiveRow {
   const { through, mix, memoryBytes, writtenBytes, reachable, segmentBytes } = result;
   return {
@@ -132,8 +132,7 @@ export function liveRow(result: LiveResult): LiveRow {
   };
 }
 
-/** The row of the reads of small values. */
-export function besideRow({ mix, alone, beside }: BesideResult): BesideRow {
+export function interferenceRow({ mix, alone, beside }: InterferenceResult): InterferenceRow {
   return {
     bench: 'beside',
     system: 'orlop',
@@ -149,14 +148,12 @@ export function besideRow({ mix, alone, beside }: BesideResult): BesideRow {
 
 const percent = (part: number): string => `${(part * 100).toFixed(1)} %`;
 
-/** Whether enough was alive after a churn. */
-export function isLiveEnough({ mix, liveShare }: LiveResult): boolean {
+export function meetsUtilizationGoal({ mix, liveShare }: LiveResult): boolean {
   return liveShare >= LIVE_SHARE_MIN[mix.isLarge ? 'large' : 'small'];
 }
 
-/** A table of what was alive. */
 export function liveTable(results: readonly LiveResult[]): string {
-  const head = ['values', 'through', 'memory', 'written', 'items', 'alive', 'by counters'];
+  const head = ['values', 'through', 'memory', 'written', 'items', 'live', 'by counters'];
   const lines = results.map((result) => {
     const row = liveRow(result);
     const goal = LIVE_SHARE_MIN[result.mix.isLarge ? 'large' : 'small'];
@@ -168,19 +165,18 @@ export function liveTable(results: readonly LiveResult[]): string {
       String(row.items),
       percent(row.liveShare),
       percent(row.countedShare),
-      verdict(isLiveEnough(result), `≥ ${percent(goal)}`),
+      verdict(meetsUtilizationGoal(result), `≥ ${percent(goal)}`),
     ];
   });
-  return table([...head, 'must reach'], lines);
+  return table([...head, 'goal'], lines);
 }
 
-/** Whether small values are found beside large ones about as often as alone. */
-export function isUnharmed({ alone, beside }: BesideResult): boolean {
+/** Whether large writes leave the hit ratio of small values nearly unchanged. */
+export function meetsInterferenceGoal({ alone, beside }: InterferenceResult): boolean {
   return beside.hitRatio >= alone.hitRatio * HIT_RATIO_SHARE_MIN;
 }
 
-/** A table of reads of small values. */
-export function besideTable(result: BesideResult): string {
+export function interferenceTable(result: InterferenceResult): string {
   const line = (name: string, small: SmallResult, goal: string): string[] => [
     name,
     String(small.reads),
@@ -189,15 +185,18 @@ export function besideTable(result: BesideResult): string {
     usText(small.p99Us),
     goal,
   ];
-  const goal = verdict(isUnharmed(result), `≥ ${percent(HIT_RATIO_SHARE_MIN)} of the hits`);
-  const head = ['reads of 100 B', 'reads', 'hits', 'p50 of 64, µs', 'p99 of 64, µs', 'must reach'];
+  const goal = verdict(
+    meetsInterferenceGoal(result),
+    `≥ ${percent(HIT_RATIO_SHARE_MIN)} of the hits`,
+  );
+  const head = ['reads of 100 B', 'reads', 'hits', 'p50 of 64, µs', 'p99 of 64, µs', 'goal'];
   return table(head, [
     line('alone', result.alone, '–'),
     line(`beside ${result.mix.name}`, result.beside, goal),
   ]);
 }
 
-/** The JSON of a report: an array with one row on each line. */
+/** A JSON array with one row per line. */
 export function memoryJson(rows: readonly MemoryRow[]): string {
   return `[\n${rows.map((row) => `  ${JSON.stringify(row)}`).join(',\n')}\n]\n`;
 }

@@ -1,11 +1,10 @@
 import type { PeerFlags } from '../lib/binaries.js';
 
-/** What the parts of the memory bench need to know. */
 export interface MemorySettings {
   /** Paths of the servers to compare with. */
   readonly peers: PeerFlags;
-  /** Memory of the nodes and arenas, in MiB. */
+  /** Memory per node or arena, in MiB. */
   readonly memoryMb: number;
-  /** Prints for people: standard output, or standard error when JSON goes to the former. */
-  readonly say: (text: string) => void;
+  /** Prints to stdout, or to stderr with `--json`. */
+  readonly print: (text: string) => void;
 }

@@ -1,6 +1,6 @@
 /**
- * A program that reads small values from a cache which others use for large ones: keys at random,
- * in batches, and what is missing is stored again.
+ * A cache-aside reader of small values in a cache that also holds large ones. It reads random keys
+ * in batches and reinserts those that miss.
  */
 import type { Histogram } from 'hdr-histogram-js';
 import { type Random, seededRandom } from '../../src/base/random.js';
@@ -10,21 +10,19 @@ import { keyText } from '../lib/workload.js';
 
 const VALUE_BYTES = 100;
 const BATCH = 64;
-/** Keys of their own, apart from those that are written. */
+/** Disjoint from the keys of the write workload. */
 const FIRST_KEY = 900_000_000_000;
 
 const VALUE = new Uint8Array(VALUE_BYTES).fill(3);
 
-/** Stores the small values of so many keys. */
 export function storeSmall(cache: Cache, keys: number): void {
   for (let key = 0; key < keys; key++) cache.set(keyText(FIRST_KEY + key), VALUE);
 }
 
-/** Reads small values, and keeps count. */
 export class SmallReads {
   reads = 0;
   hits = 0;
-  /** Of batches of 64. */
+  /** Per batch of 64 reads. */
   readonly latencies: Histogram = newLatencies();
 
   readonly #cache: Cache;
@@ -37,7 +35,7 @@ export class SmallReads {
     this.#random = seededRandom(seed);
   }
 
-  /** One batch, whose time is noted; what was missing is stored outside of it. */
+  /** Reads and times one batch. Misses are reinserted outside the timed section. */
   batch(): void {
     const drawn = () => keyText(FIRST_KEY + this.#random.below(this.#keys));
     const keys = Array.from({ length: BATCH }, drawn);

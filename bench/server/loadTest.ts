@@ -3,8 +3,8 @@ import type { Histogram } from 'hdr-histogram-js';
 import type { Binary } from '../lib/binaries.js';
 import type { Program, RunResult } from '../lib/driver/messages.js';
 import { DriverProcess } from '../lib/driverProcess.js';
-import { mergeHistograms, percentilesOf, percentileUs } from '../lib/latencies.js';
-import { median, type Row, rateText, table, usText } from '../lib/report.js';
+import { distribution, mergeHistograms, percentilesOf, percentileUs } from '../lib/latencies.js';
+import { median, type Row, rateText, table, usText, writeResult } from '../lib/report.js';
 import { Server } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
 import { SCENARIOS, type Scenario, scenariosOf } from './scenarios.js';
@@ -148,4 +148,21 @@ export function loadTable(results: readonly LoadResult[]): string {
   const drawn = table([...head, 'server CPU', 'driver'], results.map(line));
   const units = 'latencies and server CPU per operation in µs';
   return `${drawn}\n${units}; * the driver was saturated, so the server may be faster`;
+}
+
+/** HDR percentile ticks per half distance in the printed distribution. */
+const PRINTED_TICKS = 1;
+
+/** Benchmarks a preloaded node, prints the table and latency distributions, returns the rows. */
+export async function benchLoad(target: Target, settings: Settings): Promise<Row[]> {
+  const results = await measure([target], settings);
+  settings.print(loadTable(results));
+  for (const { scenario, latencies } of results) {
+    settings.print(
+      `\n${scenario.name}: latencies in µs\n${distribution(latencies, PRINTED_TICKS)}`,
+    );
+    const name = `load-${scenario.name}`.replaceAll(/\W+/g, '-');
+    writeResult(`${name}.hgrm`, distribution(latencies));
+  }
+  return results.map(rowOf);
 }

@@ -40,9 +40,12 @@ function bar(row: Row, y: number, maxRate: number): string[] {
 
 /** Returns the SVG document for the published results of `bench:peers`. */
 export function drawPeersChart({ about, rows }: Published<Row>): string {
+  const ordered = [...rows].sort(
+    (a, b) => Number(b.system === 'orlop') - Number(a.system === 'orlop'),
+  );
   const panels = PIPELINED.map(({ name, depth }) => ({
     title: depth === 1 ? 'No pipelining' : `Pipeline depth ${depth}`,
-    bars: rows.filter(({ scenario }) => scenario === `load ${name}`),
+    bars: ordered.filter(({ scenario }) => scenario === `load ${name}`),
   }));
   const maxRate = Math.max(...panels.flatMap(({ bars }) => bars.map((row) => row.opsPerSecond)));
   let y = LINE_HEIGHT;
@@ -57,7 +60,7 @@ export function drawPeersChart({ about, rows }: Published<Row>): string {
   }
   y += PANEL_GAP + LINE_HEIGHT;
   const machine = `${about.cores} × ${about.cpu}, ${about.takenAt.slice(0, 10)}`;
-  const note = `Longer is better. 16 B keys, 100 B values, load generator on the same host. ${machine}.`;
+  const note = `16 B keys, 100 B values, load generator on the same host. ${machine}.`;
   elements.push(text(0, y, note, ' font-size="12"'));
   const height = y + PANEL_GAP;
   return [

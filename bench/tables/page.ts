@@ -7,7 +7,11 @@
  */
 
 /** The pages that contain generated tables. */
-export const PAGES = ['README.md', 'docs/internals/performance.md', 'docs/internals/memory.md'] as const;
+export const PAGES = [
+  'README.md',
+  'docs/internals/performance.md',
+  'docs/internals/memory.md',
+] as const;
 
 const TABLE = /(<!-- table: ([\w-]+) -->\n)[\s\S]*?(<!-- end: \2 -->)/g;
 

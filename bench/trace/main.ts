@@ -1,6 +1,6 @@
 /**
- * `npm run bench:trace`: how often the store misses on a stream of requests, policy by policy,
- * beside exact simulations of the same policies and of what none of them can beat.
+ * `npm run bench:trace`: replays traces to measure the store's miss ratio under each eviction
+ * policy, and compares it with exact simulations and with Belady's optimum.
  */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -12,34 +12,34 @@ import { writeResult } from '../lib/report.js';
 import { collectMetadata } from '../lib/runMetadata.js';
 import { itemsFor } from './capacity.js';
 import { readTraceFile } from './formats/traceFile.js';
-import { GENERATED, generate } from './generated.js';
 import { type TraceFlags, traceCommand } from './options.js';
 import { compareMemory, type MemoryRow, memoryTable, memoryVerdicts } from './peers/equalMemory.js';
 import { measurePoint, type Point, type TraceRow } from './point.js';
 import { pointTable } from './pointTable.js';
 import type { Stream } from './stream.js';
+import { generate, SYNTHETIC_TRACES } from './synthetic.js';
 import { verdicts } from './verdicts.js';
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 
-type Say = (text: string) => void;
+type Print = (text: string) => void;
 
-function streamNamed(name: string, flags: TraceFlags): Stream {
-  const generated = GENERATED.find((one) => one === name);
+function loadStream(name: string, flags: TraceFlags): Stream {
+  const generated = SYNTHETIC_TRACES.find((candidate) => candidate === name);
   if (generated !== undefined) return generate(generated, flags);
   if (!existsSync(name)) {
-    throw new InputError(`there is no trace ${name}${didYouMean(name, GENERATED)}`);
+    throw new InputError(`unknown trace ${name}${didYouMean(name, SYNTHETIC_TRACES)}`);
   }
   return readTraceFile(name, { type: flags.traceType, columns: flags.traceTypeParams });
 }
 
-/** The capacities of a stream in items, each once. */
+/** The distinct capacities in items. */
 function capacitiesOf(stream: Stream, flags: TraceFlags): number[] {
   return [...new Set(flags.capacity.map((capacity) => itemsFor(capacity, stream.keyCount)))];
 }
 
-async function measureStream(stream: Stream, flags: TraceFlags, say: Say): Promise<Point[]> {
+async function measureStream(stream: Stream, flags: TraceFlags, print: Print): Promise<Point[]> {
   const points: Point[] = [];
   const plan = { policies: flags.policy, threads: flags.threads, promotion: flags.promotion };
   if (flags.policy.length === 0) return points;
@@ -48,9 +48,9 @@ async function measureStream(stream: Stream, flags: TraceFlags, say: Say): Promi
       const rate = (row.requests / seconds / 1e6).toFixed(2);
       if (process.stderr.isTTY) process.stderr.write(`${progress(stream, row)}: ${rate} M/s\n`);
     });
-    say(`\n${pointTable(point)}`);
+    print(`\n${pointTable(point)}`);
     if (point.otherEvictions > 0) {
-      say(`${point.otherEvictions} items in all were evicted by something else than the policy`);
+      print(`${point.otherEvictions} items were evicted for reasons other than the policy`);
     }
     points.push(point);
   }
@@ -58,21 +58,21 @@ async function measureStream(stream: Stream, flags: TraceFlags, say: Say): Promi
 }
 
 function progress(stream: Stream, { policy, threads, capacity }: TraceRow): string {
-  return `${stream.name}, room for ${capacity}, ${policy}, ${threads} threads`;
+  return `${stream.name}, capacity ${capacity}, ${policy}, ${threads} threads`;
 }
 
-/** The stream on Orlop and its peers with the same memory. */
+/** Compares Orlop with other servers at equal memory. */
 async function comparePeers(
   stream: Stream,
   peers: readonly Binary[],
   flags: TraceFlags,
-  say: Say,
+  print: Print,
 ): Promise<MemoryRow[]> {
   const rows: MemoryRow[] = [];
   const limits = { memoryBytes: flags.peerMemory, requests: flags.peerRequests };
   for (const capacity of capacitiesOf(stream, flags)) {
     const compared = await compareMemory(stream, capacity, peers, limits);
-    say(`\n${memoryTable(compared)}`);
+    print(`\n${memoryTable(compared)}`);
     rows.push(...compared);
   }
   return rows;
@@ -82,15 +82,15 @@ function listJson(rows: readonly object[]): string {
   return `[\n${rows.map((row) => `  ${JSON.stringify(row)}`).join(',\n')}\n]\n`;
 }
 
-/** The JSON of the results; the trace is named where there are several. */
+/** Includes the trace name only if there are several traces. */
 function rowsJson(rows: readonly TraceRow[], hasSeveral: boolean): string {
   return listJson(rows.map(({ trace, ...row }) => (hasSeveral ? { trace, ...row } : row)));
 }
 
-/** Writes what was measured beside the results of the other benches; nothing where nothing was. */
+/** Writes the rows, if any, to the results directory. */
 function save(name: string, rows: readonly object[]): void {
   if (rows.length === 0) return;
-  // Where a trace lies is of no interest to others.
+  // Keep local paths out of published results.
   const flags = process.argv.slice(2).map((flag) => basename(flag));
   writeResult(`${name}.json`, listJson(rows));
   writeResult(`${name}.about.json`, `${JSON.stringify(collectMetadata(flags), undefined, 2)}\n`);
@@ -101,20 +101,20 @@ async function main(): Promise<void> {
     process.exit(exitCode === 0 ? 0 : EXIT_USAGE);
   });
   const flags = program.parse().opts<TraceFlags>();
-  const say = createPrinter(flags.json);
-  // All of them are read before the first is replayed, so that a wrong name is told at once.
-  const streams = flags.trace.map((name) => streamNamed(name, flags));
-  const { seconds } = startRun(say);
+  const print = createPrinter(flags.json);
+  // Load all traces first, so that a wrong name fails immediately.
+  const streams = flags.trace.map((name) => loadStream(name, flags));
+  const { seconds } = startRun(print);
   const points: Point[] = [];
   const peerRows: MemoryRow[] = [];
   const hasPeers = flags.peers ?? !flags.json;
-  const peers = hasPeers ? findPeers(flags, say) : [];
+  const peers = hasPeers ? findPeers(flags, print) : [];
   for (const stream of streams) {
-    points.push(...(await measureStream(stream, flags, say)));
-    if (hasPeers) peerRows.push(...(await comparePeers(stream, peers, flags, say)));
+    points.push(...(await measureStream(stream, flags, print)));
+    if (hasPeers) peerRows.push(...(await comparePeers(stream, peers, flags, print)));
   }
-  say(`\n${[...verdicts(points), ...memoryVerdicts(peerRows)].join('\n')}`);
-  say(`\nafter ${seconds()} s`);
+  print(`\n${[...verdicts(points), ...memoryVerdicts(peerRows)].join('\n')}`);
+  print(`\nfinished in ${seconds()} s`);
   const rows = points.flatMap((point) => point.rows);
   if (flags.save) {
     save('trace', rows);
@@ -123,7 +123,7 @@ async function main(): Promise<void> {
   if (flags.json) process.stdout.write(rowsJson(rows, streams.length > 1));
 }
 
-// Servers that were started are stopped when the process exits, which a signal alone does not.
+// Exit explicitly, so that the exit handlers stop the child servers.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit());
 
 main().catch((error: unknown) => {

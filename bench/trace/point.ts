@@ -1,12 +1,12 @@
-/** One stream with room for so many items: what the store misses, and what it should. */
+/** Measures one data point: the misses of the store and the references for a trace and capacity. */
 import type { Policy } from '../../src/config/config.js';
 import { optimalMisses, pureLfuMisses, referenceMisses } from './reference/references.js';
 import { replayOnStore } from './store/storeReplay.js';
 import type { Stream } from './stream.js';
 
-/** A row of the results, as `--json` prints it. */
+/** A result row, as printed by `--json`. */
 export interface TraceRow {
-  /** Only there when several traces are replayed. */
+  /** Printed only if several traces are replayed. */
   readonly trace?: string;
   readonly policy: Policy;
   readonly threads: number;
@@ -16,52 +16,49 @@ export interface TraceRow {
   readonly referenceMisses: number;
 }
 
-/** What is measured at each point. */
 export interface Plan {
   readonly policies: readonly Policy[];
   readonly threads: readonly number[];
-  /** Hits in the small pool after which `s3fifo` keeps an item, in the store and the reference. */
+  /** The hits in the small queue that `s3fifo` requires for promotion. */
   readonly promotion: number;
 }
 
-/** Misses of simulations that no policy of the store is measured against. */
-export interface Landmarks {
+/** Miss counts of simulations that are shown for comparison only. */
+export interface Baselines {
   readonly opt: number;
-  /** LFU that counts without ageing. */
+  /** LFU without aging. */
   readonly pureLfu: number;
   readonly lru: number;
-  /** S3-FIFO that promotes at two hits, as its authors do. */
+  /** S3-FIFO with promotion after two hits, as in libCacheSim. */
   readonly s3fifoAtTwo: number;
 }
 
-/** Everything about one stream and one capacity. */
 export interface Point {
   readonly stream: Stream;
   readonly capacity: number;
-  readonly landmarks: Landmarks;
+  readonly baselines: Baselines;
   readonly rows: readonly TraceRow[];
-  /** Items that something else than the policy removed; with ample memory there should be none. */
+  /** Evictions not made by the policy. With ample memory there should be none. */
   readonly otherEvictions: number;
 }
 
-const PROMOTION_OF_AUTHORS = 2;
+const LIBCACHESIM_PROMOTION = 2;
 
-/** The landmarks of a stream with room for `capacity` items. */
-function landmarksOf(stream: Stream, capacity: number): Landmarks {
+function baselinesOf(stream: Stream, capacity: number): Baselines {
   return {
     opt: optimalMisses(stream, capacity),
     pureLfu: pureLfuMisses(stream, capacity),
     lru: referenceMisses('lru', stream, capacity),
-    s3fifoAtTwo: referenceMisses('s3fifo', stream, capacity, PROMOTION_OF_AUTHORS),
+    s3fifoAtTwo: referenceMisses('s3fifo', stream, capacity, LIBCACHESIM_PROMOTION),
   };
 }
 
-/** Replays a stream with each policy and number of threads; `done` is told of each replay. */
+/** Replays a trace for each policy and thread count, calling `onReplay` after each. */
 export async function measurePoint(
   stream: Stream,
   capacity: number,
   plan: Plan,
-  done: (row: TraceRow, seconds: number) => void,
+  onReplay: (row: TraceRow, seconds: number) => void,
 ): Promise<Point> {
   const rows: TraceRow[] = [];
   let otherEvictions = 0;
@@ -78,8 +75,8 @@ export async function measurePoint(
       const row = { policy, threads, capacity, requests, misses, referenceMisses: reference };
       rows.push({ trace: stream.name, ...row });
       otherEvictions += evicted.chain + evicted.forced;
-      done(row, seconds);
+      onReplay(row, seconds);
     }
   }
-  return { stream, capacity, landmarks: landmarksOf(stream, capacity), rows, otherEvictions };
+  return { stream, capacity, baselines: baselinesOf(stream, capacity), rows, otherEvictions };
 }

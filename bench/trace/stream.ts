@@ -1,17 +1,17 @@
-/** A stream of requests, whose keys are numbered in the order in which they first come. */
+/** A trace in memory. Keys are numbered in order of first appearance. */
 export interface Stream {
   readonly name: string;
-  /** The key of each request, 0..keyCount-1. */
+  /** The key of each request, from 0 to `keyCount - 1`. */
   readonly keys: Uint32Array;
   readonly keyCount: number;
   /**
-   * For each key the number of the request from which on it has expired; it is not asked for then.
-   * Missing where nothing expires.
+   * The request index at which each key expires. Expired keys are not requested again. Undefined if
+   * nothing expires.
    */
   readonly expiries?: Uint32Array | undefined;
 }
 
-/** Numbers whatever identifies keys in the order in which they first come. */
+/** Builds a stream by mapping arbitrary ids to dense key numbers. */
 export function streamOf(name: string, ids: Iterable<number | bigint | string>): Stream {
   const numbers = new Map<number | bigint | string, number>();
   const keys = Uint32Array.from(ids, (id) => {

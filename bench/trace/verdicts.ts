@@ -1,45 +1,43 @@
-/** What must be reached, and whether it is. */
+/** Checks the results against the hit ratio goals. */
 import type { Policy } from '../../src/config/config.js';
 import { verdict } from '../lib/goals.js';
-import type { Landmarks, Point, TraceRow } from './point.js';
+import type { Baselines, Point, TraceRow } from './point.js';
 
-/** The store's policy when it is told no other. */
 const DEFAULT_POLICY: Policy = 's3fifo';
 
-/** Deviation from the reference that is allowed, and below which capacity more is. */
+/** The tolerated deviation from the reference. Small caches get a wider bound. */
 const DEVIATION_MAX = 0.02;
 const SMALL_CAPACITY = 1000;
 const SMALL_DEVIATION_MAX = 0.05;
 const FIDELITY_GOAL =
   `within ${DEVIATION_MAX * 100} % ` + `(${SMALL_DEVIATION_MAX * 100} % below ${SMALL_CAPACITY})`;
-/** How far the default may lie over the best of a table. */
+/** How many more misses than the best policy the default may have. */
 const EXCESS_MAX = 0.03;
-/** How many misses of LRU the default has to save in the mean. */
+/** The required mean reduction in misses of the default policy, relative to LRU. */
 const SAVING_MIN = 0.04;
 
-/** By which part the misses of a replay differ from the reference; below 0 they are fewer. */
+/** The relative difference from the reference. Negative means fewer misses. */
 export function deviationOf({ misses, referenceMisses }: TraceRow): number {
   return misses / referenceMisses - 1;
 }
 
-/** The largest deviation that is allowed with room for `capacity` items. */
 export function deviationMax(capacity: number): number {
   return capacity < SMALL_CAPACITY ? SMALL_DEVIATION_MAX : DEVIATION_MAX;
 }
 
 /**
- * Whether a replay is as good as its reference. Where items expire the store may miss less often,
- * for it removes what is dead, and no reference knows.
+ * Whether a replay matches its reference. With expiry the store may miss less, because it reclaims
+ * expired items and the references do not.
  */
-export function isFaithful(row: TraceRow, expires: boolean): boolean {
+export function matchesReference(row: TraceRow, expires: boolean): boolean {
   const beyond = row.misses - row.referenceMisses;
   const bound = row.referenceMisses * deviationMax(row.capacity);
   return beyond <= bound && (expires || beyond >= -bound);
 }
 
-/** The fewest misses of a table: of all replays and references but the one that sees ahead. */
-export function bestOf(rows: readonly TraceRow[], landmarks: Landmarks): number {
-  const { lru, pureLfu, s3fifoAtTwo } = landmarks;
+/** The fewest misses of any replay or reference, excluding OPT. */
+export function bestOf(rows: readonly TraceRow[], baselines: Baselines): number {
+  const { lru, pureLfu, s3fifoAtTwo } = baselines;
   const all = rows.flatMap(({ misses, referenceMisses }) => [misses, referenceMisses]);
   return Math.min(lru, pureLfu, s3fifoAtTwo, ...all);
 }
@@ -50,31 +48,34 @@ function signed(part: number): string {
   return `${part < 0 ? '−' : '+'}${percent(Math.abs(part))}`;
 }
 
-/** A part of a whole with its sign: `+0.31 %`. */
+/** Formats a fraction as a signed percentage: `+0.31 %`. */
 export function deviationText(part: number): string {
   return `${part < 0 ? '−' : '+'}${Math.abs(part * 100).toFixed(2)} %`;
 }
 
-const placeOf = (point: Point, row: TraceRow): string =>
-  `${point.stream.name} with room for ${point.capacity}, ${row.threads} thr`;
+const labelOf = (point: Point, row: TraceRow): string =>
+  `${point.stream.name}, capacity ${point.capacity}, ${row.threads} thr`;
 
 function fidelity(points: readonly Point[], policy: Policy): string[] {
   const all = points.flatMap((point) =>
     point.rows
       .filter((row) => row.policy === policy)
-      .map((row) => ({ point, row, isMet: isFaithful(row, point.stream.expiries !== undefined) })),
+      .map((row) => ({
+        point,
+        row,
+        isMet: matchesReference(row, point.stream.expiries !== undefined),
+      })),
   );
-  const misfits = all.filter(({ isMet }) => !isMet);
-  const lines = misfits.map(
-    ({ point, row }) => `  ${placeOf(point, row)}: ${deviationText(deviationOf(row))}`,
+  const outliers = all.filter(({ isMet }) => !isMet);
+  const lines = outliers.map(
+    ({ point, row }) => `  ${labelOf(point, row)}: ${deviationText(deviationOf(row))}`,
   );
-  const count = `${all.length - misfits.length} of ${all.length}`;
-  return [`${policy}: ${verdict(misfits.length === 0, FIDELITY_GOAL)} at ${count}`, ...lines];
+  const count = `${all.length - outliers.length} of ${all.length}`;
+  return [`${policy}: ${verdict(outliers.length === 0, FIDELITY_GOAL)} at ${count}`, ...lines];
 }
 
-/** A row of the default policy, by how much it misses more than the best and less than LRU. */
 interface DefaultRow {
-  readonly place: string;
+  readonly label: string;
   readonly excess: number;
   readonly saving: number;
 }
@@ -84,9 +85,9 @@ function defaultRows(points: readonly Point[]): DefaultRow[] {
     point.rows
       .filter(({ policy }) => policy === DEFAULT_POLICY)
       .map((row) => ({
-        place: placeOf(point, row),
-        excess: row.misses / bestOf(point.rows, point.landmarks) - 1,
-        saving: 1 - row.misses / point.landmarks.lru,
+        label: labelOf(point, row),
+        excess: row.misses / bestOf(point.rows, point.baselines) - 1,
+        saving: 1 - row.misses / point.baselines.lru,
       })),
   );
 }
@@ -94,18 +95,18 @@ function defaultRows(points: readonly Point[]): DefaultRow[] {
 function excess(rows: readonly DefaultRow[]): string {
   const worst = rows.reduce((a, b) => (b.excess > a.excess ? b : a));
   const met = verdict(worst.excess <= EXCESS_MAX, `never more than ${EXCESS_MAX * 100} %`);
-  const over = `${signed(worst.excess)} at most (${worst.place})`;
-  return `${DEFAULT_POLICY} over the best: ${over}, ${met}`;
+  const over = `${signed(worst.excess)} at most (${worst.label})`;
+  return `${DEFAULT_POLICY} vs the best policy: ${over}, ${met}`;
 }
 
 function saving(rows: readonly DefaultRow[]): string {
   const mean = rows.reduce((sum, row) => sum + row.saving, 0) / rows.length;
   const met = verdict(mean >= SAVING_MIN, `at least ${SAVING_MIN * 100} %`);
-  const saved = `${percent(Math.abs(mean))} ${mean < 0 ? 'more' : 'fewer'} misses in the mean`;
-  return `${DEFAULT_POLICY} beside an exact LRU: ${saved}, ${met}`;
+  const saved = `${percent(Math.abs(mean))} ${mean < 0 ? 'more' : 'fewer'} misses on average`;
+  return `${DEFAULT_POLICY} vs exact LRU: ${saved}, ${met}`;
 }
 
-/** The verdicts on all points, a line each; on the default policy only when it was replayed. */
+/** One line per goal. The default policy's goals are included only if it was replayed. */
 export function verdicts(points: readonly Point[]): string[] {
   const policies = [...new Set(points.flatMap(({ rows }) => rows.map(({ policy }) => policy)))];
   const lines = policies.flatMap((policy) => fidelity(points, policy));

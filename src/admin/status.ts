@@ -75,7 +75,7 @@ export interface StatusDocument {
     readonly factor: number;
     /** The effective number of replicas, limited by the number of owners. */
     readonly copies: number;
-    /** The replication strategy; see docs/internals/cluster.md. */
+    /** The replication strategy; see docs/guides/cluster.md. */
     readonly strategy: string;
     readonly consistency: string;
     readonly sync_status: string;

@@ -11,7 +11,7 @@ import { startServer, type TestServer } from './support/server.js';
 const MIB = 1024 * 1024;
 const SECONDS = Number(process.env.CHURN_SECONDS ?? 60);
 const SEED = Number(process.env.SEED ?? 1 + Math.floor(Math.random() * 2 ** 31));
-/** Allowance for the Node.js process, in addition to the arena. */
+/** Memory budget for the Node.js process, in addition to the arena. */
 const PROCESS_BYTES = 150 * MIB;
 
 /** On slow machines, startup may take this multiple of a bare Node.js start instead of 1 s. */

@@ -1,4 +1,4 @@
-/** Checks that docs/guides/http.md documents exactly the metrics that a node exports. */
+/** Checks that docs/guides/monitoring.md documents exactly the metrics that a node exports. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,13 +6,13 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { startServer } from './support/server.js';
 
-const DOCS = readFileSync(packageFile('docs', 'guides', 'http.md'), 'utf8');
+const DOCS = readFileSync(packageFile('docs', 'guides', 'monitoring.md'), 'utf8');
 
 const folder = mkdtempSync(join(tmpdir(), 'orlop-metrics-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 describe('the metrics of a node with all features enabled', () => {
-  it('match those documented in docs/guides/http.md', async () => {
+  it('match those documented in docs/guides/monitoring.md', async () => {
     const server = await startServer({
       flags: [
         '--memory',

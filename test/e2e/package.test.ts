@@ -99,7 +99,8 @@ describe('the package', () => {
       import { createCache } from 'orlop/embedded';
       import { configFromFlags, startNode } from 'orlop/server';
 
-      const node = await startNode(configFromFlags({ port: '0', memory: '64mb', 'log-level': 'silent' }));
+      const config = configFromFlags({ port: '0', memory: '64mb', 'log-level': 'silent' });
+      const node = await startNode(config);
       const cache = connect('ws://127.0.0.1:' + node.port);
       await cache.set('user:7', { name: 'Ada' }, { ttl: '10m' });
       console.log(JSON.stringify(await cache.get('user:7')));

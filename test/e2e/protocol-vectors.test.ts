@@ -78,64 +78,72 @@ function idAndStatus(response: Uint8Array): [id: number, status: number] {
   return [reader.id, reader.status];
 }
 
-describe.each(LISTENERS)('a node matches the vectors in docs/internals/protocol.md ($name)', ({ flags }) => {
-  let server: TestServer;
-  beforeAll(async () => {
-    server = await startServer({ flags });
-  });
-  afterAll(() => server.stop());
+describe.each(LISTENERS)(
+  'a node matches the vectors in docs/internals/protocol.md ($name)',
+  ({ flags }) => {
+    let server: TestServer;
+    beforeAll(async () => {
+      server = await startServer({ flags });
+    });
+    afterAll(() => server.stop());
 
-  test('reproduces the example exchange byte for byte', async () => {
-    const socket = await new ByteSocket(server.url).open();
-    for (const { fields } of vectorsOf('exchange')) {
-      for (const [name, text] of fields) {
-        if (name === 'send') socket.send(unhex(text));
-        if (name === 'receive') expect(hex(await socket.response())).toBe(hex(unhex(text)));
-      }
-    }
-    socket.close();
-  });
-
-  test('responds to every request vector', async () => {
-    const socket = await new ByteSocket(server.url).open();
-    const vectors = vectorsOf('request').filter((v) => numberOf(v, 'opcode') !== 1);
-    for (const vector of vectors) {
-      socket.send(bytesOf(vector));
-      const [id, status] = idAndStatus(await socket.response());
-      expect([vector.name, id]).toEqual([vector.name, numberOf(vector, 'id')]);
-      // The cursor in the vector is arbitrary, so this node may reject it.
-      const allowed = vector.name.startsWith('scan ') ? [STATUS.OK, STATUS.BAD_REQUEST] : outcomes;
-      const expected = vector.name.startsWith('merge ') ? [STATUS.FORBIDDEN] : allowed;
-      expect(expected, vector.name).toContain(status);
-    }
-    socket.close();
-  });
-
-  test.each(vectorsOf('refused').map((v) => [v.name, v] as const))('rejects %s', async (_, v) => {
-    const socket = await new ByteSocket(server.url).open();
-    socket.send(bytesOf(v));
-    const expected = [numberOf(v, 'id'), numberOf(v, 'status')];
-    expect(idAndStatus(await socket.response())).toEqual(expected);
-    socket.send(bytesOf(v));
-    expect(idAndStatus(await socket.response())).toEqual(expected);
-    socket.close();
-  });
-
-  test.each(vectorsOf('malformed').map((v) => [v.name, v] as const))(
-    'closes on %s',
-    async (_, v) => {
+    test('reproduces the example exchange byte for byte', async () => {
       const socket = await new ByteSocket(server.url).open();
-      socket.send(bytesOf(v));
-      for (let i = 0; i < numberOf(v, 'answersBefore'); i++) {
-        expect(idAndStatus(await socket.response())[1]).toBe(STATUS.OK);
+      for (const { fields } of vectorsOf('exchange')) {
+        for (const [name, text] of fields) {
+          if (name === 'send') socket.send(unhex(text));
+          if (name === 'receive') expect(hex(await socket.response())).toBe(hex(unhex(text)));
+        }
       }
-      if (fieldOf(v, 'id') !== 'none') {
-        expect(idAndStatus(await socket.response())).toEqual([
-          numberOf(v, 'id'),
-          STATUS.BAD_REQUEST,
-        ]);
+      socket.close();
+    });
+
+    test('responds to every request vector', async () => {
+      const socket = await new ByteSocket(server.url).open();
+      const vectors = vectorsOf('request').filter((v) => numberOf(v, 'opcode') !== 1);
+      for (const vector of vectors) {
+        socket.send(bytesOf(vector));
+        const [id, status] = idAndStatus(await socket.response());
+        expect([vector.name, id]).toEqual([vector.name, numberOf(vector, 'id')]);
+        // The cursor in the vector is arbitrary, so this node may reject it.
+        const allowed = vector.name.startsWith('scan ')
+          ? [STATUS.OK, STATUS.BAD_REQUEST]
+          : outcomes;
+        const expected = vector.name.startsWith('merge ') ? [STATUS.FORBIDDEN] : allowed;
+        expect(expected, vector.name).toContain(status);
       }
-      expect(await socket.closed).toBe(CLOSE_MALFORMED);
-    },
-  );
-});
+      socket.close();
+    });
+
+    test.each(vectorsOf('rejected').map((v) => [v.name, v] as const))(
+      'rejects %s',
+      async (_, v) => {
+        const socket = await new ByteSocket(server.url).open();
+        socket.send(bytesOf(v));
+        const expected = [numberOf(v, 'id'), numberOf(v, 'status')];
+        expect(idAndStatus(await socket.response())).toEqual(expected);
+        socket.send(bytesOf(v));
+        expect(idAndStatus(await socket.response())).toEqual(expected);
+        socket.close();
+      },
+    );
+
+    test.each(vectorsOf('malformed').map((v) => [v.name, v] as const))(
+      'closes on %s',
+      async (_, v) => {
+        const socket = await new ByteSocket(server.url).open();
+        socket.send(bytesOf(v));
+        for (let i = 0; i < numberOf(v, 'responsesBefore'); i++) {
+          expect(idAndStatus(await socket.response())[1]).toBe(STATUS.OK);
+        }
+        if (fieldOf(v, 'id') !== 'none') {
+          expect(idAndStatus(await socket.response())).toEqual([
+            numberOf(v, 'id'),
+            STATUS.BAD_REQUEST,
+          ]);
+        }
+        expect(await socket.closed).toBe(CLOSE_MALFORMED);
+      },
+    );
+  },
+);

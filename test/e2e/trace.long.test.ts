@@ -83,7 +83,7 @@ describe('the miss counts of the store', () => {
       'zipff',
       '--json',
     ]).catch((error: unknown) => error);
-    const stderr = expect.stringContaining('no trace zipff (did you mean "zipf"?)');
+    const stderr = expect.stringContaining('unknown trace zipff (did you mean "zipf"?)');
     expect(failed).toMatchObject({ code: 2, stdout: '', stderr });
   });
 });

@@ -1,20 +1,18 @@
 /**
- * What the suites of faults have in common: they run all of their scenarios or the one that is
- * named, with one seed, and end with 1 when something went wrong. With `json` standard output is
- * one array with an object for each scenario, and what is said otherwise goes to standard error.
+ * The command line shared by the fault suites. A suite runs all of its scenarios, or the named one,
+ * with a single seed, and exits with 1 on failure. With `--json`, stdout is an array with one
+ * object per scenario and all other output goes to stderr.
  */
 import { Command, InvalidArgumentError } from 'commander';
 
-/** What came of one scenario; no result when this machine can't run it and that is allowed. */
+/** `result` is undefined if the scenario was skipped. */
 export interface Outcome<R> {
   readonly result: R | undefined;
   readonly clean: boolean;
 }
 
-/** Prints a line. */
-export type Say = (text: string) => void;
+export type Print = (text: string) => void;
 
-/** What every suite can be asked. */
 export interface SuiteFlags {
   readonly json: boolean;
   readonly small: boolean;
@@ -22,50 +20,50 @@ export interface SuiteFlags {
   readonly seed?: number;
 }
 
-function seedOf(text: string): number {
+function parseSeed(text: string): number {
   if (/^\d+$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('a whole number is needed');
+  throw new InvalidArgumentError('must be a non-negative integer');
 }
 
-/** The command line of the npm script `name`, which takes `SuiteFlags`. */
 export function suiteCommand(name: string, description: string): Command {
   return new Command(name)
     .description(description)
-    .option('--json', 'print only the results, as JSON; the rest goes to standard error', false)
-    .option('--small', 'as little as test:ci runs', false)
-    .option('--scenario <name>', 'only this one')
-    .option('--seed <number>', 'of all that is random; drawn by default', seedOf);
+    .option('--json', 'print the results as JSON; other output goes to stderr', false)
+    .option('--small', 'run the short version used in CI', false)
+    .option('--scenario <name>', 'run only this scenario')
+    .option('--seed <number>', 'random seed (default: random)', parseSeed);
 }
 
-/** A suite, and what was asked of it. */
 export interface Suite<S, R> {
   readonly scenarios: readonly S[];
   readonly flags: SuiteFlags;
-  readonly runOne: (scenario: S, seed: number, say: Say) => Promise<Outcome<R>>;
-  /** What is said of all results in the end. */
+  readonly runOne: (scenario: S, seed: number, print: Print) => Promise<Outcome<R>>;
+  /** Formats the final summary. */
   readonly summary?: (results: readonly R[]) => string;
 }
 
-/** Runs a suite, and sets the exit code: 2 when there is no such scenario. */
+/** Runs a suite and sets the exit code: 1 on failure, 2 for an unknown scenario. */
 export async function runSuite<S extends { readonly name: string }, R>(
   suite: Suite<S, R>,
 ): Promise<void> {
   const { scenarios, flags, runOne, summary } = suite;
   const stream = flags.json ? process.stderr : process.stdout;
-  const say: Say = (text) => void stream.write(`${text}\n`);
-  const chosen = scenarios.filter(({ name }) => [undefined, name].includes(flags.scenario));
-  if (chosen.length === 0) {
-    say(`there is no ${flags.scenario}, but ${scenarios.map(({ name }) => name).join(', ')}`);
+  const print: Print = (text) => void stream.write(`${text}\n`);
+  const selected = scenarios.filter(({ name }) => [undefined, name].includes(flags.scenario));
+  if (selected.length === 0) {
+    print(
+      `unknown scenario ${flags.scenario}; expected one of: ${scenarios.map(({ name }) => name).join(', ')}`,
+    );
     process.exitCode = 2;
     return;
   }
   const seed = flags.seed ?? Math.floor(Math.random() * 2 ** 31);
   const results: R[] = [];
-  for (const scenario of chosen) {
-    const { result, clean } = await runOne(scenario, seed, say);
+  for (const scenario of selected) {
+    const { result, clean } = await runOne(scenario, seed, print);
     if (result !== undefined) results.push(result);
     if (!clean) process.exitCode = 1;
   }
   if (flags.json) process.stdout.write(`${JSON.stringify(results)}\n`);
-  else if (summary !== undefined) say(summary(results));
+  else if (summary !== undefined) print(summary(results));
 }

@@ -18,7 +18,7 @@ export interface Bug {
 export const PLANTED: Readonly<Record<string, Bug>> = {
   'no-refutation': {
     file: 'src/cluster/membership/memberList.js',
-    find: 'this.#raise(record.incarnation + 1);',
+    find: 'this.#setIncarnation(record.incarnation + 1);',
     replace: '',
     description: 'a node does not refute suspicions about itself',
   },
@@ -36,86 +36,86 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'join-once': {
     file: 'src/cluster/membership/joiner.js',
-    find: 'attempt.rounds <= EAGER_ROUNDS || attempt.rounds % PATIENT_ROUNDS === 0',
+    find: 'attempt.rounds <= FAST_RETRY_ROUNDS || attempt.rounds % SLOW_RETRY_ROUNDS === 0',
     replace: 'attempt.rounds <= 1',
     description: 'each address in the join list is tried only once',
   },
   'left-is-dead': {
     file: 'src/cluster/membership/gossip.js',
-    find: "restate({ state: 'left' })",
-    replace: "restate({ state: 'dead' })",
+    find: "updateSelf({ state: 'left' })",
+    replace: "updateSelf({ state: 'dead' })",
     description: 'a leaving node announces itself as dead',
   },
   'refutation-too-low': {
     file: 'src/cluster/membership/memberList.js',
-    find: 'this.#raise(record.incarnation + 1);',
-    replace: 'this.#raise(record.incarnation);',
+    find: 'this.#setIncarnation(record.incarnation + 1);',
+    replace: 'this.#setIncarnation(record.incarnation);',
     description: 'a refutation does not increase the incarnation',
   },
-  'suspect-for-ever': {
+  'suspect-forever': {
     file: 'src/cluster/membership/gossip.js',
-    find: "this.#learn({ ...member, state: 'dead', accuser: this.self.id });",
+    find: "this.#applyUpdate({ ...member, state: 'dead', suspectedBy: this.self.id });",
     replace: '',
     description: 'a suspect is never declared dead',
   },
-  'no-window': {
+  'no-replay-window': {
     file: 'src/cluster/transport/encryptedChannel.js',
     find: 'if (!session.admit(counter))',
     replace: 'if (false)',
     description: 'replayed datagrams are accepted',
   },
-  'any-receiver': {
+  'wrong-receiver-accepted': {
     file: 'src/cluster/transport/encryptedChannel.js',
-    find: 'session === undefined || to !== this.#parts.boot',
+    find: 'session === undefined || to !== this.#deps.bootId',
     replace: 'session === undefined',
     description: 'a datagram addressed to another node is accepted',
   },
-  'stranger-believed': {
+  'unverified-peer-accepted': {
     file: 'src/cluster/transport/encryptedChannel.js',
     find: 'const session = this.#sessions.get(from);',
     replace:
       'if (!this.#sessions.has(from)) this.#sessions.set(from, new ReplayWindow(counter - 1));' +
-      'to = this.#parts.boot; const session = this.#sessions.get(from);',
+      'to = this.#deps.bootId; const session = this.#sessions.get(from);',
     description: 'an unknown boot id is accepted without a liveness challenge',
   },
   'request-handled-twice': {
     file: 'src/cluster/membership/udpRpc.js',
-    find: '!asked.parcel.complete || asked.handled',
-    replace: '!asked.parcel.complete',
+    find: '!inbound.reassembler.complete || inbound.handled',
+    replace: '!inbound.reassembler.complete',
     description: 'a retransmitted request is handled again',
   },
-  'answer-parts-unordered': {
+  'fragments-unordered': {
     file: 'src/cluster/membership/fragmentation.js',
     find: 'this.#parts[part] = Uint8Array.from(bytes);',
     replace: 'this.#parts[this.#parts.indexOf(undefined)] = Uint8Array.from(bytes);',
     description: 'fragments are reassembled in arrival order',
   },
-  'settle-unasked': {
+  'migration-committed-early': {
     file: 'src/cluster/rebalance/rebalancer.js',
-    find: 'if (arrived)',
-    replace: 'if (true)',
+    find: 'return report?.complete === true && view.isAlive(id);',
+    replace: 'return true;',
     description: 'a migration is committed before its data has arrived',
     scenario: 'rebalance',
   },
   'new-owners-only': {
     file: 'src/cluster/topology/view.js',
-    find: '[this.#leaving, this.#now]',
-    replace: '[this.#now]',
+    find: '[this.#previous, this.#target]',
+    replace: '[this.#target]',
     description: 'during a migration, writes go only to the new owners',
     scenario: 'rebalance',
   },
-  'hauled-from-one': {
+  'streamed-from-one': {
     file: 'src/cluster/rebalance/streamPlan.js',
-    find: 'if (!mayCome && (',
-    replace: 'if (hauled.size > 0 || (',
+    find: 'if (!hasLiveSource && (',
+    replace: 'if (streamed.size > 0 || (',
     description: 'streaming from one old owner is considered enough',
     scenario: 'rebalance',
   },
   'ring-from-gossip': {
     file: 'src/cluster/topology/view.js',
-    find: 'return this.#maps.map((owners) => owners.of(owners.partitionOf(key)));',
+    find: 'return this.#layouts.map((owners) => owners.of(owners.partitionOf(key)));',
     replace:
-      'return this.#maps.map((owners) =>' +
+      'return this.#layouts.map((owners) =>' +
       ' owners.of(owners.partitionOf(key)).filter(({ id }) => this.isAlive(id)));',
     description: 'nodes that gossip considers dead lose their ownership',
     scenario: 'rebalance',
@@ -134,11 +134,11 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'Math.floor(group.length / 2)',
     description: 'a minority counts as a quorum',
   },
-  'first-answer': {
+  'first-response-wins': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/quorumRead.js',
-    find: 'return this.#said.find((said) => said === newest);',
-    replace: 'return this.#said[0];',
+    find: 'return this.#replicas.find((replica) => replica === newest);',
+    replace: 'return this.#replicas[0];',
     description: 'a quorum read returns the first response instead of the newest',
   },
   'no-tombstone': {
@@ -158,11 +158,11 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'no-resend': {
     scenario: 'replication',
     file: 'src/cluster/replication/sender.js',
-    find: 'this.#outbox.restart();',
+    find: 'this.#outbox.rewind();',
     replace: '',
     description: 'writes lost with a connection are not resent',
   },
-  'mark-early': {
+  'progress-advanced-early': {
     scenario: 'replication',
     file: 'src/cluster/replication/sender.js',
     find: 'if (this.idle) {',
@@ -172,18 +172,18 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'lost-hint': {
     scenario: 'replication',
     file: 'src/cluster/replication/hints/hintBuffer.js',
-    find: 'mine.set(hint.key, hint);',
+    find: 'queue.set(hint.key, hint);',
     replace: '',
     description: 'hints are dropped',
   },
   'old-hint': {
     scenario: 'replication',
     file: 'src/cluster/replication/hints/hintBuffer.js',
-    find: 'known.version >= hint.version',
-    replace: 'known.version <= hint.version',
+    find: 'existing.version >= hint.version',
+    replace: 'existing.version <= hint.version',
     description: 'the older of two hints for a key is kept',
   },
-  'one-owner-told': {
+  'partial-fan-out': {
     scenario: 'replication',
     file: 'src/cluster/replication/fanOut.js',
     find: '?? ids.flatMap(',
@@ -193,87 +193,87 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'token-ignored': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/coordinator.js',
-    find: 'this.sessions.hold(party, session, frame)',
+    find: 'this.readYourWrites.hold(session, tokenState, frame)',
     replace: 'false',
     description: 'reads do not wait for the read-your-writes token',
   },
   'generation-ignored': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/writeAcks.js',
-    find: 'reach.generation(row) === generations.get(id)',
+    find: 'progress.generation(row) === generations.get(id)',
     replace: 'true',
     description: 'writes dropped from the stream count as acknowledged',
   },
-  'lost-memory-counts': {
+  'recovery-skipped': {
     scenario: 'replication',
     file: 'src/cluster/repair/rejoin/recoveryQuorum.js',
-    find: 'if (sound > group.length - majority)',
+    find: 'if (healthy > group.length - majority)',
     replace: 'if (true)',
     description: 'a wiped node serves quorum reads immediately',
   },
   'recovered-from-one': {
     scenario: 'replication',
     file: 'src/cluster/repair/rejoin/recoveryQuorum.js',
-    find: 'if (sound > group.length - majority)',
-    replace: 'if (sound > 0)',
+    find: 'if (healthy > group.length - majority)',
+    replace: 'if (healthy > 0)',
     description: 'a wiped node finishes recovery after repairing from only one owner',
   },
-  'refused-and-made': {
+  'rejected-write-applied': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/coordinator.js',
-    find: 'if (!isReached(owners, level, has))',
+    find: 'if (!isLevelMet(owners, level, has))',
     replace:
-      'if (!isReached(owners, level, has)) void this.#refuse(asked, STATUS.UNAVAILABLE);' +
+      'if (!isLevelMet(owners, level, has)) void this.#reject(request, STATUS.UNAVAILABLE);' +
       'if (false)',
     description: 'a write is reported as rejected but still applied',
   },
-  'ahead-accepted': {
+  'future-write-accepted': {
     scenario: 'replication',
     from: 15,
     file: 'src/cluster/replication/clockMonitor.js',
-    find: '* UPPER_MS + lowerMs > limitMs',
-    replace: '* UPPER_MS + lowerMs > Infinity',
+    find: '* HIGH_WORD_MS + lowerMs > limitMs',
+    replace: '* HIGH_WORD_MS + lowerMs > Infinity',
     description: 'writes with future timestamps are accepted',
   },
-  'witness-early': {
+  'watermark-confirmed-early': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/readYourWrites.js',
-    find: 'row === undefined ? -1 : reach.attained(row)',
-    replace: 'mark?.turn ?? 0',
+    find: 'row === undefined ? -1 : progress.ackedRound(row)',
+    replace: 'watermark?.round ?? 0',
     description: 'a watermark check succeeds for writes that were never sent',
   },
   'merge-by-arrival': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/coordinator.js',
-    find: 'if (!this.#knows && !party.isPeer)',
+    find: 'if (!this.#hasTopology && !session.isPeer)',
     replace:
       'const bytes = new DataView(frame.buffer, frame.byteOffset, frame.length);' +
-      'for (let at = 0; party.isPeer && at < frame.length; at += bytes.getUint32(at, true)) {' +
+      'for (let at = 0; session.isPeer && at < frame.length; at += bytes.getUint32(at, true)) {' +
       'if (bytes.getUint8(at + 8) !== 0x15) continue;' +
-      'const version = (BigInt(this.#parts.clock.nowMs()) << 22n) | BigInt(at);' +
+      'const version = (BigInt(this.#deps.clock.nowMs()) << 22n) | BigInt(at);' +
       'bytes.setBigUint64(at + 20, version, true); }' +
-      'if (!this.#knows && !party.isPeer)',
+      'if (!this.#hasTopology && !session.isPeer)',
     description: 'conflicts are resolved by arrival order instead of version',
   },
-  'hauled-too-early': {
+  'streamed-too-early': {
     scenario: 'rebalance',
     file: 'src/cluster/rebalance/rebalancer.js',
-    find: '?.lacking === false',
-    replace: '?.lacking !== true',
+    find: '?.recovering === false',
+    replace: '?.recovering !== true',
     description: 'a node streams from a source that has not learned the new topology',
     from: 160,
   },
   'lower-epoch-accepted': {
     scenario: 'failover',
     file: 'src/cluster/coordinator/fenceCheck.js',
-    find: 'fence.epoch >= epoch && view.isInGoodStanding(fence.from)',
+    find: 'fence.epoch >= epoch && view.isInSync(fence.from)',
     replace: 'true',
     description: 'replicated writes from a lower epoch are accepted',
   },
-  'stale-counts': {
+  'stale-write-counted': {
     scenario: 'stale',
     file: 'src/cluster/coordinator/fenceCheck.js',
-    find: 'if (epoch < known.number) {',
+    find: 'if (epoch < topology.version) {',
     replace: 'if (false) {',
     description: 'an owner with a stale topology is not told that it is stale',
   },
@@ -284,14 +284,14 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'if (false)',
     description: 'a replica serves reads sent under an older topology',
   },
-  'out-at-once': {
+  'removed-before-handoff': {
     scenario: 'failover',
     file: 'src/cluster/metadata/decommission.js',
     find: 'if (member.weight > 0)',
     replace: 'if (false)',
     description: 'a leaving node is removed before it has handed over its data',
   },
-  'chain-unawaited': {
+  'chain-acknowledged-early': {
     scenario: 'failover',
     file: 'src/cluster/coordinator/routing.js',
     find: '[view.chainOf(key).map(({ id }) => id)]',

@@ -20,7 +20,7 @@ function churn() {
     cache.set(`churn ${n % 500}`, 'c'.repeat((n * 37) % 3000), { ttl: 1 + (n % 50) });
     cache.get(`churn ${(n * 7) % 500}`);
     if (n % 5 === 0) cache.del(`churn ${(n * 11) % 500}`);
-    if (n === 200) parentPort.postMessage('begun');
+    if (n === 200) parentPort.postMessage('running');
   }
 }
 

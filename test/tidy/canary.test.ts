@@ -1,6 +1,6 @@
 /**
- * A rule that finds nothing may be a rule that sees nothing. Each is fed a sample that breaks it
- * and one that does not.
+ * Tests the rules themselves, since a broken rule reports nothing. Each rule gets samples that
+ * violate it and samples that do not.
  */
 import { describe, expect, it } from 'vitest';
 import { bannedCalls } from './rules/bannedCalls.js';
@@ -15,7 +15,7 @@ import {
 import { importCycles, layering } from './rules/layers.js';
 import { linksResolve, oneTitle } from './rules/markdown.js';
 import { looseVersions, registryHosts } from './rules/packages.js';
-import { notForBrowsers, unreferenced } from './rules/reachable.js';
+import { nodeOnlyImports, unreferenced } from './rules/reachable.js';
 import { fileLength, functionLength, lineLength } from './rules/size.js';
 import { sectionsOf, wasmProblems } from './rules/wasm.js';
 import type { Rule } from './support/sources.js';
@@ -24,18 +24,18 @@ const lines = (count: number, line = 'f();'): string => `${line}\n`.repeat(count
 const marker = 'TO' + 'DO';
 
 const bad: readonly (readonly [string, Rule, string, string])[] = [
-  ['a room on the same step', layering, 'src/server/http/a.ts', "import '../websocket/b.js';"],
+  ['a folder in the same layer', layering, 'src/server/http/a.ts', "import '../websocket/b.js';"],
   ['a higher subfolder', layering, 'src/cluster/repair/a.ts', "import '../coordinator/b.js';"],
   ['a higher folder of the core', layering, 'assembly/memory/a.ts', "import '../table/b';"],
   ['server code in the client', layering, 'src/client/a.ts', "import '../store/b.js';"],
-  ['a room on a higher step', layering, 'src/base/a.ts', "export { b } from '../server/b.js';"],
+  ['a folder in a higher layer', layering, 'src/base/a.ts', "export { b } from '../server/b.js';"],
   [
-    'a type of a higher step',
+    'a type from a higher layer',
     layering,
     'src/base/a.ts',
     "import type { B } from '../server/b.js';",
   ],
-  ['a late import', layering, 'src/base/a.ts', "const b = await import('../server/b.js');"],
+  ['a dynamic import', layering, 'src/base/a.ts', "const b = await import('../server/b.js');"],
   ['an inline type', layering, 'src/base/a.ts', "let b: import('../server/b.js').B;"],
   [
     'the composition root',
@@ -43,7 +43,7 @@ const bad: readonly (readonly [string, Rule, string, string])[] = [
     'src/cli/a.ts',
     "import { startNode } from '../node/node.js';",
   ],
-  ['a room without a step', layering, 'src/attic/a.ts', ''],
+  ['a folder without a layer', layering, 'src/attic/a.ts', ''],
   ['src from the core', layering, 'assembly/a.ts', "import { b } from '../src/base/b';"],
   ['a package in the core', layering, 'assembly/a.ts', "import { b } from 'left-pad';"],
   ['the core from src', layering, 'src/store/a.ts', "import { b } from '../../assembly/b.js';"],
@@ -54,14 +54,14 @@ const bad: readonly (readonly [string, Rule, string, string])[] = [
   ['a long function', functionLength, 'src/a.ts', `function f() {\n${lines(69)}}`],
   ['a long test', functionLength, 'test/a.ts', `it('x', () => {\n${lines(69)}});`],
   ['the clock', bannedCalls, 'src/server/a.ts', 'const t = Date.now();'],
-  ['the clock by new', bannedCalls, 'src/server/a.ts', 'const t = new Date();'],
-  ['the fine clock', bannedCalls, 'src/server/a.ts', 'performance.now()'],
-  ['chance', bannedCalls, 'src/server/a.ts', 'Math.random()'],
-  ['secure chance', bannedCalls, 'src/server/a.ts', 'globalThis.crypto.getRandomValues(a)'],
+  ['new Date()', bannedCalls, 'src/server/a.ts', 'const t = new Date();'],
+  ['the monotonic clock', bannedCalls, 'src/server/a.ts', 'performance.now()'],
+  ['randomness', bannedCalls, 'src/server/a.ts', 'Math.random()'],
+  ['secure randomness', bannedCalls, 'src/server/a.ts', 'globalThis.crypto.getRandomValues(a)'],
   ['a timer', bannedCalls, 'workers/a.ts', 'setTimeout(f, 1);'],
-  ['a timer by way of globalThis', bannedCalls, 'src/server/a.ts', 'globalThis.setImmediate(f);'],
-  ['a timer passed on', bannedCalls, 'src/server/a.ts', 'const later = setTimeout;'],
-  ['the terminal', bannedCalls, 'src/server/a.ts', "console.log('x');"],
+  ['a timer via globalThis', bannedCalls, 'src/server/a.ts', 'globalThis.setImmediate(f);'],
+  ['an aliased timer', bannedCalls, 'src/server/a.ts', 'const later = setTimeout;'],
+  ['console output', bannedCalls, 'src/server/a.ts', "console.log('x');"],
   ['an exit', bannedCalls, 'src/cli/a.ts', 'process.exit(1);'],
   ['a socket', bannedModules, 'src/store/a.ts', "import { connect } from 'node:net';"],
   ['a file', bannedModules, 'src/protocol/a.ts', "import { readFileSync } from 'node:fs';"],
@@ -70,96 +70,101 @@ const bad: readonly (readonly [string, Rule, string, string])[] = [
   ['any in a cast', noAny, 'src/a.ts', 'f(a as any);'],
   ['a default export', noDefaultExport, 'src/a.ts', 'export default function f() {}'],
   ['a default value', noDefaultExport, 'src/a.ts', 'export default 7;'],
-  ['a literal in a literal', noSpreadLiteral, 'src/a.ts', 'f({ ...{ a, b }, c });'],
-  ['one test only', noSkippedTests, 'test/a.ts', "it.only('x', f);"],
-  ['a skipped group', noSkippedTests, 'test/a.ts', "describe.skip('x', f);"],
-  ['a reminder', noLeftovers, 'src/a.ts', `// ${marker}: later`],
-  ['a silenced check', noLeftovers, 'src/a.ts', `// @ts-${'ignore'}`],
+  ['a spread object literal', noSpreadLiteral, 'src/a.ts', 'f({ ...{ a, b }, c });'],
+  ['a focused test', noSkippedTests, 'test/a.ts', "it.only('x', f);"],
+  ['a skipped suite', noSkippedTests, 'test/a.ts', "describe.skip('x', f);"],
+  ['a leftover marker', noLeftovers, 'src/a.ts', `// ${marker}: later`],
+  ['a suppressed check', noLeftovers, 'src/a.ts', `// @ts-${'ignore'}`],
   ['two titles', oneTitle, 'a.md', '# One\n\n# Two\n'],
   ['no title', oneTitle, 'a.md', '```\n# not a title\n```\n'],
-  ['a link to nowhere', linksResolve, 'docs/a.md', '[x](absent.md)'],
-  ['a link to no heading', linksResolve, 'README.md', '[x](#there-is-no-such-heading)'],
+  ['a link to a missing file', linksResolve, 'docs/a.md', '[x](absent.md)'],
+  ['a link to a missing heading', linksResolve, 'README.md', '[x](#there-is-no-such-heading)'],
 ];
 
 const good: readonly (readonly [string, Rule, string, string])[] = [
-  ['its own room', layering, 'src/server/a.ts', "import { b } from './b.js';"],
-  ['a lower step', layering, 'src/server/a.ts', "import { b } from '../store/b.js';"],
+  ['the same folder', layering, 'src/server/a.ts', "import { b } from './b.js';"],
+  ['a lower layer', layering, 'src/server/a.ts', "import { b } from '../store/b.js';"],
   ['a package', layering, 'src/server/a.ts', "import { b } from 'ws';"],
   ['the core itself', layering, 'assembly/table/a.ts', "import { b } from '../base/b';"],
   ['anything in a test', layering, 'test/unit/a.ts', "import { b } from '../../src/server/b.js';"],
-  ['a full line', lineLength, 'src/a.ts', 'é'.repeat(100)],
-  ['a full file', fileLength, 'src/a.ts', lines(700)],
-  ['a full function', functionLength, 'src/a.ts', `function f() {\n${lines(68)}}`],
-  ['a group of tests', functionLength, 'test/a.ts', `describe('x', () => {\n${lines(99)}});`],
-  ['the clock in its room', bannedCalls, 'src/base/clock.ts', 'Date.now()'],
-  ['a clock of one’s own', bannedCalls, 'src/server/a.ts', 'clock.now(); timers.setTimeout(f);'],
-  ['a given date', bannedCalls, 'src/server/a.ts', 'new Date(0);'],
+  ['a line at the limit', lineLength, 'src/a.ts', 'é'.repeat(100)],
+  ['a file at the limit', fileLength, 'src/a.ts', lines(700)],
+  ['a function at the limit', functionLength, 'src/a.ts', `function f() {\n${lines(68)}}`],
+  ['a long describe block', functionLength, 'test/a.ts', `describe('x', () => {\n${lines(99)}});`],
+  ['the clock in clock.ts', bannedCalls, 'src/base/clock.ts', 'Date.now()'],
+  ['an injected clock', bannedCalls, 'src/server/a.ts', 'clock.now(); timers.setTimeout(f);'],
+  ['a fixed date', bannedCalls, 'src/server/a.ts', 'new Date(0);'],
   ['a mention', bannedCalls, 'src/server/a.ts', "// Date.now()\nconst a = 'Math.random()';"],
-  ['a socket in its room', bannedModules, 'src/server/a.ts', "import { connect } from 'node:net';"],
-  ['a type of a logger', bannedModules, 'src/server/a.ts', "import type { Logger } from 'pino';"],
+  [
+    'a socket in the server',
+    bannedModules,
+    'src/server/a.ts',
+    "import { connect } from 'node:net';",
+  ],
+  ['a logger type', bannedModules, 'src/server/a.ts', "import type { Logger } from 'pino';"],
   ['the word any', noAny, 'src/a.ts', "// any\nconst any = 'any';"],
-  ['a spread of what has a name', noSpreadLiteral, 'src/a.ts', 'f({ ...a, b });'],
+  ['a spread variable', noSpreadLiteral, 'src/a.ts', 'f({ ...a, b });'],
   ['a default clause', noDefaultExport, 'src/a.ts', 'switch (a) { default: f(); }'],
   ['a test', noSkippedTests, 'test/a.ts', "it('x', f); it.each([1])('y', f);"],
-  ['another word', noLeftovers, 'src/a.ts', `// ${marker}S and hackers`],
+  ['a similar word', noLeftovers, 'src/a.ts', `// ${marker}S and hackers`],
   ['one title', oneTitle, 'a.md', '# One\n\n```sh\n# a comment\n```\n'],
   ['good links', linksResolve, 'docs/a.md', '[a](../package.json) [b](https://example.org) `](x)`'],
 ];
 
-describe('a rule finds', () => {
+describe('a rule reports', () => {
   it.each(bad)('%s', (_, rule, path, text) => {
     expect(rule({ path, text })).toHaveLength(1);
   });
 });
 
-describe('a rule leaves alone', () => {
+describe('a rule accepts', () => {
   it.each(good)('%s', (_, rule, path, text) => {
     expect(rule({ path, text })).toEqual([]);
   });
 });
 
-describe('what nothing uses', () => {
+describe('reachability', () => {
   const sources = [
     { path: 'src/main.ts', text: "import { used } from './base/used.js';" },
     { path: 'src/base/used.ts', text: "import { connect } from 'node:net';" },
     { path: 'src/base/unused.ts', text: '' },
   ];
 
-  it('is found', () => {
+  it('reports unreferenced files', () => {
     expect(unreferenced(['src/main.ts'], sources)).toEqual([
       'src/base/unused.ts:1 nothing imports this file: use it or delete it',
     ]);
     expect(unreferenced(['src/absent.ts'], sources)).toHaveLength(4);
   });
 
-  it('is found where a browser would stumble', () => {
-    expect(notForBrowsers('src/main.ts', sources)).toHaveLength(1);
-    expect(notForBrowsers('src/base/unused.ts', sources)).toEqual([]);
+  it('reports imports that a browser cannot load', () => {
+    expect(nodeOnlyImports('src/main.ts', sources)).toHaveLength(1);
+    expect(nodeOnlyImports('src/base/unused.ts', sources)).toEqual([]);
   });
 });
 
-describe('a package', () => {
-  it('with loose versions is found', () => {
+describe('package rules', () => {
+  it('report unpinned versions', () => {
     const dependencies = { a: '^1.0.0', b: '1.x', c: 'latest', d: 'npm:e@2', f: 'github:g/h' };
     expect(looseVersions({ dependencies })).toHaveLength(5);
     const exact = { a: '1.0.0', b: 'npm:@c/d@20.0.8', e: '2.0.0-rc.1' };
     expect(looseVersions({ devDependencies: exact })).toEqual([]);
   });
 
-  it('with a registry in its lockfile is found', () => {
+  it('report registry URLs in the lockfile', () => {
     expect(registryHosts('{\n"resolved": "https://mirror.example.org/a.tgz"\n}')).toHaveLength(1);
     expect(registryHosts('{\n"url": "https://example.org/fund"\n}')).toEqual([]);
   });
 });
 
-describe('a compiled module', () => {
+describe('WebAssembly rules', () => {
   const PREAMBLE = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
   const MEMORY = [5, 3, 1, 0, 1];
   const DATA = [11, 7, 1, 0, 0x41, 0, 0x0b, 1, 0x78];
   const IMPORT = [1, 4, 1, 0x60, 0, 0, 2, 7, 1, 1, 0x61, 1, 0x62, 0, 0];
   const START = [1, 4, 1, 0x60, 0, 0, 3, 2, 1, 0, 8, 1, 0, 10, 4, 1, 2, 0, 0x0b];
 
-  it('with data, an import or a start function is found', () => {
+  it('report data segments, imports and a start function', () => {
     const problems = (...parts: number[][]) =>
       wasmProblems('sample', new Uint8Array([...PREAMBLE, ...parts.flat()]));
     expect(problems(MEMORY, DATA).join()).toMatch(/data segments/);
@@ -168,7 +173,7 @@ describe('a compiled module', () => {
     expect(problems(MEMORY)).toEqual([]);
   });
 
-  it('is walked section by section', () => {
+  it('parse the sections in order', () => {
     const bytes = new Uint8Array([...PREAMBLE, ...MEMORY, ...DATA]);
     expect(sectionsOf(bytes).map(({ id }) => id)).toEqual([5, 11]);
   });

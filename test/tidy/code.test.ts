@@ -10,17 +10,17 @@ import {
 } from './rules/language.js';
 import { importCycles, layering } from './rules/layers.js';
 import { fileLength, functionLength, lineLength } from './rules/size.js';
-import { findings, sourcesLike } from './support/sources.js';
+import { findings, sourcesMatching } from './support/sources.js';
 
-const code = sourcesLike(/^(assembly|src|workers|bench|test)\/.*\.ts$/);
-const ours = code.filter(({ path }) => /^(src|workers)\//.test(path));
+const code = sourcesMatching(/^(assembly|src|workers|bench|test)\/.*\.ts$/);
+const production = code.filter(({ path }) => /^(src|workers)\//.test(path));
 const typescript = code.filter(({ path }) => !path.startsWith('assembly/'));
 const tests = code.filter(({ path }) => path.startsWith('test/'));
-const texts = sourcesLike(/(\.(ts|mjs|json|ya?ml|md|sh)|\/run|^LICENSE)$/);
+const texts = sourcesMatching(/(\.(ts|mjs|json|ya?ml|md|sh)|\/run|^LICENSE)$/);
 
 describe('the code', () => {
-  it('is found by these tests', () => {
-    expect(ours.length).toBeGreaterThan(20);
+  it('is discovered by these tests', () => {
+    expect(production.length).toBeGreaterThan(20);
     expect(code.some(({ path }) => path.startsWith('assembly/'))).toBe(true);
     expect(tests.some(({ path }) => path === 'test/tidy/code.test.ts')).toBe(true);
   });
@@ -30,15 +30,15 @@ describe('the code', () => {
   });
 
   it('has no import cycles', () => {
-    expect(importCycles([...ours, ...sourcesLike(/^assembly\/.*\.ts$/)])).toEqual([]);
+    expect(importCycles([...production, ...sourcesMatching(/^assembly\/.*\.ts$/)])).toEqual([]);
   });
 
-  it('touches clocks, chance, timers and the terminal only in their rooms', () => {
-    expect(findings(ours, bannedCalls)).toEqual([]);
+  it('uses clocks, randomness, timers and console only where allowed', () => {
+    expect(findings(production, bannedCalls)).toEqual([]);
   });
 
-  it('touches sockets, files, logs and the command line only in their rooms', () => {
-    expect(findings(ours, bannedModules)).toEqual([]);
+  it('imports I/O, logging and CLI modules only where allowed', () => {
+    expect(findings(production, bannedModules)).toEqual([]);
   });
 
   it('has lines of at most 100 characters', () => {
@@ -58,15 +58,15 @@ describe('the code', () => {
     expect(findings(typescript, noAny, noDefaultExport)).toEqual([]);
   });
 
-  it('writes the properties of an object one by one', () => {
+  it('does not spread object literals', () => {
     expect(findings(typescript, noSpreadLiteral)).toEqual([]);
   });
 
-  it('has no reminders and no silenced checks', () => {
+  it('has no leftover markers or suppressed checks', () => {
     expect(findings(texts, noLeftovers)).toEqual([]);
   });
 
-  it('leaves no test out', () => {
+  it('has no skipped or focused tests', () => {
     expect(findings(tests, noSkippedTests)).toEqual([]);
   });
 });

@@ -3,12 +3,12 @@ import { EXIT } from '../../src/cli/exitCodes.js';
 import { detectMachine, type Machine } from '../../src/config/machine.js';
 import { getSetting, SETTING_NAMES, type SettingName } from '../../src/config/settings.js';
 import { linksResolve, oneTitle } from './rules/markdown.js';
-import { findings, sourceAt, sourcesLike } from './support/sources.js';
+import { findings, sourceAt, sourcesMatching } from './support/sources.js';
 
-const pages = sourcesLike(/\.md$/);
+const pages = sourcesMatching(/\.md$/);
 
-describe('the pages', () => {
-  it('are found by these tests', () => {
+describe('the Markdown pages', () => {
+  it('are discovered by these tests', () => {
     expect(pages.map(({ path }) => path)).toContain('README.md');
   });
 
@@ -16,12 +16,12 @@ describe('the pages', () => {
     expect(findings(pages, oneTitle)).toEqual([]);
   });
 
-  it('have links that lead somewhere', () => {
+  it('have no broken links', () => {
     expect(findings(pages, linksResolve)).toEqual([]);
   });
 });
 
-/** Rows `| `name`, … | …` of a page's tables, by the names in their first cell. */
+/** Indexes Markdown table rows by the backticked names in their first cell. */
 function rowsByName(text: string): Map<string, string> {
   const rows = text.split('\n').filter((line) => line.startsWith('| `'));
   return new Map(
@@ -40,9 +40,9 @@ describe('the README', () => {
     expect(SETTING_NAMES.filter((name) => !rows.has(name))).toEqual([]);
   });
 
-  it('states the defaults as they are', () => {
+  it('states the correct defaults', () => {
     const machine: Machine = detectMachine();
-    const relative: SettingName[] = [
+    const withoutFixedDefault: SettingName[] = [
       'threads',
       'memory',
       'data-dir',
@@ -59,7 +59,7 @@ describe('the README', () => {
       'cluster-key',
       'cluster-key-file',
     ];
-    for (const name of SETTING_NAMES.filter((one) => !relative.includes(one))) {
+    for (const name of SETTING_NAMES.filter((setting) => !withoutFixedDefault.includes(setting))) {
       const { defaultValue, format } = getSetting(name);
       expect(rows.get(name)).toContain(`\`${format(defaultValue(machine, 16 * 1024 * 1024))}\``);
     }
@@ -72,8 +72,8 @@ describe('the README', () => {
   });
 });
 
-describe('the example for production', () => {
-  it('shows every setting but the secrets, with its default where it is commented out', () => {
+describe('the example production config', () => {
+  it('lists every setting except the secrets', () => {
     const secrets: SettingName[] = ['auth-token', 'cluster-key'];
     const { text } = sourceAt('config/prod.yaml');
     const shown = [...text.matchAll(/^(?:# )?([a-z-]+): \S+$/gm)].map((match) => match[1]);

@@ -4,18 +4,18 @@ import { markdownTable, PAGES, tablesOf, withTables } from '../../bench/tables/p
 import { drawTable } from '../../bench/tables/views.js';
 import { packageFile } from '../../src/base/packageRoot.js';
 
-describe('the tables of the pages', () => {
+describe('the benchmark tables in the docs', () => {
   const all = PAGES.map((page) => ({ page, text: readFileSync(packageFile(page), 'utf8') }));
 
-  test.each(all)('of $page show the published results', ({ text }) => {
+  test.each(all)('in $page match the published results', ({ text }) => {
     expect(withTables(text, drawTable)).toBe(text);
   });
 
-  test('are there', () => {
+  test('are discovered by these tests', () => {
     expect(all.flatMap(({ text }) => tablesOf(text)).length).toBeGreaterThan(2);
   });
 
-  test('are drawn between their marks, and nothing else is touched', () => {
+  test('are rendered between their markers, leaving other text intact', () => {
     const marked = (name: string, table: string): string =>
       `<!-- table: ${name} -->\n${table}<!-- end: ${name} -->\n`;
     const page = `a\n${marked('x', 'old\n')}b\n${marked('y', '')}`;
@@ -24,7 +24,7 @@ describe('the tables of the pages', () => {
     expect(() => withTables(page, drawTable)).toThrow('no table x; there are ');
   });
 
-  test('align columns of figures to the right', () => {
+  test('right-align numeric columns', () => {
     expect(markdownTable(['what', 'rate', 'note'], [['a', '1.2 M/s', 'x']])).toBe(
       '| what | rate | note |\n| --- | ---: | --- |\n| a | 1.2 M/s | x |',
     );

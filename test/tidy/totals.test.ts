@@ -12,8 +12,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Runs tests as continuous integration does, until they end or `isEnough` of the results. */
-async function run(isEnough: (results: string) => boolean): Promise<void> {
+/** Runs vitest as CI does, until it exits or `shouldKill` accepts the results so far. */
+async function run(shouldKill: (results: string) => boolean): Promise<void> {
   const reporter = packageFile('.ci', 'results.mjs');
   const vitest = packageFile('node_modules', 'vitest', 'vitest.mjs');
   const results = join(folder, 'long.jsonl');
@@ -22,16 +22,16 @@ async function run(isEnough: (results: string) => boolean): Promise<void> {
     stdio: 'ignore',
     env: { ...process.env, RESULTS: results },
   });
-  const gone = once(child, 'exit');
-  const look = setInterval(() => {
+  const exited = once(child, 'exit');
+  const poller = setInterval(() => {
     try {
-      if (isEnough(readFileSync(results, 'utf8'))) child.kill('SIGKILL');
+      if (shouldKill(readFileSync(results, 'utf8'))) child.kill('SIGKILL');
     } catch {
-      // There is nothing yet.
+      // The results file does not exist yet.
     }
   }, 20);
-  const [code] = await gone;
-  clearInterval(look);
+  const [code] = await exited;
+  clearInterval(poller);
   writeFileSync(join(folder, 'long.code'), `${code ?? 137}\n`);
 }
 
@@ -44,8 +44,8 @@ function totals(): string {
   }
 }
 
-describe('the totals of a run', () => {
-  it('name what failed, also in a run that was stopped in the middle', async () => {
+describe('the CI totals', () => {
+  it('list the failures, even if the run was killed', async () => {
     const tests = [
       `it('is fine', () => {});`,
       `it('is broken', () => { expect(1).toBe(2); });`,
@@ -65,14 +65,14 @@ describe('the totals of a run', () => {
     expect(lines.at(-1)).toBe('2 passed, 3 failed');
   });
 
-  it('count a file that could not be loaded', async () => {
+  it('count a file that fails to load', async () => {
     writeFileSync(join(folder, 'bad.test.js'), `import './nothing.js';`);
     writeFileSync(join(folder, 'good.test.js'), `it('is fine', () => {});`);
     await run(() => false);
     expect(totals()).toMatch(/^failed: bad.test.js\n.*nothing.js.*\n1 passed, 1 failed\n$/s);
   });
 
-  it('fail when no test ran, and pass when all did', async () => {
+  it('fail if no test ran, and pass if all tests passed', async () => {
     expect(totals()).toMatch(/0 passed, 1 failed\n$/);
     writeFileSync(join(folder, 'good.test.js'), `it('is fine', () => {});`);
     await run(() => false);

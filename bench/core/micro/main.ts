@@ -60,9 +60,8 @@ function run(benchCase: Case, arena: Arena, lane: BenchLane, keys: number): Benc
     const expected = (executed * PER_FRAME) / benchCase.counted.length;
     if (counted !== expected) {
       const evicted = JSON.stringify(arena.stats().evicted);
-      throw new Error(
-        `${benchCase.name}: ${counted} of ${expected} ${command} counted as ${outcome}; evicted ${evicted}`,
-      );
+      const problem = `${counted} of ${expected} ${command} counted as ${outcome}`;
+      throw new Error(`${benchCase.name}: ${problem}; evicted ${evicted}`);
     }
   }
   return measured;

@@ -127,9 +127,10 @@ function checkCounters(resident: Arena, full: Arena): void {
 }
 
 function rowsOf({ workload, perFrame, runs }: Measured): Row[] {
+  const label = `scale ${workload.name}, frames of ${perFrame}`;
   return [...runs].map(([count, rounds]) => ({
     system: 'orlop',
-    scenario: `scale ${workload.name}, frames of ${perFrame}, ${count} thread${count === 1 ? '' : 's'}`,
+    scenario: `${label}, ${count} thread${count === 1 ? '' : 's'}`,
     opsPerSecond: median(rounds.map(rateOf)),
     p50Us: null,
     p99Us: null,
@@ -150,7 +151,7 @@ function scaleTable(measured: readonly Measured[], lanes: number): string {
     waitsOf(result, lanes),
   ]);
   const drawn = table([...head, 'goal', '2 thr / 1', 'goal', 'waits'], lines);
-  const waits = `pauses for memory held by another thread, per million operations on ${lanes} threads`;
+  const waits = `pauses for memory held by another thread, per million ops on ${lanes} threads`;
   return `${drawn}\nwaits: ${waits}`;
 }
 

@@ -48,7 +48,7 @@ function isCompleteMessage(got: Buffer): boolean {
 
 async function open(connection: Connection): Promise<void> {
   const opening = handshake(SOCKET_PATH, connection.port, SUBPROTOCOL);
-  opening.check(await connection.exchange(opening.request, opening.isWhole));
+  opening.check(await connection.exchange(opening.request, opening.isComplete));
   const response = await connection.exchange(hello(), isCompleteMessage);
   if (response[0] !== BINARY) rejectMessage(response, 0, response.length);
   const status = response[headBytesAt(response, 0, response.length) + RESPONSE_STATUS_AT];

@@ -104,7 +104,7 @@ export function handshake(path: string, port: number, subprotocol: string) {
   ];
   return {
     request: Buffer.from(`${lines.join('\r\n')}\r\n\r\n`),
-    isWhole: (got: Buffer) => got.includes('\r\n\r\n'),
+    isComplete: (got: Buffer) => got.includes('\r\n\r\n'),
     check(got: Buffer): void {
       const head = got.toString('latin1');
       if (!head.startsWith('HTTP/1.1 101'))

@@ -3,7 +3,9 @@
  * with ten times as much data as fits; one of them has an SSD tier. It measures reads of hot keys
  * that both have in memory, and uniform reads from the tier with a warm and a cold page cache.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
@@ -31,7 +33,6 @@ import {
 } from '../../lib/report.js';
 import { Server } from '../../lib/servers.js';
 import { type ReadResult, TierLoad } from './load.js';
-import { dropFromPageCache } from './pageCache.js';
 import { benchTierWrites } from './writeAmplification.js';
 
 /** Data set size as a multiple of the memory. */
@@ -178,6 +179,18 @@ async function readHot(
     `hot reads, tier / no tier: throughput ${ratio.toFixed(2)} ${met}, by CPU ${cpu.toFixed(2)}`,
   );
   return [rowOf('tier hot reads, no tier', ofPlain), rowOf('tier hot reads, with tier', ofTiered)];
+}
+
+/**
+ * Evicts the clean pages of a directory's files from the page cache. Node.js has no
+ * `posix_fadvise`; GNU `dd` calls it and needs no privileges. Files may be deleted concurrently.
+ * Without this, a benchmark machine could cache the whole tier in RAM.
+ */
+function dropFromPageCache(directory: string): void {
+  for (const name of readdirSync(directory)) {
+    const { error } = spawnSync('dd', [`if=${join(directory, name)}`, 'iflag=nocache', 'count=0']);
+    if (error !== undefined) throw error;
+  }
 }
 
 /** Reads uniformly random keys at depth 1, with a warm or cold page cache. */

@@ -78,9 +78,8 @@ export function benchLimit(settings: Settings): Row[] {
 }
 
 function measure(scenario: Scenario, { rounds, print }: Settings): Measured {
-  print(
-    `limit: ${scenario.name}, ${scenario.keys} keys in ${Math.round(scenario.memoryBytes / MIB)} MiB`,
-  );
+  const mib = Math.round(scenario.memoryBytes / MIB);
+  print(`limit: ${scenario.name}, ${scenario.keys} keys in ${mib} MiB`);
   const sequence = requestsOf(scenario);
   const tick = prepareCore(scenario, sequence);
   const walk = new Walk(scenario.memoryBytes, scenario.keys, sequence.keys, scenario.access);

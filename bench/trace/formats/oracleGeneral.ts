@@ -1,12 +1,12 @@
 /**
- * libCacheSim's binary traces, 24 bytes a request, little-endian and packed:
+ * Reads libCacheSim's oracleGeneral traces: packed little-endian records of 24 bytes.
  *
  *     0           4               12          16                    24
  *     +-----------+---------------+-----------+---------------------+
  *     | time u32  | object id u64 | size u32  | next request i64    |
  *     +-----------+---------------+-----------+---------------------+
  *
- * Only ids matter here: every object counts as one.
+ * Only the ids are used; all objects are treated as the same size.
  */
 import { InputError } from '../../../src/base/errors.js';
 
@@ -14,14 +14,14 @@ const RECORD_BYTES = 24;
 const ID_LOW_AT = 4;
 const ID_HIGH_AT = 8;
 const TWO_32 = 2 ** 32;
-/** Upper halves below this leave an id exact as a number. */
+/** An id whose high word is below this is a safe integer. */
 const EXACT_HIGH = 2 ** 21;
 
-/** The object id of each request. Throws `InputError` on half a record. */
+/** Yields the object id of each request. Throws `InputError` on a truncated record. */
 export function* readOracleGeneral(bytes: Buffer): Generator<number | bigint> {
   if (bytes.length % RECORD_BYTES !== 0) {
     throw new InputError(
-      `${bytes.length} bytes are no whole number of ${RECORD_BYTES}-byte records`,
+      `${bytes.length} bytes is not a whole number of ${RECORD_BYTES}-byte records`,
     );
   }
   for (let at = 0; at < bytes.length; at += RECORD_BYTES) {

@@ -1,4 +1,4 @@
-/** Traces in files: their formats, told by name or by the file's name. */
+/** Reads trace files, detecting the format and compression from the file name. */
 import { readFileSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { brotliDecompressSync, gunzipSync } from 'node:zlib';
@@ -7,41 +7,39 @@ import { type Stream, streamOf } from '../stream.js';
 import { parseColumns, readCsv } from './csv.js';
 import { readLines } from './lines.js';
 import { readOracleGeneral } from './oracleGeneral.js';
-import { readWords } from './words.js';
+import { readU32 } from './u32.js';
 
-/** The formats, as `--trace-type` names them. */
+/** The values of `--trace-type`. */
 export const TRACE_TYPES = ['u32', 'txt', 'csv', 'oracleGeneral'] as const;
-/** The name of a format. */
 export type TraceType = (typeof TRACE_TYPES)[number];
 
-/** How a file is to be read. */
 export interface TraceFileOptions {
-  /** The format; told by the file's name when missing. */
+  /** Default: detected from the file name. */
   readonly type?: TraceType | undefined;
-  /** libCacheSim's settings of a csv file. */
+  /** libCacheSim's CSV parameters. */
   readonly columns?: string | undefined;
 }
 
-const ENDINGS: readonly (readonly [RegExp, TraceType])[] = [
+const EXTENSIONS: readonly (readonly [RegExp, TraceType])[] = [
   [/\.u32$/i, 'u32'],
   [/\.csv$/i, 'csv'],
   [/\.oracleGeneral(\.|$)/i, 'oracleGeneral'],
 ];
 
-const UNPACKERS: readonly (readonly [RegExp, (bytes: Buffer) => Buffer])[] = [
+const DECOMPRESSORS: readonly (readonly [RegExp, (bytes: Buffer) => Buffer])[] = [
   [/\.br$/i, brotliDecompressSync],
   [/\.gz$/i, gunzipSync],
   [
     /\.zst$/i,
     () => {
-      throw new InputError('zstd is not read here: unpack it with `zstd -d` first');
+      throw new InputError('zstd is not supported: decompress the file with `zstd -d` first');
     },
   ],
 ];
 
-/** The format that a file's name without the ending of its compression tells. */
-function typeOf(name: string): TraceType {
-  return ENDINGS.find(([ending]) => ending.test(name))?.[1] ?? 'txt';
+/** `name` must not include the compression extension. */
+function detectType(name: string): TraceType {
+  return EXTENSIONS.find(([extension]) => extension.test(name))?.[1] ?? 'txt';
 }
 
 function readBytes(path: string): Buffer {
@@ -49,29 +47,29 @@ function readBytes(path: string): Buffer {
     if (statSync(path).isDirectory()) throw new InputError('it is a directory');
     return readFileSync(path);
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') throw new InputError('there is no such file');
+    if (codeOf(error) === 'ENOENT') throw new InputError('no such file');
     throw error;
   }
 }
 
-function unpack(name: string, bytes: Buffer): { name: string; bytes: Buffer } {
-  const packed = UNPACKERS.find(([ending]) => ending.test(name));
-  if (packed === undefined) return { name, bytes };
-  const [ending, unpacker] = packed;
-  return { name: name.replace(ending, ''), bytes: unpacker(bytes) };
+function decompress(name: string, bytes: Buffer): { name: string; bytes: Buffer } {
+  const match = DECOMPRESSORS.find(([extension]) => extension.test(name));
+  if (match === undefined) return { name, bytes };
+  const [extension, decompressor] = match;
+  return { name: name.replace(extension, ''), bytes: decompressor(bytes) };
 }
 
 function idsIn(bytes: Buffer, type: TraceType, columns: string | undefined) {
-  if (type === 'u32') return readWords(bytes);
+  if (type === 'u32') return readU32(bytes);
   if (type === 'oracleGeneral') return readOracleGeneral(bytes);
   return type === 'csv' ? readCsv(bytes, parseColumns(columns ?? '')) : readLines(bytes);
 }
 
 function read(path: string, options: TraceFileOptions): Stream {
-  const { name, bytes } = unpack(basename(path), readBytes(path));
-  const type = options.type ?? typeOf(name);
+  const { name, bytes } = decompress(basename(path), readBytes(path));
+  const type = options.type ?? detectType(name);
   if (options.columns !== undefined && type !== 'csv') {
-    throw new InputError(`columns are told of csv files, and this is read as ${type}`);
+    throw new InputError(`column parameters apply only to CSV, but the file is read as ${type}`);
   }
   const title = type === 'txt' ? name.replace(/\.txt$/i, '') : name.replace(/\..*$/, '');
   const stream = streamOf(title, idsIn(bytes, type, options.columns));
@@ -79,11 +77,11 @@ function read(path: string, options: TraceFileOptions): Stream {
   return stream;
 }
 
-/** The stream in a file. Throws `InputError` that names the file when it is none. */
+/** Throws an `InputError` that names the file if it is not a valid trace. */
 export function readTraceFile(path: string, options: TraceFileOptions = {}): Stream {
   try {
     return read(path, options);
   } catch (error) {
-    throw new InputError(`the trace ${path} can't be read: ${messageOf(error)}`);
+    throw new InputError(`cannot read trace ${path}: ${messageOf(error)}`);
   }
 }

@@ -1,48 +1,45 @@
 /**
- * The memory that all systems get, and how large a stream has to be made for it.
+ * Chooses the memory budget shared by all servers, and the number of trace copies to fill it.
  *
- * memcached takes memory in pages of a megabyte, and the buffers of a few connections are some
- * percent of what Redis has at one megabyte. So a stream is copied until its items fill some
- * megabytes. The memory is whole pages, and beside them memcached's hash table, which has about as
- * many pointers as there are items in the pages, as it has at any size.
+ * memcached allocates 1 MiB pages, and at that size Redis' connection buffers take several percent
+ * of its memory. The trace is therefore copied until its items fill several megabytes. The budget
+ * is a whole number of pages plus the hash table that memcached needs for them.
  */
 import type { Copies } from '../copies.js';
-import { ITEM_HEADER_BYTES, KEY_BYTES, VALUE_BYTES } from '../store/shape.js';
+import { ITEM_HEADER_BYTES, KEY_BYTES, VALUE_BYTES } from '../store/sizing.js';
 import type { Stream } from '../stream.js';
 
-/** What Orlop needs for an item at least: header, key, value, and its entry in table and ghost. */
+/** Orlop's minimum cost per item: header, key, value, and its table and ghost entries. */
 const BYTES_PER_ITEM = ITEM_HEADER_BYTES + KEY_BYTES + VALUE_BYTES + 18;
 
-/** Bytes of a page of memcached. */
+/** memcached's slab page size. */
 export const PAGE_BYTES = 1024 * 1024;
-/** A chunk for such an item in memcached. */
+/** memcached's chunk size for an item of this benchmark. */
 const CHUNK_BYTES = 120;
-/** Its hash table doubles when it has so many items for each pointer. */
+/** memcached doubles its hash table at this load factor. */
 const HASH_LOAD_MAX = 1.5;
 const HASH_POWER_MIN = 12;
 const POINTER_BYTES = 8;
 
-/** What is asked for. */
 export interface Limits {
-  /** The memory that is wanted at least, in bytes. */
+  /** The minimum memory. */
   readonly memoryBytes: number;
-  /** Requests of all copies together at most. */
+  /** The maximum number of requests over all copies. */
   readonly requests: number;
 }
 
-/** The memory of a comparison and the copies that fill it. */
 export interface Budget {
   readonly copies: Copies;
-  /** Requests of each copy: all of the stream, or as many of the first as the limit allows. */
+  /** The whole trace, or the longest prefix within the request limit. */
   readonly requestsPerCopy: number;
   readonly pages: number;
-  /** The hash table of memcached has two to this power of pointers. */
+  /** memcached's hash table has `2 ** hashPower` buckets. */
   readonly hashPower: number;
-  /** What each system has for its items. */
+  /** The memory that each server gets for its items. */
   readonly memoryBytes: number;
 }
 
-/** The power that memcached's table has with so many pages of items, once it has grown. */
+/** The hash power that memcached reaches with `pages` full pages. */
 function hashPowerFor(pages: number): number {
   const items = (pages * PAGE_BYTES) / CHUNK_BYTES;
   let power = HASH_POWER_MIN;
@@ -50,23 +47,23 @@ function hashPowerFor(pages: number): number {
   return power;
 }
 
-/** So many pages and the hash table for what fits into them. */
+/** The size of the pages plus their hash table. */
 function bytesOf(pages: number): number {
   return pages * PAGE_BYTES + POINTER_BYTES * 2 ** hashPowerFor(pages);
 }
 
-/** The most pages that, with their hash table, are not more than `bytes`; at least one. */
+/** The largest page count that fits in `bytes` with its hash table. At least 1. */
 function pagesIn(bytes: number): number {
   let pages = Math.max(1, Math.floor(bytes / PAGE_BYTES));
   while (pages > 1 && bytesOf(pages) > bytes) pages--;
   return pages;
 }
 
-/** The budget for a stream of which `capacity` items are to fit into each copy's share. */
+/** The budget that gives each copy of the trace space for `capacity` items. */
 export function budgetFor(stream: Stream, capacity: number, limits: Limits): Budget {
   const perCopy = capacity * BYTES_PER_ITEM;
   const wanted = Math.max(limits.memoryBytes, perCopy);
-  // One more page or one less, whichever is nearer.
+  // Round to the nearest page.
   const pages = pagesIn(wanted + PAGE_BYTES / 2);
   const memoryBytes = bytesOf(pages);
   const count = Math.max(1, Math.round(memoryBytes / perCopy));

@@ -1,4 +1,4 @@
-/** Orlop and its peers on the same stream with the same memory, and what Orlop saves. */
+/** Compares the misses of Orlop and other servers on the same trace with the same memory. */
 
 import { type Binary, ORLOP as OWN_BUILD } from '../../lib/binaries.js';
 import { verdict } from '../../lib/goals.js';
@@ -10,22 +10,21 @@ import { type MemoryReplay, PEERS, type Peer, replayOnPeer } from './peerReplay.
 
 const ORLOP = 'orlop';
 
-/** The part of a peer's misses that Orlop has to save in the mean. */
+/** The target for the mean reduction in misses, relative to each peer. */
 const GOALS: Readonly<Partial<Record<Peer, number>>> = {
   memcached: 0.15,
   'redis allkeys-lru': 0.25,
 };
 
-/** A figure of a comparison. */
 export interface MemoryRow extends MemoryReplay {
   readonly trace: string;
   readonly system: typeof ORLOP | Peer;
   /** Name and version: `Redis 8.8.0`. */
   readonly server: string;
-  /** Items of each copy that the memory was chosen for. */
+  /** The items per copy that the memory was sized for. */
   readonly capacity: number;
   readonly copies: number;
-  /** What each system had for its items, in bytes. */
+  /** The memory that each server had for its items. */
   readonly memoryBytes: number;
 }
 
@@ -34,7 +33,7 @@ export function labelOf({ system, server }: MemoryRow): string {
   return system.replace(/^\w+/, server);
 }
 
-/** Replays a stream on Orlop and on `peers`, one after the other. */
+/** Replays a trace on Orlop and then on each peer. */
 export async function compareMemory(
   stream: Stream,
   capacity: number,
@@ -45,7 +44,14 @@ export async function compareMemory(
   const { copies, memoryBytes } = budget;
   const rows: MemoryRow[] = [];
   const add = (system: MemoryRow['system'], server: string, replay: MemoryReplay): void => {
-    const about = { trace: stream.name, system, server, capacity, copies: copies.count, memoryBytes };
+    const about = {
+      trace: stream.name,
+      system,
+      server,
+      capacity,
+      copies: copies.count,
+      memoryBytes,
+    };
     rows.push({ ...about, ...replay });
   };
   add(ORLOP, OWN_BUILD.name, await replayOrlop(stream, budget));
@@ -65,8 +71,8 @@ async function replayOrlop(stream: Stream, budget: Budget): Promise<MemoryReplay
   return { misses, refusals: 0, requests, items, seconds };
 }
 
-/** By which part Orlop's misses are fewer than those of `row`. */
-export function savedOver(row: MemoryRow, rows: readonly MemoryRow[]): number {
+/** Orlop's relative reduction in misses, compared with `row`. */
+export function missReduction(row: MemoryRow, rows: readonly MemoryRow[]): number {
   const own = rows.find(
     ({ system, trace, capacity }) =>
       system === ORLOP && trace === row.trace && capacity === row.capacity,
@@ -77,7 +83,6 @@ export function savedOver(row: MemoryRow, rows: readonly MemoryRow[]): number {
 
 const percent = (part: number): string => `${(part * 100).toFixed(1)} %`;
 
-/** The rows of one comparison as a table. */
 export function memoryTable(rows: readonly MemoryRow[]): string {
   const [first] = rows;
   if (first === undefined) return '';
@@ -89,7 +94,7 @@ export function memoryTable(rows: readonly MemoryRow[]): string {
     String(row.items),
     (row.memoryBytes / row.items).toFixed(1),
     row.refusals === 0 ? '' : String(row.refusals),
-    row.system === ORLOP ? '' : percent(savedOver(row, rows)),
+    row.system === ORLOP ? '' : percent(missReduction(row, rows)),
   ]);
   const head = [
     'equal memory',
@@ -97,29 +102,30 @@ export function memoryTable(rows: readonly MemoryRow[]): string {
     'ratio',
     'items',
     'bytes per item',
-    'refused',
+    'rejected',
     'orlop saves',
   ];
   const mib = (memoryBytes / 1024 ** 2).toFixed(1);
   const perItem = (memoryBytes / copies / capacity).toFixed(1);
   const title =
     `${trace}: ${copies} copies of ${requests / copies} requests, ${mib} MiB: ` +
-    `room for ${capacity} items of ${perItem} bytes in each`;
+    `capacity ${capacity} items of ${perItem} bytes per copy`;
   return `${title}\n${table(head, lines)}`;
 }
 
-/** A line for each peer: what Orlop saves in the mean over all comparisons. */
+/** One line per peer, with Orlop's mean reduction in misses. */
 export function memoryVerdicts(rows: readonly MemoryRow[]): string[] {
   return PEERS.flatMap((peer) => {
     const own = rows.filter(({ system }) => system === peer);
     const [first] = own;
     if (first === undefined) return [];
     const label = labelOf(first);
-    const mean = own.reduce((sum, row) => sum + savedOver(row, rows), 0) / own.length;
+    const mean = own.reduce((sum, row) => sum + missReduction(row, rows), 0) / own.length;
     const goal = GOALS[peer];
-    const must = goal === undefined ? '' : `, ${verdict(mean >= goal, `at least ${goal * 100} %`)}`;
+    const goalText =
+      goal === undefined ? '' : `, ${verdict(mean >= goal, `at least ${goal * 100} %`)}`;
     return [
-      `orlop under ${label} at equal memory: ${percent(mean)} fewer misses in the mean${must}`,
+      `orlop vs ${label} at equal memory: ${percent(mean)} fewer misses on average${goalText}`,
     ];
   });
 }

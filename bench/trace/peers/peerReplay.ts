@@ -1,36 +1,45 @@
-/** A stream through redis-server or memcached with as much memory as Orlop has. */
+/** Replays a trace on Redis, Valkey or memcached with the same memory as Orlop. */
 import { systemClock } from '../../../src/base/clock.js';
 import type { Binary } from '../../lib/binaries.js';
 import { Connection } from '../../lib/driver/connection.js';
 import { Server } from '../../lib/servers.js';
 import type { Stream } from '../stream.js';
 import { type Budget, PAGE_BYTES } from './budget.js';
-import { BATCH, Lookaside, type Share } from './lookaside.js';
-import { memcachedSpeech, Requests, redisSpeech, type Speech } from './speech.js';
+import { BATCH, CacheAsideClient, type Shard } from './cacheAsideClient.js';
+import {
+  memcachedProtocol,
+  RequestBuffer,
+  redisProtocol,
+  type TextProtocol,
+} from './textProtocols.js';
 
-/** The peers, by what they evict. */
-export const PEERS = ['redis allkeys-lru', 'redis allkeys-lfu', 'valkey allkeys-lru', 'valkey allkeys-lfu', 'memcached'] as const;
-/** The name of a peer. */
+/** Each server with its eviction policy. */
+export const PEERS = [
+  'redis allkeys-lru',
+  'redis allkeys-lfu',
+  'valkey allkeys-lru',
+  'valkey allkeys-lfu',
+  'memcached',
+] as const;
 export type Peer = (typeof PEERS)[number];
 
-/** What came of a replay on any system. */
 export interface MemoryReplay {
   readonly misses: number;
   readonly requests: number;
-  /** SETs for which there was no room. */
+  /** SETs rejected for lack of memory. */
   readonly refusals: number;
-  /** How many items were there at the end. */
+  /** The item count at the end. */
   readonly items: number;
   readonly seconds: number;
 }
 
-/** Connections at most; each has some of the copies, and one does not keep a server busy. */
+/** One connection cannot saturate a server, so the copies are spread over several. */
 const CONNECTIONS_MAX = 4;
 const SERVER_THREADS = 1;
-/** A key that no stream has. */
+/** A key that occurs in no trace. */
 const ABSENT_KEY = 999_999_999_999;
 
-/** Replays copies of a stream on a peer that is started for it and stopped after it. */
+/** Starts a server, replays the copies of a trace on it and stops it. */
 export async function replayOnPeer(
   stream: Stream,
   { system, path }: Binary,
@@ -57,12 +66,16 @@ async function replay(
   connections: readonly Connection[],
 ): Promise<MemoryReplay> {
   const [first] = connections;
-  if (first === undefined) throw new Error('there is no connection');
+  if (first === undefined) throw new Error('no connection');
   if (peer !== 'memcached') await limitRedis(connections, peer, budget.memoryBytes);
-  const speech = peer === 'memcached' ? memcachedSpeech : redisSpeech;
+  const protocol = peer === 'memcached' ? memcachedProtocol : redisProtocol;
   const workers = connections.map(
     (connection, index) =>
-      new Lookaside(connection, speech, shareOf(stream, budget, index, connections.length)),
+      new CacheAsideClient(
+        connection,
+        protocol,
+        shardOf(stream, budget, index, connections.length),
+      ),
   );
   const startMs = systemClock.monotonicMs();
   await Promise.all(workers.map((worker) => worker.run()));
@@ -73,7 +86,7 @@ async function replay(
   return { misses, refusals, requests: budget.copies.requests, items, seconds };
 }
 
-function shareOf(stream: Stream, budget: Budget, index: number, of: number): Share {
+function shardOf(stream: Stream, budget: Budget, index: number, of: number): Shard {
   const { count, keyCount } = budget.copies;
   const firstCopy = Math.floor((count * index) / of);
   const copies = Math.floor((count * (index + 1)) / of) - firstCopy;
@@ -81,63 +94,66 @@ function shareOf(stream: Stream, budget: Budget, index: number, of: number): Sha
   return { keys: stream.keys, keyCount, requestsPerCopy, firstCopy, copies };
 }
 
-/** Sends a command and waits for the text that ends its answer. */
-async function ask(connection: Connection, command: string, isWhole: (text: string) => boolean) {
+/** Sends a command and reads until `isComplete` accepts the response. */
+async function sendCommand(
+  connection: Connection,
+  command: string,
+  isComplete: (text: string) => boolean,
+) {
   const got = await connection.exchange(Buffer.from(`${command}\r\n`), (bytes) =>
-    isWhole(bytes.toString('latin1')),
+    isComplete(bytes.toString('latin1')),
   );
   return got.toString('latin1');
 }
 
 const isLine = (text: string): boolean => text.endsWith('\r\n');
 
-/** A bulk string is whole when what its head promises is there. */
+/** Whether `text` is a complete RESP bulk string. */
 function isBulk(text: string): boolean {
   const head = /^\$(\d+)\r\n/.exec(text);
   return head !== null && text.length >= head[0].length + Number(head[1]) + '\r\n'.length;
 }
 
 async function configure(connection: Connection, name: string, value: string): Promise<void> {
-  const response = await ask(connection, `CONFIG SET ${name} ${value}`, isLine);
-  if (response !== '+OK\r\n') throw new Error(`redis refused ${name}: ${response.trim()}`);
+  const response = await sendCommand(connection, `CONFIG SET ${name} ${value}`, isLine);
+  if (response !== '+OK\r\n') throw new Error(`CONFIG SET ${name} failed: ${response.trim()}`);
 }
 
 /**
- * Redis' limit counts all it uses. What it uses empty, with the buffers of connections that have
- * seen a batch, comes on top of what items may have.
+ * `maxmemory` covers all allocations, so the limit is the budget plus the usage of the empty
+ * server, measured after each connection has allocated its buffers.
  */
 async function limitRedis(
   connections: readonly Connection[],
   peer: Peer,
   memoryBytes: number,
 ): Promise<void> {
-  for (const connection of connections) await warm(connection, redisSpeech);
+  for (const connection of connections) await warm(connection, redisProtocol);
   const [first] = connections as readonly [Connection];
-  const info = await ask(first, 'INFO memory', isBulk);
+  const info = await sendCommand(first, 'INFO memory', isBulk);
   const used = Number(/used_memory:(\d+)/.exec(info)?.[1]);
-  if (!(used > 0)) throw new Error('redis does not tell its used_memory');
+  if (!(used > 0)) throw new Error('INFO memory did not report used_memory');
   await configure(first, 'maxmemory-policy', peer.replace(/^\w+ /, ''));
   await configure(first, 'maxmemory', String(used + memoryBytes));
 }
 
-/** A batch of requests for what is not there. */
-async function warm(connection: Connection, speech: Speech): Promise<void> {
-  const requests = new Requests(speech, BATCH * speech.get.text.length);
+/** Sends a batch of GETs that miss, so that the server allocates its buffers. */
+async function warm(connection: Connection, protocol: TextProtocol): Promise<void> {
+  const requests = new RequestBuffer(protocol, BATCH * protocol.get.text.length);
   for (let at = 0; at < requests.bytes.length; ) at = requests.get(at, ABSENT_KEY);
-  await connection.exchange(requests.bytes, (got) => got.length === BATCH * speech.miss.bytes);
+  await connection.exchange(requests.bytes, (got) => got.length === BATCH * protocol.miss.bytes);
 }
 
 async function redisItems(connection: Connection): Promise<number> {
-  const response = await ask(connection, 'DBSIZE', isLine);
+  const response = await sendCommand(connection, 'DBSIZE', isLine);
   return Number(response.slice(1).trim());
 }
 
 async function memcachedItems(connection: Connection, budget: Budget): Promise<number> {
-  const stats = await ask(connection, 'stats', (text) => text.endsWith('END\r\n'));
-  const figure = (name: string): number =>
-    Number(new RegExp(`STAT ${name} (\\d+)`).exec(stats)?.[1]);
+  const stats = await sendCommand(connection, 'stats', (text) => text.endsWith('END\r\n'));
+  const stat = (name: string): number => Number(new RegExp(`STAT ${name} (\\d+)`).exec(stats)?.[1]);
   const allowed = budget.memoryBytes - budget.pages * PAGE_BYTES;
-  const hashBytes = figure('hash_bytes');
-  if (hashBytes <= allowed) return figure('curr_items');
-  throw new Error(`the hash table of memcached has ${hashBytes} bytes instead of ${allowed}`);
+  const hashBytes = stat('hash_bytes');
+  if (hashBytes <= allowed) return stat('curr_items');
+  throw new Error(`memcached's hash table uses ${hashBytes} bytes; the budget allows ${allowed}`);
 }

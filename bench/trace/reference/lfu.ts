@@ -1,17 +1,15 @@
 import { NONE } from './list.js';
 import type { Simulation } from './simulation.js';
 
-/** The table of counts grows by doubling. */
-const COUNTS_AT_FIRST = 1024;
+/** `#lastOf` doubles when needed. */
+const INITIAL_COUNTS = 1024;
 
 /**
- * Least frequently used, exactly and without ageing: keys in the cache are counted from 1, the
- * lowest count goes, and of those with the same count the one that came to it first. Nothing is
- * forgotten but by eviction, which makes it the worst of policies where interest moves on.
+ * Exact least frequently used, without aging. Counts start at 1 and reset only on eviction, so the
+ * policy does badly when popularity shifts. Ties evict the key that reached the count first.
  *
- * All keys stand in one list, ordered by count and then by when they came to it, so the victim is
- * the first. A hit moves a key behind the last of the next count, which is found by remembering the
- * last key of each count.
+ * All keys are in one list, ordered by count and then by age, so the victim is at the head. A hit
+ * moves a key behind the last key of the next count, which is tracked for each count.
  *
  *     first   1 1 1 1   2 2   5 5 5   9   last
  *                   ^     ^       ^   ^
@@ -20,14 +18,14 @@ export class Lfu implements Simulation {
   readonly #capacity: number;
   readonly #before: Int32Array;
   readonly #after: Int32Array;
-  /** How often each key was asked for since it is here; 0 when it is not. */
+  /** Requests for each key since its insertion, or 0 if it is not cached. */
   readonly #counts: Uint32Array;
-  /** The last key of each count, or `NONE`. */
-  #lastOf = new Int32Array(COUNTS_AT_FIRST).fill(NONE);
+  /** The last key with each count, or `NONE`. */
+  #lastOf = new Int32Array(INITIAL_COUNTS).fill(NONE);
   #first = NONE;
   #size = 0;
 
-  /** A cache for `capacity` of the keys 0..keys-1. */
+  /** Keys range from 0 to `keys - 1`. */
   constructor(capacity: number, keys: number) {
     this.#capacity = capacity;
     this.#before = new Int32Array(keys).fill(NONE);
@@ -38,7 +36,7 @@ export class Lfu implements Simulation {
   request(key: number): boolean {
     const count = this.#counts[key] as number;
     if (count > 0) {
-      this.#rise(key, count);
+      this.#promote(key, count);
       return true;
     }
     if (this.#size >= this.#capacity) this.#evict();
@@ -47,14 +45,14 @@ export class Lfu implements Simulation {
     return false;
   }
 
-  /** Puts `key` behind the last of the next count, or, when there is none, of its own. */
-  #rise(key: number, count: number): void {
+  /** Moves `key` behind the last key of the next count or, if there is none, of its own count. */
+  #promote(key: number, count: number): void {
     if (count + 1 === this.#lastOf.length) this.#extend();
-    let place = this.#lastOf[count + 1] as number;
-    if (place === NONE) place = this.#lastOf[count] as number;
-    if (place === key) place = this.#before[key] as number;
+    let previous = this.#lastOf[count + 1] as number;
+    if (previous === NONE) previous = this.#lastOf[count] as number;
+    if (previous === key) previous = this.#before[key] as number;
     this.#remove(key);
-    this.#insert(key, count + 1, place);
+    this.#insert(key, count + 1, previous);
   }
 
   #extend(): void {
@@ -70,13 +68,13 @@ export class Lfu implements Simulation {
     this.#size--;
   }
 
-  /** Inserts `key` with `count`, of which it becomes the last, behind `place`. */
-  #insert(key: number, count: number, place: number): void {
-    const after = place === NONE ? this.#first : (this.#after[place] as number);
-    this.#before[key] = place;
+  /** Inserts `key` after `previous`, as the last key with `count`. */
+  #insert(key: number, count: number, previous: number): void {
+    const after = previous === NONE ? this.#first : (this.#after[previous] as number);
+    this.#before[key] = previous;
     this.#after[key] = after;
-    if (place === NONE) this.#first = key;
-    else this.#after[place] = key;
+    if (previous === NONE) this.#first = key;
+    else this.#after[previous] = key;
     if (after !== NONE) this.#before[after] = key;
     this.#counts[key] = count;
     this.#lastOf[count] = key;

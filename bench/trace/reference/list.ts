@@ -1,24 +1,23 @@
 /**
- * Doubly linked lists of keys in typed arrays. Lists that share their `Links` share the space, too:
- * a key may be in one of them at a time.
+ * Doubly linked lists of keys in typed arrays. Lists can share one `Links`, in which case a key may
+ * be in only one of them at a time.
  */
 
-/** No key; what is before the first and behind the last. */
+/** The null link. */
 export const NONE = -1;
 
-/** The neighbours of every key. */
 export class Links {
   readonly newer: Int32Array;
   readonly older: Int32Array;
 
-  /** Room for the keys 0..keys-1. */
+  /** Keys range from 0 to `keys - 1`. */
   constructor(keys: number) {
     this.newer = new Int32Array(keys).fill(NONE);
     this.older = new Int32Array(keys).fill(NONE);
   }
 }
 
-/** A list that grows at its newest end. */
+/** A list ordered from oldest to newest. */
 export class List {
   newest = NONE;
   oldest = NONE;
@@ -32,12 +31,12 @@ export class List {
     this.#older = links.older;
   }
 
-  /** The neighbour of `key` that came after it, or `NONE`. */
+  /** The next newer key, or `NONE`. */
   newerThan(key: number): number {
     return this.#newer[key] as number;
   }
 
-  /** Adds a key that is in no list, as the newest. */
+  /** Appends a key that is not in any list. */
   add(key: number): void {
     this.#newer[key] = NONE;
     this.#older[key] = this.newest;
@@ -47,7 +46,7 @@ export class List {
     this.size++;
   }
 
-  /** Takes out a key that is in this list. */
+  /** The key must be in this list. */
   remove(key: number): void {
     const newer = this.#newer[key] as number;
     const older = this.#older[key] as number;
@@ -58,15 +57,14 @@ export class List {
     this.size--;
   }
 
-  /** Takes out the oldest key of a list that is not empty. */
+  /** The list must not be empty. */
   removeOldest(): number {
     const key = this.oldest;
     this.remove(key);
     return key;
   }
 
-  /** Makes a key of this list the newest. */
-  renew(key: number): void {
+  moveToNewest(key: number): void {
     if (key === this.newest) return;
     this.remove(key);
     this.add(key);

@@ -1,19 +1,18 @@
 /**
- * What no policy can beat: Belady's choice with a bypass. It knows the future, keeps the keys that
- * are asked for soonest, and does not store one that would be the first to go.
+ * Belady's optimal policy (OPT) with bypass. It keeps the keys that will be requested soonest, and
+ * does not admit a key that would be the next victim.
  *
- * A key in the cache is known by the position of its next request, and positions are different. So
- * the cache is a set of positions: a request at position p hits when p is in it, and the victim is
- * the largest. The set is a tree of bits, 32 to a word, whose depth is the logarithm of the length
- * to base 32; keys that never come again are in no cache.
+ * A cached key is represented by the position of its next request, which is unique. The cache is
+ * thus a set of positions: request p hits if p is in the set, and the victim is the maximum. The
+ * set is a 32-ary bitmap tree. Keys that are never requested again are not cached.
  */
 import type { Simulation } from './simulation.js';
 
 const WORD_BITS = 32;
 const NEVER = -1;
 
-/** A set of numbers below a limit that knows its largest. */
-class Positions {
+/** A set of integers below a limit, with fast access to the maximum. */
+class PositionSet {
   size = 0;
   readonly #levels: Uint32Array[] = [];
 
@@ -52,7 +51,7 @@ class Positions {
     }
   }
 
-  /** The largest of a set that is not empty. */
+  /** The set must not be empty. */
   largest(): number {
     let at = 0;
     for (let i = this.#levels.length - 1; i >= 0; i--) {
@@ -63,7 +62,7 @@ class Positions {
   }
 }
 
-/** For each request the position of the next one of its key, or `NEVER`. */
+/** For each request, the position of the next request for the same key, or `NEVER`. */
 function nextPositions(stream: Uint32Array, keys: number): Int32Array {
   const next = new Int32Array(stream.length);
   const seen = new Int32Array(keys).fill(NEVER);
@@ -75,18 +74,18 @@ function nextPositions(stream: Uint32Array, keys: number): Int32Array {
   return next;
 }
 
-/** Belady's optimum with a bypass; requests have to be those of the stream, in order. */
+/** `request` must be called once for each request of the trace, in order. */
 export class Opt implements Simulation {
   readonly #capacity: number;
   readonly #next: Int32Array;
-  readonly #kept: Positions;
+  readonly #kept: PositionSet;
   #position = 0;
 
-  /** A cache for `capacity` keys of `stream`, whose keys are 0..keys-1. */
+  /** Keys range from 0 to `keys - 1`. */
   constructor(capacity: number, keys: number, stream: Uint32Array) {
     this.#capacity = capacity;
     this.#next = nextPositions(stream, keys);
-    this.#kept = new Positions(stream.length);
+    this.#kept = new PositionSet(stream.length);
   }
 
   request(): boolean {

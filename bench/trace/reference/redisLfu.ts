@@ -1,11 +1,11 @@
 /**
- * What people know as LFU: Redis' `allkeys-lfu`. A key has a counter of eight bits that grows with
- * the logarithm of its requests and loses one for each period without any; the victim is the lowest
- * of five random keys and of the best that earlier samples left in a pool of sixteen.
+ * Redis' `allkeys-lfu`. Each key has an 8-bit logarithmic counter that decays by one per idle
+ * period. The victim has the lowest counter among five sampled keys and a pool of the 16 best
+ * candidates from earlier samples.
  *
- * Redis' period is a minute of the clock. A trace has none, so here it is ten requests for each key
- * there is room for, counted from the key's last request. Two runs differ by some tenths of a
- * percent, for there is chance in it.
+ * Redis' decay period is one minute. A trace has no clock, so here it is ten times the capacity in
+ * requests, counted from the key's last access. Runs differ by a few tenths of a percent because
+ * the policy is randomized.
  */
 import type { Random } from '../../../src/base/random.js';
 import { NONE } from './list.js';
@@ -16,31 +16,31 @@ const COUNTER_MAX = 255;
 const LOG_FACTOR = 10;
 const SAMPLES = 5;
 const POOL = 16;
-const PERIOD_PER_ROOM = 10;
+const DECAY_PERIOD_FACTOR = 10;
 
-/** Candidates for eviction, the best last; a key may have left the cache since it was sampled. */
-class Candidates {
+/** Eviction candidates, best last. A key may have been evicted since it was sampled. */
+class EvictionPool {
   readonly #keys = new Int32Array(POOL);
   readonly #counters = new Uint8Array(POOL);
   #size = 0;
 
-  /** Takes a sampled key in, if there is room or it is better than the worst. */
+  /** Adds a sampled key if the pool has space or the key beats the worst candidate. */
   offer(key: number, counter: number): void {
-    let place = 0;
-    while (place < this.#size && (this.#counters[place] as number) > counter) place++;
+    let index = 0;
+    while (index < this.#size && (this.#counters[index] as number) > counter) index++;
     if (this.#size === POOL) {
-      if (place === 0) return;
-      this.#shift(1, place, -1);
-      place--;
+      if (index === 0) return;
+      this.#shift(1, index, -1);
+      index--;
     } else {
-      this.#shift(place, this.#size, 1);
+      this.#shift(index, this.#size, 1);
       this.#size++;
     }
-    this.#keys[place] = key;
-    this.#counters[place] = counter;
+    this.#keys[index] = key;
+    this.#counters[index] = counter;
   }
 
-  /** Takes the best candidate out; `NONE` when there is none. */
+  /** Removes and returns the best candidate, or `NONE`. */
   take(): number {
     if (this.#size === 0) return NONE;
     this.#size--;
@@ -53,56 +53,55 @@ class Candidates {
   }
 }
 
-/** Least frequently used by an ageing logarithmic counter and samples, as Redis does it. */
 export class RedisLfu implements Simulation {
   readonly #capacity: number;
   readonly #random: Random;
   readonly #periodRequests: number;
-  /** The keys in the cache, in no order, and where each of them stands. */
+  /** The cached keys in arbitrary order, and the index of each. */
   readonly #keys: Int32Array;
-  readonly #places: Int32Array;
+  readonly #indexOf: Int32Array;
   readonly #counters: Uint8Array;
-  /** When each key was last asked for, in requests. */
-  readonly #seen: Uint32Array;
-  readonly #candidates = new Candidates();
+  /** The request number of each key's last access. */
+  readonly #lastAccess: Uint32Array;
+  readonly #candidates = new EvictionPool();
   #size = 0;
   #requests = 0;
 
-  /** A cache for `capacity` of the keys 0..keys-1 that draws its samples from `random`. */
+  /** Keys range from 0 to `keys - 1`. */
   constructor(capacity: number, keys: number, random: Random) {
     this.#capacity = capacity;
     this.#random = random;
-    this.#periodRequests = capacity * PERIOD_PER_ROOM;
+    this.#periodRequests = capacity * DECAY_PERIOD_FACTOR;
     this.#keys = new Int32Array(capacity);
-    this.#places = new Int32Array(keys).fill(NONE);
+    this.#indexOf = new Int32Array(keys).fill(NONE);
     this.#counters = new Uint8Array(keys);
-    this.#seen = new Uint32Array(keys);
+    this.#lastAccess = new Uint32Array(keys);
   }
 
   request(key: number): boolean {
     this.#requests++;
-    if (this.#places[key] !== NONE) {
-      this.#counters[key] = this.#grown(this.#decayed(key));
-      this.#seen[key] = this.#requests;
+    if (this.#indexOf[key] !== NONE) {
+      this.#counters[key] = this.#incremented(this.#decayed(key));
+      this.#lastAccess[key] = this.#requests;
       return true;
     }
     if (this.#size === this.#capacity) this.#evict();
     this.#keys[this.#size] = key;
-    this.#places[key] = this.#size++;
+    this.#indexOf[key] = this.#size++;
     this.#counters[key] = COUNTER_NEW;
-    this.#seen[key] = this.#requests;
+    this.#lastAccess[key] = this.#requests;
     return false;
   }
 
   #decayed(key: number): number {
-    const idle = this.#requests - (this.#seen[key] as number);
+    const idle = this.#requests - (this.#lastAccess[key] as number);
     return Math.max(0, (this.#counters[key] as number) - Math.floor(idle / this.#periodRequests));
   }
 
-  #grown(counter: number): number {
+  #incremented(counter: number): number {
     if (counter === COUNTER_MAX) return counter;
-    const chance = 1 / (Math.max(0, counter - COUNTER_NEW) * LOG_FACTOR + 1);
-    return this.#random.fraction() < chance ? counter + 1 : counter;
+    const probability = 1 / (Math.max(0, counter - COUNTER_NEW) * LOG_FACTOR + 1);
+    return this.#random.fraction() < probability ? counter + 1 : counter;
   }
 
   #evict(): void {
@@ -115,15 +114,15 @@ export class RedisLfu implements Simulation {
     }
   }
 
-  /** Evicts the best candidate that is still here; false when none is. */
+  /** Evicts the best candidate that is still cached. Returns false if there is none. */
   #evictCandidate(): boolean {
     for (let key = this.#candidates.take(); key !== NONE; key = this.#candidates.take()) {
-      const place = this.#places[key] as number;
-      if (place === NONE) continue;
+      const index = this.#indexOf[key] as number;
+      if (index === NONE) continue;
       const last = this.#keys[--this.#size] as number;
-      this.#keys[place] = last;
-      this.#places[last] = place;
-      this.#places[key] = NONE;
+      this.#keys[index] = last;
+      this.#indexOf[last] = index;
+      this.#indexOf[key] = NONE;
       return true;
     }
     return false;

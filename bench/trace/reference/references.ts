@@ -1,4 +1,4 @@
-/** Which exact simulation each policy of the store is measured against. */
+/** Maps each eviction policy of the store to its reference simulation. */
 import { seededRandom } from '../../../src/base/random.js';
 import type { Policy } from '../../../src/config/config.js';
 import { median } from '../../lib/report.js';
@@ -13,19 +13,18 @@ import { Sieve } from './sieve.js';
 import { countMisses, type Simulation } from './simulation.js';
 import { TinyLfu } from './tinylfu.js';
 
-/** Hits in the small queue that the store's `s3fifo` asks for when it is not told otherwise. */
+/** The store's default for the hits that `s3fifo` requires for promotion. */
 const PROMOTION_DEFAULT = 1;
 
-/** A simulation with chance in it is run so often, and the median counts. */
+/** Randomized simulations report the median of this many runs. */
 const RUNS = 5;
 
-/** What some simulations need to know: what chance starts from, and when `s3fifo` promotes. */
-interface Choice {
+interface SimulationOptions {
   readonly seed: number;
   readonly promotion: number;
 }
 
-type Simulate = (stream: Stream, capacity: number, choice: Choice) => Simulation;
+type Simulate = (stream: Stream, capacity: number, options: SimulationOptions) => Simulation;
 
 const SIMULATIONS: Readonly<Record<Policy, Simulate>> = {
   s3fifo: ({ keyCount }, capacity, { promotion }) => new S3Fifo(capacity, keyCount, promotion),
@@ -37,31 +36,28 @@ const SIMULATIONS: Readonly<Record<Policy, Simulate>> = {
   fifo: ({ keyCount }, capacity) => new Fifo(capacity, keyCount),
 };
 
-const HAVE_CHANCE: readonly Policy[] = ['lfu', 'tinylfu'];
+const RANDOMIZED: readonly Policy[] = ['lfu', 'tinylfu'];
 
-/**
- * How many requests miss in the reference of `policy` with room for `capacity` keys; `promotion`
- * matters only to `s3fifo`.
- */
+/** The misses of the reference simulation for `policy`. `promotion` applies only to `s3fifo`. */
 export function referenceMisses(
   policy: Policy,
   stream: Stream,
   capacity: number,
   promotion = PROMOTION_DEFAULT,
 ): number {
-  const runs = HAVE_CHANCE.includes(policy) ? RUNS : 1;
+  const runs = RANDOMIZED.includes(policy) ? RUNS : 1;
   const misses = Array.from({ length: runs }, (_, run) =>
     countMisses(SIMULATIONS[policy](stream, capacity, { seed: run + 1, promotion }), stream.keys),
   );
   return median(misses);
 }
 
-/** How many requests miss at least, whatever a cache for `capacity` keys does. */
+/** The lower bound on misses for any policy. */
 export function optimalMisses({ keys, keyCount }: Stream, capacity: number): number {
   return countMisses(new Opt(capacity, keyCount, keys), keys);
 }
 
-/** How many requests miss when the least used key goes, counted without ageing. */
+/** The misses of LFU without aging. */
 export function pureLfuMisses({ keys, keyCount }: Stream, capacity: number): number {
   return countMisses(new Lfu(capacity, keyCount), keys);
 }

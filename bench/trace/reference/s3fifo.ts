@@ -12,8 +12,8 @@ const GHOST_SHARE = 0.9;
 
 /**
  * S3-FIFO (Yang, Zhang, Qiu, Yue, Vinayak: "FIFO queues are all you need for cache eviction",
- * SOSP'23) with libCacheSim's order of decisions: the main queue is trimmed while it is over its
- * share, and the ghost remembers nine tenths as many keys as there is room for.
+ * SOSP'23), following libCacheSim: eviction takes from the main queue while it exceeds its share,
+ * and the ghost queue holds 90 % of the capacity.
  */
 export class S3Fifo implements Simulation {
   readonly #capacity: number;
@@ -23,12 +23,12 @@ export class S3Fifo implements Simulation {
   readonly #small: List;
   readonly #main: List;
   readonly #ghost: List;
-  readonly #place: Uint8Array;
+  readonly #queueOf: Uint8Array;
   readonly #frequency: Uint8Array;
 
   /**
-   * A cache for `capacity` of the keys 0..keys-1; a key enters the main queue that was hit
-   * `promotion` times in the small one.
+   * Keys range from 0 to `keys - 1`. A key moves to the main queue if it had `promotion` hits in
+   * the small queue.
    */
   constructor(capacity: number, keys: number, promotion: number) {
     this.#capacity = capacity;
@@ -39,27 +39,27 @@ export class S3Fifo implements Simulation {
     this.#small = new List(links);
     this.#main = new List(links);
     this.#ghost = new List(links);
-    this.#place = new Uint8Array(keys);
+    this.#queueOf = new Uint8Array(keys);
     this.#frequency = new Uint8Array(keys);
   }
 
   request(key: number): boolean {
-    const place = this.#place[key];
-    if (place === SMALL || place === MAIN) {
+    const queue = this.#queueOf[key];
+    if (queue === SMALL || queue === MAIN) {
       const frequency = this.#frequency[key] as number;
       if (frequency < FREQUENCY_MAX) this.#frequency[key] = frequency + 1;
       return true;
     }
-    if (place === GHOST) this.#ghost.remove(key);
-    this.#place[key] = ABSENT;
+    if (queue === GHOST) this.#ghost.remove(key);
+    this.#queueOf[key] = ABSENT;
     while (this.#small.size + this.#main.size >= this.#capacity) this.#evict();
-    this.#enter(key, place === GHOST ? MAIN : SMALL);
+    this.#enter(key, queue === GHOST ? MAIN : SMALL);
     return false;
   }
 
-  #enter(key: number, place: typeof SMALL | typeof MAIN): void {
-    (place === SMALL ? this.#small : this.#main).add(key);
-    this.#place[key] = place;
+  #enter(key: number, queue: typeof SMALL | typeof MAIN): void {
+    (queue === SMALL ? this.#small : this.#main).add(key);
+    this.#queueOf[key] = queue;
     this.#frequency[key] = 0;
   }
 
@@ -68,12 +68,12 @@ export class S3Fifo implements Simulation {
     else this.#evictSmall();
   }
 
-  /** Moves what was hit often enough to the main queue and evicts the first that was not. */
+  /** Promotes keys with enough hits, and evicts the first key without. */
   #evictSmall(): void {
     while (this.#small.size > 0) {
       const key = this.#small.removeOldest();
       if ((this.#frequency[key] as number) < this.#promotion) {
-        this.#remember(key);
+        this.#addGhost(key);
         return;
       }
       this.#enter(key, MAIN);
@@ -85,7 +85,7 @@ export class S3Fifo implements Simulation {
       const key = this.#main.removeOldest();
       const frequency = this.#frequency[key] as number;
       if (frequency === 0) {
-        this.#place[key] = ABSENT;
+        this.#queueOf[key] = ABSENT;
         return;
       }
       this.#main.add(key);
@@ -93,11 +93,11 @@ export class S3Fifo implements Simulation {
     }
   }
 
-  #remember(key: number): void {
-    this.#place[key] = ABSENT;
+  #addGhost(key: number): void {
+    this.#queueOf[key] = ABSENT;
     if (this.#ghostShare === 0) return;
-    if (this.#ghost.size >= this.#ghostShare) this.#place[this.#ghost.removeOldest()] = ABSENT;
+    if (this.#ghost.size >= this.#ghostShare) this.#queueOf[this.#ghost.removeOldest()] = ABSENT;
     this.#ghost.add(key);
-    this.#place[key] = GHOST;
+    this.#queueOf[key] = GHOST;
   }
 }

@@ -2,13 +2,13 @@ import { Links, List, NONE } from './list.js';
 import type { Simulation } from './simulation.js';
 
 const ABSENT = 0;
-const HERE = 1;
+const CACHED = 1;
 const VISITED = 2;
 
 /**
- * SIEVE (Zhang, Yang, Yue, Vigfusson, Rashmi: "SIEVE is simpler than LRU", NSDI'24): one queue, a
- * bit a key, and a hand that walks from the oldest to the newest, clears bits and evicts the first
- * key without one. What it passes stays where it is.
+ * SIEVE (Zhang, Yang, Yue, Vigfusson, Rashmi: "SIEVE is simpler than LRU", NSDI'24). A hand moves
+ * from the oldest key to the newest, clearing visited bits, and evicts the first unvisited key.
+ * Surviving keys keep their position.
  */
 export class Sieve implements Simulation {
   readonly #capacity: number;
@@ -16,7 +16,7 @@ export class Sieve implements Simulation {
   readonly #state: Uint8Array;
   #hand = NONE;
 
-  /** A cache for `capacity` of the keys 0..keys-1. */
+  /** Keys range from 0 to `keys - 1`. */
   constructor(capacity: number, keys: number) {
     this.#capacity = capacity;
     this.#list = new List(new Links(keys));
@@ -30,7 +30,7 @@ export class Sieve implements Simulation {
     }
     if (this.#list.size >= this.#capacity) this.#evict();
     this.#list.add(key);
-    this.#state[key] = HERE;
+    this.#state[key] = CACHED;
     return false;
   }
 
@@ -38,7 +38,7 @@ export class Sieve implements Simulation {
     const list = this.#list;
     let victim = this.#hand === NONE ? list.oldest : this.#hand;
     while (this.#state[victim] === VISITED) {
-      this.#state[victim] = HERE;
+      this.#state[victim] = CACHED;
       victim = list.newerThan(victim);
       if (victim === NONE) victim = list.oldest;
     }

@@ -1,19 +1,19 @@
 /**
  * W-TinyLFU (Einziger, Friedman, Manes: "TinyLFU: a highly efficient cache admission policy", TOS
- * 2017, and "Adaptive software cache management", Middleware'18) as Caffeine has it. New keys live
- * in a window; what leaves it is admitted to the main part only if it was asked for more often than
- * the main part's next victim. The main part is a segmented LRU.
+ * 2017, and "Adaptive software cache management", Middleware'18), following Caffeine. New keys
+ * enter a window. A key leaving the window is admitted to the main segmented LRU only if its
+ * frequency exceeds that of the main victim.
  *
  *     new --> window (LRU) --> probation (LRU) <--> protected (LRU)
  *                                  |
  *                                  `--> candidate against victim, by the sketch
  *
- * The window begins with a hundredth. After each ten requests for every key there is room for it
- * grows or shrinks by a step: on in the same direction while the hit ratio does not fall, else
- * back. Steps become shorter until the hit ratio jumps.
+ * The window starts at 1 % and is resized by hill climbing, every ten times the capacity in
+ * requests. It moves in the same direction until the hit ratio falls, then reverses. The step
+ * decays until the hit ratio jumps.
  *
- * Which way it climbs hangs on small things. With another salt of the sketch, misses differ by one
- * or two percent on caches of some hundred keys, so a reference is the median of several runs.
+ * Hill climbing is sensitive: on caches of a few hundred keys, another sketch salt changes the
+ * misses by 1 to 2 %. The reference is therefore the median of several runs.
  */
 import type { Random } from '../../../src/base/random.js';
 import { Links, List } from './list.js';
@@ -27,17 +27,17 @@ const PROTECTED = 3;
 
 const MAIN_SHARE = 0.99;
 const PROTECTED_SHARE = 0.8;
-/** From this frequency on a candidate that loses is admitted by chance, against attackers. */
-const LUCKY_FREQUENCY = 6;
-const LUCKY_ONE_IN = 128;
+/** From this frequency, a losing candidate is sometimes admitted, to resist hash flooding. */
+const RANDOM_ADMIT_FREQUENCY = 6;
+const RANDOM_ADMIT_ONE_IN = 128;
 
 const STEP_SHARE = 0.0625;
 const STEP_DECAY = 0.98;
-/** A change of the hit ratio at which steps become long again. */
+/** A change in hit ratio that resets the step size. */
 const RESTART_CHANGE = 0.05;
 
-/** Decides by how much the window changes: climbs the hill of the hit ratio. */
-class Climber {
+/** Adapts the window size to maximize the hit ratio. */
+class HillClimber {
   readonly #stepMax: number;
   readonly #sampleSize: number;
   #step: number;
@@ -51,7 +51,7 @@ class Climber {
     this.#step = -this.#stepMax;
   }
 
-  /** Counts a request; returns by how many keys the window is to grow, mostly 0. */
+  /** Records a request. Returns the change in window size, which is usually 0. */
   count(isHit: boolean): number {
     this.#requests++;
     if (isHit) this.#hits++;
@@ -71,42 +71,40 @@ class Climber {
   }
 }
 
-/** W-TinyLFU with a window that climbs. */
 export class TinyLfu implements Simulation {
   readonly #capacity: number;
   readonly #random: Random;
   readonly #sketch: Sketch;
-  readonly #climber: Climber;
+  readonly #climber: HillClimber;
   readonly #window: List;
   readonly #probation: List;
   readonly #protected: List;
-  readonly #place: Uint8Array;
+  readonly #queueOf: Uint8Array;
   #windowMax: number;
   #protectedMax: number;
 
-  /** A cache for `capacity` of the keys 0..keys-1; `random` salts the sketch and admits losers. */
+  /** Keys range from 0 to `keys - 1`. `random` drives the sketch salt and random admission. */
   constructor(capacity: number, keys: number, random: Random) {
     this.#capacity = capacity;
     this.#random = random;
     this.#sketch = new Sketch(capacity, random.below(2 ** 32));
-    this.#climber = new Climber(capacity, this.#sketch.sampleSize);
+    this.#climber = new HillClimber(capacity, this.#sketch.sampleSize);
     const links = new Links(keys);
     this.#window = new List(links);
     this.#probation = new List(links);
     this.#protected = new List(links);
-    this.#place = new Uint8Array(keys);
+    this.#queueOf = new Uint8Array(keys);
     this.#windowMax = capacity - Math.floor(capacity * MAIN_SHARE);
     this.#protectedMax = Math.floor((capacity - this.#windowMax) * PROTECTED_SHARE);
   }
 
-  /** How many keys the window may hold now. */
   get windowMax(): number {
     return this.#windowMax;
   }
 
   request(key: number): boolean {
     this.#sketch.increment(key);
-    const isHit = this.#place[key] !== ABSENT;
+    const isHit = this.#queueOf[key] !== ABSENT;
     if (isHit) this.#hit(key);
     else this.#insert(key);
     this.#resize(this.#climber.count(isHit));
@@ -114,34 +112,36 @@ export class TinyLfu implements Simulation {
   }
 
   #hit(key: number): void {
-    const place = this.#place[key];
-    if (place === WINDOW) this.#window.renew(key);
-    else if (place === PROTECTED) this.#protected.renew(key);
+    const queue = this.#queueOf[key];
+    if (queue === WINDOW) this.#window.moveToNewest(key);
+    else if (queue === PROTECTED) this.#protected.moveToNewest(key);
     else {
       this.#probation.remove(key);
       this.#protected.add(key);
-      this.#place[key] = PROTECTED;
+      this.#queueOf[key] = PROTECTED;
       this.#demote();
     }
   }
 
   #insert(key: number): void {
     this.#window.add(key);
-    this.#place[key] = WINDOW;
+    this.#queueOf[key] = WINDOW;
     while (this.#window.size > this.#windowMax) this.#leaveWindow();
   }
 
-  /** The oldest of the window goes to the main part, and one of it goes when that is full. */
+  /**
+   * Moves the oldest window key to probation. If the cache is full, it or the victim is evicted.
+   */
   #leaveWindow(): void {
     const candidate = this.#window.removeOldest();
     const isFull = this.#size() >= this.#capacity;
     this.#probation.add(candidate);
-    this.#place[candidate] = PROBATION;
+    this.#queueOf[candidate] = PROBATION;
     if (!isFull) return;
     const victim = this.#probation.oldest;
     const loser = this.#isAdmitted(candidate, victim) ? victim : candidate;
     this.#probation.remove(loser);
-    this.#place[loser] = ABSENT;
+    this.#queueOf[loser] = ABSENT;
   }
 
   #size(): number {
@@ -151,14 +151,14 @@ export class TinyLfu implements Simulation {
   #isAdmitted(candidate: number, victim: number): boolean {
     const frequency = this.#sketch.frequency(candidate);
     if (frequency > this.#sketch.frequency(victim)) return true;
-    return frequency >= LUCKY_FREQUENCY && this.#random.below(LUCKY_ONE_IN) === 0;
+    return frequency >= RANDOM_ADMIT_FREQUENCY && this.#random.below(RANDOM_ADMIT_ONE_IN) === 0;
   }
 
   #demote(): void {
     while (this.#protected.size > this.#protectedMax) {
       const key = this.#protected.removeOldest();
       this.#probation.add(key);
-      this.#place[key] = PROBATION;
+      this.#queueOf[key] = PROBATION;
     }
   }
 
@@ -167,7 +167,7 @@ export class TinyLfu implements Simulation {
     else if (by < 0) this.#shrink(Math.min(-by, this.#windowMax - 1));
   }
 
-  /** The window takes room from the protected part, and keys from the oldest of the main part. */
+  /** Takes capacity from the protected segment, and the oldest keys from probation. */
   #grow(by: number): void {
     this.#windowMax += by;
     this.#protectedMax -= by;
@@ -175,7 +175,7 @@ export class TinyLfu implements Simulation {
     for (let i = 0; i < by && this.#probation.size > 0; i++) {
       const key = this.#probation.removeOldest();
       this.#window.add(key);
-      this.#place[key] = WINDOW;
+      this.#queueOf[key] = WINDOW;
     }
   }
 
@@ -185,7 +185,7 @@ export class TinyLfu implements Simulation {
     for (let i = 0; i < by && this.#window.size > 0; i++) {
       const key = this.#window.removeOldest();
       this.#probation.add(key);
-      this.#place[key] = PROBATION;
+      this.#queueOf[key] = PROBATION;
     }
   }
 }

@@ -1,19 +1,18 @@
-/** One thread of a replay: a lane of the arena, told once to work through the stream. */
+/** The entry point of a replay thread, which owns one lane of the arena. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Arena, type ArenaHandle } from '../../../src/store/arena.js';
-import { Replayer, type Shared } from './replayer.js';
+import { Replayer, type ReplayState } from './replayer.js';
 
-/** What a thread is born with. */
 export interface ThreadData {
   readonly arena: ArenaHandle;
   readonly lane: number;
-  readonly shared: Shared;
+  readonly shared: ReplayState;
 }
 
 const { arena: handle, lane, shared } = workerData as ThreadData;
 const arena = Arena.attach(handle);
 const replayer = new Replayer(arena.openLane(lane), arena.constant('PERMISSIONS_CLIENT'), shared);
 
-// The first message says that this thread is ready, the second what it did.
+// The first message signals readiness, and the second carries the result.
 parentPort?.once('message', () => parentPort?.postMessage(replayer.run()));
 parentPort?.postMessage(undefined);

@@ -1,10 +1,10 @@
 /**
- * Frames of GETs and SETs that are written once; only the first four bytes of each key and value,
- * the number of the key, and the times to live change from frame to frame. A request's id is its
- * place in the frame.
+ * Pre-encoded frames of GETs and SETs. Only the TTLs and the first four bytes of each key and
+ * value, which hold the key number, change between frames. A request's id is its index in the
+ * frame.
  *
- *     GET   | header 20 | key: number u32, ballast … |
- *     SET   | header 20 | ttl u64 | key: number u32, ballast … | value: number u32, ballast … |
+ *     GET   | header 20 | key: number u32, padding … |
+ *     SET   | header 20 | ttl u64 | key: number u32, padding … | value: number u32, padding … |
  */
 import {
   FIELD_BYTES,
@@ -18,9 +18,9 @@ import {
   REQUEST_OPCODE_AT,
   SIZE_AT,
 } from '../../../src/protocol/wire.js';
-import type { Shape } from './shape.js';
+import type { Sizing } from './sizing.js';
 
-const BALLAST = 0x2e;
+const PADDING = 0x2e;
 
 function writeHeaders(
   bytes: Buffer,
@@ -37,20 +37,19 @@ function writeHeaders(
   }
 }
 
-/** A frame of up to so many GETs. */
-export class Gets {
+export class GetFrame {
   readonly #bytes: Buffer;
   readonly #size: number;
 
-  constructor({ keyBytes, frame }: Shape) {
+  constructor({ keyBytes, frame }: Sizing) {
     this.#size = REQUEST_HEADER_BYTES + keyBytes;
-    this.#bytes = Buffer.alloc(this.#size * frame, BALLAST);
+    this.#bytes = Buffer.alloc(this.#size * frame, PADDING);
     writeHeaders(this.#bytes, this.#size, { opcode: OP_GET, flags: 0, keyBytes });
   }
 
-  /** Makes the request at `place` one for `key`. */
-  write(place: number, key: number): void {
-    this.#bytes.writeUInt32LE(key, place * this.#size + REQUEST_HEADER_BYTES);
+  /** Sets the key of the request at `index`. */
+  write(index: number, key: number): void {
+    this.#bytes.writeUInt32LE(key, index * this.#size + REQUEST_HEADER_BYTES);
   }
 
   /** The first `count` requests. */
@@ -59,22 +58,21 @@ export class Gets {
   }
 }
 
-/** A frame of up to so many SETs. */
-export class Sets {
+export class SetFrame {
   readonly #bytes: Buffer;
   readonly #size: number;
   readonly #keyBytes: number;
 
-  constructor({ keyBytes, valueBytes, frame }: Shape) {
+  constructor({ keyBytes, valueBytes, frame }: Sizing) {
     this.#keyBytes = keyBytes;
     this.#size = REQUEST_HEADER_BYTES + FIELD_BYTES + keyBytes + valueBytes;
-    this.#bytes = Buffer.alloc(this.#size * frame, BALLAST);
+    this.#bytes = Buffer.alloc(this.#size * frame, PADDING);
     writeHeaders(this.#bytes, this.#size, { opcode: OP_SET, flags: FLAG_TTL, keyBytes });
   }
 
-  /** Makes the request at `place` one for `key` that lives for `ttlMs`, below 2^32. */
-  write(place: number, key: number, ttlMs: number): void {
-    const at = place * this.#size + REQUEST_HEADER_BYTES;
+  /** Sets the key and TTL of the request at `index`. `ttlMs` must be below 2^32. */
+  write(index: number, key: number, ttlMs: number): void {
+    const at = index * this.#size + REQUEST_HEADER_BYTES;
     this.#bytes.writeUInt32LE(ttlMs, at);
     this.#bytes.writeUInt32LE(0, at + 4);
     this.#bytes.writeUInt32LE(key, at + FIELD_BYTES);

@@ -1,4 +1,4 @@
-/** A stream through the real store, by one thread or several at the same time. */
+/** Replays a trace on the real store, with one or more concurrent threads. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { systemClock } from '../../../src/base/clock.js';
@@ -7,21 +7,19 @@ import { Arena } from '../../../src/store/arena.js';
 import type { EvictionCounts } from '../../../src/store/stats.js';
 import { type Copies, oneCopy } from '../copies.js';
 import type { Stream } from '../stream.js';
-import type { Replayed, Shared } from './replayer.js';
+import type { ReplayCounts, ReplayState } from './replayer.js';
 import type { ThreadData } from './replayThread.js';
-import { type Shape, shapeFor, shapeInMemory } from './shape.js';
+import { type Sizing, sizingFor, sizingForMemory } from './sizing.js';
 
 const ENTRY = new URL('./replayThread.js', import.meta.url);
 const MAX_VALUE_BYTES = 64 * 1024;
 const WORD_BYTES = 4;
 
-/** What came of a replay. */
-export interface StoreReplay extends Replayed {
-  /** What each thread did. */
-  readonly threads: readonly Replayed[];
-  /** How items were removed; where fidelity counts, only the policy should. */
+export interface StoreReplay extends ReplayCounts {
+  readonly threads: readonly ReplayCounts[];
+  /** Evictions by cause. With an item limit, only the policy should evict. */
   readonly evicted: EvictionCounts;
-  /** How many items the store held at the end. */
+  /** The item count at the end. */
   readonly items: number;
   readonly seconds: number;
 }
@@ -32,60 +30,59 @@ function sharedWords(words: ArrayLike<number>): SharedArrayBuffer {
   return buffer;
 }
 
-function share(stream: Stream, copies: Copies, shape: Shape): Shared {
+function createState(stream: Stream, copies: Copies, sizing: Sizing): ReplayState {
   return {
     keys: new Uint32Array(sharedWords(stream.keys)),
     copies,
     expiries: new Uint32Array(sharedWords(stream.expiries ?? [])),
-    marks: new Int32Array(new SharedArrayBuffer(copies.count * copies.keyCount * WORD_BYTES)),
+    locks: new Int32Array(new SharedArrayBuffer(copies.count * copies.keyCount * WORD_BYTES)),
     cursor: new Int32Array(new SharedArrayBuffer(WORD_BYTES)),
     startMs: systemClock.nowMs(),
-    shape,
+    sizing,
   };
 }
 
-/** How a stream is replayed. */
 export interface StoreReplayOptions {
   readonly policy: Policy;
-  /** How many items have room. */
+  /** The item limit. */
   readonly capacity: number;
   readonly threads: number;
   readonly promotion?: number | undefined;
 }
 
-/** Replays a stream on a new store with room for a number of items. */
+/** Replays a trace on a new store with an item limit. */
 export function replayOnStore(stream: Stream, options: StoreReplayOptions): Promise<StoreReplay> {
   const { policy, capacity, threads, promotion } = options;
-  const shape = shapeFor(capacity, threads);
-  const { memoryBytes, segmentBytes } = shape;
+  const sizing = sizingFor(capacity, threads);
+  const { memoryBytes, segmentBytes } = sizing;
   const bounds = { memoryBytes, segmentBytes, maxItems: capacity, maxValueBytes: MAX_VALUE_BYTES };
   const arena = Arena.create({ ...bounds, policy, promotion, lanes: threads });
-  return replayOn(arena, share(stream, oneCopy(stream), shape));
+  return replayOn(arena, createState(stream, oneCopy(stream), sizing));
 }
 
-/** Replays copies of a stream on a new store with so much memory, by one thread. */
+/** Replays copies of a trace on a new store with a memory limit, using one thread. */
 export function replayInMemory(
   stream: Stream,
   copies: Copies,
   memoryBytes: number,
 ): Promise<StoreReplay> {
-  const shape = shapeInMemory(memoryBytes);
-  const { segmentBytes } = shape;
+  const sizing = sizingForMemory(memoryBytes);
+  const { segmentBytes } = sizing;
   const arena = Arena.create({
     memoryBytes,
     segmentBytes,
     maxValueBytes: MAX_VALUE_BYTES,
     lanes: 1,
   });
-  // The peers' clock is the real one, on which nothing expires meanwhile; so nothing does here.
-  return replayOn(arena, share({ ...stream, expiries: undefined }, copies, shape));
+  // The peers use the real clock, so nothing expires there. Disable expiry here to match.
+  return replayOn(arena, createState({ ...stream, expiries: undefined }, copies, sizing));
 }
 
-async function replayOn(arena: Arena, shared: Shared): Promise<StoreReplay> {
+async function replayOn(arena: Arena, shared: ReplayState): Promise<StoreReplay> {
   const startMs = systemClock.monotonicMs();
   const threads = await runThreads(arena, shared, arena.geometry.lanes);
-  const sum = (pick: (one: Replayed) => number): number =>
-    threads.reduce((total, one) => total + pick(one), 0);
+  const sum = (pick: (counts: ReplayCounts) => number): number =>
+    threads.reduce((total, counts) => total + pick(counts), 0);
   const { evicted, items } = arena.stats();
   return {
     requests: sum(({ requests }) => requests),
@@ -98,8 +95,12 @@ async function replayOn(arena: Arena, shared: Shared): Promise<StoreReplay> {
   };
 }
 
-/** Lets the threads begin when all of them are ready; rejects when one throws. */
-async function runThreads(arena: Arena, shared: Shared, threads: number): Promise<Replayed[]> {
+/** Starts the threads together once all are ready. Rejects if any of them throws. */
+async function runThreads(
+  arena: Arena,
+  shared: ReplayState,
+  threads: number,
+): Promise<ReplayCounts[]> {
   const workers = Array.from({ length: threads }, (_, lane) => {
     const workerData: ThreadData = { arena: arena.handle, lane, shared };
     return new Worker(ENTRY, { workerData });
@@ -108,7 +109,7 @@ async function runThreads(arena: Arena, shared: Shared, threads: number): Promis
     await Promise.all(workers.map((worker) => once(worker, 'message')));
     const responses = workers.map((worker) => once(worker, 'message'));
     for (const worker of workers) worker.postMessage('begin');
-    return (await Promise.all(responses)).map(([done]) => done as Replayed);
+    return (await Promise.all(responses)).map(([done]) => done as ReplayCounts);
   } finally {
     await Promise.all(workers.map((worker) => worker.terminate()));
   }

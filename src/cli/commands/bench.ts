@@ -16,7 +16,7 @@ Examples:
   orlop bench --connections 200               the same, with more connections
   orlop bench load --connections 100 --seconds 5
   orlop bench scale --scale-threads 2
-  orlop bench peers --json                    compare with redis-server and memcached
+  orlop bench peers --json                    compare with Redis, Valkey and memcached
   orlop bench -- --help                       list all benchmarks and flags
 
 Compare results within one run only, not across runs or machines.`;

@@ -14,7 +14,7 @@
  *
  * A node that lost its hard state has a new instance id, so it is not an acceptor under its old
  * name until it is readmitted. (During bootstrap no instance ids are known yet, so a diskless seed
- * that restarts counts as a new node. See docs/internals/cluster.md.)
+ * that restarts counts as a new node. See docs/guides/cluster.md.)
  *
  * A one-node cluster may have to join another cluster: on an operator's request, on meeting one of
  * its seeds, or on learning that it is a member there and lost its state. It first dissolves its

@@ -65,6 +65,6 @@ it('a read error in the data directory is reported as damage', async () => {
   await server.stop('SIGKILL');
   const file = join(temp.dataDir, '0000000001.orlop');
   const broken = ['-P', file, '-e', 'trace=pread64', '-e', 'inject=pread64:error=EIO:when=2+'];
-  expect(await startupError(broken)).toMatch(/0000000001\.orlop, .*the device can't read it: EIO/);
+  expect(await startupError(broken)).toMatch(/0000000001\.orlop, .*read failed: EIO/);
   expect((await orlop(['log', 'verify', temp.dataDir])).code).toBe(0);
 });

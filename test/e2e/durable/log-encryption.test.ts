@@ -64,7 +64,7 @@ it('rejects a missing or wrong key, and verifies the log with the right one', as
     expect.stringMatching(/no key was given/),
   ]);
   const withKey = await orlop(['log', 'verify', temp.dataDir, ...withKeys(OLD)]);
-  expect([withKey.code, withKey.stdout]).toEqual([0, expect.stringMatching(/ 20 .*whole$/m)]);
+  expect([withKey.code, withKey.stdout]).toEqual([0, expect.stringMatching(/ 20 .*intact$/m)]);
 });
 
 it('encrypts backups over HTTP and to a file, and restores them', async () => {

@@ -83,7 +83,7 @@ describe('a node with a log', () => {
     await withClient(server, check);
     expect((await server.stop()).code).toBe(0);
     const { stdout } = await orlop(['log', 'verify', temp.dataDir]);
-    expect(stdout.match(/whole$/gm)).toHaveLength(2);
+    expect(stdout.match(/intact$/gm)).toHaveLength(2);
   });
 
   it('writes nothing without a data directory', async () => {

@@ -50,7 +50,7 @@ export class CanaryClient {
   async #run(): Promise<void> {
     for (let round = 1; !this.#stopping; round++) {
       const start = this.#clock.read();
-      this.#socket.send(set(round, 'canary', `round ${round}`), get(round, 'canary'));
+      this.#socket.send(set(round, 'friend', `round ${round}`), get(round, 'friend'));
       const [write, read] = await this.#socket.take(2);
       this.maxLatencyMs = Math.max(this.maxLatencyMs, this.#clock.read() - start);
       const body = Buffer.from(read?.body ?? []).toString();

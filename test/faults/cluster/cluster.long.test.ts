@@ -1,16 +1,16 @@
-/** The short form of what `npm run test:cluster` runs in full, and that it can fail. */
+/** The short version of `npm run test:cluster`, and checks that the suite can fail. */
 import { describe, expect, test } from 'vitest';
 import { seed } from '../../support/seed.js';
 import { History } from './history.js';
+import { emptyResults, problemsOf } from './results.js';
 import { runScenario, SCENARIOS } from './scenarios/index.js';
-import { emptyTally, problemsOf } from './tally.js';
 
-test.each(SCENARIOS)('three nodes keep what they promise: $name', async (scenario) => {
-  const amount = { seed, seconds: scenario.small, alone: false };
-  const tally = await runScenario(scenario, amount);
-  if (tally === undefined) return;
-  const again = `npm run test:cluster -- --small --scenario ${scenario.name} --seed ${seed}`;
-  expect(tally.problems, again).toEqual([]);
+test.each(SCENARIOS)('a three-node cluster keeps its guarantees: $name', async (scenario) => {
+  const amount = { seed, seconds: scenario.small, idleMachine: false };
+  const results = await runScenario(scenario, amount);
+  if (results === undefined) return;
+  const reproduce = `npm run test:cluster -- --small --scenario ${scenario.name} --seed ${seed}`;
+  expect(results.problems, reproduce).toEqual([]);
 });
 
 describe('the oracle', () => {
@@ -20,44 +20,44 @@ describe('the oracle', () => {
     known.acknowledge(10n, 'quorum');
     known.acknowledge(30n, 'one');
     known.acknowledge(20n, 'quorum');
-    known.withdraw('5', 'BUSY');
+    known.reject('5', 'BUSY');
     return known;
   };
-  const judged = (version: bigint, value?: string): string =>
-    history().judge({ version, value }).kind;
+  const kindOf = (version: bigint, value?: string): string =>
+    history().checkFinal({ version, value }).kind;
 
-  test('takes what was acknowledged last, or anything above it that was sent', () => {
-    expect(judged(30n, '2')).toBe('right');
-    expect(judged(31n, '4')).toBe('right');
+  test('accepts the newest acknowledged value, or a newer one that was sent', () => {
+    expect(kindOf(30n, '2')).toBe('ok');
+    expect(kindOf(31n, '4')).toBe('ok');
   });
 
-  test('tells every kind of wrong', () => {
-    expect(judged(20n, '3')).toBe('stale');
-    expect(judged(0n)).toBe('lost');
-    expect(judged(31n, 'x')).toBe('invented');
-    expect(judged(31n, '5')).toBe('invented');
+  test('detects stale, lost and phantom values', () => {
+    expect(kindOf(20n, '3')).toBe('stale');
+    expect(kindOf(0n)).toBe('lost');
+    expect(kindOf(31n, 'x')).toBe('phantom');
+    expect(kindOf(31n, '5')).toBe('phantom');
   });
 
-  test('judges reads at quorum by what was acknowledged at quorum', () => {
-    const least = history().quorumVersion;
-    expect(least).toBe(20n);
-    expect(history().judgeRead({ version: 20n, value: '3' }, least)).toBe('right');
-    expect(history().judgeRead({ version: 10n, value: '1' }, least)).toBe('stale');
-    expect(history().judgeRead({ version: 40n, value: '5' }, least)).toBe('invented');
+  test('checks quorum reads against writes acknowledged at quorum', () => {
+    const minVersion = history().quorumVersion;
+    expect(minVersion).toBe(20n);
+    expect(history().checkRead({ version: 20n, value: '3' }, minVersion)).toBe('ok');
+    expect(history().checkRead({ version: 10n, value: '1' }, minVersion)).toBe('stale');
+    expect(history().checkRead({ version: 40n, value: '5' }, minVersion)).toBe('phantom');
   });
 });
 
-test('what proves nothing has failed, and so has a machine that cannot run it', async () => {
-  expect(problemsOf(emptyTally())).toEqual(['no fault fired', 'only 0 changes were acknowledged']);
-  const lossy = { ...emptyTally(), acked: 1000, lost: 1, stale: 2, faultsFired: 1 };
+test('a run that proves nothing fails, as does an unsupported machine', async () => {
+  expect(problemsOf(emptyResults())).toEqual(['no fault fired', 'only 0 writes were acknowledged']);
+  const lossy = { ...emptyResults(), acked: 1000, lost: 1, stale: 2, faultsFired: 1 };
   expect(problemsOf(lossy).length).toBe(2);
-  const unable = {
+  const unsupported = {
     name: 'unable',
     small: 1,
     large: 1,
     run: async () => undefined,
     problem: () => 'no network',
   };
-  const tally = await runScenario(unable, { seed, seconds: 1, alone: true });
-  expect(tally?.failed).toBe(process.env.ORLOP_ALLOW_SKIP === '1' ? undefined : 1);
+  const results = await runScenario(unsupported, { seed, seconds: 1, idleMachine: true });
+  expect(results?.failed).toBe(process.env.ORLOP_ALLOW_SKIP === '1' ? undefined : 1);
 });

@@ -1,119 +1,127 @@
-/** When all is over, all owners have the same, and nothing of what was acknowledged is missing. */
+/** Final checks: all replicas converge, and no acknowledged write is missing. */
 import type { Client } from '../../../src/client/index.js';
-import { type Found, type Histories, type History, NOTHING } from './history.js';
+import { ABSENT, type Histories, type History, type ReadResult } from './history.js';
 import { type Nodes, until } from './nodes.js';
-import type { Tally } from './tally.js';
+import type { Results } from './results.js';
 
-const AT_ONCE = 32;
-const CONVERGED_MS = 30_000;
-/** The same where the machine does other things, too. */
-const CONVERGED_LOADED_MS = 60_000;
-/** Versions have milliseconds above so many bits, and are taken from so far ahead at most. */
+const CONCURRENCY = 32;
+const CONVERGENCE_TIMEOUT_MS = 30_000;
+/** The limit on a busy machine. */
+const BUSY_CONVERGENCE_TIMEOUT_MS = 60_000;
+/** A version holds milliseconds above this many bits. */
 const CLOCK_SHIFT = 22n;
 const MAX_SKEW_MS = 500;
-/** What was acknowledged at `one` by a node that is lost for good may be lost so late. */
+/** Replication lag: a write at `one` this close to the loss of a node may be lost with it. */
 const LAG_MS = 100;
-const LAG_LOADED_MS = 500;
+const BUSY_LAG_MS = 500;
 
-/** What is to be compared. */
-export interface Comparison {
+export interface ConvergenceCheck {
   readonly nodes: Nodes;
   readonly histories: Histories;
-  readonly tally: Tally;
-  /** Whether the machine does nothing else. */
-  readonly alone: boolean;
-  /** Who has to have everything; by default all that run. */
+  readonly results: Results;
+  /** True if the machine is otherwise idle. */
+  readonly idleMachine: boolean;
+  /** The nodes that must hold every key. Default: all running nodes. */
   readonly owners?: readonly number[];
-  /** When the 30 s begin, by `performance.now`; now by default. */
+  /** Start of the convergence timeout, from `performance.now`. Default: now. */
   readonly sinceMs?: number;
-  /** Whether a clock ran ahead: others take what it stamped when they have come that far. */
+  /** Set if a clock ran ahead: peers reject its writes until their own clocks catch up. */
   readonly mayBeAhead?: boolean;
-  /** When a node was lost for good with what it had not told the others, by `performance.now`. */
+  /** When a node was killed together with its unreplicated writes, from `performance.now`. */
   readonly lostNodeMs?: number;
 }
 
-/** Whether an owner has something that the others do not take yet. */
-function isAhead(found: Found | undefined): boolean {
+/** Whether the version is so far in the future that other replicas still reject it. */
+function isFutureVersion(found: ReadResult | undefined): boolean {
   return Number((found?.version ?? 0n) >> CLOCK_SHIFT) > Date.now() + MAX_SKEW_MS;
 }
 
-async function eachOf<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+async function forEachConcurrently<T>(
+  items: readonly T[],
+  work: (item: T) => Promise<void>,
+): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
     while (next < items.length) await work(items[next++] as T);
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, worker));
+  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
 }
 
-/** Waits until all owners have the same of all keys, for at most 30 s, and judges what it is. */
-export async function compareAll(comparison: Comparison): Promise<void> {
-  const { nodes, histories, tally, alone } = comparison;
-  const limitMs = alone ? CONVERGED_MS : CONVERGED_LOADED_MS;
-  const { owners = nodes.running, sinceMs = performance.now(), mayBeAhead = false } = comparison;
-  const all = histories.known;
+/** Waits until all replicas agree on every key, then checks the values against the history. */
+export async function checkConvergence(check: ConvergenceCheck): Promise<void> {
+  const { nodes, histories, results, idleMachine } = check;
+  const limitMs = idleMachine ? CONVERGENCE_TIMEOUT_MS : BUSY_CONVERGENCE_TIMEOUT_MS;
+  const { owners = nodes.running, sinceMs = performance.now(), mayBeAhead = false } = check;
+  const all = histories.acknowledged;
   let differing: readonly History[] = all;
-  const found = new Map<History, Found>();
-  const look = async (): Promise<boolean> => {
+  const found = new Map<History, ReadResult>();
+  const hasConverged = async (): Promise<boolean> => {
     const still: History[] = [];
-    await eachOf(differing, async (history) => {
-      const held = await Promise.all(owners.map((n) => holding(nodes, n, history.key)));
-      const ahead = mayBeAhead ? held.filter(isAhead) : [];
-      const settled = held.filter((one) => !ahead.includes(one));
-      const [first = NOTHING] = settled;
+    await forEachConcurrently(differing, async (history) => {
+      const held = await Promise.all(owners.map((n) => tryReadLocal(nodes, n, history.key)));
+      const ahead = mayBeAhead ? held.filter(isFutureVersion) : [];
+      const settled = held.filter((copy) => !ahead.includes(copy));
+      const [first = ABSENT] = settled;
       found.set(history, ahead[0] ?? first);
-      // Only the one whose clock it was has it: else somebody took it too early.
-      const differ = ahead.length > 1 || settled.some((one) => one?.version !== first.version);
+      // Only the skewed node may hold a future version. A second copy was accepted too early.
+      const differ = ahead.length > 1 || settled.some((copy) => copy?.version !== first.version);
       if (differ) still.push(history);
     });
     differing = still;
     return still.length === 0;
   };
   try {
-    await until('all owners have the same', look, sinceMs + limitMs - performance.now());
-    tally.figures.convergedMs = Math.round(performance.now() - sinceMs);
+    await until('all replicas converge', hasConverged, sinceMs + limitMs - performance.now());
+    results.measurements.convergedMs = Math.round(performance.now() - sinceMs);
   } catch {
-    tally.problems.push(`after ${limitMs} ms owners differ in ${differing.length} keys`);
+    results.problems.push(`replicas still differ in ${differing.length} keys after ${limitMs} ms`);
   }
-  for (const history of all) bookKey(comparison, history, found.get(history) ?? NOTHING);
+  for (const history of all) checkKey(check, history, found.get(history) ?? ABSENT);
 }
 
-/** Nothing is what a node says while it does not answer, too: it is asked again. */
-async function holding(nodes: Nodes, n: number, key: string): Promise<Found | undefined> {
-  return nodes.holds(n, key).catch(() => undefined);
+/** Returns undefined if the node does not respond; the caller retries. */
+async function tryReadLocal(nodes: Nodes, n: number, key: string): Promise<ReadResult | undefined> {
+  return nodes.readLocal(n, key).catch(() => undefined);
 }
 
-function bookKey({ tally, lostNodeMs, alone }: Comparison, history: History, found: Found): void {
-  const verdict = history.judge(found);
-  if (verdict.kind === 'right') return;
-  if (verdict.kind === 'invented') {
-    tally.problems.push(`${history.key} in the end: ${history.whyNot(found.value)}`);
+function checkKey(
+  { results, lostNodeMs, idleMachine }: ConvergenceCheck,
+  history: History,
+  found: ReadResult,
+): void {
+  const verdict = history.checkFinal(found);
+  if (verdict.kind === 'ok') return;
+  if (verdict.kind === 'phantom') {
+    results.problems.push(
+      `${history.key} after convergence: ${history.explainPhantom(found.value)}`,
+    );
     return;
   }
-  // Only what was acknowledged at `one`, just when the node was lost, may be lost with it.
+  // The only permitted loss is a write acknowledged at `one` just as its node was killed.
   const lagMs = Math.round(Math.abs(verdict.atMs - (lostNodeMs ?? Number.POSITIVE_INFINITY)));
-  if (history.quorumVersion <= found.version && lagMs <= (alone ? LAG_MS : LAG_LOADED_MS)) {
-    tally.figures.lostInLag = (tally.figures.lostInLag ?? 0) + 1;
-    tally.figures.lagMs = Math.max(tally.figures.lagMs ?? 0, lagMs);
+  if (history.quorumVersion <= found.version && lagMs <= (idleMachine ? LAG_MS : BUSY_LAG_MS)) {
+    results.measurements.lostInLag = (results.measurements.lostInLag ?? 0) + 1;
+    results.measurements.lagMs = Math.max(results.measurements.lagMs ?? 0, lagMs);
     return;
   }
-  tally[verdict.kind]++;
+  results[verdict.kind]++;
 }
 
-/** Every change that was acknowledged at `quorum` is seen at `quorum`, by whomever is left. */
-export async function readAll(
+/** Checks that quorum reads see every write acknowledged at `quorum`. */
+export async function checkQuorumReads(
   client: Client,
-  { histories, tally }: Pick<Comparison, 'histories' | 'tally'>,
+  { histories, results }: Pick<ConvergenceCheck, 'histories' | 'results'>,
 ): Promise<void> {
-  const keys = histories.known.filter(({ quorumVersion }) => quorumVersion > 0n);
-  await eachOf(keys, async (history) => {
+  const keys = histories.acknowledged.filter(({ quorumVersion }) => quorumVersion > 0n);
+  await forEachConcurrently(keys, async (history) => {
     const options = { level: 'quorum', timeoutMs: 20_000 } as const;
     const found = await client.getWithMeta<string>(history.key, options);
-    const least = history.quorumVersion;
+    const minVersion = history.quorumVersion;
     const seen = { version: found?.version ?? 0n, value: found?.value };
-    const verdict = history.judgeRead(seen, least);
-    if (verdict === 'invented') {
-      tally.problems.push(`${history.key} at quorum: ${history.whyNot(seen.value)}`);
+    const verdict = history.checkRead(seen, minVersion);
+    if (verdict === 'phantom') {
+      results.problems.push(`${history.key} at quorum: ${history.explainPhantom(seen.value)}`);
     }
-    if (verdict === 'stale') tally[seen.value === undefined ? 'lost' : 'stale']++;
+    if (verdict === 'stale') results[seen.value === undefined ? 'lost' : 'stale']++;
   });
 }

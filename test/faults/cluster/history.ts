@@ -1,21 +1,20 @@
 /**
- * The oracle stands outside of the nodes, and knows of each key what was sent and what was
- * acknowledged, under which version. Writers may be several, and a write that nobody acknowledged
- * may happen at any later time, so order says little; versions say it all:
+ * The oracle: an external record, per key, of the values sent and the versions acknowledged. A key
+ * can have several writers, and an unacknowledged write may take effect at any later time, so the
+ * check uses versions rather than real-time order:
  *
- *   acknowledged  v3 v7 v5      then whoever looks has to find v7 or something above it,
- *   unknown       'x'           which has to be one of the values that were sent
+ *   acknowledged  v3 v7 v5      a read must return v7 or newer,
+ *   unknown       'x'           and its value must be one that was sent
  */
 import type { ConsistencyLevel } from '../../../src/client/index.js';
 
-/** What was found of a key; without a version there was nothing. */
-export interface Found {
+/** The result of a read. Version 0 means that the key is absent. */
+export interface ReadResult {
   readonly version: bigint;
   readonly value: string | undefined;
 }
 
-/** Nothing. */
-export const NOTHING: Found = { version: 0n, value: undefined };
+export const ABSENT: ReadResult = { version: 0n, value: undefined };
 
 interface Acknowledgement {
   readonly version: bigint;
@@ -23,70 +22,67 @@ interface Acknowledgement {
   readonly atMs: number;
 }
 
-/** What is wrong with what was found. */
 export type Verdict =
-  | { readonly kind: 'right' }
-  /** It lacks what was acknowledged at that time, on the clock of `performance.now`. */
+  | { readonly kind: 'ok' }
+  /** A write acknowledged at `atMs` (from `performance.now`) is missing. */
   | { readonly kind: 'lost' | 'stale'; readonly atMs: number }
-  | { readonly kind: 'invented' };
+  | { readonly kind: 'phantom' };
 
-const RIGHT: Verdict = { kind: 'right' };
+const OK: Verdict = { kind: 'ok' };
 
-/** One key. */
 export class History {
   readonly key: string;
   readonly #sent = new Set<string>();
-  /** Values that were refused for certain, and by whom. */
-  readonly #refused = new Map<string, string>();
+  /** Values that were definitely not written, with the error for each. */
+  readonly #rejected = new Map<string, string>();
   #acknowledged: Acknowledgement[] = [];
 
   constructor(key: string) {
     this.key = key;
   }
 
-  /** A value is sent. */
   send(value: string): void {
     this.#sent.add(value);
   }
 
-  /** It was refused for certain, in these words. */
-  withdraw(value: string, why: string): void {
+  /** Records that a write definitely did not take effect. */
+  reject(value: string, reason: string): void {
     this.#sent.delete(value);
-    this.#refused.set(value, why);
+    this.#rejected.set(value, reason);
   }
 
-  /** Why nobody should see a value. */
-  whyNot(value: string | undefined): string {
-    const why = this.#refused.get(value ?? '');
-    return why === undefined ? 'nobody wrote that' : `that was refused: ${why}`;
+  /** Explains why a value should never have been read. */
+  explainPhantom(value: string | undefined): string {
+    const reason = this.#rejected.get(value ?? '');
+    return reason === undefined
+      ? 'the value was never written'
+      : `the write was rejected: ${reason}`;
   }
 
-  /** It was acknowledged. */
   acknowledge(version: bigint, level: ConsistencyLevel): void {
     this.#acknowledged.push({ version, level, atMs: performance.now() });
-    // What is below another that is at least as strong will never be asked for.
-    if (this.#acknowledged.length > 64) this.#acknowledged = this.#strongest();
+    // Only the highest version at each consistency level matters.
+    if (this.#acknowledged.length > 64) this.#acknowledged = this.#highestPerLevel();
   }
 
-  #strongest(): Acknowledgement[] {
+  #highestPerLevel(): Acknowledgement[] {
     return (['one', 'quorum', 'all'] as const).flatMap((level) => {
-      const those = this.#acknowledged.filter((one) => one.level === level);
-      those.sort((a, b) => (a.version < b.version ? 1 : -1));
-      return those.slice(0, 1);
+      const acks = this.#acknowledged.filter((ack) => ack.level === level);
+      acks.sort((a, b) => (a.version < b.version ? 1 : -1));
+      return acks.slice(0, 1);
     });
   }
 
-  /** The key and the last value that was sent, which are ASCII. */
+  /** The size of the key and the last value sent. Both are ASCII. */
   get bytes(): number {
     return this.key.length + ([...this.#sent].at(-1)?.length ?? 0);
   }
 
-  /** Whether anything was acknowledged. */
-  get isKnown(): boolean {
+  get hasAck(): boolean {
     return this.#acknowledged.length > 0;
   }
 
-  /** The highest version that was acknowledged at `quorum` or above. */
+  /** The highest version acknowledged at `quorum` or `all`. */
   get quorumVersion(): bigint {
     let highest = 0n;
     for (const { version, level } of this.#acknowledged) {
@@ -95,27 +91,25 @@ export class History {
     return highest;
   }
 
-  /** Judges what is found when all is over. */
-  judge({ version, value }: Found): Verdict {
-    if (value !== undefined && !this.#sent.has(value)) return { kind: 'invented' };
-    const lacking = this.#acknowledged.filter((one) => one.version > version);
-    const [first] = lacking.sort((a, b) => a.atMs - b.atMs);
-    if (first === undefined) return RIGHT;
+  /** Checks the final value, after convergence. */
+  checkFinal({ version, value }: ReadResult): Verdict {
+    if (value !== undefined && !this.#sent.has(value)) return { kind: 'phantom' };
+    const missing = this.#acknowledged.filter((ack) => ack.version > version);
+    const [first] = missing.sort((a, b) => a.atMs - b.atMs);
+    if (first === undefined) return OK;
     return { kind: value === undefined ? 'lost' : 'stale', atMs: first.atMs };
   }
 
-  /** Judges what a read at `quorum` saw, which began when `least` was acknowledged. */
-  judgeRead({ version, value }: Found, least: bigint): 'right' | 'stale' | 'invented' {
-    if (value !== undefined && !this.#sent.has(value)) return 'invented';
-    return version < least ? 'stale' : 'right';
+  /** Checks a read that started after `minVersion` was acknowledged at `quorum`. */
+  checkRead({ version, value }: ReadResult, minVersion: bigint): 'ok' | 'stale' | 'phantom' {
+    if (value !== undefined && !this.#sent.has(value)) return 'phantom';
+    return version < minVersion ? 'stale' : 'ok';
   }
 }
 
-/** All keys. */
 export class Histories {
   readonly #keys = new Map<string, History>();
 
-  /** The history of a key. */
   of(key: string): History {
     let history = this.#keys.get(key);
     if (history === undefined) {
@@ -125,8 +119,8 @@ export class Histories {
     return history;
   }
 
-  /** The keys of which something was acknowledged. */
-  get known(): History[] {
-    return [...this.#keys.values()].filter(({ isKnown }) => isKnown);
+  /** The keys with at least one acknowledged write. */
+  get acknowledged(): History[] {
+    return [...this.#keys.values()].filter(({ hasAck }) => hasAck);
   }
 }

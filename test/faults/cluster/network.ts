@@ -1,39 +1,39 @@
 /**
- * A network on this machine: each node lives in a network namespace of its own, and a bridge joins
- * them with the test, which has the first address and can always reach everybody.
+ * A virtual network. Each node runs in its own network namespace, and a bridge connects them to the
+ * test process, which has the first address and can always reach every node.
  *
  *   node 1 ── eth0 ─┐
  *   node 2 ── eth0 ─┼─ bridge ── the test
  *   node 3 ── eth0 ─┘
  *
- * Nodes are cut off from each other by nftables: each namespace drops what comes from the other
- * side, and counts it. So a partition that nobody ran into can be told from one that happened.
+ * Partitions use nftables: each namespace drops and counts packets from the other side. The count
+ * proves that the partition affected traffic.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 
 const PREFIX = 'orlop-';
-/** Devices are gone some time after their namespace, so each network has names of its own. */
+/** Devices outlive their namespace briefly, so each network uses unique names. */
 let networks = 0;
 
-/** A set of nodes that reach each other. */
+/** The nodes on one side of a partition. */
 export type Side = readonly number[];
 
 function ip(...args: string[]): string {
   return execFileSync('ip', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
 }
 
-/** Why this machine has no such networks; nothing when it has. */
+/** The reason this machine cannot create such a network, or undefined. */
 export function networkProblem(): string | undefined {
-  if (process.getuid?.() !== 0) return 'network namespaces take root';
+  if (process.getuid?.() !== 0) return 'network namespaces require root';
   for (const [tool, flag] of [['ip', '-V'] as const, ['nft', '--version'] as const]) {
-    if (spawnSync(tool, [flag]).status !== 0) return `there is no ${tool}`;
+    if (spawnSync(tool, [flag]).status !== 0) return `${tool} is not installed`;
   }
   const name = `${PREFIX}${process.pid}-try`;
-  const made = spawnSync('ip', ['netns', 'add', name], { encoding: 'utf8' });
-  if (made.status !== 0) return `no network namespace can be made: ${made.stderr.trim()}`;
+  const created = spawnSync('ip', ['netns', 'add', name], { encoding: 'utf8' });
+  if (created.status !== 0) return `cannot create a network namespace: ${created.stderr.trim()}`;
   const rules = spawnSync('ip', ['netns', 'exec', name, 'nft', 'add', 'table', 'inet', 'try']);
   spawnSync('ip', ['netns', 'del', name]);
-  return rules.status === 0 ? undefined : 'nftables can not be used';
+  return rules.status === 0 ? undefined : 'nftables is not usable';
 }
 
 function isAlive(pid: number): boolean {
@@ -45,8 +45,8 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Removes what tests that were killed have left behind. */
-function sweep(): void {
+/** Removes namespaces and bridges leaked by killed test runs. */
+function removeLeaked(): void {
   for (const line of ip('netns', 'list').split('\n')) {
     const [, pid] = /^orlop-(\d+)-/.exec(line) ?? [];
     if (pid === undefined || isAlive(Number(pid))) continue;
@@ -57,21 +57,20 @@ function sweep(): void {
   }
 }
 
-/** The network of one scenario. */
 export class Network {
   readonly #serial = networks++;
   readonly #bridge = `ob${process.pid}x${this.#serial}`;
   readonly #subnet: string;
   readonly #count: number;
-  #isCut = false;
+  #isPartitioned = false;
   #open = true;
   readonly #atExit = (): void => this.close();
 
-  /** A network of so many nodes, numbered from 0. Throws where there is none to be had. */
+  /** Creates a network for nodes 0 to `count - 1`. */
   constructor(count: number) {
     this.#count = count;
     this.#subnet = `10.${64 + ((process.pid >> 8) & 63)}.${process.pid & 255}`;
-    sweep();
+    removeLeaked();
     process.once('exit', this.#atExit);
     try {
       ip('link', 'add', this.#bridge, 'type', 'bridge');
@@ -85,52 +84,51 @@ export class Network {
   }
 
   #addNode(n: number): void {
-    const [space, cable] = [this.#space(n), this.#cable(n)];
-    ip('netns', 'add', space);
-    ip('link', 'add', cable, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', space);
-    ip('link', 'set', cable, 'master', this.#bridge, 'up');
-    ip('-n', space, 'addr', 'add', `${this.addressOf(n)}/24`, 'dev', 'eth0');
-    for (const device of ['eth0', 'lo']) ip('-n', space, 'link', 'set', device, 'up');
+    const [namespace, veth] = [this.#namespace(n), this.#veth(n)];
+    ip('netns', 'add', namespace);
+    ip('link', 'add', veth, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace);
+    ip('link', 'set', veth, 'master', this.#bridge, 'up');
+    ip('-n', namespace, 'addr', 'add', `${this.addressOf(n)}/24`, 'dev', 'eth0');
+    for (const device of ['eth0', 'lo']) ip('-n', namespace, 'link', 'set', device, 'up');
   }
 
-  #space(n: number): string {
+  #namespace(n: number): string {
     return `${PREFIX}${process.pid}-${this.#serial}-${n}`;
   }
 
-  #cable(n: number): string {
+  #veth(n: number): string {
     return `on${process.pid}x${this.#serial}n${n}`;
   }
 
-  /** The address of a node. */
   addressOf(n: number): string {
     return `${this.#subnet}.${n + 2}`;
   }
 
-  /** What a program is started under to run at a node. */
+  /** The command prefix that runs a program in the node's namespace. */
   enter(n: number): string[] {
-    return ['ip', 'netns', 'exec', this.#space(n)];
+    return ['ip', 'netns', 'exec', this.#namespace(n)];
   }
 
-  /** Cuts sides off from each other, in both directions. */
-  cut(sides: readonly Side[]): void {
-    this.#isCut = true;
+  /** Partitions the sides from each other, in both directions. */
+  partition(sides: readonly Side[]): void {
+    this.#isPartitioned = true;
     for (const side of sides) {
       const others = sides.filter((other) => other !== side).flat();
       for (const n of side) {
         const drops = others.map((m) => `ip saddr ${this.addressOf(m)} counter drop`);
         const chain = `chain in { type filter hook input priority 0; ${drops.join('; ')}; };`;
-        ip('netns', 'exec', this.#space(n), 'nft', `table inet cut { ${chain} }`);
+        ip('netns', 'exec', this.#namespace(n), 'nft', `table inet cut { ${chain} }`);
       }
     }
   }
 
-  /** Lets all reach each other again; how many packets were dropped meanwhile. */
+  /** Removes the partition and returns the number of packets it dropped. */
   heal(): number {
-    if (!this.#isCut) return 0;
-    this.#isCut = false;
+    if (!this.#isPartitioned) return 0;
+    this.#isPartitioned = false;
     let dropped = 0;
     for (let n = 0; n < this.#count; n++) {
-      const args = ['netns', 'exec', this.#space(n), 'nft'];
+      const args = ['netns', 'exec', this.#namespace(n), 'nft'];
       const { stdout } = spawnSync('ip', [...args, 'list', 'table', 'inet', 'cut']);
       for (const [, packets] of String(stdout).matchAll(/packets (\d+)/g)) {
         dropped += Number(packets);
@@ -140,14 +138,14 @@ export class Network {
     return dropped;
   }
 
-  /** Takes the network down; its nodes have to have ended. */
+  /** Tears down the network. Its nodes must have exited. */
   close(): void {
     if (!this.#open) return;
     this.#open = false;
     process.off('exit', this.#atExit);
     for (let n = 0; n < this.#count; n++) {
-      spawnSync('ip', ['link', 'del', this.#cable(n)]);
-      spawnSync('ip', ['netns', 'del', this.#space(n)]);
+      spawnSync('ip', ['link', 'del', this.#veth(n)]);
+      spawnSync('ip', ['netns', 'del', this.#namespace(n)]);
     }
     spawnSync('ip', ['link', 'del', this.#bridge]);
   }

@@ -1,6 +1,6 @@
 /**
- * Clocks that are off, one node's without the others': libfaketime shifts what a process is told of
- * the time of day, and reads again every second by how much. Timers and steady clocks it leaves.
+ * Per-node clock skew. libfaketime shifts the wall clock of a process by an offset that it rereads
+ * from a file every second. Timers and monotonic clocks are unaffected.
  */
 import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,26 +9,25 @@ import { join } from 'node:path';
 const LIBRARIES = '/usr/lib';
 const LIBRARY = 'faketime/libfaketimeMT.so.1';
 
-function library(): string | undefined {
+function findLibrary(): string | undefined {
   if (!existsSync(LIBRARIES)) return undefined;
-  const places = ['', ...readdirSync(LIBRARIES)].map((place) => join(LIBRARIES, place, LIBRARY));
-  return places.find((place) => existsSync(place));
+  const paths = ['', ...readdirSync(LIBRARIES)].map((path) => join(LIBRARIES, path, LIBRARY));
+  return paths.find((path) => existsSync(path));
 }
 
-/** Why clocks can't be shifted here; nothing when they can. */
+/** The reason clocks cannot be shifted on this machine, or undefined. */
 export function skewProblem(): string | undefined {
-  return library() === undefined ? 'there is no libfaketime' : undefined;
+  return findLibrary() === undefined ? 'libfaketime is not installed' : undefined;
 }
 
-/** The clocks of some nodes. */
 export class Skew {
   readonly #folder = mkdtempSync(join(tmpdir(), 'orlop-skew-'));
 
-  /** What a node is started with; its clock is off by so much at first. */
-  environment(n: number, offMs = 0): Readonly<Record<string, string>> {
-    this.set(n, offMs);
+  /** The environment variables for node `n`, with an initial clock offset. */
+  environment(n: number, offsetMs = 0): Readonly<Record<string, string>> {
+    this.set(n, offsetMs);
     return {
-      LD_PRELOAD: library() ?? '',
+      LD_PRELOAD: findLibrary() ?? '',
       FAKETIME_TIMESTAMP_FILE: this.#file(n),
       FAKETIME_CACHE_DURATION: '1',
       FAKETIME_DONT_FAKE_MONOTONIC: '1',
@@ -39,11 +38,11 @@ export class Skew {
     return join(this.#folder, String(n));
   }
 
-  /** Puts the clock of a node off by so much. */
-  set(n: number, offMs: number): void {
+  /** Changes the clock offset of node `n`. */
+  set(n: number, offsetMs: number): void {
     const file = this.#file(n);
-    // Moved into place: a process reads it at any time, and takes half of it for a time, too.
-    writeFileSync(`${file}.new`, `${offMs < 0 ? '-' : '+'}${Math.abs(offMs) / 1000}`);
+    // Rename atomically: libfaketime may read at any moment and would accept a partial value.
+    writeFileSync(`${file}.new`, `${offsetMs < 0 ? '-' : '+'}${Math.abs(offsetMs) / 1000}`);
     renameSync(`${file}.new`, file);
   }
 

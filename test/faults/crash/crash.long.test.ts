@@ -1,32 +1,32 @@
-/** The small numbers of what `npm run test:crash` runs in full. */
+/** The short version of `npm run test:crash`, and checks that the suite can fail. */
 import { expect, test } from 'vitest';
 import { effort, seed } from '../../support/seed.js';
-import { book, bookOrder, emptyTally, KeyOracle, type Tally } from './oracle.js';
-import { type Amount, isClean, runScenario, SCENARIOS } from './scenarios/index.js';
-import { goOff } from './scenarios/off.js';
+import { checkPrefix, emptyResults, KeyOracle, type Results, recordVerdict } from './oracle.js';
+import { isClean, type RunOptions, runScenario, SCENARIOS } from './scenarios/index.js';
+import { simulatePowerLoss } from './scenarios/simulatedPowerLoss.js';
 
-test.each(SCENARIOS)('a log survives $name', async (scenario) => {
-  const count = Math.max(scenario.least ?? 1, Math.ceil(scenario.small * effort));
-  const tally = await runScenario(scenario, { seed, count });
-  if (tally === undefined) return;
+test.each(SCENARIOS)('the data log survives $name', async (scenario) => {
+  const count = Math.max(scenario.minCount ?? 1, Math.ceil(scenario.small * effort));
+  const results = await runScenario(scenario, { seed, count });
+  if (results === undefined) return;
   const again = `npm run test:crash -- --scenario ${scenario.name} --small --seed ${seed}`;
-  const problems = tally.problems.slice(0, 20).join('\n');
-  expect(isClean(tally), `${problems}\nagain with: ${again}`).toBe(true);
+  const problems = results.problems.slice(0, 20).join('\n');
+  expect(isClean(results), `${problems}\nreproduce with: ${again}`).toBe(true);
 });
 
-/** What is booked when a key is found in a state after a crash at 1000 ms of some clock. */
+/** The lost, stale and failed counts when a key holds `found` after a crash. */
 function told(found: string | undefined, sinceCrash: number, allowedMs = 0): unknown {
   const oracle = new KeyOracle('key');
-  oracle.send('1').confirm();
-  oracle.send('2').confirm();
+  oracle.send('1').acknowledge();
+  oracle.send('2').acknowledge();
   oracle.send('3');
-  oracle.send('4').withdraw();
-  const tally = emptyTally();
-  book(tally, 'key', oracle.check(found), performance.now() + sinceCrash, allowedMs);
-  return [tally.lost, tally.stale, tally.failed];
+  oracle.send('4').reject();
+  const results = emptyResults();
+  recordVerdict(results, 'key', oracle.check(found), performance.now() + sinceCrash, allowedMs);
+  return [results.lost, results.stale, results.failed];
 }
 
-test('the oracle tells every kind of wrong', () => {
+test('the oracle detects lost, stale and phantom values', () => {
   expect(told('3', 0)).toEqual([0, 0, 0]);
   expect(told('2', 0)).toEqual([0, 0, 0]);
   expect(told('1', 0)).toEqual([0, 1, 0]);
@@ -34,72 +34,72 @@ test('the oracle tells every kind of wrong', () => {
   expect(told('4', 0)).toEqual([0, 0, 1]);
   expect(told('1', 800, 1000)).toEqual([0, 0, 0]);
   expect(told('1', 1200, 1000)).toEqual([0, 1, 0]);
-  // Confirmed after the crash, but before the node was gone.
+  // Acknowledged after the crash began, but before the node exited.
   expect(told('1', -5)).toEqual([0, 1, 0]);
 });
 
-test('what was sent after something that is lost must be lost, too', () => {
-  const tally = emptyTally();
-  const told = { kind: 'right', key: 'a' } as const;
-  bookOrder(tally, [
+test('a write sent after a lost write must also be lost', () => {
+  const results = emptyResults();
+  const told = { kind: 'ok', key: 'a' } as const;
+  checkPrefix(results, [
     { ...told, foundMs: 20 },
     { kind: 'lost', key: 'b', lostMs: 20 },
   ]);
-  expect(tally.problems).toEqual([]);
-  bookOrder(tally, [
+  expect(results.problems).toEqual([]);
+  checkPrefix(results, [
     { ...told, foundMs: 25 },
     { kind: 'lost', key: 'b', lostMs: 20 },
   ]);
-  expect(tally.problems).toEqual(['a has what was sent 5 ms after a change that is lost']);
+  expect(results.problems).toEqual(['a holds a value sent 5 ms after a lost write']);
 });
 
-test('what was evicted may be absent and come back, but never older', () => {
+test('an evicted key may be absent and reappear, but never with an older value', () => {
   const oracle = new KeyOracle('key', 'old');
-  oracle.send('1').confirm();
+  oracle.send('1').acknowledge();
   oracle.send('2');
-  expect(oracle.check(undefined, true).kind).toBe('right');
-  expect(oracle.check(undefined).kind).toBe('invented');
+  expect(oracle.check(undefined, true).kind).toBe('ok');
+  expect(oracle.check(undefined).kind).toBe('phantom');
   for (const [found, kind] of [
-    ['1', 'right'],
-    ['2', 'right'],
-    ['old', 'invented'],
+    ['1', 'ok'],
+    ['2', 'ok'],
+    ['old', 'phantom'],
   ] as const) {
     const again = new KeyOracle('key', 'old');
-    again.send('1').confirm();
+    again.send('1').acknowledge();
     again.send('2');
     again.check(undefined, true);
     expect(again.check(found, true).kind).toBe(kind);
   }
 });
 
-test('a disk that does not sync is found out', async () => {
-  const tally = await goOff({ seed, ways: 1, honest: false });
-  expect(tally.problems.length).toBeGreaterThan(10);
+test('detects a disk that ignores fsync', async () => {
+  const results = await simulatePowerLoss({ seed, patterns: 1, syncWorks: false });
+  expect(results.problems.length).toBeGreaterThan(10);
 });
 
-test('a deleted key that comes back is stale', () => {
+test('a deleted key that reappears is stale', () => {
   const oracle = new KeyOracle('key', 'old');
-  oracle.send(undefined).confirm();
+  oracle.send(undefined).acknowledge();
   expect(oracle.check('old').kind).toBe('stale');
-  expect(oracle.check('old').kind).toBe('right');
+  expect(oracle.check('old').kind).toBe('ok');
 });
 
-test('a fault that never fired is a failure, and so is a machine that cannot run it', async () => {
-  const idle = { name: 'idle', small: 1, large: 1, run: async () => emptyTally() };
+test('a run without a fault fails, as does an unsupported machine', async () => {
+  const idle = { name: 'idle', small: 1, large: 1, run: async () => emptyResults() };
   const amount = { seed, count: 1 };
   expect((await runScenario(idle, amount))?.problems).toEqual(['no fault fired']);
-  const tally = { ...emptyTally(), faultsFired: 1 };
-  const blind = await runScenario({ ...idle, run: async () => tally }, amount);
-  expect(blind?.problems).toEqual(['nothing was checked']);
-  const unable = await runScenario({ ...idle, problem: () => 'no disk' }, amount);
-  expect(unable?.failed).toBe(process.env.ORLOP_ALLOW_SKIP === '1' ? undefined : 1);
+  const results = { ...emptyResults(), faultsFired: 1 };
+  const unchecked = await runScenario({ ...idle, run: async () => results }, amount);
+  expect(unchecked?.problems).toEqual(['nothing was checked']);
+  const unsupported = await runScenario({ ...idle, problem: () => 'no disk' }, amount);
+  expect(unsupported?.failed).toBe(process.env.ORLOP_ALLOW_SKIP === '1' ? undefined : 1);
 });
 
-test('a run that proves nothing is followed by others, until one does or fails', async () => {
-  const proof = { ...emptyTally(), acked: 1, checks: 1, faultsFired: 1 };
-  const lastOf = async (last: Tally): Promise<unknown> => {
+test('an inconclusive run is retried with the next seeds', async () => {
+  const proof = { ...emptyResults(), acked: 1, checks: 1, faultsFired: 1 };
+  const lastOf = async (last: Results): Promise<unknown> => {
     const seeds: number[] = [];
-    const run = async ({ seed }: Amount): Promise<Tally> => {
+    const run = async ({ seed }: RunOptions): Promise<Results> => {
       return seeds.push(seed) < 3 ? { ...proof, acked: 0 } : last;
     };
     const scenario = { name: 'idle', small: 1, large: 1, run };

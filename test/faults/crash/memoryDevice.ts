@@ -1,8 +1,7 @@
 /**
- * Files in memory that know what a loss of power leaves of them: of each file what it had when it
- * was last synced, under the names that its folder had when that was last synced. What was written
- * since then may be there or not, block by block, and names that changed since then may be the old
- * or the new ones.
+ * An in-memory file system that simulates power loss. File contents are durable once the file is
+ * synced, and names once their directory is synced. Each sector written since then may or may not
+ * survive, and the directory may have either its old or its new entries.
  *
  *   written  │ now: names ─▶ bytes │ ── sync, syncFolder ──▶ │ on disk: names ─▶ bytes │
  */
@@ -10,26 +9,25 @@ import { basename, dirname } from 'node:path';
 import type { Random } from '../../../src/base/random.js';
 import type { Device, DeviceFile } from '../../../src/persistence/disk/device.js';
 
-/** What a device without power loses together. */
+/** The unit of atomic writes. */
 const SECTOR_BYTES = 512;
 
-/** Thrown by every call from the one on at which the machine went off. */
-export class MachineOff extends Error {}
+/** Thrown by every mutating call from the moment of the power loss. */
+export class PowerLossError extends Error {}
 
 function missing(path: string): Error {
   return Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' });
 }
 
-/** A file: its bytes now, and those on disk. */
 class MemoryFile implements DeviceFile {
   bytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
   onDisk: Uint8Array<ArrayBuffer> = new Uint8Array(0);
-  readonly #step: () => void;
-  readonly #honest: () => boolean;
+  readonly #countCall: () => void;
+  readonly #syncWorks: () => boolean;
 
-  constructor(step: () => void, honest: () => boolean) {
-    this.#step = step;
-    this.#honest = honest;
+  constructor(countCall: () => void, syncWorks: () => boolean) {
+    this.#countCall = countCall;
+    this.#syncWorks = syncWorks;
   }
 
   size(): number {
@@ -43,30 +41,28 @@ class MemoryFile implements DeviceFile {
   }
 
   write(bytes: Uint8Array, at: number, length: number, offset: number): number {
-    this.#step();
+    this.#countCall();
     this.bytes = resized(this.bytes, Math.max(this.bytes.length, offset + length));
     this.bytes.set(bytes.subarray(at, at + length), offset);
     return length;
   }
 
   truncate(bytes: number): void {
-    this.#step();
+    this.#countCall();
     this.bytes = resized(this.bytes, bytes);
   }
 
   sync(): void {
-    this.#step();
-    if (this.#honest()) this.onDisk = this.bytes.slice();
+    this.#countCall();
+    if (this.#syncWorks()) this.onDisk = this.bytes.slice();
   }
 
-  close(): void {
-    // There is nothing to let go of.
-  }
+  close(): void {}
 
-  /** What the disk may have: each sector as it was at the last sync, or as it is now. */
-  remains(random: Random): Uint8Array<ArrayBuffer> {
+  /** The contents after power loss: each sector is either as last synced or as last written. */
+  afterPowerLoss(random: Random): Uint8Array<ArrayBuffer> {
     const { bytes, onDisk } = this;
-    // Often the length reaches the disk before what is in the file does.
+    // The file length often reaches the disk before the data does.
     const length = random.below(2) === 0 ? bytes.length : random.below(bytes.length + 1);
     const kept = resized(onDisk, Math.max(onDisk.length, length));
     for (let at = 0; at < kept.length; at += SECTOR_BYTES) {
@@ -77,71 +73,70 @@ class MemoryFile implements DeviceFile {
   }
 }
 
-/** A copy of other length, filled up with zeros. */
+/** Returns a truncated or zero-padded copy. */
 function resized(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
   const copy = new Uint8Array(length);
   copy.set(bytes.subarray(0, length));
   return copy;
 }
 
-/** A device in memory; see the top of this file. */
 export class MemoryDevice implements Device {
-  /** Calls so far that change anything. */
+  /** The number of mutating calls so far. */
   calls = 0;
-  /** The machine goes off at this call, before it is made. */
-  offAt = Number.POSITIVE_INFINITY;
-  /** Whether a sync does what it says. */
-  honest = true;
-  readonly #now = new Map<string, MemoryFile>();
+  /** Power is lost just before this call. */
+  powerLossAt = Number.POSITIVE_INFINITY;
+  /** If false, syncing a file does nothing. */
+  syncWorks = true;
+  readonly #current = new Map<string, MemoryFile>();
   readonly #onDisk = new Map<string, MemoryFile>();
 
-  readonly #step = (): void => {
+  readonly #countCall = (): void => {
     this.calls++;
-    if (this.calls >= this.offAt) throw new MachineOff('the machine is off');
+    if (this.calls >= this.powerLossAt) throw new PowerLossError('simulated power loss');
   };
 
   #newFile(): MemoryFile {
-    return new MemoryFile(this.#step, () => this.honest);
+    return new MemoryFile(this.#countCall, () => this.syncWorks);
   }
 
-  /** The bytes of a file; not to be changed. */
+  /** The contents of a file. Do not modify them. */
   get(path: string): Uint8Array {
     return this.#find(path).bytes;
   }
 
-  /** Puts a file there, a copy of `bytes`, on disk. */
+  /** Creates a durable file with a copy of `bytes`. */
   put(path: string, bytes: Uint8Array): void {
     const file = this.#newFile();
     file.bytes = bytes.slice();
     file.onDisk = file.bytes.slice();
-    this.#now.set(path, file);
+    this.#current.set(path, file);
     this.#onDisk.set(path, file);
   }
 
-  /** The device as a loss of power leaves it. */
+  /** A copy of the device after a power loss. */
   afterPowerLoss(random: Random): MemoryDevice {
     const device = new MemoryDevice();
-    // Changes of names reach the disk by themselves some time.
-    const names = random.below(2) === 0 ? this.#onDisk : this.#now;
-    for (const [path, file] of names) device.put(path, file.remains(random));
+    // Directory changes may also reach the disk without a sync.
+    const names = random.below(2) === 0 ? this.#onDisk : this.#current;
+    for (const [path, file] of names) device.put(path, file.afterPowerLoss(random));
     return device;
   }
 
-  /** The device as it is when only the process is killed. */
+  /** A copy of the device after a process kill, which loses no writes. */
   afterKill(): MemoryDevice {
     const device = new MemoryDevice();
-    for (const [path, file] of this.#now) device.put(path, file.bytes);
+    for (const [path, file] of this.#current) device.put(path, file.bytes);
     return device;
   }
 
   #find(path: string): MemoryFile {
-    const file = this.#now.get(path);
+    const file = this.#current.get(path);
     if (file === undefined) throw missing(path);
     return file;
   }
 
   makeFolder(): void {
-    // Files are found by their paths alone.
+    // Directories are implicit in the paths.
   }
 
   freeBytes(): number {
@@ -149,7 +144,7 @@ export class MemoryDevice implements Device {
   }
 
   list(folder: string): string[] {
-    const paths = [...this.#now.keys()].filter((path) => dirname(path) === folder);
+    const paths = [...this.#current.keys()].filter((path) => dirname(path) === folder);
     return paths.map((path) => basename(path));
   }
 
@@ -162,28 +157,28 @@ export class MemoryDevice implements Device {
   }
 
   create(path: string): DeviceFile {
-    this.#step();
+    this.#countCall();
     const file = this.#newFile();
-    this.#now.set(path, file);
+    this.#current.set(path, file);
     return file;
   }
 
   rename(from: string, to: string): void {
-    this.#step();
-    this.#now.set(to, this.#find(from));
-    this.#now.delete(from);
+    this.#countCall();
+    this.#current.set(to, this.#find(from));
+    this.#current.delete(from);
   }
 
   remove(path: string): void {
-    this.#step();
+    this.#countCall();
     this.#find(path);
-    this.#now.delete(path);
+    this.#current.delete(path);
   }
 
   syncFolder(folder: string): void {
-    this.#step();
+    this.#countCall();
     const inFolder = (path: string): boolean => dirname(path) === folder;
     for (const path of [...this.#onDisk.keys()].filter(inFolder)) this.#onDisk.delete(path);
-    for (const [path, file] of this.#now) if (inFolder(path)) this.#onDisk.set(path, file);
+    for (const [path, file] of this.#current) if (inFolder(path)) this.#onDisk.set(path, file);
   }
 }

@@ -1,173 +1,164 @@
 /**
- * The oracle stands outside of the node and knows what each key may hold. A key has one writer,
- * which does one thing at a time, so what was done to it is a list of states:
+ * The oracle: an external record of the values that each key may hold. A key has a single
+ * sequential writer, so its history is a list of states:
  *
- *   checked │ confirmed │ confirmed │ sent, not answered
- *      0          1           2             3
+ *   checked │ acknowledged │ acknowledged │ in flight
+ *      0            1              2            3
  *
- * After a crash the key must be at one of them. At 2 or 3 all is well. At 0 or 1 something that was
- * confirmed is lost, and an older value is back. At none of them it holds what nobody wrote.
+ * After a crash the key must be in state 2 or 3. State 0 or 1 means that an acknowledged write was
+ * lost. Any other value is a phantom.
  */
 
-/** A value, or nothing when the key is absent. */
+/** A value, or undefined if the key is absent. */
 export type State = string | undefined;
 
-/** One thing that was done to a key. */
-interface Deed {
+interface Write {
   readonly state: State;
-  /** When it was sent, on the clock of the test in milliseconds. */
+  /** Timestamps are from `performance.now`. */
   readonly sentMs: number;
-  /** When it was confirmed, on the clock of the test in milliseconds. */
-  confirmedMs: number | undefined;
+  ackedMs: number | undefined;
 }
 
-/** What was sent, and waits for its answer. */
-export interface Sent {
-  /** It was confirmed, now. */
-  confirm(): void;
-  /** It was certainly not done. */
-  withdraw(): void;
+/** A write that awaits its response. */
+export interface PendingWrite {
+  acknowledge(): void;
+  /** The write definitely did not take effect. */
+  reject(): void;
 }
 
-/** What a key is found to be after a crash. */
 export interface Verdict {
   /**
-   * `right`; confirmed changes are gone, and with them the key (`lost`), or an older value is there
-   * (`stale`); or it holds what was never written, or was overwritten before the last check.
+   * `lost` and `stale` mean that acknowledged writes are gone, leaving the key absent or with an
+   * older value. A `phantom` was never written, or was overwritten before the previous check.
    */
-  readonly kind: 'right' | 'lost' | 'stale' | 'invented';
-  /** When the first confirmed change was confirmed that is gone. */
+  readonly kind: 'ok' | 'lost' | 'stale' | 'phantom';
+  /** When the earliest lost write was acknowledged. */
   readonly lostMs?: number | undefined;
-  /** When the value that is there was sent. */
+  /** When the recovered value was sent. */
   readonly foundMs?: number | undefined;
 }
 
-/** One key. */
 export class KeyOracle {
   readonly key: string;
-  #deeds: Deed[];
+  #writes: Write[];
 
-  /** A key that is absent, unless it is known to hold something. */
+  /** The key starts out absent unless `state` is given. */
   constructor(key: string, state?: State) {
     this.key = key;
-    this.#deeds = [{ state, sentMs: 0, confirmedMs: 0 }];
+    this.#writes = [{ state, sentMs: 0, ackedMs: 0 }];
   }
 
-  /** Another that knows the same, to judge another end of the same run. */
+  /** Returns a copy, for checking another outcome of the same run. */
   copy(): KeyOracle {
     const copy = new KeyOracle(this.key);
-    copy.#deeds = [...this.#deeds];
+    copy.#writes = [...this.#writes];
     return copy;
   }
 
-  /** What the key holds when everything sent so far was done. */
+  /** The state once all writes sent so far have taken effect. */
   get state(): State {
-    return this.#deeds.at(-1)?.state;
+    return this.#writes.at(-1)?.state;
   }
 
-  /** Something that leads to `state` is sent. */
-  send(state: State): Sent {
-    const deed: Deed = { state, sentMs: performance.now(), confirmedMs: undefined };
-    this.#deeds.push(deed);
+  /** Records a write that results in `state`. */
+  send(state: State): PendingWrite {
+    const write: Write = { state, sentMs: performance.now(), ackedMs: undefined };
+    this.#writes.push(write);
     return {
-      confirm: () => {
-        deed.confirmedMs ??= performance.now();
+      acknowledge: () => {
+        write.ackedMs ??= performance.now();
       },
-      withdraw: () => {
-        this.#deeds = this.#deeds.filter((other) => other !== deed);
+      reject: () => {
+        this.#writes = this.#writes.filter((other) => other !== write);
       },
     };
   }
 
   /**
-   * Judges what the key holds after a crash, and starts from there. A key that the memory may have
-   * evicted may be absent, and be there again after the next start, as it was when it was evicted.
+   * Checks the state found after a crash and makes it the new baseline. With `mayEvict`, the key
+   * may be absent and reappear after the next restart with the value it had when it was evicted.
    */
-  check(found: State, mayForget = false): Verdict {
-    const deeds = this.#deeds;
-    if (mayForget && found === undefined) {
-      this.#deeds = deeds.slice(
-        deeds.findLastIndex(({ confirmedMs }) => confirmedMs !== undefined),
-      );
-      return { kind: 'right' };
+  check(found: State, mayEvict = false): Verdict {
+    const writes = this.#writes;
+    if (mayEvict && found === undefined) {
+      this.#writes = writes.slice(writes.findLastIndex(({ ackedMs }) => ackedMs !== undefined));
+      return { kind: 'ok' };
     }
-    this.#deeds = [{ state: found, sentMs: 0, confirmedMs: 0 }];
-    const at = deeds.findLastIndex(({ state }) => state === found);
-    if (at < 0) return { kind: 'invented' };
-    const lost = deeds.slice(at + 1).find(({ confirmedMs }) => confirmedMs !== undefined);
-    // Values are unique; that a key is absent may be the work of any of its deletes.
-    const foundMs = found === undefined ? undefined : deeds[at]?.sentMs;
-    if (lost === undefined) return { kind: 'right', foundMs };
-    return { kind: found === undefined ? 'lost' : 'stale', lostMs: lost.confirmedMs, foundMs };
+    this.#writes = [{ state: found, sentMs: 0, ackedMs: 0 }];
+    const at = writes.findLastIndex(({ state }) => state === found);
+    if (at < 0) return { kind: 'phantom' };
+    const lost = writes.slice(at + 1).find(({ ackedMs }) => ackedMs !== undefined);
+    // Values are unique, but an absent key could result from any of its deletes.
+    const foundMs = found === undefined ? undefined : writes[at]?.sentMs;
+    if (lost === undefined) return { kind: 'ok', foundMs };
+    return { kind: found === undefined ? 'lost' : 'stale', lostMs: lost.ackedMs, foundMs };
   }
 }
 
-/** What checks found over all keys. */
-export interface Tally {
-  /** Confirmed changes. */
+export interface Results {
+  /** Acknowledged writes. */
   acked: number;
-  /** Keys whose confirmed value is gone, and keys that hold an older one. */
+  /** Keys that lost an acknowledged value, and keys that hold an older one. */
   lost: number;
   stale: number;
-  /** Keys that hold what nobody wrote, and whatever else went wrong. */
+  /** Phantom values and all other failures. */
   failed: number;
   faultsFired: number;
-  /** Times that the node came back, and everything it held was looked at. */
+  /** Recoveries after which all keys were checked. */
   checks: number;
-  /** The longest time before a crash of which confirmed changes were lost, in milliseconds. */
+  /** The longest time from the acknowledgement of a lost write to the crash. */
   lossMs: number;
-  /** What went wrong, in words. */
   problems: string[];
 }
 
-/** Nothing found yet. */
-export function emptyTally(): Tally {
-  const figures = { acked: 0, lost: 0, stale: 0, failed: 0, faultsFired: 0 };
-  return { ...figures, checks: 0, lossMs: 0, problems: [] };
+export function emptyResults(): Results {
+  const counts = { acked: 0, lost: 0, stale: 0, failed: 0, faultsFired: 0 };
+  return { ...counts, checks: 0, lossMs: 0, problems: [] };
 }
 
-/** Books that something went wrong that is neither a loss nor an old value. */
-export function bookFailure(tally: Tally, problem: string): void {
-  tally.failed++;
-  tally.problems.push(problem);
+/** Records a failure other than a lost or stale value. */
+export function recordFailure(results: Results, problem: string): void {
+  results.failed++;
+  results.problems.push(problem);
 }
 
 /**
- * Books a verdict. A loss of what was confirmed at most `allowedMs` before the crash is allowed,
- * but measured.
+ * Records a verdict. Losing a write acknowledged at most `allowedMs` before the crash is permitted,
+ * but still measured.
  */
-export function book(
-  tally: Tally,
+export function recordVerdict(
+  results: Results,
   key: string,
   verdict: Verdict,
   crashMs: number,
   allowedMs: number,
 ): void {
-  if (verdict.kind === 'right') return;
-  if (verdict.kind === 'invented') {
-    bookFailure(tally, `${key} holds what nobody wrote`);
+  if (verdict.kind === 'ok') return;
+  if (verdict.kind === 'phantom') {
+    recordFailure(results, `${key} holds a value that was never written`);
     return;
   }
   const lossMs = crashMs - (verdict.lostMs ?? 0);
-  tally.lossMs = Math.max(tally.lossMs, lossMs);
+  results.lossMs = Math.max(results.lossMs, lossMs);
   if (allowedMs > 0 && lossMs <= allowedMs) return;
-  tally[verdict.kind]++;
-  tally.problems.push(`${key} lost what was confirmed ${Math.round(lossMs)} ms before the crash`);
+  results[verdict.kind]++;
+  results.problems.push(
+    `${key} lost a write acknowledged ${Math.round(lossMs)} ms before the crash`,
+  );
 }
 
 /**
- * Books what is there although it was sent after something was confirmed that is gone: what comes
- * back must be all that was done up to some moment, and nothing of what was done later. So it is as
- * long as one thread of the node does everything.
+ * Checks that recovery restored a prefix of the history: no surviving value may have been sent
+ * after a lost write was acknowledged. This holds only for a node with a single I/O thread.
  */
-export function bookOrder(
-  tally: Tally,
+export function checkPrefix(
+  results: Results,
   verdicts: readonly (Verdict & { readonly key: string })[],
 ): void {
   const lostMs = Math.min(...verdicts.map((verdict) => verdict.lostMs ?? Number.POSITIVE_INFINITY));
   for (const { key, foundMs = 0 } of verdicts) {
     if (foundMs <= lostMs) continue;
     const laterMs = Math.round(foundMs - lostMs);
-    bookFailure(tally, `${key} has what was sent ${laterMs} ms after a change that is lost`);
+    recordFailure(results, `${key} holds a value sent ${laterMs} ms after a lost write`);
   }
 }

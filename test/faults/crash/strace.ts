@@ -1,8 +1,8 @@
-/** strace makes calls of the kernel fail, or kills who makes them, at a call that is picked. */
+/** Uses strace to fail a chosen system call, or to kill the process at that call. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
-/** The calls that change files. */
+/** The system calls that modify files. */
 export const CALLS = [
   'write',
   'writev',
@@ -14,43 +14,41 @@ export const CALLS = [
   'unlink',
   'ftruncate',
 ] as const;
-/** One of them. */
 export type CallName = (typeof CALLS)[number];
 
-/** What happens at one call: `signal=KILL` instead of it, or `error=EIO`. */
+/** A fault at one call. `action` is `signal=KILL` or an error such as `error=EIO`. */
 export interface Injection {
   readonly call: CallName;
-  /** The file that it is made to. */
   readonly path: string;
-  /** The so manieth that a thread makes to that file, from 1. */
+  /** The 1-based index of the call, counted per thread and file. */
   readonly when: number;
-  readonly what: string;
+  readonly action: string;
 }
 
 const BASE = ['strace', '-f', '-qq'];
 
-/** Runs a program with one call made to fail; `file` gets what became of the calls. */
-export function injecting({ call, path, when, what }: Injection, file: string): string[] {
-  const inject = `inject=${call}:${what}:when=${when}`;
+/** A command prefix that injects the fault and writes the trace to `file`. */
+export function injecting({ call, path, when, action }: Injection, file: string): string[] {
+  const inject = `inject=${call}:${action}:when=${when}`;
   return [...BASE, '-o', file, '-P', path, '-e', `trace=${call}`, '-e', inject];
 }
 
-/** Whether a call failed that `injecting` was to make fail. */
+/** Whether the trace shows that an error was injected. */
 export function didFail(file: string): boolean {
   return readFileSync(file, 'utf8').includes('(INJECTED)');
 }
 
-/** Runs a program and writes down which calls it makes to which files. */
-export function counting(file: string): string[] {
+/** A command prefix that traces file-modifying calls to `file`. */
+export function tracing(file: string): string[] {
   return [...BASE, '-y', '-o', file, '-e', `trace=${CALLS.join(',')}`];
 }
 
-/** A call that can be met again. */
-export type Call = Omit<Injection, 'what'>;
+/** Identifies a call across runs. */
+export type Call = Omit<Injection, 'action'>;
 
 /**
- * What `counting` wrote down of files below `folder`, one after the other. Of two threads that make
- * the same call to the same file, the first that gets so far meets the fault.
+ * Parses the calls on files under `folder` from a trace. If two threads make the same call on the
+ * same file, the fault hits the first one to reach that count.
  */
 export function callsIn(file: string, folder: string): readonly Call[] {
   const counts = new Map<string, number>();
@@ -68,7 +66,7 @@ export function callsIn(file: string, folder: string): readonly Call[] {
   return [...found.values()];
 }
 
-/** Why this machine has no use for strace; nothing when it has. */
+/** The reason strace is unusable on this machine, or undefined. */
 export function straceProblem(): string | undefined {
   try {
     execFileSync('strace', ['-f', '-qq', '-o', '/dev/null', 'true'], { stdio: 'pipe' });

@@ -1,74 +1,71 @@
-/** Writers that keep a node busy until it dies, and tell their oracles what they do. */
+/** Writers that load a node until it dies and record every write in the oracle. */
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { FLAG_IF_ABSENT, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../../src/protocol/wire.js';
 import { type DecodedResponse, RawSocket } from '../../e2e/support/rawSocket.js';
-import { bookFailure, KeyOracle, type Sent, type State, type Tally } from './oracle.js';
+import { KeyOracle, type PendingWrite, type Results, recordFailure, type State } from './oracle.js';
 
-/** Keys of each writer; the first of them are counters. */
+/** Keys per writer. The first `COUNTERS` of them are counters. */
 const KEYS = 60;
 const COUNTERS = 6;
 
-/** How a writer works. */
 export interface WriterOptions {
   readonly seed: number;
-  /** Keys for which it has something under way. */
+  /** The number of keys with requests in flight. */
   readonly depth: number;
-  /** Its values are shorter than this. */
+  /** The exclusive upper bound on the value size. */
   readonly valueBytes: number;
-  /** The disk fails under the node: it may refuse changes, and what became of those is unknown. */
+  /** The disk may fail, leaving the outcome of some writes unknown. */
   readonly diskFails?: boolean;
-  /** Keys may be evicted, so that they are absent without having been deleted: none are counted. */
-  readonly mayForget?: boolean;
-  /** Where it counts what was confirmed, and books what is wrong. */
-  readonly tally: Tally;
+  /** Keys may be absent through eviction, so counters are not used. */
+  readonly mayEvict?: boolean;
+  readonly results: Results;
 }
 
-/** What is to be asked, but for the number of the question. */
-type Question = Omit<Request, 'id'>;
-/** Looks at the answer to a question; what is wrong with it, if anything. */
-type Settle = (response: DecodedResponse) => string | undefined;
+type RequestFields = Omit<Request, 'id'>;
+/** Handles a response. Returns a description of the problem, if any. */
+type ResponseHandler = (response: DecodedResponse) => string | undefined;
 
 const textOf = (body: Uint8Array): string => Buffer.from(body).toString();
 
-/** A connection on which questions wait for their answers. */
-class Line {
+/** A connection that matches responses to requests. */
+class Connection {
   readonly socket: RawSocket;
-  readonly #tally: Tally;
-  readonly #waiting = new Map<number, Settle>();
+  readonly #results: Results;
+  readonly #waiting = new Map<number, ResponseHandler>();
   #id = 1;
 
-  constructor(socket: RawSocket, tally: Tally) {
+  constructor(socket: RawSocket, results: Results) {
     this.socket = socket;
-    this.#tally = tally;
+    this.#results = results;
   }
 
-  ask(question: Question, settle: Settle): void {
+  send(request: RequestFields, handler: ResponseHandler): void {
     const id = this.#id++;
-    this.#waiting.set(id, settle);
-    this.socket.send({ ...question, id });
+    this.#waiting.set(id, handler);
+    this.socket.send({ ...request, id });
   }
 
-  /** Takes answers until the connection ends, which throws. */
+  /** Dispatches responses until the connection closes, then throws. */
   async listen(onResponse: () => void): Promise<never> {
     for (;;) {
       for (const response of await this.socket.take(1)) {
         const problem = this.#waiting.get(response.id)?.(response);
         this.#waiting.delete(response.id);
-        if (problem !== undefined) bookFailure(this.#tally, problem);
+        if (problem !== undefined) recordFailure(this.#results, problem);
       }
       onResponse();
     }
   }
 }
 
-/** One writer, over any number of nodes one after the other. */
+/** A writer that keeps its state across restarts of the node. */
 export class Writer {
   readonly keys: readonly KeyOracle[];
   readonly #random: Random;
   readonly #options: WriterOptions;
-  /** How many answers are missing for each key that something is under way for. */
+  /** The number of outstanding responses per key. */
   readonly #busy = new Map<KeyOracle, number>();
   #sequence = 0;
 
@@ -76,39 +73,40 @@ export class Writer {
     this.#random = seededRandom(options.seed * 31 + name);
     this.#options = options;
     this.keys = Array.from({ length: KEYS }, (_, n) => {
-      const counts = n < COUNTERS && options.mayForget !== true;
+      const counts = n < COUNTERS && options.mayEvict !== true;
       return new KeyOracle(counts ? `n ${name} ${n}` : `key ${name} ${n}`);
     });
   }
 
-  /** Writes until the node is gone. */
+  /** Writes until the node dies. */
   async run(url: string): Promise<void> {
-    const { tally } = this.#options;
+    const { results } = this.#options;
     this.#busy.clear();
-    const lines: Line[] = [];
+    const connections: Connection[] = [];
     try {
-      for (let n = 0; n < 2; n++) lines.push(new Line(await RawSocket.connect(url), tally));
-      const [line, spy] = lines as [Line, Line];
-      const work = (): void => this.#work(line, spy);
+      for (let n = 0; n < 2; n++)
+        connections.push(new Connection(await RawSocket.connect(url), results));
+      const [connection, rival] = connections as [Connection, Connection];
+      const work = (): void => this.#work(connection, rival);
       work();
-      await Promise.all([line.listen(work), spy.listen(work)]);
+      await Promise.all([connection.listen(work), rival.listen(work)]);
     } catch {
-      // The node died, as it was meant to.
+      // The node was killed, as intended.
     } finally {
-      for (const { socket } of lines) socket.socket.terminate();
+      for (const { socket } of connections) socket.socket.terminate();
     }
   }
 
-  #work(line: Line, spy: Line): void {
+  #work(connection: Connection, rival: Connection): void {
     while (this.#busy.size < this.#options.depth) {
       const free = this.keys.filter((key) => !this.#busy.has(key));
       const key = free[this.#random.below(free.length)];
       if (key === undefined) return;
       const draw = this.#random.below(100);
-      if (key.key.startsWith('n')) this.#count(line, key);
-      else if (key.state === undefined && draw < 50) this.#race(line, spy, key);
-      else if (key.state !== undefined && draw < 15) this.#remove(line, key);
-      else this.#set(line, key, this.#value());
+      if (key.key.startsWith('n')) this.#increment(connection, key);
+      else if (key.state === undefined && draw < 50) this.#race(connection, rival, key);
+      else if (key.state !== undefined && draw < 15) this.#remove(connection, key);
+      else this.#set(connection, key, this.#value());
     }
   }
 
@@ -117,82 +115,90 @@ export class Writer {
     return `${this.#sequence++} `.padEnd(length, 'x');
   }
 
-  /** Asks something of a key; `sent` is what it leads to. */
-  #ask(line: Line, key: KeyOracle, question: Question, sent: Sent, settle: Settle): void {
+  /** Sends a request for a key. `sent` is its entry in the oracle. */
+  #send(
+    connection: Connection,
+    key: KeyOracle,
+    request: RequestFields,
+    sent: PendingWrite,
+    handler: ResponseHandler,
+  ): void {
     this.#busy.set(key, (this.#busy.get(key) ?? 0) + 1);
-    line.ask(question, (response) => {
+    connection.send(request, (response) => {
       const missing = (this.#busy.get(key) ?? 0) - 1;
       if (missing > 0) this.#busy.set(key, missing);
       else this.#busy.delete(key);
-      // Busy means that it was certainly not done.
+      // BUSY guarantees that the write was not applied.
       if (response.status === STATUS.BUSY) {
-        sent.withdraw();
+        sent.reject();
         return undefined;
       }
       if (this.#options.diskFails === true && response.status === STATUS.DISK_FAILED)
         return undefined;
-      this.#options.tally.acked++;
-      return settle(response);
+      this.#options.results.acked++;
+      return handler(response);
     });
   }
 
-  #set(line: Line, key: KeyOracle, value: string): Sent {
+  #set(connection: Connection, key: KeyOracle, value: string): PendingWrite {
     const sent = key.send(value);
-    this.#ask(line, key, { opcode: OP_SET, key: key.key, value }, sent, confirmed(key, sent));
+    this.#send(connection, key, { opcode: OP_SET, key: key.key, value }, sent, expectOk(key, sent));
     return sent;
   }
 
-  #remove(line: Line, key: KeyOracle): void {
+  #remove(connection: Connection, key: KeyOracle): void {
     const sent = key.send(undefined);
-    const settle = confirmed(key, sent);
-    this.#ask(line, key, { opcode: OP_DELETE, key: key.key }, sent, ({ status }) => {
-      const gone = status === STATUS.NOT_FOUND && this.#options.mayForget === true;
-      return settle({ status: gone ? STATUS.OK : status });
+    const handler = expectOk(key, sent);
+    this.#send(connection, key, { opcode: OP_DELETE, key: key.key }, sent, ({ status }) => {
+      const gone = status === STATUS.NOT_FOUND && this.#options.mayEvict === true;
+      return handler({ status: gone ? STATUS.OK : status });
     });
   }
 
-  #count(line: Line, key: KeyOracle): void {
+  #increment(connection: Connection, key: KeyOracle): void {
     const state = String(Number(key.state ?? 0) + 1);
     const sent = key.send(state);
-    const settle = confirmed(key, sent);
-    this.#ask(line, key, { opcode: OP_INCR, key: key.key }, sent, (response) => {
+    const handler = expectOk(key, sent);
+    this.#send(connection, key, { opcode: OP_INCR, key: key.key }, sent, (response) => {
       const counted = textOf(response.body);
-      const wrong = counted === state ? undefined : `${key.key}: ${counted} instead of ${state}`;
-      return settle(response) ?? wrong;
+      const wrong =
+        counted === state ? undefined : `${key.key}: counter is ${counted}, expected ${state}`;
+      return handler(response) ?? wrong;
     });
   }
 
   /**
-   * Sets an absent key, and sets it on another connection if it is absent. If that fails it has
-   * seen the first: then the first has to be safe, whether its own answer came or not.
+   * Races a SET of an absent key against a SET-if-absent on a second connection. If the latter
+   * returns EXISTS, it observed the first write, which must then be durable even if its own
+   * response never arrives.
    */
-  #race(line: Line, spy: Line, key: KeyOracle): void {
+  #race(connection: Connection, rival: Connection, key: KeyOracle): void {
     const other = this.#value();
-    const spied = key.send(other);
-    const sent = this.#set(line, key, this.#value());
-    const question = { opcode: OP_SET, key: key.key, value: other, flags: FLAG_IF_ABSENT };
-    this.#ask(spy, key, question, spied, ({ status }) => {
-      if (status !== STATUS.EXISTS) return confirmed(key, spied)({ status });
-      spied.withdraw();
-      sent.confirm();
+    const rivalWrite = key.send(other);
+    const sent = this.#set(connection, key, this.#value());
+    const request = { opcode: OP_SET, key: key.key, value: other, flags: FLAG_IF_ABSENT };
+    this.#send(rival, key, request, rivalWrite, ({ status }) => {
+      if (status !== STATUS.EXISTS) return expectOk(key, rivalWrite)({ status });
+      rivalWrite.reject();
+      sent.acknowledge();
       return undefined;
     });
   }
 }
 
-/** The answer has to be OK, and then confirms what was sent. */
-function confirmed(
+/** A handler that requires OK and acknowledges the write. */
+function expectOk(
   key: KeyOracle,
-  sent: Sent,
+  sent: PendingWrite,
 ): (response: { status: number }) => string | undefined {
   return ({ status }) => {
-    if (status !== STATUS.OK) return `${key.key}: answered ${status}`;
-    sent.confirm();
+    if (status !== STATUS.OK) return `${key.key}: returned status ${status}`;
+    sent.acknowledge();
     return undefined;
   };
 }
 
-/** What the node holds for these keys. */
+/** Reads the current state of the keys. */
 export async function readBack(url: string, keys: readonly KeyOracle[]): Promise<State[]> {
   const socket = await RawSocket.connect(url);
   socket.send(...keys.map(({ key }, n): Request => ({ id: n + 1, opcode: OP_GET, key })));
@@ -200,7 +206,8 @@ export async function readBack(url: string, keys: readonly KeyOracle[]): Promise
   await socket.close();
   const states: State[] = [];
   for (const { id, status, body } of responses) {
-    if (status !== STATUS.OK && status !== STATUS.NOT_FOUND) throw new Error(`a get: ${status}`);
+    if (status !== STATUS.OK && status !== STATUS.NOT_FOUND)
+      throw new Error(`GET returned status ${status}`);
     states[id - 1] = status === STATUS.OK ? textOf(body) : undefined;
   }
   return states;

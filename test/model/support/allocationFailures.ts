@@ -105,9 +105,9 @@ export function checkFailures(policy: Policy): void {
   for (let failAt = 1; failAt <= allocations; failAt++) {
     const run = new Run(policy, failAt);
     run.play();
-    expect({ seed, failing: failAt, problems: run.problems() }).toEqual({
+    expect({ seed, failAt, problems: run.problems() }).toEqual({
       seed,
-      failing: failAt,
+      failAt,
       problems: [],
     });
     expect(run.rejected).toBeLessThanOrEqual(1);

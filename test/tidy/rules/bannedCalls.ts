@@ -1,44 +1,45 @@
+/** Restricts nondeterministic and process-wide globals to a few files, so tests can inject them. */
 import ts from 'typescript';
 import type { Finding, Source } from '../support/sources.js';
 import { at, nodesOf } from '../support/syntax.js';
 
-/** Something that only some files may use, and what the others use instead. */
+/** A restricted global, and the alternative for all other files. */
 interface Ban {
-  readonly what: RegExp;
+  readonly pattern: RegExp;
   readonly allowedIn: RegExp;
   readonly instead: string;
 }
 
 const CLOCK = 'take a Clock (src/base/clock.ts) as an argument';
-const CHANCE = 'take a Random (src/base/random.ts) as an argument';
+const RANDOM = 'take a Random (src/base/random.ts) as an argument';
 const TIMERS = 'take Timers (src/base/timers.ts) as an argument';
 
-/** Matched against the text of what is called or read, for example `Date.now`. */
+/** Matched against the source text of a call or property access, such as `Date.now`. */
 const BANS: readonly Ban[] = [
-  { what: /^Date\.now$/, allowedIn: /^src\/base\/clock\.ts$/, instead: CLOCK },
-  { what: /^new Date\(\)$/, allowedIn: /^src\/base\/clock\.ts$/, instead: CLOCK },
-  { what: /^performance\.now$/, allowedIn: /^src\/base\/clock\.ts$/, instead: CLOCK },
-  { what: /^process\.hrtime(\.bigint)?$/, allowedIn: /^src\/base\/clock\.ts$/, instead: CLOCK },
-  { what: /^Math\.random$/, allowedIn: /^src\/base\/random\.ts$/, instead: CHANCE },
+  { pattern: /^Date\.now$/, allowedIn: /^src\/base\/clock\.ts$/, instead: CLOCK },
+  { pattern: /^new Date\(\)$/, allowedIn: /^src\/base\/clock\.ts$/, instead: CLOCK },
+  { pattern: /^performance\.now$/, allowedIn: /^src\/base\/clock\.ts$/, instead: CLOCK },
+  { pattern: /^process\.hrtime(\.bigint)?$/, allowedIn: /^src\/base\/clock\.ts$/, instead: CLOCK },
+  { pattern: /^Math\.random$/, allowedIn: /^src\/base\/random\.ts$/, instead: RANDOM },
   {
-    what: /^(\w+\.)*(getRandomValues|randomUUID|randomBytes|randomInt|randomFillSync)$/,
+    pattern: /^(\w+\.)*(getRandomValues|randomUUID|randomBytes|randomInt|randomFillSync)$/,
     allowedIn: /^src\/base\/random\.ts$/,
-    instead: CHANCE,
+    instead: RANDOM,
   },
   {
-    what: /^(globalThis\.)?(setTimeout|setInterval|setImmediate)$/,
+    pattern: /^(globalThis\.)?(setTimeout|setInterval|setImmediate)$/,
     allowedIn: /^src\/base\/timers\.ts$/,
     instead: TIMERS,
   },
   {
-    what: /^console\.\w+$/,
+    pattern: /^console\.\w+$/,
     allowedIn: /^src\/cli\//,
-    instead: 'take a logger as an argument; only the command line speaks to the terminal',
+    instead: 'take a logger as an argument; only the CLI writes to the console',
   },
   {
-    what: /^process\.exit$/,
+    pattern: /^process\.exit$/,
     allowedIn: /^src\/main\.ts$/,
-    instead: 'return or throw; only main.ts ends the process',
+    instead: 'return or throw; only main.ts exits the process',
   },
 ];
 
@@ -46,24 +47,25 @@ function usedText(node: ts.Node): string | undefined {
   if (ts.isPropertyAccessExpression(node)) return node.getText().replace(/\s|\?/g, '');
   if (ts.isCallExpression(node) && ts.isIdentifier(node.expression)) return node.expression.text;
   if (ts.isNewExpression(node) && (node.arguments?.length ?? 0) === 0) return node.getText();
-  if (ts.isIdentifier(node) && isPassedOn(node)) return node.text;
+  if (ts.isIdentifier(node) && isUsedAsValue(node)) return node.text;
   return undefined;
 }
 
-/** `after(setTimeout)` and `{ later: setTimeout }` use it as much as a call does. */
-function isPassedOn(node: ts.Identifier): boolean {
+/** `after(setTimeout)` and `{ later: setTimeout }` count as uses too. */
+function isUsedAsValue(node: ts.Identifier): boolean {
   const parent = node.parent;
   if (ts.isCallExpression(parent)) return parent.arguments.some((argument) => argument === node);
   if (ts.isPropertyAssignment(parent)) return parent.initializer === node;
   return ts.isVariableDeclaration(parent) && parent.initializer === node;
 }
 
-/** Clocks, chance, timers, the terminal and the end of the process have their rooms. */
 export function bannedCalls(source: Source): Finding[] {
   return nodesOf(source).flatMap((node) => {
     const text = usedText(node);
     if (text === undefined) return [];
-    const ban = BANS.find(({ what, allowedIn }) => what.test(text) && !allowedIn.test(source.path));
+    const ban = BANS.find(
+      ({ pattern, allowedIn }) => pattern.test(text) && !allowedIn.test(source.path),
+    );
     return ban === undefined ? [] : [at(source, node, `${text}: ${ban.instead}`)];
   });
 }

@@ -1,16 +1,17 @@
+/** Restricts socket, file, logging and CLI modules to the folders responsible for them. */
 import { importsOf } from '../support/imports.js';
 import type { Finding, Source } from '../support/sources.js';
 import { at } from '../support/syntax.js';
 
-/** Modules that only some files may import, and where the others turn. */
+/** Restricted modules, and the alternative for all other files. */
 interface Ban {
   readonly modules: RegExp;
   readonly allowedIn: RegExp;
   readonly instead: string;
 }
 
-/** The rooms and single files that may touch files. */
-const FILES_IN = new RegExp(
+/** The files that may access the file system. */
+const FS_ALLOWED = new RegExp(
   `^src/(${[
     'base/packageRoot',
     'config/readFile',
@@ -23,12 +24,12 @@ const BANS: readonly Ban[] = [
   {
     modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^ws$|^uWebSockets\.js$/,
     allowedIn: /^src\/(server|client|cluster\/(transport|discovery))\/|^workers\//,
-    instead: 'sockets live in src/server, src/client and src/cluster/{transport,discovery}',
+    instead: 'sockets belong in src/server, src/client and src/cluster/{transport,discovery}',
   },
   {
     modules: /^(node:)?fs(\/promises)?$/,
-    allowedIn: FILES_IN,
-    instead: 'files are read at the rim: take the bytes or a Device as an argument',
+    allowedIn: FS_ALLOWED,
+    instead: 'no file access here: take the bytes or a Device as an argument',
   },
   {
     modules: /^(node:)?timers(\/promises)?$/,
@@ -38,21 +39,20 @@ const BANS: readonly Ban[] = [
   {
     modules: /^(pino|pino-pretty|prom-client)$/,
     allowedIn: /^src\/(metrics|node)\//,
-    instead: 'logs and metrics live in src/metrics and src/node',
+    instead: 'logging and metrics belong in src/metrics and src/node',
   },
   {
     modules: /^(commander|cli-table3)$/,
     allowedIn: /^src\/(cli\/|main\.ts)/,
-    instead: 'the command line lives in src/cli',
+    instead: 'CLI libraries belong in src/cli',
   },
   {
     modules: /^(zod|yaml)$/,
     allowedIn: /^src\/config\//,
-    instead: 'configuration is read and checked in src/config',
+    instead: 'configuration parsing belongs in src/config',
   },
 ];
 
-/** Sockets, files, logs and the command line have their rooms. */
 export function bannedModules(source: Source): Finding[] {
   return importsOf(source).flatMap(({ specifier, node, typeOnly }) => {
     if (typeOnly) return [];

@@ -1,3 +1,4 @@
+/** Rules for Markdown files: a single title and no broken links. */
 import { existsSync } from 'node:fs';
 import { posix } from 'node:path';
 import { packageFile } from '../../../src/base/packageRoot.js';
@@ -8,7 +9,7 @@ interface Line {
   readonly text: string;
 }
 
-/** The lines outside of code blocks. */
+/** The lines outside fenced code blocks. */
 function proseOf(source: Source): Line[] {
   let fenced = false;
   const lines: Line[] = [];
@@ -20,15 +21,16 @@ function proseOf(source: Source): Line[] {
   return lines;
 }
 
-/** A page has one title. */
 export function oneTitle(source: Source): Finding[] {
   const titles = proseOf(source).filter(({ text }) => /^# \S/.test(text));
   if (titles.length === 1) return [];
   const line = titles[1]?.number ?? 1;
-  return [`${source.path}:${line} ${titles.length} titles: a page has exactly one line "# …"`];
+  return [
+    `${source.path}:${line} ${titles.length} titles: a page must have exactly one "# …" heading`,
+  ];
 }
 
-/** The anchor of a heading as GitHub makes it. */
+/** The anchor that GitHub generates for a heading. */
 function anchorOf(heading: string): string {
   const text = heading
     .replace(/\[([^\]]*)\]\([^)]*\)/g, '$1')
@@ -48,12 +50,12 @@ function linkProblem(from: string, link: string): string | undefined {
   if (/^(https?:|mailto:)/.test(link)) return undefined;
   const [file = '', anchor = ''] = link.split('#');
   const path = file === '' ? from : posix.join(posix.dirname(from), file);
-  if (!existsSync(packageFile(path))) return `${link}: there is no ${path}`;
+  if (!existsSync(packageFile(path))) return `${link}: ${path} does not exist`;
   if (anchor === '' || !path.endsWith('.md')) return undefined;
   return anchorsOf(sourceAt(path)).includes(anchor) ? undefined : `${link}: no such heading`;
 }
 
-/** Links to files and headings of the repository lead somewhere. */
+/** Checks links to files and headings within the repository. */
 export function linksResolve(source: Source): Finding[] {
   return proseOf(source).flatMap(({ number, text }) =>
     [...text.replace(/`[^`]*`/g, '').matchAll(/\]\(([^)\s]+)\)/g)].flatMap((match) => {

@@ -1,3 +1,4 @@
+/** Length limits for lines, files and functions. */
 import ts from 'typescript';
 import type { Finding, Source } from '../support/sources.js';
 import { at, linesSpanned, nodesOf } from '../support/syntax.js';
@@ -6,7 +7,6 @@ const LINE_CHARS = 100;
 const FILE_LINES = 700;
 const FUNCTION_LINES = 70;
 
-/** No line is longer than 100 characters. */
 export function lineLength(source: Source): Finding[] {
   return source.text.split('\n').flatMap((line, index) => {
     const chars = [...line].length;
@@ -20,14 +20,13 @@ export function fileLength({ path, text }: Source): Finding[] {
   return lines <= FILE_LINES ? [] : [`${path}:1 ${lines} lines: split it by concept`];
 }
 
-/** A group of tests is a list, not a function with a flow. */
+/** A `describe` callback only lists tests, so it is exempt. */
 function isTestGroup(node: ts.Node): boolean {
   const call = node.parent;
   if (call === undefined || !ts.isCallExpression(call)) return false;
   return /^describe/.test(call.expression.getText());
 }
 
-/** No function is longer than 70 lines. */
 export function functionLength(source: Source): Finding[] {
   return nodesOf(source)
     .filter((node) => ts.isFunctionLike(node) && 'body' in node && !isTestGroup(node))

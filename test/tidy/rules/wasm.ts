@@ -1,20 +1,19 @@
 /**
- * What the built core must not contain. Data segments are active in AssemblyScript: each instance
- * would write its static data over the shared memory again. A start function would run code at each
- * attach.
+ * Rules for the compiled core. AssemblyScript emits active data segments, so each new instance
+ * would overwrite shared memory with its static data. A start function would run on every attach.
  */
 import type { Finding } from '../support/sources.js';
 
 const PREAMBLE_BYTES = 8;
 
-/** Section ids of the binary format, and why they must not occur. */
-const UNWANTED: Readonly<Record<number, string>> = {
+/** Banned section ids, with the reason for each. */
+const BANNED_SECTIONS: Readonly<Record<number, string>> = {
   8: 'a start function: nothing may run when a thread attaches',
   11: 'data segments: no strings, no static data, no asserts with messages in assembly/',
   12: 'a data count: no strings, no static data, no asserts with messages in assembly/',
 };
 
-/** Reads an unsigned LEB128 number; yields it and the position behind it. */
+/** Reads an unsigned LEB128 integer. Returns its value and end offset. */
 function leb128(bytes: Uint8Array, start: number): { value: number; end: number } {
   let value = 0;
   let at = start;
@@ -28,11 +27,10 @@ function leb128(bytes: Uint8Array, start: number): { value: number; end: number 
 
 interface Section {
   readonly id: number;
-  /** How many entries, where the section is a list. */
+  /** The number of entries, if the section is a vector. */
   readonly count: number;
 }
 
-/** The sections of a module in order. */
 export function sectionsOf(bytes: Uint8Array): Section[] {
   const sections: Section[] = [];
   for (let at = PREAMBLE_BYTES; at < bytes.length; ) {
@@ -43,7 +41,6 @@ export function sectionsOf(bytes: Uint8Array): Section[] {
   return sections;
 }
 
-/** What is wrong with a compiled core. */
 export function wasmProblems(name: string, bytes: Uint8Array<ArrayBuffer>): Finding[] {
   const module = new WebAssembly.Module(bytes);
   const imports = WebAssembly.Module.imports(module)
@@ -51,8 +48,8 @@ export function wasmProblems(name: string, bytes: Uint8Array<ArrayBuffer>): Find
     .filter((entry) => entry !== 'env.memory')
     .map((entry) => `${name}: imports ${entry}: the core has no clock, no I/O, only env.memory`);
   const sections = sectionsOf(bytes).flatMap(({ id, count }) => {
-    const why = UNWANTED[id];
-    return why === undefined || (id !== 8 && count === 0) ? [] : [`${name}: contains ${why}`];
+    const reason = BANNED_SECTIONS[id];
+    return reason === undefined || (id !== 8 && count === 0) ? [] : [`${name}: contains ${reason}`];
   });
   const exports = WebAssembly.Module.exports(module)
     .filter((entry) => /^__(new|alloc|pin|collect)/.test(entry.name))

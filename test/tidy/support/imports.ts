@@ -1,13 +1,14 @@
+/** Extracts and resolves the imports of a source file. */
 import { posix } from 'node:path';
 import ts from 'typescript';
 import type { Source } from './sources.js';
 import { nodesOf } from './syntax.js';
 
-/** What a file names with `import`, `export … from` or `import()`. */
+/** An `import`, `export … from` or `import()`. */
 export interface Import {
   readonly specifier: string;
   readonly node: ts.Node;
-  /** Gone after compilation. */
+  /** Erased by the compiler. */
   readonly typeOnly: boolean;
 }
 
@@ -34,14 +35,13 @@ function importOf(node: ts.Node): Import | undefined {
   return { specifier: argument.text, node, typeOnly: false };
 }
 
-/** All imports of a file. */
 export function importsOf(source: Source): Import[] {
   return nodesOf(source)
     .map(importOf)
     .filter((found) => found !== undefined);
 }
 
-/** The path of the file that a relative import means; nothing for a package. */
+/** Resolves a relative import to a path. Returns undefined for a package. */
 export function resolve(from: string, specifier: string): string | undefined {
   if (!specifier.startsWith('.')) return undefined;
   const path = posix.join(posix.dirname(from), specifier.replace(/\.js$/, '.ts'));

@@ -1,9 +1,10 @@
+/** Syntax tree helpers for the rules. */
 import ts from 'typescript';
 import type { Finding, Source } from './sources.js';
 
 const parsed = new WeakMap<Source, ts.SourceFile>();
 
-/** The syntax tree of a TypeScript or AssemblyScript file. */
+/** Parses a TypeScript or AssemblyScript file, with caching. */
 export function treeOf(source: Source): ts.SourceFile {
   const known = parsed.get(source);
   if (known !== undefined) return known;
@@ -12,7 +13,7 @@ export function treeOf(source: Source): ts.SourceFile {
   return tree;
 }
 
-/** All nodes of a file from top to bottom. */
+/** All nodes in source order. */
 export function nodesOf(source: Source): ts.Node[] {
   const nodes: ts.Node[] = [];
   const visit = (node: ts.Node): void => {
@@ -23,19 +24,18 @@ export function nodesOf(source: Source): ts.Node[] {
   return nodes;
 }
 
-/** The line of a node, counted from 1. */
+/** The 1-based line of a node. */
 export function lineOf(source: Source, node: ts.Node): number {
   const start = node.getStart(treeOf(source));
   return treeOf(source).getLineAndCharacterOfPosition(start).line + 1;
 }
 
-/** How many lines a node spans. */
 export function linesSpanned(source: Source, node: ts.Node): number {
   const last = treeOf(source).getLineAndCharacterOfPosition(node.getEnd()).line + 1;
   return last - lineOf(source, node) + 1;
 }
 
-/** A finding at a node. */
+/** Formats a finding at a node. */
 export function at(source: Source, node: ts.Node, message: string): Finding {
   return `${source.path}:${lineOf(source, node)} ${message}`;
 }

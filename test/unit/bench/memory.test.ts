@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { NumberedSets, SETS } from '../../../bench/memory/numberedSets.js';
 import type { OverheadResult } from '../../../bench/memory/overhead.js';
-import { halfOf, overheadOf, share, worstOf } from '../../../bench/memory/perItem.js';
+import { bytesPerItem, itemsPerFill, overheadOf, worstOf } from '../../../bench/memory/perItem.js';
 import {
-  memcachedAccount,
-  nodeAccount,
-  redisAccount,
+  memcachedUsage,
+  nodeUsage,
+  redisUsage,
   residentBytesIn,
   residentBytesOf,
 } from '../../../bench/memory/readings.js';
@@ -18,7 +18,7 @@ const readings = {
 };
 
 describe('bytes per item', () => {
-  test('are growth, account and slopes, less key and value', () => {
+  test('are computed from totals and slopes, excluding key and value', () => {
     expect(overheadOf(readings, 116, 500_000)).toEqual({
       resident: 290_000 / 2000 - 116,
       accounted: 280_000 / 2000 - 116,
@@ -28,61 +28,61 @@ describe('bytes per item', () => {
     });
   });
 
-  test('of a full cache are all of its memory by its items', () => {
+  test('of a full cache include all of its memory', () => {
     const full = { items: 3000, residentBytes: 1, accountedBytes: 1 };
     const overhead = overheadOf({ ...readings, full }, 116, 600_000);
     expect(overhead.full).toBe(200 - 116);
     expect(worstOf(overhead)).toBe(84);
   });
 
-  test('of nothing are an error', () => {
-    expect(() => share(10, 0)).toThrow("10 bytes can't be shared by 0 items");
+  test('are an error without items', () => {
+    expect(() => bytesPerItem(10, 0)).toThrow('cannot divide 10 bytes among 0 items');
     const { half } = readings;
-    expect(() => overheadOf({ ...readings, whole: half }, 1, 1)).toThrow('shared by 0 items');
+    expect(() => overheadOf({ ...readings, whole: half }, 1, 1)).toThrow('among 0 items');
   });
 
-  test('the worst figure leaves out what was not measured', () => {
+  test('the worst overhead ignores missing measurements', () => {
     expect(worstOf(overheadOf(readings, 116, 1))).toBe(29);
   });
 
-  test('a half is what fits, at most half of the bound, in whole steps', () => {
-    const limits = { fillShare: 0.8, roomBytes: 40, itemsMax: 10_000, step: 16 };
-    expect(halfOf(60, 1_000_000, limits)).toBe(4000);
-    expect(halfOf(60, 10_000_000, limits)).toBe(4992);
-    expect(() => halfOf(60, 1000, limits)).toThrow('too few');
+  test('the fill size respects the memory, the item limit and the step', () => {
+    const limits = { fillShare: 0.8, overheadBytes: 40, itemsMax: 10_000, step: 16 };
+    expect(itemsPerFill(60, 1_000_000, limits)).toBe(4000);
+    expect(itemsPerFill(60, 10_000_000, limits)).toBe(4992);
+    expect(() => itemsPerFill(60, 1000, limits)).toThrow('too little memory');
   });
 });
 
 describe('readings', () => {
-  test('the resident set is in KiB', () => {
+  test('converts the resident set from KiB', () => {
     expect(residentBytesIn('Name:\tnode\nVmHWM:\t  9 kB\nVmRSS:\t   1234 kB\n')).toBe(1234 * 1024);
-    expect(() => residentBytesIn('Name:\tnode\n')).toThrow("not a process's status");
+    expect(() => residentBytesIn('Name:\tnode\n')).toThrow('no VmRSS in the process status');
     expect(residentBytesOf(process.pid)).toBeGreaterThan(10 * 2 ** 20);
   });
 
-  test('a node takes everything but free segments', () => {
+  test('node usage is everything except free segments', () => {
     const memory = { store_bytes: 1000, used_bytes: 5, dead_bytes: 1 };
     const segments = { total: 9, free: 3, bytes: 100 };
-    const account = nodeAccount({ items: { count: 7, bytes: 300 }, memory, segments });
-    expect(account).toEqual({ items: 7, accountedBytes: 700 });
+    const usage = nodeUsage({ items: { count: 7, bytes: 300 }, memory, segments });
+    expect(usage).toEqual({ items: 7, accountedBytes: 700 });
   });
 
-  test('Redis takes what it uses beyond its start', () => {
+  test('Redis usage excludes its startup memory', () => {
     const info = '$60\r\n# Memory\r\nused_memory:5000\r\nused_memory_startup:900\r\n\r\n';
-    expect(redisAccount(info, ':42\r\n')).toEqual({ items: 42, accountedBytes: 4100 });
-    expect(() => redisAccount('$-1\r\n', ':42\r\n')).toThrow('its used_memory');
-    expect(() => redisAccount(info, '-ERR\r\n')).toThrow('its size');
+    expect(redisUsage(info, ':42\r\n')).toEqual({ items: 42, accountedBytes: 4100 });
+    expect(() => redisUsage('$-1\r\n', ':42\r\n')).toThrow('report used_memory');
+    expect(() => redisUsage(info, '-ERR\r\n')).toThrow('report DBSIZE');
   });
 
-  test('memcached takes the chunks in use and its hash table', () => {
+  test('memcached usage is the used chunks plus the hash table', () => {
     const stats = 'STAT curr_items 5\r\nSTAT hash_bytes 1000\r\nEND\r\n';
     const slabs = [1, 2].flatMap((slab) => [
       `STAT ${slab}:chunk_size ${slab * 100}`,
       `STAT ${slab}:used_chunks ${slab + 1}`,
       `STAT ${slab}:free_chunks 50`,
     ]);
-    const account = memcachedAccount(stats, `${slabs.join('\r\n')}\r\nEND\r\n`);
-    expect(account).toEqual({ items: 5, accountedBytes: 1000 + 2 * 100 + 3 * 200 });
+    const usage = memcachedUsage(stats, `${slabs.join('\r\n')}\r\nEND\r\n`);
+    expect(usage).toEqual({ items: 5, accountedBytes: 1000 + 2 * 100 + 3 * 200 });
   });
 });
 
@@ -90,7 +90,7 @@ describe('numbered SETs', () => {
   const text = (sets: NumberedSets, from: number, bytes: number): string =>
     sets.pool.bytes.toString('latin1', from, from + bytes);
 
-  test('of Redis and memcached are as they are written in their protocols', () => {
+  test('are encoded correctly for Redis and memcached', () => {
     const redis = new NumberedSets('redis', { valueBytes: 8, hasTtl: true });
     redis.renumber(41);
     const first =
@@ -105,7 +105,7 @@ describe('numbered SETs', () => {
     expect(text(expiring, 0, 27)).toBe('ms key:000000000000 3 T3600');
   });
 
-  test('of Orlop are frames of 64 whose keys can be replaced', () => {
+  test('are frames of 64 with replaceable keys for Orlop', () => {
     const sets = new NumberedSets('orlop', { valueBytes: 8, hasTtl: true });
     sets.renumber(7);
     const setBytes = 20 + 8 + 16 + 8;
@@ -148,14 +148,14 @@ describe('the report', () => {
     },
   });
 
-  test('judges every figure of Orlop for values of up to 200 bytes', () => {
+  test('applies the goal to Orlop for values up to 200 bytes', () => {
     expect(meetsGoal(result(200, 36))).toBe(true);
     expect(meetsGoal(result(200, 36.1))).toBe(false);
     expect(meetsGoal(result(1000, 99))).toBeUndefined();
     expect(meetsGoal(result(8, 99, 'redis'))).toBeUndefined();
   });
 
-  test('is an array of rows, and a table', () => {
+  test('is formatted as JSON rows and as a table', () => {
     const rows = [overheadRow(result(8, 33))];
     expect(JSON.parse(memoryJson(rows))).toEqual(rows);
     expect(rows[0]).toMatchObject({ residentPerItem: 30, accountedPerItem: 31.1, ttl: true });

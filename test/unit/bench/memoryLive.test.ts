@@ -3,18 +3,18 @@ import type { LiveResult, SmallResult } from '../../../bench/memory/live.js';
 import {
   hotKeysOf,
   LARGE_MIX,
+  logUniformMean,
   MixedWrites,
-  meanBetween,
   SMALL_MIX,
 } from '../../../bench/memory/mixedWrites.js';
 import { reachableIn } from '../../../bench/memory/reachable.js';
 import {
-  besideRow,
-  besideTable,
-  isLiveEnough,
-  isUnharmed,
+  interferenceRow,
+  interferenceTable,
   liveRow,
   liveTable,
+  meetsInterferenceGoal,
+  meetsUtilizationGoal,
 } from '../../../bench/memory/rows.js';
 import { SmallReads, storeSmall } from '../../../bench/memory/smallReads.js';
 import { createCache, type SharedCache } from '../../../src/embedded/index.js';
@@ -38,12 +38,12 @@ describe('mixed writes', () => {
     return draws.map(() => writes.next());
   };
 
-  test('repeat themselves for the same seed', () => {
+  test('are deterministic for a seed', () => {
     expect(drawn(7)).toEqual(drawn(7));
     expect(drawn(7)).not.toEqual(drawn(8));
   });
 
-  test('overwrite as many keys and expire as often as the mix says', () => {
+  test('overwrite and expire at the configured rates', () => {
     const writes = drawn();
     const share = (some: typeof writes) => some.length / writes.length;
     const hot = writes.filter(({ key }) => Number(key.slice(4)) < 1000);
@@ -54,17 +54,17 @@ describe('mixed writes', () => {
     expect(new Set(fresh.map(({ key }) => key)).size).toBe(fresh.length);
   });
 
-  test('are of all sizes between the bounds, small ones more often', () => {
+  test('have log-uniform sizes between the bounds', () => {
     const sizes = drawn().map(({ valueBytes }) => valueBytes);
     expect(Math.min(...sizes)).toBe(20);
     expect(Math.max(...sizes)).toBeGreaterThan(1900);
     expect(Math.max(...sizes)).toBeLessThan(2000);
     const mean = sizes.reduce((sum, bytes) => sum + bytes, 0) / sizes.length;
-    expect(Math.abs(mean / meanBetween(20, 2000) - 1)).toBeLessThan(0.05);
+    expect(Math.abs(mean / logUniformMean(20, 2000) - 1)).toBeLessThan(0.05);
     expect(sizes.filter((bytes) => bytes < 200).length / sizes.length).toBeCloseTo(0.5, 1);
   });
 
-  test('of two threads share the hot keys and nothing else', () => {
+  test('of two threads share only the hot keys', () => {
     const [one, other] = [0, 1].map((thread) => {
       const writes = new MixedWrites(LARGE_MIX, 10, thread, 1);
       return new Set(draws.slice(0, 500).map(() => writes.next().key));
@@ -75,8 +75,8 @@ describe('mixed writes', () => {
   });
 });
 
-describe('what can be reached', () => {
-  test('is what the core counts, header, key and value of each item', async () => {
+describe('reachable bytes', () => {
+  test('match the core counters: header, key and value', async () => {
     const store = open('16mb');
     store.set('short', new Uint8Array(5));
     store.set('a key of some length', new Uint8Array(300_000));
@@ -87,7 +87,7 @@ describe('what can be reached', () => {
     expect(store.stats().itemBytes).toBe(reachable.bytes);
   });
 
-  test('is what the core counts after a churn without expiries', async () => {
+  test('match the core counters after churn without expiry', async () => {
     const store = open('16mb');
     const mix = { ...SMALL_MIX, ttlShare: 0 };
     const writes = new MixedWrites(mix, hotKeysOf(mix, 2 ** 24), 0, 11);
@@ -100,7 +100,7 @@ describe('what can be reached', () => {
     expect(await reachableIn(store)).toEqual({ items, bytes: itemBytes });
   });
 
-  test('is not what has expired, even where the core still counts it', async () => {
+  test('exclude expired items that the core still counts', async () => {
     const store = open('16mb');
     for (let n = 0; n < 100; n++) store.set(`brief ${n}`, new Uint8Array(50), { ttl: 20 });
     store.set('lasting', new Uint8Array(50), { ttl: '1h' });
@@ -111,14 +111,14 @@ describe('what can be reached', () => {
     expect(await reachableIn(store)).toEqual({ items: 1, bytes: 18 + 7 + 50 });
   });
 
-  test('must be bytes', async () => {
+  test('require binary values', async () => {
     const store = open('16mb');
     store.set('text', 'text');
     await expect(reachableIn(store)).rejects.toThrow('not bytes');
   });
 });
 
-test('small reads count hits, and store what is missing', () => {
+test('small reads count hits and reinsert misses', () => {
   const store = open('16mb');
   storeSmall(store, 100);
   const reads = new SmallReads(store, 100, 3);
@@ -144,25 +144,25 @@ describe('the report', () => {
   });
   const small = (hitRatio: number): SmallResult => ({ reads: 640, hitRatio, p50Us: 20, p99Us: 90 });
 
-  test('judges the share that is alive', () => {
-    expect(isLiveEnough(live(0.9))).toBe(true);
-    expect(isLiveEnough(live(0.8999))).toBe(false);
-    expect(isLiveEnough(live(0.85, LARGE_MIX))).toBe(true);
-    expect(isLiveEnough(live(0.849, LARGE_MIX))).toBe(false);
+  test('checks utilization against its goal', () => {
+    expect(meetsUtilizationGoal(live(0.9))).toBe(true);
+    expect(meetsUtilizationGoal(live(0.8999))).toBe(false);
+    expect(meetsUtilizationGoal(live(0.85, LARGE_MIX))).toBe(true);
+    expect(meetsUtilizationGoal(live(0.849, LARGE_MIX))).toBe(false);
     expect(liveRow(live(0.9))).toMatchObject({ mix: '20 B to 2 kB', liveShare: 0.9 });
     expect(liveRow(live(0.9)).countedShare).toBe(0.95);
     expect(liveTable([live(0.8)])).toContain('≥ 90.0 % NOT MET');
   });
 
-  test('judges the hits beside large values by those alone', () => {
+  test('checks the hit ratio under large writes against the baseline', () => {
     const result = (beside: number) => ({
       mix: LARGE_MIX,
       alone: small(0.5),
       beside: small(beside),
     });
-    expect(isUnharmed(result(0.49))).toBe(true);
-    expect(isUnharmed(result(0.48))).toBe(false);
-    expect(besideRow(result(0.4))).toMatchObject({ hitRatioAlone: 0.5, hitRatioBeside: 0.4 });
-    expect(besideTable(result(0.4))).toContain('NOT MET');
+    expect(meetsInterferenceGoal(result(0.49))).toBe(true);
+    expect(meetsInterferenceGoal(result(0.48))).toBe(false);
+    expect(interferenceRow(result(0.4))).toMatchObject({ hitRatioAlone: 0.5, hitRatioBeside: 0.4 });
+    expect(interferenceTable(result(0.4))).toContain('NOT MET');
   });
 });

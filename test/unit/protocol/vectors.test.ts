@@ -39,10 +39,10 @@ function requestOf(vector: Vector): Request {
 describe('the specification has vectors', () => {
   test.each([
     ['request', 14],
-    ['answer', 10],
-    ['refused', 13],
+    ['response', 10],
+    ['rejected', 13],
     ['malformed', 6],
-    ['malformed-answer', 4],
+    ['malformed-response', 4],
     ['exchange', 1],
   ])('of kind %s', (kind, min) => {
     expect(vectorsOf(kind).length).toBeGreaterThanOrEqual(min);
@@ -74,7 +74,7 @@ describe('a request vector', () => {
 });
 
 describe('a response vector', () => {
-  test.each(vectorsOf('answer').map((v) => [v.name, v] as const))('is encoded: %s', (_, v) => {
+  test.each(vectorsOf('response').map((v) => [v.name, v] as const))('is encoded: %s', (_, v) => {
     const writer = new FrameWriter(1);
     encodeResponse(writer, {
       id: numberOf(v, 'id'),
@@ -90,7 +90,7 @@ describe('a response vector', () => {
     expect(hex(writer.frame())).toBe(hex(bytesOf(v)));
   });
 
-  test.each(vectorsOf('answer').map((v) => [v.name, v] as const))('is decoded: %s', (_, v) => {
+  test.each(vectorsOf('response').map((v) => [v.name, v] as const))('is decoded: %s', (_, v) => {
     const reader = new ResponseReader();
     reader.reset(bytesOf(v));
     expect(reader.next()).toBe(true);
@@ -107,7 +107,7 @@ describe('a response vector', () => {
 });
 
 describe('an invalid vector', () => {
-  test.each(vectorsOf('refused').map((v) => [v.name, v] as const))('is rejected: %s', (_, v) => {
+  test.each(vectorsOf('rejected').map((v) => [v.name, v] as const))('is rejected: %s', (_, v) => {
     const reader = new RequestReader(bytesOf(v));
     expect(reader.next()).toBe(true);
     expect(reader.id).toBe(numberOf(v, 'id'));
@@ -118,12 +118,12 @@ describe('an invalid vector', () => {
     const reader = new RequestReader(bytesOf(v));
     let before = 0;
     while (reader.next()) before++;
-    expect(before).toBe(numberOf(v, 'answersBefore'));
+    expect(before).toBe(numberOf(v, 'responsesBefore'));
     expect(reader.malformed).toBe(true);
     expect(reader.hasId ? String(reader.id) : 'none').toBe(fieldOf(v, 'id'));
   });
 
-  test.each(vectorsOf('malformed-answer').map((v) => [v.name, v] as const))(
+  test.each(vectorsOf('malformed-response').map((v) => [v.name, v] as const))(
     'is a malformed response: %s',
     (_, v) => {
       const reader = new ResponseReader();

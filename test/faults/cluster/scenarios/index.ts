@@ -1,71 +1,74 @@
-/** All scenarios by their names, each with a length for every day and one for before a release. */
+/** The list of cluster scenarios, and their runner. */
 import { messageOf } from '../../../../src/base/errors.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import type { Scene } from '../around.js';
+import type { ScenarioContext } from '../faultUnderLoad.js';
 import { Histories } from '../history.js';
 import { networkProblem } from '../network.js';
 import { Nodes, type NodesOptions } from '../nodes.js';
+import { emptyResults, problemsOf, type Results } from '../results.js';
 import { Skew, skewProblem } from '../skew.js';
-import { emptyTally, problemsOf, type Tally } from '../tally.js';
-import { joinAndLeave, joinOne, restartEach, TWO_COPIES } from './change.js';
-import { killAgain, killAll, killOne, LOGGED } from './loss.js';
-import { jump, partition, standStill } from './silence.js';
+import { DURABLE_FLAGS, killAll, killOne, killRepeatedly } from './kill.js';
+import { clockJump, partition, pauseOne } from './partialFailure.js';
+import { joinAndLeave, joinOne, rollingRestart, TWO_REPLICAS } from './topologyChange.js';
 
-/** How a scenario is run. */
-export interface Amount {
+export interface RunOptions {
   readonly seed: number;
-  /** How long the load around the fault lasts; for `deaths`, how many there are. */
+  /** Duration of the load. For `deaths`, the number of kills. */
   readonly seconds: number;
-  /** Whether nothing else keeps the machine busy. */
-  readonly alone: boolean;
+  /** True if the machine is otherwise idle. */
+  readonly idleMachine: boolean;
 }
 
-/** One scenario. */
 export interface Scenario {
   readonly name: string;
-  /** How long it is in CI, and before a release. */
+  /** The duration in CI (`small`) and before a release (`large`). */
   readonly small: number;
   readonly large: number;
-  readonly run: (tally: Tally, amount: Amount) => Promise<void>;
-  /** Why this machine can't run it; nothing when it can. */
+  readonly run: (results: Results, amount: RunOptions) => Promise<void>;
+  /** The reason this machine cannot run the scenario, or undefined. */
   readonly problem: () => string | undefined;
 }
 
-type Play = (scene: Scene) => Promise<void>;
+type ScenarioBody = (context: ScenarioContext) => Promise<void>;
 
-function played(options: NodesOptions, play: Play): Scenario['run'] {
-  return (tally, { seed, seconds, alone }) => {
-    const known = { tally, random: seededRandom(seed), histories: new Histories(), seconds, alone };
-    return Nodes.with(3, options, (nodes) => play({ ...known, nodes }));
+function onCluster(options: NodesOptions, body: ScenarioBody): Scenario['run'] {
+  return (results, { seed, seconds, idleMachine }) => {
+    const base = {
+      results,
+      random: seededRandom(seed),
+      histories: new Histories(),
+      seconds,
+      idleMachine,
+    };
+    return Nodes.with(3, options, (nodes) => body({ ...base, nodes }));
   };
 }
 
-async function skewed(tally: Tally, amount: Amount): Promise<void> {
+async function skewed(results: Results, amount: RunOptions): Promise<void> {
   const skew = new Skew();
   try {
     const environment = (n: number) => skew.environment(n);
-    await played({ environment }, jump(skew))(tally, amount);
+    await onCluster({ environment }, clockJump(skew))(results, amount);
   } finally {
     skew.close();
   }
 }
 
-const logged = (...flags: string[]): NodesOptions => ({ logged: true, flags });
+const withDataDir = (...flags: string[]): NodesOptions => ({ persistent: true, flags });
 const problem = networkProblem;
 
-/** In the order in which they are run. */
 export const SCENARIOS: readonly Scenario[] = [
-  { name: 'kill', small: 18, large: 60, problem, run: played({}, killOne(false)) },
+  { name: 'kill', small: 18, large: 60, problem, run: onCluster({}, killOne(false)) },
   {
     name: 'kill-logged',
     small: 12,
     large: 60,
     problem,
-    run: played(logged(...LOGGED), killOne(true)),
+    run: onCluster(withDataDir(...DURABLE_FLAGS), killOne(true)),
   },
-  { name: 'deaths', small: 3, large: 20, problem, run: played({}, killAgain) },
-  { name: 'stop', small: 18, large: 60, problem, run: played({}, standStill) },
-  { name: 'partition', small: 8, large: 45, problem, run: played({}, partition) },
+  { name: 'deaths', small: 3, large: 20, problem, run: onCluster({}, killRepeatedly) },
+  { name: 'stop', small: 18, large: 60, problem, run: onCluster({}, pauseOne) },
+  { name: 'partition', small: 8, large: 45, problem, run: onCluster({}, partition) },
   {
     name: 'skew',
     small: 12,
@@ -73,37 +76,46 @@ export const SCENARIOS: readonly Scenario[] = [
     run: skewed,
     problem: () => networkProblem() ?? skewProblem(),
   },
-  { name: 'join', small: 8, large: 30, problem, run: played({ spare: true }, joinOne) },
+  { name: 'join', small: 8, large: 30, problem, run: onCluster({ spare: true }, joinOne) },
   {
     name: 'join-leave',
     small: 12,
     large: 60,
     problem,
-    run: played({ spare: true, flags: TWO_COPIES }, joinAndLeave),
+    run: onCluster({ spare: true, flags: TWO_REPLICAS }, joinAndLeave),
   },
-  { name: 'rolling', small: 12, large: 60, problem, run: played(logged(), restartEach) },
-  { name: 'kill-all', small: 8, large: 30, problem, run: played(logged(...LOGGED), killAll) },
+  { name: 'rolling', small: 12, large: 60, problem, run: onCluster(withDataDir(), rollingRestart) },
+  {
+    name: 'kill-all',
+    small: 8,
+    large: 30,
+    problem,
+    run: onCluster(withDataDir(...DURABLE_FLAGS), killAll),
+  },
 ];
 
 /**
- * Runs a scenario. One that this machine can't run fails, unless `ORLOP_ALLOW_SKIP=1`; then it
- * resolves to nothing. What is wrong is in `problems`, where also a fault that never fired stands.
- * Where the machine does other things, too, a run in which all is right but late is made again.
+ * Runs a scenario and collects all failures in `problems`, including a fault that never fired. An
+ * unsupported scenario fails, or resolves to undefined with `ORLOP_ALLOW_SKIP=1`. On a busy
+ * machine, a run that only missed timing limits is retried once.
  */
-export async function runScenario(scenario: Scenario, amount: Amount): Promise<Tally | undefined> {
-  const obstacle = scenario.problem();
-  if (obstacle !== undefined) {
+export async function runScenario(
+  scenario: Scenario,
+  amount: RunOptions,
+): Promise<Results | undefined> {
+  const reason = scenario.problem();
+  if (reason !== undefined) {
     if (process.env.ORLOP_ALLOW_SKIP === '1') return undefined;
-    return { ...emptyTally(), failed: 1, problems: [`this machine can't run it: ${obstacle}`] };
+    return { ...emptyResults(), failed: 1, problems: [`not supported on this machine: ${reason}`] };
   }
-  const tally = await runOnce(scenario, amount);
-  const isOnlyLate = tally.late.length > 0 && tally.problems.length === tally.late.length;
-  return isOnlyLate && !amount.alone ? runOnce(scenario, amount) : tally;
+  const results = await runOnce(scenario, amount);
+  const isOnlyLate = results.late.length > 0 && results.problems.length === results.late.length;
+  return isOnlyLate && !amount.idleMachine ? runOnce(scenario, amount) : results;
 }
 
-async function runOnce(scenario: Scenario, amount: Amount): Promise<Tally> {
-  const tally = emptyTally();
-  await scenario.run(tally, amount).catch((error) => tally.problems.push(messageOf(error)));
-  tally.problems.splice(0, Number.POSITIVE_INFINITY, ...problemsOf(tally));
-  return tally;
+async function runOnce(scenario: Scenario, amount: RunOptions): Promise<Results> {
+  const results = emptyResults();
+  await scenario.run(results, amount).catch((error) => results.problems.push(messageOf(error)));
+  results.problems.splice(0, Number.POSITIVE_INFINITY, ...problemsOf(results));
+  return results;
 }

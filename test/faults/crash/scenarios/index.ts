@@ -1,70 +1,67 @@
-/** All scenarios by their names, each with a size for every day and one for before a release. */
+/** The list of crash scenarios, and their runner. */
 import { messageOf } from '../../../../src/base/errors.js';
-import { emptyTally, type Tally } from '../oracle.js';
+import { emptyResults, type Results } from '../oracle.js';
 import { straceProblem } from '../strace.js';
-import { failAtCalls } from './calls.js';
-import { failEverywhere } from './device.js';
+import { failAtDeviceCalls } from './deviceFaults.js';
 import { killAtRandom } from './kill.js';
-import { killWhileCompacting } from './live.js';
-import { goOff } from './off.js';
-import { outgrow } from './outgrown.js';
-import { losePower, powerProblem } from './power.js';
-import { tear } from './torn.js';
+import { killWhileCompacting } from './killDuringCompaction.js';
+import { exceedMemory } from './largerThanMemory.js';
+import { losePower, powerProblem } from './powerLoss.js';
+import { simulatePowerLoss } from './simulatedPowerLoss.js';
+import { failAtSyscalls } from './syscallFaults.js';
+import { tearWrites } from './tornWrites.js';
 
-/** How much of each scenario is run. */
-export interface Amount {
+export interface RunOptions {
   readonly seed: number;
-  /** Cycles, points or rounds; each scenario has its own idea of one. */
+  /** The number of cycles, points or rounds, depending on the scenario. */
   readonly count: number;
 }
 
-/** One scenario. */
 export interface Scenario {
   readonly name: string;
-  /** What is run in CI, and what before a release. */
+  /** The count in CI (`small`) and before a release (`large`). */
   readonly small: number;
   readonly large: number;
-  /** What CI runs however slow its machine is; 1 by default. */
-  readonly least?: number;
-  readonly run: (amount: Amount) => Promise<Tally>;
-  /** Why this machine can't run it; nothing when it can. */
+  /** The minimum count in CI, however slow the machine. Default: 1. */
+  readonly minCount?: number;
+  readonly run: (amount: RunOptions) => Promise<Results>;
+  /** The reason this machine cannot run the scenario, or undefined. */
   readonly problem?: () => string | undefined;
 }
 
 const KILL = { writers: 8, depth: 8, maxMs: 400 };
 const EVERY_POINT = 100_000;
 
-/** In the order in which they are run. */
 export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'torn',
     small: 2000,
     large: 100_000,
-    run: ({ seed, count }) => tear({ seed, step: 1, rounds: count }),
+    run: ({ seed, count }) => tearWrites({ seed, step: 1, rounds: count }),
   },
   {
     name: 'device',
     small: 50,
     large: 2000,
-    run: ({ seed, count }) => failEverywhere({ seed, rounds: count }),
+    run: ({ seed, count }) => failAtDeviceCalls({ seed, rounds: count }),
   },
   {
     name: 'off-at-calls',
     small: 8,
     large: 200,
-    run: ({ seed, count }) => goOff({ seed, ways: count }),
+    run: ({ seed, count }) => simulatePowerLoss({ seed, patterns: count }),
   },
   {
     name: 'outgrown',
     small: 3,
     large: 200,
-    run: ({ seed, count }) => outgrow({ seed, rounds: count }),
+    run: ({ seed, count }) => exceedMemory({ seed, rounds: count }),
   },
   {
     name: 'kill-always',
     small: 100,
     large: 2000,
-    least: 100,
+    minCount: 100,
     run: ({ seed, count }) => killAtRandom({ ...KILL, fsync: 'always', cycles: count, seed }),
   },
   {
@@ -92,7 +89,7 @@ export const SCENARIOS: readonly Scenario[] = [
     small: 14,
     large: EVERY_POINT,
     problem: straceProblem,
-    run: ({ seed, count }) => failAtCalls({ seed, points: count, faults: ['signal=KILL'] }),
+    run: ({ seed, count }) => failAtSyscalls({ seed, points: count, faults: ['signal=KILL'] }),
   },
   {
     name: 'kill-live',
@@ -114,7 +111,7 @@ export const SCENARIOS: readonly Scenario[] = [
     large: EVERY_POINT,
     problem: straceProblem,
     run: ({ seed, count }) =>
-      failAtCalls({ seed, points: count, faults: ['error=EIO', 'error=ENOSPC'] }),
+      failAtSyscalls({ seed, points: count, faults: ['error=EIO', 'error=ENOSPC'] }),
   },
   {
     name: 'power-always',
@@ -139,43 +136,45 @@ export const SCENARIOS: readonly Scenario[] = [
   },
 ];
 
-/** A short run may have killed each node before it confirmed anything: then others follow. */
-const MORE_SEEDS = 5;
+/** A short run may kill every node before it acknowledges a write, so it is retried. */
+const MAX_RETRIES = 5;
 
 /**
- * Runs a scenario. One that this machine can't run fails, unless `ORLOP_ALLOW_SKIP=1`; then it
- * resolves to nothing. One in which no fault fired, or nothing was looked at, has failed, too, if
- * it is the same with the next seeds.
+ * Runs a scenario. An unsupported scenario fails, or resolves to undefined with
+ * `ORLOP_ALLOW_SKIP=1`. A run that fired no fault or checked nothing is retried with the next
+ * seeds, and fails if those are inconclusive too.
  */
-export async function runScenario(scenario: Scenario, amount: Amount): Promise<Tally | undefined> {
+export async function runScenario(
+  scenario: Scenario,
+  amount: RunOptions,
+): Promise<Results | undefined> {
   const problem = scenario.problem?.();
   if (problem !== undefined) {
     if (process.env.ORLOP_ALLOW_SKIP === '1') return undefined;
-    return failedBy(`this machine can't run it: ${problem}`);
+    return withFailure(`not supported on this machine: ${problem}`);
   }
-  for (let more = 0; ; more++) {
-    const seed = amount.seed + more;
-    const tally = await scenario
+  for (let retry = 0; ; retry++) {
+    const seed = amount.seed + retry;
+    const results = await scenario
       .run({ ...amount, seed })
-      .catch((error) => failedBy(messageOf(error)));
-    const lack = lackOf(tally);
-    if (lack === undefined || !isClean(tally)) return tally;
-    if (more === MORE_SEEDS) return failedBy(lack, tally);
+      .catch((error) => withFailure(messageOf(error)));
+    const reason = inconclusiveReason(results);
+    if (reason === undefined || !isClean(results)) return results;
+    if (retry === MAX_RETRIES) return withFailure(reason, results);
   }
 }
 
-/** Why a run in which nothing went wrong proves nothing; nothing when it does. */
-function lackOf({ faultsFired, checks, acked }: Tally): string | undefined {
+/** The reason a clean run proves nothing, or undefined. */
+function inconclusiveReason({ faultsFired, checks, acked }: Results): string | undefined {
   if (faultsFired === 0) return 'no fault fired';
   return checks === 0 || acked === 0 ? 'nothing was checked' : undefined;
 }
 
-/** A node that does not start over what a crash left has failed, too. */
-function failedBy(problem: string, tally: Tally = emptyTally()): Tally {
-  return { ...tally, failed: tally.failed + 1, problems: [...tally.problems, problem] };
+/** Adds a failure, such as a node that does not start after a crash. */
+function withFailure(problem: string, results: Results = emptyResults()): Results {
+  return { ...results, failed: results.failed + 1, problems: [...results.problems, problem] };
 }
 
-/** Whether nothing went wrong. */
-export function isClean({ lost, stale, failed }: Tally): boolean {
+export function isClean({ lost, stale, failed }: Results): boolean {
   return lost + stale + failed === 0;
 }

@@ -1,6 +1,6 @@
 /**
- * A node is killed at random times while writers keep it busy, and started again over the same
- * folder, again and again.
+ * Repeatedly kills a node at a random time under write load and restarts it from the same data
+ * directory.
  *
  *   start ─▶ check every key ─▶ write ──random time──▶ kill -9 ─▶ start …
  */
@@ -11,66 +11,71 @@ import type { FsyncPolicy } from '../../../../src/config/config.js';
 import { keyFlags } from '../../../e2e/support/keyFile.js';
 import type { TestServer } from '../../../e2e/support/server.js';
 import { pause, startNode, withFolder } from '../node.js';
-import { book, bookFailure, bookOrder, emptyTally, type KeyOracle, type Tally } from '../oracle.js';
+import {
+  checkPrefix,
+  emptyResults,
+  type KeyOracle,
+  type Results,
+  recordFailure,
+  recordVerdict,
+} from '../oracle.js';
 import { readBack, Writer } from '../writers.js';
 
-/** How a node is killed again and again. */
 export interface KillOptions {
   readonly fsync: FsyncPolicy;
   readonly cycles: number;
   readonly seed: number;
   readonly writers: number;
-  /** Keys for which each writer has something under way. */
+  /** The number of keys with requests in flight, per writer. */
   readonly depth: number;
-  /** The longest that a node lives. */
+  /** The maximum time until the kill. */
   readonly maxMs: number;
-  /** The log is encrypted, and nothing that was written may be found in its files. */
+  /** Encrypts the log and checks that its files contain no plaintext. */
   readonly encrypted?: boolean;
-  /** Memory has no room for all values, and the disk has the others. */
+  /** Uses less memory than the data needs, so that values spill to the disk tier. */
   readonly tier?: boolean;
 }
 
-/** A node whose memory is smaller than the values of eight writers, and their values. */
+/** Less memory than the values of eight writers need. */
 const TIER_FLAGS = ['--memory', '8mb', '--tier', 'ssd:64mb'];
 const TIER_VALUE_BYTES = 30_000;
 const VALUE_BYTES = 300;
 
-/** After so many cycles everything begins with a fresh folder. */
-const CYCLES_OF_A_FOLDER = 100;
-/** How many more there may be until memory is full, and something is read from the disk. */
+/** Starts over with an empty data directory after this many cycles. */
+const CYCLES_PER_FOLDER = 100;
+/** Extra cycles allowed for memory to fill up and the disk tier to be read. */
 const CYCLES_TO_FILL = 20;
 
 /**
- * What a killed process may lose of what it confirmed: nothing under `always`; else the second
- * between two syncs, though the kernel keeps what was written.
+ * The permitted loss window: none with `always`, otherwise the 1 s sync interval. The kernel keeps
+ * whatever the process had already written.
  */
 const allowedMs = (fsync: FsyncPolicy): number => (fsync === 'always' ? 0 : 1000);
 
-/** Runs the scenario. */
-export async function killAtRandom(options: KillOptions): Promise<Tally> {
-  const tally = emptyTally();
-  let left = options.cycles;
-  for (let era = 0; left > 0; era++) {
-    const cycles = Math.min(left, CYCLES_OF_A_FOLDER);
-    left -= cycles;
-    await withFolder((folder) => killOver(folder, { ...options, cycles }, era, tally));
+export async function killAtRandom(options: KillOptions): Promise<Results> {
+  const results = emptyResults();
+  let remaining = options.cycles;
+  for (let batch = 0; remaining > 0; batch++) {
+    const cycles = Math.min(remaining, CYCLES_PER_FOLDER);
+    remaining -= cycles;
+    await withFolder((folder) => runCycles(folder, { ...options, cycles }, batch, results));
   }
-  return tally;
+  return results;
 }
 
-async function killOver(
+async function runCycles(
   folder: string,
   options: KillOptions,
-  era: number,
-  tally: Tally,
+  batch: number,
+  results: Results,
 ): Promise<void> {
   const { fsync, depth, cycles, maxMs } = options;
-  const seed = options.seed + era;
+  const seed = options.seed + batch;
   const random = seededRandom(seed);
-  const mayForget = options.tier === true;
-  const valueBytes = mayForget ? TIER_VALUE_BYTES : VALUE_BYTES;
+  const mayEvict = options.tier === true;
+  const valueBytes = mayEvict ? TIER_VALUE_BYTES : VALUE_BYTES;
   const writers = Array.from({ length: options.writers }, (_, n) => {
-    return new Writer(n, { seed, depth, valueBytes, mayForget, tally });
+    return new Writer(n, { seed, depth, valueBytes, mayEvict, results });
   });
   const keys = writers.flatMap((writer) => writer.keys);
   const flags = [
@@ -78,80 +83,79 @@ async function killOver(
     ...(options.tier ? TIER_FLAGS : []),
   ];
   let crashMs = 0;
-  let tierFound = 0;
+  let tierHits = 0;
   let last = cycles;
   for (let cycle = 0; cycle <= last; cycle++) {
     const server = await startNode({ folder: join(folder, 'log'), fsync, flags });
-    const loss = { crashMs, allowedMs: allowedMs(fsync), mayForget };
-    await checkKeys(server, keys, tally, loss);
-    if (options.tier) tierFound += await tierFoundBy(server);
-    const lacksTier = options.tier === true && tierFound === 0;
+    const loss = { crashMs, allowedMs: allowedMs(fsync), mayEvict };
+    await checkKeys(server, keys, results, loss);
+    if (options.tier) tierHits += await fetchTierHits(server);
+    const lacksTier = options.tier === true && tierHits === 0;
     if (cycle === last && lacksTier && last < cycles + CYCLES_TO_FILL) last++;
     if (cycle === last) await server.stop();
-    else crashMs = await killWhileWriting(server, writers, tally, random.below(maxMs));
+    else crashMs = await killWhileWriting(server, writers, results, random.below(maxMs));
   }
-  if (options.tier && tierFound === 0) bookFailure(tally, 'nothing was read from the disk');
-  if (options.encrypted) lookForKeys(join(folder, 'log'), tally);
+  if (options.tier && tierHits === 0)
+    recordFailure(results, 'no value was read from the disk tier');
+  if (options.encrypted) checkNoPlaintext(join(folder, 'log'), results);
 }
 
-/** All keys that are written begin with the same text, and so do many values. */
-function lookForKeys(folder: string, tally: Tally): void {
+/** Searches the log files for text that occurs in the keys and values. */
+function checkNoPlaintext(folder: string, results: Results): void {
   for (const name of readdirSync(folder)) {
     const bytes = readFileSync(join(folder, name));
     for (const text of ['key 0 ', 'xxxxxxxx']) {
-      if (bytes.includes(text)) bookFailure(tally, `${name} shows what was written`);
+      if (bytes.includes(text)) recordFailure(results, `${name} contains plaintext`);
     }
   }
 }
 
-/** How many values a node has read from the disk. */
-async function tierFoundBy(server: TestServer): Promise<number> {
+async function fetchTierHits(server: TestServer): Promise<number> {
   const stats = await (await fetch(`${server.httpUrl}/v1/stats`)).json();
   return (stats as { readonly tier: { readonly hits: number } }).tier.hits;
 }
 
-/** What a crash may have taken along. */
-export interface Loss {
-  /** When it was, on the clock of the test in milliseconds. */
+/** The data that a crash was allowed to lose. */
+export interface AllowedLoss {
+  /** From `performance.now`. */
   readonly crashMs: number;
-  /** What was confirmed at most so long before may be lost. */
+  /** Writes acknowledged at most this long before the crash may be lost. */
   readonly allowedMs: number;
-  /** Keys may be absent, for the memory may have evicted them. */
-  readonly mayForget?: boolean;
+  /** Keys may be absent because they were evicted. */
+  readonly mayEvict?: boolean;
 }
 
-/** After a crash that may have taken nothing along. */
-export const noLoss = (): Loss => ({ crashMs: performance.now(), allowedMs: 0 });
+export const noLoss = (): AllowedLoss => ({ crashMs: performance.now(), allowedMs: 0 });
 
-/** Reads every key and judges it. */
+/** Reads every key and checks it against its oracle. */
 export async function checkKeys(
   server: TestServer,
   keys: readonly KeyOracle[],
-  tally: Tally,
-  { crashMs, allowedMs, mayForget = false }: Loss,
+  results: Results,
+  { crashMs, allowedMs, mayEvict = false }: AllowedLoss,
 ): Promise<void> {
   const states = await readBack(server.url, keys);
   const verdicts = keys.map((oracle, n) => {
-    const verdict = oracle.check(states[n], mayForget);
-    book(tally, oracle.key, verdict, crashMs, allowedMs);
+    const verdict = oracle.check(states[n], mayEvict);
+    recordVerdict(results, oracle.key, verdict, crashMs, allowedMs);
     return { ...verdict, key: oracle.key };
   });
-  bookOrder(tally, verdicts);
-  tally.checks++;
+  checkPrefix(results, verdicts);
+  results.checks++;
 }
 
-/** Lets everybody write until the node is killed; when that was. */
+/** Runs the writers until the node is killed. Returns the time of the kill. */
 async function killWhileWriting(
   server: TestServer,
   writers: readonly Writer[],
-  tally: Tally,
+  results: Results,
   lifeMs: number,
 ): Promise<number> {
-  const work = writers.map((writer) => writer.run(server.url));
+  const runWorkloadOnDevice = writers.map((writer) => writer.run(server.url));
   await pause(lifeMs);
   const crashMs = performance.now();
   const { signal } = await server.stop('SIGKILL');
-  if (signal === 'SIGKILL') tally.faultsFired++;
-  await Promise.all(work);
+  if (signal === 'SIGKILL') results.faultsFired++;
+  await Promise.all(runWorkloadOnDevice);
   return crashMs;
 }

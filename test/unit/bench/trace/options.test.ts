@@ -10,7 +10,7 @@ function parse(...words: string[]): TraceFlags {
 }
 
 describe('the command line of bench:trace', () => {
-  test('says what is replayed when it says little', () => {
+  test('applies the defaults', () => {
     expect(parse('--trace', 'zipf')).toMatchObject({
       trace: ['zipf'],
       capacity: [
@@ -27,7 +27,7 @@ describe('the command line of bench:trace', () => {
     expect(parse('--trace', 'zipf').peers).toBeUndefined();
   });
 
-  test('takes lists, sizes and several traces', () => {
+  test('accepts lists, sizes and several traces', () => {
     const lists = ['--capacity', '100, 5%', '--policy', 'LRU,fifo,lru', '--threads', '2'];
     const peers = ['--peer-memory', '16mb', '--no-peers'];
     expect(parse('--trace', 'a.u32', 'loop', ...lists, ...peers)).toMatchObject({
@@ -53,9 +53,9 @@ describe('the command line of bench:trace', () => {
     [[], /--trace <streams...>' not specified/],
     [['--trace'], /argument missing/],
     [['--trace', 'zipf', '--capacity', '0'], /from 1 to/],
-    [['--trace', 'zipf', '--capacity', '10%,0%'], /0% is no part of the keys/],
+    [['--trace', 'zipf', '--capacity', '10%,0%'], /0% must be above 0%/],
     [['--trace', 'zipf', '--policy', 's3fifa'], /did you mean "s3fifo"/],
-    [['--trace', 'zipf', '--policy', 'belady'], /there are s3fifo, lru, .* and all/],
+    [['--trace', 'zipf', '--policy', 'belady'], /one of: s3fifo, lru, .*, all/],
     [['--trace', 'zipf', '--threads', '0'], /from 1 to 64/],
     [['--trace', 'zipf', '--threads', '1,two'], /not "two"/],
     [['--trace', 'zipf', '--promotion', '4'], /from 1 to 3/],
@@ -64,7 +64,7 @@ describe('the command line of bench:trace', () => {
     [['--trace', 'a', '--trace-type', 'cvs'], /did you mean "csv"/],
     [['--trace', 'a', '--peer-memory', 'lots'], /is not a size/],
     [['--trace', 'a', '--capasity', '1'], /unknown option '--capasity'/],
-  ])('%j is refused in words', (words, message) => {
+  ])('rejects %j with a clear error', (words, message) => {
     expect(() => parse(...words)).toThrow(message);
   });
 });

@@ -1,10 +1,10 @@
 /**
- * The policies once more, written for being evidently right instead of fast: plain arrays, searched
- * from end to end. The newest key stands last.
+ * Naive implementations of the policies, using linear search over plain arrays so that they are
+ * obviously correct. The newest key is last.
  */
 import type { Random } from '../../../../src/base/random.js';
 
-/** True for a hit; a miss stores the key. */
+/** Returns true on a hit. A miss inserts the key. */
 export type Oracle = (key: number) => boolean;
 
 function take(keys: number[], key: number): boolean {
@@ -33,13 +33,13 @@ export function fifo(capacity: number): Oracle {
   };
 }
 
-/** The lowest count goes; of equals, the one that has had its count for longest. */
+/** Evicts the lowest count. Ties evict the key that reached the count first. */
 export function lfu(capacity: number): Oracle {
   const entries: { key: number; count: number; since: number }[] = [];
   let now = 0;
   return (key) => {
     now++;
-    const entry = entries.find((one) => one.key === key);
+    const entry = entries.find((other) => other.key === key);
     if (entry !== undefined) {
       entry.count++;
       entry.since = now;
@@ -56,7 +56,7 @@ export function sieve(capacity: number): Oracle {
   const entries: { key: number; visited: boolean }[] = [];
   let hand = 0;
   return (key) => {
-    const entry = entries.find((one) => one.key === key);
+    const entry = entries.find((other) => other.key === key);
     if (entry !== undefined) {
       entry.visited = true;
       return true;
@@ -68,7 +68,7 @@ export function sieve(capacity: number): Oracle {
         hand = (hand + 1) % capacity;
       }
       entries.splice(hand, 1);
-      // The hand stays on the next newer key; behind the newest it starts again from the oldest.
+      // The hand stays on the next newer key, wrapping around to the oldest.
       if (hand === entries.length) hand = 0;
     }
     entries.push({ key, visited: false });
@@ -101,7 +101,7 @@ export function s3fifo(capacity: number, promotion: number): Oracle {
     }
     main.push(key);
     counts.set(key, 0);
-    // Once the small queue is being searched it is searched to its end.
+    // Eviction stays in the small queue until it finds a victim or empties the queue.
     if (small.length > 0) evictSmall();
   }
 
@@ -133,7 +133,7 @@ export function s3fifo(capacity: number, promotion: number): Oracle {
   };
 }
 
-/** Redis' LFU with the same draws as the simulation: five keys an eviction, one a hit. */
+/** Redis' LFU with the same random draws as the simulation: five per eviction, one per hit. */
 export function redisLfu(capacity: number, random: Random): Oracle {
   interface Entry {
     readonly key: number;
@@ -141,7 +141,7 @@ export function redisLfu(capacity: number, random: Random): Oracle {
     usedAt: number;
   }
   const entries: Entry[] = [];
-  // By key: one that was evicted and came back is still the candidate it was.
+  // Tracked by key, so a key that was evicted and reinserted is still a candidate.
   let pool: { key: number; count: number }[] = [];
   let now = 0;
   const aged = (entry: Entry): number =>
@@ -150,11 +150,13 @@ export function redisLfu(capacity: number, random: Random): Oracle {
   function sample(): void {
     const entry = entries[random.below(entries.length)] as Entry;
     const count = aged(entry);
-    const worse = pool.filter((one) => one.count > count);
+    const worse = pool.filter((other) => other.count > count);
     if (pool.length === 16 && worse.length === 0) return;
-    pool = [...worse, { key: entry.key, count }, ...pool.filter((one) => one.count <= count)].slice(
-      -16,
-    );
+    pool = [
+      ...worse,
+      { key: entry.key, count },
+      ...pool.filter((other) => other.count <= count),
+    ].slice(-16);
   }
 
   function evict(): void {
@@ -162,7 +164,7 @@ export function redisLfu(capacity: number, random: Random): Oracle {
       for (let i = 0; i < 5; i++) sample();
       for (let best = pool.pop(); best !== undefined; best = pool.pop()) {
         const { key } = best;
-        const at = entries.findIndex((one) => one.key === key);
+        const at = entries.findIndex((other) => other.key === key);
         if (at < 0) continue;
         const last = entries.pop() as Entry;
         if (at < entries.length) entries[at] = last;
@@ -173,7 +175,7 @@ export function redisLfu(capacity: number, random: Random): Oracle {
 
   return (key) => {
     now++;
-    const entry = entries.find((one) => one.key === key);
+    const entry = entries.find((other) => other.key === key);
     if (entry === undefined) {
       if (entries.length === capacity) evict();
       entries.push({ key, count: 5, usedAt: now });
@@ -181,43 +183,44 @@ export function redisLfu(capacity: number, random: Random): Oracle {
     }
     entry.count = aged(entry);
     entry.usedAt = now;
-    const isLucky = random.fraction() < 1 / (Math.max(0, entry.count - 5) * 10 + 1);
-    if (isLucky) entry.count = Math.min(255, entry.count + 1);
+    const shouldIncrement = random.fraction() < 1 / (Math.max(0, entry.count - 5) * 10 + 1);
+    if (shouldIncrement) entry.count = Math.min(255, entry.count + 1);
     return true;
   };
 }
 
-/** The fewest misses of any cache, a bypass included, by trying every choice. */
+/** The minimum misses of any policy with bypass, by exhaustive search. */
 export function fewestMisses(stream: readonly number[], capacity: number): number {
   let caches = new Map<string, { kept: number[]; misses: number }>();
   caches.set('', { kept: [], misses: 0 });
   for (const key of stream) {
     const next = new Map<string, { kept: number[]; misses: number }>();
-    const reach = (kept: number[], misses: number): void => {
+    const visit = (kept: number[], misses: number): void => {
       const name = kept.sort((a, b) => a - b).join();
       if (misses < (next.get(name)?.misses ?? Infinity)) next.set(name, { kept, misses });
     };
     for (const { kept, misses } of caches.values()) {
       if (kept.includes(key)) {
-        reach(kept, misses);
+        visit(kept, misses);
         continue;
       }
-      reach(kept, misses + 1);
-      if (kept.length < capacity) reach([...kept, key], misses + 1);
-      for (const victim of kept) reach([...kept.filter((one) => one !== victim), key], misses + 1);
+      visit(kept, misses + 1);
+      if (kept.length < capacity) visit([...kept, key], misses + 1);
+      for (const victim of kept)
+        visit([...kept.filter((other) => other !== victim), key], misses + 1);
     }
     caches = next;
   }
   return Math.min(...[...caches.values()].map(({ misses }) => misses));
 }
 
-/** Belady's choice with a bypass, looking ahead for every decision. */
+/** Belady's algorithm with bypass, scanning ahead for every eviction. */
 export function belady(stream: readonly number[], capacity: number): number {
   const kept: number[] = [];
   let misses = 0;
   stream.forEach((key, now) => {
-    const nextUse = (one: number): number => {
-      const at = stream.indexOf(one, now + 1);
+    const nextUse = (other: number): number => {
+      const at = stream.indexOf(other, now + 1);
       return at < 0 ? Infinity : at;
     };
     if (kept.includes(key)) return;

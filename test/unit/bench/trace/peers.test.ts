@@ -4,33 +4,37 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { Connection } from '../../../../bench/lib/driver/connection.js';
 import { oneCopy } from '../../../../bench/trace/copies.js';
 import { budgetFor } from '../../../../bench/trace/peers/budget.js';
+import { CacheAsideClient } from '../../../../bench/trace/peers/cacheAsideClient.js';
 import {
   type MemoryRow,
   memoryTable,
   memoryVerdicts,
-  savedOver,
+  missReduction,
 } from '../../../../bench/trace/peers/equalMemory.js';
-import { Lookaside } from '../../../../bench/trace/peers/lookaside.js';
-import { memcachedSpeech, redisSpeech, type Speech } from '../../../../bench/trace/peers/speech.js';
+import {
+  memcachedProtocol,
+  redisProtocol,
+  type TextProtocol,
+} from '../../../../bench/trace/peers/textProtocols.js';
 import { Lru } from '../../../../bench/trace/reference/lru.js';
 import { countMisses } from '../../../../bench/trace/reference/simulation.js';
 import type { Stream } from '../../../../bench/trace/stream.js';
 import { seededRandom } from '../../../../src/base/random.js';
 
 const VALUE_BYTES = 32;
-const SAVES = 'at equal memory:';
-const FEWER = 'fewer misses in the mean';
+const EQUAL_MEMORY = 'at equal memory:';
+const FEWER = 'fewer misses on average';
 
-/** A cache that keeps the keys it used last, and may refuse to store some. */
+/** An LRU cache that can reject some keys. */
 class Peer {
   readonly values = new Map<string, string>();
   gets = 0;
-  readonly #room: number;
-  readonly #refuses: (key: string) => boolean;
+  readonly #capacity: number;
+  readonly #rejects: (key: string) => boolean;
 
-  constructor(room: number, refuses: (key: string) => boolean = () => false) {
-    this.#room = room;
-    this.#refuses = refuses;
+  constructor(capacity: number, rejects: (key: string) => boolean = () => false) {
+    this.#capacity = capacity;
+    this.#rejects = rejects;
   }
 
   get(key: string): string | undefined {
@@ -43,15 +47,15 @@ class Peer {
   }
 
   set(key: string, value: string): boolean {
-    if (this.#refuses(key)) return false;
+    if (this.#rejects(key)) return false;
     this.values.set(key, value);
     const [oldest = ''] = this.values.keys();
-    if (this.values.size > this.#room) this.values.delete(oldest);
+    if (this.values.size > this.#capacity) this.values.delete(oldest);
     return true;
   }
 }
 
-/** Takes the first command off `text`: what to answer, and its length; nothing when partial. */
+/** Parses the first command. Returns its response and length, or undefined if incomplete. */
 type Serve = (text: string, peer: Peer) => { response: string; length: number } | undefined;
 
 const serveRedis: Serve = (text, peer) => {
@@ -101,8 +105,8 @@ afterEach(() => {
   for (const close of closers.splice(0)) close();
 });
 
-/** Answers in small pieces, so that none of them comes whole. */
-function responseInPieces(socket: Socket, text: string): void {
+/** Splits the write in two, so that the client has to handle partial responses. */
+function respondInPieces(socket: Socket, text: string): void {
   const middle = Math.floor(text.length / 2);
   socket.write(text.slice(0, middle), 'latin1');
   setImmediate(() => socket.write(text.slice(middle), 'latin1'));
@@ -115,11 +119,11 @@ async function listen(peer: Peer, serve: Serve): Promise<number> {
     socket.on('data', (chunk) => {
       text += chunk.toString('latin1');
       let responses = '';
-      for (let one = serve(text, peer); one !== undefined; one = serve(text, peer)) {
-        responses += one.response;
-        text = text.slice(one.length);
+      for (let reply = serve(text, peer); reply !== undefined; reply = serve(text, peer)) {
+        responses += reply.response;
+        text = text.slice(reply.length);
       }
-      if (responses !== '') responseInPieces(socket, responses);
+      if (responses !== '') respondInPieces(socket, responses);
     });
     closers.push(() => socket.destroy());
   });
@@ -129,7 +133,7 @@ async function listen(peer: Peer, serve: Serve): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-function drawnStream(seed: number, keyCount: number, requests: number): Stream {
+function randomStream(seed: number, keyCount: number, requests: number): Stream {
   const random = seededRandom(seed);
   const keys = Uint32Array.from({ length: requests }, () =>
     Math.min(random.below(keyCount), random.below(keyCount)),
@@ -137,46 +141,52 @@ function drawnStream(seed: number, keyCount: number, requests: number): Stream {
   return { name: 'drawn', keys, keyCount };
 }
 
-async function replay(peer: Peer, speech: Speech, stream: Stream, copies: number, firstCopy = 0) {
-  const serve = speech === redisSpeech ? serveRedis : serveMemcached;
+async function replay(
+  peer: Peer,
+  protocol: TextProtocol,
+  stream: Stream,
+  copies: number,
+  firstCopy = 0,
+) {
+  const serve = protocol === redisProtocol ? serveRedis : serveMemcached;
   const connection = await Connection.open(await listen(peer, serve));
   closers.push(() => connection.close());
   const { keys, keyCount } = stream;
   const requestsPerCopy = keys.length;
-  const share = { keys, keyCount, requestsPerCopy, firstCopy, copies };
-  const worker = new Lookaside(connection, speech, share);
+  const shard = { keys, keyCount, requestsPerCopy, firstCopy, copies };
+  const worker = new CacheAsideClient(connection, protocol, shard);
   await worker.run();
   return worker;
 }
 
-const SPEECHES = [
-  ['redis', redisSpeech],
-  ['memcached', memcachedSpeech],
+const PROTOCOLS = [
+  ['redis', redisProtocol],
+  ['memcached', memcachedProtocol],
 ] as const;
 
-describe.each(SPEECHES)('a replay on %s', (_, speech) => {
-  test('misses each key once where all of them fit, and asks once for each request', async () => {
-    const stream = drawnStream(5, 300, 4000);
+describe.each(PROTOCOLS)('a replay on %s', (_, protocol) => {
+  test('misses each key once if all fit, with one GET per request', async () => {
+    const stream = randomStream(5, 300, 4000);
     const distinct = new Set(stream.keys).size;
     const peer = new Peer(100_000);
-    const { misses, refusals } = await replay(peer, speech, stream, 3);
+    const { misses, refusals } = await replay(peer, protocol, stream, 3);
     expect(misses).toBe(3 * distinct);
     expect(refusals).toBe(0);
     expect(peer.gets).toBe(3 * stream.keys.length);
     expect(peer.values.size).toBe(3 * distinct);
   });
 
-  test('misses about as often as the policy of the peer', async () => {
-    const stream = drawnStream(6, 3000, 20_000);
-    const { misses } = await replay(new Peer(1000), speech, stream, 1);
+  test('misses about as often as the policy of the server', async () => {
+    const stream = randomStream(6, 3000, 20_000);
+    const { misses } = await replay(new Peer(1000), protocol, stream, 1);
     const exact = countMisses(new Lru(1000, stream.keyCount), stream.keys);
     expect(Math.abs(misses / exact - 1)).toBeLessThan(0.02);
   });
 
-  test('stores keys of 16 bytes and values that name them, copy by copy', async () => {
+  test('stores 16-byte keys with matching values, per copy', async () => {
     const peer = new Peer(100);
     const stream = { name: 'two', keys: Uint32Array.of(0, 1, 0), keyCount: 2 };
-    await replay(peer, speech, stream, 2, 60_000_000_000);
+    await replay(peer, protocol, stream, 2, 60_000_000_000);
     expect([...peer.values.keys()].sort()).toEqual(
       [0, 1, 2, 3].map((own) => `key:${120_000_000_000 + own}`),
     );
@@ -187,30 +197,30 @@ describe.each(SPEECHES)('a replay on %s', (_, speech) => {
   test('fails on a value that belongs to another key', async () => {
     const peer = new Peer(1000);
     peer.get = () => 'key:000000999999key:000000999999';
-    await expect(replay(peer, speech, drawnStream(7, 50, 1000), 1)).rejects.toThrow(
-      'another value',
+    await expect(replay(peer, protocol, randomStream(7, 50, 1000), 1)).rejects.toThrow(
+      'wrong value',
     );
   });
 });
 
-test('memcached may refuse to store; that key misses again', async () => {
+test('a key that memcached rejects misses again', async () => {
   const peer = new Peer(1000, (key) => key === 'key:000000000000');
   const stream = { name: 'refused', keys: Uint32Array.of(0, 1, 0, 1, 0), keyCount: 2 };
-  const { misses, refusals } = await replay(peer, memcachedSpeech, stream, 1);
+  const { misses, refusals } = await replay(peer, memcachedProtocol, stream, 1);
   expect({ misses, refusals }).toEqual({ misses: 4, refusals: 3 });
 });
 
-test('redis must not refuse', async () => {
+test('a rejected SET is an error for Redis', async () => {
   const peer = new Peer(1000, () => true);
-  const replayed = replay(peer, redisSpeech, drawnStream(1, 10, 100), 1);
+  const replayed = replay(peer, redisProtocol, randomStream(1, 10, 100), 1);
   await expect(replayed).rejects.toThrow('-OOM');
 });
 
-describe('the memory of a comparison', () => {
-  const stream = drawnStream(1, 2000, 10_000);
+describe('the memory budget', () => {
+  const stream = randomStream(1, 2000, 10_000);
   const limits = { memoryBytes: 8 * 1024 ** 2, requests: 10 ** 9 };
 
-  test('is whole pages and the hash table, near to what the items of Orlop need', () => {
+  test('is whole pages plus the hash table, close to what Orlop needs', () => {
     for (const capacity of [20, 137, 2048, 7634, 100_000, 1_000_000]) {
       const { copies, pages, hashPower, memoryBytes } = budgetFor(stream, capacity, limits);
       expect(memoryBytes).toBe(pages * 1024 ** 2 + 8 * 2 ** hashPower);
@@ -223,7 +233,7 @@ describe('the memory of a comparison', () => {
     }
   });
 
-  test('requests are cut where all copies would send more than allowed', () => {
+  test('truncates the trace if the copies exceed the request limit', () => {
     const whole = budgetFor(stream, 2048, limits);
     expect(whole.copies).toEqual({ count: 52, keyCount: 2000, requests: 52 * 10_000 });
     const cut = budgetFor(stream, 2048, { ...limits, requests: 104_000 });
@@ -233,7 +243,7 @@ describe('the memory of a comparison', () => {
   });
 });
 
-describe('the verdict of a comparison', () => {
+describe('the comparison report', () => {
   const row = (system: MemoryRow['system'], misses: number, trace = 'web'): MemoryRow => {
     const server = system.startsWith('redis') ? 'Redis 8.8.0' : system;
     const about = { trace, system, server, capacity: 2000, copies: 50, memoryBytes: 8 * 1024 ** 2 };
@@ -248,17 +258,17 @@ describe('the verdict of a comparison', () => {
     row('redis allkeys-lru', 1200, 'orm'),
   ];
 
-  test('is the mean of what each comparison saves', () => {
-    expect(savedOver(row('memcached', 1000), rows)).toBeCloseTo(0.2);
-    expect(savedOver(row('memcached', 1000, 'orm'), rows)).toBeCloseTo(0.11);
+  test('averages the reduction in misses over all traces', () => {
+    expect(missReduction(row('memcached', 1000), rows)).toBeCloseTo(0.2);
+    expect(missReduction(row('memcached', 1000, 'orm'), rows)).toBeCloseTo(0.11);
     expect(memoryVerdicts(rows)).toEqual([
-      `orlop under Redis 8.8.0 allkeys-lru ${SAVES} 22.9 % ${FEWER}, at least 25 % NOT MET`,
-      `orlop under memcached ${SAVES} 15.5 % ${FEWER}, at least 15 % met`,
+      `orlop vs Redis 8.8.0 allkeys-lru ${EQUAL_MEMORY} 22.9 % ${FEWER}, at least 25 % NOT MET`,
+      `orlop vs memcached ${EQUAL_MEMORY} 15.5 % ${FEWER}, at least 15 % met`,
     ]);
     expect(memoryVerdicts([row('orlop', 1)])).toEqual([]);
   });
 
-  test('the table tells memory, copies and savings', () => {
+  test('shows memory, copies and savings in the table', () => {
     const shown = memoryTable(rows.slice(0, 3));
     expect(shown).toContain('web: 50 copies of 200 requests, 8.0 MiB');
     expect(shown).toMatch(/memcached +│ +1000 │ 0\.1000 │ 50000 │ +167\.8 │ +│ +20\.0/);

@@ -16,9 +16,9 @@ import * as oracles from './oracles.js';
 import { SketchOracle, tinyLfu } from './tinylfuOracle.js';
 
 const SEEDS = Array.from({ length: 40 }, (_, seed) => seed + 1);
-const CHANCE_SEED = 77;
+const POLICY_SEED = 77;
 
-/** Popular keys, runs of keys, and now and then other popular keys. */
+/** Zipf keys, mixed with sequential runs and occasional shifts of the hot set. */
 function drawStream(random: Random, keys: number, length: number): number[] {
   const rank = zipfRanks(keys, 0.4 + random.fraction() / 2, random);
   let shift = 0;
@@ -50,18 +50,18 @@ const PAIRS: Readonly<Record<string, Pair>> = {
     simulation: (c, k) => new S3Fifo(c, k, 2),
     oracle: (c) => oracles.s3fifo(c, 2),
   },
-  'LFU of Redis': {
-    simulation: (c, k) => new RedisLfu(c, k, seededRandom(CHANCE_SEED)),
-    oracle: (c) => oracles.redisLfu(c, seededRandom(CHANCE_SEED)),
+  'Redis LFU': {
+    simulation: (c, k) => new RedisLfu(c, k, seededRandom(POLICY_SEED)),
+    oracle: (c) => oracles.redisLfu(c, seededRandom(POLICY_SEED)),
   },
   'W-TinyLFU': {
-    simulation: (c, k) => new TinyLfu(c, k, seededRandom(CHANCE_SEED)),
-    oracle: (c) => tinyLfu(c, seededRandom(CHANCE_SEED)),
+    simulation: (c, k) => new TinyLfu(c, k, seededRandom(POLICY_SEED)),
+    oracle: (c) => tinyLfu(c, seededRandom(POLICY_SEED)),
   },
 };
 
-describe('the references', () => {
-  test.each(Object.entries(PAIRS))('%s hits exactly where a plain one does', (_, pair) => {
+describe('the reference simulations', () => {
+  test.each(Object.entries(PAIRS))('%s hits exactly where its naive oracle does', (_, pair) => {
     for (const seed of SEEDS) {
       const random = seededRandom(seed);
       const keys = 2 + random.below(80);
@@ -72,11 +72,11 @@ describe('the references', () => {
       const got = stream.map((key) => simulation.request(key));
       const wanted = stream.map((key) => oracle(key));
       const different = got.findIndex((isHit, at) => isHit !== wanted[at]);
-      expect(different, `seed ${seed}, ${keys} keys, room for ${capacity}`).toBe(-1);
+      expect(different, `seed ${seed}, ${keys} keys, capacity ${capacity}`).toBe(-1);
     }
   });
 
-  test('OPT misses as rarely as the best of all choices', () => {
+  test('OPT matches an exhaustive search', () => {
     for (const seed of SEEDS) {
       const random = seededRandom(seed);
       const keys = 2 + random.below(6);
@@ -90,7 +90,7 @@ describe('the references', () => {
     }
   });
 
-  test('OPT misses as often as one that looks ahead for every choice', () => {
+  test('OPT matches a naive Belady implementation', () => {
     for (const seed of SEEDS) {
       const random = seededRandom(seed);
       const keys = 50 + random.below(100);
@@ -104,7 +104,7 @@ describe('the references', () => {
     }
   });
 
-  test('the sketch counts as the one with 64-bit words', () => {
+  test('the sketch matches the 64-bit implementation', () => {
     for (const seed of SEEDS) {
       const random = seededRandom(seed);
       const capacity = 1 + random.below(300);
@@ -119,7 +119,7 @@ describe('the references', () => {
     }
   });
 
-  test('a reference with chance in it answers the same each time', () => {
+  test('randomized references are reproducible', () => {
     const keys = Uint32Array.from(drawStream(seededRandom(5), 400, 20_000));
     const stream = { name: 'drawn', keys, keyCount: 400 };
     for (const policy of ['lfu', 'tinylfu'] as const) {

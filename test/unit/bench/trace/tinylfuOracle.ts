@@ -1,8 +1,8 @@
-/** W-TinyLFU once more: Caffeine's sketch in 64-bit words as it is there, and lists as arrays. */
+/** A naive W-TinyLFU, with Caffeine's sketch in 64-bit words and plain arrays as lists. */
 import type { Random } from '../../../../src/base/random.js';
 import type { Oracle } from './oracles.js';
 
-/** Caffeine's `FrequencySketch`, line by line. */
+/** A direct port of Caffeine's `FrequencySketch`. */
 export class SketchOracle {
   readonly #table: bigint[];
   readonly #sampleSize: number;
@@ -70,16 +70,16 @@ function drop(list: number[], key: number): void {
   list.splice(list.indexOf(key), 1);
 }
 
-/** W-TinyLFU with the same draws as the simulation; arrays whose first is the next to go. */
+/** Makes the same random draws as the simulation. The oldest key is first in each array. */
 class TinyLfuOracle {
   readonly #capacity: number;
   readonly #random: Random;
   readonly #sketch: SketchOracle;
   readonly #window: number[] = [];
   readonly #probation: number[] = [];
-  readonly #shielded: number[] = [];
+  readonly #protected: number[] = [];
   #windowMax: number;
-  #shieldedMax: number;
+  #protectedMax: number;
   #step: number;
   #hits = 0;
   #requests = 0;
@@ -90,7 +90,7 @@ class TinyLfuOracle {
     this.#random = random;
     this.#sketch = new SketchOracle(capacity, random.below(2 ** 32));
     this.#windowMax = capacity - Math.floor(capacity * 0.99);
-    this.#shieldedMax = Math.floor((capacity - this.#windowMax) * 0.8);
+    this.#protectedMax = Math.floor((capacity - this.#windowMax) * 0.8);
     this.#step = -0.0625 * capacity;
   }
 
@@ -110,17 +110,17 @@ class TinyLfuOracle {
       this.#window.push(key);
       return true;
     }
-    const list = [this.#probation, this.#shielded].find((one) => one.includes(key));
+    const list = [this.#probation, this.#protected].find((queue) => queue.includes(key));
     if (list === undefined) return false;
     drop(list, key);
-    this.#shielded.push(key);
+    this.#protected.push(key);
     this.#demote();
     return true;
   }
 
   #demote(): void {
-    while (this.#shielded.length > this.#shieldedMax) {
-      this.#probation.push(this.#shielded.shift() as number);
+    while (this.#protected.length > this.#protectedMax) {
+      this.#probation.push(this.#protected.shift() as number);
     }
   }
 
@@ -129,7 +129,7 @@ class TinyLfuOracle {
     if (this.#window.length <= this.#windowMax) return;
     const candidate = this.#window.shift() as number;
     this.#probation.push(candidate);
-    const size = this.#window.length + this.#probation.length + this.#shielded.length;
+    const size = this.#window.length + this.#probation.length + this.#protected.length;
     if (size <= this.#capacity) return;
     const victim = this.#probation[0] as number;
     const frequency = this.#sketch.frequency(candidate);
@@ -151,9 +151,9 @@ class TinyLfuOracle {
   }
 
   #resize(wanted: number): void {
-    const by = Math.max(-(this.#windowMax - 1), Math.min(this.#shieldedMax, wanted));
+    const by = Math.max(-(this.#windowMax - 1), Math.min(this.#protectedMax, wanted));
     this.#windowMax += by;
-    this.#shieldedMax -= by;
+    this.#protectedMax -= by;
     this.#demote();
     const isGrowing = by > 0;
     const from = isGrowing ? this.#probation : this.#window;
@@ -162,7 +162,6 @@ class TinyLfuOracle {
   }
 }
 
-/** W-TinyLFU as a function. */
 export function tinyLfu(capacity: number, random: Random): Oracle {
   const cache = new TinyLfuOracle(capacity, random);
   return (key) => cache.request(key);

@@ -142,11 +142,11 @@ describe('SESSION requests', () => {
       const client = new Client(CLIENT);
       const request = bytesOf(v, 'request');
       expect(services.request(client, request)).toBeUndefined();
-      expect(client.received.map(hex)).toEqual([hex(bytesOf(v, 'answer'))]);
+      expect(client.received.map(hex)).toEqual([hex(bytesOf(v, 'response'))]);
       const actual = client.tokenState?.token.watermarks
         .map((m) => `${m.id}/${m.run}/${m.round}`)
         .join(' ');
-      expect(actual).toBe(fieldOf(v, 'marks'));
+      expect(actual).toBe(fieldOf(v, 'watermarks'));
       const text = fieldOf(v, 'text');
       if (text === undefined || client.tokenState === undefined) return;
       expect(Buffer.from(client.tokenState.token.encode()).toString('base64url')).toBe(text);
@@ -172,7 +172,7 @@ describe('SESSION requests', () => {
 });
 
 describe('token updates', () => {
-  test.each(vectorsOf('marked').map((v) => [v.name, v] as const))(
+  test.each(vectorsOf('token-update').map((v) => [v.name, v] as const))(
     'match the protocol vector: %s',
     (_, v) => {
       const { a, tokenState, token } = rig();
@@ -198,7 +198,7 @@ describe('token updates', () => {
 });
 
 describe('watermark checks', () => {
-  test.each(vectorsOf('witness').map((v) => [v.name, v] as const))(
+  test.each(vectorsOf('check-watermark').map((v) => [v.name, v] as const))(
     'match the protocol vector: %s',
     (_, v) => {
       const check = { id: 'b', runId: RUN_B, watermark: watermarkOfA(7), topologyVersion: 5 };
@@ -207,7 +207,7 @@ describe('watermark checks', () => {
       const reader = new RequestReader(request);
       expect(reader.next() && decodeWatermarkRequest(reader, request)).toEqual(check);
       const result = { generation: 0, ackedRound: 8, current: watermarkOfA(9) };
-      expect(hex(responseMessage(watermarkResponse(0, result)))).toBe(hex(bytesOf(v, 'answer')));
+      expect(hex(responseMessage(watermarkResponse(0, result)))).toBe(hex(bytesOf(v, 'response')));
     },
   );
 

@@ -74,7 +74,7 @@ describe('TopologyService', () => {
       view.setTopology(two);
       const frame = unhex(fieldOf(vector, 'request') ?? '');
       expect(services.request(client, frame)).toBeUndefined();
-      expect(client.received.map(hex)).toEqual([hex(unhex(fieldOf(vector, 'answer') ?? ''))]);
+      expect(client.received.map(hex)).toEqual([hex(unhex(fieldOf(vector, 'response') ?? ''))]);
     },
   );
 

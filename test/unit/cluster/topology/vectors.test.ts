@@ -14,7 +14,7 @@ import { bytesOf, fieldOf, numberOf, vectorsOf } from '../../protocol/support/ve
 import { layout, member } from '../support/clusters.js';
 
 const PAGE = 'cluster.md';
-const page = readFileSync(packageFile('docs', PAGE), 'utf8');
+const page = readFileSync(packageFile('docs', 'internals', PAGE), 'utf8');
 
 /** Parses a member of a placement vector: `id*weight/zone`. */
 function memberOf(text: string): Member {

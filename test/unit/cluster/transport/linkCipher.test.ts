@@ -41,42 +41,48 @@ const fixedRandom = (bytes: Uint8Array): Random => ({
 });
 
 describe('the documented link encryption vectors', () => {
-  test.each(vectorsOf('seal').map((v): [string, Vector] => [v.name, v]))('%s', (_, v) => {
-    const cluster = Buffer.from(dataOf(v, 'cluster')).toString();
-    const keys = [bytesOf(v, 'key')];
-    const pair = new CipherPair({
-      initiatorKeys: keys,
-      responderKeys: keys,
-      clusters: [cluster, cluster],
-      randoms: [fixedRandom(bytesOf(v, 'asking')), fixedRandom(bytesOf(v, 'answering'))],
-    });
-    const [key] = keys as [Uint8Array];
-    expect(hex(keyIdOf(key, cluster))).toBe(fieldOf(v, 'keyId'));
-    const trafficKeys = pair.initiatorKeyring.deriveTrafficKeys(
-      pair.initiatorKeyring.primary,
-      bytesOf(v, 'asking'),
-      bytesOf(v, 'answering'),
-    );
-    expect(hex(trafficKeys.requests)).toBe(hex(bytesOf(v, 'asks')));
-    expect(hex(trafficKeys.responses)).toBe(hex(bytesOf(v, 'answers')));
-    pair.initiator.startHandshake();
-    expect(pair.toResponder.map(hex)).toEqual([hex(bytesOf(v, 'opening'))]);
-    expect(pair.responder.receive(bytesOf(v, 'opening'))).toBe(NO_FRAME);
-    expect(pair.toInitiator.map(hex)).toEqual([hex(bytesOf(v, 'reply'))]);
-    expect(pair.initiator.receive(bytesOf(v, 'reply'))).toBe(NO_FRAME);
-    for (const name of ['first', 'second']) {
-      const plain = bytesOf(v, name);
-      const encrypted = bytesOf(v, `${name}Sealed`);
-      expect(hex(pair.initiator.encrypt(plain))).toBe(hex(encrypted));
-      expect(hex(pair.responder.receive(encrypted) ?? new Uint8Array())).toBe(hex(plain));
-    }
-    const response = bytesOf(v, 'answer');
-    expect(hex(pair.responder.encrypt(response))).toBe(hex(bytesOf(v, 'answerSealed')));
-    expect(hex(encodeKeySwitch())).toBe(fieldOf(v, 'turn'));
-  });
+  test.each(vectorsOf('link-encryption').map((v): [string, Vector] => [v.name, v]))(
+    '%s',
+    (_, v) => {
+      const cluster = Buffer.from(dataOf(v, 'cluster')).toString();
+      const keys = [bytesOf(v, 'key')];
+      const pair = new CipherPair({
+        initiatorKeys: keys,
+        responderKeys: keys,
+        clusters: [cluster, cluster],
+        randoms: [
+          fixedRandom(bytesOf(v, 'initiatorNonce')),
+          fixedRandom(bytesOf(v, 'responderNonce')),
+        ],
+      });
+      const [key] = keys as [Uint8Array];
+      expect(hex(keyIdOf(key, cluster))).toBe(fieldOf(v, 'keyId'));
+      const trafficKeys = pair.initiatorKeyring.deriveTrafficKeys(
+        pair.initiatorKeyring.primary,
+        bytesOf(v, 'initiatorNonce'),
+        bytesOf(v, 'responderNonce'),
+      );
+      expect(hex(trafficKeys.requests)).toBe(hex(bytesOf(v, 'requestKey')));
+      expect(hex(trafficKeys.responses)).toBe(hex(bytesOf(v, 'responseKey')));
+      pair.initiator.startHandshake();
+      expect(pair.toResponder.map(hex)).toEqual([hex(bytesOf(v, 'init'))]);
+      expect(pair.responder.receive(bytesOf(v, 'init'))).toBe(NO_FRAME);
+      expect(pair.toInitiator.map(hex)).toEqual([hex(bytesOf(v, 'reply'))]);
+      expect(pair.initiator.receive(bytesOf(v, 'reply'))).toBe(NO_FRAME);
+      for (const name of ['first', 'second']) {
+        const plain = bytesOf(v, name);
+        const encrypted = bytesOf(v, `${name}Encrypted`);
+        expect(hex(pair.initiator.encrypt(plain))).toBe(hex(encrypted));
+        expect(hex(pair.responder.receive(encrypted) ?? new Uint8Array())).toBe(hex(plain));
+      }
+      const response = bytesOf(v, 'response');
+      expect(hex(pair.responder.encrypt(response))).toBe(hex(bytesOf(v, 'responseEncrypted')));
+      expect(hex(encodeKeySwitch())).toBe(fieldOf(v, 'keySwitch'));
+    },
+  );
 
   it('exist', () => {
-    expect(vectorsOf('seal').length).toBe(1);
+    expect(vectorsOf('link-encryption').length).toBe(1);
   });
 });
 

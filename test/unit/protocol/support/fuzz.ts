@@ -27,7 +27,7 @@ import { hex, unhex, vectorsOf } from './vectors.js';
 
 /** Every client frame in the specification. */
 export function corpus(): Uint8Array<ArrayBuffer>[] {
-  const kinds = ['request', 'refused', 'malformed', 'exchange'];
+  const kinds = ['request', 'rejected', 'malformed', 'exchange'];
   const fields = kinds.flatMap((kind) => vectorsOf(kind)).flatMap((vector) => vector.fields);
   return fields
     .filter(([name]) => name === 'bytes' || name === 'send')

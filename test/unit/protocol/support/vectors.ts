@@ -34,9 +34,9 @@ function parse(block: string): Vector {
   return { kind: lookUp('vector'), name: lookUp('name'), fields };
 }
 
-/** The vectors of one kind in a file under `docs/`. */
+/** The vectors of one kind in a page under `docs/internals/`. */
 export function vectorsOf(kind: string, name = 'protocol.md'): Vector[] {
-  const page = readFileSync(packageFile('docs', name), 'utf8');
+  const page = readFileSync(packageFile('docs', 'internals', name), 'utf8');
   const all = [...page.matchAll(/^```vector\n(.*?)^```$/gms)].map((match) => parse(match[1] ?? ''));
   return all.filter((vector) => vector.kind === kind);
 }

@@ -1,12 +1,10 @@
 /**
- * What is done to a node while calls of its log are made to fail: its files end and begin, then
- * they are more than they may be and are compacted, then it is backed up beside writes, and in the
- * end it is told to end.
+ * The workload for killing a node during file rotation, compaction, backup and shutdown.
  *
  *   single writes ─▶ a burst of them ─▶ compaction ─▶ backup │ writes ─▶ SIGTERM
  *
- * Until the burst the log is smaller than it may be, and after it larger. So compaction begins at
- * the same place in each run, whatever the time it takes.
+ * The log stays below its size limit until the burst and exceeds it afterwards, so compaction
+ * starts at the same point in every run, regardless of timing.
  */
 import { messageOf } from '../../../src/base/errors.js';
 import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
@@ -16,32 +14,36 @@ import { OP_DELETE, OP_SET } from '../../../src/protocol/wire.js';
 import { RawSocket } from '../../e2e/support/rawSocket.js';
 import type { TestServer } from '../../e2e/support/server.js';
 import { pause } from './node.js';
-import { bookFailure, type KeyOracle, type Sent, type State, type Tally } from './oracle.js';
+import {
+  type KeyOracle,
+  type PendingWrite,
+  type Results,
+  recordFailure,
+  type State,
+} from './oracle.js';
 
-/** How much is done. */
-export interface LiveScript {
-  /** Flags of the node. */
+export interface CompactionWorkload {
   readonly flags: readonly string[];
   readonly keys: number;
   readonly valueBytes: number;
-  /** Writes before the burst, writes of the burst, and writes beside the backup. */
+  /** Write counts: before the burst, in the burst, and during the backup. */
   readonly single: number;
   readonly burst: number;
-  readonly beside: number;
+  readonly duringBackup: number;
 }
 
-/** Every so manieth write before the burst is a delete. */
+/** Every nth write before the burst is a delete. */
 const DELETE_EVERY = 9;
-/** Writes of a burst that are sent before the answers to those have come. */
-const AT_ONCE = 4;
+/** Pipelined writes in a burst. */
+const PIPELINE_DEPTH = 4;
 const COMPACTION_MS = 30_000;
-const LOOK_MS = 25;
+const POLL_MS = 25;
 
-/** What was seen of a node that lived to the end of the script. */
-export interface Lived {
+/** The statistics of a node that survived the whole workload. */
+export interface FinalStats {
   readonly compactions: number;
-  /** Values that were read from the disk. */
-  readonly tierFound: number;
+  /** Values read from the disk tier. */
+  readonly tierHits: number;
 }
 
 interface Stats {
@@ -49,70 +51,70 @@ interface Stats {
   readonly tier?: { readonly hits: number };
 }
 
-/** Plays the script; nothing when the node died before the end of it. */
-export async function playLive(
+/** Runs the workload. Returns undefined if the node died first. */
+export async function runCompactionWorkload(
   server: TestServer,
-  script: LiveScript,
+  workload: CompactionWorkload,
   keys: readonly KeyOracle[],
-  tally: Tally,
-): Promise<Lived | undefined> {
+  results: Results,
+): Promise<FinalStats | undefined> {
   const socket = await RawSocket.connect(server.url).catch(() => undefined);
   if (socket === undefined) return undefined;
   try {
-    return await new Player(server, socket, script, keys, tally).play();
+    return await new WorkloadRunner(server, socket, workload, keys, results).run();
   } catch (error) {
-    if (!/^closed after|fetch failed|terminated/.test(messageOf(error))) throw error;
+    if (!/^connection closed after|fetch failed|terminated/.test(messageOf(error))) throw error;
     return undefined;
   } finally {
     socket.socket.terminate();
   }
 }
 
-class Player {
+class WorkloadRunner {
   readonly #server: TestServer;
   readonly #socket: RawSocket;
-  readonly #script: LiveScript;
+  readonly #workload: CompactionWorkload;
   readonly #keys: readonly KeyOracle[];
-  readonly #tally: Tally;
+  readonly #results: Results;
   #step = 0;
 
   constructor(
     server: TestServer,
     socket: RawSocket,
-    script: LiveScript,
+    workload: CompactionWorkload,
     keys: readonly KeyOracle[],
-    tally: Tally,
+    results: Results,
   ) {
     this.#server = server;
     this.#socket = socket;
-    this.#script = script;
+    this.#workload = workload;
     this.#keys = keys;
-    this.#tally = tally;
+    this.#results = results;
   }
 
-  async play(): Promise<Lived> {
-    const { single, burst, beside } = this.#script;
+  async run(): Promise<FinalStats> {
+    const { single, burst, duringBackup } = this.#workload;
     for (let n = 0; n < single; n++) await this.#write(1, n % DELETE_EVERY === DELETE_EVERY - 1);
-    for (let left = burst; left > 0; left -= AT_ONCE)
-      await this.#write(Math.min(left, AT_ONCE), false);
-    const { log } = await this.#compacted();
+    for (let left = burst; left > 0; left -= PIPELINE_DEPTH)
+      await this.#write(Math.min(left, PIPELINE_DEPTH), false);
+    const { log } = await this.#awaitCompaction();
     const before = this.#keys.map(({ state }) => state);
     const backup = this.#backUp();
-    // It is seen to below, also if a write finds the node gone before.
+    // Avoids an unhandled rejection if a write fails before the backup is awaited.
     backup.catch(() => undefined);
-    for (let n = 0; n < beside; n++) await this.#write(1, false);
-    this.#judge(await backup, before);
+    for (let n = 0; n < duringBackup; n++) await this.#write(1, false);
+    this.#checkBackup(await backup, before);
     const { tier } = await this.#stats();
-    return { compactions: log.compactions, tierFound: tier?.hits ?? 0 };
+    return { compactions: log.compactions, tierHits: tier?.hits ?? 0 };
   }
 
-  /** Changes the next so many keys, and waits for all answers then. */
+  /** Writes the next `count` keys and waits for all responses. */
   async #write(count: number, remove: boolean): Promise<void> {
-    const waiting = new Map<number, Sent>();
+    const waiting = new Map<number, PendingWrite>();
     const requests = Array.from({ length: count }, (): Request => {
       const id = ++this.#step;
       const key = this.#keys[id % this.#keys.length] as KeyOracle;
-      const value = `step ${id} `.padEnd(this.#script.valueBytes, 'x');
+      const value = `step ${id} `.padEnd(this.#workload.valueBytes, 'x');
       waiting.set(id, key.send(remove ? undefined : value));
       const base = { id, key: key.key };
       return remove ? { ...base, opcode: OP_DELETE } : { ...base, opcode: OP_SET, value };
@@ -121,11 +123,11 @@ class Player {
     for (let left = count; left > 0; left--) {
       const [response] = await this.#socket.take(1);
       const { id = 0, status = STATUS.INTERNAL } = response ?? {};
-      if (status === STATUS.BUSY) waiting.get(id)?.withdraw();
+      if (status === STATUS.BUSY) waiting.get(id)?.reject();
       else if (status === STATUS.OK || status === STATUS.NOT_FOUND) {
-        waiting.get(id)?.confirm();
-        this.#tally.acked++;
-      } else throw new Error(`step ${id} was answered ${status}`);
+        waiting.get(id)?.acknowledge();
+        this.#results.acked++;
+      } else throw new Error(`step ${id} returned status ${status}`);
     }
   }
 
@@ -133,17 +135,16 @@ class Player {
     return (await (await fetch(`${this.#server.httpUrl}/v1/stats`)).json()) as Stats;
   }
 
-  /** Waits until the log was compacted. */
-  async #compacted(): Promise<Stats> {
-    for (let waitedMs = 0; waitedMs < COMPACTION_MS; waitedMs += LOOK_MS) {
+  async #awaitCompaction(): Promise<Stats> {
+    for (let waitedMs = 0; waitedMs < COMPACTION_MS; waitedMs += POLL_MS) {
       const stats = await this.#stats();
       if (stats.log.compactions > 0) return stats;
-      await pause(LOOK_MS);
+      await pause(POLL_MS);
     }
-    throw new Error('the log is not compacted');
+    throw new Error('timed out waiting for compaction');
   }
 
-  /** A backup, as values by their keys. */
+  /** Takes a backup and returns its values by key. */
   async #backUp(): Promise<Map<string, string>> {
     const values = new Map<string, string>();
     const reader = new BackupReader(Number.POSITIVE_INFINITY, (walk) => {
@@ -156,13 +157,13 @@ class Player {
     return values;
   }
 
-  /** A backup that came to its end has what each key held at some time since it began. */
-  #judge(values: ReadonlyMap<string, string>, before: readonly State[]): void {
+  /** A complete backup must hold, for each key, a value that the key had during the backup. */
+  #checkBackup(values: ReadonlyMap<string, string>, before: readonly State[]): void {
     this.#keys.forEach(({ key, state }, n) => {
       const value = values.get(key);
       if (value === before[n] || value === state) return;
       const [had, has] = [before[n], value].map((text) => text?.slice(0, 10) ?? 'nothing');
-      bookFailure(this.#tally, `the backup has ${has} for ${key}, which had ${had}`);
+      recordFailure(this.#results, `the backup holds ${has} for ${key}, which held ${had}`);
     });
   }
 }

@@ -1,38 +1,36 @@
 /**
- * What is done to a node, always the same, one thing after the other: so the calls of its log are
- * the same in each run, and a fault can be put at each of them. The values are long, so that files
- * of a mebibyte end and begin all the time.
+ * A deterministic sequential workload. The log makes the same system calls in every run, so a fault
+ * can be injected at each of them. Large values make the 1 MiB files rotate often.
  */
 import { messageOf } from '../../../src/base/errors.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_DELETE, OP_SET } from '../../../src/protocol/wire.js';
 import { RawSocket } from '../../e2e/support/rawSocket.js';
-import { KeyOracle, type State, type Tally } from './oracle.js';
+import { KeyOracle, type Results, type State } from './oracle.js';
 
 const KEYS = 5;
 const STEPS = 24;
 const VALUE_BYTES = 120_000;
-/** What a node answers whose disk does not do what it should. */
-const REFUSALS: readonly number[] = [STATUS.DISK_FULL, STATUS.DISK_FAILED, STATUS.BUSY];
+/** The statuses that a node with a failing disk may return. */
+const REJECTIONS: readonly number[] = [STATUS.DISK_FULL, STATUS.DISK_FAILED, STATUS.BUSY];
 
-/** How far a run of the script came. */
-export interface Played {
-  /** Whether the node ended before the script did. */
+export interface WorkloadResult {
+  /** Whether the node exited before the workload finished. */
   readonly ended: boolean;
 }
 
-/** The keys of the script, in the states that an earlier run left. */
-export function scriptKeys(states: readonly State[] = []): KeyOracle[] {
+/** The workload's keys, in the states left by an earlier run. */
+export function workloadKeys(states: readonly State[] = []): KeyOracle[] {
   return Array.from({ length: KEYS }, (_, n) => new KeyOracle(`key ${n}`, states[n]));
 }
 
-/** Plays the script until it is over or the node is gone; `name` tells its values from others. */
-export async function play(
+/** Runs the workload until it finishes or the node exits. `name` makes its values unique. */
+export async function runWorkload(
   url: string,
   name: string,
   keys: readonly KeyOracle[],
-  tally: Tally,
-): Promise<Played> {
+  results: Results,
+): Promise<WorkloadResult> {
   const socket = await RawSocket.connect(url).catch(() => undefined);
   if (socket === undefined) return { ended: true };
   try {
@@ -45,15 +43,15 @@ export async function play(
       const { status } = await socket.request(
         remove ? { ...base, opcode: OP_DELETE } : { ...base, opcode: OP_SET, value },
       );
-      if (REFUSALS.includes(status)) continue;
+      if (REJECTIONS.includes(status)) continue;
       const expected: readonly number[] = remove ? [STATUS.OK, STATUS.NOT_FOUND] : [STATUS.OK];
-      if (!expected.includes(status)) throw new Error(`${key.key} was answered ${status}`);
-      sent.confirm();
-      tally.acked++;
+      if (!expected.includes(status)) throw new Error(`${key.key} returned status ${status}`);
+      sent.acknowledge();
+      results.acked++;
     }
     return { ended: false };
   } catch (error) {
-    if (!/^closed after/.test(messageOf(error))) throw error;
+    if (!/^connection closed after/.test(messageOf(error))) throw error;
     return { ended: true };
   } finally {
     socket.socket.terminate();

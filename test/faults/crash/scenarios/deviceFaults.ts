@@ -1,8 +1,8 @@
 /**
- * Every call that a log makes to its device fails once, in one run after the other: with an error,
- * for want of room, or by doing only a part. Then many at once, by chance. What was confirmed must
- * come back over a device without faults; after an error nothing may be confirmed; a device that
- * was full must be written to again when it has room.
+ * Fails each device call of the data log once, one per run: with EIO, with ENOSPC, or with a short
+ * read or write. Further runs inject many faults at random. Acknowledged writes must be recovered
+ * from a healthy device, nothing may be acknowledged after an I/O error, and writes must resume
+ * when a full disk has space again.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,14 +16,13 @@ import { MIB, Rig } from '../../../support/rig.js';
 import { STATUS } from '../../../support/wire.js';
 import { type FaultPlan, FaultyDevice } from '../../../unit/persistence/support/faultyDevice.js';
 import { recoverUnlocked } from '../../../unit/persistence/support/recoveryRig.js';
-import { LogOver } from '../logOver.js';
+import { InlineLog } from '../inlineLog.js';
 import { IN_MEMORY, withFolder } from '../node.js';
-import { book, bookFailure, emptyTally, KeyOracle, type Tally } from '../oracle.js';
+import { emptyResults, KeyOracle, type Results, recordFailure, recordVerdict } from '../oracle.js';
 
-/** How much is tried. */
 export interface DeviceOptions {
   readonly seed: number;
-  /** Runs with faults by chance, after those with one fault each. */
+  /** The number of runs with random faults. */
   readonly rounds: number;
 }
 
@@ -32,19 +31,17 @@ const KEYS = 7;
 const STEPS = 21;
 const FILE_BYTES = 2000;
 
-/** What one run of the script did. */
 interface Run {
   readonly rig: Rig;
   readonly device: FaultyDevice;
   readonly keys: readonly KeyOracle[];
 }
 
-/** Runs the scenario. */
-export function failEverywhere({ seed, rounds }: DeviceOptions): Promise<Tally> {
-  const tally = emptyTally();
-  return withFolder(async (place) => {
+export function failAtDeviceCalls({ seed, rounds }: DeviceOptions): Promise<Results> {
+  const results = emptyResults();
+  return withFolder(async (root) => {
     const tryPlan = (name: string, plan: FaultPlan, clean = false): Promise<Run> =>
-      tryOnce(place, name, plan, clean, tally);
+      tryOnce(root, name, plan, clean, results);
     const { calls } = (await tryPlan('no fault', () => undefined, true)).device;
     for (const { index, name } of calls) {
       for (const code of ['EIO', 'ENOSPC']) {
@@ -57,14 +54,14 @@ export function failEverywhere({ seed, rounds }: DeviceOptions): Promise<Tally> 
     }
     for (let round = 0; round < rounds; round++) {
       const random = seededRandom(seed + round);
-      await tryPlan(`seed ${seed + round}`, planOf(random));
+      await tryPlan(`seed ${seed + round}`, randomPlan(random));
     }
-    return tally;
+    return results;
   }, IN_MEMORY);
 }
 
-/** Full for a while now and then, short every so often, broken in the end perhaps. */
-function planOf(random: Random): FaultPlan {
+/** Random faults: spells of ENOSPC, short transfers and possibly an EIO. */
+function randomPlan(random: Random): FaultPlan {
   let fullFor = 0;
   const brokenAt = random.below(400);
   return ({ name, index, bytes }) => {
@@ -74,129 +71,134 @@ function planOf(random: Random): FaultPlan {
       fullFor--;
       return { code: 'ENOSPC' };
     }
-    const moves = name === 'write' || name === 'read';
-    return moves && random.below(10) === 0 ? { short: 1 + random.below(bytes) } : undefined;
+    const isTransfer = name === 'write' || name === 'read';
+    return isTransfer && random.below(10) === 0 ? { short: 1 + random.below(bytes) } : undefined;
   };
 }
 
 async function tryOnce(
-  place: string,
+  root: string,
   name: string,
   plan: FaultPlan,
   clean: boolean,
-  tally: Tally,
+  results: Results,
 ): Promise<Run> {
-  const folder = join(place, 'log');
+  const folder = join(root, 'log');
   rmSync(folder, { recursive: true, force: true });
-  const before = tally.problems.length;
-  const run = await work(folder, plan, tally);
-  if (run.device.fired > 0) tally.faultsFired++;
-  else if (!clean) bookFailure(tally, 'the fault did not fire');
-  await check(folder, run, tally);
-  for (let n = before; n < tally.problems.length; n++) {
-    tally.problems[n] = `${name}: ${tally.problems[n]}`;
+  const before = results.problems.length;
+  const run = await runWorkloadOnDevice(folder, plan, results);
+  if (run.device.fired > 0) results.faultsFired++;
+  else if (!clean) recordFailure(results, 'the fault did not fire');
+  await check(folder, run, results);
+  for (let n = before; n < results.problems.length; n++) {
+    results.problems[n] = `${name}: ${results.problems[n]}`;
   }
   return run;
 }
 
-/** Two lives of a log over a device with faults: in each, values are written round after round. */
-async function work(folder: string, plan: FaultPlan, tally: Tally): Promise<Run> {
+/** Opens and writes the log twice on a faulty device, as if the node had restarted. */
+async function runWorkloadOnDevice(
+  folder: string,
+  plan: FaultPlan,
+  results: Results,
+): Promise<Run> {
   const device = new FaultyDevice(systemDevice, plan);
   let rig = new Rig({ lanes: 2, feedBytes: MIB, build: 'release' });
   const keys = Array.from({ length: KEYS }, (_, n) => new KeyOracle(`key ${n}`));
-  for (let life = 0; life < 2; life++) {
-    // A node has in its store what it found in its log, and nothing else.
-    const known = life > 0 && readManifest(systemDevice, folder) !== undefined;
+  for (let boot = 0; boot < 2; boot++) {
+    // After a restart, the store holds only the data recovered from the log.
+    const known = boot > 0 && readManifest(systemDevice, folder) !== undefined;
     if (known)
       rig = (await recoverUnlocked({ folder, memoryBytes: MEMORY_BYTES, nowMs: rig.nowMs })).rig;
-    const opened = open(folder, device, tally);
+    const opened = open(folder, device, results);
     if (opened === undefined) break;
-    await live(opened, rig, device, keys, life, tally);
+    await writeSteps(opened, rig, device, keys, boot, results);
     opened.lock.release();
   }
   return { rig, device, keys };
 }
 
-/** Opens the folder; a fault may refuse that, and then it was not opened in part. */
-function open(folder: string, device: FaultyDevice, tally: Tally): OpenedLog | undefined {
+/** Returns undefined if a fault prevents opening the log. */
+function open(folder: string, device: FaultyDevice, results: Results): OpenedLog | undefined {
   const fired = device.fired;
   try {
     return openFolder({ device, random: seededRandom(1) }, folder);
   } catch (error) {
-    if (device.fired === fired) bookFailure(tally, `refused for no reason: ${messageOf(error)}`);
+    if (device.fired === fired)
+      recordFailure(results, `open failed without a fault: ${messageOf(error)}`);
     return undefined;
   }
 }
 
-async function live(
+async function writeSteps(
   opened: OpenedLog,
   rig: Rig,
   device: FaultyDevice,
   keys: readonly KeyOracle[],
-  life: number,
-  tally: Tally,
+  boot: number,
+  results: Results,
 ): Promise<void> {
-  const log = begin(opened, rig, device);
+  const log = startLog(opened, rig, device);
   if (log === undefined) return;
   const { writer, walState } = log;
   for (let step = 0; step < STEPS; step++) {
     const key = keys[step % KEYS] as KeyOracle;
     const remove = step % 9 === 8;
-    const value = `${life} ${step} `.repeat(20);
-    // A full disk has changes refused, which then were not made.
+    const value = `${boot} ${step} `.repeat(20);
+    // Writes are rejected while the disk is full.
     const { status } = remove ? rig.delete(key.key) : rig.set(key.key, value);
     const sent = key.send(remove ? undefined : value);
-    if (status !== STATUS.OK && status !== STATUS.NOT_FOUND) sent.withdraw();
-    const ticket = walState.syncSequence();
+    if (status !== STATUS.OK && status !== STATUS.NOT_FOUND) sent.reject();
+    const sequence = walState.syncSequence();
     const { failed } = writer;
     writer.commit();
-    if (step % 10 === 5) await log.compact().catch(expected);
-    if (status !== STATUS.OK || !walState.isDurable(ticket)) continue;
-    if (failed) bookFailure(tally, 'confirmed after an error');
-    sent.confirm();
-    tally.acked++;
+    if (step % 10 === 5) await log.compact().catch(ignoreInjected);
+    if (status !== STATUS.OK || !walState.isDurable(sequence)) continue;
+    if (failed) recordFailure(results, 'a write was acknowledged after an I/O error');
+    sent.acknowledge();
+    results.acked++;
   }
-  expectEnd(log, tally);
+  checkFinalState(log, results);
 }
 
-/** What a fault may lead to; anything else is thrown. */
-function expected(error: unknown): undefined {
+/** Swallows the errors that an injected fault can cause and rethrows all others. */
+function ignoreInjected(error: unknown): undefined {
   if (isResourceExhausted(error) || /EIO|read failed|has no footer/.test(messageOf(error)))
     return undefined;
   throw error;
 }
 
-function begin({ folder, manifest }: OpenedLog, rig: Rig, device: FaultyDevice) {
+function startLog({ folder, manifest }: OpenedLog, rig: Rig, device: FaultyDevice) {
   try {
-    const how = { fsync: 'always', fileBytes: FILE_BYTES } as const;
-    return new LogOver({ rig, device, folder, manifest, ...how });
+    const config = { fsync: 'always', fileBytes: FILE_BYTES } as const;
+    return new InlineLog({ rig, device, folder, manifest, ...config });
   } catch (error) {
-    return expected(error);
+    return ignoreInjected(error);
   }
 }
 
-/** A log that did not fail comes to rest, however often it was full. */
-function expectEnd({ writer, walState }: LogOver, tally: Tally): void {
+/** Unless it failed, the log must return to normal, however often the disk was full. */
+function checkFinalState({ writer, walState }: InlineLog, results: Results): void {
   for (let tries = 0; tries < 50 && writer.full; tries++) writer.commit();
   const state = writer.failed ? FAILED : RUNNING;
   if (walState.status !== state)
-    bookFailure(tally, `the state is ${walState.status}, not ${state}`);
+    recordFailure(results, `log status is ${walState.status}, expected ${state}`);
   const closed = writer.close();
-  if (closed === writer.failed) bookFailure(tally, `closed in order: ${closed}`);
+  if (closed === writer.failed) recordFailure(results, `close() unexpectedly returned ${closed}`);
 }
 
-/** Reads the log with a device that works; everything confirmed is there. */
-async function check(folder: string, run: Run, tally: Tally): Promise<void> {
+/** Recovers from a healthy device and checks that every acknowledged write is present. */
+async function check(folder: string, run: Run, results: Results): Promise<void> {
   const opened = readManifest(systemDevice, folder);
   if (opened === undefined) return;
   const options = { folder, memoryBytes: MEMORY_BYTES, nowMs: run.rig.nowMs + 1 };
   try {
     const { rig } = await recoverUnlocked(options);
     for (const key of run.keys) {
-      book(tally, key.key, key.check(rig.get(key.key)), performance.now(), 0);
+      recordVerdict(results, key.key, key.check(rig.get(key.key)), performance.now(), 0);
     }
-    tally.checks++;
+    results.checks++;
   } catch (error) {
-    bookFailure(tally, `does not come back: ${messageOf(error)}`);
+    recordFailure(results, `recovery failed: ${messageOf(error)}`);
   }
 }

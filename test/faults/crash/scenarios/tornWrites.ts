@@ -1,12 +1,11 @@
 /**
- * What a crash can do to the bytes of a log, done to them here: the file that was being written cut
- * at every byte of its last 64 KiB, blocks of a disk that were written since the last sync dropped
- * or swapped, bits flipped anywhere. The folder is opened as a node opens it. Either exactly the
- * records before the first byte that is not as it was come back, or the start is refused; and it is
- * not refused for what a loss of power explains.
+ * Corrupts log files directly: truncates the active file at every byte of its last 64 KiB, drops or
+ * swaps disk blocks written since the last sync, and flips bits anywhere. Opening the log must
+ * either recover exactly the records before the first damaged byte, or fail. It must not fail for
+ * damage that a power loss can explain.
  *
- *   file 1, ended │ file 2: header │ block … block │ block … block
- *                                              synced            end
+ *   file 1, closed │ file 2: header │ block … block │ block … block
+ *                                                synced           end
  */
 import { type Random, seededRandom } from '../../../../src/base/random.js';
 import { logPath, MANIFEST } from '../../../../src/persistence/disk/fileNames.js';
@@ -19,14 +18,13 @@ import { encodeRecord } from '../../../../src/persistence/format/record.js';
 import { scanBlocks } from '../../../../src/persistence/format/verify.js';
 import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
 import { MemoryDevice } from '../memoryDevice.js';
-import { bookFailure, emptyTally, type Tally } from '../oracle.js';
+import { emptyResults, type Results, recordFailure } from '../oracle.js';
 
-/** How much is tried. */
 export interface TornOptions {
   readonly seed: number;
-  /** The file is cut at every so manieth byte of its last 64 KiB. */
+  /** The distance in bytes between truncation points. */
   readonly step: number;
-  /** Random mixtures of lost blocks, and flipped bits. */
+  /** The number of rounds of random block damage and bit flips. */
   readonly rounds: number;
 }
 
@@ -36,37 +34,41 @@ const FIRST_RECORDS = 40;
 const RECORDS = 500;
 const NODE = new Uint8Array(16);
 
-/** A log, and which of its records come back when only a part of its last file is whole. */
+/** A sample log, and which records survive if only a prefix of its last file is intact. */
 interface Sample {
   readonly device: MemoryDevice;
   readonly random: Random;
-  readonly ended: Uint8Array;
+  readonly closed: Uint8Array;
   readonly bytes: Uint8Array;
   readonly manifest: Uint8Array;
-  /** Where each block of the last file ends, and how many records the log has up to there. */
+  /** The end offset of each block in the last file, with the cumulative record count. */
   readonly blocks: readonly { readonly end: number; readonly records: number }[];
-  /** Where the part of the last file ends that was synced. */
+  /** The end of the synced part of the last file. */
   readonly syncedTo: number;
-  /** The furthest that any of its blocks says it was synced. */
+  /** The highest synced offset recorded in any of its blocks. */
   readonly proven: number;
 }
 
-/** Runs the scenario. */
-export async function tear({ seed, step, rounds }: TornOptions): Promise<Tally> {
-  const tally = emptyTally();
+export async function tearWrites({ seed, step, rounds }: TornOptions): Promise<Results> {
+  const results = emptyResults();
   const sample = makeSample(seededRandom(seed));
-  const { bytes, ended } = sample;
+  const { bytes, closed } = sample;
   for (let length = bytes.length; length > bytes.length - CUT_BYTES; length -= step) {
-    expectPrefix(sample, bytes.subarray(0, length), length, tally, `cut at ${length}`);
+    expectPrefix(sample, bytes.subarray(0, length), length, results, `truncated at ${length}`);
   }
-  for (let length = ended.length - 1; length > 0; length -= 13 * step) {
-    expectRefusal(sample, ended.subarray(0, length), tally, `ended file cut at ${length}`);
+  for (let length = closed.length - 1; length > 0; length -= 13 * step) {
+    expectDamageError(
+      sample,
+      closed.subarray(0, length),
+      results,
+      `closed file truncated at ${length}`,
+    );
   }
   for (let round = 0; round < rounds; round++) {
-    mixBlocks(sample, tally, `seed ${seed}, mix ${round}`);
-    flipBits(sample, tally, `seed ${seed}, flip ${round}`);
+    mixBlocks(sample, results, `seed ${seed}, mix ${round}`);
+    flipBits(sample, results, `seed ${seed}, flip ${round}`);
   }
-  return tally;
+  return results;
 }
 
 function makeSample(random: Random): Sample {
@@ -88,9 +90,9 @@ function makeSample(random: Random): Sample {
   second.flush();
   const files = [{ number: 1 }, { number: 2 }];
   replaceManifest(device, FOLDER, { node: NODE, next: 3, floor: 0n, files });
-  const [ended, bytes] = [device.get(logPath(FOLDER, 1)), device.get(logPath(FOLDER, 2))];
+  const [closed, bytes] = [device.get(logPath(FOLDER, 1)), device.get(logPath(FOLDER, 2))];
   const manifest = device.get(`${FOLDER}/${MANIFEST}`);
-  return { device, random, ended, bytes, manifest, ...blocksOf(device), syncedTo };
+  return { device, random, closed, bytes, manifest, ...blocksOf(device), syncedTo };
 }
 
 function newFile(device: MemoryDevice, number: number, random: Random): LogFile {
@@ -118,10 +120,14 @@ function blocksOf(device: MemoryDevice): Pick<Sample, 'blocks' | 'proven'> {
   return { blocks, proven };
 }
 
-/** The records of the log, or that the start was refused. */
-function openSample(sample: Sample, ended: Uint8Array, bytes: Uint8Array): number | LogDamageError {
+/** Returns the number of recovered records, or the error if opening failed. */
+function openSample(
+  sample: Sample,
+  closed: Uint8Array,
+  bytes: Uint8Array,
+): number | LogDamageError {
   const { device, random } = sample;
-  device.put(logPath(FOLDER, 1), ended);
+  device.put(logPath(FOLDER, 1), closed);
   device.put(logPath(FOLDER, 2), bytes);
   device.put(`${FOLDER}/${MANIFEST}`, sample.manifest);
   try {
@@ -143,41 +149,48 @@ function openSample(sample: Sample, ended: Uint8Array, bytes: Uint8Array): numbe
   }
 }
 
-/** The records of the log when the last file is whole up to here. */
+/** The expected record count if the last file is intact up to `length`. */
 function recordsIn({ blocks }: Sample, length: number): number {
   return blocks.findLast(({ end }) => end <= length)?.records ?? FIRST_RECORDS;
 }
 
-/** Exactly what is before the first byte that is not as it was comes back. */
+/** Checks that exactly the records before the first damaged byte are recovered. */
 function expectPrefix(
   sample: Sample,
   bytes: Uint8Array,
   intact: number,
-  tally: Tally,
+  results: Results,
   name: string,
 ): void {
-  tally.faultsFired++;
-  tally.checks++;
+  results.faultsFired++;
+  results.checks++;
   const expected = recordsIn(sample, intact);
-  tally.acked += expected;
-  const count = openSample(sample, sample.ended, bytes);
+  results.acked += expected;
+  const count = openSample(sample, sample.closed, bytes);
   if (count === expected) return;
-  if (count instanceof LogDamageError) bookFailure(tally, `${name}: refused, ${count.message}`);
+  if (count instanceof LogDamageError)
+    recordFailure(results, `${name}: open failed: ${count.message}`);
   else if (count < expected) {
-    tally.lost++;
-    tally.problems.push(`${name}: ${count} of ${expected} records came back`);
-  } else bookFailure(tally, `${name}: ${count} records came back, there were ${expected}`);
+    results.lost++;
+    results.problems.push(`${name}: recovered ${count} of ${expected} records`);
+  } else recordFailure(results, `${name}: recovered ${count} records, expected ${expected}`);
 }
 
-function expectRefusal(sample: Sample, ended: Uint8Array, tally: Tally, name: string): void {
-  tally.faultsFired++;
-  tally.checks++;
-  const count = openSample(sample, ended, sample.bytes);
-  if (!(count instanceof LogDamageError)) bookFailure(tally, `${name}: taken for whole`);
+function expectDamageError(
+  sample: Sample,
+  closed: Uint8Array,
+  results: Results,
+  name: string,
+): void {
+  results.faultsFired++;
+  results.checks++;
+  const count = openSample(sample, closed, sample.bytes);
+  if (!(count instanceof LogDamageError))
+    recordFailure(results, `${name}: damage was not detected`);
 }
 
-/** Disk blocks written since the sync are not there, or in each other's places. */
-function mixBlocks(sample: Sample, tally: Tally, name: string): void {
+/** Zeroes or misplaces disk blocks written since the last sync. */
+function mixBlocks(sample: Sample, results: Results, name: string): void {
   const { random, syncedTo } = sample;
   const size = random.below(2) === 0 ? 512 : 4096;
   const bytes = sample.bytes.slice();
@@ -191,31 +204,33 @@ function mixBlocks(sample: Sample, tally: Tally, name: string): void {
     else bytes.set(sample.bytes.subarray(other, other + size), from);
   }
   const intact = bytes.findIndex((byte, at) => byte !== sample.bytes[at]);
-  if (intact >= 0) expectPrefix(sample, bytes, intact, tally, name);
+  if (intact >= 0) expectPrefix(sample, bytes, intact, results, name);
 }
 
-/** A few bits are not what they were; that is always found. */
-function flipBits(sample: Sample, tally: Tally, name: string): void {
+/** Flips a few bits, which must always be detected. */
+function flipBits(sample: Sample, results: Results, name: string): void {
   const { random, proven } = sample;
   const bytes = sample.bytes.slice();
-  for (let left = 1 + random.below(8); left > 0; left--) {
+  for (let remaining = 1 + random.below(8); remaining > 0; remaining--) {
     const at = random.below(bytes.length);
     bytes[at] = (bytes[at] ?? 0) ^ (1 << random.below(8));
   }
   const intact = bytes.findIndex((byte, at) => byte !== sample.bytes[at]);
   if (intact < 0) return;
-  tally.faultsFired++;
-  tally.checks++;
-  const count = openSample(sample, sample.ended, bytes);
+  results.faultsFired++;
+  results.checks++;
+  const count = openSample(sample, sample.closed, bytes);
   if (count instanceof LogDamageError) return;
-  // Before a block that proves it was synced it is damage, and behind that it may be a torn tail.
-  if (count !== recordsIn(sample, intact)) bookFailure(tally, `${name}: wrong records came back`);
+  // Damage in a range known to be synced is corruption. Beyond it, it may be a torn tail.
+  if (count !== recordsIn(sample, intact))
+    recordFailure(results, `${name}: recovered the wrong records`);
   const block = sample.blocks.findIndex(({ end }) => end > intact);
   if ((sample.blocks[block]?.end ?? 0) > proven) return;
-  if (isStillProven(sample, bytes)) bookFailure(tally, `${name}: damage was taken for a torn tail`);
+  if (isStillProven(sample, bytes))
+    recordFailure(results, `${name}: corruption was mistaken for a torn tail`);
 }
 
-/** Whether a whole block is left that says how far the file was synced. */
+/** Whether an intact block still records how far the file was synced. */
 function isStillProven({ blocks, bytes, proven }: Sample, changed: Uint8Array): boolean {
   return blocks.some(({ end }, n) => {
     const from = blocks[n - 1]?.end ?? 0;

@@ -1,4 +1,4 @@
-/** The log of a store on the thread of the test: what writes it, and what compacts it. */
+/** A data log writer and compactor that run on the test's own thread. */
 import { seededRandom } from '../../../src/base/random.js';
 import { systemTimers } from '../../../src/base/timers.js';
 import type { FsyncPolicy } from '../../../src/config/config.js';
@@ -10,9 +10,8 @@ import { WalWriter } from '../../../src/persistence/wal/writeAheadLog.js';
 import type { Rig } from '../../support/rig.js';
 import { inlineJobs, inlineWalControl } from '../../unit/persistence/support/inlineCompactor.js';
 
-/** What a log is made from. */
-export interface LogOverOptions {
-  /** Its store has a second lane, which nobody uses, if it is to be compacted. */
+export interface InlineLogOptions {
+  /** For compaction, the store needs an unused second lane. */
   readonly rig: Rig;
   readonly device: Device;
   readonly folder: string;
@@ -21,19 +20,18 @@ export interface LogOverOptions {
   readonly fileBytes: number;
 }
 
-/** See the top of this file. */
-export class LogOver {
+export class InlineLog {
   readonly walState = WalState.create();
   readonly writer: WalWriter;
-  /** The monotonic clock, which the test turns. */
+  /** The monotonic clock, advanced by the test. */
   clockMs = 0;
-  readonly #options: LogOverOptions;
+  readonly #options: InlineLogOptions;
 
-  /** Begins a new file. Throws what the device throws. */
-  constructor(options: LogOverOptions) {
+  /** Starts a new log file. Propagates device errors. */
+  constructor(options: InlineLogOptions) {
     const { rig, manifest } = options;
     this.#options = options;
-    // A log that was closed before has left the store refusing changes.
+    // Closing the previous log left the store read-only.
     rig.arena.rejectWrites(0);
     rig.arena.publish(true);
     this.writer = new WalWriter(
@@ -55,7 +53,7 @@ export class LogOver {
     return { device, folder, fileBytes, clock, random: seededRandom(7), walState: this.walState };
   }
 
-  /** Compacts the oldest files once. Throws what the device throws. */
+  /** Runs one compaction. Propagates device errors. */
   async compact(): Promise<void> {
     const { rig, device } = this.#options;
     const { writer } = this;

@@ -1,0 +1,128 @@
+/** Injects a fault under load and checks availability as seen by a client with a 1 s timeout. */
+import { setTimeout as wait } from 'node:timers/promises';
+import type { Random } from '../../../src/base/random.js';
+import type { Client } from '../../../src/client/index.js';
+import type { Histories } from './history.js';
+import { Load, TIMEOUT_MS } from './load.js';
+import type { Nodes } from './nodes.js';
+import type { Results } from './results.js';
+
+const CALLERS = 16;
+/** The fraction of calls that may fail over the whole run. */
+const MAX_ERROR_RATE = 0.001;
+/** Throughput must recover within this many seconds of the fault. */
+const MAX_RECOVERY_SECONDS = 10;
+/** The fraction of the baseline throughput that counts as recovered. */
+const RECOVERED_FRACTION = 0.9;
+/**
+ * Relaxed limits for a busy machine. The error budget assumes at least `callsPerSecond`, because
+ * the number of calls stuck on a paused node does not shrink with the throughput.
+ */
+const BUSY_LIMITS = { maxErrorRate: 0.005, recoveredFraction: 0.5, callsPerSecond: 3_000 };
+const SMOOTH_SECONDS = 3;
+const FAILURES_SHOWN = 10;
+
+export interface ScenarioContext {
+  readonly nodes: Nodes;
+  readonly histories: Histories;
+  readonly results: Results;
+  readonly random: Random;
+  /** Duration of the load. */
+  readonly seconds: number;
+  /** True if the machine is otherwise idle, so that timings are meaningful. */
+  readonly idleMachine: boolean;
+}
+
+export interface FaultPlan {
+  /** Injected a quarter of the way through the run. */
+  readonly fault: () => unknown;
+  /** The load continues until this completes, even past the planned duration. */
+  readonly heal?: () => unknown;
+  /** The fraction of calls that may fail. Default: 0.1 %. */
+  readonly maxErrorRate?: number;
+  /** Whether throughput must return to the baseline. */
+  readonly mustRecover?: boolean;
+}
+
+/** Runs load at `one` and `quorum` around a fault and checks it. Returns the client used. */
+export async function runWithFault(context: ScenarioContext, plan: FaultPlan): Promise<Client> {
+  const { nodes, seconds } = context;
+  const client = await nodes.client({ timeoutMs: TIMEOUT_MS });
+  const deps = { ...context, client, callers: CALLERS };
+  const loads = (['one', 'quorum'] as const).map((level) => new Load({ ...deps, level }));
+  const [first] = loads as [Load];
+  await wait(250 * seconds);
+  const faultSecond = first.elapsedMs / 1000;
+  await plan.fault();
+  await wait(375 * seconds);
+  await plan.heal?.();
+  await wait(Math.max(0, 1000 * seconds - first.elapsedMs));
+  for (const load of loads) await load.stop();
+  const errorRate = plan.maxErrorRate ?? MAX_ERROR_RATE;
+  const nominalCalls = (BUSY_LIMITS.callsPerSecond * first.elapsedMs) / 1000;
+  if (context.idleMachine) checkErrorRate(context.results, loads, errorRate);
+  else
+    checkErrorRate(
+      context.results,
+      loads,
+      Math.max(errorRate, BUSY_LIMITS.maxErrorRate),
+      nominalCalls,
+    );
+  const recoveredFraction = context.idleMachine
+    ? RECOVERED_FRACTION
+    : BUSY_LIMITS.recoveredFraction;
+  if (plan.mustRecover === true)
+    checkThroughput(context.results, loads, faultSecond, recoveredFraction);
+  return client;
+}
+
+function checkErrorRate(
+  results: Results,
+  loads: readonly Load[],
+  errorRate: number,
+  minCalls = 0,
+): void {
+  const failures = loads.flatMap((load) => load.failures);
+  const calls = loads.reduce((sum, load) => sum + load.calls, 0);
+  results.failed += failures.length;
+  results.calls += calls;
+  if (failures.length <= errorRate * Math.max(calls, minCalls)) return;
+  results.problems.push(`${failures.length} of ${calls} calls failed`);
+  for (const { operation, atMs, reason } of failures.slice(0, FAILURES_SHOWN)) {
+    results.problems.push(`${operation} after ${atMs} ms: ${reason}`);
+  }
+}
+
+/** Measures how long throughput took to return to the baseline. */
+function checkThroughput(
+  results: Results,
+  loads: readonly Load[],
+  faultSecond: number,
+  recoveredFraction: number,
+): void {
+  const rate = (from: number, seconds: number): number => {
+    let sum = 0;
+    for (let at = from; at < from + seconds; at++) {
+      for (const { perSecond } of loads) sum += perSecond[at] ?? 0;
+    }
+    return sum / seconds;
+  };
+  const fault = Math.floor(faultSecond);
+  const before = rate(1, fault - 1);
+  const last = Math.floor(Math.min(...loads.map(({ elapsedMs }) => elapsedMs)) / 1000);
+  let recoveredAt = fault;
+  while (
+    recoveredAt + SMOOTH_SECONDS < last &&
+    rate(recoveredAt, SMOOTH_SECONDS) < recoveredFraction * before
+  )
+    recoveredAt++;
+  const after = rate(recoveredAt, SMOOTH_SECONDS);
+  results.measurements.callsPerSecondBefore = Math.round(before);
+  results.measurements.callsPerSecondAfter = Math.round(after);
+  results.measurements.recoverySeconds = recoveredAt - fault;
+  if (after >= recoveredFraction * before && recoveredAt - fault <= MAX_RECOVERY_SECONDS) return;
+  results.late.push(
+    `throughput is ${after.toFixed(0)} calls/s ${recoveredAt - fault} s after the fault; the ` +
+      `baseline was ${before.toFixed(0)}`,
+  );
+}
