@@ -1,6 +1,6 @@
 /**
- * Wire protocol constants, as specified in `docs/internals/protocol.md`. `src/protocol` has the host's copy;
- * a test compares the two.
+ * Wire protocol constants, as specified in `docs/internals/protocol.md`. `src/protocol` has the
+ * host's copy; a test compares the two.
  *
  *   request  0 size u32 | 4 id u32 | 8 opcode u8 | 9 level u8 | 10 namespace u16 | 12 flags u16
  *            14 key length u16 | 16 deadline u16 | 18 encoding u8 | 19 zero u8

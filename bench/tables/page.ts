@@ -9,6 +9,7 @@
 /** The pages that contain generated tables. */
 export const PAGES = [
   'README.md',
+  'docs/guides/benchmarks.md',
   'docs/internals/performance.md',
   'docs/internals/memory.md',
 ] as const;

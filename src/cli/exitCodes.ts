@@ -1,6 +1,6 @@
 /**
- * Process exit codes. Scripts depend on them, so they must not change. `--help` and the README list
- * them.
+ * Process exit codes. Scripts depend on them, so they must not change. `--help` and the command
+ * line guide list them.
  */
 export const EXIT = {
   ok: 0,

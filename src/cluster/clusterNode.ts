@@ -300,28 +300,37 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   return { gossip, channel, discovery, close };
 }
 
+function createController(
+  gossip: Gossip,
+  hasCaughtUp: (id: string) => boolean,
+  options: ClusterOptions,
+): Controller {
+  const { config, log, view, failed: onFailure, onEmptyState } = options;
+  const { joinFile } = config.cluster;
+  const joinFileSeeds = joinFile === undefined ? [] : fileSource(joinFile).addresses();
+  return setUpController({
+    gossip,
+    config,
+    joinFileSeeds,
+    log,
+    view,
+    onFailure,
+    hasCaughtUp,
+    onEmptyState,
+  });
+}
+
 /** Starts gossip and the other cluster services. Throws `InputError`. */
 export async function startCluster(options: ClusterOptions): Promise<ClusterNode> {
-  const { config: nodeConfig, log, view } = options;
-  const config = nodeConfig.cluster;
+  const { log, view } = options;
+  const config = options.config.cluster;
   const network = await openNetwork(options);
   const { gossip, channel, discovery } = network;
   let controller: Controller;
   let failover: Failover | undefined;
   const hasCaughtUp = (id: string): boolean => failover?.hasCaughtUp(id) ?? false;
   try {
-    const { joinFile } = config;
-    const listed = joinFile === undefined ? [] : fileSource(joinFile).addresses();
-    const { failed, onEmptyState } = options;
-    const callbacks = { onFailure: failed, hasCaughtUp, onEmptyState };
-    controller = setUpController({
-      gossip,
-      config: nodeConfig,
-      joinFileSeeds: listed,
-      log,
-      view,
-      ...callbacks,
-    });
+    controller = createController(gossip, hasCaughtUp, options);
   } catch (error) {
     await network.close();
     throw error;

@@ -17,7 +17,7 @@ import { Cleanup } from './rebalance/cleanup.js';
 import { RepairScheduler } from './repair/antiEntropy.js';
 import type { ShutdownMarker } from './repair/rejoin/recoveryGate.js';
 import type { LastContactStore } from './repair/rejoin/staleReplicaCheck.js';
-import { ClockMonitor, type ClockMonitorDeps } from './replication/clockMonitor.js';
+import { ClockMonitor } from './replication/clockMonitor.js';
 import { FanOut } from './replication/fanOut.js';
 import type { HintBuffer } from './replication/hints/hintBuffer.js';
 import { type HintLocation, HintStore } from './replication/hints/hintedHandoff.js';
@@ -107,26 +107,22 @@ export class Replicator {
       lastContact: deps.lastContact,
       shutdownMarker: deps.shutdownMarker,
     });
-    const { client } = this.repairs;
-    const requestReplicaState: ClockMonitorDeps['requestReplicaState'] = (id, callback) =>
-      client.requestReplicaState(id, callback);
-    const onSkewResolved = (): void => this.repairs.scheduleAll();
     this.#clockMonitor = new ClockMonitor({
       clock,
       progress,
       log,
       forwarder,
-      requestReplicaState,
-      onSkewResolved,
+      requestReplicaState: (id, callback) => this.repairs.client.requestReplicaState(id, callback),
+      onSkewResolved: () => this.repairs.scheduleAll(),
     });
-    const failoverDeps = {
+    this.failover = new ReplicationFailover({
       view,
       progress,
       clocks: this.#clockMonitor,
       hints: this.#hints,
       peers: this.#peers,
-    };
-    this.failover = new ReplicationFailover({ ...failoverDeps, pump: () => this.#fanOut.pump() });
+      pump: () => this.#fanOut.pump(),
+    });
     this.cleanup = new Cleanup({
       view,
       clock,

@@ -78,7 +78,7 @@ export class DataLog {
     this.fsync = deps.fsync;
   }
 
-  /** Locks and opens the data folder. Throws `InputError` or `LogDamageError`. */
+  /** Locks and opens the data directory. Throws `InputError` or `LogDamageError`. */
   static open(deps: DataLogDeps): DataLog {
     const opened = openFolder(deps, deps.folder);
     const { folder, logger } = deps;

@@ -1,6 +1,6 @@
 /**
- * Constants of wire protocol version 1. `docs/internals/protocol.md` is the specification, and tests check
- * its vectors. All integers are little-endian.
+ * Constants of wire protocol version 1. `docs/internals/protocol.md` is the specification, and
+ * tests check its vectors. All integers are little-endian.
  *
  * A request is a header, the optional fields whose flags are set, the key, and the value:
  *

@@ -51,9 +51,8 @@ export async function runSuite<S extends { readonly name: string }, R>(
   const print: Print = (text) => void stream.write(`${text}\n`);
   const selected = scenarios.filter(({ name }) => [undefined, name].includes(flags.scenario));
   if (selected.length === 0) {
-    print(
-      `unknown scenario ${flags.scenario}; expected one of: ${scenarios.map(({ name }) => name).join(', ')}`,
-    );
+    const names = scenarios.map(({ name }) => name).join(', ');
+    print(`unknown scenario ${flags.scenario}; expected one of: ${names}`);
     process.exitCode = 2;
     return;
   }

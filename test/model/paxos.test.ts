@@ -94,7 +94,7 @@ function deliverRequest(
     const isNew = response.kind !== 'refused' && !received.includes(number);
     const more = (): number[] => [...received, number].sort((a, b) => a - b);
     const sent = isNew ? replaced(node.sent, proposer, more()) : node.sent;
-    return { ...world, places: replaced(world.acceptors, at, { acceptor, sent }) };
+    return { ...world, acceptors: replaced(world.acceptors, at, { acceptor, sent }) };
   });
 }
 

@@ -1,4 +1,6 @@
-/** Prints the failure detection and join propagation times quoted in docs/internals/membership.md. */
+/**
+ * Prints the failure detection and join propagation times quoted in docs/internals/membership.md.
+ */
 import {
   measureDetection,
   measureFalsePositives,

@@ -1,4 +1,6 @@
-/** Membership in virtual time: the guarantees of docs/internals/membership.md, and random faults. */
+/**
+ * Membership in virtual time: the guarantees of docs/internals/membership.md, and random faults.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   measureDetection,

@@ -1,9 +1,15 @@
+import ts from 'typescript';
 import { describe, expect, it } from 'vitest';
+import { withTables } from '../../bench/tables/page.js';
+import { packageFile } from '../../src/base/packageRoot.js';
 import { EXIT } from '../../src/cli/exitCodes.js';
-import { detectMachine, type Machine } from '../../src/config/machine.js';
-import { getSetting, SETTING_NAMES, type SettingName } from '../../src/config/settings.js';
+import { Client } from '../../src/client/client.js';
+import { SETTING_NAMES, type SettingName } from '../../src/config/settings.js';
+import { STATUS } from '../../src/protocol/status.js';
 import { linksResolve, oneTitle } from './rules/markdown.js';
+import { settingsTable } from './support/settingsTable.js';
 import { findings, sourceAt, sourcesMatching } from './support/sources.js';
+import { nodesOf } from './support/syntax.js';
 
 const pages = sourcesMatching(/\.md$/);
 
@@ -21,54 +27,88 @@ describe('the Markdown pages', () => {
   });
 });
 
-/** Indexes Markdown table rows by the backticked names in their first cell. */
-function rowsByName(text: string): Map<string, string> {
-  const rows = text.split('\n').filter((line) => line.startsWith('| `'));
-  return new Map(
-    rows.flatMap((row) => {
-      const names = (row.split('|')[1] ?? '').matchAll(/`([^`]+)`/g);
-      return [...names].map((match): [string, string] => [match[1] ?? '', row]);
-    }),
-  );
+/** The backticked names in the first cell of each table row; `get(key)` counts as `get`. */
+function documentedNames(page: string): string[] {
+  const cells = sourceAt(page).text.match(/^\| `[^|]+/gm) ?? [];
+  return cells.flatMap((cell) => cell.match(/(?<= `)[\w-]+/g) ?? []);
 }
 
-describe('the README', () => {
-  const readme = sourceAt('README.md').text;
-  const rows = rowsByName(readme);
+function undocumented(page: string, names: readonly string[]): string[] {
+  expect(names).not.toEqual([]);
+  const documented = documentedNames(page);
+  return names.filter((name) => !documented.includes(name));
+}
+
+/** The members of the option interfaces that a source file declares. */
+function optionsIn(path: string): string[] {
+  return nodesOf(sourceAt(path))
+    .filter(ts.isInterfaceDeclaration)
+    .filter(({ name }) => /(Options|Expiry)$/.test(name.text))
+    .flatMap(({ members }) => members.map(({ name }) => name?.getText() ?? ''));
+}
+
+function matchesIn(path: string, pattern: RegExp): string[] {
+  return sourceAt(path).text.match(pattern) ?? [];
+}
+
+describe('the client guide', () => {
+  const page = 'docs/guides/client.md';
+
+  it('lists every method', () => {
+    const methods = Object.getOwnPropertyNames(Client.prototype);
+    expect(undocumented(page, methods)).toEqual(['constructor']);
+  });
+
+  it.each(['src/client/options.ts', 'src/client/client.ts', 'src/protocol/apiTypes.ts'])(
+    'lists every option in %s',
+    (path) => {
+      expect(undocumented(page, optionsIn(path))).toEqual([]);
+    },
+  );
+
+  it('lists every event', () => {
+    const events = matchesIn('src/client/events.ts', /(?<=type: ')\w+/g);
+    expect(undocumented(page, events)).toEqual([]);
+  });
+
+  it('lists every error code of the client', () => {
+    const codes = matchesIn('src/protocol/errors.ts', /(?<=super\(\s*')\w+/g);
+    expect(undocumented(page, codes)).toEqual([]);
+  });
+
+  it('lists every status except those returned as results', () => {
+    const results = ['OK', 'NOT_FOUND', 'EXISTS', 'VERSION_MISMATCH'];
+    expect(undocumented(page, Object.keys(STATUS))).toEqual(results);
+  });
+});
+
+describe('the in-process cache guide', () => {
+  it('lists every option', () => {
+    const options = optionsIn('src/embedded/index.ts');
+    expect(undocumented('docs/guides/embedded.md', options)).toEqual([]);
+  });
+});
+
+describe('the command line guide', () => {
+  it('lists every exit code', () => {
+    const { text } = sourceAt('docs/guides/cli.md');
+    for (const code of Object.values(EXIT)) {
+      expect(text).toMatch(new RegExp(`^\\| ${code} \\|`, 'm'));
+    }
+  });
+});
+
+describe('the configuration guide', () => {
+  const page = 'docs/guides/configuration.md';
+
+  // The script runs this test with --update, which rewrites the page.
+  it('is up to date (npm run docs:config regenerates it)', async () => {
+    const expected = withTables(sourceAt(page).text, settingsTable);
+    await expect(expected).toMatchFileSnapshot(packageFile(page));
+  });
 
   it('lists every setting', () => {
-    expect(SETTING_NAMES.filter((name) => !rows.has(name))).toEqual([]);
-  });
-
-  it('states the correct defaults', () => {
-    const machine: Machine = detectMachine();
-    const withoutFixedDefault: SettingName[] = [
-      'threads',
-      'memory',
-      'data-dir',
-      'data-key-file',
-      'tier',
-      'auth-token',
-      'auth-token-file',
-      'name',
-      'join',
-      'join-file',
-      'join-dns',
-      'advertise',
-      'zone',
-      'cluster-key',
-      'cluster-key-file',
-    ];
-    for (const name of SETTING_NAMES.filter((setting) => !withoutFixedDefault.includes(setting))) {
-      const { defaultValue, format } = getSetting(name);
-      expect(rows.get(name)).toContain(`\`${format(defaultValue(machine, 16 * 1024 * 1024))}\``);
-    }
-  });
-
-  it('lists every exit code', () => {
-    for (const code of Object.values(EXIT)) {
-      expect(readme).toMatch(new RegExp(`^\\| ${code} \\|`, 'm'));
-    }
+    expect(undocumented(page, SETTING_NAMES)).toEqual([]);
   });
 });
 

@@ -37,8 +37,8 @@ describe('the package', () => {
   });
 
   it('uses every file of assembly/', () => {
-    const roots = ['assembly/index.ts', 'bench/studies/limit/assembly/walk.ts'];
-    expect(unreferenced(roots, sourcesMatching(/^assembly\/.*\.ts$/))).toEqual([]);
+    const sources = sourcesMatching(/^assembly\/.*\.ts$/);
+    expect(unreferenced(['assembly/index.ts'], sources)).toEqual([]);
   });
 
   it('exports a client that browsers can load', () => {

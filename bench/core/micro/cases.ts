@@ -51,6 +51,7 @@ export function casesOf(keys: number): Case[] {
     value: storedValue(key),
   });
   const get = { opcode: OP_GET };
+  const incr = { opcode: OP_INCR, flags: FLAG_DELTA, delta: 3n };
   return [
     { name: 'PING', counted: expectOutcome('ping'), request: () => ({ opcode: OP_PING }) },
     {
@@ -85,12 +86,7 @@ export function casesOf(keys: number): Case[] {
     {
       name: 'INCR',
       counted: expectOutcome('incr'),
-      request: (key) => ({
-        opcode: OP_INCR,
-        flags: FLAG_DELTA,
-        delta: 3n,
-        key: `n${keyText(key)}`,
-      }),
+      request: (key) => ({ ...incr, key: `n${keyText(key)}` }),
     },
     {
       name: 'MERGE, not newer',

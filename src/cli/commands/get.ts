@@ -24,7 +24,7 @@ Examples:
   orlop get greeting --meta                   also the version and time to live
   orlop get photo:7 --out photo.jpg           the exact bytes
   orlop get session:7 --json | jq .value
-  orlop get lock || echo "not locked"         exits with 1 if the key does not exist`;
+  orlop get page || echo "not cached"         exits with 1 if the key does not exist`;
 
 function asJson(key: string, item: Meta<unknown> | undefined): string {
   if (item === undefined) return jsonText({ key, found: false });

@@ -30,7 +30,7 @@ Examples:
   orlop set session:7 '{"user":7}' --as data --ttl 30m
   orlop set photo:7 --file photo.jpg
   date | orlop set now - --as text
-  orlop set lock me --if-absent --ttl 10s || echo "already locked"
+  orlop set theme dark --if-absent --ttl 10s || echo "already set"
 
 A value from a file or standard input (-) is stored as bytes; an argument is stored as text.`;
 

@@ -1,7 +1,7 @@
 /**
- * File system abstraction. All access to the data folder goes through a `Device`, so that tests can
- * inject a fault into any call. Calls block, and are meant for background threads. Errors are Node
- * system errors with a `code`.
+ * File system abstraction. All access to the data directory goes through a `Device`, so that tests
+ * can inject a fault into any call. Calls block, and are meant for background threads. Errors are
+ * Node system errors with a `code`.
  */
 import {
   closeSync,

@@ -1,4 +1,4 @@
-/** Names of the files in the data folder. */
+/** Names of the files in the data directory. */
 import { join } from 'node:path';
 import { TEMP_SUFFIX } from './atomicFile.js';
 

@@ -1,8 +1,8 @@
 /**
- * Exclusive lock on the data folder, using flock(2). Node has no binding for it, so the util-linux
- * `flock` command locks a descriptor inherited from this process. The lock belongs to the open file
- * description: it outlives the command, and the kernel releases it however this process ends. A pid
- * file would survive a crash, and its pid could be reused.
+ * Exclusive lock on the data directory, using flock(2). Node has no binding for it, so the
+ * util-linux `flock` command locks a descriptor inherited from this process. The lock belongs to
+ * the open file description: it outlives the command, and the kernel releases it however this
+ * process ends. A pid file would survive a crash, and its pid could be reused.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
@@ -36,7 +36,7 @@ function openLock(folder: string): number {
   try {
     return openSync(join(folder, LOCK), 'a', 0o600);
   } catch (error) {
-    throw new InputError(`cannot use ${folder} as the data folder: ${messageOf(error)}`);
+    throw new InputError(`cannot use ${folder} as the data directory: ${messageOf(error)}`);
   }
 }
 
@@ -46,7 +46,7 @@ function acquire(folder: string, descriptor: number): void {
   });
   if (status === 0) return;
   if (status === EXIT_LOCK_HELD) {
-    throw new InputError(`another process uses ${folder}; each node needs its own data folder`);
+    throw new InputError(`another process uses ${folder}; each node needs its own data directory`);
   }
   const reason = error === undefined ? String(stderr).trim() : messageOf(error);
   throw new InputError(

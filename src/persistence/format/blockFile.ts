@@ -1,5 +1,5 @@
 /**
- * Checksummed block format for files in the data folder other than the log, such as hints and
+ * Checksummed block format for files in the data directory other than the log, such as hints and
  * consensus state. They are encrypted like the log (`encryption.ts`): one derived key per file,
  * with the block number as the nonce. A file from an earlier run must be rewritten, not appended
  * to, so that no nonce is reused.

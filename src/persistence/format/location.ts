@@ -7,7 +7,7 @@ export interface BlockLocation {
   readonly offset: number;
 }
 
-/** The data folder from which the disk tier reads evicted values. */
+/** The data directory from which the disk tier reads evicted values. */
 export interface TierSource {
   readonly folder: string;
 }

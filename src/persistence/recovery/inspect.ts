@@ -1,4 +1,4 @@
-/** Read-only inspection of a data folder, for `orlop log inspect` and `orlop log verify`. */
+/** Read-only inspection of a data directory, for `orlop log inspect` and `orlop log verify`. */
 
 import type { Device } from '../disk/device.js';
 import { DAMAGED_SUFFIX, logFileName } from '../disk/fileNames.js';

@@ -1,5 +1,5 @@
 /**
- * Opens the data folder at startup: takes the lock, reads or creates the manifest, checks every
+ * Opens the data directory at startup: takes the lock, reads or creates the manifest, checks every
  * file against it, truncates a torn tail, and removes orphaned files. Any damage aborts the start.
  */
 import { codeOf, InputError, messageOf } from '../../base/errors.js';
@@ -52,7 +52,7 @@ export interface OpenDeps {
 }
 
 /**
- * Opens a data folder, creating it if necessary. Throws `InputError` if it is unusable and
+ * Opens a data directory, creating it if necessary. Throws `InputError` if it is unusable and
  * `LogDamageError` if it is corrupt.
  */
 export function openFolder(deps: OpenDeps, folder: string): OpenedLog {
@@ -69,14 +69,14 @@ export function openFolder(deps: OpenDeps, folder: string): OpenedLog {
 /** Wraps a system error in an `InputError` that names the folder. */
 export function toFolderError(error: unknown, folder: string): unknown {
   if (error instanceof InputError || codeOf(error) === undefined) return error;
-  return new InputError(`cannot use ${folder} as the data folder: ${messageOf(error)}`);
+  return new InputError(`cannot use ${folder} as the data directory: ${messageOf(error)}`);
 }
 
 function makeFolder(device: Device, folder: string): void {
   try {
     device.makeFolder(folder);
   } catch (error) {
-    throw new InputError(`cannot create the data folder ${folder}: ${messageOf(error)}`);
+    throw new InputError(`cannot create the data directory ${folder}: ${messageOf(error)}`);
   }
 }
 
@@ -126,7 +126,7 @@ function requireFooter(device: Device, folder: string, file: ManifestFile): Foot
   throw new LogDamageError({ folder, file: name, offset: end, reason });
 }
 
-/** Entries allowed in a new data folder, in addition to hidden files. */
+/** Entries allowed in a new data directory, in addition to hidden files. */
 const IGNORED_ENTRIES: readonly string[] = [LOCK, MANIFEST_TEMP, 'lost+found'];
 
 function createManifest(device: Device, random: Random, folder: string): Manifest {
@@ -136,7 +136,7 @@ function createManifest(device: Device, random: Random, folder: string): Manifes
   if (others.length > 0) {
     const named = others.slice(0, 3).join(', ');
     throw new InputError(
-      `the folder ${folder} holds other files (${named}) and no log. Use a dedicated data folder`,
+      `${folder} holds other files (${named}) and no log. Use a dedicated data directory`,
     );
   }
   const manifest = { node: random.bytes(NODE_ID_BYTES), next: 1, floor: 0n, files: [] };

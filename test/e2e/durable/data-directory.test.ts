@@ -28,13 +28,13 @@ it('the data directory must be writable', async () => {
   const lock = join(temp.dataDir, 'LOCK');
   const readOnly = ['-P', lock, '-e', 'trace=openat', '-e', 'inject=openat:error=EROFS'];
   expect(await startupError(readOnly)).toMatch(
-    `cannot use ${temp.dataDir} as the data folder: EROFS`,
+    `cannot use ${temp.dataDir} as the data directory: EROFS`,
   );
 });
 
 it('the data directory must have free space, even with an existing log', async () => {
   const full = ['-e', 'trace=pwrite64', '-e', 'inject=pwrite64:error=ENOSPC'];
-  const message = `cannot use ${temp.dataDir} as the data folder: ENOSPC`;
+  const message = `cannot use ${temp.dataDir} as the data directory: ENOSPC`;
   expect(await startupError(full)).toMatch(message);
   await (await startServer({ flags: ['--data-dir', temp.dataDir] })).stop();
   expect(await startupError(full)).toMatch(message);
@@ -43,9 +43,11 @@ it('the data directory must have free space, even with an existing log', async (
 
 it('the data directory must be a directory or creatable', async () => {
   writeFileSync(temp.dataDir, 'a file');
-  expect(await startupError()).toMatch(`cannot create the data folder ${temp.dataDir}: EEXIST`);
+  expect(await startupError()).toMatch(`cannot create the data directory ${temp.dataDir}: EEXIST`);
   const below = join(temp.dataDir, 'below');
-  expect(await startupError([], below)).toMatch(`cannot create the data folder ${below}: ENOTDIR`);
+  expect(await startupError([], below)).toMatch(
+    `cannot create the data directory ${below}: ENOTDIR`,
+  );
 });
 
 it('the data directory must be empty or contain a log', async () => {

@@ -112,8 +112,8 @@ const died: CoverageGoal = (_, run: Run) => run.deaths.length > 0;
 const deaths = (scenarios: readonly Omit<Scenario, 'killableLane'>[]): Scenario[] =>
   scenarios.map((scenario) => ({
     ...scenario,
-    mortal: 0,
-    witnesses: { ...scenario.coverage, 'the lane died': died },
+    killableLane: 0,
+    coverage: { ...scenario.coverage, 'the lane died': died },
   }));
 
 export const DEATH_SCENARIOS: readonly Scenario[] = deaths([

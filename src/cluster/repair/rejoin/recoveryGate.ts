@@ -160,7 +160,7 @@ export class RecoveryGate {
     if (!hasBootstrapped && !this.#hasRecovered(topology)) return;
     progress.replicaState.setLostWrites(false);
     if (this.#deps.shutdownMarker?.acksBeforeSync !== true) this.#saveMarker(false);
-    log.info({ number: topology.version }, 'recovery complete; serving quorum reads');
+    log.info({ topologyVersion: topology.version }, 'recovery complete; serving quorum reads');
   }
 
   #isMember(configuration: Topology): boolean {

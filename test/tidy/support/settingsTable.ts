@@ -1,0 +1,35 @@
+/** Renders the table in `docs/guides/configuration.md` from the settings in `src/config`. */
+import { markdownTable } from '../../../bench/tables/page.js';
+import { getSetting, SETTING_NAMES, type SettingName } from '../../../src/config/settings.js';
+
+const MIB = 1024 * 1024;
+
+const BUFFER_DEFAULT = '`32mb` or twice `max-value`, whichever is larger';
+
+/** Defaults that depend on the machine or on `max-value`, and so have no single value to print. */
+const COMPUTED_DEFAULTS: Partial<Record<SettingName, string>> = {
+  threads: 'CPUs − 1, at least 1',
+  memory: 'depends on the machine',
+  'max-pipelined': BUFFER_DEFAULT,
+  'max-backpressure': BUFFER_DEFAULT,
+};
+
+/** Evaluates the default on two fictitious machines, so the page is the same on every real one. */
+function describeDefault(name: SettingName): string {
+  const { defaultValue, format } = getSetting(name);
+  const small = defaultValue({ cores: 1, memoryBytes: 512 * MIB }, MIB);
+  const large = defaultValue({ cores: 32, memoryBytes: 65_536 * MIB }, 512 * MIB);
+  if (small === large) return small === undefined || small === '' ? '–' : `\`${format(small)}\``;
+  const description = COMPUTED_DEFAULTS[name];
+  if (description !== undefined) return description;
+  throw new Error(`the default of ${name} is computed: describe it in COMPUTED_DEFAULTS`);
+}
+
+export function settingsTable(): string {
+  const rows = SETTING_NAMES.map((name) => [
+    `\`${name}\``,
+    describeDefault(name),
+    getSetting(name).help.replace(/--[a-z-]+|ORLOP_\w+|HOST:\S+…/g, '`$&`'),
+  ]);
+  return markdownTable(['setting', 'default', 'meaning'], rows);
+}
