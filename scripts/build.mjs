@@ -1,0 +1,112 @@
+/**
+ * Builds what has changed: the WebAssembly modules in `build/` and the JavaScript in `dist/`.
+ * A target is skipped when its inputs and its outputs have the same content as after its last
+ * build. Types are not checked here; `npm run check` does that.
+ */
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+process.chdir(fileURLToPath(new URL('..', import.meta.url)));
+
+const STAMPS = join('build', 'stamps');
+const TSC_STATE = join(STAMPS, 'tsc.tsbuildinfo');
+const TSC_OUTPUT = /\.(js|js\.map|d\.ts)$/;
+
+const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
+
+function filesUnder(folder) {
+  if (!existsSync(folder)) return [];
+  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name);
+    return entry.isDirectory() ? filesUnder(path) : [path];
+  });
+}
+
+function sourcesUnder(folders) {
+  return folders.flatMap(filesUnder).filter((path) => /(?<!\.test)\.ts$/.test(path));
+}
+
+/** A hash of the names and contents of those files that exist. */
+function hashOf(paths) {
+  const hash = createHash('sha256');
+  for (const path of [...new Set(paths)].filter(existsSync).sort()) {
+    hash.update(`${path}\0`).update(readFileSync(path)).update('\0');
+  }
+  return hash.digest('hex');
+}
+
+async function runNode(args) {
+  const [code] = await once(spawn(process.execPath, args, { stdio: 'inherit' }), 'exit');
+  if (code !== 0) throw new Error(`failed: node ${args.join(' ')}`);
+}
+
+/** One target for each script of `package.json` like `asc ENTRY --config FILE --target NAME`. */
+function wasmTargets() {
+  const commands = Object.values(readJson('package.json').scripts);
+  return commands
+    .filter((command) => command.startsWith('asc '))
+    .map((command) => {
+      const args = command.split(/\s+/).slice(1);
+      const config = args[args.indexOf('--config') + 1];
+      const name = args[args.indexOf('--target') + 1];
+      const { outFile, textFile } = readJson(config).targets[name];
+      return {
+        name,
+        // An entry point outside of assembly/ may still import from it.
+        inputs: [config, ...sourcesUnder(['assembly', dirname(args[0])])],
+        outputs: () => [outFile, textFile].filter(Boolean),
+        build: () => runNode(['node_modules/assemblyscript/bin/asc.js', ...args]),
+      };
+    });
+}
+
+/** The compiler leaves behind what it made of a source that was since deleted or renamed. */
+function removeStaleOutputs() {
+  for (const path of filesUnder('dist').filter((one) => TSC_OUTPUT.test(one))) {
+    if (!existsSync(relative('dist', path).replace(TSC_OUTPUT, '.ts'))) rmSync(path);
+  }
+}
+
+function typescriptTarget() {
+  // Whole top-level folders, because test/sim imports from other parts of test/.
+  const folders = readJson('tsconfig.json').include.map((path) => path.split('/')[0]);
+  return {
+    name: 'typescript',
+    inputs: ['tsconfig.json', ...sourcesUnder(folders)],
+    outputs: () => filesUnder('dist'),
+    async build(outputsAreIntact) {
+      // An incremental build trusts its state, and would not restore a missing or changed output.
+      if (!outputsAreIntact) rmSync(TSC_STATE, { force: true });
+      const flags = ['--noCheck', '--incremental', '--tsBuildInfoFile', TSC_STATE];
+      await runNode(['node_modules/typescript/bin/tsc', '-p', 'tsconfig.json', ...flags]);
+      removeStaleOutputs();
+      await import('./markCommand.mjs');
+    },
+  };
+}
+
+async function buildIfChanged(target) {
+  const stampPath = join(STAMPS, target.name);
+  const stamp = existsSync(stampPath) ? readFileSync(stampPath, 'utf8').split(' ') : [];
+  // package.json has the commands and the versions of the compilers.
+  const inputs = hashOf(['package.json', 'scripts/build.mjs', ...target.inputs]);
+  const outputsAreIntact = stamp[1] === hashOf(target.outputs());
+  if (stamp[0] === inputs && outputsAreIntact) return;
+  console.error(`building ${target.name}`);
+  rmSync(stampPath, { force: true });
+  await target.build(outputsAreIntact);
+  writeFileSync(stampPath, `${inputs} ${hashOf(target.outputs())}`);
+}
+
+mkdirSync(STAMPS, { recursive: true });
+const results = await Promise.allSettled(
+  [typescriptTarget(), ...wasmTargets()].map(buildIfChanged),
+);
+for (const { reason } of results.filter(({ status }) => status === 'rejected')) {
+  console.error(reason.message);
+  process.exitCode = 1;
+}
