@@ -68,7 +68,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'any-receiver': {
     file: 'src/cluster/transport/sealedChannel.js',
-    find: 'session === undefined || to !== this.#parts.boot',
+    find: 'session === undefined || to !== this.#deps.boot',
     replace: 'session === undefined',
     what: 'a datagram for another node counts',
   },
@@ -77,7 +77,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     find: 'const session = this.#sessions.get(from);',
     replace:
       'if (!this.#sessions.has(from)) this.#sessions.set(from, new ReplayWindow(counter - 1));' +
-      'to = this.#parts.boot; const session = this.#sessions.get(from);',
+      'to = this.#deps.boot; const session = this.#sessions.get(from);',
     what: 'a boot is believed without a proof that it lives',
   },
   'request-handled-twice': {
@@ -252,7 +252,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
       'const bytes = new DataView(frame.buffer, frame.byteOffset, frame.length);' +
       'for (let at = 0; party.isPeer && at < frame.length; at += bytes.getUint32(at, true)) {' +
       'if (bytes.getUint8(at + 8) !== 0x15) continue;' +
-      'const version = (BigInt(this.#parts.clock.nowMs()) << 22n) | BigInt(at);' +
+      'const version = (BigInt(this.#deps.clock.nowMs()) << 22n) | BigInt(at);' +
       'bytes.setBigUint64(at + 20, version, true); }' +
       'if (!this.#knows && !party.isPeer)',
     what: 'of two changes the one that comes last counts',
