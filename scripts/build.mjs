@@ -30,9 +30,9 @@ function sourcesUnder(folders) {
   return folders.flatMap(filesUnder).filter((path) => /(?<!\.test)\.ts$/.test(path));
 }
 
-/** A hash of the names and contents of those files that exist. */
-function hashOf(paths) {
-  const hash = createHash('sha256');
+/** A hash of the names and contents of those files that exist, and of `text`. */
+function hashOf(paths, text = '') {
+  const hash = createHash('sha256').update(text);
   for (const path of [...new Set(paths)].filter(existsSync).sort()) {
     hash.update(`${path}\0`).update(readFileSync(path)).update('\0');
   }
@@ -56,8 +56,13 @@ function wasmTargets() {
       const { outFile, textFile } = readJson(config).targets[name];
       return {
         name,
+        args,
         // An entry point outside of assembly/ may still import from it.
-        inputs: [config, ...sourcesUnder(['assembly', dirname(args[0])])],
+        inputs: [
+          config,
+          'node_modules/assemblyscript/package.json',
+          ...sourcesUnder(['assembly', dirname(args[0])]),
+        ],
         outputs: () => [outFile, textFile].filter(Boolean),
         build: () => runNode(['node_modules/assemblyscript/bin/asc.js', ...args]),
       };
@@ -74,15 +79,23 @@ function removeStaleOutputs() {
 function typescriptTarget() {
   // Whole top-level folders, because test/sim imports from other parts of test/.
   const folders = readJson('tsconfig.json').include.map((path) => path.split('/')[0]);
+  const args = [
+    '-p',
+    'tsconfig.json',
+    '--noCheck',
+    '--incremental',
+    '--tsBuildInfoFile',
+    TSC_STATE,
+  ];
   return {
     name: 'typescript',
-    inputs: ['tsconfig.json', ...sourcesUnder(folders)],
+    args,
+    inputs: ['tsconfig.json', 'package.json', ...sourcesUnder(folders)],
     outputs: () => filesUnder('dist'),
     async build(outputsAreIntact) {
       // An incremental build trusts its state, and would not restore a missing or changed output.
       if (!outputsAreIntact) rmSync(TSC_STATE, { force: true });
-      const flags = ['--noCheck', '--incremental', '--tsBuildInfoFile', TSC_STATE];
-      await runNode(['node_modules/typescript/bin/tsc', '-p', 'tsconfig.json', ...flags]);
+      await runNode(['node_modules/typescript/bin/tsc', ...args]);
       removeStaleOutputs();
       await import('./markCommand.mjs');
     },
@@ -92,8 +105,7 @@ function typescriptTarget() {
 async function buildIfChanged(target) {
   const stampPath = join(STAMPS, target.name);
   const stamp = existsSync(stampPath) ? readFileSync(stampPath, 'utf8').split(' ') : [];
-  // package.json has the commands and the versions of the compilers.
-  const inputs = hashOf(['package.json', 'scripts/build.mjs', ...target.inputs]);
+  const inputs = hashOf(target.inputs, target.args.join(' '));
   const outputsAreIntact = stamp[1] === hashOf(target.outputs());
   if (stamp[0] === inputs && outputsAreIntact) return;
   console.error(`building ${target.name}`);
