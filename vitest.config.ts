@@ -1,28 +1,56 @@
+import { existsSync } from 'node:fs';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { tier } from './test/support/tier.js';
 
-/**
- * Tests by distance from the code: a file in `src`, a random model, a real process, the repository
- * itself. `npm test` runs what is quick; nodes that are killed and started again, simulated
- * clusters and all that is long are run by `npm run test:ci`.
- */
-const INCLUDE: Record<string, string> = {
-  durable: 'test/e2e/durable/*.test.ts',
-  long: 'test/**/*.long.test.ts',
-};
-const project = (name: string, timeoutMs: number) => ({
-  test: {
-    name,
-    include: [INCLUDE[name] ?? `test/${name}/**/*.test.ts`],
-    exclude: [
-      ...(name === 'long' ? [] : ['**/*.long.test.ts']),
-      ...(name === 'e2e' ? ['test/e2e/durable/**'] : []),
-    ],
-    testTimeout: timeoutMs,
-    hookTimeout: timeoutMs,
-    pool: 'forks' as const,
-  },
-});
+// Each test file belongs to exactly one project. The npm scripts choose the projects of a tier:
+//
+//   npm run check          tidy
+//   npm test               unit, model, smoke
+//   npm run test:ci        smoke, e2e, durable, sim, long
+//   npm run test:nightly   unit, model, smoke, durable, sim, long
+//
+// How much a test tries in each tier is said in the test, with `byTier` of test/support/tier.ts.
+
+/** Files by their names under test/e2e. One that was renamed must not drop out unnoticed. */
+function e2eFiles(...names: string[]): string[] {
+  return names.map((name) => {
+    const path = `test/e2e/${name}.test.ts`;
+    if (!existsSync(new URL(path, import.meta.url))) throw new Error(`${path} does not exist`);
+    return path;
+  });
+}
+
+/** One quick file for each end-to-end path. They need nothing but Node. */
+const SMOKE = e2eFiles(
+  'cli',
+  'client',
+  'http',
+  'node-protocol',
+  'durable/log-node',
+  'durable/backup',
+  'durable/replication',
+);
+
+/** The part of test/e2e/durable that `npm run test:ci` runs beside the smoke tests. */
+const DURABLE_IN_CI = e2eFiles(
+  'durable/client-cluster',
+  'durable/hints',
+  'durable/log-compaction',
+  'durable/log-encryption',
+  'durable/log-faults',
+  'durable/log-folder',
+  'durable/session',
+  'durable/tier',
+);
+
+const DURABLE = 'test/e2e/durable/*.test.ts';
+const LONG = 'test/**/*.long.test.ts';
+
+function project(name: string, timeoutMs: number, include: string[], exclude: string[] = [LONG]) {
+  const pool = 'forks' as const;
+  return { test: { name, include, exclude, testTimeout: timeoutMs, hookTimeout: timeoutMs, pool } };
+}
 
 /** What may take longest begins first: at the end no worker waits for minutes for the other. */
 class LongestFirst extends BaseSequencer {
@@ -35,13 +63,14 @@ class LongestFirst extends BaseSequencer {
 export default defineConfig({
   test: {
     projects: [
-      project('tidy', 60_000),
-      project('unit', 60_000),
-      project('model', 300_000),
-      project('sim', 600_000),
-      project('e2e', 180_000),
-      project('durable', 300_000),
-      project('long', 1_800_000),
+      project('tidy', 60_000, ['test/tidy/**/*.test.ts']),
+      project('unit', 60_000, ['test/unit/**/*.test.ts']),
+      project('model', 300_000, ['test/model/**/*.test.ts']),
+      project('smoke', 300_000, SMOKE),
+      project('e2e', 180_000, ['test/e2e/**/*.test.ts'], [LONG, DURABLE, ...SMOKE]),
+      project('durable', 300_000, tier === 'ci' ? DURABLE_IN_CI : [DURABLE], [LONG, ...SMOKE]),
+      project('sim', 600_000, ['test/sim/**/*.test.ts']),
+      project('long', 1_800_000, [LONG], []),
     ],
     maxWorkers: 2,
     sequence: { sequencer: LongestFirst },

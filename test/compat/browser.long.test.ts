@@ -8,7 +8,7 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import type * as browserClient from '../../src/client/browser.js';
-import { LISTENERS } from '../e2e/support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from '../e2e/support/listeners.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 
 const CHROMIUM = '/usr/bin/chromium';
@@ -97,7 +97,7 @@ describe('in a browser', () => {
     expect(faults).toEqual([]);
   });
 
-  describe.each(LISTENERS)('against a node ($name)', ({ flags }) => {
+  describe.each(SLOW_SUITE_LISTENERS)('against a node ($name)', ({ flags }) => {
     let server: TestServer;
     beforeAll(async () => {
       server = await startServer({ flags });

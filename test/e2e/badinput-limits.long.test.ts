@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { OP_PING, OP_SET } from '../../src/protocol/wire.js';
 import { Friend } from './support/friend.js';
-import { LISTENERS } from './support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { framed, frameOf, get, hello, RawSocket, set } from './support/rawSocket.js';
 import { type ServerOptions, startServer, type TestServer } from './support/server.js';
 
@@ -58,7 +58,7 @@ async function bareSocket(port: number): Promise<Socket> {
   return socket;
 }
 
-describe.each(LISTENERS)('limits ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
   let server: TestServer | undefined;
   const start = async (more: readonly string[], options: ServerOptions = {}) => {
     server = await startServer({ ...options, flags: [...flags, '--memory', '64mb', ...more] });
@@ -262,7 +262,7 @@ describe.each(LISTENERS)('limits ($name)', ({ flags }) => {
 });
 
 describe.concurrent('who holds an HTTP connection', () => {
-  it.each(LISTENERS)(
+  it.each(SLOW_SUITE_LISTENERS)(
     'is let go if it reads nothing of an answer ($name)',
     async ({ flags }) => {
       const server = await startServer({ flags: [...flags, '--memory', '192mb'] });
@@ -279,7 +279,7 @@ describe.concurrent('who holds an HTTP connection', () => {
     40_000,
   );
 
-  it.each(LISTENERS)(
+  it.each(SLOW_SUITE_LISTENERS)(
     'is ended if half a request is all it says ($name)',
     async ({ flags }) => {
       const server = await startServer({ flags: [...flags] });

@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { byTier } from '../support/tier.js';
 
 interface Row {
   readonly policy: string;
@@ -47,7 +48,7 @@ const isFaithful = (stream: string, row: Row): boolean => {
 };
 
 describe('the misses of the store', () => {
-  test.each(['zipf', 'scan-zipf', 'loop'])(
+  test.each(byTier({ ci: ['zipf'], nightly: ['zipf', 'scan-zipf', 'loop'] }))(
     'are those of exact simulations on %s',
     async (stream) => {
       const seed = Math.floor(Math.random() * 2 ** 30);

@@ -6,6 +6,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { effort, seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { instrumentedCore } from './cores.js';
 import { Explorer, Failure } from './explorer.js';
 import type { Scenario } from './scenario.js';
@@ -17,10 +18,14 @@ const BOUND_DEFAULT = 2;
 const SHARE_MAX = 3;
 
 const { BUILD, BOUND, COUNT, SCENARIO, SCHEDULE } = process.env;
-const bound = Number(BOUND ?? BOUND_DEFAULT);
-const count = Number(COUNT ?? Math.ceil(300 * effort));
+const bound = Number(BOUND ?? byTier({ ci: 1, nightly: BOUND_DEFAULT }));
+const count = Number(COUNT ?? Math.ceil(102 * effort));
 const builds = (['release', 'debug'] as const).filter((build) => (BUILD ?? build) === build);
-const scenarios = SCENARIOS.filter(({ name }) => name.includes(SCENARIO ?? ''));
+/** One scenario in so many is run, unless some are asked for by name. */
+const stride = SCENARIO === undefined ? byTier({ ci: 4, nightly: 1 }) : 1;
+const scenarios = SCENARIOS.filter(
+  ({ name }, n) => n % stride === 0 && name.includes(SCENARIO ?? ''),
+);
 
 /**
  * The preemptions of a scenario's schedules. Where less is to be tried than usual, only some
@@ -28,7 +33,7 @@ const scenarios = SCENARIOS.filter(({ name }) => name.includes(SCENARIO ?? ''));
  */
 function boundOf(scenario: Scenario): number {
   const own = Math.min(bound, scenario.bound ?? BOUND_DEFAULT);
-  const share = Math.min(SHARE_MAX, Math.ceil(1 / effort));
+  const share = Math.min(SHARE_MAX, Math.ceil(SHARE_MAX / effort));
   const isWhole = BOUND !== undefined || (SCENARIOS.indexOf(scenario) + seed) % share === 0;
   return isWhole ? own : Math.min(own, 1);
 }

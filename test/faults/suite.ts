@@ -32,7 +32,7 @@ export function suiteCommand(name: string, description: string): Command {
   return new Command(name)
     .description(description)
     .option('--json', 'print only the results, as JSON; the rest goes to standard error', false)
-    .option('--small', 'as little as test:ci runs', false)
+    .option('--small', 'a short form', false)
     .option('--scenario <name>', 'only this one')
     .option('--seed <number>', 'of all that is random; drawn by default', seedOf);
 }

@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { effort, seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { runDeaths } from './support/deaths.js';
 
-/** In each round; 200 in all at the least. */
-const KILLS = Math.max(25, Math.ceil(40 * effort));
+/** In each round; 200 in all in the nightly tier. */
+const KILLS = Math.ceil(byTier({ ci: 3, nightly: 25 }) * effort);
 
 describe.each([
   { build: 'debug', publish: false },

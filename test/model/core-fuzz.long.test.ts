@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { fuzz } from './support/fuzz.js';
 
 describe.each(['debug', 'release'] as const)('a minute of strange frames (%s)', (build) => {
   test('are answered by the book, and harm nobody', () => {
-    const { frames, kinds } = fuzz(build, seed, 60_000);
+    const { frames, kinds } = fuzz(build, seed, byTier({ ci: 15_000, nightly: 60_000 }));
     expect(frames).toBeGreaterThan(20_000);
     expect(kinds).toBeGreaterThan(500);
   });

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import {
   Crew,
   checkCounts,
@@ -9,9 +10,11 @@ import {
 } from './support/threads.js';
 
 const THREADS = 4;
-const OPERATIONS = 24_000_000;
+const OPERATIONS = byTier({ ci: 4_000_000, nightly: 24_000_000 });
 /** `npm run test:soak` asks for more of them: as many rounds, each in an arena of its own. */
 const ROUNDS = Math.ceil(Number(process.env.SOAK_OPERATIONS ?? 0) / OPERATIONS) || 1;
+/** How often all segments are reclaimed at the least. */
+const TURNOVERS = OPERATIONS / 48_000;
 
 const rounds = Array.from({ length: ROUNDS }, (_, round) => round);
 
@@ -53,14 +56,14 @@ describe.each([
       expect(checkSwaps(reports)).toBeGreaterThan(1000);
       checkPatience(reports);
       const stats = crew.arena.stats();
-      expect(stats.segmentsReclaimed).toBeGreaterThan(stats.segments.total * 500);
+      expect(stats.segmentsReclaimed).toBeGreaterThan(stats.segments.total * TURNOVERS);
     },
   );
 });
 
 describe.each(['debug', 'release'] as const)('many threads (%s)', (build) => {
   test('insert and remove a few keys at the same time, and each stands once', async () => {
-    const operations = 2_000_000;
+    const operations = byTier({ ci: 300_000, nightly: 2_000_000 });
     const crew = new Crew(
       { build, memoryBytes: 1_200_000, segmentBytes: 4096, lanes: THREADS, maxValueBytes: 4096 },
       {

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
+import { tier } from '../support/tier.js';
 import { MUTANTS } from './support/ring/mutants.js';
 import { AgreementWorld, type Mutant, Violation } from './support/ring/world.js';
 
@@ -9,6 +10,12 @@ const MUTANT_SEED = Number(process.env.RING_SEED ?? 1);
 const RUNS = Number(process.env.RING_RUNS ?? 150);
 const STEPS = 1500;
 const HEALING_ROUNDS = 120;
+
+/** It takes hundreds of seeds to find this one, so only the nightly tier looks for it. */
+const RARE_MUTANT = 'two proposers use one ballot';
+const mutants = Object.entries(MUTANTS).filter(
+  ([name]) => tier === 'nightly' || name !== RARE_MUTANT,
+);
 
 /** How a run with one seed ended. */
 interface Ending {
@@ -60,7 +67,7 @@ describe('agreement on configurations', () => {
     expect([...first.world.learned]).toEqual([...second.world.learned]);
   });
 
-  test.each(Object.entries(MUTANTS))('finds that %s', (name, mutant) => {
+  test.each(mutants)('finds that %s', (name, mutant) => {
     const seeds = 2000;
     let found: string | undefined;
     for (let n = 0; n < seeds && found === undefined; n++) {

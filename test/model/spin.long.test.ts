@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { byTier } from '../support/tier.js';
 
 interface Model {
   readonly name: string;
@@ -56,6 +57,8 @@ const MODELS: readonly Model[] = [
 ];
 
 const full = process.env.SPIN === 'full';
+/** Outside the nightly tier, each model has one configuration that holds and one that fails. */
+const some = (all: readonly string[]) => byTier({ ci: all.slice(0, 1), nightly: all });
 let folder = '';
 
 beforeAll(() => {
@@ -75,13 +78,13 @@ function explore(model: string, flags: string, level: '-O0' | '-O1'): string {
 }
 
 describe.each(MODELS)('$name', ({ name, holds, holdsSlowly, fails }) => {
-  test.each(full ? [...holds, ...holdsSlowly] : holds)('holds with "%s"', (flags) => {
+  test.each(full ? [...holds, ...holdsSlowly] : some(holds))('holds with "%s"', (flags) => {
     const report = explore(name, flags, '-O1');
     expect(report).toMatch(/errors: 0/);
     expect(report).not.toMatch(/max search depth too small|out of memory|Search not completed/);
   });
 
-  test.each(fails)('fails with "%s"', (flags) => {
+  test.each(full ? fails : some(fails))('fails with "%s"', (flags) => {
     // An error is found in less time than optimising takes.
     expect(explore(name, flags, '-O0')).toMatch(/errors: [1-9]/);
   });

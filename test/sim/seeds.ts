@@ -1,17 +1,18 @@
 import { expect, it } from 'vitest';
 import { effort } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { faultsOf } from './report.js';
 import { SCENARIOS } from './scenarios.js';
 import { freeWorlds } from './world.js';
 
 /** As many as each scenario has to survive: those that say the most for the time they take. */
 const SEEDS: Readonly<Record<string, number>> = {
-  membership: 100,
-  council: 100,
-  moving: 60,
-  replication: 40,
+  membership: byTier({ ci: 10, nightly: 100 }),
+  council: byTier({ ci: 10, nightly: 100 }),
+  moving: byTier({ ci: 4, nightly: 60 }),
+  replication: byTier({ ci: 4, nightly: 40 }),
 };
-const AT_A_TIME = 10;
+const AT_A_TIME = byTier({ ci: 2, nightly: 10 });
 
 /** Runs all seeds of a scenario, some in each test, the first of each twice. */
 export function survivesAllSeeds(name: string): void {

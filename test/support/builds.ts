@@ -1,6 +1,11 @@
 import { describe } from 'vitest';
 import type { StoreOptions } from '../../src/store/store.js';
+import type { CoreBuild } from '../../src/store/wasm.js';
 import { MIB, Rig } from './rig.js';
+import { byTier } from './tier.js';
+
+/** Only the nightly tier runs both here; model and end-to-end tests run the release build anyway. */
+const BUILDS = byTier<readonly CoreBuild[]>({ quick: ['debug'], nightly: ['debug', 'release'] });
 
 /** Makes a rig over a fresh arena of the build under test. */
 export type Open = (options?: Partial<StoreOptions>) => Rig;
@@ -15,7 +20,7 @@ export function describeStores(name: string, tests: (open: Open) => void): void 
 
 /** Describes the core twice: with its checks compiled in, and as it is shipped. */
 export function describeBuilds(name: string, tests: (open: Open) => void): void {
-  for (const build of ['debug', 'release'] as const) {
+  for (const build of BUILDS) {
     describe(`${name} (${build})`, () => {
       tests((options = {}) => new Rig({ ...options, build }));
     });

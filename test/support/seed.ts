@@ -1,4 +1,5 @@
 import fc from 'fast-check';
+import { byTier } from './tier.js';
 
 /** The seed of this run: `SEED` from the environment, or a fresh one. */
 export const seed =
@@ -34,7 +35,7 @@ export function checkProperty<T>(
   for (let draw = 0; draw < DRAWS_MAX; draw++) {
     const result = fc.check(property, {
       seed: seed + draw,
-      numRuns: Math.ceil(runs * effort),
+      numRuns: Math.ceil(runs * effort * byTier({ quick: 0.5, nightly: 1 })),
       interruptAfterTimeLimit: SHRINKING_MS,
       markInterruptAsFailure: true,
     });

@@ -11,10 +11,11 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { byTier } from '../../support/tier.js';
 import { freePorts, startMember } from '../support/cluster.js';
 import { orlop } from '../support/command.js';
 import { keyFlags } from '../support/keyFile.js';
-import { LISTENERS } from '../support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { placeForEach } from './support/place.js';
 
@@ -33,7 +34,7 @@ async function fill(client: Client): Promise<void> {
   await client.set('long', 'lived', { ttl: '1h' });
 }
 
-describe.each(LISTENERS)('backup and restore ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('backup and restore ($name)', ({ flags }) => {
   let server: TestServer;
   let client: Client;
   beforeAll(async () => {
@@ -289,7 +290,7 @@ async function growths(hasTier: boolean): Promise<{ saving: number; restoring: n
   return { saving, restoring: hasTier ? Math.max(merging, restoring) : merging + restoring };
 }
 
-it.for([false, true])(
+it.for(byTier({ quick: [], ci: [false], nightly: [false, true] }))(
   'takes a twentieth more memory at most, and so does restoring it (encrypted tier: %s)',
   { timeout: 600_000 },
   async (hasTier) => {

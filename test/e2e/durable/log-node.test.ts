@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { codeOf } from '../../../src/base/errors.js';
 import type { Client } from '../../../src/client/index.js';
 import { orlop } from '../support/command.js';
-import { LISTENERS } from '../support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { placeForEach, using } from './support/place.js';
@@ -37,7 +37,7 @@ async function check(client: Client): Promise<void> {
   expect(await client.get('counter')).toBe('42');
 }
 
-describe.each(LISTENERS)('a node with a log ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('a node with a log ($name)', ({ flags }) => {
   it('keeps what it confirmed when it is killed', async () => {
     let server = await start('--fsync', 'always', ...flags);
     await using(server, fill);

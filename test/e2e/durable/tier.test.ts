@@ -4,7 +4,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { orlop } from '../support/command.js';
-import { LISTENERS } from '../support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { get, RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { placeForEach } from './support/place.js';
@@ -92,7 +92,7 @@ async function count(client: Client, from = 0, to = KEYS, round = 0): Promise<nu
   return found;
 }
 
-describe.each(LISTENERS)('a tier ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('a tier ($name)', ({ flags }) => {
   it('reads values back that memory evicted, and is right about each verb', async () => {
     await start(...flags, ...MEMORY);
     await using(async (client) => {

@@ -1,11 +1,18 @@
 /** The short form of what `npm run test:cluster` runs in full, and that it can fail. */
 import { describe, expect, test } from 'vitest';
 import { seed } from '../../support/seed.js';
+import { byTier } from '../../support/tier.js';
 import { History } from './history.js';
 import { runScenario, SCENARIOS } from './scenarios/index.js';
 import { emptyTally, problemsOf } from './tally.js';
 
-test.each(SCENARIOS)('three nodes keep what they promise: $name', async (scenario) => {
+const IN_CI = ['kill-logged', 'partition', 'join'];
+const scenarios = byTier({
+  ci: SCENARIOS.filter(({ name }) => IN_CI.includes(name)),
+  nightly: SCENARIOS,
+});
+
+test.each(scenarios)('three nodes keep what they promise: $name', async (scenario) => {
   const amount = { seed, seconds: scenario.small, alone: false };
   const tally = await runScenario(scenario, amount);
   if (tally === undefined) return;

@@ -1,12 +1,33 @@
 /** The small numbers of what `npm run test:crash` runs in full. */
 import { expect, test } from 'vitest';
 import { effort, seed } from '../../support/seed.js';
+import { byTier } from '../../support/tier.js';
 import { book, bookOrder, emptyTally, KeyOracle, type Tally } from './oracle.js';
 import { type Amount, isClean, runScenario, SCENARIOS } from './scenarios/index.js';
 import { goOff } from './scenarios/off.js';
 
-test.each(SCENARIOS)('a log survives $name', async (scenario) => {
-  const count = Math.max(scenario.least ?? 1, Math.ceil(scenario.small * effort));
+/** One scenario for each way to fail, with its count. */
+const IN_CI: Readonly<Record<string, number>> = {
+  torn: 100,
+  device: 2,
+  'off-at-calls': 1,
+  'kill-always': 8,
+  'kill-encrypted': 2,
+  'kill-tier': 2,
+  'kill-at-calls': 2,
+  'kill-live': 1,
+  'power-always': 1,
+};
+/** The share of each scenario's small count that the nightly tier runs. */
+const NIGHTLY_SHARE = 0.34;
+
+const scenarios = SCENARIOS.map((scenario) => {
+  const nightly = Math.max(scenario.least ?? 1, scenario.small * NIGHTLY_SHARE);
+  return { ...scenario, count: byTier({ ci: IN_CI[scenario.name] ?? 0, nightly }) };
+}).filter(({ count }) => count > 0);
+
+test.each(scenarios)('a log survives $name', async (scenario) => {
+  const count = Math.ceil(scenario.count * effort);
   const tally = await runScenario(scenario, { seed, count });
   if (tally === undefined) return;
   const again = `npm run test:crash -- --scenario ${scenario.name} --small --seed ${seed}`;

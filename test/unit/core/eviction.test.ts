@@ -4,6 +4,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
+import { slowTest } from '../../support/slowTest.js';
 import { OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
@@ -105,7 +106,7 @@ describeBuilds('an arena that has long been full', (open) => {
 });
 
 describeBuilds('a full arena', (open) => {
-  test('evicts and never fails a write that fits', () => {
+  slowTest('evicts and never fails a write that fits', () => {
     for (const policy of POLICIES) {
       const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 8192, policy });
       const random = seededRandom(11);
@@ -143,7 +144,7 @@ describeBuilds('a full arena', (open) => {
     expect(itemBytes).toBeGreaterThan(memory.storeBytes * 0.6);
   });
 
-  test('does not let overwrites of a few keys push the others out', () => {
+  slowTest('does not let overwrites of a few keys push the others out', () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     const value = 'x'.repeat(200);
     for (let index = 0; index < 8000; index++) {
@@ -182,14 +183,14 @@ describeBuilds('a full arena', (open) => {
     expect(latest.filter((key) => rig.get(key) === undefined)).toEqual([]);
   });
 
-  test('s3fifo keeps more of what is asked for than fifo, through scans', () => {
+  slowTest('s3fifo keeps more of what is asked for than fifo, through scans', () => {
     const memory = { memoryBytes: MIB, segmentBytes: 4096 };
     const clever = hitRatio(open({ ...memory, policy: 's3fifo' }), withScans(60_000));
     const plain = hitRatio(open({ ...memory, policy: 'fifo' }), withScans(60_000));
     expect(clever).toBeGreaterThan(plain * 1.1);
   });
 
-  test('makes room for one write by a bounded amount of work', () => {
+  slowTest('makes room for one write by a bounded amount of work', () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     for (let index = 0; index < 60_000; index++) {
       rig.one({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(100) });

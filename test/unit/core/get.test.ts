@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { describeBuilds } from '../../support/builds.js';
 import { CLIENT_GRANTS, MIB } from '../../support/rig.js';
+import { slowTest } from '../../support/slowTest.js';
 import { FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 describeBuilds('get', (open) => {
@@ -102,7 +103,7 @@ describeBuilds('get', (open) => {
     );
   });
 
-  test('keeps what is read again, and not what is peeked at', () => {
+  slowTest('keeps what is read again, and not what is peeked at', () => {
     const survivors = (flags: number, version = 0n): number => {
       const rig = open({ memoryBytes: 5 * MIB, maxValueBytes: 10_000 });
       for (let n = 0; n < 60_000; n++) {

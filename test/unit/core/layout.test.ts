@@ -8,6 +8,7 @@ import { instantiateCore } from '../../../src/store/core.js';
 import { createMemory, loadCore } from '../../../src/store/wasm.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB } from '../../support/rig.js';
+import { slowTest } from '../../support/slowTest.js';
 import { ENCODING, FLAG, OP, RESPONSE, STATUS } from '../../support/wire.js';
 
 /** The core and nothing else: its constants, without an arena. */
@@ -122,7 +123,7 @@ function sections(bytes: Uint8Array): number[] {
 }
 
 describeBuilds('overhead', (open) => {
-  test('of items with a time to live in a full arena is at most 39 bytes each, all in', () => {
+  slowTest('of items with a time to live in a full arena is at most 39 bytes each, all in', () => {
     const rig = open({ memoryBytes: 64 * MIB });
     const value = 'v'.repeat(100);
     for (let index = 0; index < 700_000; index += 1000) {

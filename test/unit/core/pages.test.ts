@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
+import { slowTest } from '../../support/slowTest.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 /** Bytes that differ from place to place and from seed to seed. */
@@ -32,7 +33,7 @@ describeBuilds('large values', (open) => {
     expect(over.status).toBe(STATUS.TOO_LARGE);
   });
 
-  test('of the largest size go on working in a full arena', () => {
+  slowTest('of the largest size go on working in a full arena', () => {
     const rig = open({ memoryBytes: 256 * MIB, maxValueBytes: 16 * MIB });
     const values = [pattern(16 * MIB, 1), pattern(16 * MIB - 77, 2), pattern(11 * MIB, 3)];
     for (let round = 0; round < 40; round++) {
@@ -59,7 +60,7 @@ describeBuilds('large values', (open) => {
     expect(evicted.policy + evicted.chain + evicted.forced).toBe(0);
   });
 
-  test('and small ones live together under churn', () => {
+  slowTest('and small ones live together under churn', () => {
     const rig = open({ memoryBytes: 8 * MIB });
     const sizes = new Map<string, [number, number]>();
     for (let round = 0; round < 3000; round++) {

@@ -13,6 +13,7 @@ import {
 } from '../../support/regions.js';
 import { MIB, type Rig } from '../../support/rig.js';
 import { seed } from '../../support/seed.js';
+import { slowTest } from '../../support/slowTest.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
@@ -149,7 +150,7 @@ describeBuilds('tinylfu', (open) => {
     expect(through).toBeGreaterThan(plain * 1.15);
   });
 
-  test('lets the window grow where what is new is wanted, more than where it is not', () => {
+  slowTest('lets the window grow where what is new is wanted, more than where it is not', () => {
     const recent = open({ ...BOUNDED, policy: 'tinylfu' });
     // A key is asked for often for a while, then never again.
     const random = seededRandom(seed);

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
+import { byTier } from '../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
@@ -39,8 +40,10 @@ function churn(rig: Rig, name: string, count: number, deletes: boolean): Set<num
   return statuses;
 }
 
+const policies = byTier({ quick: POLICIES.slice(0, 1), nightly: [...POLICIES] });
+
 describeBuilds('tombstones of deletes', (open) => {
-  test.each(POLICIES)('make room like items when they are many, under %s', (policy) => {
+  test.each(policies)('make room like items when they are many, under %s', (policy) => {
     const rig = peering(open, policy);
     const count = 40_000;
     const statuses = churn(rig, 'key', count, true);
@@ -50,7 +53,7 @@ describeBuilds('tombstones of deletes', (open) => {
     expect(moved).toBeLessThan(count * (SCATTERING.includes(policy) ? 5 : 2));
   });
 
-  test.each(POLICIES)('outlast what is evicted while they are few, under %s', (policy) => {
+  test.each(policies)('outlast what is evicted while they are few, under %s', (policy) => {
     const rig = peering(open, policy);
     const gone = Array.from({ length: 300 }, (_, n) => `gone ${n}`);
     for (const key of gone) rig.set(key, 'v');

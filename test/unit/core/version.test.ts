@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { describeBuilds } from '../../support/builds.js';
+import { slowTest } from '../../support/slowTest.js';
 import { FLAG, OP } from '../../support/wire.js';
 
 const COUNTER_BITS = 22n;
@@ -39,7 +40,7 @@ describeBuilds('versions', (open) => {
     }
   });
 
-  test('grow through evictions while the clock steps back', () => {
+  slowTest('grow through evictions while the clock steps back', () => {
     const rig = open({ memoryBytes: 1024 * 1024, segmentBytes: 4096 });
     const last = new Map<number, bigint>();
     for (let round = 0; round < 6; round++) {

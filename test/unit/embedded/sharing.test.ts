@@ -10,6 +10,7 @@ import {
   InvalidArgumentError,
   type SharedCache,
 } from '../../../src/embedded/index.js';
+import { byTier } from '../../support/tier.js';
 
 const WORKER = new URL('../../support/embedded-thread.mjs', import.meta.url);
 
@@ -79,19 +80,20 @@ describe.each([1, 3])('a cache of %i arenas shared by threads', (arenas) => {
 
   test('recycles the places of threads that have ended', async () => {
     const cache = create(2);
-    for (let round = 0; round < 25; round++) {
+    const rounds = byTier({ quick: 5, nightly: 25 });
+    for (let round = 0; round < rounds; round++) {
       await reportOf(start(cache, 'greet'));
       const again = await attachSoon(cache);
       again.close();
       await attachSoon(cache).then((last) => last.close());
     }
-    expect(cache.get('greeted')).toBe('25');
+    expect(cache.get('greeted')).toBe(String(rounds));
   });
 
   test('survives threads that are terminated in the middle of operations', async () => {
     const cache = create(3, 12 * MIB);
     let written = 0;
-    for (let round = 0; round < 40; round++) {
+    for (let round = 0; round < byTier({ quick: 7, nightly: 40 }); round++) {
       const worker = start(cache, 'churn');
       await once(worker, 'message');
       for (let count = 0; count < 50 * (round % 7); count++) cache.set(`main ${written++}`, 'x');

@@ -5,6 +5,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { OP_SCAN } from '../../../src/protocol/wire.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { Loop, type NotingParty } from '../../support/loop.js';
+import { byTier } from '../../support/tier.js';
 
 const MIB = 1024 * 1024;
 const ids = (party: NotingParty): number[] => party.responses.map(({ id }) => id);
@@ -245,7 +246,7 @@ test.each([1, 3])(
       if (arenas === 1) expect(parties.map(ids)).toEqual(asked.map(upTo));
       expect(loop.failures).toEqual([]);
     });
-    fc.assert(check, { numRuns: 100 });
+    fc.assert(check, { numRuns: byTier({ quick: 15, nightly: 100 }) });
   },
   60_000,
 );

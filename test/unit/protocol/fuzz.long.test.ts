@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { replayLine, seed } from '../../support/seed.js';
+import { byTier } from '../../support/tier.js';
 import { fuzz } from './support/fuzz.js';
 
 /** How long each build of the core is tried. */
-const SPAN_MS = 30_000;
+const SPAN_MS = byTier({ ci: 10_000, nightly: 30_000 });
 
 test.each(['debug', 'release'] as const)(
   'the core (%s) judges strange frames as the page does',

@@ -8,8 +8,9 @@ import {
   startSeated,
 } from '../../../sim/seatedNode.js';
 import { World } from '../../../sim/world.js';
+import { byTier } from '../../../support/tier.js';
 
-const SEEDS = Array.from({ length: 10 }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: byTier({ quick: 2, nightly: 10 }) }, (_, n) => n + 1);
 
 /** So many hosts, and what they see of their clusters: one line if all see the same. */
 class Town {

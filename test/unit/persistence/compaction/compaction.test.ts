@@ -7,6 +7,8 @@ import { reportOn } from '../../../../src/persistence/recovery/report.js';
 import { replaceFiles } from '../../../../src/persistence/wal/replacement.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { slowTest } from '../../../support/slowTest.js';
+import { byTier } from '../../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { openCompacted, restarted, settle } from '../support/compacted.js';
 import type { LogRig } from '../support/logRig.js';
@@ -63,7 +65,7 @@ test('replacing keeps the order of ages', () => {
 
 test('whatever is done meanwhile, nothing is lost and nothing comes back', async () => {
   const random = seededRandom(seed);
-  for (let run = 0; run < 12; run++) {
+  for (let run = 0; run < byTier({ quick: 2, nightly: 12 }); run++) {
     const { log, compactor, told } = openCompacted({ lanes: 4, memoryBytes: 7 * MIB });
     const oracle = new Map<string, string | undefined>();
     const steps = 2000 + random.below(4000);
@@ -130,13 +132,21 @@ async function checkBounds(cold: number, hot: number): Promise<void> {
   expect(written / user).toBeLessThan(2.5);
 }
 
-test('the log stays within its bound, and so does what is written', async () => {
-  await checkBounds(0, 10_000);
-}, 60_000);
+slowTest(
+  'the log stays within its bound, and so does what is written',
+  async () => {
+    await checkBounds(0, 10_000);
+  },
+  60_000,
+);
 
-test('keys that never change again do not hold up compaction', async () => {
-  await checkBounds(20_000, 1000);
-}, 60_000);
+slowTest(
+  'keys that never change again do not hold up compaction',
+  async () => {
+    await checkBounds(20_000, 1000);
+  },
+  60_000,
+);
 
 test('a damaged file is left as it is, and said', async () => {
   const { log, compactor, told } = openCompacted();

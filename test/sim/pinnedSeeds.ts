@@ -1,0 +1,48 @@
+/**
+ * For each planted bug, one seed that finds it. A change to the cluster or to a scenario can make a
+ * seed miss its bug. Then search for another one, and put the last seed that this prints here:
+ *
+ *   npm run sim -- --planted NAME --seeds 300 --once
+ */
+export const PINNED_SEEDS: Readonly<Record<string, number>> = {
+  'no-refutation': 1,
+  'old-incarnation-accepted': 1,
+  'no-rejoin': 20,
+  'join-once': 3,
+  'left-is-dead': 1,
+  'refutation-too-low': 1,
+  'suspect-for-ever': 1,
+  'no-window': 1,
+  'any-receiver': 1,
+  'stranger-believed': 1,
+  'request-handled-twice': 1,
+  'answer-parts-unordered': 4,
+  'settle-unasked': 1,
+  'new-owners-only': 5,
+  'hauled-from-one': 1,
+  'ring-from-gossip': 2,
+  'acknowledged-early': 1,
+  'minority-quorum': 1,
+  'first-answer': 1,
+  'no-tombstone': 1,
+  'wall-clock-version': 1,
+  'no-resend': 1,
+  'mark-early': 1,
+  'lost-hint': 5,
+  'old-hint': 1,
+  'one-owner-told': 1,
+  'token-ignored': 1,
+  'generation-ignored': 1,
+  'lost-memory-counts': 2,
+  'recovered-from-one': 2,
+  'refused-and-made': 1,
+  'ahead-accepted': 15,
+  'witness-early': 1,
+  'merge-by-arrival': 3,
+  'hauled-too-early': 160,
+  'lower-epoch-accepted': 1,
+  'stale-counts': 2,
+  'stale-reads': 1,
+  'out-at-once': 1,
+  'chain-unawaited': 2,
+};
