@@ -60,7 +60,7 @@ describeBuilds('plain requests', (open) => {
       expect(responsesTo(short, requests, grants), replayLine(FILE)).toBe(expected);
     }
     const { commands, items, itemBytes, expired } = long.store.stats();
-    expect(short.store.stats()).toMatchObject({ verbs: commands, items, itemBytes, expired });
+    expect(short.store.stats()).toMatchObject({ commands, items, itemBytes, expired });
     expect(commands.get.ok).toBeGreaterThan(FRAMES);
   });
 
