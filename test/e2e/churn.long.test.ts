@@ -10,7 +10,7 @@ import { byTier } from '../support/tier.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const MIB = 1024 * 1024;
-const SECONDS = Number(process.env.CHURN_SECONDS ?? byTier({ ci: 20, nightly: 60 }));
+const SECONDS = Number(process.env.CHURN_SECONDS ?? byTier({ ci: 30, nightly: 60 }));
 const SEED = Number(process.env.SEED ?? 1 + Math.floor(Math.random() * 2 ** 31));
 /** What a process of Node takes beside the arena. */
 const PROCESS_BYTES = 150 * MIB;

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { runDeaths } from './support/deaths.js';
 
 describe.each([
@@ -8,7 +9,8 @@ describe.each([
   { build: 'release', publish: true, arenas: 3 },
 ] as const)('threads that die ($build, feed: $publish, arenas: $arenas)', (options) => {
   test('leave nothing locked, and their memory comes back', async () => {
-    const reports = await runDeaths({ ...options, kills: options.publish ? 4 : 8, seed });
+    const kills = byTier({ quick: 2, nightly: options.publish ? 4 : 8 });
+    const reports = await runDeaths({ ...options, kills, seed });
     expect(reports).toHaveLength(3);
   });
 });

@@ -5,7 +5,7 @@ import { fuzz } from './support/fuzz.js';
 
 describe.each(['debug', 'release'] as const)('a minute of strange frames (%s)', (build) => {
   test('are answered by the book, and harm nobody', () => {
-    const { frames, kinds } = fuzz(build, seed, byTier({ ci: 15_000, nightly: 60_000 }));
+    const { frames, kinds } = fuzz(build, seed, byTier({ ci: 0, nightly: 60_000 }), 1, 40_000);
     expect(frames).toBeGreaterThan(20_000);
     expect(kinds).toBeGreaterThan(500);
   });

@@ -1,16 +1,20 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { fuzz } from './support/fuzz.js';
+
+const SPAN_MS = byTier({ quick: 0, nightly: 3000 });
+const FRAMES_MIN = 3000;
 
 describe.each(['debug', 'release'] as const)('strange frames (%s)', (build) => {
   test('are answered by the book, and harm nobody', () => {
-    const { frames, kinds } = fuzz(build, seed, 3000);
+    const { frames, kinds } = fuzz(build, seed, SPAN_MS, 1, FRAMES_MIN);
     expect(frames).toBeGreaterThan(1000);
     expect(kinds).toBeGreaterThan(100);
   });
 
   test('for three arenas are, too', () => {
-    const { frames, kinds } = fuzz(build, seed, 3000, 3);
+    const { frames, kinds } = fuzz(build, seed, SPAN_MS, 3, FRAMES_MIN);
     expect(frames).toBeGreaterThan(1000);
     expect(kinds).toBeGreaterThan(100);
   });

@@ -17,6 +17,7 @@ import {
   react,
   roundOf,
 } from '../../src/cluster/consensus/paxos/register.js';
+import { slowTest } from '../support/slowTest.js';
 
 const SEED = Number(process.env.RING_SEED ?? Date.now() % 2 ** 31);
 const ACCEPTORS = ['x', 'y', 'z'];
@@ -221,7 +222,7 @@ const MUTANTS: Readonly<Record<string, Code>> = {
 };
 
 describe('a register', () => {
-  test('never has two values, whatever arrives when', () => {
+  slowTest('never has two values, whatever arrives when', () => {
     const { states, chosen, violated } = explore(SHIPPED, BALLOTS);
     console.info(`${states} states`);
     expect(violated).toBe(false);

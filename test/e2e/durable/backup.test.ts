@@ -34,7 +34,9 @@ async function fill(client: Client): Promise<void> {
   await client.set('long', 'lived', { ttl: '1h' });
 }
 
-describe.each(SLOW_SUITE_LISTENERS)('backup and restore ($name)', ({ flags }) => {
+const listeners = byTier({ quick: [], ci: SLOW_SUITE_LISTENERS, nightly: SLOW_SUITE_LISTENERS });
+
+describe.each(listeners)('backup and restore ($name)', ({ flags }) => {
   let server: TestServer;
   let client: Client;
   beforeAll(async () => {

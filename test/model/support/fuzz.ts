@@ -224,6 +224,7 @@ export function fuzz(
   seed: number,
   untilMs: number,
   arenas = 1,
+  framesMin = 0,
 ): FuzzResult {
   const random = seededRandom(seed);
   const corpus = SEEDS.map((request, id) => encodeRequest({ ...request, id }));
@@ -232,7 +233,7 @@ export function fuzz(
   const startMs = performance.now();
   let rig = open(build, arenas);
   let frames = 0;
-  while (performance.now() - startMs < untilMs) {
+  while (frames < framesMin || performance.now() - startMs < untilMs) {
     if (frames % 20_000 === 19_999) rig = open(build, arenas);
     rig.nowMs += random.below(10);
     const frame = mutator.make();
