@@ -4,7 +4,7 @@ import type { CoreBuild } from '../../src/store/wasm.js';
 import { MIB, Rig } from './rig.js';
 import { byTier } from './tier.js';
 
-/** Only the nightly tier runs both here; model and end-to-end tests run the release build anyway. */
+/** Only the nightly tier runs both; model and end-to-end tests always run the release build. */
 const BUILDS = byTier<readonly CoreBuild[]>({ quick: ['debug'], nightly: ['debug', 'release'] });
 
 /** Makes a rig over a fresh arena of the build under test. */
