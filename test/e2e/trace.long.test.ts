@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { byTier } from '../support/tier.js';
 
 interface Row {
   readonly policy: string;
@@ -46,8 +47,10 @@ const isWithinTolerance = (stream: string, row: Row): boolean => {
   return deviation <= toleranceOf(row) && (stream === 'loop' || deviation >= -toleranceOf(row));
 };
 
+const STREAMS = byTier({ ci: ['zipf'], nightly: ['zipf', 'scan-zipf', 'loop'] });
+
 describe('the miss counts of the store', () => {
-  test.each(['zipf', 'scan-zipf', 'loop'])('match exact simulations on %s', async (stream) => {
+  test.each(STREAMS)('match exact simulations on %s', async (stream) => {
     const seed = Math.floor(Math.random() * 2 ** 30);
     const { rows, command } = await replay(stream, seed);
     console.info(command);

@@ -19,7 +19,10 @@ function silentSocket(port: number): Socket {
 describe.each(LISTENERS.slice(0, 3))('unauthenticated clients ($name)', ({ flags }) => {
   let server: TestServer | undefined;
   const start = async (options: ServerOptions = {}) => {
-    server = await startServer({ ...options, flags: [...flags, '--auth-token', TOKEN] });
+    server = await startServer({
+      ...options,
+      flags: [...flags, '--auth-token', TOKEN, ...(options.flags ?? [])],
+    });
     return server;
   };
   afterEach(async () => {
@@ -27,16 +30,18 @@ describe.each(LISTENERS.slice(0, 3))('unauthenticated clients ($name)', ({ flags
     server = undefined;
   });
 
-  it('are disconnected quickly when many send partial frames', async () => {
-    const { url } = await start();
+  it('are disconnected before the frame timeout when many send partial frames', async () => {
+    const { url } = await start({ flags: ['--frame-timeout', '10m'] });
     const authenticated = await RawSocket.connect(url, TOKEN);
     const unauthenticated = await Promise.all(repeat(100, () => RawSocket.open(url)));
-    const startMs = performance.now();
     for (const { stream } of unauthenticated) stream.write(webSocketHeader(2 ** 24));
     for (const { stream } of unauthenticated) stream.write(Buffer.alloc(1000));
-    const ends = await Promise.all(unauthenticated.map(({ closed }) => closed));
-    expect(new Set(ends.map(({ code }) => code))).toEqual(new Set([1006]));
-    expect(performance.now() - startMs).toBeLessThan(5000);
+    const codes: number[] = [];
+    for (const { closed } of unauthenticated) void closed.then(({ code }) => codes.push(code));
+    // Each of at most two threads leaves 16 connections their full timeout.
+    await expect.poll(() => codes.length, { timeout: 60_000 }).toBeGreaterThanOrEqual(100 - 2 * 16);
+    expect(new Set(codes)).toEqual(new Set([1006]));
+    for (const { stream } of unauthenticated) stream.destroy();
     expect((await authenticated.request(get(1, 'k'))).status).toBe(1);
     await authenticated.close();
   });

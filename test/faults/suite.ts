@@ -29,7 +29,7 @@ export function suiteCommand(name: string, description: string): Command {
   return new Command(name)
     .description(description)
     .option('--json', 'print the results as JSON; other output goes to stderr', false)
-    .option('--small', 'run the short version used in CI', false)
+    .option('--small', 'run a short version', false)
     .option('--scenario <name>', 'run only this scenario')
     .option('--seed <number>', 'random seed (default: random)', parseSeed);
 }

@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { fuzz } from './support/fuzz.js';
 
-describe.each(['debug', 'release'] as const)('a minute of fuzzed frames (%s)', (build) => {
+describe.each(['debug', 'release'] as const)('a long run of fuzzed frames (%s)', (build) => {
   test('get valid responses and do not affect other connections', () => {
-    const { frames, kinds } = fuzz(build, seed, 60_000);
+    const { frames, kinds } = fuzz(build, seed, byTier({ ci: 0, nightly: 60_000 }), 1, 40_000);
     expect(frames).toBeGreaterThan(20_000);
     expect(kinds).toBeGreaterThan(500);
   });

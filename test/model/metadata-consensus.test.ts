@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
+import { tier } from '../support/tier.js';
 import { MUTANTS } from './support/consensus/mutants.js';
 import { ConsensusWorld, type Mutant, Violation } from './support/consensus/world.js';
 
@@ -9,6 +10,12 @@ const MUTANT_SEED = Number(process.env.RING_SEED ?? 1);
 const RUNS = Number(process.env.RING_RUNS ?? 150);
 const STEPS = 1500;
 const HEALING_ROUNDS = 120;
+
+/** It takes hundreds of seeds to detect this mutant, so only the nightly tier tries. */
+const RARE_MUTANT = 'two proposers share a ballot';
+const mutants = Object.entries(MUTANTS).filter(
+  ([name]) => tier === 'nightly' || name !== RARE_MUTANT,
+);
 
 /** The outcome of one seeded run. */
 interface Outcome {
@@ -60,7 +67,7 @@ describe('metadata consensus', () => {
     expect([...first.world.learned]).toEqual([...second.world.learned]);
   });
 
-  test.each(Object.entries(MUTANTS))('detects the mutant: %s', (name, mutant) => {
+  test.each(mutants)('detects the mutant: %s', (name, mutant) => {
     const seeds = 2000;
     let found: string | undefined;
     for (let n = 0; n < seeds && found === undefined; n++) {

@@ -1,7 +1,9 @@
 /**
  * Membership in virtual time: the guarantees of docs/internals/membership.md, and random faults.
  */
+
 import { describe, expect, it } from 'vitest';
+import { byTier } from '../support/tier.js';
 import {
   measureDetection,
   measureFalsePositives,
@@ -11,10 +13,12 @@ import {
 import { testAllSeeds } from './seeds.js';
 
 const KILLS = 100;
+const SIZES = byTier({ ci: [3, 7], nightly: [3, 7, 100] });
+const JOINS = byTier({ ci: [1], nightly: [1, 2, 3, 4, 5] });
 const HOUR_MS = 3_600_000;
 
 describe('a killed node', () => {
-  it.each([3, 7, 100])('among %i is declared dead by all within 5 s at p99', (nodes) => {
+  it.each(SIZES)('among %i is declared dead by all within 5 s at p99', (nodes) => {
     const all = measureDetection(1, nodes, KILLS).map(({ allMs }) => allMs);
     expect(all.length).toBe(KILLS);
     expect(quantile(all, 0.99)).toBeLessThan(5_000);
@@ -32,7 +36,7 @@ describe('a healthy node', () => {
 });
 
 describe('a node that joins', () => {
-  it.each([1, 2, 3, 4, 5])('is known to 100 others within 10 rounds (seed %i)', (seed) => {
+  it.each(JOINS)('is known to 100 others within 10 rounds (seed %i)', (seed) => {
     expect(measureJoinRounds(seed, 100)).toBeLessThan(10);
   });
 });

@@ -1,17 +1,18 @@
 import { expect, it } from 'vitest';
 import { effort } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { problemsOf } from './report.js';
 import { SCENARIOS } from './scenarios.js';
 import { freeWorlds } from './world.js';
 
 /** Seeds per scenario, weighted by coverage per second of run time. */
 const SEEDS: Readonly<Record<string, number>> = {
-  membership: 100,
-  consensus: 100,
-  rebalance: 60,
-  replication: 40,
+  membership: byTier({ ci: 10, nightly: 100 }),
+  consensus: byTier({ ci: 10, nightly: 100 }),
+  rebalance: byTier({ ci: 4, nightly: 60 }),
+  replication: byTier({ ci: 4, nightly: 40 }),
 };
-const AT_A_TIME = 10;
+const AT_A_TIME = byTier({ ci: 2, nightly: 10 });
 
 /** Defines tests that run a scenario's seeds in batches, the first of each batch twice. */
 export function testAllSeeds(name: string): void {

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { codeOf } from '../../../src/base/errors.js';
 import type { Client } from '../../../src/client/index.js';
 import { orlop } from '../support/cli.js';
-import { LISTENERS } from '../support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { useTempDir, withClient } from './support/fixtures.js';
@@ -37,7 +37,7 @@ async function check(client: Client): Promise<void> {
   expect(await client.get('counter')).toBe('42');
 }
 
-describe.each(LISTENERS)('a node with a log ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('a node with a log ($name)', ({ flags }) => {
   it('keeps acknowledged writes after a crash', async () => {
     let server = await start('--fsync', 'always', ...flags);
     await withClient(server, fill);

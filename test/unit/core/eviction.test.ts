@@ -4,6 +4,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
+import { slowTest } from '../../support/slowTest.js';
 import { OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
@@ -105,7 +106,7 @@ describeBuilds('a full arena in steady state', (open) => {
 });
 
 describeBuilds('a full arena', (open) => {
-  test('evicts and never fails a write that fits', () => {
+  slowTest('evicts and never fails a write that fits', () => {
     for (const policy of POLICIES) {
       const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 8192, policy });
       const random = seededRandom(11);
@@ -143,7 +144,7 @@ describeBuilds('a full arena', (open) => {
     expect(itemBytes).toBeGreaterThan(memory.storeBytes * 0.6);
   });
 
-  test('does not evict other keys when a few are overwritten repeatedly', () => {
+  slowTest('does not evict other keys when a few are overwritten repeatedly', () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     const value = 'x'.repeat(200);
     for (let index = 0; index < 8000; index++) {
@@ -182,14 +183,14 @@ describeBuilds('a full arena', (open) => {
     expect(latest.filter((key) => rig.get(key) === undefined)).toEqual([]);
   });
 
-  test('s3fifo has a higher hit ratio than fifo on a workload with scans', () => {
+  slowTest('s3fifo has a higher hit ratio than fifo on a workload with scans', () => {
     const memory = { memoryBytes: MIB, segmentBytes: 4096 };
     const s3fifo = hitRatio(open({ ...memory, policy: 's3fifo' }), withScans(60_000));
     const fifo = hitRatio(open({ ...memory, policy: 'fifo' }), withScans(60_000));
     expect(s3fifo).toBeGreaterThan(fifo * 1.1);
   });
 
-  test('bounds the cleaning work of a single write', () => {
+  slowTest('bounds the cleaning work of a single write', () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     for (let index = 0; index < 60_000; index++) {
       rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(100) });

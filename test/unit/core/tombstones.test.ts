@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
+import { byTier } from '../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
@@ -44,8 +45,10 @@ function churn(rig: Rig, name: string, count: number, deletes: boolean): Set<num
   return statuses;
 }
 
+const policies = byTier({ quick: POLICIES.slice(0, 1), nightly: [...POLICIES] });
+
 describeBuilds('delete tombstones', (open) => {
-  test.each(POLICIES)('are evicted like items when they are many (%s)', (policy) => {
+  test.each(policies)('are evicted like items when they are many (%s)', (policy) => {
     const rig = openReplicated(open, policy);
     const count = 40_000;
     const statuses = churn(rig, 'key', count, true);
@@ -55,7 +58,7 @@ describeBuilds('delete tombstones', (open) => {
     expect(relocated).toBeLessThan(count * (SCATTERING.includes(policy) ? 5 : 2));
   });
 
-  test.each(POLICIES)('are protected while they are few (%s)', (policy) => {
+  test.each(policies)('are protected while they are few (%s)', (policy) => {
     const rig = openReplicated(open, policy);
     const deleted = Array.from({ length: 300 }, (_, n) => `gone ${n}`);
     for (const key of deleted) rig.set(key, 'v');

@@ -8,8 +8,9 @@ import {
   startMetadataNode,
 } from '../../../sim/metadataNode.js';
 import { World } from '../../../sim/world.js';
+import { byTier } from '../../../support/tier.js';
 
-const SEEDS = Array.from({ length: 10 }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: byTier({ quick: 2, nightly: 10 }) }, (_, n) => n + 1);
 
 /** Simulated hosts. `seen` lists the distinct clusters that their nodes report. */
 class TestCluster {
