@@ -110,7 +110,7 @@ export {
   execute, outboxEnd, pendingConnection, pendingArrival, pendingAt, pendingEnd, skipPending, DONE,
   MORE, WAIT,
 } from "./exec/execute";
-export { format } from "./exec/format";
+export { format } from "./exec/initArena";
 export {
   collectGauges, GAUGE_SEGMENTS, GAUGE_SEGMENTS_FREE, GAUGE_SEGMENTS_SMALL, GAUGE_SEGMENTS_MAIN,
   GAUGE_SEGMENTS_OVERFLOW, GAUGE_SEGMENTS_PAGES, GAUGE_SEGMENT_BYTES, GAUGE_TABLE_BYTES,

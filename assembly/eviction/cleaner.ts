@@ -57,7 +57,7 @@ import {
   CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES, CLEANER_SLOT_ENTRY, CLEANER_SLOT_HASH,
   prefetchCleanerBatch, writeSlot,
 } from "./cleanerBatch";
-import { evictOrStub } from "./evict";
+import { evictOrStub } from "./evictOrStub";
 import { sweepIncrementally } from "./sweep";
 import { isProtected, refreshTombstoneProtection } from "./tombstoneProtection";
 import {

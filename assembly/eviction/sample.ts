@@ -21,7 +21,7 @@ import {
   offerCandidate,
 } from "../policy/candidates";
 import { candidatePool, evictionScore, onEvicted, sampleSize } from "../policy/policy";
-import { evictOrStub } from "./evict";
+import { evictOrStub } from "./evictOrStub";
 import { isProtected } from "./tombstoneProtection";
 
 /** The most entries considered per chain. */

@@ -29,15 +29,15 @@ import {
   type Member,
   memberOf,
 } from '../cluster/topology/topology.js';
+import type { AdminResponse, ClusterRequest } from './messages.js';
+import { jsonResponse } from './messages.js';
+import { fetchNodeStats, type NodeStats } from './nodeStats.js';
 import {
   nodesDocument,
   partitioningDocument,
   type ReplicaSource,
   replicationDocument,
-} from './documents.js';
-import type { AdminResponse, ClusterRequest } from './messages.js';
-import { jsonResponse } from './messages.js';
-import { fetchNodeStats, type NodeStats } from './nodeStats.js';
+} from './responseBodies.js';
 import { statusDocument } from './status.js';
 
 export interface AdminDeps {

@@ -42,7 +42,7 @@ export function fileBytes(value: unknown): Uint8Array {
   return Buffer.from(typeof value === 'string' ? value : jsonText(value));
 }
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
+// biome-ignore lint/suspicious/noControlCharactersInRegex: it is meant to match them
 const CONTROLS = /[\x00-\x08\x0b-\x1f\x7f-\x9f]/g;
 
 /** Escapes control characters, to prevent terminal escape sequence injection. */

@@ -134,8 +134,7 @@ function logChanges(gossip: Gossip, log: Logger): void {
     const { id, state, host, port, zone, suspectedBy } = member;
     if (state === before || id === gossip.self.id) return;
     const fields = { node: id, host, port, zone, before };
-    if (WARN_STATES.includes(state))
-      log.warn({ ...fields, suspected_by: suspectedBy }, `member ${state}`);
+    if (WARN_STATES.includes(state)) log.warn({ ...fields, suspectedBy }, `member ${state}`);
     else log.info(fields, `member ${state}`);
   });
 }

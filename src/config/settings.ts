@@ -179,7 +179,7 @@ const limits = {
     defaultValue: (_, maxValueBytes) => Math.max(32 * MIB, 2 * maxValueBytes),
     format: formatSizeExactly,
     placeholder: 'size',
-    help: "maximum size of a connection's unread responses before it is closed",
+    help: "maximum size of a connection's unread responses before it is paused",
   } satisfies Setting<number>,
   'frame-timeout': {
     schema: durationField(100, HOUR_MS),

@@ -131,7 +131,7 @@ export class DataLog {
     });
     this.#loadedShare = 1;
     const { store: _, ...stats } = recovered;
-    logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'loaded');
+    logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'data log loaded');
     if (recovered.rejected > 0) {
       const { rejected } = recovered;
       logger.warn({ rejected }, 'skipped records that exceed max-value or the available memory');

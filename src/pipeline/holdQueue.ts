@@ -1,7 +1,7 @@
 /**
  * Responses that may not be sent yet, in arrival order. The fsync stage and the replica
  * acknowledgement stage each have one queue; both charge the session's `heldBytes`, and a session
- * that exceeds the limit is paused until its responses have been released.
+ * that exceeds the limit is paused until a queue has released all that it holds of it.
  */
 import type { Session } from './session.js';
 import type { Deliver } from './stage.js';
@@ -67,12 +67,14 @@ export class HoldQueue<T extends Held> {
     }
     if (released.length === 0) return;
     this.#entries = waiting;
+    const waitingCount = waiting.length;
     this.#isDelivering = true;
     try {
       for (const [entry, responses] of released) this.#send(entry, responses);
     } finally {
       this.#isDelivering = false;
     }
+    if (this.#entries.length > waitingCount) this.release(resolve);
   }
 
   #send(entry: T, responses: Uint8Array): void {

@@ -52,7 +52,7 @@ export function withStatus(
 export function partitionResponses(
   responses: Uint8Array,
   matches: (id: number) => boolean,
-): readonly [meant: Uint8Array, others: Uint8Array] {
+): readonly [matching: Uint8Array, others: Uint8Array] {
   const matching: Uint8Array[] = [];
   const others: Uint8Array[] = [];
   for (let at = 0; at < responses.length; ) {

@@ -156,7 +156,7 @@ export class ServerThread implements ExchangeHost {
   /** Closes peer connections that use a cluster key that has been removed. */
   #rekey(): void {
     for (const session of [...this.pipeline.sessions]) {
-      if (session instanceof Connection) session.rekey();
+      if (session instanceof Connection) session.closeIfKeyRevoked();
     }
   }
 

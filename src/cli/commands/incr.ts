@@ -42,7 +42,7 @@ export function define(command: Command, shell: Shell): void {
   addConsistencyFlags(addConnectionFlags(command))
     .description('Increments a counter and prints its new value. A missing counter starts at 0.')
     .argument('<key>', 'the key')
-    .argument('[by]', 'the increment; may be negative', '1')
+    .argument('[delta]', 'the increment; may be negative', '1')
     .option('--initial <number>', 'starting value of a missing counter')
     .option('--ttl <time>', 'time to live, if the counter is created')
     .option('--if-present', 'only if the counter exists')

@@ -124,7 +124,7 @@ type Outcome = Readonly<Record<(typeof OUTCOMES)[number], number>>;
 
 function formatOutcome({ items, restored, older, expired, refused }: Outcome): string {
   const rest = [
-    [older, 'older than the stored version'],
+    [older, 'not newer than the stored version'],
     [expired, 'expired'],
     [refused, 'rejected as too large or with a future timestamp'],
   ] as const;

@@ -38,7 +38,7 @@ export function applyClockChecks(
   const limitMs = clock.nowMs() + progress.maxSkewMs;
   if (!session.isPeer || !isFutureWrite(frame, at, limitMs)) return false;
   progress.countFutureWriteRejected();
-  // All writes of a frame share one id, so the version identifies the rejected ones.
+  // All writes of a replication frame share one id, so the version identifies the rejected ones.
   return reject(STATUS.FUTURE_TIMESTAMP, {
     flags: RESPONSE_VERSION,
     version: firstVersionAfter(limitMs),

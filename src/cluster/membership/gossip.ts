@@ -21,10 +21,10 @@ import type { Discovery } from '../discovery/discovery.js';
 import type { Channel } from '../transport/channel.js';
 import type { Rpc } from '../transport/rpc.js';
 import { type AppStateListener, AppStates } from './appStates.js';
-import { Awareness } from './awareness.js';
 import { BroadcastQueue } from './broadcastQueue.js';
 import { GossipStats } from './gossipStats.js';
 import { Joiner } from './joiner.js';
+import { Awareness } from './localHealth.js';
 import {
   areTied,
   endpointOfMember,
@@ -40,7 +40,7 @@ import { type AppState, type Message, type Ping, readMessages } from './message.
 import { encodeMessage, PacketWriter } from './packetWriter.js';
 import { Prober, sample } from './prober.js';
 import { PushPull } from './pushPull.js';
-import { Suspects } from './suspects.js';
+import { Suspects } from './suspicionTimers.js';
 import { UdpRpc } from './udpRpc.js';
 
 /** Interval between dedicated gossip rounds, in addition to piggybacking. */

@@ -13,7 +13,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import type { Awareness } from './awareness.js';
+import type { Awareness } from './localHealth.js';
 import { endpointOfMember, type Member } from './member.js';
 import type { MemberList } from './memberList.js';
 import type { Ack, IndirectPing, Ping } from './message.js';

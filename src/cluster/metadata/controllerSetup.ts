@@ -55,7 +55,7 @@ function storeFor({ dataDir, dataKeys = [] }: Config): HardStateStore {
 function logTopology(topology: Topology, self: string, log: Logger): void {
   const { cluster, version, target, previous } = topology;
   const members = target.members.map(({ id }) => id);
-  const fields = { cluster, version, members, migrating: previous !== undefined };
+  const fields = { clusterId: cluster, version, members, migrating: previous !== undefined };
   const isMember = members.includes(self);
   log.info(fields, isMember ? 'topology updated' : 'topology updated; this node is not a member');
 }

@@ -47,7 +47,7 @@ const RETRYABLE: Readonly<Record<number, string>> = {
 export interface RestoreSummary {
   readonly items: number;
   readonly restored: number;
-  /** Not merged because the stored version is newer. */
+  /** Not merged because the stored version is the same or newer. */
   readonly older: number;
   readonly expired: number;
   /** Too large for this node or, when merging, carrying a future timestamp. */

@@ -111,7 +111,7 @@ export class Connection extends Session {
   }
 
   /** Closes the connection if its cluster key has been removed; the peer then reconnects. */
-  rekey(): void {
+  closeIfKeyRevoked(): void {
     if (this.#cipher?.hasValidKey === false) this.end(CLOSE_GOING_AWAY);
   }
 

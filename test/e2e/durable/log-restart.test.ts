@@ -177,7 +177,7 @@ describe('a node with a log', () => {
     expect([...seen]).toContain('v1/keys/key%200 503 LOADING');
     const loaded = await again;
     expect(loaded.port).toBe(port);
-    expect(loaded.output()).toMatch(/"records":200000,.*"msg":"loaded"/);
+    expect(loaded.output()).toMatch(/"records":200000,.*"msg":"data log loaded"/);
     await loaded.stop();
   });
 });

@@ -20,7 +20,7 @@ afterEach(async () => {
   const servers = running.splice(0);
   for (const { process } of servers) process.kill('SIGCONT');
   await Promise.all(servers.map((server) => server.stop('SIGKILL')));
-  for (const createDataDir of folders.splice(0)) rmSync(createDataDir, { recursive: true });
+  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true });
 });
 
 async function start(...args: Parameters<typeof startMember>): Promise<TestServer> {

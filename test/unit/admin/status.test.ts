@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ownerRunsOf } from '../../../src/admin/documents.js';
+import { ownerRunsOf } from '../../../src/admin/responseBodies.js';
 import { type MemberView, type StatusSources, statusDocument } from '../../../src/admin/status.js';
 import { applyChange } from '../../../src/cluster/topology/change.js';
 import { ownersOf, placementOf } from '../../../src/cluster/topology/placement.js';

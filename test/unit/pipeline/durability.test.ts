@@ -33,7 +33,9 @@ function open(fsync: 'always' | 'everysec' = 'always', maxPipelinedBytes = 64 * 
 const seen = (session: RecordingSession): [number, number][] =>
   session.responses.map(({ id, status }) => [id, status]);
 /** Lets the waits on the log's progress resolve. */
-const tick = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 5));
+// An overdue timer fires before the poll phase that delivers futex wake-ups; an immediate does not.
+const tick = (): Promise<void> =>
+  new Promise((resolve) => setTimeout(() => setImmediate(resolve), 5));
 
 test('a write is acknowledged once its group commit is durable', async () => {
   const { harness, walState, send } = open();

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { Awareness, SCORE_MAX } from '../../../../src/cluster/membership/awareness.js';
 import {
   BroadcastQueue,
   retransmitLimit,
 } from '../../../../src/cluster/membership/broadcastQueue.js';
+import { Awareness, SCORE_MAX } from '../../../../src/cluster/membership/localHealth.js';
 import {
   LATE_MS,
   SUSPICION_MS,

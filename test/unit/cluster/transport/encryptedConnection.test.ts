@@ -216,12 +216,12 @@ describe('a node with cluster keys', () => {
     client.sendRaw(frameOf(hello(0, TOKEN)));
     for (const { keys, connection } of [peer, client]) {
       keys.replace([OTHER, KEY]);
-      connection.rekey();
+      connection.closeIfKeyRevoked();
     }
     expect([peer.closeCode, client.closeCode]).toEqual([undefined, undefined]);
     for (const { keys, connection } of [peer, client]) {
       keys.replace([OTHER]);
-      connection.rekey();
+      connection.closeIfKeyRevoked();
     }
     expect([peer.closeCode, client.closeCode]).toEqual([4503, undefined]);
   });
@@ -234,7 +234,7 @@ describe('a node with cluster keys', () => {
     expect(peer.request(frameOf(set(1, 'k', 'v')))).toEqual([STATUS.OK]);
     expect(peer.request(frameOf(get(2, 'k')))).toEqual([STATUS.OK]);
     peer.keys.replace([OTHER]);
-    peer.connection.rekey();
+    peer.connection.closeIfKeyRevoked();
     expect(peer.closeCode).toBeUndefined();
   });
 });
