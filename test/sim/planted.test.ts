@@ -23,7 +23,7 @@ describe('a planted bug', () => {
   it.each(Object.keys(PLANTED))(`%s is found ${WHERE}`, { timeout: 600_000 }, async (name) => {
     const args = [MAIN, '--planted', name, ...seedFlags(name), '--once', '--json'];
     const run = promisify(execFile)(process.execPath, args, { maxBuffer: 64 * MIB });
-    // One that can't be planted ends with 1, too, but has found nothing.
+    // A bug that cannot be planted also exits with 1, but reports no problem.
     const stdout = expect.stringContaining('"problems":["');
     const hint = `to pin it again: npm run sim -- --planted ${name} --seeds ${WITHIN} --once`;
     await expect(run, hint).rejects.toMatchObject({ code: 1, stdout });

@@ -14,8 +14,8 @@ const ALL = [
   },
 ] as const;
 
-/** `npm test` runs over the first one only. */
+/** `npm test` uses only the first configuration. */
 export const LISTENERS = byTier({ quick: ALL.slice(0, 1), ci: [...ALL], nightly: [...ALL] });
 
-/** For suites that are slow: only the nightly tier runs them over more than the first one. */
+/** For slow suites, which use all configurations only in the nightly tier. */
 export const SLOW_SUITE_LISTENERS = byTier({ ci: ALL.slice(0, 1), nightly: [...ALL] });
