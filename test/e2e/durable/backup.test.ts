@@ -100,7 +100,7 @@ describe.each(listeners)('backup and restore ($name)', ({ flags }) => {
     expect(gunzipSync(readFileSync(file)).subarray(0, 8).toString()).toBe('ORLOPLOG');
     await client.set('key 7', 'later');
     const restoreRun = await run('restore', file, '--merge');
-    expect(restoreRun.stdout).toContain(`0 of ${KEYS + 3} items restored; ${KEYS + 3} older`);
+    expect(restoreRun.stdout).toContain(`0 of ${KEYS + 3} items restored; ${KEYS + 3} not newer`);
     expect(await client.get('key 7')).toBe('later');
     expect(await client.getWithMeta('key 1')).toEqual(before);
   });
@@ -278,7 +278,7 @@ async function measureGrowth(hasTier: boolean): Promise<{ saving: number; restor
   });
   const merging = await peakGrowth(server.pid, async () => {
     const merged = await orlop(['restore', file, '--merge', ...commonArgs]);
-    expect(merged.stdout).toContain(`0 of ${items} items restored; ${items} older`);
+    expect(merged.stdout).toContain(`0 of ${items} items restored; ${items} not newer`);
   });
   const restoring = await peakGrowth(server.pid, async () => {
     const restoreRun = await orlop(['restore', file, ...commonArgs]);
