@@ -5,7 +5,7 @@
 
 import { createRequire } from 'node:module';
 import type * as Yaml from 'yaml';
-import { InputError, messageOf } from '../base/errors.js';
+import { InputError } from '../base/errors.js';
 import { didYouMean } from '../base/suggestion.js';
 import { readFile } from './readFile.js';
 import { SETTING_NAMES, type SettingName } from './settings.js';
@@ -101,12 +101,23 @@ const yaml = (): typeof Yaml => createRequire(import.meta.url)('yaml');
 /** Parses every scalar except `null` as a string, so that the token 007 does not become 7. */
 const STRINGS_ONLY: Yaml.SchemaOptions = { schema: 'failsafe', customTags: ['null'] };
 
+/** The parser's own message quotes the source, which may hold a secret. */
+function describeYamlError(error: unknown): string {
+  if (!(error instanceof yaml().YAMLError))
+    return 'unresolved alias; quote values that start with *';
+  const problem = error.code.toLowerCase().replaceAll('_', ' ');
+  const [start] = error.linePos ?? [];
+  return start === undefined ? problem : `${problem} at line ${start.line}, column ${start.col}`;
+}
+
 function parseYaml(text: string, path: string): Readonly<Record<string, unknown>> {
   let content: unknown;
   try {
-    content = yaml().parse(text, STRINGS_ONLY);
+    // Warnings are off because they quote the source too.
+    content = yaml().parse(text, { ...STRINGS_ONLY, logLevel: 'error' });
   } catch (error) {
-    throw new InputError(`the configuration file ${path} is not valid YAML: ${messageOf(error)}`);
+    const reason = describeYamlError(error);
+    throw new InputError(`the configuration file ${path} is not valid YAML: ${reason}`);
   }
   if (content === null || content === undefined) return {};
   if (typeof content === 'object' && !Array.isArray(content)) {

@@ -1,4 +1,4 @@
-/** `orlop config`: prints the effective configuration. */
+/** `orlop config`: prints the effective configuration, or only validates it. */
 import type { Command } from 'commander';
 import { formatSettings } from '../../config/load.js';
 import { type Context, print } from '../context.js';
@@ -10,11 +10,19 @@ const EXAMPLES = `
 Examples:
   orlop config                                the settings a node would use here
   orlop config --config config/prod.yaml
+  orlop config --check --config new.yaml      exits with 0 if valid, otherwise with 2
   ORLOP_MEMORY=2gb orlop config --json
 
 Precedence: flags, then environment variables (ORLOP_MAX_VALUE), then the file, then defaults.`;
 
-function show(flags: SettingFlags & { readonly json?: boolean }, context: Context): void {
+type ConfigFlags = SettingFlags & { readonly json?: boolean; readonly check?: boolean };
+
+function check(flags: ConfigFlags, context: Context): void {
+  loadCliConfig(flags, context);
+  print(context, flags.json ? jsonText({ valid: true }) : 'the configuration is valid');
+}
+
+function show(flags: ConfigFlags, context: Context): void {
   const settings = formatSettings(loadCliConfig(flags, context).settings);
   if (flags.json) print(context, jsonText(settings));
   else
@@ -24,7 +32,8 @@ function show(flags: SettingFlags & { readonly json?: boolean }, context: Contex
 export function define(command: Command, context: Context): void {
   addSettingFlags(command)
     .description('Shows the effective value of each node setting and its origin.')
+    .option('--check', 'only validate the settings and the secret files that they name')
     .option('--json', 'print JSON')
     .addHelpText('after', EXAMPLES)
-    .action((flags: SettingFlags) => show(flags, context));
+    .action((flags: ConfigFlags) => (flags.check ? check : show)(flags, context));
 }

@@ -1,0 +1,36 @@
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { useTempDir } from './durable/support/fixtures.js';
+import { type CliResult, orlop } from './support/cli.js';
+
+const SECRET = 'hunter2hunter2';
+const temp = useTempDir();
+
+function check(yaml: string): Promise<CliResult> {
+  const file = join(temp.root, 'orlop.yaml');
+  writeFileSync(file, yaml);
+  return orlop(['config', '--check', '--config', file]);
+}
+
+it('accepts a valid file and creates nothing', async () => {
+  const result = await check(`auth-token: ${SECRET}\ndata-dir: ${temp.dataDir}\n`);
+  expect(result).toMatchObject({ code: 0, stdout: 'the configuration is valid\n', stderr: '' });
+  expect(existsSync(temp.dataDir)).toBe(false);
+});
+
+it.each([
+  ['memory: lots', 'memory: '],
+  ['memroy: 1gb', 'unknown key "memroy"'],
+  ['fsync: always', 'Set data-dir'],
+  ['auth-token-file: /nonexistent/token', 'token file /nonexistent/token'],
+  [`cluster-key: ${SECRET}`, 'cluster-key: '],
+  [`port: 1\nauth-token: ${SECRET}: x`, 'at line 2'],
+  [`auth-token: *${SECRET}`, 'unresolved alias'],
+  [`auth-token: !${SECRET}`, 'auth-token: '],
+])('rejects %j without printing a secret', async (yaml, message) => {
+  const { code, stdout, stderr } = await check(`${yaml}\n`);
+  expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
+  expect(stderr).toContain(message);
+  expect(stderr).not.toContain(SECRET);
+});
