@@ -2,7 +2,7 @@ import type { Clock } from '../../src/base/clock.js';
 import type { Timer, Timers } from '../../src/base/timers.js';
 
 interface ScheduledTask {
-  readonly atMs: number;
+  atMs: number;
   readonly periodMs: number;
   readonly task: () => void;
 }
@@ -62,7 +62,9 @@ export class ManualTimers implements Clock, Timers {
       if (next === undefined || next.atMs > endMs) break;
       this.#due.delete(next);
       this.#nowMs = next.atMs;
-      if (next.periodMs > 0) this.#due.add({ ...next, atMs: next.atMs + next.periodMs });
+      // Reuse the entry, because `cancel` finds it by identity.
+      next.atMs += next.periodMs;
+      if (next.periodMs > 0) this.#due.add(next);
       next.task();
     }
     this.#nowMs = endMs;
