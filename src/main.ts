@@ -24,7 +24,7 @@ const context: Context = {
   // Imported lazily, because client commands do not need the server.
   startNode: async (config) => {
     setV8Flags();
-    return (await import('./node/node.js')).startNode(config);
+    return (await import('./node/node.js')).startNode(config, { notifySystemd: true });
   },
   exit: (code) => process.exit(code),
 };

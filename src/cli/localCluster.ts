@@ -57,7 +57,8 @@ function spawnNode(options: LocalClusterOptions, at: number, context: Context): 
   const [program = '', ...first] = options.command;
   const name = `node-${at + 1}`;
   const child = spawn(program, [...first, 'serve', ...nodeFlags(options, at)], {
-    env: { ...context.environment },
+    // One node's state is not the state of the service, so no node may notify systemd.
+    env: { ...context.environment, NOTIFY_SOCKET: undefined },
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   });

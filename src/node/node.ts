@@ -7,6 +7,7 @@
  */
 
 import { ClusterAdmin } from '../admin/admin.js';
+import { recoveryReason } from '../admin/readiness.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
@@ -41,6 +42,7 @@ import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { createLogger } from './logger.js';
+import type { NodeStatus, ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
 
@@ -73,21 +75,47 @@ const TOPOLOGY_POLL_MS = 2;
  */
 const FAULT_INJECTION_ENV = 'ORLOP_FAULT_INJECTION';
 
+export interface StartOptions {
+  /**
+   * Reports the node's state to systemd if `NOTIFY_SOCKET` is set. Off by default, because an
+   * application that embeds a node decides for itself when it is ready.
+   */
+  readonly notifySystemd?: boolean;
+}
+
 /** Starts a node. Throws `InputError` for problems that the user must fix. */
-export async function startNode(config: Config): Promise<Node> {
+export async function startNode(config: Config, options: StartOptions = {}): Promise<Node> {
   checkProtectedMode(config);
   const terminal = process.stdout.isTTY === true;
   const log = await createLogger({ level: config.logLevel, format: config.logFormat, terminal });
+  const notifier =
+    options.notifySystemd && process.env.NOTIFY_SOCKET
+      ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
+      : undefined;
+  try {
+    return await loadAndListen(config, log, notifier);
+  } catch (error) {
+    await notifier?.close();
+    throw error;
+  }
+}
+
+async function loadAndListen(
+  config: Config,
+  log: Logger,
+  notifier: ServiceNotifier | undefined,
+): Promise<Node> {
   const binding = await chooseBinding(config, log);
   const threads = binding === undefined ? 0 : config.threads;
   const durable = await openStore(config, threads, log);
-  const node = new RunningNode(config, binding, log, durable);
+  const node = new RunningNode(config, binding, log, durable, notifier);
   try {
     await node.start();
   } catch (error) {
     await node.destroy();
     throw error;
   }
+  notifier?.ready(() => node.status);
   return node;
 }
 
@@ -98,6 +126,7 @@ class RunningNode implements Node {
   readonly #config: Config;
   readonly #binding: UwsBinding | undefined;
   readonly #log: Logger;
+  readonly #notifier: ServiceNotifier | undefined;
   readonly #clock: Clock = systemClock;
   readonly #timers: Timers = systemTimers;
   readonly #store: Store;
@@ -125,10 +154,12 @@ class RunningNode implements Node {
     binding: UwsBinding | undefined,
     log: Logger,
     { store, log: dataLog, loadingServer }: DurableStore,
+    notifier: ServiceNotifier | undefined,
   ) {
     this.#config = config;
     this.#binding = binding;
     this.#log = log;
+    this.#notifier = notifier;
     this.threads = binding === undefined ? 0 : config.threads;
     this.failure = new Promise((resolve) => {
       this.#resolveFailure = resolve;
@@ -161,6 +192,14 @@ class RunningNode implements Node {
 
   get gossipPort(): number {
     return this.#cluster?.gossipPort ?? 0;
+  }
+
+  get status(): NodeStatus {
+    const { state } = this.#sharedState;
+    if (state === DRAINING) return 'draining';
+    if (state !== SERVING) return 'waiting for the cluster';
+    const reason = recoveryReason(this.#clusterState?.progress, this.#view);
+    return reason === undefined ? 'serving' : 'recovering';
   }
 
   #createThread(): ServerThread {
@@ -371,6 +410,7 @@ class RunningNode implements Node {
   async #close(): Promise<void> {
     const { drainMs } = this.#config;
     this.#log.info({ connections: this.#sharedState.connections }, 'stopping');
+    this.#notifier?.stopping();
     this.#sharedState.state = DRAINING;
     this.#listener?.stop();
     const threads = [this.#thread, this.#supervisor];
@@ -378,6 +418,7 @@ class RunningNode implements Node {
     await this.#cluster?.leave();
     await sleep(this.#timers, LINGER_MS);
     await this.destroy();
+    await this.#notifier?.close();
     this.#log.info({}, 'stopped');
   }
 

@@ -1,0 +1,52 @@
+import { existsSync } from 'node:fs';
+import { afterEach, describe, expect, it } from 'vitest';
+import { commandSender } from '../../src/node/serviceNotifier.js';
+import { freePorts, startMember } from './support/cluster.js';
+import { openNotifySocket } from './support/notifySocket.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const running: TestServer[] = [];
+afterEach(() => Promise.all(running.splice(0).map((server) => server.stop('SIGKILL'))));
+
+describe.runIf(existsSync('/usr/bin/systemd-notify'))('systemd notification', () => {
+  it('is ready before its cluster forms, and reports each state until it stops', async () => {
+    const socket = await openNotifySocket();
+    const ports = await freePorts(2);
+    const environment = { NOTIFY_SOCKET: socket.path, WATCHDOG_USEC: '200000' };
+    const first = await startMember('a', ports[0] ?? 0, ports, [], environment);
+    running.push(first);
+    await socket.waitFor('READY=1');
+    await socket.waitFor('WATCHDOG=1');
+    expect((await fetch(`${first.httpUrl}/readyz`)).status).toBe(503);
+    running.push(await startMember('b', ports[1] ?? 0, ports));
+    await socket.waitFor('STATUS=serving');
+    expect(await first.stop()).toEqual({ code: 0, signal: null });
+    await socket.waitFor('STATUS=draining');
+    const states = socket.received.filter((line) => !/^(WATCHDOG|EXTEND)|recovering/.test(line));
+    expect([...new Set(states)]).toEqual([
+      'STATUS=loading',
+      'READY=1',
+      'STATUS=waiting for the cluster',
+      'STATUS=serving',
+      'STOPPING=1',
+      'STATUS=draining',
+    ]);
+  });
+
+  it('keeps serving, and warns once, if the socket does not exist', async () => {
+    const server = await startServer({ environment: { NOTIFY_SOCKET: '/nonexistent/socket' } });
+    running.push(server);
+    expect(await server.stop()).toEqual({ code: 0, signal: null });
+    expect(server.output().match(/failed to notify systemd/g)).toHaveLength(1);
+  });
+
+  it('can send through the systemd-notify command', async () => {
+    const socket = await openNotifySocket();
+    const { PATH } = process.env;
+    await commandSender({ PATH, NOTIFY_SOCKET: socket.path })(['READY=1', 'STATUS=a b']);
+    await socket.waitFor('READY=1');
+    await socket.waitFor('STATUS=a b');
+    const send = commandSender({ PATH, NOTIFY_SOCKET: '/nonexistent/socket' });
+    await expect(send(['READY=1'])).rejects.toThrow('systemd-notify');
+  });
+});
