@@ -147,6 +147,7 @@ export class ServerThread implements ExchangeHost {
       random,
       handleAdmin,
       log,
+      runId: this.#deps.store.runId,
       progress: clusterState?.progress,
       cluster,
       authenticator: this.#authenticator,

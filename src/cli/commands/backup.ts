@@ -1,4 +1,5 @@
 /** `orlop backup`: streams a backup from a node, verifies it, and writes it to a file or pipe. */
+import { once } from 'node:events';
 import { createWriteStream } from 'node:fs';
 import { realpath, rename, rm, stat } from 'node:fs/promises';
 import { pipeline as joined, type Writable } from 'node:stream';
@@ -14,12 +15,14 @@ import { BackupReader } from '../../persistence/backup/backupReader.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
+import { clusterBackup } from '../backup/clusterBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { jsonText } from '../formatValue.js';
 import { type Chunks, fetchFromNode, streamFromNode } from '../nodeHttp.js';
 
 interface BackupFlags extends ConnectionFlags {
+  readonly cluster?: boolean;
   readonly gzip?: boolean;
   readonly plain?: boolean;
   readonly dataKeyFile?: string;
@@ -37,12 +40,16 @@ Examples:
   orlop backup "$(date +%F).orlop" --url cache-1:7700
   orlop backup cache.orlop --data-key-file /etc/orlop/data-key
   orlop backup cache.orlop --plain            unencrypted, even if the data log is encrypted
+  orlop backup cache.orlop --cluster          all keys of the cluster, each once
   orlop backup - | orlop restore - --url cache-2:7700
 
 The backup is not a point-in-time snapshot: each item is captured at some moment while the command
 runs, and all writes acknowledged before it started are included. The file appears only once it is
 complete and verified, and only its owner can read it; output to a pipe is streamed. If the node's
-data log is encrypted, the backup is encrypted with the same key.`;
+data log is encrypted, the backup is encrypted with the same key.
+
+With --cluster, each key is read at level quorum. The command must reach a majority of the owners of
+every key, or it fails. If data logs are encrypted, it needs --data-key-file or --plain.`;
 
 /** Verifies a backup as it streams through, without decrypting it. */
 async function* verify(chunks: Chunks, onCount: (items: number) => void): Chunks {
@@ -105,8 +112,11 @@ export async function writeOutput(
   if (existing !== undefined && !existing.isFile()) return write(createWriteStream(resolved));
   // The name is random because another backup to the same file may be in progress.
   const tempPath = `${resolved}.${Buffer.from(systemRandom.bytes(6)).toString('hex')}.part`;
+  const target = createWriteStream(tempPath, { mode: 0o600, flush: true });
   try {
-    await write(createWriteStream(tempPath, { mode: 0o600, flush: true }));
+    // Otherwise a write that fails at once could be cleaned up before the file is created.
+    await once(target, 'open');
+    await write(target);
     await rename(tempPath, resolved);
   } catch (error) {
     // Ignore a failed cleanup, so that it does not mask the original error.
@@ -132,17 +142,25 @@ async function holdsPartialData(flags: ConnectionFlags, shell: Shell): Promise<b
   }
 }
 
-async function backup(file: string, flags: BackupFlags, shell: Shell): Promise<void> {
+async function openBackup(
+  flags: BackupFlags,
+  shell: Shell,
+  onCount: (items: number) => void,
+): Promise<Chunks> {
   const keys = loadDataKeys(flags);
+  if (flags.cluster) return clusterBackup(flags, keys, shell, onCount);
   const isReencrypted = keys !== NO_KEYS;
-  let items = 0;
-  let bytes = 0;
-  const onCount = (count: number): void => {
-    items = count;
-  };
   const path = flags.plain || isReencrypted ? '/cache/backup?plain' : '/cache/backup';
   const response = await streamFromNode(path, flags, shell, { method: 'POST' });
-  const output = isReencrypted ? reencrypt(response, keys, onCount) : verify(response, onCount);
+  return isReencrypted ? reencrypt(response, keys, onCount) : verify(response, onCount);
+}
+
+async function backup(file: string, flags: BackupFlags, shell: Shell): Promise<void> {
+  let items = 0;
+  let bytes = 0;
+  const output = await openBackup(flags, shell, (count) => {
+    items = count;
+  });
   const isCompressed = flags.gzip ?? file.endsWith('.gz');
   const compressed = isCompressed
     ? joined(output, createGzip({ level: 1 }), () => undefined)
@@ -158,15 +176,16 @@ async function backup(file: string, flags: BackupFlags, shell: Shell): Promise<v
     const itemsText = items === 1 ? '1 item' : `${items} items`;
     report(shell, `${itemsText} in ${file}, ${formatSize(bytes)}`);
   }
-  if (await holdsPartialData(flags, shell)) {
-    warn(shell, 'this node holds only part of the cluster’s keys: back up the other nodes too');
+  if (!flags.cluster && (await holdsPartialData(flags, shell))) {
+    warn(shell, 'this node holds only part of the cluster’s keys: use --cluster to back up all');
   }
 }
 
 export function define(command: Command, shell: Shell): void {
   addConnectionFlags(command)
-    .description('Writes all items of a node to a file while the node keeps serving.')
+    .description('Writes all items of a node or cluster to a file while it keeps serving.')
     .argument('<file>', 'output file, or - for standard output')
+    .option('--cluster', 'back up the whole cluster instead of one node')
     .option('--gzip', 'compress regardless of the file name')
     .addOption(new Option('--plain', 'do not encrypt the backup').conflicts('dataKeyFile'))
     .option(

@@ -24,6 +24,7 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { decodeRawScanPage } from '../../protocol/scanPage.js';
 import { STATUS } from '../../protocol/status.js';
 import {
+  ENCODING_RAW,
   FLAG_CURSOR,
   FLAG_LIMIT,
   FLAG_PEEK,
@@ -40,6 +41,8 @@ const PAGE_KEYS = 256;
 const MAX_PAUSE_MS = 600_000;
 /** While paused, the connection's idle timeout is extended at this interval. */
 const EXTEND_TIMEOUT_MS = 4_000;
+const KEY_FIELDS = { kind: 'put', encoding: ENCODING_RAW, version: 0n, expiryMs: 0 } as const;
+const NO_VALUE = new Uint8Array(0);
 
 export interface BackupDeps {
   readonly pipeline: Pipeline;
@@ -48,6 +51,8 @@ export interface BackupDeps {
   readonly salt: Uint8Array;
   /** The first key encrypts the backup. With no keys it is written in plaintext. */
   readonly keys: DataKeys;
+  /** Writes every key with an empty value and no metadata, for a cluster backup. */
+  readonly keysOnly: boolean;
   readonly stream: ReplyStream;
   /** Called once, with the error if the backup is incomplete. */
   readonly done: (failure: Error | undefined) => void;
@@ -174,6 +179,9 @@ export class Backup extends Session {
         throw new Error(`SCAN failed with status ${response.status}`);
       this.#cursor = response.cursor() ?? 0n;
       this.#keys = decodeRawScanPage(response.bytes, response.bodyAt, response.bodyEnd);
+      if (!this.#deps.keysOnly) return;
+      for (const key of this.#keys) this.#writer.put(KEY_FIELDS, key, NO_VALUE);
+      this.#keys = [];
       return;
     }
     const key = this.#keys[response.id];

@@ -3,6 +3,7 @@
  * restore at a time. Any authenticated client may use them.
  */
 
+import { backupSourceDocument } from '../../admin/backupSource.js';
 import { mergeRejectionReason } from '../../admin/readiness.js';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
@@ -22,6 +23,8 @@ import { RestoreBuffers } from './restoreBuffers.js';
 
 export const CACHE_PATH = '/cache/';
 
+const QUERIES = { backup: ['plain', 'keys'], restore: ['merge'] };
+
 /** Maximum clock skew of merged versions on a standalone node. */
 const STANDALONE_MAX_SKEW_MS = 60_000;
 
@@ -36,6 +39,8 @@ export interface BackupRoutesDeps {
   /** Source of the clock skew and recovery state. Absent on a standalone node. */
   readonly progress?: ReplicationProgress | undefined;
   readonly cluster: ClusterView;
+  /** The run id of the node's store. */
+  readonly runId: string;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   /** Counts a streamed reply in the metrics. */
@@ -58,23 +63,33 @@ export class BackupRoutes {
   handle(exchange: HttpExchange): boolean {
     const { path, method, query } = exchange;
     const name = path.slice(CACHE_PATH.length);
+    if (name === 'backup/source') {
+      this.#deps.reply(exchange, this.#describeSource(method));
+      return true;
+    }
     if (name !== 'backup' && name !== 'restore') return false;
-    const option = name === 'restore' ? 'merge' : 'plain';
     if (method !== 'POST') this.#deps.reply(exchange, methodNotAllowed('POST'));
-    else if (query !== '' && query !== option) {
-      const hint = `unknown query parameter; expected ${option}`;
+    else if (query !== '' && !QUERIES[name].includes(query)) {
+      const hint = `unknown query parameter; expected ${QUERIES[name].join(' or ')}`;
       this.#deps.reply(exchange, statusReply('BAD_REQUEST', hint));
     } else if (this.#inProgress.has(name)) {
       this.#deps.reply(exchange, statusReply('BUSY', `a ${name} is already in progress`));
     } else {
       this.#inProgress.add(name);
-      if (name === 'backup') this.#backup(exchange, query === 'plain' ? NO_KEYS : this.#keys);
+      if (name === 'backup')
+        this.#backup(exchange, query === '' ? this.#keys : NO_KEYS, query === 'keys');
       else this.#restore(exchange, query === 'merge');
     }
     return true;
   }
 
-  #backup(exchange: HttpExchange, keys: DataKeys): void {
+  #describeSource(method: string): Reply {
+    if (method !== 'GET' && method !== 'HEAD') return methodNotAllowed('GET, HEAD');
+    const isEncrypted = this.#keys.secrets.length > 0;
+    return jsonReply(200, backupSourceDocument({ ...this.#deps, isEncrypted }));
+  }
+
+  #backup(exchange: HttpExchange, keys: DataKeys, keysOnly: boolean): void {
     const { count } = this.#deps;
     let backup: Backup | undefined;
     exchange.onAborted(() => {
@@ -87,20 +102,20 @@ export class BackupRoutes {
       () => backup?.onDrain(),
       (stream) => {
         count(200);
-        backup = this.#createBackup(stream, keys);
+        backup = this.#createBackup(stream, keys, keysOnly);
         backup.start();
       },
     );
   }
 
-  #createBackup(stream: ReplyStream, keys: DataKeys): Backup {
+  #createBackup(stream: ReplyStream, keys: DataKeys, keysOnly: boolean): Backup {
     const { pipeline, clock, timers, random } = this.#deps;
     const salt = random.bytes(SALT_BYTES);
     const done = (failure: Error | undefined): void => {
       this.#inProgress.delete('backup');
       if (failure !== undefined) stream.abort();
     };
-    return new Backup({ pipeline, clock, timers, salt, keys, stream, done });
+    return new Backup({ pipeline, clock, timers, salt, keys, keysOnly, stream, done });
   }
 
   #restore(exchange: HttpExchange, merge: boolean): void {

@@ -49,6 +49,8 @@ export interface HttpRouterDeps {
   /** Source of the clock skew and recovery state. Absent on a standalone node. */
   readonly progress?: ReplicationProgress | undefined;
   readonly cluster: ClusterView;
+  /** The run id of the node's store. */
+  readonly runId: string;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
@@ -69,6 +71,7 @@ const PATHS: readonly string[] = [
   '/v1/stats',
   '/v1/keys/{key}',
   '/cache/backup',
+  '/cache/backup/source',
   '/cache/restore',
   ...CLUSTER_PATHS,
 ];

@@ -370,6 +370,6 @@ it("warns if the node holds only part of the cluster's keys", async () => {
   const file = join(temp.root, 'part.orlop');
   const backupStderr = async (): Promise<string> =>
     (await orlop(['backup', file, '--url', servers[0]?.url ?? ''])).stderr;
-  await expect.poll(backupStderr, { timeout: 30_000 }).toContain('back up the other nodes too');
+  await expect.poll(backupStderr, { timeout: 30_000 }).toContain('use --cluster to back up all');
   await Promise.all(servers.map((server) => server.stop()));
 });
