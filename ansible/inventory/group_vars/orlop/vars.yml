@@ -1,0 +1,19 @@
+---
+# docs/deployment/ansible.md describes every variable.
+
+# The tarball from `npm run pack:server`, on the control machine.
+orlop_package: /srv/orlop/orlop-server-0.1.0-linux-x64.tgz
+
+orlop_memory: 4gb
+
+# Any other setting of config/prod.yaml.
+orlop_settings:
+  fsync: everysec
+
+# The networks of your applications. The nodes can always reach each other.
+firewall_client_networks:
+  - 10.0.1.0/24
+
+# Define the two vault_ variables with: ansible-vault create inventory/group_vars/orlop/vault.yml
+orlop_auth_token: "{{ vault_orlop_auth_token }}"
+orlop_cluster_keys: "{{ vault_orlop_cluster_keys }}"

@@ -1,0 +1,23 @@
+---
+# docs/deployment/ansible.md describes every variable.
+orlop_cluster_name: orlop
+orlop_listen_address: "{{ orlop_address }}"
+orlop_port: 7700
+orlop_gossip_port: "{{ orlop_port | int + 1 }}"
+orlop_zone: ""
+orlop_memory: 1gb
+orlop_data_dir: /var/lib/orlop
+orlop_settings: {}
+
+orlop_nodejs_source: download
+orlop_nodejs_url: >-
+  https://nodejs.org/dist/v22.22.0/node-v22.22.0-linux-{{ _orlop_nodejs_build.arch }}.tar.gz
+orlop_nodejs_sha256: "{{ _orlop_nodejs_build.sha256 }}"
+orlop_nodejs_archive: ""
+
+orlop_drain_seconds: 10
+orlop_watchdog_seconds: 60
+orlop_wait_seconds: 600
+orlop_migration_seconds: 7200
+
+orlop_restore_merge: false

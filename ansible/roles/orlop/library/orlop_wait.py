@@ -1,0 +1,161 @@
+"""Waits until an Orlop cluster is ready and in sync."""
+
+import json
+import time
+from http.client import HTTPConnection, HTTPException
+
+from ansible.module_utils.basic import AnsibleModule
+
+DOCUMENTATION = """
+module: orlop_wait
+short_description: Waits until an Orlop cluster is ready and in sync
+description:
+  - Asks every member, because a node can be ready before its peers have noticed that it is back.
+  - Reads the auth token on the host. The task therefore needs no C(no_log), and a failure can
+    say what it was waiting for.
+options:
+  endpoint:
+    description: Address and port of the node that names the members.
+    type: str
+    required: true
+  members:
+    description: Nodes that must be members.
+    type: list
+    elements: str
+    default: []
+  absent:
+    description: Nodes that must not be members.
+    type: list
+    elements: str
+    default: []
+  timeout:
+    description: Seconds to wait, not counting the time during which data migrates.
+    type: int
+    required: true
+  migration_timeout:
+    description: Seconds to wait while data migrates.
+    type: int
+    required: true
+"""
+
+EXAMPLES = """
+- name: Wait for the cluster
+  orlop_wait:
+    endpoint: 10.0.0.1:7700
+    timeout: 600
+    migration_timeout: 7200
+"""
+
+# The token that the node started with; the one in /etc/orlop may be newer.
+TOKEN_FILE = "/run/orlop/auth-token"
+STATUS_PATH = "/cache/cluster/status"
+MEMBER_ROLES = ("owner", "standby", "leaving")
+REQUEST_SECONDS = 15
+
+
+class NotYet(Exception):
+    """The reason to keep waiting."""
+
+
+class Migrating(NotYet):
+    """Data is moving between nodes."""
+
+
+class Unauthorized(NotYet):
+    """The node has another auth token."""
+
+
+def get(endpoint, path, token=None):
+    connection = HTTPConnection(endpoint, timeout=REQUEST_SECONDS)
+    try:
+        headers = {"Authorization": f"Bearer {token}"} if token else {}
+        connection.request("GET", path, headers=headers)
+        response = connection.getresponse()
+        body = response.read().decode(errors="replace")
+    except (OSError, HTTPException) as error:
+        raise NotYet(f"{endpoint} does not respond: {error}") from error
+    finally:
+        connection.close()
+    if response.status != 200:
+        kind = Unauthorized if response.status == 401 else NotYet
+        raise kind(f"{endpoint}{path} returns {response.status}: {body.strip()}")
+    return body
+
+
+def members_of(status):
+    return {node["id"]: node for node in status["nodes"] if node["role"] in MEMBER_ROLES}
+
+
+def check_view(endpoint, token, params):
+    """Checks the cluster as one node sees it, and returns that node's status document."""
+    status = json.loads(get(endpoint, STATUS_PATH, token))
+    members = members_of(status)
+    sync = status["replication"]["sync_status"]
+    issues = "; ".join(status["health"]["issues"]) or "no issues"
+    down = [name for name, node in members.items() if node["status"] != "alive"]
+    if down:
+        raise NotYet(f"{endpoint} reports {', '.join(down)} as down ({issues})")
+    if sync != "in_sync":
+        kind = Migrating if sync == "migrating" else NotYet
+        raise kind(f"{endpoint} reports replication as {sync} ({issues})")
+    for name in params["members"]:
+        if name not in members:
+            raise NotYet(f"{endpoint} does not list {name} as a member ({issues})")
+    for name in params["absent"]:
+        if name in members:
+            raise NotYet(f"{endpoint} still lists {name} as a member ({issues})")
+    return status
+
+
+def check_cluster(token, params):
+    status = check_view(params["endpoint"], token, params)
+    for node in members_of(status).values():
+        host = f"[{node['host']}]" if ":" in node["host"] else node["host"]
+        endpoint = f"{host}:{node['port']}"
+        get(endpoint, "/readyz")
+        try:
+            check_view(endpoint, token, params)
+        except Unauthorized:
+            # While a new token is rolled out, only the readiness of some peers can be read.
+            pass
+    return status
+
+
+def read_token():
+    try:
+        with open(TOKEN_FILE, encoding="ascii") as file:
+            return file.read().strip()
+    except FileNotFoundError as error:
+        raise NotYet("orlop.service is not running on this host") from error
+
+
+def main():
+    module = AnsibleModule(
+        argument_spec={
+            "endpoint": {"type": "str", "required": True},
+            "members": {"type": "list", "elements": "str", "default": []},
+            "absent": {"type": "list", "elements": "str", "default": []},
+            "timeout": {"type": "int", "required": True},
+            "migration_timeout": {"type": "int", "required": True},
+        },
+        supports_check_mode=True,
+    )
+    remaining = {name: module.params[name] for name in ("timeout", "migration_timeout")}
+    while True:
+        started = time.monotonic()
+        try:
+            status = check_cluster(read_token(), module.params)
+            break
+        except NotYet as reason:
+            time.sleep(1)
+            budget = "migration_timeout" if isinstance(reason, Migrating) else "timeout"
+            remaining[budget] -= time.monotonic() - started
+            if remaining[budget] <= 0:
+                seconds = module.params[budget]
+                module.fail_json(msg=f"The cluster is not ready after {seconds} s: {reason}")
+    owners = [node["id"] for node in status["nodes"] if node["role"] == "owner"]
+    module.exit_json(changed=False, owners=owners, replicas=status["replication"]["factor"])
+
+
+if __name__ == "__main__":
+    main()

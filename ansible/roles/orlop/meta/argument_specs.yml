@@ -1,0 +1,44 @@
+---
+# The secrets are checked in tasks/preflight.yml instead: a failed check here prints the value.
+argument_specs:
+  preflight:
+    short_description: Checks the variables and the hosts, and changes nothing
+    options:
+      orlop_address: {type: str, required: true}
+      orlop_cluster_name: {type: str}
+      orlop_listen_address: {type: str}
+      orlop_port: {type: int}
+      orlop_gossip_port: {type: int}
+      orlop_zone: {type: str}
+      orlop_memory: {type: str}
+      orlop_data_dir: {type: str}
+      orlop_settings: {type: dict}
+      orlop_drain_seconds: {type: int}
+      orlop_watchdog_seconds: {type: int}
+      orlop_wait_seconds: {type: int}
+      orlop_migration_seconds: {type: int}
+  main:
+    short_description: Installs Node.js and Orlop, and starts the node unless it is running
+    options:
+      orlop_package: {type: str, required: true}
+      orlop_nodejs_source: {type: str, choices: [download, archive, distribution]}
+      orlop_nodejs_url: {type: str}
+      orlop_nodejs_sha256: {type: str}
+      orlop_nodejs_archive: {type: str}
+  before_add:
+    short_description: Checks that a node can be added
+    options:
+      orlop_node: {type: str, required: true}
+  remove:
+    short_description: Decommissions a node
+    options:
+      orlop_node: {type: str, required: true}
+  backup:
+    short_description: Backs up the cluster
+    options:
+      orlop_backup_file: {type: str, required: true}
+  restore:
+    short_description: Restores a backup
+    options:
+      orlop_backup_file: {type: str, required: true}
+      orlop_restore_merge: {type: bool}

@@ -1,0 +1,34 @@
+---
+- name: List the seed nodes
+  ansible.builtin.import_tasks: seeds.yml
+
+- name: Write the secrets
+  ansible.builtin.copy:
+    content: |
+      {{ orlop_auth_token if item == 'auth-token' else orlop_cluster_keys | join('\n') }}
+    dest: /etc/orlop/{{ item }}
+    group: orlop
+    mode: "0640"
+  loop: [auth-token, cluster-keys]
+  no_log: true
+  diff: false
+
+- name: Write the configuration, if the release accepts it
+  ansible.builtin.template:
+    src: orlop.yaml.j2
+    dest: /etc/orlop/orlop.yaml
+    group: orlop
+    mode: "0640"
+    validate: "{{ _orlop_command }} config --check --config %s"
+
+- name: Install the unit
+  ansible.builtin.template:
+    src: orlop.service.j2
+    dest: /etc/systemd/system/orlop.service
+    mode: "0644"
+
+- name: Install the orlop command
+  ansible.builtin.template:
+    src: orlop.sh.j2
+    dest: /usr/local/bin/orlop
+    mode: "0755"

@@ -1,0 +1,8 @@
+---
+- name: Install Node.js and the release
+  ansible.builtin.import_tasks: install.yml
+
+# Running nodes are left to update.yml, which changes one at a time.
+- name: Configure and start a node that is not running
+  ansible.builtin.include_tasks: start.yml
+  when: not _orlop_was_running

@@ -1,0 +1,20 @@
+---
+# Stopping a node while another is down or recovering could take a quorum away.
+- name: Wait until the cluster can spare the node
+  orlop_wait:
+    endpoint: "{{ _orlop_endpoint }}"
+    timeout: "{{ orlop_wait_seconds }}"
+    migration_timeout: "{{ orlop_migration_seconds }}"
+
+- name: Restart the service
+  ansible.builtin.systemd_service:
+    name: orlop
+    state: restarted
+    daemon_reload: true
+
+- name: Wait until the node is ready and in sync
+  orlop_wait:
+    endpoint: "{{ _orlop_endpoint }}"
+    members: ["{{ inventory_hostname }}"]
+    timeout: "{{ orlop_wait_seconds }}"
+    migration_timeout: "{{ orlop_migration_seconds }}"

@@ -1,0 +1,43 @@
+---
+_orlop_nodejs_builds:
+  x86_64:
+    arch: x64
+    sha256: c33c39ed9c80deddde77c960d00119918b9e352426fd604ba41638d6526a4744
+  aarch64:
+    arch: arm64
+    sha256: 25ba95dfb96871fa2ef977f11f95ea90818c8fa15c0f2110771db08d4ba423be
+_orlop_nodejs_build: "{{ _orlop_nodejs_builds[ansible_facts.architecture] }}"
+
+# Directories are named after the checksum of their archive. A running node's files are therefore
+# never overwritten, and two builds with the same version number stay apart.
+_orlop_release_dir: /opt/orlop/release-{{ _orlop_package_file.stat.checksum[:12] }}
+_orlop_nodejs_dir: >-
+  /opt/orlop/nodejs-{{ (_orlop_nodejs_file.stat.checksum if orlop_nodejs_source == 'archive'
+                        else orlop_nodejs_sha256)[:12] }}
+_orlop_nodejs: >-
+  {{ '/usr' if orlop_nodejs_source == 'distribution' else _orlop_nodejs_dir }}/bin/node
+_orlop_command: "{{ _orlop_nodejs }} {{ _orlop_release_dir }}/dist/src/main.js"
+
+_orlop_members: "{{ groups.orlop | reject('in', _orlop_departed | default([])) }}"
+_orlop_member_addresses: "{{ _orlop_members | map('extract', hostvars, 'orlop_address') }}"
+_orlop_endpoint: "{{ orlop_address | regex_replace('^(.*:.*)$', '[\\1]') }}:{{ orlop_port }}"
+_orlop_was_running: "{{ _orlop_service.status.ActiveState == 'active' }}"
+_orlop_data_key_flags: >-
+  {{ ['--data-key-file', orlop_settings['data-key-file']]
+     if 'data-key-file' in orlop_settings else [] }}
+
+_orlop_managed_settings:
+  name: "{{ inventory_hostname }}"
+  cluster: "{{ orlop_cluster_name }}"
+  host: "{{ orlop_listen_address }}"
+  advertise: "{{ orlop_address }}"
+  port: "{{ orlop_port | int }}"
+  gossip-port: "{{ orlop_gossip_port | int }}"
+  zone: "{{ orlop_zone }}"
+  memory: "{{ orlop_memory }}"
+  data-dir: "{{ orlop_data_dir }}"
+  drain-timeout: "{{ orlop_drain_seconds | int }}s"
+  # The node rereads this file, so a change of members restarts no node.
+  join-file: /etc/orlop/seeds
+  auth-token-file: /etc/orlop/auth-token
+  cluster-key-file: /etc/orlop/cluster-keys
