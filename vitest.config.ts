@@ -42,6 +42,7 @@ export default defineConfig({
       project('e2e', 180_000),
       project('durable', 300_000),
       project('long', 1_800_000),
+      project('ansible', 900_000),
     ],
     maxWorkers: 2,
     sequence: { sequencer: LongestFirst },

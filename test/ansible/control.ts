@@ -1,0 +1,148 @@
+/** The control machine: archives, inventory and vault, and running the playbooks. */
+import { randomBytes } from 'node:crypto';
+import {
+  appendFileSync,
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { stringify } from 'yaml';
+import { packageFile } from '../../src/base/packageRoot.js';
+import { addressOf, CLIENT, check, type Host, type Result, run, SSH_KEY, WORK } from './hosts.js';
+
+const newSecret = (): string => randomBytes(32).toString('base64');
+export const TOKEN = newSecret();
+export const NEXT_TOKEN = newSecret();
+export const CLUSTER_KEY = newSecret();
+export const NEXT_CLUSTER_KEY = newSecret();
+export const SECRETS = [TOKEN, NEXT_TOKEN, CLUSTER_KEY, NEXT_CLUSTER_KEY];
+
+export const NODEJS_ARCHIVE = join(WORK, 'nodejs.tar');
+const PACKAGE = join(WORK, readdirSync(WORK).find((name) => name.endsWith('.tgz')) ?? '');
+const INVENTORY = join(WORK, 'inventory');
+const GROUP_VARS = join(INVENTORY, 'group_vars', 'orlop');
+const VAULT_PASSWORD = join(WORK, 'vault-password');
+/** The output of all playbooks. It outlives the run, for reading after a failure. */
+export const LOG = packageFile('reports', 'ansible.log');
+
+export type Variables = Readonly<Record<string, unknown>>;
+
+const groupVariables: Record<string, unknown> = {
+  ansible_ssh_private_key_file: SSH_KEY,
+  ansible_ssh_common_args: '-o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null',
+  orlop_package: PACKAGE,
+  orlop_nodejs_source: 'archive',
+  orlop_nodejs_archive: NODEJS_ARCHIVE,
+  orlop_memory: '64mb',
+  orlop_settings: { threads: 1, 'max-value': '1mb' },
+  orlop_watchdog_seconds: 40,
+  orlop_wait_seconds: 180,
+  // The hosts cannot exceed this machine's hard limit.
+  base_open_files: 4000,
+  firewall_client_networks: [`${CLIENT}/32`],
+  // The hosts share this machine's kernel.
+  tuning_apply_now: false,
+};
+
+/** Changes group variables for all later runs. They override those of the example inventory. */
+export function setVariables(variables: Variables): void {
+  writeFileSync(join(GROUP_VARS, 'z.yml'), stringify(Object.assign(groupVariables, variables)));
+}
+
+export function setHosts(hosts: Partial<Record<Host, Variables>>): void {
+  const entries = Object.entries(hosts).map(([host, variables]) => [
+    host,
+    { orlop_address: addressOf(host as Host), ...variables },
+  ]);
+  const vars = { ansible_host: '{{ orlop_address }}', ansible_user: 'admin' };
+  const orlop = { hosts: Object.fromEntries(entries), vars };
+  writeFileSync(join(INVENTORY, 'hosts.yml'), stringify({ orlop }));
+}
+
+export async function setUpControlMachine(): Promise<void> {
+  mkdirSync(packageFile('reports'), { recursive: true });
+  writeFileSync(LOG, '');
+  mkdirSync(join(WORK, 'nodejs', 'bin'), { recursive: true });
+  copyFileSync(process.execPath, join(WORK, 'nodejs', 'bin', 'node'));
+  await check('tar', '-C', WORK, '-cf', NODEJS_ARCHIVE, 'nodejs');
+
+  cpSync(packageFile('ansible', 'inventory'), INVENTORY, { recursive: true });
+  setVariables({});
+  const vault = join(GROUP_VARS, 'vault.yml');
+  const secrets = {
+    vault_orlop_auth_token: TOKEN,
+    vault_orlop_cluster_keys: [CLUSTER_KEY],
+    vault_next_token: NEXT_TOKEN,
+    vault_next_cluster_key: NEXT_CLUSTER_KEY,
+  };
+  writeFileSync(vault, stringify(secrets));
+  writeFileSync(VAULT_PASSWORD, newSecret());
+  await check('ansible-vault', 'encrypt', '--vault-password-file', VAULT_PASSWORD, vault);
+}
+
+/** Copies the server tarball with one file edited, and returns the path of the copy. */
+export async function repack(
+  name: string,
+  file: string,
+  edit: (text: string) => string,
+): Promise<string> {
+  const directory = join(WORK, name);
+  mkdirSync(directory);
+  await check('tar', '-C', directory, '-xzf', PACKAGE);
+  const path = join(directory, 'package', file);
+  writeFileSync(path, edit(readFileSync(path, 'utf8')));
+  await check('tar', '-C', directory, '-cf', `${directory}.tar`, 'package');
+  return `${directory}.tar`;
+}
+
+/** Runs a playbook with `-vvv --diff`, the options most likely to reveal a secret. */
+async function runPlaybook(command: string, variables: Variables): Promise<Result> {
+  const flags = ['-i', INVENTORY, '--vault-password-file', VAULT_PASSWORD, '-vvv', '--diff'];
+  const result = await run(
+    ['ansible-playbook', ...command.split(' '), ...flags, '-e', JSON.stringify(variables)],
+    { cwd: packageFile('ansible'), env: { ...process.env, ANSIBLE_HOME: join(WORK, 'home') } },
+  );
+  appendFileSync(LOG, `\n$ ansible-playbook ${command}\n${result.output}`);
+  return result;
+}
+
+/** The reports of the tasks that ended the play. */
+function failuresIn(output: string): string {
+  return (output.match(/^(fatal|failed): .*(\n( .*)?)*/gm) ?? []).join('\n');
+}
+
+/** Runs a playbook that must succeed, and returns the number of changes on each host. */
+export async function play(command: string, variables: Variables = {}): Promise<number[]> {
+  const { code, output } = await runPlaybook(command, variables);
+  expect(code, failuresIn(output) || output.slice(-4000)).toBe(0);
+  expect(output.match(/^\[DEPRECATION WARNING\].*/gm) ?? []).toEqual([]);
+  return [...output.matchAll(/^cache-\d +: ok=\d+ +changed=(\d+)/gm)].map(([, n]) => Number(n));
+}
+
+/** Runs a playbook that must fail, and returns the reports of the failed tasks. */
+export async function failingPlay(command: string, variables: Variables = {}): Promise<string> {
+  const { code, output } = await runPlaybook(command, variables);
+  expect(code, `${command} succeeded`).not.toBe(0);
+  return failuresIn(output).replace(/\s+/g, ' ');
+}
+
+/** Samples the arguments of all processes, on the hosts too, and collects the distinct ones. */
+export function watchProcesses(): ReadonlySet<string> {
+  const seen = new Set<string>();
+  const sample = (): void => {
+    for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
+      try {
+        seen.add(readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' '));
+      } catch {
+        // The process has exited.
+      }
+    }
+  };
+  setInterval(sample, 200).unref();
+  return seen;
+}
