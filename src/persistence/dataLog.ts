@@ -78,7 +78,7 @@ export class DataLog {
     this.fsync = deps.fsync;
   }
 
-  /** Locks and opens the data folder. Throws `InputError` or `LogDamageError`. */
+  /** Locks and opens the data directory. Throws `InputError` or `LogDamageError`. */
   static open(deps: DataLogDeps): DataLog {
     const opened = openFolder(deps, deps.folder);
     const { folder, logger } = deps;
@@ -131,7 +131,7 @@ export class DataLog {
     });
     this.#loadedShare = 1;
     const { store: _, ...stats } = recovered;
-    logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'loaded');
+    logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'data log loaded');
     if (recovered.rejected > 0) {
       const { rejected } = recovered;
       logger.warn({ rejected }, 'skipped records that exceed max-value or the available memory');

@@ -8,7 +8,7 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import type * as browserClient from '../../src/client/browser.js';
-import { LISTENERS } from '../e2e/support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from '../e2e/support/listeners.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 
 const CHROMIUM = '/usr/bin/chromium';
@@ -97,7 +97,7 @@ describe('in a browser', () => {
     expect(pageErrors).toEqual([]);
   });
 
-  describe.each(LISTENERS)('against a node ($name)', ({ flags }) => {
+  describe.each(SLOW_SUITE_LISTENERS)('against a node ($name)', ({ flags }) => {
     let server: TestServer;
     beforeAll(async () => {
       server = await startServer({ flags });
@@ -161,21 +161,22 @@ describe('in a browser', () => {
     });
 
     test('sequential calls are not delayed by timers', async () => {
-      const quickestMs = await page.evaluate(async (url) => {
+      const count = await page.evaluate(async (url) => {
         const { connect } = (globalThis as unknown as PageGlobals).orlop;
         const cache = connect(url);
         await cache.ping();
-        // A timer would delay every round, whereas machine load delays only some.
-        let minMs = Number.POSITIVE_INFINITY;
-        for (let round = 0; round < 100; round++) {
-          const startMs = performance.now();
-          for (let i = 0; i < 5; i++) await cache.incr('sequence');
-          minMs = Math.min(minMs, performance.now() - startMs);
+        // With timers disabled, a client that waited for one to send a frame would never finish.
+        const { setTimeout } = globalThis;
+        Object.assign(globalThis, { setTimeout: () => 0 });
+        try {
+          for (let call = 1; call < 100; call++) await cache.incr('sequence');
+          return await cache.incr('sequence');
+        } finally {
+          Object.assign(globalThis, { setTimeout });
+          await cache.close();
         }
-        await cache.close();
-        return minMs;
       }, server.url);
-      expect(quickestMs).toBeLessThan(5 * 4);
+      expect(count).toBe(100);
     });
 
     test('calls time out without a reachable node', async () => {

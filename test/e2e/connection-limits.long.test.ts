@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { OP_PING, OP_SET } from '../../src/protocol/wire.js';
 import { CanaryClient } from './support/canaryClient.js';
-import { LISTENERS } from './support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { frameOf, get, hello, RawSocket, set, webSocketHeader } from './support/rawSocket.js';
 import { type ServerOptions, startServer, type TestServer } from './support/server.js';
 
@@ -60,7 +60,7 @@ async function bareSocket(port: number): Promise<Socket> {
   return socket;
 }
 
-describe.each(LISTENERS)('limits ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
   let server: TestServer | undefined;
   const start = async (more: readonly string[], options: ServerOptions = {}) => {
     server = await startServer({ ...options, flags: [...flags, '--memory', '64mb', ...more] });
@@ -264,7 +264,7 @@ describe.each(LISTENERS)('limits ($name)', ({ flags }) => {
 });
 
 describe.concurrent('an HTTP connection', () => {
-  it.each(LISTENERS)(
+  it.each(SLOW_SUITE_LISTENERS)(
     'is closed if the client never reads the response ($name)',
     async ({ flags }) => {
       const server = await startServer({ flags: [...flags, '--memory', '192mb'] });
@@ -281,7 +281,7 @@ describe.concurrent('an HTTP connection', () => {
     40_000,
   );
 
-  it.each(LISTENERS)(
+  it.each(SLOW_SUITE_LISTENERS)(
     'is closed if the request headers never complete ($name)',
     async ({ flags }) => {
       const server = await startServer({ flags: [...flags] });

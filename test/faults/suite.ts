@@ -29,7 +29,7 @@ export function suiteCommand(name: string, description: string): Command {
   return new Command(name)
     .description(description)
     .option('--json', 'print the results as JSON; other output goes to stderr', false)
-    .option('--small', 'run the short version used in CI', false)
+    .option('--small', 'run a short version', false)
     .option('--scenario <name>', 'run only this scenario')
     .option('--seed <number>', 'random seed (default: random)', parseSeed);
 }
@@ -51,9 +51,8 @@ export async function runSuite<S extends { readonly name: string }, R>(
   const print: Print = (text) => void stream.write(`${text}\n`);
   const selected = scenarios.filter(({ name }) => [undefined, name].includes(flags.scenario));
   if (selected.length === 0) {
-    print(
-      `unknown scenario ${flags.scenario}; expected one of: ${scenarios.map(({ name }) => name).join(', ')}`,
-    );
+    const names = scenarios.map(({ name }) => name).join(', ');
+    print(`unknown scenario ${flags.scenario}; expected one of: ${names}`);
     process.exitCode = 2;
     return;
   }

@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { effort, seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { runDeaths } from './support/deaths.js';
 
-/** Kills per round; at least 200 in total. */
-const KILLS = Math.max(25, Math.ceil(40 * effort));
+/** Kills per round; 200 in total in the nightly tier. */
+const KILLS = Math.ceil(byTier({ ci: 3, nightly: 25 }) * effort);
 
 describe.each([
   { build: 'debug', publish: false },

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import {
   checkIncrements,
   checkNoStarvation,
@@ -9,9 +10,11 @@ import {
 } from './support/threads.js';
 
 const THREADS = 4;
-const OPERATIONS = 24_000_000;
+const OPERATIONS = byTier({ ci: 4_000_000, nightly: 24_000_000 });
 /** `npm run test:soak` raises the number of rounds. Each round uses a fresh arena. */
 const ROUNDS = Math.ceil(Number(process.env.SOAK_OPERATIONS ?? 0) / OPERATIONS) || 1;
+/** How often all segments are reclaimed at the least. */
+const TURNOVERS = OPERATIONS / 48_000;
 
 const rounds = Array.from({ length: ROUNDS }, (_, round) => round);
 
@@ -55,14 +58,14 @@ describe.each([
       expect(checkSwaps(reports)).toBeGreaterThan(1000);
       checkNoStarvation(reports);
       const stats = workers.arena.stats();
-      expect(stats.segmentsReclaimed).toBeGreaterThan(stats.segments.total * 500);
+      expect(stats.segmentsReclaimed).toBeGreaterThan(stats.segments.total * TURNOVERS);
     },
   );
 });
 
 describe.each(['debug', 'release'] as const)('many threads (%s)', (build) => {
   test('never duplicate a key under concurrent inserts and deletes', async () => {
-    const operations = 2_000_000;
+    const operations = byTier({ ci: 300_000, nightly: 2_000_000 });
     const workers = new WorkerGroup(
       { build, memoryBytes: 1_200_000, segmentBytes: 4096, lanes: THREADS, maxValueBytes: 4096 },
       {

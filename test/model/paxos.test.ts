@@ -3,6 +3,7 @@
  * Messages arrive in any order, any number of times, or never. The model runs the production
  * functions; each mutant is a known bug in them that the check must detect.
  */
+
 import { describe, expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Ballot } from '../../src/cluster/consensus/paxos/ballot.js';
@@ -17,6 +18,7 @@ import {
   type Round,
   startRound,
 } from '../../src/cluster/consensus/paxos/paxos.js';
+import { slowTest } from '../support/slowTest.js';
 
 const SEED = Number(process.env.RING_SEED ?? Date.now() % 2 ** 31);
 const ACCEPTORS = ['x', 'y', 'z'];
@@ -94,7 +96,7 @@ function deliverRequest(
     const isNew = response.kind !== 'refused' && !received.includes(number);
     const more = (): number[] => [...received, number].sort((a, b) => a - b);
     const sent = isNew ? replaced(node.sent, proposer, more()) : node.sent;
-    return { ...world, places: replaced(world.acceptors, at, { acceptor, sent }) };
+    return { ...world, acceptors: replaced(world.acceptors, at, { acceptor, sent }) };
   });
 }
 
@@ -238,7 +240,7 @@ const MUTANTS: Readonly<Record<string, Implementation>> = {
 };
 
 describe('single-decree Paxos', () => {
-  test('never chooses two values under any message order', () => {
+  slowTest('never chooses two values under any message order', () => {
     const { states, chosen, violated } = explore(PRODUCTION, BALLOTS);
     console.info(`${states} states`);
     expect(violated).toBe(false);

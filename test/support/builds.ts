@@ -1,6 +1,11 @@
 import { describe } from 'vitest';
 import type { StoreOptions } from '../../src/store/store.js';
+import type { CoreBuild } from '../../src/store/wasm.js';
 import { MIB, Rig } from './rig.js';
+import { byTier } from './tier.js';
+
+/** Only the nightly tier runs both; model and end-to-end tests always run the release build. */
+const BUILDS = byTier<readonly CoreBuild[]>({ quick: ['debug'], nightly: ['debug', 'release'] });
 
 /** Creates a rig on a fresh store of the build under test. */
 export type Open = (options?: Partial<StoreOptions>) => Rig;
@@ -15,7 +20,7 @@ export function describeStores(name: string, tests: (open: Open) => void): void 
 
 /** Runs a suite against both the debug build (with assertions) and the release build. */
 export function describeBuilds(name: string, tests: (open: Open) => void): void {
-  for (const build of ['debug', 'release'] as const) {
+  for (const build of BUILDS) {
     describe(`${name} (${build})`, () => {
       tests((options = {}) => new Rig({ ...options, build }));
     });

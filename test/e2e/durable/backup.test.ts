@@ -11,10 +11,11 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { byTier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { freePorts, startMember } from '../support/cluster.js';
 import { keyFlags } from '../support/keyFile.js';
-import { LISTENERS } from '../support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { useTempDir } from './support/fixtures.js';
 
@@ -33,7 +34,9 @@ async function fill(client: Client): Promise<void> {
   await client.set('long', 'lived', { ttl: '1h' });
 }
 
-describe.each(LISTENERS)('backup and restore ($name)', ({ flags }) => {
+const listeners = byTier({ quick: [], ci: SLOW_SUITE_LISTENERS, nightly: SLOW_SUITE_LISTENERS });
+
+describe.each(listeners)('backup and restore ($name)', ({ flags }) => {
   let server: TestServer;
   let client: Client;
   beforeAll(async () => {
@@ -290,7 +293,7 @@ async function measureGrowth(hasTier: boolean): Promise<{ saving: number; restor
   return { saving, restoring: hasTier ? Math.max(merging, restoring) : merging + restoring };
 }
 
-it.for([false, true])(
+it.for(byTier({ quick: [], ci: [false], nightly: [false, true] }))(
   'backup and restore use under 5% extra memory (encrypted tier: %s)',
   { timeout: 600_000 },
   async (hasTier) => {

@@ -1,11 +1,22 @@
 /** The short version of `npm run test:cluster`, and checks that the suite can fail. */
 import { describe, expect, test } from 'vitest';
 import { seed } from '../../support/seed.js';
+import { byTier } from '../../support/tier.js';
 import { History } from './history.js';
 import { emptyResults, problemsOf } from './results.js';
 import { runScenario, SCENARIOS } from './scenarios/index.js';
 
-test.each(SCENARIOS)('a three-node cluster keeps its guarantees: $name', async (scenario) => {
+const IN_CI = ['kill-logged', 'partition', 'join'];
+const scenarios = byTier({
+  ci: SCENARIOS.filter(({ name }) => IN_CI.includes(name)),
+  nightly: SCENARIOS,
+});
+
+test('the scenarios selected for CI exist', () => {
+  expect(SCENARIOS.map(({ name }) => name)).toEqual(expect.arrayContaining(IN_CI));
+});
+
+test.each(scenarios)('a three-node cluster keeps its guarantees: $name', async (scenario) => {
   const amount = { seed, seconds: scenario.small, idleMachine: false };
   const results = await runScenario(scenario, amount);
   if (results === undefined) return;

@@ -1,12 +1,38 @@
 /** The short version of `npm run test:crash`, and checks that the suite can fail. */
+
 import { expect, test } from 'vitest';
 import { effort, seed } from '../../support/seed.js';
+import { byTier } from '../../support/tier.js';
 import { checkPrefix, emptyResults, KeyOracle, type Results, recordVerdict } from './oracle.js';
 import { isClean, type RunOptions, runScenario, SCENARIOS } from './scenarios/index.js';
 import { simulatePowerLoss } from './scenarios/simulatedPowerLoss.js';
 
-test.each(SCENARIOS)('the data log survives $name', async (scenario) => {
-  const count = Math.max(scenario.minCount ?? 1, Math.ceil(scenario.small * effort));
+/** One scenario for each kind of fault, with its count. */
+const IN_CI: Readonly<Record<string, number>> = {
+  torn: 100,
+  device: 2,
+  'off-at-calls': 1,
+  'kill-always': 8,
+  'kill-encrypted': 2,
+  'kill-tier': 2,
+  'kill-at-calls': 2,
+  'kill-live': 1,
+  'power-always': 1,
+};
+/** The share of each scenario's small count that the nightly tier runs. */
+const NIGHTLY_SHARE = 0.34;
+
+const scenarios = SCENARIOS.map((scenario) => {
+  const nightly = Math.max(scenario.minCount ?? 1, scenario.small * NIGHTLY_SHARE);
+  return { ...scenario, count: byTier({ ci: IN_CI[scenario.name] ?? 0, nightly }) };
+}).filter(({ count }) => count > 0);
+
+test('the scenarios selected for CI exist', () => {
+  expect(SCENARIOS.map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(IN_CI)));
+});
+
+test.each(scenarios)('the data log survives $name', async (scenario) => {
+  const count = Math.ceil(scenario.count * effort);
   const results = await runScenario(scenario, { seed, count });
   if (results === undefined) return;
   const again = `npm run test:crash -- --scenario ${scenario.name} --small --seed ${seed}`;

@@ -226,6 +226,7 @@ export function fuzz(
   seed: number,
   durationMs: number,
   arenas = 1,
+  framesMin = 0,
 ): FuzzResult {
   const random = seededRandom(seed);
   const corpus = SEEDS.map((request, id) => encodeRequest({ ...request, id }));
@@ -234,7 +235,7 @@ export function fuzz(
   const startMs = performance.now();
   let rig = open(build, arenas);
   let frames = 0;
-  while (performance.now() - startMs < durationMs) {
+  while (frames < framesMin || performance.now() - startMs < durationMs) {
     if (frames % 20_000 === 19_999) rig = open(build, arenas);
     rig.nowMs += random.below(10);
     const frame = mutator.make();

@@ -6,6 +6,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { OP_SCAN } from '../../../src/protocol/wire.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { PipelineHarness, type RecordingSession } from '../../support/pipelineHarness.js';
+import { byTier } from '../../support/tier.js';
 
 const MIB = 1024 * 1024;
 const ids = (session: RecordingSession): number[] => session.responses.map(({ id }) => id);
@@ -250,7 +251,7 @@ test.each([1, 3])(
       if (arenas === 1) expect(sessions.map(ids)).toEqual(sent.map(upTo));
       expect(harness.failures).toEqual([]);
     });
-    fc.assert(check, { numRuns: 100 });
+    fc.assert(check, { numRuns: byTier({ quick: 15, nightly: 100 }) });
   },
   60_000,
 );

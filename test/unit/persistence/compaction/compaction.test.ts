@@ -7,6 +7,8 @@ import { inspectFolder } from '../../../../src/persistence/recovery/inspect.js';
 import { applyManifestEdit } from '../../../../src/persistence/wal/manifestEdit.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { slowTest } from '../../../support/slowTest.js';
+import { byTier } from '../../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { compactUntilIdle, openCompacted, recoverCopy } from '../support/compactionRig.js';
 import type { LogRig } from '../support/logRig.js';
@@ -63,7 +65,7 @@ test('a manifest edit preserves the file order', () => {
 
 test('random writes and compactions never lose or resurrect a value', async () => {
   const random = seededRandom(seed);
-  for (let run = 0; run < 12; run++) {
+  for (let run = 0; run < byTier({ quick: 2, nightly: 12 }); run++) {
     const { log, compactor, messages } = openCompacted({ lanes: 4, memoryBytes: 7 * MIB });
     const oracle = new Map<string, string | undefined>();
     const steps = 2000 + random.below(4000);
@@ -130,13 +132,21 @@ async function checkBounds(cold: number, hot: number): Promise<void> {
   expect(written / user).toBeLessThan(2.5);
 }
 
-test('bounds space and write amplification', async () => {
-  await checkBounds(0, 10_000);
-}, 60_000);
+slowTest(
+  'bounds space and write amplification',
+  async () => {
+    await checkBounds(0, 10_000);
+  },
+  60_000,
+);
 
-test('cold keys do not stall compaction', async () => {
-  await checkBounds(20_000, 1000);
-}, 60_000);
+slowTest(
+  'cold keys do not stall compaction',
+  async () => {
+    await checkBounds(20_000, 1000);
+  },
+  60_000,
+);
 
 test('leaves a damaged file in place and reports it', async () => {
   const { log, compactor, messages } = openCompacted();
