@@ -13,8 +13,11 @@ const THREADS = 4;
 const OPERATIONS = byTier({ ci: 4_000_000, nightly: 24_000_000 });
 /** `npm run test:soak` raises the number of rounds. Each round uses a fresh arena. */
 const ROUNDS = Math.ceil(Number(process.env.SOAK_OPERATIONS ?? 0) / OPERATIONS) || 1;
-/** How often all segments are reclaimed at the least. */
-const TURNOVERS = OPERATIONS / 48_000;
+/**
+ * The arena must be reclaimed completely at least once in this many operations, or the test does
+ * not exercise eviction. About 10,000 are usual; the figure depends on thread scheduling.
+ */
+const OPERATIONS_PER_TURNOVER = 40_000;
 
 const rounds = Array.from({ length: ROUNDS }, (_, round) => round);
 
@@ -58,7 +61,8 @@ describe.each([
       expect(checkSwaps(reports)).toBeGreaterThan(1000);
       checkNoStarvation(reports);
       const stats = workers.arena.stats();
-      expect(stats.segmentsReclaimed).toBeGreaterThan(stats.segments.total * TURNOVERS);
+      const turnovers = stats.segmentsReclaimed / stats.segments.total;
+      expect(turnovers).toBeGreaterThan((OPERATIONS * share) / OPERATIONS_PER_TURNOVER);
     },
   );
 });
