@@ -50,7 +50,10 @@ const LONG = 'test/**/*.long.test.ts';
 
 function project(name: string, timeoutMs: number, include: string[], exclude: string[] = [LONG]) {
   const pool = 'forks' as const;
-  return { test: { name, include, exclude, testTimeout: timeoutMs, hookTimeout: timeoutMs, pool } };
+  // A process per file would spend a third of the unit tests' time on importing modules.
+  const isolate = name !== 'unit';
+  const timeouts = { testTimeout: timeoutMs, hookTimeout: timeoutMs };
+  return { test: { name, include, exclude, pool, isolate, ...timeouts } };
 }
 
 /** Starts the slowest projects first, so that no worker runs alone for minutes at the end. */

@@ -4,7 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Program, System } from './driver/messages.js';
 
@@ -74,5 +74,10 @@ export function findPeers(
 export function baselineAt(directory: string): Binary {
   const path = resolve(directory, 'dist', 'src', 'main.js');
   if (!existsSync(path)) throw new Error(`${path} does not exist; build that checkout first`);
-  return { id: 'baseline', name: `Orlop at ${directory}`, system: 'orlop', path };
+  return {
+    id: 'baseline',
+    name: `Orlop baseline ${basename(resolve(directory))}`,
+    system: 'orlop',
+    path,
+  };
 }

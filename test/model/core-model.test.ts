@@ -3,8 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { evictions } from '../../bench/lib/evictions.js';
 import { POLICIES } from '../../src/config/config.js';
 import type { StoreOptions } from '../../src/store/store.js';
+import type { CoreBuild } from '../../src/store/wasm.js';
 import { MIB, Rig, START_MS } from '../support/rig.js';
 import { checkProperty } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../support/wire.js';
 import { Disk } from './support/disk.js';
 import { Oracle } from './support/oracle.js';
@@ -270,7 +272,9 @@ const runs = (options: Partial<StoreOptions>, churns: boolean, after: (run: Run)
     after(run);
   });
 
-describe.each(['debug', 'release'] as const)('the core against a Map model (%s)', (build) => {
+const BUILDS = byTier<readonly CoreBuild[]>({ quick: ['release'], nightly: ['debug', 'release'] });
+
+describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
   const seen = { found: 0, lost: 0, blocked: 0, promoted: 0 };
 
   test.each([1, 3])('loses nothing in %i arenas with enough memory', (arenas) => {

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
+import { slowTest } from '../support/slowTest.js';
 import { tier } from '../support/tier.js';
 import { MUTANTS } from './support/consensus/mutants.js';
 import { ConsensusWorld, type Mutant, Violation } from './support/consensus/world.js';
@@ -67,7 +68,7 @@ describe('metadata consensus', () => {
     expect([...first.world.learned]).toEqual([...second.world.learned]);
   });
 
-  test.each(mutants)('detects the mutant: %s', (name, mutant) => {
+  slowTest.each(mutants)('detects the mutant: %s', (name, mutant) => {
     const seeds = 2000;
     let found: string | undefined;
     for (let n = 0; n < seeds && found === undefined; n++) {

@@ -23,3 +23,8 @@ export type PerTier<T> =
 export function byTier<T>(values: PerTier<T>): T {
   return (values[tier] ?? values.ci ?? values.quick) as T;
 }
+
+/** The cases of a slow test: only the first in the `quick` tier, and all of them otherwise. */
+export function firstIfQuick<T>(cases: readonly T[]): readonly T[] {
+  return tier === 'quick' ? cases.slice(0, 1) : cases;
+}

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { slowTest } from '../../support/slowTest.js';
 import { byTier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { freePorts, startMember } from '../support/cluster.js';
@@ -311,7 +312,7 @@ it.for(byTier({ quick: [], ci: [false], nightly: [false, true] }))(
   },
 );
 
-it('an encrypted backup cannot be read without the key', async () => {
+slowTest('an encrypted backup cannot be read without the key', async () => {
   const server = await startServer({ flags: ['--memory', '64mb'] });
   const file = join(temp.root, 'sealed.orlop');
   const keyArgs = keyFlags(temp.root);
@@ -328,7 +329,7 @@ it('an encrypted backup cannot be read without the key', async () => {
   await server.stop();
 });
 
-it('a restored key that was deleted survives a restart', async () => {
+slowTest('a restored key that was deleted survives a restart', async () => {
   const start = (): Promise<TestServer> =>
     startServer({ flags: ['--memory', '64mb', '--data-dir', temp.dataDir] });
   const file = join(temp.root, 'all.orlop');
@@ -347,7 +348,7 @@ it('a restored key that was deleted survives a restart', async () => {
   await second.stop();
 });
 
-it('restores into a smaller node and skips oversized values', async () => {
+slowTest('restores into a smaller node and skips oversized values', async () => {
   const file = join(temp.root, 'all.orlop');
   const large = await startServer({ flags: ['--memory', '128mb', '--max-value', '1mb'] });
   const client = connectTo(large);
@@ -365,7 +366,7 @@ it('restores into a smaller node and skips oversized values', async () => {
   await small.stop();
 });
 
-it("warns if the node holds only part of the cluster's keys", async () => {
+slowTest("warns if the node holds only part of the cluster's keys", async () => {
   const ports = await freePorts(2);
   const start = (name: string, at: number) =>
     startMember(name, ports[at] ?? 0, ports, ['--replicas', '1']);

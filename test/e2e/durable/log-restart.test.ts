@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { codeOf } from '../../../src/base/errors.js';
 import type { Client } from '../../../src/client/index.js';
+import { slowTest } from '../../support/slowTest.js';
 import { orlop } from '../support/cli.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { RawSocket, set } from '../support/rawSocket.js';
@@ -74,26 +75,29 @@ describe.each(SLOW_SUITE_LISTENERS)('a node with a log ($name)', ({ flags }) => 
 });
 
 describe('a node with a log', () => {
-  it.each(['everysec', 'never'])('keeps all writes after a clean shutdown (%s)', async (fsync) => {
-    let server = await start('--fsync', fsync);
-    await withClient(server, fill);
-    expect((await server.stop()).code).toBe(0);
-    await new Promise((resolve) => setTimeout(resolve, 1000));
-    server = await start('--fsync', fsync);
-    await withClient(server, check);
-    expect((await server.stop()).code).toBe(0);
-    const { stdout } = await orlop(['log', 'verify', temp.dataDir]);
-    expect(stdout.match(/intact$/gm)).toHaveLength(2);
-  });
+  slowTest.each(['everysec', 'never'])(
+    'keeps all writes after a clean shutdown (%s)',
+    async (fsync) => {
+      let server = await start('--fsync', fsync);
+      await withClient(server, fill);
+      expect((await server.stop()).code).toBe(0);
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+      server = await start('--fsync', fsync);
+      await withClient(server, check);
+      expect((await server.stop()).code).toBe(0);
+      const { stdout } = await orlop(['log', 'verify', temp.dataDir]);
+      expect(stdout.match(/intact$/gm)).toHaveLength(2);
+    },
+  );
 
-  it('writes nothing without a data directory', async () => {
+  slowTest('writes nothing without a data directory', async () => {
     const server = await startServer();
     await withClient(server, fill);
     await server.stop();
     expect(existsSync(temp.dataDir)).toBe(false);
   });
 
-  it('can restart with a different number of arenas', async () => {
+  slowTest('can restart with a different number of arenas', async () => {
     for (const arenas of ['3', '1', '2']) {
       const server = await start('--fsync', 'always', '--arenas', arenas, '--memory', '96mb');
       if (arenas === '3') await withClient(server, fill);
@@ -113,14 +117,14 @@ describe('a node with a log', () => {
     await again.stop();
   });
 
-  it('locks its data directory', async () => {
+  slowTest('locks its data directory', async () => {
     const server = await start();
     await expect(start()).rejects.toThrow(/another process uses/);
     await server.stop('SIGKILL');
     await (await start()).stop();
   });
 
-  it('reports damage and refuses to start until the log is salvaged', async () => {
+  slowTest('reports damage and refuses to start until the log is salvaged', async () => {
     const first = await start('--fsync', 'always');
     await withClient(first, (client) => client.set('a', '1'));
     await withClient(first, (client) => client.set('b', '2'));
@@ -142,7 +146,7 @@ describe('a node with a log', () => {
     await server.stop();
   });
 
-  it('is live but not ready while loading', async () => {
+  slowTest('is live but not ready while loading', async () => {
     const server = await start('--memory', '512mb');
     const socket = await RawSocket.connect(server.url);
     const value = Buffer.alloc(1000, 'x');

@@ -5,6 +5,7 @@ import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
 import { slowTest } from '../../support/slowTest.js';
+import { firstIfQuick } from '../../support/tier.js';
 import { OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
@@ -57,7 +58,7 @@ function chainLength({ arena }: Rig): number {
 }
 
 describeBuilds('a full arena in steady state', (open) => {
-  test.each([100, 150])('averages two buckets per chain (%i-byte values)', (valueBytes) => {
+  slowTest.each([100, 150])('averages two buckets per chain (%i-byte values)', (valueBytes) => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
     fill(rig, 0, 100_000, valueBytes);
     const { evicted, memory, items } = rig.arena.stats();
@@ -77,7 +78,7 @@ describeBuilds('a full arena in steady state', (open) => {
     expect(evicted.forced).toBe(0);
   });
 
-  test('never evicts a fresh write from a chain, despite a tiny small pool', () => {
+  slowTest('never evicts a fresh write from a chain, despite a tiny small pool', () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
     let lost = 0;
     for (let first = 0; first < 120_000; first += 200) {
@@ -91,7 +92,7 @@ describeBuilds('a full arena in steady state', (open) => {
     expect(lost).toBe(0);
   });
 
-  test('evicts unread items from a chain before items that had a hit', () => {
+  slowTest('evicts unread items from a chain before items that had a hit', () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
     const hotKeys = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
     for (const key of hotKeys) {
@@ -120,7 +121,7 @@ describeBuilds('a full arena', (open) => {
     }
   });
 
-  test.each(POLICIES)('never exceeds maxItems (%s)', (policy) => {
+  test.each(firstIfQuick(POLICIES))('never exceeds maxItems (%s)', (policy) => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096, policy, maxItems: 500 });
     const random = seededRandom(3);
     const draw = zipf(5000, 0.9, random);
@@ -134,7 +135,7 @@ describeBuilds('a full arena', (open) => {
     expect(maxCount).toBe(500);
   });
 
-  test('stays within its budget and is mostly filled with live items', () => {
+  slowTest('stays within its budget and is mostly filled with live items', () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     for (let index = 0; index < 100_000; index++) {
       rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(100 + (index % 100)) });
@@ -161,7 +162,7 @@ describeBuilds('a full arena', (open) => {
     expect(remaining).toBeGreaterThan(7200);
   });
 
-  test.each(ALWAYS_ADMITTING)('serves a key right after its write (%s)', (policy) => {
+  test.each(firstIfQuick(ALWAYS_ADMITTING))('serves a key right after its write (%s)', (policy) => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 8192, policy });
     let lost = 0;
     for (let index = 0; index < 20_000; index++) {

@@ -5,6 +5,7 @@ import * as pendingReads from '../../../src/store/pendingReads.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
+import { firstIfQuick } from '../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const VERSION = 1_700_000_000_000n << 22n;
@@ -87,26 +88,29 @@ describeBuilds('a tier', (open) => {
     expect((tiered ?? 0) - (plain ?? 0)).toBe(8);
   });
 
-  test.each(POLICIES)('restores items evicted by %s with the same version', (policy) => {
-    const rig = openTiered(open, undefined, policy);
-    const versions = Array.from({ length: 8000 }, (_, n) => {
-      return rig.set(`key ${n}`, valueFor(n), { ttlMs: 3_600_000 }).version;
-    });
-    const { tier: counts, evicted } = rig.store.stats();
-    expect(counts.items).toBeGreaterThan(2000);
-    expect(counts.demoted).toBeLessThanOrEqual(evicted.policy + evicted.forced);
-    let found = 0;
-    for (let n = 0; n < 8000; n++) {
-      const { status, value, version, ttlMs } = rig.meta(`key ${n}`);
-      if (status !== STATUS.OK) continue;
-      found++;
-      expect(Buffer.from(value ?? []).toString()).toBe(valueFor(n));
-      expect([version, ttlMs]).toEqual([versions[n], 3_600_000]);
-    }
-    expect(found).toBeGreaterThan(6000);
-    expect(rig.disk?.found).toBeGreaterThan(2000);
-    expect(rig.store.stats().tier.promoted).toBeGreaterThan(2000);
-  });
+  test.each(firstIfQuick(POLICIES))(
+    'restores items evicted by %s with the same version',
+    (policy) => {
+      const rig = openTiered(open, undefined, policy);
+      const versions = Array.from({ length: 8000 }, (_, n) => {
+        return rig.set(`key ${n}`, valueFor(n), { ttlMs: 3_600_000 }).version;
+      });
+      const { tier: counts, evicted } = rig.store.stats();
+      expect(counts.items).toBeGreaterThan(2000);
+      expect(counts.demoted).toBeLessThanOrEqual(evicted.policy + evicted.forced);
+      let found = 0;
+      for (let n = 0; n < 8000; n++) {
+        const { status, value, version, ttlMs } = rig.meta(`key ${n}`);
+        if (status !== STATUS.OK) continue;
+        found++;
+        expect(Buffer.from(value ?? []).toString()).toBe(valueFor(n));
+        expect([version, ttlMs]).toEqual([versions[n], 3_600_000]);
+      }
+      expect(found).toBeGreaterThan(6000);
+      expect(rig.disk?.found).toBeGreaterThan(2000);
+      expect(rig.store.stats().tier.promoted).toBeGreaterThan(2000);
+    },
+  );
 
   test('keeps the stubs of large values, although few values fit in memory', () => {
     const rig = openTiered(open);

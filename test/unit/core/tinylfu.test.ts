@@ -114,7 +114,7 @@ describeBuilds('tinylfu', (open) => {
     expect(sketchCounts(rig.arena).map(({ count }) => count)).toEqual([15, 15, 15, 15]);
   });
 
-  test('halves all counters after ten requests per item', () => {
+  slowTest('halves all counters after ten requests per item', () => {
     const rig = open({ ...BOUNDED, maxItems: 100, policy: 'tinylfu' });
     const sum = () => sketchCounts(rig.arena).reduce((all, { count }) => all + count, 0);
     let peak = 0;

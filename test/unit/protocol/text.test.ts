@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { InvalidArgumentError } from '../../../src/protocol/errors.js';
 import { maxTextBytes, readText, textBytes, writeText } from '../../../src/protocol/text.js';
+import { byTier } from '../../support/tier.js';
 
 const reference = (text: string): number[] => [...new TextEncoder().encode(text)];
 
@@ -20,7 +21,7 @@ describe('text', () => {
         const bytes = Uint8Array.from([...new Array(at).fill(120), ...reference(text), 120]);
         expect(readText(bytes, at, bytes.length - 1)).toBe(text);
       }),
-      { numRuns: 1000 },
+      { numRuns: byTier({ quick: 200, nightly: 1000 }) },
     );
   });
 

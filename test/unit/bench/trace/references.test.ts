@@ -12,6 +12,7 @@ import { countMisses, type Simulation } from '../../../../bench/trace/reference/
 import { Sketch } from '../../../../bench/trace/reference/sketch.js';
 import { TinyLfu } from '../../../../bench/trace/reference/tinylfu.js';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
+import { slowTest } from '../../../support/slowTest.js';
 import * as oracles from './oracles.js';
 import { SketchOracle, tinyLfu } from './tinylfuOracle.js';
 
@@ -104,7 +105,7 @@ describe('the reference simulations', () => {
     }
   });
 
-  test('the sketch matches the 64-bit implementation', () => {
+  slowTest('the sketch matches the 64-bit implementation', () => {
     for (const seed of SEEDS) {
       const random = seededRandom(seed);
       const capacity = 1 + random.below(300);

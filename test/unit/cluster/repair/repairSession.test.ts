@@ -5,6 +5,7 @@ import { slotOf } from '../../../../src/base/slot.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import type { StreamPage, StreamResult } from '../../../../src/cluster/repair/operations.js';
 import { streamFrom } from '../../../../src/cluster/repair/streaming.js';
+import { slowTest } from '../../../support/slowTest.js';
 import { FIRST_VERSION, seed, TestReplica } from '../../../support/testReplica.js';
 import { FLAG, OP } from '../../../support/wire.js';
 
@@ -166,14 +167,18 @@ describe('repair session', () => {
     }
   });
 
-  test('falls back to streaming when almost all keys are missing', async () => {
-    const [a, b] = [new TestReplica(), new TestReplica()];
-    fill([b], 30_000);
-    b.drain();
-    const report = await a.repairWith(b);
-    expect(report).toMatchObject({ complete: true, keys: 30_000, repaired: 30_000 });
-    expect(await a.repairWith(b)).toMatchObject({ complete: true, slots: 0 });
-  }, 60_000);
+  slowTest(
+    'falls back to streaming when almost all keys are missing',
+    async () => {
+      const [a, b] = [new TestReplica(), new TestReplica()];
+      fill([b], 30_000);
+      b.drain();
+      const report = await a.repairWith(b);
+      expect(report).toMatchObject({ complete: true, keys: 30_000, repaired: 30_000 });
+      expect(await a.repairWith(b)).toMatchObject({ complete: true, slots: 0 });
+    },
+    60_000,
+  );
 
   test('defers future timestamps and reports when they are acceptable', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];

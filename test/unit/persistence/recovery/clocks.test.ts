@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { slowTest } from '../../../support/slowTest.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
 import { recoverRig } from '../support/recoveryRig.js';
@@ -31,7 +32,7 @@ function writeOversizedLog(ahead: 'one key' | 'all keys'): LogRig {
   return log;
 }
 
-test.each([
+slowTest.each([
   ['one key', false],
   ['all keys', false],
   ['all keys', true],

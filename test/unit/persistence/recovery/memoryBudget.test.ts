@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { slowTest } from '../../../support/slowTest.js';
+import { firstIfQuick } from '../../../support/tier.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
 import { type RecoveredRig, type RecoverOptions, recoverRig } from '../support/recoveryRig.js';
@@ -47,11 +49,13 @@ const restart = (
   options: Partial<RecoverOptions>,
 ): Promise<RecoveredRig> => recoverRig({ folder, memoryBytes, nowMs: rig.nowMs, ...options });
 
-test.each([
-  ['a few hot keys', { share: 0.6, hotShare: 0.01, stepMs: 20 }],
+const HISTORIES = [
   ['all keys overwritten', { share: 0.6, hotShare: 1, stepMs: 20 }],
+  ['a few hot keys', { share: 0.6, hotShare: 0.01, stepMs: 20 }],
   ['all writes in one millisecond', { share: 0.6, hotShare: 0.5, stepMs: 0 }],
-])('recovers every key: %s', async (_, history) => {
+] as const;
+
+test.each(firstIfQuick(HISTORIES))('recovers every key: %s', async (_, history) => {
   const { log, keys } = writeLog(history);
   for (const options of [{ lanes: 1 }, { lanes: 2, policy: 'tinylfu' }] as const) {
     const { rig, recovered, stores } = await restart(log, options);
@@ -59,7 +63,7 @@ test.each([
   }
 });
 
-test('does not raise the eviction watermark if memory is not full', async () => {
+slowTest('does not raise the eviction watermark if memory is not full', async () => {
   const { log } = writeLog({ share: 0.75, hotShare: 1, stepMs: 20 });
   const { rig, recovered } = await restart(log, {});
   expect(recovered.sinceMs).toBeGreaterThan(0);
