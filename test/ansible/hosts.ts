@@ -21,7 +21,7 @@ export type Host = (typeof HOSTS)[number];
 /** The two addresses of the control machine. Only the first is in the client network. */
 export const CLIENT = '10.77.0.100';
 export const OUTSIDER = '10.77.0.200';
-export const PATIENCE = { timeout: 180_000, interval: 500 };
+export const POLLING = { timeout: 180_000, interval: 500 };
 
 export const addressOf = (host: Host): string => `10.77.0.${HOSTS.indexOf(host) + 1}`;
 
@@ -95,7 +95,7 @@ export async function bootHosts(): Promise<void> {
     const exited = run([packageFile('test', 'ansible', 'boot.sh'), host, addressOf(host)]);
     const failure = await Promise.race([
       exited.then(({ output }) => `${host} did not boot: ${output}`),
-      vi.waitFor(() => ssh(host, 'true'), PATIENCE).then(() => undefined),
+      vi.waitFor(() => ssh(host, 'true'), POLLING).then(() => undefined),
     ]);
     if (failure !== undefined) throw new Error(failure);
   }

@@ -32,7 +32,7 @@ import {
   type Host,
   invocationOf,
   OUTSIDER,
-  PATIENCE,
+  POLLING,
   probe,
   ssh,
   WORK,
@@ -60,7 +60,7 @@ async function expectHealthy(hosts: readonly Host[]): Promise<void> {
       expect(health).toEqual({ overall: 'healthy', issues: [] });
       expect(nodes.filter(({ role }) => role === 'owner').map(({ id }) => id)).toEqual(hosts);
     }
-  }, PATIENCE);
+  }, POLLING);
 }
 
 async function expectNoRestart(action: () => Promise<unknown>, hosts = FIRST): Promise<void> {
@@ -154,19 +154,19 @@ describe('the unit', () => {
     expect(await ssh('cache-1', `ps -o user= ${pid}`)).toBe('orlop');
     expect(await ssh('cache-1', `cat /proc/${pid}/limits`)).toMatch(/open files +4000/);
     const status = (): Promise<string> => ssh('cache-1', 'systemctl show -P StatusText orlop');
-    await expect.poll(status, PATIENCE).toContain('serving');
+    await expect.poll(status, POLLING).toContain('serving');
   });
 
   it('feeds the watchdog', async () => {
     const fed = (): Promise<string> =>
       ssh('cache-1', 'systemctl show -P WatchdogTimestampMonotonic orlop');
-    await expectNoRestart(async () => expect.poll(fed, PATIENCE).not.toBe(await fed()));
+    await expectNoRestart(async () => expect.poll(fed, POLLING).not.toBe(await fed()));
   });
 
   it('restarts a node that was killed', async () => {
     const before = await invocationOf('cache-3');
     await ssh('cache-3', 'systemctl kill --signal KILL orlop');
-    await expect.poll(() => invocationOf('cache-3'), PATIENCE).not.toBe(before);
+    await expect.poll(() => invocationOf('cache-3'), POLLING).not.toBe(before);
     await expectHealthy(FIRST);
   });
 });

@@ -317,7 +317,7 @@ slowTest('an encrypted backup cannot be read without the key', async () => {
   const file = join(temp.root, 'sealed.orlop');
   const keyArgs = keyFlags(temp.root);
   const run = (...args: string[]) => orlop([...args, '--url', server.url]);
-  const secret = 'a value that nobody must find';
+  const secret = 'a value that is never in a file';
   await run('set', 'key', secret);
   expect((await run('backup', file, ...keyArgs)).stdout).toMatch(/^1 item /);
   expect(readFileSync(file).includes(secret)).toBe(false);

@@ -10,7 +10,7 @@ import type { TestServer } from '../support/server.js';
 const LIMIT = { timeout: 60_000, interval: 50 };
 const KEYS = 50;
 const KEY = 'known-key-';
-const KNOWN = 'a value that nobody must find';
+const KNOWN = 'a value that is never in a file';
 const SECRET = Buffer.alloc(32, 7).toString('base64');
 
 const running: TestServer[] = [];

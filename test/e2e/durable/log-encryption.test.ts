@@ -8,7 +8,7 @@ import { keyFlags } from '../support/keyFile.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { useTempDir, withClient } from './support/fixtures.js';
 
-const KNOWN = 'a value that nobody must find';
+const KNOWN = 'a value that is never in a file';
 const OLD = Buffer.alloc(32, 1);
 const FRESH = Buffer.alloc(32, 2);
 

@@ -109,7 +109,7 @@ describe('read-your-writes', () => {
     }
     // Control: some reads without a session must be stale, or the test proves nothing.
     expect(stale).toBeGreaterThan(0);
-    const invalid = { headers: { 'orlop-session': 'a token that nobody told' } };
+    const invalid = { headers: { 'orlop-session': 'not a session token' } };
     expect((await fetch(`${b.httpUrl}/v1/keys/short`, invalid)).status).toBe(400);
   });
 
