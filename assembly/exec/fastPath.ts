@@ -100,26 +100,34 @@ export function runFastGets(slot: u32, end: u32): u32 {
   return slot;
 }
 
+/** The longest value that a fast-path SET may have now, or -1 if there is no fast path. */
+@inline
+export function fastLengthMax(): i32 {
+  const lengthMax = min<u32>(simpleLengthMax(), valueBytesMax);
+  if (readOnlyStatus != STATUS_OK || itemsMax != 0) return -1;
+  return checkFits(ITEM_SHORT_KEY_MAX, lengthMax) == STATUS_OK ? i32(lengthMax) : -1;
+}
+
 /** Runs consecutive fast-path SETs from `slot` on; returns the next slot. */
 export function runFastSets(slot: u32, end: u32): u32 {
-  const lengthMax = min<u32>(simpleLengthMax(), valueBytesMax);
-  if (readOnlyStatus != STATUS_OK || itemsMax != 0) return slot;
-  if (checkFits(ITEM_SHORT_KEY_MAX, lengthMax) != STATUS_OK) return slot;
+  const lengthMax = fastLengthMax();
+  if (lengthMax < 0) return slot;
   do {
     if (load<u8>(slot, SLOT_FAST_OPCODE) != OP_SET) break;
     const at = load<u32>(slot);
     const keyAt = load<u32>(slot, SLOT_KEY);
     const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
     const length = at + requestSize(at) - keyAt - keyLength;
-    if (length > lengthMax) break;
+    if (length > u32(lengthMax)) break;
     let expiryMs: u64 = 0;
     if (flagsAt(at) & FLAG_TTL) {
       const ttlMs = load<u64>(at, REQUEST_HEADER_BYTES);
       if (!isValidTtl(ttlMs)) break;
       expiryMs = nowMs + ttlMs;
     }
-    const item = load<u32>(slot, SLOT_ENTRY) != 0
-      ? overwrite(slot, keyAt, keyLength, length, kindAt(at), expiryMs)
+    const hint = load<u32>(slot, SLOT_ENTRY);
+    const item = hint != 0
+      ? overwrite(load<u64>(slot, SLOT_HASH), hint, keyAt, keyLength, length, kindAt(at), expiryMs)
       : insert(slot, keyAt, keyLength, length, kindAt(at), expiryMs);
     if (item == 0) break;
 
@@ -133,13 +141,11 @@ export function runFastSets(slot: u32, end: u32): u32 {
   return slot;
 }
 
-/** Overwrites the entry found by prefetching; returns the new item, or 0 to fall back. */
+/** Overwrites the entry at `hint`; returns the new item, or 0 to fall back. */
 @inline
-function overwrite(
-  slot: u32, keyAt: u32, keyLength: u32, length: u32, kind: u32, expiryMs: u64,
+export function overwrite(
+  hash: u64, hint: u32, keyAt: u32, keyLength: u32, length: u32, kind: u32, expiryMs: u64,
 ): u32 {
-  const hash = load<u64>(slot, SLOT_HASH);
-  const hint = load<u32>(slot, SLOT_ENTRY);
   const entry = loadEntry(hint);
   const old = entryItem(entry);
   if (!isCommitted(entry)) return 0;

@@ -21,11 +21,13 @@ import { checkOptions, toArray } from '../protocol/arguments.js';
 import { ClosedError, InternalError, StatusError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import {
+  checkKey,
   clearRequest,
   delRequest,
   EXPIRY_OPTIONS,
   getRequest,
   incrRequest,
+  metaRequest,
   negate,
   scanRequest,
   setRequest,
@@ -36,18 +38,21 @@ import {
   readBigCounter,
   readCounter,
   readDelWithMeta,
+  readExists,
   readGet,
   readGetWithMeta,
   readOk,
   readRawScanPage,
   readScanPage,
   readSetWithMeta,
+  readTtl,
   type ScanPage,
 } from '../protocol/results.js';
 import { STATUS } from '../protocol/status.js';
-import { LaneTrap } from '../store/lane.js';
+import { Lane, LaneTrap } from '../store/lane.js';
 import type { ArenaStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
+import { DirectPath, USE_EXECUTOR } from './directPath.js';
 import type { LaneLease } from './laneLease.js';
 import { type Read, SyncExecutor } from './syncExecutor.js';
 
@@ -63,8 +68,8 @@ const countApplied = (results: readonly boolean[]): number =>
 /**
  * An in-process cache, shared by all threads that attach to it. All methods are synchronous.
  *
- * Values are strings, `Uint8Array`s, or anything MessagePack can encode (JSON values, dates,
- * bigints, sets, typed arrays). They are copied in and out. `undefined` cannot be stored.
+ * Values are strings, bytes, JSON data, bigints, dates, maps, sets, regular expressions and typed
+ * arrays, nested in any way. They are copied in and out, and anything else is refused.
  *
  * Methods throw:
  * - `InvalidArgumentError` for an invalid key, value or option;
@@ -77,6 +82,7 @@ export class Cache {
   readonly #store: Store;
   readonly #lease: LaneLease;
   readonly #executor: SyncExecutor;
+  readonly #direct: DirectPath | undefined;
 
   constructor(deps: CacheDeps) {
     this.#store = deps.store;
@@ -87,6 +93,9 @@ export class Cache {
       permissions: deps.store.constant('PERMISSIONS_CLIENT'),
       maxFrameBytes: deps.store.geometry.maxFrameBytes,
     });
+    // With several arenas, the lane has to find the key's arena, which it does for frames only.
+    const { lane } = deps.lease;
+    this.#direct = lane instanceof Lane ? new DirectPath(deps.store, lane, deps.clock) : undefined;
   }
 
   #execute<T>(request: Request, read: Read<T>): T {
@@ -120,7 +129,28 @@ export class Cache {
 
   /** Returns the value of `key`, or undefined on a miss. */
   get<T = unknown>(key: Key): T | undefined {
+    checkKey(key);
+    this.#checkOpen();
+    try {
+      const value = this.#direct === undefined ? USE_EXECUTOR : this.#direct.get(key);
+      if (value !== USE_EXECUTOR) return value as T | undefined;
+    } catch (error) {
+      throw this.#handleTrap(error);
+    }
     return this.#execute(getRequest(key, false), readGet) as T | undefined;
+  }
+
+  /** Returns whether `key` exists, without copying its value. Counts as a read of the key. */
+  has(key: Key): boolean {
+    return this.#execute(metaRequest(key), readExists);
+  }
+
+  /**
+   * Returns the remaining TTL of `key` in milliseconds: `Infinity` if it does not expire, and
+   * undefined if it is absent. Counts as a read of the key.
+   */
+  ttl(key: Key): number | undefined {
+    return this.#execute(metaRequest(key), readTtl);
   }
 
   /** Returns `{ value, version, ttlMs }`, or undefined on a miss. */
@@ -153,7 +183,14 @@ export class Cache {
    * `ifVersion` was not met.
    */
   set(key: Key, value: unknown, options?: SetOptions): boolean {
-    return this.#execute(setRequest(key, value, options, false), readApplied);
+    const request = setRequest(key, value, options, false);
+    this.#checkOpen();
+    try {
+      if (this.#direct?.set(request)) return true;
+    } catch (error) {
+      throw this.#handleTrap(error);
+    }
+    return this.#execute(request, readApplied);
   }
 
   /** Like `set`, but returns `{ stored, reason, version, ttlMs, old }`. */

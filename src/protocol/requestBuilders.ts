@@ -30,6 +30,7 @@ import {
   FLAG_INITIAL,
   FLAG_KEEP_TTL,
   FLAG_LIMIT,
+  FLAG_NO_VALUE,
   FLAG_RETURN_OLD,
   FLAG_TTL,
   FLAG_VERSION,
@@ -160,6 +161,13 @@ export function getRequest(key: Key, withMeta: boolean, options?: object): Reque
   checkOptions(options, NO_OPTIONS);
   const request = newRequest(OP_GET, checkKey(key));
   if (withMeta) request.flags = FLAG_WITH_META;
+  return request;
+}
+
+/** Builds a GET whose response carries the version and remaining TTL instead of the value. */
+export function metaRequest(key: Key, options?: object): Request {
+  const request = getRequest(key, false, options);
+  request.flags = FLAG_NO_VALUE;
   return request;
 }
 

@@ -32,6 +32,17 @@ export function readGetWithMeta(response: ResponseReader): Meta<unknown> | undef
   return { value: bodyValue(response), version: response.version() ?? 0n, ttlMs: response.ttlMs() };
 }
 
+/** Whether the key of a GET exists. */
+export function readExists(response: ResponseReader): boolean {
+  if (response.status === OK || response.status === NOT_FOUND) return response.status === OK;
+  throw errorOfStatus(response.status);
+}
+
+/** The remaining TTL in milliseconds: Infinity without expiry, and undefined for a miss. */
+export function readTtl(response: ResponseReader): number | undefined {
+  return readExists(response) ? (response.ttlMs() ?? Number.POSITIVE_INFINITY) : undefined;
+}
+
 function failedCondition(status: number): FailedCondition | undefined {
   if (status === OK) return undefined;
   if (status === EXISTS) return 'exists';

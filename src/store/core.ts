@@ -36,6 +36,8 @@ export interface CoreFunctions {
   outboxBytes(): number;
   execute(inboxEnd: number, nowMs: number): number;
   outboxEnd(): number;
+  getDirect(keyLength: number, nowMs: number): number;
+  setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number;
   /** Offset of the list of disk reads requested by the last `execute`. */
   pendingReadsAt(): number;
   pendingConnection(): number;

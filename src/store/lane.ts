@@ -211,6 +211,37 @@ export class Lane implements StoreLane {
     }
   }
 
+  /** The whole inbox, for the arguments of `getDirect` and `setDirect`. */
+  inbox(): Uint8Array<SharedArrayBuffer> {
+    return this.memory.subarray(this.#inboxAt, this.#inboxLimit);
+  }
+
+  /** The whole outbox, for the result of `getDirect`. */
+  outbox(): Uint8Array<SharedArrayBuffer> {
+    const end = this.#outboxAt + (this.#core.outboxBytes() >>> 0);
+    return this.memory.subarray(this.#outboxAt, end);
+  }
+
+  /** See `assembly/exec/direct.ts`. No frames may be queued. Throws `LaneTrap`. */
+  getDirect(keyLength: number, nowMs: number): number {
+    if (this.#trap !== undefined) throw this.#trap;
+    try {
+      return this.#core.getDirect(keyLength, nowMs);
+    } catch (cause) {
+      throw this.#fail(cause);
+    }
+  }
+
+  /** See `assembly/exec/direct.ts`. No frames may be queued. Throws `LaneTrap`. */
+  setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number {
+    if (this.#trap !== undefined) throw this.#trap;
+    try {
+      return this.#core.setDirect(keyLength, length, kind, ttlMs, nowMs);
+    } catch (cause) {
+      throw this.#fail(cause);
+    }
+  }
+
   #fail(cause: unknown): LaneTrap {
     this.#trap = new LaneTrap(`the core trapped on lane ${this.index}`, {
       cause,

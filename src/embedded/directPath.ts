@@ -1,0 +1,83 @@
+/**
+ * The direct path of `get` and `set`: keys and values are written straight into the lane's memory
+ * and the core is called as a function, without frames or responses. `assembly/exec/direct.ts`
+ * describes the calls. Whatever may wait or fail is left to the `SyncExecutor`, so that each error
+ * has one source.
+ */
+import type { Clock } from '../base/clock.js';
+import type { Key } from '../protocol/apiTypes.js';
+import type { Request } from '../protocol/request.js';
+import { writeText } from '../protocol/text.js';
+import { decodeValue } from '../protocol/value.js';
+import { ENCODING_RAW, FLAG_TTL, MAX_KEY_BYTES } from '../protocol/wire.js';
+import type { Lane } from '../store/lane.js';
+import type { Store } from '../store/store.js';
+
+/** Returned by `DirectPath.get` if the request must go to the executor. */
+export const USE_EXECUTOR = Symbol('use the executor');
+
+/** The time to pass until the core asks for the real one. */
+const NO_CLOCK = 0;
+
+/** UTF-8 takes at most this many bytes per UTF-16 code unit. */
+const MAX_BYTES_PER_UNIT = 3;
+
+/** Runs reads and unconditional writes on the lane of a store with one arena. */
+export class DirectPath {
+  readonly #lane: Lane;
+  readonly #clock: Clock;
+  readonly #inbox: Uint8Array;
+  readonly #outbox: Uint8Array;
+  /** The longest string or byte array that is certain to fit in the inbox after any key. */
+  readonly #maxValueLength: number;
+  readonly #valueAt: number;
+  readonly #stored: number;
+  readonly #miss: number;
+  readonly #needsClock: number;
+
+  constructor(store: Store, lane: Lane, clock: Clock) {
+    this.#lane = lane;
+    this.#clock = clock;
+    this.#inbox = lane.inbox();
+    this.#outbox = lane.outbox();
+    this.#maxValueLength = Math.floor(this.#inbox.length / MAX_BYTES_PER_UNIT) - MAX_KEY_BYTES;
+    this.#valueAt = store.constant('DIRECT_VALUE_AT');
+    this.#stored = store.constant('DIRECT_STORED');
+    this.#miss = store.constant('DIRECT_MISS');
+    this.#needsClock = store.constant('DIRECT_NEEDS_CLOCK');
+  }
+
+  /** Returns the value, undefined on a miss, or `USE_EXECUTOR`. `key` has passed `checkKey`. */
+  get(key: Key): unknown {
+    const keyBytes = this.#write(0, key);
+    if (keyBytes > MAX_KEY_BYTES) return USE_EXECUTOR;
+    let length = this.#lane.getDirect(keyBytes, NO_CLOCK);
+    if (length === this.#needsClock) length = this.#lane.getDirect(keyBytes, this.#clock.nowMs());
+    if (length < 0) return length === this.#miss ? undefined : USE_EXECUTOR;
+    const outbox = this.#outbox;
+    return decodeValue(outbox, this.#valueAt, this.#valueAt + length, outbox[0] as number);
+  }
+
+  /** Runs a SET from `setRequest`. Returns false, having stored nothing, if it cannot. */
+  set(request: Request): boolean {
+    const { flags = 0, key = '', value = '', encoding = ENCODING_RAW } = request;
+    if ((flags & ~FLAG_TTL) !== 0 || value.length > this.#maxValueLength) return false;
+    const keyBytes = this.#write(0, key);
+    if (keyBytes > MAX_KEY_BYTES) return false;
+    const length = this.#write(keyBytes, value) - keyBytes;
+    if (flags === 0) {
+      const result = this.#lane.setDirect(keyBytes, length, encoding, 0, NO_CLOCK);
+      if (result !== this.#needsClock) return result === this.#stored;
+    }
+    const ttlMs = request.ttlMs ?? 0;
+    const nowMs = this.#clock.nowMs();
+    return this.#lane.setDirect(keyBytes, length, encoding, ttlMs, nowMs) === this.#stored;
+  }
+
+  /** Writes to the inbox and returns the end offset. Throws for a lone surrogate. */
+  #write(at: number, data: string | Uint8Array): number {
+    if (typeof data === 'string') return writeText(this.#inbox, at, data);
+    this.#inbox.set(data, at);
+    return at + data.length;
+  }
+}
