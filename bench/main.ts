@@ -30,6 +30,7 @@ const BENCHES = [
   'scale',
   'limit',
   'arenas',
+  'embedded',
   'repair',
   'encryption',
   'load',
@@ -86,6 +87,7 @@ Examples:
   npm run bench                         micro, scale, load and http (about three minutes)
   npm run bench -- scale --rounds 5     only the thread scaling benchmark
   npm run bench -- limit                the core versus raw memory accesses (needs 5 GB)
+  npm run bench -- embedded --rounds 5  the in-process cache; also takes --baseline DIR
   npm run bench:peers                   compare with Redis, Valkey and memcached
   npm run bench -- peers --baseline DIR also compare with the Orlop build in DIR
   npm run bench -- load --json >rows.json`,
@@ -104,13 +106,14 @@ function needsServer(bench: Bench): boolean {
   return bench === 'load' || bench === 'http';
 }
 
-/** `micro` and `http` are imported lazily because they need development dependencies. */
+/** `micro`, `embedded` and `http` are imported lazily: they need development dependencies. */
 async function runOne(bench: Bench, settings: Settings, target?: Target): Promise<Row[]> {
   settings.print(`\n${bench}`);
   if (bench === 'micro') return (await import('./core/micro/main.js')).benchMicro(settings);
   if (bench === 'scale') return benchScale(settings);
   if (bench === 'limit') return benchAllLimits(settings);
   if (bench === 'arenas') return benchArenas(settings);
+  if (bench === 'embedded') return (await import('./embedded/main.js')).benchEmbedded(settings);
   if (bench === 'repair') return benchRepair(settings);
   if (bench === 'encryption') return benchEncryption(settings);
   if (bench === 'peers') return benchPeers(settings);

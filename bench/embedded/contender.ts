@@ -1,0 +1,90 @@
+/**
+ * A child process that measures one in-process cache. Each cache has its own process, so that it
+ * shares no heap, compiled code or type feedback with another.
+ */
+import { seededRandom } from '../../src/base/random.js';
+import { keyText, VALUE_BYTES } from '../lib/workload.js';
+
+/** Number of keys. All of them fit in the embedded cache's default memory. */
+const KEYS = 100_000;
+/** Passes of writes before measuring: enough to fill that memory, so that the cleaner runs. */
+const WARM_UP_PASSES = 6;
+
+/** What to measure. The response is CPU nanoseconds per call. */
+export interface Measurement {
+  readonly command: 'get' | 'set';
+  readonly order: 'sequential' | 'random';
+  readonly measuredMs: number;
+}
+
+interface StringCache {
+  get(key: string): unknown;
+  set(key: string, value: string): unknown;
+}
+
+/** `source` is `lru-cache`, or the URL of a build's embedded cache. */
+async function openCache(source: string): Promise<StringCache> {
+  if (source === 'lru-cache') {
+    const { LRUCache } = await import('lru-cache');
+    return new LRUCache<string, string>({ max: KEYS });
+  }
+  const { createCache } = (await import(source)) as { createCache(): StringCache };
+  return createCache();
+}
+
+/** A flat copy, like a string from a parser. Concatenation gives a rope, which is slower to read. */
+const flatten = (text: string): string => Buffer.from(text).toString();
+
+function shuffled(items: readonly string[]): string[] {
+  const random = seededRandom(1);
+  const ranked = items.map((item) => ({ item, rank: random.fraction() }));
+  return ranked.sort((a, b) => a.rank - b.rank).map(({ item }) => item);
+}
+
+const cache = await openCache(process.argv[2] ?? '');
+const sequential = Array.from({ length: KEYS }, (_, index) => flatten(keyText(index)));
+const orders = { sequential, random: shuffled(sequential) };
+/** The value of every key. It changes with each pass of writes, so that a lost write shows. */
+let current = '';
+let writePasses = 0;
+
+function setAll(keys: readonly string[]): void {
+  const value = flatten(String(++writePasses).padEnd(VALUE_BYTES, '.'));
+  for (let index = 0; index < keys.length; index++) {
+    if (!cache.set(keys[index] as string, value)) throw new Error(`${keys[index]} was not stored`);
+  }
+  current = value;
+}
+
+/** Checks only lengths: comparing the contents would cost a tenth as much as the call. */
+function getAll(keys: readonly string[]): void {
+  for (let index = 0; index < keys.length; index++) {
+    const value = cache.get(keys[index] as string) as string | undefined;
+    if (value?.length !== VALUE_BYTES) throw new Error(`${keys[index]} is missing or truncated`);
+  }
+}
+
+function verifyAll(): void {
+  const wrong = sequential.find((key) => cache.get(key) !== current);
+  if (wrong !== undefined) throw new Error(`${wrong} does not have the value last written`);
+}
+
+function measure({ command, order, measuredMs }: Measurement): number {
+  const runPass = command === 'get' ? getAll : setAll;
+  const start = process.cpuUsage();
+  let calls = 0;
+  let cpuUs = 0;
+  while (cpuUs < measuredMs * 1000) {
+    runPass(orders[order]);
+    calls += KEYS;
+    const { user, system } = process.cpuUsage(start);
+    cpuUs = user + system;
+  }
+  verifyAll();
+  return (cpuUs * 1000) / calls;
+}
+
+for (let pass = 0; pass < WARM_UP_PASSES; pass++) setAll(sequential);
+getAll(sequential);
+process.on('message', (measurement: Measurement) => process.send?.(measure(measurement)));
+process.send?.(0);
