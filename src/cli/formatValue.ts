@@ -1,4 +1,5 @@
 /** Formats values for terminals, pipes, files and JSON output. */
+import { toJsonText } from '../base/json.js';
 import { formatSize } from '../base/sizes.js';
 
 /** A value in JSON output. Bytes are serialized as base64 and bigints as strings. */
@@ -7,26 +8,12 @@ export interface JsonValue {
   readonly value: unknown;
 }
 
-/** A replacer receives the result of `toJSON`, so the original value is read from its holder. */
-function jsonReplacer(
-  this: Readonly<Record<string, unknown>>,
-  key: string,
-  serialized: unknown,
-): unknown {
-  const value = this[key];
-  if (typeof value === 'bigint') return value.toString();
-  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
-  if (value instanceof Set) return [...value];
-  if (value instanceof Map) return Object.fromEntries(value);
-  return serialized;
-}
-
 /** Control characters that `JSON.stringify` does not escape but some terminals interpret. */
 const BARE_CONTROLS = /[\x7f-\x9f]/g;
 
 /** Serializes any value to JSON that is safe to print on a terminal. */
 export function jsonText(value: unknown, indent = 0): string {
-  const text = JSON.stringify(value, jsonReplacer, indent) ?? 'null';
+  const text = toJsonText(value, indent);
   return text.replace(BARE_CONTROLS, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
 }
 

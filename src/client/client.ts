@@ -87,8 +87,8 @@ const IDEMPOTENT: CallPolicy = { level: LEVEL_ONE, idempotent: true };
 /**
  * A client for one node or a cluster; create it with `connect`. It reconnects automatically.
  *
- * Values are strings, `Uint8Array`s, or anything MessagePack can encode (JSON values, dates,
- * bigints, sets, typed arrays). `undefined` cannot be stored.
+ * Values are strings, bytes, JSON data, bigints, dates, maps, sets, regular expressions and typed
+ * arrays, nested in any way. Anything else is refused. Bytes are read as a `Buffer` in Node.js.
  *
  * Methods never throw synchronously. They reject with an `OrlopError`, whose `code` gives the cause
  * and whose `outcome` says whether a write may have been applied. Any call can fail with

@@ -30,3 +30,30 @@ export function copyBytes(bytes: Uint8Array, at = 0, end = bytes.length): Uint8A
   copy.set(bytes.subarray(at, end));
   return copy;
 }
+
+interface BufferClass {
+  alloc(length: number): Uint8Array;
+  from(buffer: ArrayBufferLike, at: number, length: number): Uint8Array;
+  isBuffer(value: unknown): boolean;
+}
+
+/** Undefined in browsers. */
+const NodeBuffer = (globalThis as { Buffer?: BufferClass }).Buffer;
+
+/** Whether `value` is a Node.js `Buffer`. */
+export function isBuffer(value: unknown): boolean {
+  return NodeBuffer?.isBuffer(value) === true;
+}
+
+/** A `Buffer` on the memory of `bytes`; in a browser, `bytes` itself. */
+export function asBuffer(bytes: Uint8Array): Uint8Array {
+  if (NodeBuffer === undefined || NodeBuffer.isBuffer(bytes)) return bytes;
+  return NodeBuffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** Like `copyBytes`, but into a `Buffer` where that exists. It is not part of Node's shared pool. */
+export function copyToBuffer(bytes: Uint8Array, at: number, end: number): Uint8Array {
+  const copy = NodeBuffer?.alloc(end - at) ?? new Uint8Array(end - at);
+  copy.set(bytes.subarray(at, end));
+  return copy;
+}

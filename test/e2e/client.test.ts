@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
+import { testValueProperties } from '../support/values.js';
 import { LISTENERS } from './support/listeners.js';
 import { startServer, type TestServer } from './support/server.js';
 
@@ -34,7 +35,7 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     const values = {
       text: 'hello, 語 😀',
       empty: '',
-      bytes: Uint8Array.of(0, 1, 255),
+      bytes: Buffer.of(0, 1, 255),
       nothing: null,
       number: 1.5,
       big: 2n ** 60n,
@@ -48,6 +49,8 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(await cache.get('missing')).toBeUndefined();
     expect(await cache.getWithMeta('missing')).toBeUndefined();
   });
+
+  testValueProperties(() => cache);
 
   test('getOrSet loads a missing value once for concurrent callers', async () => {
     let made = 0;

@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connect as connectClient } from '../../src/client/index.js';
+import { ENCODING_MSGPACK, OP_SET } from '../../src/protocol/wire.js';
 import { LISTENERS } from './support/listeners.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -105,6 +107,44 @@ describe.each(LISTENERS)('HTTP ($name)', ({ flags }) => {
     const read = await send(server, '/v1/keys/gr%C3%BC%C3%9Fe%2Fa+b');
     expect(read.headers['content-type']).toBe('text/plain; charset=utf-8');
     expect((await send(server, '/v1/keys/gr%C3%BC%C3%9Fe/a+b')).status).toBe(200);
+  });
+
+  it('returns a JSON body byte for byte, and a client reads it parsed', async () => {
+    const put = { method: 'PUT', headers: { 'content-type': 'application/json; charset=utf-8' } };
+    const body = '{ "name": "Zoë",\n  "price": 1.10, "id": 1e2 }\n';
+    expect((await send(server, '/v1/keys/json', { ...put, body })).status).toBe(204);
+    for (const invalid of ['', '{"name":', Buffer.from('"\xff"', 'latin1')]) {
+      expect((await send(server, '/v1/keys/json', { ...put, body: invalid })).status).toBe(400);
+    }
+    const read = await send(server, '/v1/keys/json');
+    expect([read.headers['content-type'], `${read.body}`]).toEqual(['application/json', body]);
+    const client = connectClient(server.url, { timeoutMs: 20_000 });
+    expect(await client.get('json')).toEqual({ name: 'Zoë', price: 1.1, id: 100 });
+    await client.close();
+  });
+
+  it('serves a structured value in the format that the request accepts', async () => {
+    const client = connectClient(server.url, { timeoutMs: 20_000 });
+    await client.set('user', { é: 1 });
+    await client.close();
+    const read = (accept: string, method = 'GET') =>
+      send(server, '/v1/keys/user', { method, headers: { accept } });
+    const json = await read('application/json');
+    expect(json.headers).toMatchObject({ 'content-type': 'application/json', vary: 'accept' });
+    expect(`${json.body}`).toBe('{"é":1}');
+    expect((await read('application/json', 'HEAD')).headers['content-length']).toBe('8');
+    const msgpack = await read('application/vnd.msgpack');
+    expect(msgpack.headers['content-type']).toBe('application/vnd.msgpack');
+    expect(msgpack.body.toString('hex')).toBe('81a2c3a901');
+  });
+
+  it('responds 406 if only JSON is accepted and the value is not valid MessagePack', async () => {
+    const socket = await RawSocket.connect(server.url);
+    const junk = { key: 'junk', value: Uint8Array.of(0xdc), encoding: ENCODING_MSGPACK };
+    await socket.request({ id: 1, opcode: OP_SET, ...junk });
+    await socket.close();
+    const read = await send(server, '/v1/keys/junk', { headers: { accept: 'application/json' } });
+    expect([read.status, errorCode(read)]).toEqual([406, 'NOT_ACCEPTABLE']);
   });
 
   it('accepts empty and maximum-size values, and rejects larger ones', async () => {

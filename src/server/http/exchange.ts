@@ -1,5 +1,6 @@
 /** The request headers that the server uses. An absent header is the empty string. */
 export interface RequestHeaders {
+  readonly accept: string;
   readonly authorization: string;
   readonly contentType: string;
   readonly contentLength: string;

@@ -1,10 +1,9 @@
 /**
- * Routes for `/v1/keys/{key}`: GET, HEAD, PUT and DELETE of raw bytes. Each becomes one wire
+ * Routes for `/v1/keys/{key}`: GET, HEAD, PUT and DELETE of one value. Each becomes one wire
  * protocol request and passes through the same pipeline, with the same permissions, as a WebSocket
  * request. An item's version is its entity tag.
  */
 
-import { isUtf8 } from 'node:buffer';
 import { parseDuration } from '../../base/durations.js';
 import { messageOf } from '../../base/errors.js';
 import type { Limits } from '../../pipeline/limits.js';
@@ -19,8 +18,6 @@ import { STATUS } from '../../protocol/status.js';
 import {
   ENCODING_MASK,
   ENCODING_MSGPACK,
-  ENCODING_RAW,
-  ENCODING_UTF8,
   FLAG_TTL,
   FLAG_WITH_META,
   LEVEL_ONE,
@@ -31,11 +28,12 @@ import {
   OP_SET,
 } from '../../protocol/wire.js';
 import { CLIENT } from '../../security/principal.js';
+import { representationOf, storedValueOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { parseCondition, type Rejection } from './preconditions.js';
-import { codeReply, methodNotAllowed, statusReply } from './replies.js';
+import { codeReply, errorReply, methodNotAllowed, statusReply } from './replies.js';
 
 export const KEYS_PATH = '/v1/keys/';
 
@@ -45,14 +43,11 @@ const KEEP_BYTES = 64 * 1024;
 /** Memory budget for the bodies being read on one thread, in multiples of the frame limit. */
 const BODY_BUDGET_FRAMES = 8;
 
-const CONTENT_TYPES: Readonly<Record<number, string>> = {
-  [ENCODING_RAW]: 'application/octet-stream',
-  [ENCODING_UTF8]: 'text/plain; charset=utf-8',
-  [ENCODING_MSGPACK]: 'application/vnd.msgpack',
-};
-
 /** Stops browsers from interpreting a stored value as a script or a page. */
 const NO_SNIFFING = ['x-content-type-options', 'nosniff'] as const;
+
+const NOT_CONVERTIBLE =
+  'the value is too large to convert to JSON, or is malformed; accept application/vnd.msgpack';
 
 export interface KeyRoutesDeps {
   readonly pipeline: Pipeline;
@@ -136,12 +131,10 @@ export class KeyRoutes {
     }
     const flags = condition.flags | FLAG_WITH_META | (ttlMs === undefined ? 0 : FLAG_TTL);
     const base = { ...condition, id: 0, opcode: OP_SET, key, ...(ttlMs ? { ttlMs } : {}), flags };
-    this.#collect(exchange, (value) => {
-      const text = /^text\/plain\b/i.test(exchange.headers.contentType);
-      if (text && !isUtf8(value)) {
-        return this.#reject(exchange, badRequest('a text/plain body must be UTF-8'));
-      }
-      const request = { ...base, value, encoding: text ? ENCODING_UTF8 : ENCODING_RAW };
+    this.#collect(exchange, (body) => {
+      const stored = storedValueOf(exchange.headers.contentType, body);
+      if ('status' in stored) return this.#reject(exchange, stored);
+      const request = { ...base, ...stored };
       this.#execute(call, request, (response) => writeReply(response, condition.flags));
     });
   }
@@ -286,13 +279,17 @@ function readReply(exchange: HttpExchange, response: ResponseReader): Reply {
   if (required !== undefined && !matchesStrongly(required, version)) {
     return statusReply('VERSION_MISMATCH');
   }
+  const { encoding } = response;
   const headers = metaHeaders(response);
+  if ((encoding & ENCODING_MASK) === ENCODING_MSGPACK) headers.push(['vary', 'accept']);
   const known = ifNoneMatch === '' ? undefined : parseEtags(ifNoneMatch);
   if (known !== undefined && matchesWeakly(known, version)) {
     return { status: 304, headers, body: '' };
   }
-  const type = CONTENT_TYPES[response.encoding & ENCODING_MASK] ?? 'application/octet-stream';
-  const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+  const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+  const representation = representationOf({ value, encoding }, exchange.headers.accept);
+  if (representation === undefined) return errorReply(406, 'NOT_ACCEPTABLE', NOT_CONVERTIBLE);
+  const { type, body } = representation;
   return { status: 200, headers: [['content-type', type], NO_SNIFFING, ...headers], body };
 }
 

@@ -31,7 +31,7 @@ async function check(client: Client): Promise<void> {
   expect(await client.get('key 7')).toBeUndefined();
   expect(await client.get('key 499')).toBe('value 499');
   expect(await client.get('object')).toEqual({ a: [1, 2, 3] });
-  expect(await client.get('bytes')).toEqual(Uint8Array.of(1, 2, 3));
+  expect(await client.get('bytes')).toEqual(Buffer.of(1, 2, 3));
   expect(await client.get('short')).toBeUndefined();
   const { ttlMs } = (await client.getWithMeta('long')) ?? {};
   expect(ttlMs).toBeGreaterThan(3_500_000);

@@ -10,6 +10,7 @@ import {
   TooLargeError,
   UnsafeIntegerError,
 } from '../../../src/embedded/index.js';
+import { testValueProperties } from '../../support/values.js';
 
 const START_MS = 1_750_000_000_000;
 const MIB = 1024 * 1024;
@@ -32,8 +33,8 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
       'text',
       '',
       'ünïcödé 鍵 🔑',
-      Uint8Array.from([0, 255, 128]),
-      new Uint8Array(0),
+      Buffer.from([0, 255, 128]),
+      Buffer.alloc(0),
       0,
       -1.5,
       12n ** 15n,
@@ -53,14 +54,28 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
     expect(cache.get('nothing')).toBeUndefined();
   });
 
+  testValueProperties(() => cache);
+
+  test('reports whether a key exists, and its remaining TTL', () => {
+    cache.set('lasting', null);
+    cache.set('brief', '', { ttl: '10s' });
+    nowMs += 4000;
+    const keys = ['lasting', 'brief', 'missing'];
+    expect(keys.map((key) => cache.has(key))).toEqual([true, true, false]);
+    expect(keys.map((key) => cache.ttl(key))).toEqual([Number.POSITIVE_INFINITY, 6000, undefined]);
+    nowMs += 6000;
+    expect([cache.has('brief'), cache.ttl('brief')]).toEqual([false, undefined]);
+    expect(() => cache.has('')).toThrow(InvalidArgumentError);
+  });
+
   test('copies values in and out', () => {
     const bytes = Uint8Array.from([1, 2, 3]);
     cache.set('bytes', bytes);
     bytes[0] = 9;
     const got = cache.get<Uint8Array>('bytes') as Uint8Array;
-    expect(got).toEqual(Uint8Array.from([1, 2, 3]));
+    expect(got).toEqual(Buffer.from([1, 2, 3]));
     got[1] = 9;
-    expect(cache.get('bytes')).toEqual(Uint8Array.from([1, 2, 3]));
+    expect(cache.get('bytes')).toEqual(Buffer.from([1, 2, 3]));
     expect(got.buffer).toBeInstanceOf(ArrayBuffer);
     cache.set('nested', { bytes: Uint8Array.from([4]) });
     const nested = cache.get<{ bytes: Uint8Array }>('nested');

@@ -96,7 +96,7 @@ describe('invalid arguments are rejected with a descriptive message', () => {
     ['empty key', () => getRequest('', false), /empty/],
     ['key of the wrong type', () => getRequest(5 as unknown as string, false), /string or a Uint8/],
     ['long key', () => getRequest('k'.repeat(65_536), false), /65535/],
-    ['undefined', () => setRequest('k', undefined, undefined, false), /cannot be undefined/],
+    ['undefined', () => setRequest('k', undefined, undefined, false), /it is undefined/],
     ['ttl 0', () => setRequest('k', 1, { ttl: 0 }, false), /at least 1 ms/],
     ['ttl NaN', () => setRequest('k', 1, { ttl: Number.NaN }, false), /at least 1 ms/],
     ['ttl below 0', () => touchRequest('k', -5, undefined), /at least 1 ms/],
@@ -174,7 +174,7 @@ describe('results', () => {
 
   test('get', () => {
     expect(readGet(responseWith(STATUS.OK, hit))).toBe('v');
-    expect(readGet(responseWith(STATUS.OK, { flags: 16 }))).toEqual(new Uint8Array(0));
+    expect(readGet(responseWith(STATUS.OK, { flags: 16 }))).toEqual(Buffer.alloc(0));
     expect(readGet(responseWith(STATUS.NOT_FOUND))).toBeUndefined();
     expect(() => readGet(responseWith(STATUS.BUSY))).toThrow(/try again/);
     const meta = responseWith(STATUS.OK, { ...hit, flags: 19, version: 5n, ttlMs: 7 });

@@ -1,9 +1,16 @@
+import { deepStrictEqual } from 'node:assert';
+import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { InvalidArgumentError, ValueError } from '../../../src/protocol/errors.js';
+import { MAX_VALUE_DEPTH } from '../../../src/protocol/packable.js';
 import { textBytes } from '../../../src/protocol/text.js';
 import { decodeValue, encodeValue, encodingOf } from '../../../src/protocol/value.js';
 import { ENCODING_MSGPACK, ENCODING_RAW, ENCODING_UTF8 } from '../../../src/protocol/wire.js';
+import { testValueProperties } from '../../support/values.js';
+
+// As in a browser. The tests of the client and the embedded cache use the native string decoder.
+vi.hoisted(() => vi.stubEnv('MSGPACKR_NATIVE_ACCELERATION_DISABLED', 'true'));
 
 function stored(value: unknown): { bytes: Uint8Array<ArrayBuffer>; encoding: number } {
   const encoding = encodingOf(value);
@@ -33,25 +40,19 @@ describe('values', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect(encodeValue(bytes)).toBe(bytes);
-        expect(roundTrip(bytes)).toEqual(Uint8Array.from(bytes));
+        expect(roundTrip(bytes)).toEqual(Buffer.from(bytes));
       }),
     );
     const buffer = roundTrip(Buffer.from('abc'));
     expect(encodingOf(Buffer.from('abc'))).toBe(ENCODING_RAW);
-    expect(Object.getPrototypeOf(buffer)).toBe(Uint8Array.prototype);
+    expect(Object.getPrototypeOf(buffer)).toBe(Buffer.prototype);
   });
 
-  test('JSON values round-trip', () => {
-    fc.assert(
-      fc.property(fc.jsonValue({ noUnicodeString: false }), (value) => {
-        fc.pre(typeof value !== 'string' && !JSON.stringify(value).includes('__proto__'));
-        expect(encodingOf(value)).toBe(ENCODING_MSGPACK);
-        // Neither MessagePack integers nor JSON have a negative zero.
-        expect(JSON.stringify(roundTrip(value))).toBe(JSON.stringify(value));
-      }),
-      { numRuns: 500 },
-    );
-  });
+  const memory = new Map<string, unknown>();
+  testValueProperties(() => ({
+    set: (key, value) => memory.set(key, roundTrip(value)),
+    get: (key) => memory.get(key),
+  }));
 
   test.each([
     [null],
@@ -62,6 +63,8 @@ describe('values', () => {
     [2n ** 63n],
     [-(2n ** 70n)],
     [new Date(5)],
+    [new Date(Number.NaN)],
+    [{ byDay: new Map([[new Date(0), 1]]) }],
     [[]],
     [{}],
     [{ a: [1, { b: null }], c: undefined }],
@@ -72,16 +75,60 @@ describe('values', () => {
     expect(roundTrip(value)).toEqual(value);
   });
 
-  test('a Map is decoded as a plain object', () => {
-    expect(roundTrip(new Map([['a', 1]]))).toEqual({ a: 1 });
-    expect(roundTrip(new Map([[7, 1]]))).toEqual({ 7: 1 });
-    expect(() => encodingOf(new Map([[new Date(5), 1]]))).toThrow(InvalidArgumentError);
+  test.each<[string, unknown, unknown]>([
+    ['negative zero', [-0], [0]],
+    ['a hole', Object.assign([], { 1: 'b' }), [undefined, 'b']],
+    ['an array with properties', /b/.exec('ab'), ['b']],
+    ['an object without a prototype', Object.assign(Object.create(null), { a: 1 }), { a: 1 }],
+    ['a symbol key', { [Symbol('s')]: 1 }, {}],
+    ['an object with toJSON', { url: new URL('http://a/') }, { url: 'http://a/' }],
+    ['the argument of toJSON', { name: { toJSON: (key: string) => key } }, { name: 'name' }],
+  ])('%s is simplified as JSON does', (_, value, expected) => {
+    deepStrictEqual(roundTrip(value), expected);
+  });
+
+  test('values of another realm round-trip', () => {
+    const source = '[{ a: [new Date(5)] }, new Map([[1, new Set([/x/g])]]), Float32Array.of(1)]';
+    const expected = [{ a: [new Date(5)] }, new Map([[1, new Set([/x/g])]]), Float32Array.of(1)];
+    deepStrictEqual(roundTrip(runInNewContext(source)), expected);
+  });
+
+  test('a getter runs once, and its error is reported with its path', () => {
+    let reads = 0;
+    const value = {
+      get count(): number {
+        if (++reads > 1) throw new Error('no connection');
+        return reads;
+      },
+    };
+    expect(roundTrip(value)).toEqual({ count: 1 });
+    expect(() => encodeValue([value])).toThrow('cannot store value[0].count: no connection');
+  });
+
+  test('the deepest accepted value can be read', () => {
+    let value: unknown = 1;
+    for (let depth = 0; depth < MAX_VALUE_DEPTH; depth++) value = new Map([[0, value]]);
+    expect(stored(roundTrip(value))).toEqual(stored(value));
+    expect(() => encodeValue([value])).toThrow(/…: it is nested more than 200 levels deep/);
+  });
+
+  test.each<[string, unknown]>([
+    ['81a16101', { a: 1 }],
+    ['810701', { 7: 1 }],
+    ['91c4026869', [Buffer.from('hi')]],
+    ['d4650093a9547970654572726f72a178d40000', new TypeError('x', { cause: undefined })],
+    ['d44d0091920102', new Map([[1, 2]])],
+    ['d44f009192a95f5f70726f746f5f5f01', JSON.parse('{"__proto__":1}')],
+    ['c9000000034a5b315d', [1]],
+  ])('the stored bytes %s stay readable', (hex, expected) => {
+    const bytes = Uint8Array.from(Buffer.from(hex, 'hex'));
+    deepStrictEqual(decodeValue(bytes, 0, bytes.length, ENCODING_MSGPACK), expected);
   });
 
   test('decoded values do not alias the source buffer, shared or not', () => {
     for (const value of [
-      Uint8Array.of(1, 2, 3),
-      { nested: Uint8Array.of(4, 5) },
+      Buffer.of(1, 2, 3),
+      { nested: Uint8Array.of(4, 5), buffer: Buffer.of(6) },
       'text of a value',
     ]) {
       const { bytes, encoding } = stored(value);
@@ -95,17 +142,20 @@ describe('values', () => {
     }
   });
 
-  test.each([[undefined], [() => 1], [Symbol('s')]])('%o is rejected', (value) => {
-    expect(() => encodingOf(value)).toThrow(InvalidArgumentError);
-  });
+  test.each([[undefined], [() => 1], [Symbol('s')], [{ toJSON() {} }]])(
+    '%o is rejected',
+    (value) => {
+      expect(() => encodeValue(value)).toThrow(InvalidArgumentError);
+    },
+  );
 
   test('promises and SharedArrayBuffers are rejected', () => {
     const withThen = (then: unknown): object => Object.fromEntries([['then', then]]);
     for (const thenable of [Promise.resolve('v'), withThen(() => 'v')]) {
-      expect(() => encodingOf(thenable)).toThrow(/await is missing/);
-      expect(() => encodingOf(thenable)).toThrow(InvalidArgumentError);
+      expect(() => encodeValue(thenable)).toThrow(/await is missing/);
+      expect(() => encodeValue(thenable)).toThrow(InvalidArgumentError);
     }
-    expect(() => encodingOf(new SharedArrayBuffer(8))).toThrow(InvalidArgumentError);
+    expect(() => encodeValue(new SharedArrayBuffer(8))).toThrow(InvalidArgumentError);
     expect(roundTrip(withThen('text'))).toEqual(withThen('text'));
   });
 
@@ -113,6 +163,9 @@ describe('values', () => {
     const cyclic: Record<string, unknown> = {};
     cyclic.self = cyclic;
     expect(() => encodeValue(cyclic)).toThrow(InvalidArgumentError);
+    expect(() => encodeValue([cyclic])).toThrow('value[0].self: it is a circular reference');
+    expect(() => encodeValue(new Array(2 ** 32 - 1))).toThrow(/sparse array/);
+    expect(() => encodeValue(new RegExp(String.fromCharCode(0xd800)))).toThrow(/lone surrogate/);
     expect(() => encodeValue([Symbol('s')])).toThrow(InvalidArgumentError);
     expect(roundTrip({ fine: 1 })).toEqual({ fine: 1 });
   });

@@ -14,6 +14,7 @@ import { RequestBody } from '../../http/requestBody.js';
 function headersOf(request: IncomingMessage): RequestHeaders {
   const { headers } = request;
   return {
+    accept: headers.accept ?? '',
     authorization: headers.authorization ?? '',
     contentType: headers['content-type'] ?? '',
     contentLength: headers['content-length'] ?? '',

@@ -14,6 +14,7 @@ import type { UwsRequest, UwsResponse } from './binding.js';
 
 function headersOf(request: UwsRequest): RequestHeaders {
   return {
+    accept: request.getHeader('accept'),
     authorization: request.getHeader('authorization'),
     contentType: request.getHeader('content-type'),
     contentLength: request.getHeader('content-length'),

@@ -80,6 +80,7 @@ describe('entity tags', () => {
 
 describe('preconditions of writes', () => {
   const headers = (ifMatch: string, ifNoneMatch: string) => ({
+    accept: '',
     authorization: '',
     contentType: '',
     contentLength: '',

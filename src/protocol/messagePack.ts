@@ -1,0 +1,108 @@
+/**
+ * MessagePack through msgpackr, with three extension types for what msgpackr would change silently.
+ * `docs/internals/protocol.md` specifies them. Values must pass `toPackable` before `pack`.
+ */
+import { addExtension, Packr } from 'msgpackr';
+import { asBuffer, copyBytes, isShared } from './bytes.js';
+import { readText, textBytes } from './text.js';
+
+const EXTENSION_JSON = 0x4a;
+const EXTENSION_MAP = 0x4d;
+const EXTENSION_OBJECT = 0x4f;
+
+/** MessagePack's "ext 32" header: this byte, the length as a big-endian u32, and the type. */
+const EXT_32 = 0xc9;
+const EXT_32_HEADER_BYTES = 6;
+
+type Entries = readonly (readonly [key: unknown, value: unknown])[];
+
+/** A string that is stored as JSON text, because it would not survive as a MessagePack string. */
+export class EscapedString {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/** The entries of a `Map`. A MessagePack map is decoded as a plain object. */
+export class MapEntries {
+  readonly entries: Entries;
+
+  constructor(entries: Entries) {
+    this.entries = entries;
+  }
+}
+
+/** The entries of a plain object that has a key which would not survive in a MessagePack map. */
+export class ObjectEntries {
+  readonly entries: Entries;
+
+  constructor(entries: Entries) {
+    this.entries = entries;
+  }
+}
+
+// msgpackr's extensions are global, so these name only our own classes and never `Map` itself.
+addExtension({
+  Class: EscapedString,
+  type: EXTENSION_JSON,
+  pack: ({ text }: EscapedString) => textBytes(JSON.stringify(text)),
+  unpack: (bytes: Uint8Array): unknown => JSON.parse(readText(bytes)),
+});
+addExtension({
+  Class: MapEntries,
+  type: EXTENSION_MAP,
+  write: ({ entries }: MapEntries) => entries,
+  read: (entries: Entries) => new Map(entries),
+});
+addExtension({
+  Class: ObjectEntries,
+  type: EXTENSION_OBJECT,
+  write: ({ entries }: ObjectEntries) => entries,
+  // Like JSON.parse, this defines `__proto__` as an own property and leaves the prototype alone.
+  read: (entries: Entries): unknown => Object.fromEntries(entries.map(checkKeyIsString)),
+});
+
+/** Converting any other key to a string could take unbounded time. */
+function checkKeyIsString([key, value]: Entries[number]): [string, unknown] {
+  if (typeof key !== 'string') throw new TypeError('an object key is not a string');
+  return [key, value];
+}
+
+const packr = new Packr({
+  useRecords: false,
+  variableMapSize: true,
+  moreTypes: true,
+  structuredClone: false,
+  copyBuffers: true,
+  useToJSON: false,
+});
+
+/** Encodes a result of `toPackable`. */
+export function pack(packable: unknown): Uint8Array {
+  return packr.pack(packable);
+}
+
+/** Decodes `bytes[at, end)` into newly allocated memory. Throws if they are not MessagePack. */
+export function unpack(bytes: Uint8Array, at: number, end: number): unknown {
+  const source = isShared(bytes) ? copyBytes(bytes, at, end) : bytes.subarray(at, end);
+  // msgpackr gives nested bytes the class of its source.
+  return packr.unpack(asBuffer(source));
+}
+
+/** Wraps a JSON document, byte for byte, as MessagePack that decodes to the parsed document. */
+export function wrapJson(document: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(EXT_32_HEADER_BYTES + document.length);
+  bytes[0] = EXT_32;
+  new DataView(bytes.buffer).setUint32(1, document.length);
+  bytes[EXT_32_HEADER_BYTES - 1] = EXTENSION_JSON;
+  bytes.set(document, EXT_32_HEADER_BYTES);
+  return bytes;
+}
+
+/** A view of the document inside a result of `wrapJson`; undefined for other MessagePack. */
+export function unwrapJson(bytes: Uint8Array): Uint8Array | undefined {
+  const isJson = bytes[0] === EXT_32 && bytes[EXT_32_HEADER_BYTES - 1] === EXTENSION_JSON;
+  return isJson ? bytes.subarray(EXT_32_HEADER_BYTES) : undefined;
+}

@@ -1,0 +1,213 @@
+/**
+ * Decides which values can be stored: those that come back as they went in. The rules are in
+ * `docs/guides/client.md`. A MessagePack encoder accepts almost anything and drops what it does not
+ * understand, so every value is first copied into a tree of types that are known to survive. The
+ * copy also means that each getter and `toJSON` method runs once.
+ *
+ * Built-in types are recognized by name, not with `instanceof`, because test runners such as Jest
+ * create values in several realms.
+ */
+import { messageOf } from '../base/errors.js';
+import { isBuffer } from './bytes.js';
+import { InvalidArgumentError } from './errors.js';
+import { EscapedString, MapEntries, ObjectEntries } from './messagePack.js';
+
+/** The deepest nesting of objects. It leaves msgpackr, which is recursive, ample stack. */
+export const MAX_VALUE_DEPTH = 200;
+
+/** Holes cost no memory in a sparse array, but they do in its copy. */
+const MAX_SPARSE_LENGTH = 2 ** 20;
+
+/** The most steps of a path that an error message shows. */
+const SHOWN_STEPS = 20;
+
+/** UTF-8 cannot encode a lone surrogate, and msgpackr may drop a leading byte order mark. */
+const NEEDS_ESCAPING = /^\ufeff|\p{Surrogate}/u;
+
+const IDENTIFIER = /^[A-Za-z_$][\w$]*$/;
+
+type ViewClass = new (buffer: ArrayBuffer) => ArrayBufferView;
+
+const VIEW_CLASSES: ReadonlyMap<string, ViewClass> = new Map(
+  Object.entries({
+    Int8Array,
+    Uint8Array,
+    Uint8ClampedArray,
+    Int16Array,
+    Uint16Array,
+    Int32Array,
+    Uint32Array,
+    Float32Array,
+    Float64Array,
+    BigInt64Array,
+    BigUint64Array,
+    DataView,
+  }),
+);
+
+/** A property name, an array index, or the position of a member of a `Map` or `Set`. */
+type Step = string | number | { readonly of: 'keys' | 'values'; readonly index: number };
+
+function formatStep(step: Step): string {
+  if (typeof step === 'object') return `.${step.of}()[${step.index}]`;
+  const isName = typeof step === 'string' && IDENTIFIER.test(step);
+  return isName ? `.${step}` : `[${JSON.stringify(step)}]`;
+}
+
+/** The built-in type of an object, such as `Map`; `Object` for an instance of an ordinary class. */
+function tagOf(value: object): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1);
+}
+
+/** The name of an object's class; `Object` for a plain object, with or without a prototype. */
+function classOf(value: object): string {
+  const prototype: object | null = Object.getPrototypeOf(value);
+  if (prototype === Object.prototype || prototype === null) return 'Object';
+  if (Object.getPrototypeOf(prototype) === null) return 'Object';
+  const name = Object.hasOwn(prototype, 'constructor') ? prototype.constructor?.name : undefined;
+  return name && name !== 'Object' ? name : 'an unnamed class';
+}
+
+function copyBuffer(buffer: ArrayBufferLike, at: number, length: number): ArrayBuffer {
+  return new Uint8Array(buffer, at, length).slice().buffer;
+}
+
+/** One traversal of a value. After an exception, `path` leads to the part that caused it. */
+class Traversal {
+  readonly #steps: Step[] = [];
+  readonly #ancestors: object[] = [];
+
+  get path(): string {
+    const shown = this.#steps.slice(0, SHOWN_STEPS).map(formatStep).join('');
+    return `value${shown}${this.#steps.length > SHOWN_STEPS ? '…' : ''}`;
+  }
+
+  copy(value: unknown, useToJson = true): unknown {
+    if (typeof value === 'string') {
+      return NEEDS_ESCAPING.test(value) ? new EscapedString(value) : value;
+    }
+    if (typeof value === 'function' || typeof value === 'symbol') {
+      throw new TypeError(`it is a ${typeof value}`);
+    }
+    if (typeof value !== 'object' || value === null) return value;
+    if (ArrayBuffer.isView(value)) return copyView(value);
+    const { then, toJSON } = value as { readonly then?: unknown; readonly toJSON?: unknown };
+    if (typeof then === 'function') throw new TypeError('it is a promise; an await is missing');
+    if (useToJson && typeof toJSON === 'function' && classOf(value) !== 'Date') {
+      const step = this.#steps.at(-1) ?? '';
+      return this.copy(toJSON.call(value, typeof step === 'object' ? '' : String(step)), false);
+    }
+    if (this.#ancestors.includes(value)) throw new TypeError('it is a circular reference');
+    if (this.#ancestors.push(value) > MAX_VALUE_DEPTH) {
+      throw new RangeError(`it is nested more than ${MAX_VALUE_DEPTH} levels deep`);
+    }
+    const copy = Array.isArray(value) ? this.#copyArray(value) : this.#copyInstance(value);
+    this.#ancestors.pop();
+    return copy;
+  }
+
+  #copyAt(step: Step, value: unknown): unknown {
+    this.#steps.push(step);
+    const copy = this.copy(value);
+    this.#steps.pop();
+    return copy;
+  }
+
+  /** Reads the property after stepping into it, so that the path names a getter that throws. */
+  #copyProperty(holder: object, key: string | number): unknown {
+    this.#steps.push(key);
+    const copy = this.copy((holder as Record<string | number, unknown>)[key]);
+    this.#steps.pop();
+    return copy;
+  }
+
+  #copyArray(array: readonly unknown[]): unknown[] {
+    const { length } = array;
+    const copy: unknown[] = [];
+    for (let index = 0; index < length; index++) {
+      if (length > MAX_SPARSE_LENGTH && !(index in array)) {
+        throw new RangeError(`it is a sparse array of length ${length}; use a Map`);
+      }
+      copy.push(this.#copyProperty(array, index));
+    }
+    return copy;
+  }
+
+  #copyInstance(value: object): unknown {
+    const name = classOf(value);
+    if (name === 'Object') return this.#copyObject(value);
+    // A class of the application may share a name with a built-in one, or extend it.
+    switch (name === tagOf(value) ? name : undefined) {
+      case 'Date':
+        return new Date((value as Date).getTime());
+      case 'Map':
+        return this.#copyMap(value as ReadonlyMap<unknown, unknown>);
+      case 'Set':
+        return new Set(
+          Array.from(value as ReadonlySet<unknown>, (member, index) =>
+            this.#copyAt({ of: 'values', index }, member),
+          ),
+        );
+      case 'RegExp':
+        return copyRegExp(value as RegExp);
+      case 'ArrayBuffer':
+        return copyBuffer(value as ArrayBuffer, 0, (value as ArrayBuffer).byteLength);
+      default:
+        throw new TypeError(
+          `it is an instance of ${name}; convert it to plain data, or give it a toJSON method`,
+        );
+    }
+  }
+
+  #copyObject(object: object): unknown {
+    const keys = Object.keys(object);
+    // msgpackr renames `__proto__` when decoding.
+    if (keys.some((key) => key === '__proto__' || NEEDS_ESCAPING.test(key))) {
+      return new ObjectEntries(
+        keys.map((key) => [this.copy(key), this.#copyProperty(object, key)]),
+      );
+    }
+    const copy: Record<string, unknown> = {};
+    for (const key of keys) copy[key] = this.#copyProperty(object, key);
+    return copy;
+  }
+
+  #copyMap(map: ReadonlyMap<unknown, unknown>): MapEntries {
+    return new MapEntries(
+      Array.from(map, ([key, value], index) => [
+        this.#copyAt({ of: 'keys', index }, key),
+        this.#copyAt({ of: 'values', index }, value),
+      ]),
+    );
+  }
+}
+
+function copyRegExp({ source, flags }: RegExp): RegExp {
+  if (!NEEDS_ESCAPING.test(source)) return new RegExp(source, flags);
+  throw new TypeError('its pattern has a lone surrogate or a byte order mark; write it as \\uXXXX');
+}
+
+function copyView(view: ArrayBufferView): ArrayBufferView {
+  if (isBuffer(view)) return view;
+  const tag = tagOf(view);
+  const View = VIEW_CLASSES.get(tag);
+  if (View === undefined) throw new TypeError(`it is a ${tag}, which has no encoding`);
+  return new View(copyBuffer(view.buffer, view.byteOffset, view.byteLength));
+}
+
+/**
+ * Copies a value for `pack`. Throws `InvalidArgumentError`, naming the path, if a part of it would
+ * not come back as it is, or if a getter or `toJSON` method throws.
+ */
+export function toPackable(value: unknown): unknown {
+  const traversal = new Traversal();
+  try {
+    const packable = traversal.copy(value);
+    if (packable === undefined) throw new TypeError('it is undefined, which stands for a miss');
+    return packable;
+  } catch (cause) {
+    throw new InvalidArgumentError(`cannot store ${traversal.path}: ${messageOf(cause)}`, {
+      cause,
+    });
+  }
+}
