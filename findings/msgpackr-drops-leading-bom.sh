@@ -17,7 +17,8 @@ import { pack, unpack } from 'msgpackr';
 for (const bytes of [64, 65]) {
   const text = '\ufeff' + 'x'.repeat(bytes - 3);
   const back = unpack(pack(text));
-  console.log(bytes + ' bytes:', back === text ? 'kept' : back === text.slice(1) ? 'dropped' : back);
+  const change = back === text.slice(1) ? 'dropped' : back;
+  console.log(bytes + ' bytes:', back === text ? 'kept' : change);
 }")
 echo "$seen"
 [ "$seen" = "64 bytes: kept

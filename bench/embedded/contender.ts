@@ -32,7 +32,7 @@ async function openCache(source: string): Promise<StringCache> {
   return createCache();
 }
 
-/** A flat copy, like a string from a parser. Concatenation gives a rope, which is slower to read. */
+/** A flat copy, like a string from a parser. Concatenation gives a rope, which reads slower. */
 const flatten = (text: string): string => Buffer.from(text).toString();
 
 function shuffled(items: readonly string[]): string[] {

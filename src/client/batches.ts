@@ -7,7 +7,7 @@ import type { Request } from '../protocol/request.js';
 import { checkKey, delRequest, getRequest, setRequest } from '../protocol/requestBuilders.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { readApplied, readGet } from '../protocol/results.js';
-import { encodingOf } from '../protocol/value.js';
+import { checkValue } from '../protocol/value.js';
 import type { Batch } from './batchCall.js';
 
 type Entry = readonly [Key, unknown];
@@ -92,7 +92,7 @@ class WriteBatch<T> implements Batch<number> {
 
 /** Stores many values under the same options. */
 export function setBatch(entries: Iterable<Entry>, options?: SetOptions): Batch<number> {
-  const list = validateAll(entries, ([key, value]) => checkKey(key) && encodingOf(value));
+  const list = validateAll(entries, ([key, value]) => checkKey(key) && checkValue(value));
   const requestOf = ([key, value]: Entry): Request => setRequest(key, value, options, false);
   return new WriteBatch(list, ([key]) => key, requestOf);
 }

@@ -51,7 +51,7 @@ export function asBuffer(bytes: Uint8Array): Uint8Array {
   return NodeBuffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Like `copyBytes`, but into a `Buffer` where that exists. It is not part of Node's shared pool. */
+/** Like `copyBytes`, but into a `Buffer` where that exists. It does not use Node's pool. */
 export function copyToBuffer(bytes: Uint8Array, at: number, end: number): Uint8Array {
   const copy = NodeBuffer?.alloc(end - at) ?? new Uint8Array(end - at);
   copy.set(bytes.subarray(at, end));

@@ -19,6 +19,11 @@ export function encodingOf(value: unknown): number {
   return value instanceof Uint8Array ? ENCODING_RAW : ENCODING_MSGPACK;
 }
 
+/** Throws `InvalidArgumentError` if a structured value would be refused, without encoding it. */
+export function checkValue(value: unknown): void {
+  if (encodingOf(value) === ENCODING_MSGPACK) toPackable(value);
+}
+
 function encodeStructured(value: unknown): Uint8Array {
   const packable = toPackable(value);
   try {

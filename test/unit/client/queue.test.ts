@@ -161,6 +161,7 @@ describe('a batch', () => {
     const good = Array.from({ length: 5000 }, (_, i) => [`${i}`, i] as const);
     const results = [
       track(client.setMany([...good, ['bad', undefined]])),
+      track(client.setMany([...good, ['bad', { user: Promise.resolve('Ada') }]])),
       track(client.delMany([...good.map(([key]) => key), ''])),
     ];
     await env.tick();
