@@ -21,9 +21,7 @@ const UNITS: Readonly<Record<string, number>> = {
 const DURATION = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/;
 
 function throwInvalid(text: string | number): never {
-  throw new InputError(
-    `"${text}" is not a duration: expected milliseconds or a value like 250ms, 10s, 5m, 2h, 7d`,
-  );
+  throw new InputError(`"${text}" is not a duration: expected a value like 250ms, 10s, 5m, 2h, 7d`);
 }
 
 /** Parses a duration to milliseconds; a bare number is milliseconds. Throws `InputError`. */
@@ -34,6 +32,18 @@ export function parseDuration(text: string | number): number {
   const durationMs = Math.round(Number(match[1]) * unit);
   if (!Number.isSafeInteger(durationMs)) throwInvalid(text);
   return durationMs;
+}
+
+/**
+ * Like `parseDuration`, but text other than `0` needs a unit: most commands and configuration files
+ * take `10` as seconds, so milliseconds would be a silent surprise.
+ */
+export function parseDurationWithUnit(text: string): number {
+  const bare = text.trim();
+  if (/^[\d.]+$/.test(bare) && Number(bare) > 0) {
+    throw new InputError(`the duration "${bare}" needs a unit, such as ${bare}s or ${bare}ms`);
+  }
+  return parseDuration(text);
 }
 
 const STEPS: readonly (readonly [number, string])[] = [

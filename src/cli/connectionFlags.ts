@@ -1,6 +1,6 @@
 /** Flags shared by all commands that connect to a node: address, token, timeout and consistency. */
 import { type Command, Option } from 'commander';
-import { parseDuration } from '../base/durations.js';
+import { parseDurationWithUnit } from '../base/durations.js';
 import { InputError } from '../base/errors.js';
 import { readTokenFile } from '../config/readFile.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
@@ -75,7 +75,7 @@ function resolveToken(flags: ConnectionFlags, context: Context): string | undefi
 
 /** Resolves connection options from flags and the environment. Throws `InputError`. */
 export function resolveConnection(flags: ConnectionFlags, context: Context): ConnectionOptions {
-  const timeoutMs = parseDuration(flags.timeout);
+  const timeoutMs = parseDurationWithUnit(flags.timeout);
   if (timeoutMs < 1) throw new InputError('--timeout must be at least 1ms');
   const addresses = flags.url ?? variable(context, 'ORLOP_URL') ?? DEFAULT_URL;
   const urls = addresses.split(',').map((url) => url.trim());

@@ -1,4 +1,5 @@
-/** Parses integer arguments. Errors are `InputError`s that refer to the argument by `label`. */
+/** Parses numeric arguments. Errors are `InputError`s that refer to the argument by `label`. */
+import { parseDurationWithUnit } from '../base/durations.js';
 import { InputError } from '../base/errors.js';
 
 export function parseInteger(text: string, label: string): bigint {
@@ -11,6 +12,12 @@ export function parseCount(text: string, label: string, max: number): number {
   const count = parseInteger(text, label);
   if (count >= 1n && count <= BigInt(max)) return Number(count);
   throw new InputError(`${label} must be from 1 to ${max}, got ${text}`);
+}
+
+/** Parses the `--ttl` flag to milliseconds, or Infinity for `never`. */
+export function parseTtlFlag(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  return text === 'never' ? Number.POSITIVE_INFINITY : parseDurationWithUnit(text);
 }
 
 export function parseVersion(text: string | undefined): bigint | undefined {

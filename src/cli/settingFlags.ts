@@ -1,7 +1,7 @@
 /** Exposes the settings table as command-line flags. */
 import { type Command, Help, Option } from 'commander';
 import type { Flags } from '../config/layers.js';
-import { environmentVariable } from '../config/layers.js';
+import { environmentVariable, toCamelCase } from '../config/layers.js';
 import { formatSettings, type LoadedConfig, loadConfig } from '../config/load.js';
 import { getSetting, SETTING_NAMES, type SettingName } from '../config/settings.js';
 import type { Context } from './context.js';
@@ -41,15 +41,11 @@ export function addSettingFlags(command: Command): Command {
   return command.option('--config <file>', 'YAML configuration file [ORLOP_CONFIG]');
 }
 
-/** Commander stores `--max-value` as `maxValue`. */
-function toCamelCase(name: string): string {
-  return name.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
-}
-
 /** Extracts the settings from parsed flags, keyed by setting name. */
 export function extractSettings(options: SettingFlags): Record<string, string> {
   const flags: Record<string, string> = {};
   for (const name of SETTING_NAMES) {
+    // Commander stores `--max-value` as `maxValue`.
     const value = options[toCamelCase(name)];
     if (value !== undefined) flags[name] = value;
   }

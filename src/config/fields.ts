@@ -1,9 +1,10 @@
 /**
  * Building blocks of the settings table: the row type, and schemas for the value types. Each schema
  * accepts text, as given by flags, the environment or a YAML file, and yields the base unit.
+ * A program may also pass a number in that unit.
  */
 import { z } from 'zod';
-import { formatDuration, parseDuration } from '../base/durations.js';
+import { formatDuration, parseDuration, parseDurationWithUnit } from '../base/durations.js';
 import { messageOf } from '../base/errors.js';
 import { formatSize, parseSize } from '../base/sizes.js';
 import type { Machine } from './machine.js';
@@ -24,10 +25,12 @@ export interface Setting<Value> {
 }
 
 type Format = (value: number) => string;
-type Parse = (text: string) => number;
+type Parse = (text: string | number) => number;
 
 function rangeField(parse: Parse, format: Format, min: number, max: number) {
-  return z.string({ error: 'must be a single value' }).transform((text, context) => {
+  const isSingle = (raw: unknown): boolean => typeof raw === 'string' || typeof raw === 'number';
+  const single = z.custom<string | number>(isSingle, { error: 'must be a single value' });
+  return single.transform((text, context) => {
     try {
       const value = parse(text);
       if (value >= min && value <= max) return value;
@@ -40,8 +43,8 @@ function rangeField(parse: Parse, format: Format, min: number, max: number) {
   });
 }
 
-function parseInteger(text: string): number {
-  if (/^\s*\d{1,15}\s*$/.test(text)) return Number(text);
+function parseInteger(text: string | number): number {
+  if (/^\s*\d{1,15}\s*$/.test(String(text))) return Number(text);
   throw new Error(`"${text}" is not an integer`);
 }
 
@@ -54,8 +57,8 @@ const TIER = /^ssd:(.+)$/;
 
 /** A tier such as `ssd:10gb`, from `min` to `max` bytes. */
 export function tierField(min: number, max: number) {
-  const parse = (text: string): number => {
-    const size = TIER.exec(text.trim())?.[1];
+  const parse: Parse = (text) => {
+    const size = TIER.exec(String(text).trim())?.[1];
     if (size !== undefined) return parseSize(size);
     throw new Error(`"${text}" is not a tier: expected a value like ssd:10gb`);
   };
@@ -63,7 +66,9 @@ export function tierField(min: number, max: number) {
 }
 
 export function durationField(minMs: number, maxMs: number) {
-  return rangeField(parseDuration, formatDuration, minMs, maxMs);
+  const parse: Parse = (text) =>
+    typeof text === 'number' ? parseDuration(text) : parseDurationWithUnit(text);
+  return rangeField(parse, formatDuration, minMs, maxMs);
 }
 
 export function integerField(min: number, max: number) {

@@ -8,7 +8,7 @@ import type * as Yaml from 'yaml';
 import { InputError } from '../base/errors.js';
 import { didYouMean } from '../base/suggestion.js';
 import { readFile } from './readFile.js';
-import { SETTING_NAMES, type SettingName } from './settings.js';
+import { SETTING_NAMES, type SettingName, type Values } from './settings.js';
 
 /** Sources of a value, in order of precedence. */
 export const ORIGINS = ['flag', 'environment', 'file', 'default'] as const;
@@ -29,21 +29,38 @@ export interface RawSetting {
 /** The settings given by one source, by name. */
 export type Layer = ReadonlyMap<string, RawSetting>;
 
-/** Raw flag values by setting name, without the leading dashes. */
-export type Flags = Readonly<Partial<Record<SettingName, string>>>;
+type CamelCase<Name extends string> = Name extends `${infer First}-${infer Rest}`
+  ? `${First}${Capitalize<CamelCase<Rest>>}`
+  : Name;
+
+/**
+ * Raw values by setting name, as `max-value` or `maxValue`. A numeric setting also takes a number:
+ * bytes for a size, milliseconds for a duration.
+ */
+export type Flags = {
+  readonly [Name in SettingName as Name | CamelCase<Name>]?:
+    | string
+    | Extract<Values[Name], number>
+    | undefined;
+};
+
+/** `maxValue` for `max-value`. */
+export function toCamelCase(name: string): string {
+  return name.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
+}
 
 /** Settings from the command line or a calling program. Throws `InputError`. */
 export function flagLayer(flags: Flags): Layer {
-  // Programmatic callers can pass keys that the type checker did not see.
-  const unknownName = Object.keys(flags).find((key) => !SETTING_NAMES.some((name) => name === key));
-  if (unknownName !== undefined) {
-    const hint = didYouMean(unknownName, SETTING_NAMES);
-    throw new InputError(`unknown setting "${unknownName}"${hint}`);
-  }
   const layer = new Map<string, RawSetting>();
-  for (const name of SETTING_NAMES) {
-    const value = flags[name];
+  for (const [key, value] of Object.entries(flags)) {
+    const name = SETTING_NAMES.find((known) => known === key || toCamelCase(known) === key);
+    // Programmatic callers can pass keys that the type checker did not see.
+    if (name === undefined) {
+      const names = /[A-Z]/.test(key) ? SETTING_NAMES.map(toCamelCase) : SETTING_NAMES;
+      throw new InputError(`unknown setting "${key}"${didYouMean(key, names)}`);
+    }
     if (value === undefined) continue;
+    if (layer.has(name)) throw new InputError(`set ${name} or ${toCamelCase(name)}, not both`);
     layer.set(name, { value, origin: { kind: 'flag', label: `flag --${name}` } });
   }
   return layer;

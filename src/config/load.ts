@@ -208,7 +208,11 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   return { config: toConfig(complete), settings };
 }
 
-/** The default configuration with `flags` applied, for starting a node programmatically. */
+/**
+ * The default configuration with `flags` applied, for starting a node programmatically:
+ * `{ port: 0, maxValue: '1mb' }`. A number is bytes for a size and milliseconds for a duration.
+ * Throws `InputError` for an unknown setting or an invalid value.
+ */
 export function configFromFlags(flags: Flags = {}): Config {
   return loadConfig({ flags }).config;
 }

@@ -324,6 +324,17 @@ describe('help', () => {
     expect(await run(['--version'])).toMatchObject({ code: 0, stdout: `${VERSION}\n` });
   });
 
+  slowTest.each([
+    ['set', 'unitless', 'x', '--ttl', '10'],
+    ['incr', 'unitless', '--ttl', '10'],
+    ['touch', 'unitless', '--ttl', '10'],
+    ['get', 'unitless', '--timeout', '10'],
+  ])('%s rejects a duration without a unit', async (...args) => {
+    const { code, stderr } = await run(args);
+    expect(code).toBe(2);
+    expect(stderr).toContain('needs a unit, such as 10s');
+  });
+
   slowTest('reports usage errors as JSON with --json', async () => {
     const wrong = [['get', 'x', '--tttl', '5'], ['get'], ['gett', 'x'], ['clear'], ['cluster']];
     for (const args of wrong) {

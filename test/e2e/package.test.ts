@@ -14,7 +14,7 @@ import { attachCache, createCache, type CacheHandle } from 'orlop/embedded';
 import { configFromFlags, startNode } from 'orlop/server';
 
 export async function use(options: ClientOptions, handle: CacheHandle): Promise<string[]> {
-  const node = await startNode(configFromFlags({ port: '0' }));
+  const node = await startNode(configFromFlags({ port: 0, maxValue: '1mb' }));
   const client: Client = connect(\`ws://127.0.0.1:\${node.port}\`, options);
   const item: Meta<{ name: string }> | undefined = await client.getWithMeta('user');
   const visits: number = await client.incr('visits');
@@ -99,7 +99,7 @@ describe('the package', () => {
       import { createCache } from 'orlop/embedded';
       import { configFromFlags, startNode } from 'orlop/server';
 
-      const config = configFromFlags({ port: '0', memory: '64mb', 'log-level': 'silent' });
+      const config = configFromFlags({ port: 0, memory: '64mb', logLevel: 'silent' });
       const node = await startNode(config);
       const cache = connect('ws://127.0.0.1:' + node.port);
       await cache.set('user:7', { name: 'Ada' }, { ttl: '10m' });

@@ -8,7 +8,7 @@ import {
 import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
-import { parseInteger } from '../numbers.js';
+import { parseInteger, parseTtlFlag } from '../numbers.js';
 import { withClient } from '../withClient.js';
 
 interface IncrFlags extends ConnectionFlags {
@@ -28,7 +28,8 @@ async function incr(key: string, by: string, flags: IncrFlags, shell: Shell): Pr
   const delta = parseInteger(by, 'the increment');
   const initial =
     flags.initial === undefined ? undefined : parseInteger(flags.initial, '--initial');
-  const { ttl, ifPresent } = flags;
+  const ttl = parseTtlFlag(flags.ttl);
+  const { ifPresent } = flags;
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
     const value = await client.incr(key, delta, { initial, ttl, ifPresent });
     if (flags.json) print(shell, jsonText({ key, value: value ?? null }));

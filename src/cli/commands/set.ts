@@ -11,7 +11,7 @@ import {
 import { type Input, print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
-import { parseVersion } from '../numbers.js';
+import { parseTtlFlag, parseVersion } from '../numbers.js';
 import { withClient } from '../withClient.js';
 
 interface SetFlags extends ConnectionFlags {
@@ -76,7 +76,7 @@ function convertValue(bytes: Buffer, as: string): unknown {
 
 function toSetOptions(flags: SetFlags): SetOptions {
   return {
-    ttl: flags.ttl,
+    ttl: parseTtlFlag(flags.ttl),
     keepTtl: flags.keepTtl,
     ifAbsent: flags.ifAbsent,
     ifPresent: flags.ifPresent,
@@ -90,10 +90,11 @@ async function set(
   flags: SetFlags,
   shell: Shell,
 ): Promise<void> {
+  const options = toSetOptions(flags);
   const { bytes, as } = await readValue(argument, flags, shell);
   const value = convertValue(bytes, flags.as ?? as);
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    const result = await client.setWithMeta(key, value, toSetOptions(flags));
+    const result = await client.setWithMeta(key, value, options);
     const { stored, reason, version, ttlMs = null } = result;
     if (flags.json) print(shell, jsonText({ key, stored, reason, version, ttl_ms: ttlMs }));
     else if (reason !== undefined) warn(shell, `orlop: not stored: ${REFUSALS[reason]}`);

@@ -9,6 +9,7 @@ import {
 import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
+import { parseTtlFlag } from '../numbers.js';
 import { withClient } from '../withClient.js';
 
 interface TouchFlags extends ConnectionFlags {
@@ -25,8 +26,9 @@ async function touch(key: string, flags: TouchFlags, shell: Shell): Promise<void
   if ((flags.ttl === undefined) === (flags.persist === undefined)) {
     throw new InputError('specify either --ttl TIME or --persist');
   }
+  const ttl = parseTtlFlag(flags.ttl) ?? 'never';
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    const touched = await client.touch(key, flags.ttl ?? 'never');
+    const touched = await client.touch(key, ttl);
     if (flags.json) print(shell, jsonText({ key, touched }));
     else if (!touched) warn(shell, `orlop: key "${key}" not found`);
     else if (shell.stdout.isTTY) print(shell, 'OK');

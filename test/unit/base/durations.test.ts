@@ -4,6 +4,7 @@ import {
   formatDuration,
   formatDurationExactly,
   parseDuration,
+  parseDurationWithUnit,
 } from '../../../src/base/durations.js';
 import { InputError } from '../../../src/base/errors.js';
 
@@ -30,6 +31,16 @@ describe('parseDuration', () => {
       expect(() => parseDuration(text)).toThrow(InputError);
     },
   );
+});
+
+describe('parseDurationWithUnit', () => {
+  it.each(['10', ' 10 ', '1.5', '0.1'])('rejects "%s"', (text) => {
+    expect(() => parseDurationWithUnit(text)).toThrow('needs a unit');
+  });
+
+  it('accepts a unit, and zero without one', () => {
+    expect(['10ms', '10 s', '0'].map(parseDurationWithUnit)).toEqual([10, 10_000, 0]);
+  });
 });
 
 describe('formatDuration', () => {

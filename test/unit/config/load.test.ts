@@ -101,10 +101,21 @@ describe('a configuration file', () => {
   });
 
   it('accepts quoted and unquoted numbers, sizes and durations', () => {
-    const lines = ['port: 7000', 'threads: "2"', 'memory: 67108864', 'frame-timeout: 2500'];
+    const lines = ['port: 7000', 'threads: "2"', 'memory: 67108864', 'frame-timeout: 2.5s'];
     const { config } = loadConfig({ machine, file: write('numbers.yaml', lines.join('\n')) });
     const { port, threads, memoryBytes, frameTimeoutMs } = config;
     expect([port, threads, memoryBytes, frameTimeoutMs]).toEqual([7000, 2, 64 * MIB, 2500]);
+  });
+
+  it('rejects a duration without a unit, from any source', () => {
+    const sources = [
+      { flags: { 'drain-timeout': '10' } },
+      { environment: { ORLOP_MAX_SKEW: '10' } },
+      { file: write('unit.yaml', 'frame-timeout: 2500') },
+    ];
+    for (const source of sources) {
+      expect(() => loadConfig({ machine, ...source })).toThrow(/needs a unit/);
+    }
   });
 
   it.each(['', '~', 'null'])('treats "%s" as unset', (nothing) => {
@@ -261,16 +272,32 @@ describe('configFromFlags', () => {
     expect(configFromFlags({ port: '0' })).toMatchObject({ port: 0, policy: 's3fifo' });
   });
 
-  it('rejects unknown settings, such as camelCase names', () => {
-    const settings = { port: '0', dataDir: '/tmp/x' };
-    expect(() => configFromFlags(settings)).toThrow('unknown setting "dataDir"');
+  it('takes numbers, in bytes and milliseconds, and camelCase names', () => {
+    const config = configFromFlags({
+      port: 0,
+      maxValue: 4096,
+      drainTimeout: 250,
+      logLevel: 'warn',
+    });
+    expect(config).toMatchObject({ port: 0, maxValueBytes: 4096, drainMs: 250, logLevel: 'warn' });
+  });
+
+  it.each([
+    [{ dataDri: '/tmp/x' }, /unknown setting "dataDri".*dataDir/],
+    [{ maxValue: 4096, 'max-value': '1mb' }, /set max-value or maxValue, not both/],
+    [{ port: 1.5 }, /"1.5" is not an integer/],
+    [{ port: 70_000 }, /must be from 0 to 65535/],
+    [{ memory: Number.NaN }, /memory: "NaN" is not a size/],
+    [{ drainTimeout: -1 }, /"-1" is not a duration/],
+    [{ dataDir: 7 }, /must be a directory path/],
+  ])('rejects %o', (flags, message) => {
+    expect(() => configFromFlags(flags as Flags)).toThrow(message);
   });
 });
 
 describe('cluster settings', () => {
   const key = Buffer.alloc(32, 7).toString('base64');
-  const configured = (flags: Readonly<Record<string, string>>) =>
-    loadConfig({ machine, flags }).config.cluster;
+  const configured = (flags: Flags) => loadConfig({ machine, flags }).config.cluster;
 
   it('default to a standalone node on loopback', () => {
     expect(configured({})).toEqual({
