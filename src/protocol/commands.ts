@@ -23,6 +23,7 @@ import {
   OP_DELETE,
   OP_GET,
   OP_HELLO,
+  OP_IDENTIFY,
   OP_INCR,
   OP_MERGE,
   OP_PING,
@@ -88,6 +89,7 @@ function command(opcode: number, name: string, traits: Traits): Command {
 export const COMMANDS: readonly Command[] = [
   command(OP_HELLO, 'hello', { handler: 'handshake', key: 'required', value: true }),
   command(OP_PING, 'ping', { permission: PERMISSION.ping, value: true }),
+  command(OP_IDENTIFY, 'identify', { handler: 'handshake' }),
   command(OP_GET, 'get', {
     access: 'read',
     routed: true,

@@ -39,11 +39,19 @@ export function tokenOf(value: Uint8Array): Uint8Array {
   return value.subarray(TOKEN_AT);
 }
 
+/** The body of an IDENTIFY response, and a part of the HELLO response. */
+export interface NodeIdentity {
+  /** The node's name, if it has one. */
+  readonly node?: string | undefined;
+  /** The node's cluster, once it has a topology. */
+  readonly cluster?: HelloCluster | undefined;
+}
+
 /**
  * The body of a HELLO response. Property names are the JSON keys on the wire; missing limits take
  * the protocol defaults.
  */
-export interface HelloResponse {
+export interface HelloResponse extends NodeIdentity {
   /** Product name and version, such as `orlop/0.1.0`. */
   readonly server: string;
   /** The protocol version. */
@@ -54,16 +62,12 @@ export interface HelloResponse {
   readonly maxValue: number;
   /** Maximum frame size in bytes. */
   readonly maxFrame: number;
-  /** The node's name, if it has one. */
-  readonly node?: string | undefined;
   /** The instance id: 16 hex digits that identify the node's persisted consensus state. */
   readonly boot?: string | undefined;
   /** The run id: 16 hex digits that change on every process start. */
   readonly run?: string | undefined;
   /** Whether the node supports read-your-writes tokens. */
   readonly session?: boolean | undefined;
-  /** The node's cluster, once it has a topology. */
-  readonly cluster?: HelloCluster | undefined;
 }
 
 /** Identifies the topology that a node has. */
@@ -72,6 +76,8 @@ export interface HelloCluster {
   readonly id: string;
   /** The topology version. */
   readonly number: number;
+  /** The cluster name. Nodes that do not support IDENTIFY omit it. */
+  readonly name?: string | undefined;
 }
 
 /** Encodes the body of a HELLO response. */
@@ -98,9 +104,9 @@ function textOf(field: unknown): string | undefined {
 }
 
 function clusterOf(field: unknown): HelloCluster | undefined {
-  const { id, number } = (field ?? {}) as { id?: unknown; number?: unknown };
+  const { id, number, name } = (field ?? {}) as Record<string, unknown>;
   if (typeof id !== 'string' || !Number.isSafeInteger(number)) return undefined;
-  return { id, number: number as number };
+  return { id, number: number as number, name: textOf(name) };
 }
 
 /** Decodes the body of a HELLO response. Throws `ProtocolError` unless it is a JSON object. */

@@ -32,6 +32,7 @@ import {
   OP_CLEAR,
   OP_DELETE,
   OP_GET,
+  OP_IDENTIFY,
   OP_MERGE,
   REQUEST_DEADLINE_AT,
   REQUEST_ENCODING_AT,
@@ -241,8 +242,8 @@ export class RequestReader {
   }
 }
 
-/** The core answers UNSUPPORTED to a service's command, which is valid only at a frame's start. */
+/** The core responds UNSUPPORTED to IDENTIFY and to services: both are handled before it. */
 function defaultSyntax(opcode: number): RequestSyntax | undefined {
   const command = commandOf(opcode);
-  return command?.handler === 'service' ? undefined : command;
+  return command?.handler === 'service' || opcode === OP_IDENTIFY ? undefined : command;
 }

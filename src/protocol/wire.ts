@@ -69,6 +69,8 @@ export const RESPONSE_OPCODE_AT = 11;
 export const OP_HELLO = 0x01;
 /** Echoes its value. */
 export const OP_PING = 0x02;
+/** Returns the node's name and cluster. Valid only before HELLO, and needs no token. */
+export const OP_IDENTIFY = 0x03;
 /** Reads a value. */
 export const OP_GET = 0x10;
 /** Stores a value. */

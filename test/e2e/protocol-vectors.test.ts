@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { commandOf } from '../../src/protocol/commands.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { FIRST_ERROR, STATUS, STATUSES } from '../../src/protocol/status.js';
 import { CLOSE_MALFORMED, SUBPROTOCOL } from '../../src/protocol/wire.js';
@@ -100,7 +101,9 @@ describe.each(LISTENERS)(
 
     test('responds to every request vector', async () => {
       const socket = await new ByteSocket(server.url).open();
-      const vectors = vectorsOf('request').filter((v) => numberOf(v, 'opcode') !== 1);
+      const vectors = vectorsOf('request').filter(
+        (v) => commandOf(numberOf(v, 'opcode'))?.handler !== 'handshake',
+      );
       for (const vector of vectors) {
         socket.send(bytesOf(vector));
         const [id, status] = idAndStatus(await socket.response());

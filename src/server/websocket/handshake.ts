@@ -1,15 +1,21 @@
 /**
  * The HELLO handshake. The core knows nothing about client names or tokens, so requests before a
- * successful HELLO are handled here: HELLO and PING get their normal responses, and all others get
- * UNAUTHENTICATED. Once a HELLO succeeds, the rest of the frame goes to the pipeline.
+ * successful HELLO are handled here: HELLO, IDENTIFY and PING get their normal responses, and all
+ * others get UNAUTHENTICATED. Once a HELLO succeeds, the rest of the frame goes to the pipeline.
  */
 import { isUtf8 } from 'node:buffer';
 import { VERSION } from '../../base/version.js';
 import type { ClusterView } from '../../cluster/topology/view.js';
 import type { PeerAuthenticator } from '../../cluster/transport/peerCredentials.js';
 import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
+import { commandOf } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { encodeHelloResponse, tokenOf, validateHello } from '../../protocol/hello.js';
+import {
+  encodeHelloResponse,
+  type NodeIdentity,
+  tokenOf,
+  validateHello,
+} from '../../protocol/hello.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -21,6 +27,7 @@ import {
   MAX_CLIENT_NAME_BYTES,
   MAX_KEY_BYTES,
   OP_HELLO,
+  OP_IDENTIFY,
   OP_PING,
   PROTOCOL_VERSION,
   REQUEST_OPCODE_AT,
@@ -64,8 +71,16 @@ export class Handshake {
     this.#cluster = cluster;
   }
 
+  get #identity(): NodeIdentity {
+    const { topology, self } = this.#cluster;
+    return {
+      node: self === '' ? undefined : self,
+      cluster: topology && { id: topology.cluster, number: topology.version, name: topology.name },
+    };
+  }
+
   get #helloBody(): string {
-    const { topology, self, instanceId } = this.#cluster;
+    const { self, instanceId } = this.#cluster;
     const named = self !== '';
     return encodeHelloResponse({
       server: `orlop/${VERSION}`,
@@ -73,11 +88,10 @@ export class Handshake {
       maxKey: MAX_KEY_BYTES,
       maxValue: this.#limits.maxValueBytes,
       maxFrame: this.#limits.maxFrameBytes,
-      node: named ? self : undefined,
+      ...this.#identity,
       boot: named && instanceId !== '' ? instanceId : undefined,
       run: this.#runId,
       session: named && this.#runId !== undefined ? true : undefined,
-      cluster: topology && { id: topology.cluster, number: topology.version },
     });
   }
 
@@ -126,7 +140,7 @@ export class Handshake {
         ...response,
         flags: RESPONSE_HAS_VALUE,
         encoding,
-        body: this.#helloBody,
+        body: opcode === OP_IDENTIFY ? JSON.stringify(this.#identity) : this.#helloBody,
       });
     }
     return outcome;
@@ -134,6 +148,7 @@ export class Handshake {
 
   #evaluate(reader: RequestReader, frame: Uint8Array, isEncrypted: boolean): Outcome {
     const { opcode } = reader;
+    if (opcode === OP_IDENTIFY) return unauthenticated(reader.validate(commandOf(opcode)));
     if (opcode !== OP_HELLO && opcode !== OP_PING) return unauthenticated(STATUS.UNAUTHENTICATED);
     const validation = reader.validate();
     if (validation !== STATUS.OK || opcode === OP_PING) return unauthenticated(validation);

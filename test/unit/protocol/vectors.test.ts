@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { commandOf } from '../../../src/protocol/commands.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
@@ -59,7 +60,7 @@ describe('a request vector', () => {
   test.each(vectorsOf('request').map((v) => [v.name, v] as const))('is decoded: %s', (_, v) => {
     const reader = new RequestReader(bytesOf(v));
     expect(reader.next()).toBe(true);
-    expect(reader.validate()).toBe(STATUS.OK);
+    expect(reader.validate(commandOf(reader.opcode))).toBe(STATUS.OK);
     const { id, opcode, flags, deadlineMs, encoding } = reader;
     const expected = requestOf(v);
     expect(expected).toMatchObject({ id, opcode, flags, deadlineMs, encoding });

@@ -4,10 +4,12 @@ import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { PeerAuthenticator } from '../../../../src/cluster/transport/peerCredentials.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES } from '../../../../src/pipeline/limits.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
-import { OP_PING } from '../../../../src/protocol/wire.js';
+import { STATUS } from '../../../../src/protocol/status.js';
+import { OP_GET, OP_IDENTIFY, OP_PING } from '../../../../src/protocol/wire.js';
 import { Authenticator } from '../../../../src/security/authenticator.js';
 import { Handshake } from '../../../../src/server/websocket/handshake.js';
 import { frameOf, hello } from '../../../e2e/support/rawSocket.js';
+import { firstTopology, member } from '../../cluster/support/clusters.js';
 
 const LIMITS = {
   maxValueBytes: 1024,
@@ -27,6 +29,32 @@ test('a standalone node includes its run id in HELLO, for use by SCAN', () => {
   expect(reader.next()).toBe(true);
   const { node, session, run } = readHelloResponse(reader);
   expect({ node, session, run }).toEqual({ run: '00c0ffee00c0ffee' });
+});
+
+test('IDENTIFY needs no token, reveals only the identity, and does not authenticate', () => {
+  const view = new ClusterView();
+  const topology = firstTopology([member('a')], 1);
+  view.identify('a', '00c0ffee00c0ffee');
+  view.setTopology(topology);
+  const handshake = new Handshake(
+    new Authenticator(Authenticator.digest('secret')),
+    new PeerAuthenticator(),
+    LIMITS,
+    view,
+  );
+  const identify = { id: 1, opcode: OP_IDENTIFY };
+  const key = Buffer.from('k');
+  const frame = frameOf(identify, { ...identify, key }, { id: 2, opcode: OP_GET, key });
+  const { responses, rest, closeCode } = handshake.process(frame);
+  expect({ rest, closeCode }).toEqual({ closeCode: 0 });
+  const reader = new ResponseReader();
+  reader.reset(responses);
+  reader.next();
+  const cluster = { id: topology.cluster, number: topology.version, name: topology.name };
+  expect(JSON.parse(Buffer.from(reader.body()).toString())).toEqual({ node: 'a', cluster });
+  const statuses: number[] = [];
+  while (reader.next()) statuses.push(reader.status);
+  expect(statuses).toEqual([STATUS.BAD_REQUEST, STATUS.UNAUTHENTICATED]);
 });
 
 test('responses before authentication stop at the unread limit', () => {
