@@ -7,6 +7,11 @@ export interface Clock {
   monotonicMs(): number;
 }
 
+/** The system clock with its monotonic time from `source`, even if tests replace the global one. */
+export function clockOf(source: { now(): number }): Clock {
+  return { nowMs: () => Date.now(), monotonicMs: () => source.now() };
+}
+
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),

@@ -16,6 +16,9 @@ export interface Timers {
   soon(task: () => void): void;
 }
 
+// Saved at import, so that fake timers which an application's tests install later have no effect.
+const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = globalThis;
+
 type Handle = ReturnType<typeof setTimeout> | number;
 
 /** Node's handles are objects with `unref`; browser handles are numbers. */

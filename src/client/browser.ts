@@ -1,5 +1,5 @@
 /** The browser entry point of the client, which uses the global `WebSocket`. */
-import { systemClock } from '../base/clock.js';
+import { clockOf } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
 import { systemTimers } from '../base/timers.js';
 import { browserSocket } from './browserSocket.js';
@@ -9,7 +9,7 @@ import type { ClientOptions } from './options.js';
 export * from './api.js';
 
 const runtime = {
-  clock: systemClock,
+  clock: clockOf(performance),
   timers: systemTimers,
   random: systemRandom,
   openSocket: browserSocket,

@@ -24,6 +24,8 @@ export interface Call {
   readonly done: boolean;
   /** Whether at least one of its requests has been written to a frame. */
   readonly sent: boolean;
+  /** Whether the call fails immediately on a connection whose circuit breaker is open. */
+  readonly failFast?: boolean | undefined;
   /** Bytes counted against `maxQueuedBytes` while it is queued. */
   readonly queuedBytes: number;
   /** Copies the caller's buffers, which may be modified while the call is queued. */
@@ -41,9 +43,9 @@ export interface Call {
   requeue?(index: number, executed: boolean): boolean;
   /**
    * Called periodically while a routed call is pending, so that it can hedge on another node.
-   * `silent` is true if this node is unresponsive or disconnected.
+   * `silentMs` is how long this node has kept the client waiting; Infinity if it has failed.
    */
-  maybeHedge?(nowMs: number, silent: boolean): void;
+  maybeHedge?(nowMs: number, silentMs: number): void;
 }
 
 /** The consistency level and retry rule of a call. */
@@ -52,4 +54,6 @@ export interface CallPolicy {
   readonly level: number;
   /** Whether the call may be resent even if it may have run: a read, or with `retryWrites`. */
   readonly idempotent: boolean;
+  /** Whether the caller has a fallback, and so prefers an error to waiting for a failed node. */
+  readonly failFast?: boolean;
 }

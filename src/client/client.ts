@@ -21,6 +21,7 @@ import type {
   TouchOptions,
   Ttl,
 } from '../protocol/apiTypes.js';
+import { isRead } from '../protocol/commands.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import {
@@ -28,6 +29,7 @@ import {
   delRequest,
   getRequest,
   incrRequest,
+  metaRequest,
   negate,
   pingRequest,
   scanRequest,
@@ -40,12 +42,14 @@ import {
   readBigCounter,
   readCounter,
   readDelWithMeta,
+  readExists,
   readGet,
   readGetWithMeta,
   readOk,
   readRawScanPage,
   readScanPage,
   readSetWithMeta,
+  readTtl,
   type ScanPage,
 } from '../protocol/results.js';
 import { readText } from '../protocol/text.js';
@@ -101,15 +105,12 @@ export class Client {
   readonly #router: Router;
   readonly #readThrough = new ReadThrough(
     {
-      get: (key, options) => this.get(key, options),
+      get: (key, options) =>
+        this.#failFast(() => getRequest(key, false, options), readGet, options),
       set: (key, value, options) => {
         const timeoutMs = Math.min(this.#timeoutMs(options), STORE_TIMEOUT_MS);
-        const storeOptions = { ...options, timeoutMs };
-        return this.#call(
-          () => setRequest(key, value, storeOptions, false),
-          readApplied,
-          storeOptions,
-        );
+        const build = (): Request => setRequest(key, value, options, false);
+        return this.#failFast(build, readApplied, { ...options, timeoutMs });
       },
     },
     () => this.#clock.monotonicMs(),
@@ -146,10 +147,24 @@ export class Client {
     return this.#call(() => getRequest(key, true, options), read, options, true);
   }
 
+  /** Resolves to whether `key` exists, without transferring its value. Counts as an access. */
+  has(key: Key, options?: CallOptions): Promise<boolean> {
+    return this.#call(() => metaRequest(key, options), readExists, options, true);
+  }
+
+  /**
+   * Resolves to the remaining time to live of `key` in milliseconds: `Infinity` if it does not
+   * expire, and undefined on a miss. Does not transfer the value. Counts as an access.
+   */
+  ttl(key: Key, options?: CallOptions): Promise<number | undefined> {
+    return this.#call(() => metaRequest(key, options), readTtl, options, true);
+  }
+
   /**
    * Read-through get: on a miss, calls `load` and stores its result unless that is undefined.
    * Concurrent calls for a key on this client share one load. If the cache fails, the value is
-   * still loaded. Rejects only if `load` fails or an argument is invalid.
+   * still loaded, and later calls load it at once until the node responds again. Rejects only if
+   * `load` fails or an argument is invalid.
    */
   getOrSet<T>(key: Key, load: () => T | Promise<T>, options?: GetOrSetOptions): Promise<T> {
     return this.#readThrough.read(key, load, options) as Promise<T>;
@@ -286,7 +301,7 @@ export class Client {
   ): Promise<ScanPage<K>> {
     return new Promise((resolve, reject) => {
       const request = scanRequest(options, cursor);
-      this.#submit(request, read, options, true, resolve, reject, peer);
+      this.#submit(request, read, options, this.#policy(options, true), resolve, reject, peer);
     });
   }
 
@@ -341,7 +356,16 @@ export class Client {
     readOnly = false,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.#submit(build(), read, options, readOnly, resolve, reject);
+      this.#submit(build(), read, options, this.#policy(options, readOnly), resolve, reject);
+    });
+  }
+
+  /** Like `#call`, but rejects instead of waiting for a node whose circuit breaker is open. */
+  #failFast<T>(build: () => Request, read: Read<T>, options: CallOptions): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const request = build();
+      const policy = { ...this.#policy(options, isRead(request.opcode)), failFast: true };
+      this.#submit(request, read, options, policy, resolve, reject);
     });
   }
 
@@ -350,7 +374,7 @@ export class Client {
     return new Promise((resolve, reject) => {
       const request = build();
       this.#readThrough.invalidate(request.key);
-      this.#submit(request, read, options, false, resolve, reject);
+      this.#submit(request, read, options, this.#policy(options, false), resolve, reject);
     });
   }
 
@@ -358,13 +382,12 @@ export class Client {
     request: Request,
     read: Read<T>,
     options: CallOptions | undefined,
-    readOnly: boolean,
+    policy: CallPolicy,
     resolve: (result: T) => void,
     reject: (error: unknown) => void,
     peer?: Peer,
   ): void {
     const timeoutMs = this.#timeoutMs(options);
-    const policy = this.#policy(options, readOnly);
     const nowMs = this.#clock.monotonicMs();
     const deadlineMs = nowMs + timeoutMs;
     const call = new SingleCall(request, read, deadlineMs, timeoutMs, policy, resolve, reject);

@@ -5,6 +5,9 @@
  *     ^                 |                      |                   |
  *     +---- backoff ----+----------------------+------- lost ------+
  *
+ * If the client expects a certain node or cluster, it checks the HELLO response before it sends any
+ * request. HELLO carries the token, so a client that has one first checks with IDENTIFY.
+ *
  * Any state moves to `ended` on `stop`, or when the only known node rejects the token or protocol
  * version at all of its addresses. A cluster node that does so is retried after a delay, since it
  * may not yet have a token that the others accept. An abandoned attempt can still emit events (a
@@ -15,11 +18,19 @@ import { messageOf } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { Timer } from '../base/timers.js';
 import { DisconnectedError, OrlopError, ProtocolError } from '../protocol/errors.js';
-import type { HelloResponse } from '../protocol/hello.js';
+import type { HelloResponse, NodeIdentity } from '../protocol/hello.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { CLOSE_NORMAL, CLOSE_TOO_MANY } from '../protocol/wire.js';
 import { type EventListener, safeListener } from './events.js';
-import { fatalErrorOf, helloFrame, isFatal, readHelloResponse } from './handshake.js';
+import {
+  fatalErrorOf,
+  helloFrame,
+  identifyFrame,
+  isFatal,
+  readHelloResponse,
+  readIdentity,
+} from './handshake.js';
+import { checkIdentity, type ExpectedIdentity } from './identity.js';
 import type { Settings } from './options.js';
 import type { Runtime } from './runtime.js';
 import type { Socket, SocketEvents } from './socket.js';
@@ -38,6 +49,8 @@ export function backoffMs(attempt: number, minMs: number, maxMs: number, random:
 export interface ConnectionOwner {
   /** Whether this is the only known node, which makes a fatal handshake error permanent. */
   readonly isOnlyNode: boolean;
+  /** The identity that the node must have; undefined if any node will do. */
+  expectedIdentity(): ExpectedIdentity | undefined;
   /** The handshake completed; requests may be sent. */
   onUp(hello: HelloResponse): void;
   /** A message of responses arrived. */
@@ -48,7 +61,7 @@ export interface ConnectionOwner {
   onFailed(error: OrlopError): void;
 }
 
-type State = 'idle' | 'connecting' | 'handshake' | 'up' | 'ended';
+type State = 'idle' | 'connecting' | 'identifying' | 'handshake' | 'up' | 'ended';
 
 /** Timeout of the WebSocket closing handshake, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 1000;
@@ -74,6 +87,7 @@ export class Connection {
   #urlIndex = 0;
   /** Consecutive attempts that ended with a fatal error. */
   #rejections = 0;
+  #startedMs = 0;
   #upSinceMs = 0;
 
   /** The connection is idle until `start`. */
@@ -106,7 +120,12 @@ export class Connection {
 
   /** Whether a connection attempt is in progress. */
   get connecting(): boolean {
-    return this.#state === 'connecting' || this.#state === 'handshake';
+    return !this.idle && this.#state !== 'up';
+  }
+
+  /** When the latest attempt started, on the monotonic clock. */
+  get startedMs(): number {
+    return this.#startedMs;
   }
 
   /** Failures since the last stable connection. */
@@ -128,6 +147,7 @@ export class Connection {
   start(): void {
     if (this.#state !== 'idle') return;
     this.#state = 'connecting';
+    this.#startedMs = this.#runtime.clock.monotonicMs();
     const events: SocketEvents = {
       onOpen: () => this.#isCurrent(events) && this.#onOpen(),
       onMessage: (message) => this.#isCurrent(events) && this.#onMessage(message),
@@ -171,20 +191,28 @@ export class Connection {
   }
 
   #onOpen(): void {
+    if (this.#settings.token !== '' && this.#owner.expectedIdentity() !== undefined) {
+      this.#state = 'identifying';
+      this.#socket?.send(identifyFrame());
+    } else this.#sendHello();
+  }
+
+  #sendHello(): void {
     this.#state = 'handshake';
     this.#socket?.send(helloFrame(this.#settings.name, this.#settings.token));
   }
 
   #onMessage(message: Uint8Array): void {
     if (this.#state === 'up') this.#owner.onMessage(message);
-    else if (this.#state === 'handshake') this.#onHelloResponse(message);
+    else if (this.connecting) this.#onHandshakeResponse(message);
   }
 
-  #onHelloResponse(message: Uint8Array): void {
+  #onHandshakeResponse(message: Uint8Array): void {
     try {
       this.#reader.reset(message);
       if (!this.#reader.next()) throw new ProtocolError('the node sent an empty message');
-      this.#becomeUp(readHelloResponse(this.#reader));
+      if (this.#state === 'identifying') this.#onIdentity(readIdentity(this.#reader));
+      else if (this.#state === 'handshake') this.#becomeUp(readHelloResponse(this.#reader));
     } catch (error) {
       this.drop(error instanceof OrlopError ? error : new ProtocolError(messageOf(error)));
     } finally {
@@ -192,7 +220,18 @@ export class Connection {
     }
   }
 
+  #onIdentity(identity: NodeIdentity | undefined): void {
+    if (identity !== undefined) this.checkIdentity(identity);
+    this.#sendHello();
+  }
+
+  /** Throws `DisconnectedError` unless the owner accepts a node with this identity. */
+  checkIdentity(identity: NodeIdentity): void {
+    checkIdentity(this.#url, identity, this.#owner.expectedIdentity());
+  }
+
   #becomeUp(hello: HelloResponse): void {
+    this.checkIdentity(hello);
     this.#timer?.cancel();
     this.#state = 'up';
     this.#upSinceMs = this.#runtime.clock.monotonicMs();

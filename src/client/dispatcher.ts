@@ -9,6 +9,10 @@
  * are copied, because a call may have to be resent. In-flight requests are bounded too, since a
  * node closes connections that pipeline too much. Every call ends with a response, a timeout or a
  * connection error.
+ *
+ * Each connection has a circuit breaker for `failFast` calls. It opens when the connection fails or
+ * a call times out, and closes with the next message from the node. It needs no trial calls: the
+ * reconnect attempts, or the request that is still unanswered, serve as probes.
  */
 import type { Clock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
@@ -21,7 +25,7 @@ import {
   ProtocolError,
   TimeoutError,
 } from '../protocol/errors.js';
-import type { HelloResponse } from '../protocol/hello.js';
+import type { HelloResponse, NodeIdentity } from '../protocol/hello.js';
 import type { Request } from '../protocol/request.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { MAX_DEADLINE_MS } from '../protocol/wire.js';
@@ -31,6 +35,7 @@ import { Connection, type ConnectionOwner } from './connection.js';
 import { DeadlineTimer } from './deadlineTimer.js';
 import { FrameBuilder } from './frameBuilder.js';
 import { isFatal, isGracefulShutdown } from './handshake.js';
+import type { ExpectedIdentity } from './identity.js';
 import { InFlightTable } from './inFlight.js';
 import { Keepalive, keepalivePing } from './keepalive.js';
 import type { Settings } from './options.js';
@@ -40,9 +45,11 @@ import type { Runtime } from './runtime.js';
 export interface ConnectionObserver {
   /** Whether this is the only known node. */
   readonly isOnlyNode: boolean;
+  /** The identity that the node must have; undefined if any node will do. */
+  expectedIdentity(): ExpectedIdentity | undefined;
   /** The handshake completed. Control requests sent now precede all queued calls. */
   onConnected(hello: HelloResponse): void;
-  /** A response to a control request arrived. */
+  /** A response to a control request arrived. Throwing drops the connection. */
   onControlResponse(response: ResponseReader): void;
   /** The connection was lost, or the attempt failed. */
   onDisconnected(): void;
@@ -73,6 +80,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   /** The monotonic time at the start of the current event. */
   #nowMs = 0;
   #flushing = false;
+  /** A call has timed out since the node's last message. */
+  #timedOut = false;
   /** Why the connection is currently down. */
   #lastError: OrlopError | undefined;
   /** Set once the dispatcher is closed or has failed permanently; new calls fail with it. */
@@ -110,6 +119,15 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     return this.#observer.isOnlyNode;
   }
 
+  expectedIdentity(): ExpectedIdentity | undefined {
+    return this.#observer.expectedIdentity();
+  }
+
+  /** Throws `DisconnectedError` unless the observer accepts a node with this identity. */
+  checkIdentity(identity: NodeIdentity): void {
+    this.#connection.checkIdentity(identity);
+  }
+
   /** Whether the connection is up and the handshake is complete. */
   get connected(): boolean {
     return this.#connection.up;
@@ -130,9 +148,17 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     return this.#inFlight.count > 0 || this.#queue.length > 0;
   }
 
-  /** Milliseconds without activity while requests are in flight; otherwise 0. */
+  /**
+   * Milliseconds without activity while requests are in flight, or since the first connection
+   * attempt started. Infinity while the connection is down after a failure.
+   */
   silentMs(nowMs: number): number {
-    return this.#connection.up && this.#inFlight.count > 0 ? this.#keepalive.silentMs(nowMs) : 0;
+    if (this.#connection.up) return this.#inFlight.count > 0 ? this.#keepalive.silentMs(nowMs) : 0;
+    return this.isFirstAttempt ? nowMs - this.#connection.startedMs : Number.POSITIVE_INFINITY;
+  }
+
+  get #isCircuitOpen(): boolean {
+    return this.#timedOut || (!this.#connection.up && this.#connection.triedAll);
   }
 
   /** Other nodes are known: from now on, calls queue here only during a connection attempt. */
@@ -184,13 +210,16 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   /** Accepts a call. Never throws, and the call always settles by its deadline. */
   submit(call: Call, nowMs: number): void {
     this.#nowMs = nowMs;
-    const error = this.#admissionError();
+    const error = this.#admissionError(call);
     if (error === undefined) this.#accept(call);
     else call.fail(error);
   }
 
-  #admissionError(): OrlopError | undefined {
+  #admissionError(call: Call): OrlopError | undefined {
     if (this.#fatalError !== undefined) return this.#fatalError;
+    if (this.#isCircuitOpen && call.failFast) {
+      return this.#lastError ?? new DisconnectedError('the node is not responding');
+    }
     if (this.#connection.up) return undefined;
     if (this.#standalone ? this.#settings.offlineQueue : this.#connection.connecting)
       return undefined;
@@ -267,6 +296,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
 
   onUp(hello: HelloResponse): void {
     this.#lastError = undefined;
+    this.#timedOut = false;
     this.#frames.setLimits(hello);
     this.#nowMs = this.#clock.monotonicMs();
     this.#keepalive.start();
@@ -278,6 +308,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   onMessage(message: Uint8Array): void {
     this.#nowMs = this.#clock.monotonicMs();
     this.#keepalive.recordActivity(this.#nowMs);
+    this.#timedOut = false;
     const reader = this.#reader;
     try {
       reader.reset(message);
@@ -313,8 +344,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     let nextMs = Number.POSITIVE_INFINITY;
     const check = (call: Call): void => {
       if (call.done) return;
-      if (call.deadlineMs <= nowMs) call.fail(this.#timeoutError(call));
-      else nextMs = Math.min(nextMs, call.deadlineMs);
+      if (call.deadlineMs > nowMs) nextMs = Math.min(nextMs, call.deadlineMs);
+      else {
+        this.#timedOut = true;
+        call.fail(this.#timeoutError(call));
+      }
     };
     this.#inFlight.forEach(check);
     for (const call of this.#queue) check(call);
@@ -343,6 +377,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     else if (!this.#standalone || (isFatal(error) && !this.isOnlyNode)) this.#queue.fail(error);
     // Routed calls can fail over, so they need not wait for this node.
     else this.#queue.fail(error, (call) => call.maybeHedge !== undefined);
+    if (this.#isCircuitOpen) this.#queue.fail(error, (call) => call.failFast === true);
     this.#checkDrained();
     this.#observer.onDisconnected();
   }

@@ -6,14 +6,34 @@ import {
   UnauthenticatedError,
   UnsupportedVersionError,
 } from '../protocol/errors.js';
-import { decodeHelloResponse, encodeHello, type HelloResponse } from '../protocol/hello.js';
+import {
+  decodeHelloResponse,
+  encodeHello,
+  type HelloResponse,
+  type NodeIdentity,
+} from '../protocol/hello.js';
 import { requestFrame } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { readText } from '../protocol/text.js';
-import { CLOSE_GOING_AWAY, CLOSE_UNAUTHENTICATED, OP_HELLO } from '../protocol/wire.js';
+import {
+  CLOSE_GOING_AWAY,
+  CLOSE_UNAUTHENTICATED,
+  OP_HELLO,
+  OP_IDENTIFY,
+} from '../protocol/wire.js';
 
-/** The first frame of a connection. */
+/** Requests the node's identity, without revealing the token. */
+export function identifyFrame(): Uint8Array<ArrayBuffer> {
+  return requestFrame({ id: 0, opcode: OP_IDENTIFY });
+}
+
+/** Decodes the response to IDENTIFY; undefined if the node does not know the command. */
+export function readIdentity(response: ResponseReader): NodeIdentity | undefined {
+  return response.status === STATUS.UNAUTHENTICATED ? undefined : readHelloResponse(response);
+}
+
+/** The frame that authenticates a connection. */
 export function helloFrame(name: string, token: string): Uint8Array<ArrayBuffer> {
   return requestFrame({ id: 0, opcode: OP_HELLO, key: name, value: encodeHello(token) });
 }

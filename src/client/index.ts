@@ -1,16 +1,18 @@
 /** The Node.js entry point of the client (`orlop/client`). */
-import { systemClock } from '../base/clock.js';
+import { performance } from 'node:perf_hooks';
+import { clockOf } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
-import { systemTimers } from '../base/timers.js';
 import { type Client, createClient } from './client.js';
 import { nodeSocket } from './nodeSocket.js';
+import { nodeTimers } from './nodeTimers.js';
 import type { ClientOptions } from './options.js';
 
 export * from './api.js';
 
 const runtime = {
-  clock: systemClock,
-  timers: systemTimers,
+  // Fake timers replace the global `performance`, but not this one.
+  clock: clockOf(performance),
+  timers: nodeTimers,
   random: systemRandom,
   openSocket: nodeSocket,
 };

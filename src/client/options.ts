@@ -24,6 +24,11 @@ export interface ClientOptions {
   readonly token?: string | undefined;
   /** The client's name in the node's log, 1 to 255 bytes. Default: `'orlop-js'`. */
   readonly name?: string | undefined;
+  /**
+   * The name of the cluster; nodes of any other are not used. Default: the name that the first node
+   * reports.
+   */
+  readonly cluster?: string | undefined;
   /** Timeout of a call in milliseconds; can be overridden per call. Default: 5000. */
   readonly timeoutMs?: number | undefined;
   /**
@@ -61,7 +66,7 @@ export interface ClientOptions {
   readonly level?: ConsistencyLevel | undefined;
   /**
    * How long to wait for a cluster node before hedging a read on another node, or moving unsent
-   * requests there, in milliseconds. Default: 250.
+   * requests there, in milliseconds. Default: 250. At most a quarter of the timeout is used.
    */
   readonly hedgeMs?: number | undefined;
   /**
@@ -117,6 +122,7 @@ const DEFAULTS = {
   retryWrites: false,
   session: false,
   zone: '',
+  cluster: '',
 } as const satisfies Settings | Omit<Settings, 'token' | 'onEvent'>;
 
 const NUMERIC_OPTIONS = Object.entries(DEFAULTS)
@@ -131,6 +137,11 @@ export function checkPositive(name: string, value: number): number {
   throw new InvalidArgumentError(
     `${name} must be a number greater than 0 and at most ${MAX_TIMER_MS}`,
   );
+}
+
+/** The hedge delay for a timeout, in milliseconds. It leaves time to try other nodes. */
+export function hedgeDelayMs(hedgeMs: number, timeoutMs: number): number {
+  return Math.min(hedgeMs, Math.ceil(timeoutMs / 4));
 }
 
 function withoutUndefined<T extends object>(options: T): Partial<T> {
@@ -160,11 +171,12 @@ export function resolveOptions(options: ClientOptions, urlToken: string | undefi
     throw new InvalidArgumentError('session must be true, false or a session token');
   }
   requireText('token', token);
+  requireText('cluster', settings.cluster);
   requireText('zone', settings.zone);
   requireText('name', settings.name);
   const nameBytes = textBytes(settings.name).length;
   if (nameBytes === 0 || nameBytes > MAX_CLIENT_NAME_BYTES) {
     throw new InvalidArgumentError(`name must be 1 to ${MAX_CLIENT_NAME_BYTES} bytes long`);
   }
-  return settings;
+  return { ...settings, hedgeMs: hedgeDelayMs(settings.hedgeMs, settings.timeoutMs) };
 }

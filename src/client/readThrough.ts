@@ -1,9 +1,11 @@
 /**
  * Read-through caching for `getOrSet`, with request coalescing (as in Go's singleflight):
- * concurrent misses for a key share one load. A cache failure costs at most its timeout and never
- * fails the call. If this client writes the key during a load, the result may be stale, so it is
- * not stored and later callers start a new load. Each caller gets its own copy of the value, as it
- * would from the cache.
+ * concurrent misses for a key share one load. A cache failure never fails the call, and the
+ * dispatcher's circuit breaker keeps later calls from waiting for it.
+ *
+ * If this client writes the key during a load, the result may be stale, so it is not stored and
+ * later callers start a new load. Each caller gets its own copy of the value, as it would from the
+ * cache.
  */
 
 import type { Expiry, Key, SetOptions } from '../protocol/apiTypes.js';

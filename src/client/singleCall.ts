@@ -51,6 +51,10 @@ export class SingleCall<T> implements Call {
     return this.#request;
   }
 
+  get failFast(): boolean {
+    return this.policy.failFast === true;
+  }
+
   copyArguments(): void {
     const request = this.#request;
     if (this.#copied || request === undefined) return;

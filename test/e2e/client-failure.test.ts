@@ -72,12 +72,12 @@ describe('without a reachable node', () => {
     expect(write.tookMs).toBeLessThan(2400);
   });
 
-  test('getOrSet still returns the loaded value', async () => {
-    const client = open(`ws://127.0.0.1:${await freePort()}`, { timeoutMs: 2500 });
-    const startMs = performance.now();
-    expect(await client.getOrSet('k', () => 'made', { ttl: '1s' })).toBe('made');
-    // Only the read times out. There is no second timeout for storing the loaded value.
-    expect(performance.now() - startMs).toBeLessThan(4900);
+  test('getOrSet runs the loader without waiting for the timeout', async () => {
+    // Longer than the test may take.
+    const client = open(`ws://127.0.0.1:${await freePort()}`, { timeoutMs: 3_600_000 });
+    for (const made of ['first', 'second']) {
+      expect(await client.getOrSet('k', () => made, { ttl: '1s' })).toBe(made);
+    }
     const wrong = client.getOrSet('k', () => 'made', { ex: 5 } as object);
     await expect(wrong).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });

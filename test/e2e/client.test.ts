@@ -1,9 +1,14 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { type Client, connect } from '../../src/client/index.js';
+import type { Client } from '../../src/client/index.js';
 import { testValueProperties } from '../support/values.js';
 import { LISTENERS } from './support/listeners.js';
 import { startServer, type TestServer } from './support/server.js';
+
+// client-package.test.ts runs this file against the installed `@orlop/client`.
+const { connect }: typeof import('../../src/client/index.js') = await import(
+  process.env.ORLOP_TEST_CLIENT ?? '../../src/client/index.js'
+);
 
 async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   const found: T[] = [];
@@ -118,6 +123,24 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     await sleep(1100);
     const left = await cache.getMany(['brief', 'moment', 'kept', 'touched']);
     expect(left).toEqual([undefined, undefined, 'new', 'v']);
+  });
+
+  test('reports whether a key exists and how long it lives', async () => {
+    await cache.set('timed', '', { ttl: '10m' });
+    await cache.set('lasting', null);
+    await cache.set('expired', 'v', { expiresAt: 1 });
+    const keys = ['timed', 'lasting', 'expired', 'missing'];
+    expect(await Promise.all(keys.map((key) => cache.has(key)))).toEqual([
+      true,
+      true,
+      false,
+      false,
+    ]);
+    const [timed, ...others] = await Promise.all(keys.map((key) => cache.ttl(key)));
+    expect(timed).toBeGreaterThan(0);
+    expect(timed).toBeLessThanOrEqual(600_000);
+    expect(others).toEqual([Number.POSITIVE_INFINITY, undefined, undefined]);
+    await expect(cache.has('')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
   test('honours conditional writes', async () => {

@@ -27,11 +27,12 @@ function formatTtl(ttlMs: number | undefined, inMs: boolean): string {
 
 async function ttl(key: string, flags: TtlFlags, shell: Shell): Promise<void> {
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    const item = await client.getWithMeta(key);
-    const found = item !== undefined;
-    if (flags.json) print(shell, jsonText({ key, found, ttl_ms: item?.ttlMs ?? null }));
+    const remainingMs = await client.ttl(key);
+    const found = remainingMs !== undefined;
+    const ttlMs = Number.isFinite(remainingMs) ? remainingMs : undefined;
+    if (flags.json) print(shell, jsonText({ key, found, ttl_ms: ttlMs ?? null }));
     else if (!found) warn(shell, `orlop: key "${key}" not found`);
-    else print(shell, formatTtl(item.ttlMs, flags.ms === true));
+    else print(shell, formatTtl(ttlMs, flags.ms === true));
     return found ? EXIT.ok : EXIT.negative;
   });
 }

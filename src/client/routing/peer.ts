@@ -1,9 +1,9 @@
 /** The client's view of one node: its identity, health and lazily opened connection. */
-import type { Topology } from '../../cluster/topology/topology.js';
 import type { HelloResponse } from '../../protocol/hello.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Call } from '../call.js';
 import { Dispatcher } from '../dispatcher.js';
+import type { ExpectedIdentity } from '../identity.js';
 import type { Settings } from '../options.js';
 import { SESSION_ID, type SessionTracker } from '../readYourWrites.js';
 import type { Runtime } from '../runtime.js';
@@ -12,6 +12,8 @@ import type { Runtime } from '../runtime.js';
 export interface PeerOwner {
   /** The only peer, as long as no multi-node cluster is known. */
   readonly single: Peer | undefined;
+  /** The identity that a peer's node must have; undefined if any node will do. */
+  expectedIdentityOf(peer: Peer): ExpectedIdentity | undefined;
   /** The handshake completed. */
   onPeerConnected(peer: Peer, hello: HelloResponse): void;
   /** The node sent a topology, or reported that it has none. */
@@ -22,14 +24,16 @@ export interface PeerOwner {
 
 /** Peer health for routing; the lowest rank is preferred. */
 export const RANK = {
-  /** Connected and responsive, or not yet known to have failed. */
+  /** Connected and responsive. */
   ready: 0,
+  /** Not connected yet; the first attempt has not started, or is not overdue. */
+  connecting: 1,
   /** Connected, but not responding to in-flight requests. */
-  silent: 1,
-  /** Reconnecting after a failure. */
-  reconnecting: 2,
+  silent: 2,
+  /** Reconnecting after a failure, or the first attempt is overdue. */
+  reconnecting: 3,
   /** Cannot serve a call now. */
-  down: 3,
+  down: 4,
 } as const;
 
 /** One node of the cluster. Connects on first use. */
@@ -38,10 +42,8 @@ export class Peer {
   id: string | undefined;
   /** The run id from the last handshake, which changes when the node restarts. */
   runId: string | undefined;
-  /** The node's topology, if it belongs to a different cluster than the client's. */
-  foreignTopology: Topology | undefined;
-  /** Whether the node is not responding to in-flight requests. Updated by `poll`. */
-  silent = false;
+  /** Whether the node is overdue with a response or its handshake. Updated by `poll`. */
+  #silent = false;
   readonly urls: readonly string[];
   readonly #createDispatcher: () => Dispatcher;
   #dispatcher: Dispatcher | undefined;
@@ -61,7 +63,9 @@ export class Peer {
       get isOnlyNode() {
         return isSingle();
       },
+      expectedIdentity: () => owner.expectedIdentityOf(this),
       onConnected: (hello: HelloResponse) => {
+        this.#silent = false;
         this.runId = hello.run;
         sync?.reset(hello.session === true);
         owner.onPeerConnected(this, hello);
@@ -82,9 +86,19 @@ export class Peer {
     return this.#dispatcher;
   }
 
+  /** Starts connecting, unless that has happened already. */
+  connect(): void {
+    void this.dispatcher;
+  }
+
   /** Whether the node is connected. */
   get up(): boolean {
     return this.#dispatcher?.connected === true;
+  }
+
+  /** Whether a connection or an attempt has failed, and none has succeeded since. */
+  get failed(): boolean {
+    return this.#dispatcher !== undefined && !this.up && !this.#dispatcher.isFirstAttempt;
   }
 
   /** Whether any call is in flight or queued. */
@@ -94,10 +108,10 @@ export class Peer {
 
   /** A `RANK` value. */
   get rank(): number {
-    if (this.foreignTopology !== undefined) return RANK.down;
     const dispatcher = this.#dispatcher;
-    if (dispatcher === undefined || dispatcher.isFirstAttempt) return RANK.ready;
-    if (dispatcher.connected) return this.silent ? RANK.silent : RANK.ready;
+    if (dispatcher === undefined) return RANK.connecting;
+    if (dispatcher.connected) return this.#silent ? RANK.silent : RANK.ready;
+    if (dispatcher.isFirstAttempt && !this.#silent) return RANK.connecting;
     return dispatcher.reachable ? RANK.reconnecting : RANK.down;
   }
 
@@ -106,16 +120,14 @@ export class Peer {
     this.dispatcher.submit(call, nowMs);
   }
 
-  /** Updates `silent` and lets slow calls hedge on other nodes. */
+  /** Updates the rank and lets slow calls hedge on other nodes. */
   poll(nowMs: number, hedgeMs: number): void {
     const dispatcher = this.#dispatcher;
-    if (dispatcher === undefined || !dispatcher.busy) {
-      this.silent = false;
-      return;
-    }
-    this.silent = dispatcher.silentMs(nowMs) >= hedgeMs;
-    const stuck = this.silent || !dispatcher.connected;
-    for (const call of dispatcher.pendingCalls()) if (!call.done) call.maybeHedge?.(nowMs, stuck);
+    if (dispatcher === undefined) return;
+    const silentMs = dispatcher.silentMs(nowMs);
+    this.#silent = silentMs >= hedgeMs;
+    for (const call of dispatcher.pendingCalls())
+      if (!call.done) call.maybeHedge?.(nowMs, silentMs);
   }
 
   /** Closes the connection, if any, after waiting up to `drainMs` for pending calls. */

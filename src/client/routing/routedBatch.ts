@@ -9,6 +9,7 @@ import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { BATCH_SLICE, type Batch, type BatchCall } from '../batchCall.js';
 import type { Call, RequestSink } from '../call.js';
+import { hedgeDelayMs } from '../options.js';
 import type { CallRouter } from './callRouter.js';
 import { type Peer, RANK } from './peer.js';
 import { canFailOverOnError, canFailOverOnStatus, isTransient } from './retryPolicy.js';
@@ -120,9 +121,11 @@ class SubBatch implements Call {
   }
 
   /** Moves unsent requests off a stuck node. Sent ones are duplicated only if idempotent. */
-  maybeHedge(nowMs: number, stuck: boolean): void {
+  maybeHedge(nowMs: number, silentMs: number): void {
     const routedBatch = this.#routedBatch;
-    if (this.#hedged || !stuck || nowMs - this.#startMs < routedBatch.hedgeMs) return;
+    const { hedgeMs } = routedBatch;
+    if (this.#hedged || silentMs < hedgeMs) return;
+    if (this.sent && nowMs - this.#startMs < hedgeMs) return;
     const mayMove = (index: number): boolean => routedBatch.canReroute(index, this.#tried);
     const unsent = this.#indexes.slice(this.#next);
     const sent = this.#indexes.slice(0, this.#next);
@@ -185,7 +188,7 @@ export class RoutedBatch {
   }
 
   get hedgeMs(): number {
-    return this.#router.hedgeMs;
+    return hedgeDelayMs(this.#router.hedgeMs, this.call.timeoutMs);
   }
 
   /** Whether requests may be resent even if they may have run. */
@@ -201,9 +204,10 @@ export class RoutedBatch {
     return this.#router.pick(this.#batch.keyAt(index), this.#intent, tried);
   }
 
-  /** Whether a request is unanswered and an untried node is ready for it. */
+  /** Whether a request is unanswered and an untried node is healthy. */
   canReroute(index: number, tried: readonly Peer[]): boolean {
-    return this.isPending(index) && this.#peerOf(index, tried)?.rank === RANK.ready;
+    if (!this.isPending(index)) return false;
+    return (this.#peerOf(index, tried)?.rank ?? RANK.down) <= RANK.connecting;
   }
 
   /** Dispatches all requests. */

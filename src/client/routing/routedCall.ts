@@ -18,9 +18,10 @@ import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR } from '../../protocol/status.js';
 import type { Call, RequestSink } from '../call.js';
+import { hedgeDelayMs } from '../options.js';
 import type { SingleCall } from '../singleCall.js';
 import type { CallRouter } from './callRouter.js';
-import type { Peer } from './peer.js';
+import { type Peer, RANK } from './peer.js';
 import { canFailOverOnError, canFailOverOnStatus, isTransient } from './retryPolicy.js';
 import type { ParkedCall } from './retryQueue.js';
 
@@ -51,6 +52,10 @@ class Attempt implements Call {
     return this.#finished || this.#routedCall.call.done;
   }
 
+  get failFast(): boolean {
+    return this.#routedCall.call.failFast;
+  }
+
   /** The routed call has already copied the arguments. */
   copyArguments(): void {}
 
@@ -74,10 +79,12 @@ class Attempt implements Call {
     this.#routedCall.onFailure(this, error);
   }
 
-  maybeHedge(nowMs: number, stuck: boolean): void {
+  maybeHedge(nowMs: number, silentMs: number): void {
     const routedCall = this.#routedCall;
-    if (this.#hedged || nowMs - this.#startMs < routedCall.hedgeMs) return;
+    const { hedgeMs } = routedCall;
+    const stuck = silentMs >= hedgeMs;
     if (this.sent) {
+      if (this.#hedged || nowMs - this.#startMs < hedgeMs) return;
       if (routedCall.mayHedge(stuck)) this.#hedged = routedCall.hedge(nowMs);
     } else if (stuck && routedCall.hedge(nowMs)) {
       this.#finished = true;
@@ -108,7 +115,7 @@ export class RoutedCall implements ParkedCall {
   }
 
   get hedgeMs(): number {
-    return this.#router.hedgeMs;
+    return hedgeDelayMs(this.#router.hedgeMs, this.call.timeoutMs);
   }
 
   /** Tries the next eligible node, or parks the call if there is none. */
@@ -149,10 +156,10 @@ export class RoutedCall implements ParkedCall {
     return isRead(this.request.opcode) || (stuck && this.call.policy.idempotent);
   }
 
-  /** Starts an additional attempt; false if no other node is ready. */
+  /** Starts an additional attempt; false if no other node is healthy. */
   hedge(nowMs: number): boolean {
     const peer = this.#nextPeer();
-    if (peer === undefined || peer.rank > 0) return false;
+    if (peer === undefined || peer.rank > RANK.connecting) return false;
     this.#attempt(peer, nowMs);
     return true;
   }

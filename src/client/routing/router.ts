@@ -4,6 +4,9 @@
  * topology right after the handshake, and calls wait for it. From then on each key goes to its
  * owners, each member has its own connection, and the seed connection is reused for the member that
  * it reached. If no member is reachable, a new seed connection rediscovers the cluster.
+ *
+ * A member's address must lead to that member. Only a seed URL can lead to a new cluster: a cluster
+ * that restarts without saved state has a new id, and a new client would find it there too.
  */
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
@@ -22,6 +25,7 @@ import { STATUS } from '../../protocol/status.js';
 import { BatchCall } from '../batchCall.js';
 import type { Call } from '../call.js';
 import { type EventListener, safeListener } from '../events.js';
+import type { ExpectedIdentity } from '../identity.js';
 import type { Settings } from '../options.js';
 import type { SessionTracker } from '../readYourWrites.js';
 import type { Runtime } from '../runtime.js';
@@ -83,7 +87,7 @@ export class Router implements CallRouter, PeerOwner {
     this.#retryQueue = new RetryQueue(settings);
     this.#seedPeer = new Peer(this, urls, this.#settings, runtime, { session });
     this.#single = this.#seedPeer;
-    this.#seedPeer.dispatcher;
+    this.#seedPeer.connect();
   }
 
   get hedgeMs(): number {
@@ -153,17 +157,22 @@ export class Router implements CallRouter, PeerOwner {
       const peer = this.#peers.get(id);
       const rank = peer === undefined || tried.includes(peer) ? RANK.down : peer.rank;
       if (rank === RANK.ready) return peer;
+      if (rank === RANK.connecting) {
+        // A write waits until the attempt is overdue, so that a key's writes go to one owner. A
+        // read waits only if it could overtake a queued write.
+        if (intent === 'write' || peer?.busy) return peer;
+        peer?.connect();
+      }
       if (rank < bestRank) [best, bestRank] = [peer, rank];
     }
-    return this.#anyReadyPeer(tried) ?? best;
+    // A node forwards requests for keys that it does not own.
+    const forwarder = this.#anyPeer(RANK.ready, tried);
+    if (forwarder !== undefined || bestRank === RANK.connecting) return forwarder ?? best;
+    return this.#anyPeer(RANK.connecting, tried) ?? best;
   }
 
-  /** Any ready node: a node forwards requests for keys that it does not own. */
-  #anyReadyPeer(tried: readonly Peer[]): Peer | undefined {
-    const ready = this.#allPeers().filter(
-      (peer) => peer.rank === RANK.ready && !tried.includes(peer),
-    );
-    return ready.find(({ up }) => up) ?? ready[0];
+  #anyPeer(rank: number, tried: readonly Peer[]): Peer | undefined {
+    return this.#allPeers().find((peer) => peer.rank === rank && !tried.includes(peer));
   }
 
   /** Whether the client has found out if it is talking to a cluster. */
@@ -195,8 +204,8 @@ export class Router implements CallRouter, PeerOwner {
       parked.fail(new ClosedError());
       return;
     }
-    if (!this.#settings.offlineQueue && !this.connected) {
-      parked.fail(new DisconnectedError('no cluster node is connected'));
+    if (parked.call.failFast || (!this.#settings.offlineQueue && !this.connected)) {
+      parked.fail(new DisconnectedError('no cluster node is available'));
       return;
     }
     this.#retryQueue.add(parked, this.nowMs());
@@ -205,53 +214,47 @@ export class Router implements CallRouter, PeerOwner {
     if (this.#retryQueue.length === 1) this.#schedulePoll();
   }
 
+  /** Only the seed connection may change the cluster id, and only if every member has failed. */
+  expectedIdentityOf(peer: Peer): ExpectedIdentity | undefined {
+    const known = this.#routingTable.topology;
+    const { cluster } = this.#settings;
+    if (known === undefined) return cluster === '' ? undefined : { clusterName: cluster };
+    const sameCluster = { clusterName: known.name, clusterId: known.cluster };
+    if (peer !== this.#seedPeer) return { ...sameCluster, node: peer.id };
+    if ([...this.#peers.values()].some(({ failed }) => !failed)) return sameCluster;
+    return { clusterName: known.name, allowsStandalone: peer === this.#single && cluster === '' };
+  }
+
   onPeerConnected(peer: Peer, { node, cluster }: HelloResponse): void {
     const known = this.#routingTable.topology;
     this.#discovered ||= cluster === undefined;
     if (cluster === undefined && node === undefined) return;
     const sameCluster = known !== undefined && known.cluster === cluster?.id;
     peer.dispatcher.sendControl(watchTopologyRequest(sameCluster ? known.version : 0));
-    if (known === undefined && cluster !== undefined) peer.dispatcher.pause();
-    if (node !== undefined) peer.id ??= node;
-    if (known !== undefined) this.#resolveSeedPeer(peer);
+    if (!sameCluster && cluster !== undefined) peer.dispatcher.pause();
+    peer.id = node;
+    if (sameCluster) this.#resolveSeedPeer(peer);
     if (this.#retryQueue.length > 0) this.#timers.soon(() => this.#retryQueue.resume(this.nowMs()));
   }
 
   onPeerTopology(peer: Peer, response: ResponseReader): void {
     if (response.id !== WATCH_TOPOLOGY_ID) return;
     if (response.status === STATUS.OK) this.#applyTopology(peer, readTopology(response.body()));
-    else if (response.status === STATUS.NOT_FOUND) peer.foreignTopology = undefined;
     this.#discovered = true;
     peer.dispatcher.resume();
   }
 
-  /**
-   * Applies a topology from a node. One from a different cluster is accepted only if no connected
-   * node belongs to the known cluster, because a node that lost its state briefly bootstraps a
-   * cluster of its own.
-   */
+  /** Throws, and so drops the connection, if the node has moved to an unexpected cluster. */
   #applyTopology(peer: Peer, topology: Topology): void {
+    const { cluster: id, version: number, name } = topology;
+    peer.dispatcher.checkIdentity({ node: peer.id, cluster: { id, number, name } });
     // While closing, pending calls finish on their current connections.
     if (this.closed) return;
-    const known = this.#routingTable.topology;
-    peer.foreignTopology = undefined;
-    if (known !== undefined && known.cluster !== topology.cluster) {
-      const knownClusterIsUp = this.#allPeers().some(
-        (other) => other !== peer && other.up && !other.foreignTopology,
-      );
-      if (knownClusterIsUp) {
-        peer.foreignTopology = topology;
-        return;
-      }
-    }
     if (this.#routingTable.update(topology)) this.#onTopologyChange(topology);
   }
 
   #onTopologyChange(topology: Topology): void {
     const members = this.#routingTable.members;
-    for (const peer of this.#allPeers()) {
-      if (peer.foreignTopology?.cluster === topology.cluster) peer.foreignTopology = undefined;
-    }
     const single = this.#single;
     // A one-node cluster is treated as a standalone node until a second member appears.
     if (single !== undefined && members.length === 1) return;
@@ -368,13 +371,6 @@ export class Router implements CallRouter, PeerOwner {
 
   /** No known member is reachable: the cluster may have been replaced or have moved. */
   #rediscover(): void {
-    const foreignPeer = this.#allPeers().find(
-      ({ up, foreignTopology }) => up && foreignTopology !== undefined,
-    );
-    if (foreignPeer?.foreignTopology !== undefined) {
-      this.#applyTopology(foreignPeer, foreignPeer.foreignTopology);
-      return;
-    }
     if (this.#seedPeer !== undefined || this.closed) return;
     const session = this.#session;
     this.#seedPeer = new Peer(this, this.#seeds, this.#settings, this.#runtime, { session });

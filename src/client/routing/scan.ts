@@ -80,6 +80,7 @@ class ClusterScan {
 
   /** Yields all keys. Throws if some keys may have no reachable owner. */
   async *keys(): AsyncGenerator<Uint8Array, void, undefined> {
+    this.#skipFailedNodes();
     let before: ReadonlySet<string> | undefined;
     for (;;) {
       const failed = new Set(this.#failed);
@@ -87,6 +88,12 @@ class ClusterScan {
       if (this.#failed.size === failed.size) return;
       before = failed;
     }
+  }
+
+  /** Avoids waiting for nodes that are known to be unreachable, if others have their keys. */
+  #skipFailedNodes(): void {
+    const failed = this.#router.owners().flatMap(([id, peer]) => (peer.failed ? [id] : []));
+    if (this.#router.canTolerate(new Set(failed))) for (const id of failed) this.#failed.add(id);
   }
 
   /**

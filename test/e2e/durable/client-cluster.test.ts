@@ -10,7 +10,9 @@ import {
 } from '../../../src/client/index.js';
 import { orlop } from '../support/cli.js';
 import { fetchNodes, freePorts, startMember } from '../support/cluster.js';
-import type { TestServer } from '../support/server.js';
+import { freePort } from '../support/ports.js';
+import { startServer, type TestServer } from '../support/server.js';
+import { stopClusters, TestCluster } from '../support/testCluster.js';
 
 const running: TestServer[] = [];
 const clients: Client[] = [];
@@ -19,6 +21,7 @@ afterEach(async () => {
   const servers = running.splice(0);
   for (const { process } of servers) process.kill('SIGCONT');
   await Promise.all(servers.map((server) => server.stop('SIGKILL')));
+  await stopClusters();
 });
 
 async function start(...args: Parameters<typeof startMember>): Promise<TestServer> {
@@ -128,6 +131,8 @@ describe('a client of a three-node cluster', () => {
     const { client } = await open([unreachable, servers[2].url]);
     expect(await client.set('k', 'v', { level: 'all' })).toBe(true);
     expect(await client.get('k', { level: 'quorum' })).toBe('v');
+    expect(await client.ttl('k', { level: 'quorum' })).toBe(Number.POSITIVE_INFINITY);
+    expect(await client.has('missing', { level: 'quorum' })).toBe(false);
     const url = ['--url', `${unreachable},${servers[1].url}`];
     expect(await orlop(['get', 'k', ...url])).toMatchObject({ code: 0, stdout: 'v\n' });
     const written = await orlop(['set', 'k', 'w', ...url, '--level', 'quorum']);
@@ -138,4 +143,38 @@ describe('a client of a three-node cluster', () => {
       code: 3,
     });
   });
+});
+
+it('a new client avoids a hung member, and then the stranger that takes its address', async () => {
+  const port = String(await freePort());
+  const cluster = await TestCluster.start((name) => (name === 'c' ? ['--port', port] : []));
+  const keys = Array.from({ length: 60 }, (_, n) => `key:${n}`);
+  const entriesOf = (value: string) => keys.map((key) => [key, value] as const);
+  const { client: writer } = await open(cluster.at(0).url);
+  await writer.setMany(entriesOf('ours'), { level: 'all' });
+  await writer.close();
+
+  await cluster.at(2).freeze();
+  // With these limits, a read that waited for the hung node would outlast the test.
+  const patient = { timeoutMs: 2e9, hedgeMs: 2e9, connectTimeoutMs: 2e9 };
+  const { client: reader } = await open(cluster.at(0).url, patient);
+  expect(await reader.getMany(keys)).toEqual(keys.map(() => 'ours'));
+  await reader.close();
+
+  await cluster.at(2).stop('SIGKILL');
+  const stranger = await startServer({ flags: ['--port', port, '--name', 'c'] });
+  running.push(stranger);
+  const { client: theirs } = await open(stranger.url);
+  await theirs.setMany(entriesOf('theirs'));
+  // With a token, the check takes place before HELLO.
+  for (const options of [{}, { token: 'any' }]) {
+    const { client, events } = await open(cluster.at(0).url, options);
+    expect(await client.setMany(entriesOf('ours'), { level: 'quorum' })).toBe(keys.length);
+    expect(await client.getMany(keys)).toEqual(keys.map(() => 'ours'));
+    const isRefusal = (event: ClientEvent): boolean =>
+      event.type === 'disconnected' && event.error.message.includes('belongs to the cluster');
+    await until(() => events.some(isRefusal), 'the stranger is refused');
+    expect(connectedTo(events)).not.toContain(`${stranger.url}/v1`);
+  }
+  expect(await theirs.getMany(keys)).toEqual(keys.map(() => 'theirs'));
 });

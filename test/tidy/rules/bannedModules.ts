@@ -33,7 +33,7 @@ const BANS: readonly Ban[] = [
   },
   {
     modules: /^(node:)?timers(\/promises)?$/,
-    allowedIn: /^src\/base\/timers\.ts$/,
+    allowedIn: /^src\/(base\/timers|client\/nodeTimers)\.ts$/,
     instead: 'take Timers (src/base/timers.ts) as an argument',
   },
   {

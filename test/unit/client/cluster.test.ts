@@ -28,13 +28,7 @@ async function setUp(options: ClientOptions = {}): Promise<Fixture> {
   const client = await nodes.connect(options);
   for (const id of ['b', 'c']) {
     const [key = ''] = nodes.keysOf(id, 1);
-    const opening = client.get(key);
-    await env.tick();
-    nodes.handshake(id);
-    await env.tick();
-    const requests = nodes.received(id);
-    nodes.socket(id).respondTo(requests);
-    expect(await opening).toBe(key);
+    expect(await nodes.connectAndRead(client, key, id)).toBe(key);
   }
   for (const id of ['a', 'b', 'c']) nodes.socket(id).frames.length = 1;
   const [key = ''] = nodes.keysOf('b', 1);
@@ -250,24 +244,6 @@ describe('the topology', () => {
     expect(results.every(({ state }) => state === 'fulfilled')).toBe(true);
   });
 
-  test('of another cluster is used only once the known cluster is gone', async () => {
-    const { env, nodes, client, key, first } = await setUp();
-    const other = { ...firstTopology(members('a', 'b', 'c'), 2), cluster: 'f'.repeat(16) };
-    nodes.push(first, other);
-    const result = track(client.get(key));
-    await env.tick();
-    expect(nodes.received(first)).toEqual([]);
-    for (const id of ['a', 'b', 'c']) if (id !== first) nodes.push(id, other);
-    await env.tick();
-    expect(env.events.at(-1)).toMatchObject({ type: 'topology', version: other.version });
-    expect(result.state).toBe('pending');
-    const next = track(client.get(key));
-    await env.tick();
-    nodes.socket(first).respondTo(nodes.received(first));
-    await env.tick();
-    expect(next.value).toBe(key);
-  });
-
   test('with one node is treated as standalone until a second joins', async () => {
     const env = new FakeEnvironment();
     const nodes = new FakeCluster(env, ['a'], 2);
@@ -322,6 +298,26 @@ describe('a scan', () => {
     await env.tick();
     expect(result.state).toBe('fulfilled');
     expect(found.sort()).toEqual(keys.sort());
+  });
+
+  test('does not wait for a node that is reconnecting after a failure', async () => {
+    const { env, nodes, client } = await setUp();
+    const lost = nodes.socket('b');
+    lost.events.onClose(1006, '', undefined);
+    await env.advance(100);
+    expect(nodes.socket('b')).not.toBe(lost);
+    const keys = ['a', 'b', 'c'].flatMap((id) => nodes.keysOf(id, 4));
+    const result = track(collect(client.scan()));
+    await env.tick();
+    for (const id of ['a', 'c']) {
+      page(
+        nodes,
+        id,
+        keys.filter((key) => nodes.ownersOf(key).includes(id)),
+      );
+    }
+    await env.tick();
+    expect(result.value?.sort()).toEqual(keys.sort());
   });
 
   test('fails when some keys have no reachable owner', async () => {

@@ -26,7 +26,7 @@ test.each([
   ['the protocol version', STATUS.UNSUPPORTED_VERSION, undefined],
 ])('a node that rejects %s is retried after a long delay', async (_, status, code) => {
   const { env, nodes, client, key } = await setUp();
-  const result = track(client.get(key));
+  const result = track(client.set(key, 'v'));
   await env.tick();
   const socket = nodes.socket('b');
   socket.events.onOpen();
@@ -36,7 +36,7 @@ test.each([
   // The other node forwards requests for keys that it does not own.
   nodes.socket('a').respondTo(nodes.received('a'));
   await env.tick();
-  expect(result.value).toBe(key);
+  expect(result.value).toBe(true);
   expect(env.events.at(-1)).toMatchObject({ type: 'disconnected', retryInMs: 2500 });
 
   await env.advance(2499);

@@ -62,11 +62,11 @@ test('calls fail over as soon as their node refuses the connection', async () =>
   const nodes = new FakeCluster(env, ['a', 'b'], 2);
   const client = await nodes.connect();
   const [key = ''] = nodes.keysOf('b', 1);
-  const results = [track<unknown>(client.get(key)), track<unknown>(client.getMany([key]))];
+  const results = [track<unknown>(client.del(key)), track<unknown>(client.delMany([key]))];
   await env.tick();
   nodes.socket('b').events.onClose(1006, '', undefined);
   await env.tick();
   nodes.socket('a').respondTo(nodes.received('a'));
   await env.tick();
-  expect(results.map(({ value }) => value)).toEqual([key, [key]]);
+  expect(results.map(({ value }) => value)).toEqual([true, 1]);
 });

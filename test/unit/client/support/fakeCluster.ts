@@ -7,6 +7,7 @@ import { partitionOf } from '../../../../src/cluster/topology/partition.js';
 import { ownersOf, placementOf } from '../../../../src/cluster/topology/placement.js';
 import type { Member, Topology } from '../../../../src/cluster/topology/topology.js';
 import { encodeTopology } from '../../../../src/cluster/topology/topologyCodec.js';
+import type { NodeIdentity } from '../../../../src/protocol/hello.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_WATCH_TOPOLOGY, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
@@ -23,6 +24,11 @@ export const SEED = 'localhost';
 /** Members on consecutive ports, starting at 7001. */
 export function members(...ids: string[]): Member[] {
   return ids.map((id, at) => member(id, { host: '127.0.0.1', port: 7001 + at }));
+}
+
+/** What a node with this topology reports about itself. */
+export function identityOf(node: string, { cluster, version, name }: Topology): NodeIdentity {
+  return { node, cluster: { id: cluster, number: version, name } };
 }
 
 export class FakeCluster {
@@ -56,9 +62,8 @@ export class FakeCluster {
 
   /** Completes a node's handshake and sends its topology. */
   handshake(id: string, topology = this.topology): void {
-    const { cluster, version } = topology;
     const socket = this.socket(id);
-    socket.handshake(1024, { node: id, cluster: { id: cluster, number: version } });
+    socket.handshake(1024, identityOf(id, topology));
     const opcodes = socket.requests().map(({ opcode }) => opcode);
     if (opcodes[0] !== OP_WATCH_TOPOLOGY)
       throw new Error(`${id} expected WATCH_TOPOLOGY first, but got ${opcodes}`);
@@ -72,13 +77,19 @@ export class FakeCluster {
     this.socket(id).respond({ ...response, flags: RESPONSE_HAS_VALUE, body });
   }
 
-  /** Reads a key from a node that the client has to connect to first. */
+  /** Makes the client connect to the first owner of a key, and then reads the key there. */
   async connectAndRead(client: Client, key: string, id: string): Promise<unknown> {
-    const result = track(client.get(key));
-    await this.#env.tick();
+    const serve = async (): Promise<void> => {
+      await this.#env.tick();
+      this.socket(id).respondTo(this.received(id).slice(-1));
+      await this.#env.tick();
+    };
+    // Unlike a read, a write waits for the connection.
+    track(client.touch(key, 'never'));
     this.handshake(id);
-    this.socket(id).respondTo(this.received(id));
-    await this.#env.tick();
+    await serve();
+    const result = track(client.get(key));
+    await serve();
     return result.value;
   }
 

@@ -1,0 +1,50 @@
+/**
+ * Timers that keep running while an application's tests use fake timers. The client waits for real
+ * sockets, so with fake timers it would never send a frame, reconnect or time out.
+ *
+ * Saving the global functions at import is not enough, because the fakes may be installed first.
+ * Jest replaces the globals; Vitest and `node:test` also replace the exports of `node:timers` and
+ * `node:timers/promises`. None of them replaces the methods on the prototype of `scheduler`.
+ */
+import { scheduler } from 'node:timers/promises';
+import type { Timer, Timers } from '../base/timers.js';
+
+/** Node's typings omit the `ref` option, which `wait` shares with `setTimeout`. */
+interface Scheduler {
+  wait(delayMs: number, options: { signal: AbortSignal; ref: boolean }): Promise<void>;
+  yield(): Promise<void>;
+}
+
+const original: Scheduler = Object.getPrototypeOf(scheduler);
+const ignoreAbort = (): void => undefined;
+
+function startTimer(delayMs: number, task: () => void, repeats: boolean): Timer {
+  const controller = new AbortController();
+  const { signal } = controller;
+  let ref = true;
+  const arm = (): void => {
+    original.wait.call(scheduler, delayMs, { signal, ref }).then(fire, ignoreAbort);
+  };
+  const fire = (): void => {
+    if (signal.aborted) return;
+    if (repeats) arm();
+    task();
+  };
+  // A pending wait cannot be unref'd, so it starts after the caller has had its chance to.
+  void Promise.resolve().then(arm);
+  const timer: Timer = {
+    cancel: () => controller.abort(),
+    unref: () => {
+      ref = false;
+      return timer;
+    },
+  };
+  return timer;
+}
+
+/** The timers of the Node.js client. `unref` must be called in the tick that creates the timer. */
+export const nodeTimers: Timers = {
+  after: (delayMs, task) => startTimer(delayMs, task, false),
+  every: (periodMs, task) => startTimer(periodMs, task, true),
+  soon: (task) => void original.yield.call(scheduler).then(task),
+};
