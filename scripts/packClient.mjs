@@ -1,0 +1,137 @@
+/**
+ * Packs the built client as `@orlop/client`, without the server:
+ *
+ *   npm run pack:client -- [--out DIRECTORY]
+ *
+ * Prints the path of the tarball. The Node.js client is one CommonJS file that the ES module entry
+ * re-exports, so a program that loads both has one set of error classes. `msgpackr` is bundled:
+ * installed, it has over 2 MB and brings a native addon.
+ */
+import { execFileSync } from 'node:child_process';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { build } from 'rolldown';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+const built = join(root, 'dist/src');
+const msgpackr = join(root, 'node_modules/msgpackr');
+const { version, license, engines, dependencies } = JSON.parse(
+  readFileSync(join(root, 'package.json'), 'utf8'),
+);
+
+const MANIFEST = {
+  name: '@orlop/client',
+  version,
+  description: 'The client of the Orlop distributed cache, for Node.js and browsers',
+  license,
+  type: 'commonjs',
+  engines,
+  main: './index.js',
+  types: './index.d.ts',
+  exports: {
+    '.': {
+      types: { import: './index.d.mts', default: './index.d.ts' },
+      browser: './browser.mjs',
+      import: './index.mjs',
+      default: './index.js',
+    },
+    './package.json': './package.json',
+  },
+  dependencies: { ws: dependencies.ws },
+};
+
+const README = `# @orlop/client
+
+${MANIFEST.description}.
+
+\`\`\`js
+import { connect } from '@orlop/client';    // or require('@orlop/client')
+
+const cache = connect('ws://127.0.0.1:7700');
+await cache.set('user:7', { name: 'Ada' }, { ttl: '10m' });
+console.log(await cache.get('user:7'));
+await cache.close();
+\`\`\`
+
+The reference is \`docs/guides/client.md\` in the Orlop repository. This package contains a copy of
+msgpackr, under the terms in \`LICENSE.msgpackr\`.
+`;
+
+function fail(message) {
+  process.stderr.write(`pack:client: ${message}\n`);
+  process.exit(2);
+}
+
+function parseFlags() {
+  try {
+    return parseArgs({ options: { out: { type: 'string', default: join(root, 'build') } } }).values;
+  } catch (error) {
+    return fail(error.message);
+  }
+}
+
+async function bundle(entry, platform, format, file) {
+  const { output } = await build({
+    input: join(built, 'client', entry),
+    platform,
+    external: Object.keys(MANIFEST.dependencies),
+    // The entry point without the native addon.
+    resolve: { alias: { msgpackr: join(msgpackr, 'index.js') } },
+    cwd: root,
+    output: { file, format, esModule: false },
+  });
+  const unlicensed = output[0].moduleIds.find((id) => /node_modules.(?!msgpackr\b)/.test(id));
+  if (unlicensed !== undefined) throw new Error(`${unlicensed} was bundled without its license`);
+}
+
+/** Copies the declarations of `module`, a path in `dist/src`, and all those that they import. */
+function copyTypes(module, folder) {
+  const path = module.replace(/\.js$/, '.d.ts');
+  if (existsSync(join(folder, path))) return;
+  cpSync(join(built, path), join(folder, path));
+  const text = readFileSync(join(built, path), 'utf8');
+  for (const [, imported] of text.matchAll(/(?:from |import\()['"](\.[^'"]+)/g)) {
+    copyTypes(join(dirname(path), imported), folder);
+  }
+}
+
+async function assemble(folder) {
+  await bundle('index.js', 'node', 'cjs', join(folder, 'index.js'));
+  await bundle('browser.js', 'browser', 'esm', join(folder, 'browser.mjs'));
+  copyTypes('client/index.js', join(folder, 'types'));
+  cpSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
+  cpSync(join(msgpackr, 'LICENSE'), join(folder, 'LICENSE.msgpackr'));
+  const files = {
+    'package.json': `${JSON.stringify(MANIFEST, undefined, 2)}\n`,
+    'README.md': README,
+    'index.d.ts': "export * from './types/client/index.js';\n",
+    'index.mjs': "export * from './index.js';\n",
+    'index.d.mts': "export * from './index.js';\n",
+  };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+}
+
+const out = resolve(parseFlags().out);
+if (!existsSync(join(built, 'client/index.d.ts'))) fail('nothing is built: run npm run build');
+
+const staging = mkdtempSync(join(tmpdir(), 'orlop-pack-'));
+try {
+  await assemble(staging);
+  mkdirSync(out, { recursive: true });
+  const args = ['pack', '--loglevel=error', '--pack-destination', out];
+  execFileSync('npm', args, { cwd: staging, stdio: ['ignore', 'ignore', 'inherit'] });
+} finally {
+  rmSync(staging, { recursive: true, force: true });
+}
+process.stdout.write(`${join(out, `orlop-client-${version}.tgz`)}\n`);

@@ -1,0 +1,177 @@
+/** Tests `@orlop/client` as a user gets it: packed, and installed into a fresh application. */
+import { execFile } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
+import * as source from '../../src/client/index.js';
+import { tier } from '../support/tier.js';
+import { plainEnvironment, startServer, type TestServer } from './support/server.js';
+
+const NODE = process.env.ORLOP_TEST_NODE ?? process.execPath;
+const SCENARIO = JSON.stringify(packageFile('test', 'e2e', 'support', 'fakeTimersScenario.cjs'));
+/** The steps of that scenario before which fake timers can be installed. */
+const STEPS = ['import', 'connect', 'call'];
+const folder = mkdtempSync(join(tmpdir(), 'orlop-client-'));
+const application = join(folder, 'application');
+let server: TestServer;
+
+/** Resolves to the standard output. Rejects with all output if the command fails. */
+async function run(command: string[], cwd = application, variables = {}): Promise<string> {
+  const [file = '', ...args] = command;
+  const env = { ...plainEnvironment(), NO_COLOR: '1', ...variables };
+  try {
+    return (await promisify(execFile)(file, args, { cwd, env })).stdout;
+  } catch (error) {
+    throw new Error(`${error}\n${(error as { stdout?: string }).stdout}`);
+  }
+}
+
+function write(name: string, text: string): string {
+  writeFileSync(join(application, name), text);
+  return name;
+}
+
+function install(into: string, name: string): Promise<string> {
+  mkdirSync(into, { recursive: true });
+  writeFileSync(join(into, 'package.json'), '{}');
+  return run(['npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', name], into);
+}
+
+function tool(...path: string[]): string[] {
+  return [process.execPath, packageFile('node_modules', ...path)];
+}
+
+beforeAll(async () => {
+  const pack = [process.execPath, packageFile('scripts', 'packClient.mjs'), '--out', folder];
+  await install(application, (await run(pack, folder)).trim());
+  server = await startServer();
+});
+
+afterAll(async () => {
+  await server?.stop();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+describe('the installed client', () => {
+  it('takes less than 3 MB and has no native binary', () => {
+    const modules = join(application, 'node_modules');
+    const paths = readdirSync(modules, { recursive: true, encoding: 'utf8' });
+    const bytes = paths.reduce((sum, path) => sum + statSync(join(modules, path)).size, 0);
+    expect(paths).toContain(join('@orlop', 'client', 'index.js'));
+    expect(bytes).toBeLessThan(3_000_000);
+    expect(paths.filter((path) => /\.(node|wasm)$/.test(path))).toEqual([]);
+  });
+
+  it('has the same exports for import and require, without require(esm)', async () => {
+    const program = `
+      const required = require('@orlop/client');
+      import('@orlop/client').then(async (imported) => {
+        const cache = required.connect('${server.url}', { timeoutMs: 60000 });
+        await cache.set('user', { name: 'Ada' });
+        const shared = Object.keys(required).filter((name) => imported[name] === required[name]);
+        console.log(JSON.stringify([shared.sort(), await cache.get('user')]));
+        await cache.close();
+      });`;
+    const flag = '--no-experimental-require-module';
+    const flags = (await run([NODE, '--help'])).includes('require-module') ? [flag] : [];
+    const output = await run([NODE, ...flags, write('both.cjs', program)]);
+    expect(JSON.parse(output)).toEqual([Object.keys(source).sort(), { name: 'Ada' }]);
+  });
+
+  it('has a browser entry that needs only standard globals', async () => {
+    const program = `
+      // By path, because the browser condition selects a stub of ws.
+      import { WebSocket } from './node_modules/ws/wrapper.mjs';
+      let opened = 0;
+      globalThis.WebSocket = class extends WebSocket {
+        constructor(...args) { super(...args); opened++; }
+      };
+      const { connect } = await import('@orlop/client');
+      const cache = connect('${server.url}', { timeoutMs: 60000, connectTimeoutMs: 60000 });
+      await cache.set('list', [1, 2]);
+      console.log(JSON.stringify([await cache.get('list'), opened]));
+      await cache.close();`;
+    const output = await run([NODE, '--conditions=browser', write('browser.mjs', program)]);
+    expect(JSON.parse(output)).toEqual([[1, 2], 1]);
+  });
+
+  it.each([
+    ['node16', 'node16', ['types.mts', 'types.cts']],
+    ['bundler', 'esnext', ['types.ts']],
+  ])('has types that resolve under %s', async (moduleResolution, module, files) => {
+    const program = `
+      import { type Client, connect, OrlopError } from '@orlop/client';
+      export async function use(error: unknown): Promise<[boolean, number | undefined, string]> {
+        const cache: Client = connect('ws://127.0.0.1:7700', { timeoutMs: 200 });
+        // @ts-expect-error: there is no such option
+        await cache.set('key', 1, { ex: 5 });
+        const code = error instanceof OrlopError ? error.code : '';
+        return [await cache.has('key'), await cache.ttl('key'), code];
+      }`;
+    for (const file of files) write(file, program);
+    const checks = { strict: true, noEmit: true, skipDefaultLibCheck: true };
+    const compilerOptions = {
+      ...checks,
+      module,
+      moduleResolution,
+      lib: ['es2022'],
+      target: 'es2022',
+    };
+    write('tsconfig.json', JSON.stringify({ compilerOptions, files }));
+    expect(await run(tool('typescript', 'bin', 'tsc'))).toBe('');
+  });
+
+  it("passes the client's smoke tests", async () => {
+    const entry = join(application, write('entry.mjs', "export * from '@orlop/client';"));
+    const args = ['run', '--project', 'smoke', 'test/e2e/client.test.ts'];
+    const variables = { ORLOP_TEST_CLIENT: entry, ORLOP_TEST_NODE: NODE, TIER: 'quick' };
+    const output = await run([...tool('vitest', 'vitest.mjs'), ...args], packageRoot(), variables);
+    expect(output).toMatch(/Tests +\d+ passed/);
+  });
+});
+
+describe('under fake timers, installed at any step, calls settle', () => {
+  it.each(STEPS)('with node:test, before the %s', async (step) => {
+    const program = `
+      const { mock } = require('node:test');
+      const before = (step) => step === '${step}' && mock.timers.enable();
+      require(${SCENARIO})
+        .run('${server.url}', () => require('@orlop/client'), before)
+        .then(() => console.log('settled'));`;
+    expect(await run([NODE, write('timers.cjs', program)])).toContain('settled');
+  });
+
+  it('with Vitest', async () => {
+    // One file for each step, because a file imports the client only once.
+    for (const step of STEPS) {
+      const program = `
+        import { run } from ${SCENARIO};
+        const before = (step) => step === '${step}' && vi.useFakeTimers();
+        test('settles', () => run('${server.url}', () => import('@orlop/client'), before), 60000);`;
+      write(`${step}.vitest.test.mjs`, program);
+    }
+    const args = ['run', '--globals', '--maxWorkers=1', 'vitest.test'];
+    expect(await run([...tool('vitest', 'vitest.mjs'), ...args])).toMatch(/Tests +3 passed/);
+  });
+
+  // Installing Jest takes longer than all the other tests in this file.
+  it.runIf(tier === 'nightly')('with Jest', async () => {
+    const tools = join(folder, 'tools');
+    await install(tools, 'jest@30.5.2');
+    const program = `
+      const { run } = require(${SCENARIO});
+      test.each(${JSON.stringify(STEPS)})('%s', (first) => {
+        jest.useRealTimers();
+        jest.resetModules();
+        const before = (step) => step === first && jest.useFakeTimers();
+        return run('${server.url}', () => require('@orlop/client'), before);
+      }, 60000);`;
+    const jest = join(tools, 'node_modules', 'jest', 'bin', 'jest.js');
+    const args = ['--json', '--transform={}', write('jest.test.js', program)];
+    const report = JSON.parse(await run([NODE, jest, ...args]));
+    expect(report).toMatchObject({ numPassedTests: 3, numFailedTests: 0 });
+  });
+});
