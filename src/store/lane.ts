@@ -13,6 +13,7 @@
  * `message…` fields to describe the current one.
  */
 import type { Core, CoreFunctions } from './core.js';
+import { copyShared } from './sharedCopy.js';
 import type { WasmMemory } from './wasm.js';
 
 /**
@@ -187,7 +188,7 @@ export class Lane implements StoreLane {
     words[word + 1] = bytes.length;
     words[word + 2] = permissions;
     words[word + 3] = arrivalMs;
-    this.memory.set(bytes, at + DESCRIPTOR_BYTES);
+    copyShared(this.memory, at + DESCRIPTOR_BYTES, bytes);
     this.#inboxEnd = end;
     return true;
   }
@@ -283,7 +284,7 @@ export class Lane implements StoreLane {
     const connection = this.#core.pendingConnection() >>> 0;
     const arrivalMs = this.#core.pendingArrival() >>> 0;
     const bytes = new Uint8Array(end - at);
-    bytes.set(this.memory.subarray(at, end));
+    copyShared(bytes, 0, this.memory.subarray(at, end));
     this.#core.skipPending();
     return { connection, arrivalMs, bytes };
   }
@@ -301,7 +302,7 @@ export class Lane implements StoreLane {
       const word = at >>> 2;
       const bytes = new Uint8Array(words[word + 1] ?? 0);
       const start = at + DESCRIPTOR_BYTES;
-      bytes.set(this.memory.subarray(start, start + bytes.length));
+      copyShared(bytes, 0, this.memory.subarray(start, start + bytes.length));
       rest.push({ connection: words[word] ?? 0, arrivalMs: words[word + 3] ?? 0, bytes });
       at = start + padded(bytes.length);
     }

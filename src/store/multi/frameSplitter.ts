@@ -2,7 +2,9 @@
  * Groups the requests of a frame by arena, using the core's splitter in a small private memory.
  * Each thread has its own.
  */
+
 import { type Core, instantiateCore } from '../core.js';
+import { copyShared } from '../sharedCopy.js';
 import { createMemory, PAGE_BYTES, type WasmModule } from '../wasm.js';
 
 /** Enough memory to query the core for the size it needs. */
@@ -39,7 +41,7 @@ export class FrameSplitter {
    * tells why splitting ended.
    */
   split(frame: Uint8Array): number {
-    this.#memory.set(frame, this.#frameAt);
+    copyShared(this.#memory, this.#frameAt, frame);
     return this.#core.functions.split(frame.length, this.#arenas) >>> 0;
   }
 

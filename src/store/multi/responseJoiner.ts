@@ -11,7 +11,9 @@
  * After a partial execution the orders may diverge; a connection then receives more messages, but
  * the same responses.
  */
+
 import type { Lane } from '../lane.js';
+import { copyShared } from '../sharedCopy.js';
 
 const EMPTY = new Uint8Array(0);
 /** Initial size of the merge buffer. */
@@ -136,7 +138,7 @@ export class ResponseJoiner {
       const lane = open[n] as Lane;
       if (lane.messageConnection !== connection) continue;
       remaining--;
-      this.#joined.set(lane.message(), at);
+      copyShared(this.#joined, at, lane.message());
       at += lane.messageLength;
       this.closeCode ||= lane.closeCode;
       if (!lane.next()) open.splice(n--, 1);
