@@ -6,10 +6,9 @@
  * loop, so the watchdog expires if that loop hangs.
  */
 import { execFile } from 'node:child_process';
-import { createRequire } from 'node:module';
 import { getSystemErrorName, promisify } from 'node:util';
-import type { LibraryHandle } from 'koffi';
 import { messageOf } from '../base/errors.js';
+import { loadNativeFunction } from '../base/ffi.js';
 import type { Logger } from '../base/logger.js';
 import type { Timer, Timers } from '../base/timers.js';
 import type { Environment } from '../config/layers.js';
@@ -119,16 +118,12 @@ export function watchdogMsOf(environment: Environment, pid: number): number | un
 
 /** Node.js has no unix datagram sockets, so this calls libsystemd through the koffi FFI. */
 function librarySender(): SendNotification | undefined {
-  try {
-    const koffi = createRequire(import.meta.url)('koffi') as { load(path: string): LibraryHandle };
-    const notify = koffi.load('libsystemd.so.0').func('int sd_notify(int, const char *)');
-    return async (assignments) => {
-      const result = notify(0, assignments.join('\n')) as number;
-      if (result < 0) throw new Error(`sd_notify failed with ${getSystemErrorName(result)}`);
-    };
-  } catch {
-    return undefined;
-  }
+  const notify = loadNativeFunction('int sd_notify(int, const char *)', 'libsystemd.so.0');
+  if (notify === undefined) return undefined;
+  return async (assignments) => {
+    const result = notify(0, assignments.join('\n'));
+    if (result < 0) throw new Error(`sd_notify failed with ${getSystemErrorName(result)}`);
+  };
 }
 
 /** Runs `systemd-notify`, which needs `NotifyAccess=all`. It inherits no secrets. */

@@ -6,8 +6,7 @@
  * nor Node calls for WebAssembly memory, so this module calls it through the koffi FFI. Without a
  * koffi binary or huge page support, the arena still works, only slower.
  */
-import { createRequire } from 'node:module';
-import type { LibraryHandle } from 'koffi';
+import { loadNativeFunction } from '../base/ffi.js';
 import type { WasmMemory } from './wasm.js';
 
 const MADV_HUGEPAGE = 14;
@@ -15,22 +14,12 @@ const MADV_HUGEPAGE = 14;
 /** Smaller memories mostly fit in the TLB anyway. */
 const MIN_BYTES = 64 * 1024 * 1024;
 
-type Madvise = (at: Uint8Array, bytes: number, advice: number) => number;
-
 /**
  * Advises huge pages for the first `bytes` of a memory and returns whether the kernel accepted. A
  * huge page becomes fully resident on first touch, so exclude buffers that stay mostly empty.
  */
 export function adviseHugePages({ buffer }: WasmMemory, bytes = buffer.byteLength): boolean {
   if (process.platform !== 'linux' || bytes < MIN_BYTES) return false;
-  return loadMadvise()?.(new Uint8Array(buffer), bytes, MADV_HUGEPAGE) === 0;
-}
-
-function loadMadvise(): Madvise | undefined {
-  try {
-    const koffi = createRequire(import.meta.url)('koffi') as { load(path: null): LibraryHandle };
-    return koffi.load(null).func('int madvise(void *at, size_t bytes, int advice)') as Madvise;
-  } catch {
-    return undefined;
-  }
+  const madvise = loadNativeFunction('int madvise(void *at, size_t bytes, int advice)');
+  return madvise?.(new Uint8Array(buffer), bytes, MADV_HUGEPAGE) === 0;
 }
