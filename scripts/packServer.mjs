@@ -14,6 +14,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -43,6 +44,18 @@ function run(cwd, command, ...args) {
   execFileSync(command, args, { cwd, stdio: ['ignore', 'ignore', 'inherit'] });
 }
 
+/**
+ * npm skips an optional dependency whose `engines` exclude the running Node, as those of uws-pack
+ * exclude Node 20. The tarball must not depend on the Node that packs it or reinstalls it.
+ */
+function requireUwsPack(manifestPath) {
+  const manifest = JSON.parse(readFileSync(manifestPath, 'utf8'));
+  manifest.dependencies['uws-pack'] = manifest.optionalDependencies['uws-pack'];
+  delete manifest.optionalDependencies['uws-pack'];
+  delete manifest.devDependencies['uws-pack'];
+  writeFileSync(manifestPath, `${JSON.stringify(manifest, undefined, 2)}\n`);
+}
+
 const { cpu, out } = parseFlags();
 if (!['x64', 'arm64'].includes(cpu)) fail(`--cpu must be x64 or arm64, not ${cpu}`);
 if (!existsSync(join(root, 'dist/src/main.js'))) fail('nothing is built: run npm run build');
@@ -56,10 +69,11 @@ try {
   run(staging, 'tar', '-xzf', `orlop-${version}.tgz`);
   const unpacked = join(staging, 'package');
   copyFileSync(join(root, 'package-lock.json'), join(unpacked, 'package-lock.json'));
+  requireUwsPack(join(unpacked, 'package.json'));
   const target = ['--os=linux', `--cpu=${cpu}`, '--libc=glibc'];
   run(unpacked, 'npm', 'ci', ...quiet, ...target, '--omit=dev', '--no-audit', '--prefer-offline');
   // This package carries the binaries of all platforms, over 100 MB in total.
-  const binaries = join(unpacked, 'node_modules/uWebSockets.js/dist/bin');
+  const binaries = join(unpacked, 'node_modules/uws-pack/dist/bin');
   for (const name of readdirSync(binaries)) {
     if (!name.startsWith(`uws_linux_${cpu}_`)) rmSync(join(binaries, name));
   }

@@ -13,7 +13,13 @@ const calledIn = realpathSync(process.env.INIT_CWD ?? root);
 const isLinked =
   process.env.npm_command === 'exec' || !`${calledIn}${sep}`.startsWith(`${root}${sep}`);
 const packs = ['pack', 'publish'].includes(process.env.npm_command);
-if (packs || !isLinked || !existsSync(join(root, 'dist', 'src', 'main.js'))) {
+const isBuilt = existsSync(join(root, 'dist', 'src', 'main.js'));
+// The compilers are missing after `npm ci --omit=dev`, and the sources in an unpacked tarball.
+const canBuild = ['src', 'node_modules/typescript'].every((path) => existsSync(join(root, path)));
+if (!isBuilt && !canBuild) {
+  console.error('orlop is not built, and building needs the devDependencies: run npm ci first');
+  process.exitCode = 1;
+} else if (canBuild && (packs || !isLinked || !isBuilt)) {
   const shell = process.platform === 'win32';
   const build = spawnSync('npm', ['run', 'build'], { stdio: 'inherit', shell });
   process.exitCode = build.status ?? 1;

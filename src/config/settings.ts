@@ -54,7 +54,7 @@ const network = {
     defaultValue: (machine) => Math.min(63, Math.max(1, machine.cores - 1)),
     format: String,
     placeholder: 'number',
-    help: 'I/O threads of the native listener; 0 serves on the main thread',
+    help: 'I/O threads; 0 serves on the main thread',
   } satisfies Setting<number>,
   listener: {
     schema: choiceField(LISTENERS),

@@ -1,10 +1,10 @@
 /**
- * An I/O thread. It opens its lane and an app without a listen socket, reports that it is ready,
- * and serves the sockets handed to it.
+ * An I/O thread. It opens its lane and its side of the listener, reports that it is ready, and
+ * serves the sockets handed to it.
  *
  * On failure it must not simply exit: a thread that exits with open uWebSockets.js sockets crashes
  * the whole process. Instead it stops executing, reports the failure, waits until the main thread
- * stops handing it sockets, closes its app, and is then terminated.
+ * stops handing it sockets, closes those it has, and is then terminated.
  */
 
 import type { MessagePort } from 'node:worker_threads';
@@ -18,8 +18,8 @@ import { ClusterView } from '../cluster/topology/view.js';
 import { WalState } from '../persistence/wal/walState.js';
 import { SharedState } from '../pipeline/counters.js';
 import type { AdminRequest } from '../server/http/router.js';
-import { isBinding, loadBinding, type UwsApp } from '../server/listeners/uws/binding.js';
-import { createApp } from '../server/listeners/uws/uwsApp.js';
+import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';
+import type { ThreadListener } from '../server/listeners/listener.js';
 import { type DrainScope, ServerThread } from '../server/serverThread.js';
 import { CLOSE_OUTCOME_UNKNOWN } from '../server/websocket/closeCodes.js';
 import { Store } from '../store/store.js';
@@ -27,7 +27,7 @@ import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { applyViewUpdate } from './threadMessages.js';
 
-/** Sockets handed over just before the main thread detached this app arrive within this time. */
+/** Sockets handed over just before the main thread detached this one arrive within this time. */
 const HANDOVER_GRACE_MS = 20;
 
 interface PendingRequest {
@@ -38,13 +38,13 @@ interface PendingRequest {
 export class IoThread {
   readonly #port: MessagePort;
   readonly #thread: ServerThread;
-  readonly #app: UwsApp;
+  readonly #listener: ThreadListener;
   readonly #pending = new Map<number, PendingRequest>();
   readonly #cluster = new ClusterView();
   #nextRequestId = 1;
   #hasFailed = false;
 
-  private constructor(port: MessagePort, data: IoThreadData, appFactory: AppFactory) {
+  private constructor(port: MessagePort, data: IoThreadData, factory: ListenerFactory) {
     this.#port = port;
     const store = Store.attach(data.store);
     this.#thread = new ServerThread({
@@ -61,19 +61,19 @@ export class IoThread {
       log: data.log && { ...data.log, walState: new WalState(data.log.walState) },
       onFailure: (error) => this.#onFailure(error),
     });
-    this.#app = appFactory(this.#thread);
+    this.#listener = factory.forIoThread(this.#thread);
     new EventLoopDelayMonitor(this.#thread.counters, systemTimers);
     port.on('message', (message: ToIoThread) => {
       this.#thread.guard(() => this.#receive(message));
     });
-    this.#post({ kind: 'ready', descriptor: this.#app.getDescriptor() });
+    const { target } = this.#listener;
+    const ready: FromIoThread = { kind: 'ready', target };
+    port.postMessage(ready, typeof target === 'number' ? [] : [target]);
   }
 
-  /** Throws if uWebSockets.js cannot be loaded. */
+  /** Throws if the listener cannot be loaded. */
   static async start(port: MessagePort, data: IoThreadData): Promise<IoThread> {
-    const binding = await loadBinding();
-    if (!isBinding(binding)) throw new Error(binding.reason);
-    return new IoThread(port, data, (thread) => createApp(binding, thread));
+    return new IoThread(port, data, await loadListener(data.listener));
   }
 
   /** Handles an uncaught exception or unhandled rejection. */
@@ -124,9 +124,7 @@ export class IoThread {
   async #close(): Promise<void> {
     await sleep(systemTimers, HANDOVER_GRACE_MS);
     if (this.#hasFailed) this.#thread.endAll(CLOSE_OUTCOME_UNKNOWN);
-    this.#app.close();
+    this.#listener.close();
     this.#post({ kind: 'closed' });
   }
 }
-
-type AppFactory = (thread: ServerThread) => UwsApp;

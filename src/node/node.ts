@@ -3,7 +3,7 @@
  * listener from the configuration, and shuts them down in an order that loses no response.
  *
  *   main thread   listener ─ server thread on lane 0 ─ sweeper ─ supervisor ─ admin service
- *   I/O threads   app without a listen socket ─ server thread on lanes 1 … N
+ *   I/O threads   sockets from the listener ─ server thread on lanes 1 … N
  */
 
 import { ClusterAdmin } from '../admin/admin.js';
@@ -30,10 +30,12 @@ import { limitsOf } from '../pipeline/limits.js';
 import { Sweeper } from '../pipeline/sweeper.js';
 import { DiskFailedError } from '../protocol/errors.js';
 import { Authenticator } from '../security/authenticator.js';
+import {
+  chooseListener,
+  type ListenerChoice,
+  type ListenerFactory,
+} from '../server/listeners/chooseListener.js';
 import type { Listener } from '../server/listeners/listener.js';
-import type { UwsBinding } from '../server/listeners/uws/binding.js';
-import { chooseBinding } from '../server/listeners/uws/binding.js';
-import { UwsListener } from '../server/listeners/uws/uwsListener.js';
 import { ServerThread } from '../server/serverThread.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
@@ -105,10 +107,9 @@ async function loadAndListen(
   log: Logger,
   notifier: ServiceNotifier | undefined,
 ): Promise<Node> {
-  const binding = await chooseBinding(config, log);
-  const threads = binding === undefined ? 0 : config.threads;
-  const durable = await openStore(config, threads, log);
-  const node = new RunningNode(config, binding, log, durable, notifier);
+  const choice = await chooseListener(config, log);
+  const durable = await openStore(config, choice.threads, log);
+  const node = new RunningNode(config, choice, log, durable, notifier);
   try {
     await node.start();
   } catch (error) {
@@ -124,7 +125,7 @@ class RunningNode implements Node {
   readonly decommissioned: Promise<void>;
   readonly threads: number;
   readonly #config: Config;
-  readonly #binding: UwsBinding | undefined;
+  readonly #listenerFactory: ListenerFactory;
   readonly #log: Logger;
   readonly #notifier: ServiceNotifier | undefined;
   readonly #clock: Clock = systemClock;
@@ -151,16 +152,16 @@ class RunningNode implements Node {
 
   constructor(
     config: Config,
-    binding: UwsBinding | undefined,
+    { factory, threads }: ListenerChoice,
     log: Logger,
     { store, log: dataLog, loadingServer }: DurableStore,
     notifier: ServiceNotifier | undefined,
   ) {
     this.#config = config;
-    this.#binding = binding;
+    this.#listenerFactory = factory;
     this.#log = log;
     this.#notifier = notifier;
-    this.threads = binding === undefined ? 0 : config.threads;
+    this.threads = threads;
     this.failure = new Promise((resolve) => {
       this.#resolveFailure = resolve;
     });
@@ -231,7 +232,7 @@ class RunningNode implements Node {
       log: this.#dataLog,
       info: {
         version: VERSION,
-        listener: this.#listenerName,
+        listener: this.#listenerFactory.name,
         threads: this.threads,
         policy,
         memoryBytes,
@@ -240,10 +241,6 @@ class RunningNode implements Node {
       },
       clocks: this.#clusterState?.progress,
     });
-  }
-
-  get #listenerName(): string {
-    return this.#binding === undefined ? 'portable' : 'native';
   }
 
   /** Fatal: unlike an I/O thread, the main thread cannot be replaced. */
@@ -255,7 +252,7 @@ class RunningNode implements Node {
   }
 
   async start(): Promise<void> {
-    this.#listener = await this.#listen();
+    await this.#listen();
     this.#sweeper.start();
     await this.#join();
     if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
@@ -283,7 +280,7 @@ class RunningNode implements Node {
     this.#sharedState.state = SERVING;
     const fields = {
       port: this.port,
-      listener: this.#listenerName,
+      listener: this.#listenerFactory.name,
       threads: this.threads,
       arenas: this.#store.arenas.length,
     };
@@ -366,26 +363,21 @@ class RunningNode implements Node {
     });
   }
 
-  async #listen(): Promise<Listener> {
+  async #listen(): Promise<void> {
     // With port 0, keep the port that the loading server was given.
     const { port } = this.#loadingServer ?? this.#config;
-    const host = bindHost(this.#config);
-    if (this.#binding === undefined) {
-      const { NodeListener } = await import('../server/listeners/node/nodeListener.js');
-      await this.#loadingServer?.close();
-      return NodeListener.open(this.#thread, host, port);
-    }
-    const listener = new UwsListener(this.#binding, this.#thread);
+    const listener = this.#listenerFactory.forMainThread(this.#thread);
+    this.#listener = listener;
     // Start the threads first, or early sockets would stay on the main thread permanently.
     await this.#startThreads(listener);
     await this.#loadingServer?.close();
-    await listener.listen(host, port);
-    return listener;
+    await listener.listen(bindHost(this.#config), port);
   }
 
-  async #startThreads(source: UwsListener): Promise<void> {
+  async #startThreads(listener: Listener): Promise<void> {
     this.#supervisor = new Supervisor({
-      source,
+      listener,
+      listenerName: this.#listenerFactory.name,
       store: this.#store.handle,
       clusterState: this.#clusterState,
       sharedState: this.#sharedState,

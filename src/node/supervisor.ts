@@ -19,24 +19,19 @@ import { COUNTER, type SharedState } from '../pipeline/counters.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { AdminHandler, AdminRequest } from '../server/http/router.js';
-import type { Descriptor } from '../server/listeners/uws/binding.js';
+import type { HandOffTarget, Listener, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { StoreHandle } from '../store/store.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { createViewUpdate } from './threadMessages.js';
-
-/** The listener that hands accepted sockets to attached threads. */
-export interface SocketSource {
-  attach(descriptor: Descriptor): void;
-  detach(descriptor: Descriptor): void;
-}
 
 export interface SupervisorDeps {
   readonly store: StoreHandle;
   readonly sharedState: SharedState;
   readonly limits: Limits;
   readonly tokenDigest: Uint8Array | undefined;
-  readonly source: SocketSource;
+  readonly listenerName: ListenerName;
+  readonly listener: Pick<Listener, 'attach' | 'detach'>;
   /** Absent on a standalone node. */
   readonly clusterState: SharedClusterState | undefined;
   readonly handleAdmin: AdminHandler;
@@ -63,7 +58,7 @@ const MAX_BACKOFF_MS = 5000;
 interface Thread {
   readonly lane: number;
   readonly worker: Worker;
-  descriptor: Descriptor | undefined;
+  target: HandOffTarget | undefined;
   drained: boolean;
 }
 
@@ -103,7 +98,7 @@ export class Supervisor {
 
   #servingCount(): number {
     let count = 0;
-    for (const { descriptor } of this.#threads.values()) if (descriptor !== undefined) count++;
+    for (const { target } of this.#threads.values()) if (target !== undefined) count++;
     return count;
   }
 
@@ -118,6 +113,7 @@ export class Supervisor {
     const workerData: IoThreadData = {
       store,
       lane,
+      listener: this.#deps.listenerName,
       sharedState: sharedState.buffer,
       limits,
       tokenDigest,
@@ -131,7 +127,7 @@ export class Supervisor {
       execArgv: [],
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     });
-    const thread: Thread = { lane, worker, descriptor: undefined, drained: false };
+    const thread: Thread = { lane, worker, target: undefined, drained: false };
     this.#threads.set(lane, thread);
     worker.on('message', (message: FromIoThread) => this.#receive(thread, message));
     worker.on('error', (error) => this.#logFailure(thread, messageOf(error), error.stack));
@@ -139,7 +135,7 @@ export class Supervisor {
   }
 
   #receive(thread: Thread, message: FromIoThread): void {
-    if (message.kind === 'ready') this.#onReady(thread, message.descriptor);
+    if (message.kind === 'ready') this.#onReady(thread, message.target);
     else if (message.kind === 'adminRequest')
       void this.#handleAdmin(thread, message.id, message.request);
     else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
@@ -148,11 +144,11 @@ export class Supervisor {
     this.#notify();
   }
 
-  #onReady(thread: Thread, descriptor: Descriptor): void {
-    thread.descriptor = descriptor;
+  #onReady(thread: Thread, target: HandOffTarget): void {
+    thread.target = target;
     this.#post(thread, { kind: 'cluster', update: createViewUpdate(this.#deps.cluster, true) });
     this.#backoffMs = MIN_BACKOFF_MS;
-    if (!this.#stopping) this.#deps.source.attach(descriptor);
+    if (!this.#stopping) this.#deps.listener.attach(target);
     this.#deps.log.debug({ lane: thread.lane }, 'I/O thread ready');
   }
 
@@ -186,8 +182,8 @@ export class Supervisor {
   }
 
   #detach(thread: Thread): void {
-    if (thread.descriptor !== undefined) this.#deps.source.detach(thread.descriptor);
-    thread.descriptor = undefined;
+    if (thread.target !== undefined) this.#deps.listener.detach(thread.target);
+    thread.target = undefined;
   }
 
   #onExit(thread: Thread): void {

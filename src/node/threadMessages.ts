@@ -8,7 +8,7 @@ import type { FsyncPolicy } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { AdminRequest } from '../server/http/router.js';
-import type { Descriptor } from '../server/listeners/uws/binding.js';
+import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { StoreHandle } from '../store/store.js';
 
@@ -16,6 +16,7 @@ import type { StoreHandle } from '../store/store.js';
 export interface IoThreadData {
   readonly store: StoreHandle;
   readonly lane: number;
+  readonly listener: ListenerName;
   readonly sharedState: SharedArrayBuffer;
   readonly limits: Limits;
   readonly tokenDigest: Uint8Array | undefined;
@@ -46,14 +47,14 @@ export interface ViewUpdate {
 
 /** From an I/O thread to the main thread. */
 export type FromIoThread =
-  /** Sockets can now be handed to this app. */
-  | { readonly kind: 'ready'; readonly descriptor: Descriptor }
+  /** Sockets can now be handed to this thread. */
+  | { readonly kind: 'ready'; readonly target: HandOffTarget }
   | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }
   /** The thread has stopped serving and waits for `close`. */
   | { readonly kind: 'failed'; readonly reason: string; readonly stack: string | undefined }
   /** The connections in the drain's scope are closed. */
   | { readonly kind: 'drained' }
-  /** The app is closed, so the thread can be terminated safely. */
+  /** Its sockets are closed, so the thread can be terminated safely. */
   | { readonly kind: 'closed' };
 
 /** From the main thread to an I/O thread. */
@@ -64,7 +65,7 @@ export type ToIoThread =
   | { readonly kind: 'cluster'; readonly update: ViewUpdate }
   /** The cluster keys were rotated. */
   | { readonly kind: 'keys'; readonly keys: readonly Uint8Array[] }
-  /** No more sockets will be handed over; the thread must close its app. */
+  /** No more sockets will be handed over; the thread must close those it has. */
   | { readonly kind: 'close' }
   /** Sent only by tests. */
   | { readonly kind: 'injectFailure' };

@@ -94,8 +94,8 @@ describe('orlop serve', () => {
     expect({ code, stdout }).toEqual({ code: 128 + constants.signals.SIGTERM, stdout: '' });
   });
 
-  it.each(['--threads=0', '--listener=portable'])('serves on the main thread: %s', async (flag) => {
-    const server = await startServer({ flags: [flag] });
+  it.each(['auto', 'portable'])('serves on the main thread: %s', async (listener) => {
+    const server = await startServer({ flags: ['--threads=0', '--listener', listener] });
     expect(server.output()).toMatch(/"threads":0,.*"msg":"listening"/);
     const variables = { ORLOP_URL: server.url };
     expect(await orlop(['set', 'a', 'b'], { variables })).toMatchObject({ code: 0 });

@@ -262,13 +262,30 @@ describe.each(LISTENERS)('HTTP ($name)', ({ flags }) => {
     expect(received.match(/HTTP\/1\.1 200 /g)).toHaveLength(5);
   });
 
+  const offered = '/v1/keys/offered HTTP/1.1\r\nhost: localhost';
+  const offer = 'connection: Upgrade, HTTP2-Settings\r\nupgrade: h2c\r\nhttp2-settings: AAMAAABk';
+  const putWithOffer = `PUT ${offered}\r\n${offer}\r\ncontent-length: 3\r\n\r\n`;
+  const lastGet = `GET ${offered}\r\nconnection: close\r\n\r\n`;
+
   it('ignores an offer to upgrade to HTTP/2', async () => {
-    const path = '/v1/keys/offered HTTP/1.1\r\nhost: localhost';
-    const offer = 'connection: Upgrade, HTTP2-Settings\r\nupgrade: h2c\r\nhttp2-settings: AAMAAABk';
-    const put = `PUT ${path}\r\n${offer}\r\ncontent-length: 3\r\n\r\nnew`;
-    const received = await sendRaw(server, `${put}GET ${path}\r\nconnection: close\r\n\r\n`);
-    expect(received).toMatch(/^HTTP\/1\.1 204 .*HTTP\/1\.1 200 .*new$/s);
+    const socket = connect(server.port, '127.0.0.1');
+    let received = '';
+    socket.on('data', (chunk) => (received += chunk));
+    socket.write(`${putWithOffer}old`);
+    await once(socket, 'data');
+    socket.write(`GET ${offered}\r\n${offer}\r\n\r\n${lastGet}`);
+    await once(socket, 'close');
+    expect(received).toMatch(/^HTTP\/1\.1 204 (.*HTTP\/1\.1 200 .*old){2}$/s);
   });
+
+  // Later versions of node:http drop the request; see `UPGRADE_CONSUMES_BODY`.
+  it.runIf(Number.parseInt(process.versions.node, 10) <= 24)(
+    'serves a request pipelined behind an HTTP/2 offer with a body',
+    async () => {
+      const received = await sendRaw(server, `${putWithOffer}new${lastGet}`);
+      expect(received).toMatch(/^HTTP\/1\.1 204 .*HTTP\/1\.1 200 .*new$/s);
+    },
+  );
 
   it('serves metrics and statistics', async () => {
     await send(server, '/v1/keys/counted', { method: 'PUT', body: 'x' });

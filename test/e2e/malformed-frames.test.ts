@@ -6,7 +6,7 @@ import { STATUS } from '../../src/protocol/status.js';
 import { OP_GET, OP_PING, OP_SET } from '../../src/protocol/wire.js';
 import { CanaryClient } from './support/canaryClient.js';
 import { LISTENERS } from './support/listeners.js';
-import { frameOf, get, hello, RawSocket, set } from './support/rawSocket.js';
+import { frameOf, get, hello, RawSocket, set, webSocketHeader } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const MAX_FRAME = 1024 * 1024 + 128 * 1024;
@@ -100,6 +100,31 @@ describe.each(LISTENERS)('malformed frames ($name)', ({ flags }) => {
     const withValue = { id: 2, opcode: OP_GET, key: 'k', value: 'v' };
     expect((await socket.request(withValue)).status).toBe(STATUS.BAD_REQUEST);
     await socket.close();
+  });
+
+  it('keeps fragments and control frames in order, and stops at a close frame', async () => {
+    const socket = await RawSocket.connect(server.url);
+    const pong = once(socket.socket, 'pong');
+    const fragmented = frameOf(set(2, 'order', 'second'));
+    socket.stream.cork();
+    socket.send(set(1, 'order', 'first'));
+    socket.socket.send(fragmented.subarray(0, 9), { fin: false });
+    socket.socket.ping('between');
+    socket.socket.send(fragmented.subarray(9));
+    socket.send(get(3, 'order'));
+    socket.stream.uncork();
+    const responses = await socket.take(3);
+    expect(responses.map(({ id }) => id)).toEqual([1, 2, 3]);
+    expect(Buffer.from(responses[2]?.body ?? []).toString()).toBe('second');
+    expect(String(await pong)).toBe('between');
+    const late = frameOf(set(4, 'order', 'after the close'));
+    socket.stream.write(
+      join(Uint8Array.of(0x88, 0x80, 0, 0, 0, 0), webSocketHeader(late.length), late),
+    );
+    await socket.closed;
+    const reader = await RawSocket.connect(server.url);
+    expect(Buffer.from((await reader.request(get(5, 'order'))).body).toString()).toBe('second');
+    await reader.close();
   });
 
   it('closes on an empty message', async () => {

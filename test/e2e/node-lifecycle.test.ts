@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it, test } from 'vitest';
 import { CanaryClient } from './support/canaryClient.js';
-import { LISTENERS } from './support/listeners.js';
+import { LISTENER_NAMES, LISTENERS } from './support/listeners.js';
 import { type CloseInfo, get, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 import { stopClusters, TestCluster } from './support/testCluster.js';
@@ -128,79 +128,84 @@ describe.each(LISTENERS)('shutdown ($name)', ({ flags }) => {
   });
 });
 
-describe.each(['1', '3'])('a failed I/O thread (%s arenas)', (arenas) => {
-  const waitForLog = async (server: TestServer, message: string, count: number): Promise<void> => {
-    const occurrences = (): number => server.output().split(message).length - 1;
-    await expect.poll(occurrences, LIMIT).toBe(count);
-  };
-  const FAILED = 'I/O thread failed; restarting it';
-  const READY = 'I/O thread ready';
-  const environment = { ORLOP_FAULT_INJECTION: '1' };
+describe.each([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3']])(
+  'a failed I/O thread (%s listener, %s arenas)',
+  (listener, arenas) => {
+    const waitForLog = async (
+      server: TestServer,
+      message: string,
+      count: number,
+    ): Promise<void> => {
+      const occurrences = (): number => server.output().split(message).length - 1;
+      await expect.poll(occurrences, LIMIT).toBe(count);
+    };
+    const FAILED = 'I/O thread failed; restarting it';
+    const READY = 'I/O thread ready';
+    const environment = { ORLOP_FAULT_INJECTION: '1' };
 
-  it('is replaced without affecting the other threads', async () => {
-    const threads = ['--listener', 'native', '--threads', '2', '--log-level', 'debug'];
-    const flags = [...threads, '--arenas', arenas, '--memory', '192mb'];
-    const server = await startServer({ flags, environment });
-    const writer = await RawSocket.connect(server.url);
-    for (let id = 0; id < 1000; id++) writer.send(set(id, `kept:${id}`, `${id}`));
-    await writer.take(1000);
-    for (let round = 1; round <= 10; round++) {
-      const sockets = await Promise.all(
-        Array.from({ length: 8 }, () => RawSocket.connect(server.url)),
-      );
-      const ends: CloseInfo[] = [];
-      for (const socket of sockets) void socket.closed.then((end) => ends.push(end));
-      for (const socket of sockets)
-        for (let id = 0; id < 50; id++) socket.send(get(id, `kept:${id}`));
-      process.kill(server.pid, 'SIGUSR2');
-      await waitForLog(server, FAILED, round);
-      await waitForLog(server, READY, 2 + round);
-      const end = { code: 1011, reason: 'some requests got no response; reconnect' };
-      // The log line may arrive before the close events.
-      await expect.poll(() => ends, LIMIT).toEqual([end, end, end, end]);
-      const survivors = sockets.filter(({ socket }) => socket.readyState === 1);
-      for (const socket of survivors) {
-        expect((await socket.take(50)).every(({ status }) => status === 0)).toBe(true);
-        await socket.close().catch(() => {});
+    it('is replaced without affecting the other threads', async () => {
+      const threads = ['--listener', listener, '--threads', '2', '--log-level', 'debug'];
+      const flags = [...threads, '--arenas', arenas, '--memory', '192mb'];
+      const server = await startServer({ flags, environment });
+      const writer = await RawSocket.connect(server.url);
+      for (let id = 0; id < 1000; id++) writer.send(set(id, `kept:${id}`, `${id}`));
+      await writer.take(1000);
+      for (let round = 1; round <= 10; round++) {
+        const sockets = await Promise.all(
+          Array.from({ length: 8 }, () => RawSocket.connect(server.url)),
+        );
+        const ends: CloseInfo[] = [];
+        for (const socket of sockets) void socket.closed.then((end) => ends.push(end));
+        for (const socket of sockets)
+          for (let id = 0; id < 50; id++) socket.send(get(id, `kept:${id}`));
+        process.kill(server.pid, 'SIGUSR2');
+        await waitForLog(server, FAILED, round);
+        await waitForLog(server, READY, 2 + round);
+        const end = { code: 1011, reason: 'some requests got no response; reconnect' };
+        // The log line may arrive before the close events.
+        await expect.poll(() => ends, LIMIT).toEqual([end, end, end, end]);
+        const survivors = sockets.filter(({ socket }) => socket.readyState === 1);
+        for (const socket of survivors) {
+          expect((await socket.take(50)).every(({ status }) => status === 0)).toBe(true);
+          await socket.close().catch(() => {});
+        }
       }
-    }
-    const reader = await Promise.all([
-      RawSocket.connect(server.url),
-      RawSocket.connect(server.url),
-    ]);
-    for (const socket of reader) {
-      for (let id = 0; id < 1000; id++) socket.send(get(id, `kept:${id}`));
-      const responses = await socket.take(1000);
-      expect(responses.every(({ id, body }) => Buffer.from(body).toString() === `${id}`)).toBe(
-        true,
-      );
-      await socket.close();
-    }
-    writer.socket.terminate();
-    await writer.closed;
-    const metrics = async () => (await fetch(`${server.httpUrl}/metrics`)).text();
-    await expect.poll(metrics, LIMIT).toMatch(/^orlop_connections 0$/m);
-    expect(await server.stop()).toEqual({ code: 0, signal: null });
-  });
+      const reader = await Promise.all([
+        RawSocket.connect(server.url),
+        RawSocket.connect(server.url),
+      ]);
+      for (const socket of reader) {
+        for (let id = 0; id < 1000; id++) socket.send(get(id, `kept:${id}`));
+        const responses = await socket.take(1000);
+        expect(responses.every(({ id, body }) => Buffer.from(body).toString() === `${id}`)).toBe(
+          true,
+        );
+        await socket.close();
+      }
+      writer.socket.terminate();
+      await writer.closed;
+      const metrics = async () => (await fetch(`${server.httpUrl}/metrics`)).text();
+      await expect.poll(metrics, LIMIT).toMatch(/^orlop_connections 0$/m);
+      expect(await server.stop()).toEqual({ code: 0, signal: null });
+    });
 
-  it('is replaced even if it is the only one', async () => {
-    const flags = ['--listener', 'native', '--threads', '1', '--arenas', arenas];
-    const server = await startServer({ flags, environment });
-    process.kill(server.pid, 'SIGUSR2');
-    await waitForLog(server, FAILED, 1);
-    const canary = await CanaryClient.start(server.url);
-    await pause(200);
-    await canary.stop();
-    expect((await fetch(`${server.httpUrl}/readyz`)).status).toBe(200);
-    expect(await server.stop()).toEqual({ code: 0, signal: null });
-  });
-});
+    it('is replaced even if it is the only one', async () => {
+      const flags = ['--listener', listener, '--threads', '1', '--arenas', arenas];
+      const server = await startServer({ flags, environment });
+      process.kill(server.pid, 'SIGUSR2');
+      await waitForLog(server, FAILED, 1);
+      const canary = await CanaryClient.start(server.url);
+      await pause(200);
+      await canary.stop();
+      expect((await fetch(`${server.httpUrl}/readyz`)).status).toBe(200);
+      expect(await server.stop()).toEqual({ code: 0, signal: null });
+    });
+  },
+);
 
 describe('a failed main thread', () => {
-  it.each([
-    ['native', ['--listener', 'native', '--threads', '0']],
-    ['portable', ['--listener', 'portable']],
-  ])('closes connections and exits with an error code (%s)', async (_, flags) => {
+  it.each(LISTENER_NAMES)('closes connections and exits with an error code (%s)', async (name) => {
+    const flags = ['--listener', name, '--threads', '0'];
     const environment = { ORLOP_FAULT_INJECTION: '1' };
     const server = await startServer({ flags, environment });
     const socket = await RawSocket.connect(server.url);
@@ -213,37 +218,9 @@ describe('a failed main thread', () => {
   });
 });
 
-describe('a platform without uWebSockets.js', () => {
-  const module = (code: string): string =>
-    `data:text/javascript;base64,${Buffer.from(code).toString('base64')}`;
-  const hooks = `export async function resolve(name, context, next) {
-    if (name === 'uWebSockets.js') throw new Error('no binary for this platform');
-    return next(name, context);
-  }`;
-  const register = `import { register } from 'node:module';
-    register('${module(hooks)}');`;
-  const environment = { NODE_OPTIONS: `--import=${module(register)}` };
-
-  it('falls back to the portable listener and logs what to install', async () => {
-    const server = await startServer({ flags: ['--threads', '2'], environment });
-    expect(server.output()).toMatch(/"listener":"portable"/);
-    expect(server.output()).toMatch(/no binary for this platform/);
-    expect(server.output()).toMatch(/npm install/);
-    const canary = await CanaryClient.start(server.url);
-    await pause(100);
-    await canary.stop();
-    expect((await server.stop()).code).toBe(0);
-  });
-
-  it('fails to start if the native listener is required', async () => {
-    const flags = ['--listener', 'native'];
-    await expect(startServer({ flags, environment })).rejects.toThrow(/npm install/);
-  });
-});
-
 test('a node keeps running when its stdout and stderr are closed', async () => {
   const environment = { ORLOP_FAULT_INJECTION: '1' };
-  const server = await startServer({ flags: ['--listener', 'native'], environment });
+  const server = await startServer({ environment });
   server.process.stdout?.destroy();
   server.process.stderr?.destroy();
   await pause(50);

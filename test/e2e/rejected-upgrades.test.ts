@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
+import { LISTENER_NAMES } from './support/listeners.js';
 import { startServer } from './support/server.js';
 
 const SOCKETS = 30;
@@ -14,7 +15,7 @@ const WITHOUT_SUBPROTOCOL = [
   'sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==',
 ].join('\r\n');
 
-it.runIf(process.platform === 'linux').each(['native', 'portable'])(
+it.runIf(process.platform === 'linux').each(LISTENER_NAMES)(
   'the %s listener leaks no socket if a client sends after a rejected upgrade',
   async (listener) => {
     const server = await startServer({ flags: ['--listener', listener] });

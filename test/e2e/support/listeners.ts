@@ -1,21 +1,38 @@
 import { byTier } from '../../support/tier.js';
 
 /**
- * Server configurations for parameterised suites: both listeners, the native one with and without
- * I/O threads, and a store with several arenas.
+ * Whether uws-pack has a binary for this Node. It is not probed, so that a binary that stops
+ * loading fails the tests instead of skipping them.
  */
-const ALL = [
-  { name: 'native, 2 threads', flags: ['--listener', 'native', '--threads', '2'] },
-  { name: 'native, main thread', flags: ['--listener', 'native', '--threads', '0'] },
-  { name: 'portable', flags: ['--listener', 'portable'] },
-  {
-    name: 'native, 2 threads, 3 arenas',
-    flags: ['--listener', 'native', '--threads', '2', '--arenas', '3', '--memory', '192mb'],
-  },
-] as const;
+export const HAS_NATIVE = Number.parseInt(process.versions.node, 10) <= 22;
+
+/** The values of `--listener` that work on this Node, the preferred one first. */
+export const LISTENER_NAMES = HAS_NATIVE ? ['native', 'portable'] : ['portable'];
+
+const [PREFERRED = ''] = LISTENER_NAMES;
+
+function configuration(listener: string, threads: number, arenas?: number) {
+  const served = threads === 0 ? 'main thread' : `${threads} threads`;
+  const flags = ['--listener', listener, '--threads', String(threads)];
+  if (arenas === undefined) return { name: `${listener}, ${served}`, flags };
+  const name = `${listener}, ${served}, ${arenas} arenas`;
+  return { name, flags: [...flags, '--arenas', String(arenas), '--memory', '192mb'] };
+}
+
+/**
+ * Server configurations for parameterised suites: both listeners, the preferred one with and
+ * without I/O threads, and a store with several arenas.
+ */
+const MOST = [
+  configuration(PREFERRED, 2),
+  configuration(PREFERRED, 0),
+  ...(HAS_NATIVE ? [configuration('portable', 2)] : []),
+  configuration(PREFERRED, 2, 3),
+];
+const ALL = [...MOST, ...(HAS_NATIVE ? [configuration('portable', 0)] : [])];
 
 /** `npm test` uses only the first configuration. */
-export const LISTENERS = byTier({ quick: ALL.slice(0, 1), ci: [...ALL], nightly: [...ALL] });
+export const LISTENERS = byTier({ quick: ALL.slice(0, 1), ci: MOST, nightly: ALL });
 
 /** For slow suites, which use all configurations only in the nightly tier. */
-export const SLOW_SUITE_LISTENERS = byTier({ ci: ALL.slice(0, 1), nightly: [...ALL] });
+export const SLOW_SUITE_LISTENERS = byTier({ ci: ALL.slice(0, 1), nightly: ALL });

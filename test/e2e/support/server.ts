@@ -30,6 +30,8 @@ export interface TestServer {
 /** Generous, to allow for heavily loaded machines. */
 const START_TIMEOUT_MS = 90_000;
 const MAIN = packageFile('dist', 'src', 'main.js');
+/** The default of `--threads`. `npm run test:versions` sets it. */
+const THREADS = process.env.TEST_THREADS ?? '1';
 const running = new Set<ChildProcess>();
 process.on('exit', () => {
   for (const child of running) kill(child);
@@ -88,6 +90,14 @@ function parsePort(output: string): number | undefined {
   return port === undefined ? undefined : Number(port);
 }
 
+/** Throws unless the node reports as many I/O threads as its last `--threads` asks for. */
+function checkThreads(child: ChildProcess, command: readonly string[], output: string): void {
+  const wanted = [...command.join(' ').matchAll(/--threads[ =](\d+)/g)].at(-1)?.[1];
+  if (/"threads":(\d+)[^\n]*"msg":"listening"/.exec(output)?.[1] === wanted) return;
+  kill(child);
+  throw new Error(`--threads ${wanted} is not in effect:\n${output}`);
+}
+
 async function isHealthy(httpUrl: string, path: string, toleratedError?: string): Promise<boolean> {
   try {
     const reply = await fetch(`${httpUrl}${path}`);
@@ -117,11 +127,9 @@ async function until<T>(
 }
 
 export interface ServerOptions {
-  /** Flags for `serve`. They override the defaults: a free port, 64mb, one thread, JSON logs. */
+  /** Flags for `serve`. They override the defaults: a free port, 64mb, `THREADS`, JSON logs. */
   readonly flags?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** The Node.js binary. Defaults to `ORLOP_TEST_NODE`, then to the one running the tests. */
-  readonly node?: string;
   /** File descriptor limit (`ulimit -n`). */
   readonly openFiles?: number;
   /** Waits for `/livez` only, so the node need not have joined its cluster. */
@@ -143,8 +151,17 @@ function withOpenFiles(limit: number | undefined, command: readonly string[]): s
 /** Starts a node and waits until it is ready. */
 export async function startServer(options: ServerOptions = {}): Promise<TestServer> {
   const { flags = [], environment = {}, toleratedError } = options;
-  const node = options.node ?? process.env.ORLOP_TEST_NODE ?? process.execPath;
-  const defaults = ['--port', '0', '--memory', '64mb', '--threads', '1', '--log-format', 'json'];
+  const node = process.execPath;
+  const defaults = [
+    '--port',
+    '0',
+    '--memory',
+    '64mb',
+    '--threads',
+    THREADS,
+    '--log-format',
+    'json',
+  ];
   const env = { ...plainEnvironment(), ...environment };
   const command = [node, MAIN, 'serve', ...defaults, ...flags];
   const limited = withOpenFiles(options.openFiles, command);
@@ -162,6 +179,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
     });
   });
   const port = await until(child, output, () => parsePort(text));
+  if (process.env.TEST_THREADS !== undefined) checkThreads(child, command, text);
   const host = options.host ?? '127.0.0.1';
   const httpUrl = `http://${host}:${port}`;
   const path = options.skipReadiness === true ? '/livez' : '/readyz';

@@ -10,19 +10,20 @@ interface Ban {
   readonly instead: string;
 }
 
-/** The files that may access the file system. */
+/** The files that may access the file system, or use its calls on sockets. */
 const FS_ALLOWED = new RegExp(
   `^src/(${[
     'base/packageRoot',
     'config/readFile',
     'persistence/disk/(device|asyncDevice|\\w*[lL]ock)',
+    'server/listeners/(directSocket|socketHandOff)',
     '(store|metrics|cli|cli/commands)/\\w+',
   ].join('|')})\\.ts$`,
 );
 
 const BANS: readonly Ban[] = [
   {
-    modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^ws$|^uWebSockets\.js$/,
+    modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^ws$|^uWebSockets\.js$|^uws-pack$/,
     allowedIn: /^src\/(server|client|cluster\/(transport|discovery))\/|^workers\//,
     instead: 'sockets belong in src/server, src/client and src/cluster/{transport,discovery}',
   },

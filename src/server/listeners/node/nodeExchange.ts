@@ -33,7 +33,7 @@ const WRITE_TIMEOUT_MS = 10_000;
 
 const EMPTY = new Uint8Array(0);
 
-function hasBody({ headers }: IncomingMessage): boolean {
+export function hasBody({ headers }: IncomingMessage): boolean {
   return (headers['content-length'] ?? '0') !== '0' || headers['transfer-encoding'] !== undefined;
 }
 

@@ -1,7 +1,9 @@
-import type { Duplex } from 'node:stream';
+import type { Socket as TcpSocket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { Timers } from '../../../base/timers.js';
 import type { Socket } from '../../websocket/socket.js';
+import { descriptorOf, writeDirectly } from '../directSocket.js';
+import { FINAL_BINARY, LENGTH_16, LENGTH_64 } from './frameFastPath.js';
 
 const SENT = 1;
 const BUFFERED = 0;
@@ -10,26 +12,46 @@ const DROPPED = 2;
 /** How long a closing socket may take to flush before it is destroyed. */
 const LINGER_MS = 4000;
 
+const SHORT_HEADER = Buffer.of(FINAL_BINARY, 0);
+const MEDIUM_HEADER = Buffer.of(FINAL_BINARY, LENGTH_16, 0, 0);
+const LONG_HEADER = Buffer.of(FINAL_BINARY, LENGTH_64, 0, 0, 0, 0, 0, 0, 0, 0);
+
+/** The header of a binary message from a server. It is valid until the next call. */
+function headerFor(payloadBytes: number): Uint8Array {
+  if (payloadBytes < LENGTH_16) {
+    SHORT_HEADER[1] = payloadBytes;
+    return SHORT_HEADER;
+  }
+  if (payloadBytes <= 0xffff) {
+    MEDIUM_HEADER.writeUInt16BE(payloadBytes, 2);
+    return MEDIUM_HEADER;
+  }
+  LONG_HEADER.writeUInt32BE(payloadBytes, 6);
+  return LONG_HEADER;
+}
+
 /** Adapts a `ws` WebSocket to the `Socket` interface. */
 export class NodeSocket implements Socket {
   readonly #socket: WebSocket;
-  readonly #stream: Duplex;
+  readonly #stream: TcpSocket;
+  readonly #descriptor: number;
   readonly #timers: Timers;
   readonly #maxBufferedBytes: number;
 
   /** Messages are dropped while more than `maxBufferedBytes` are buffered. */
-  constructor(socket: WebSocket, stream: Duplex, timers: Timers, maxBufferedBytes: number) {
+  constructor(socket: WebSocket, stream: TcpSocket, timers: Timers, maxBufferedBytes: number) {
     this.#maxBufferedBytes = maxBufferedBytes;
     this.#socket = socket;
     this.#stream = stream;
+    this.#descriptor = descriptorOf(stream);
     this.#timers = timers;
   }
 
   send(bytes: Uint8Array): number {
     if (this.#socket.readyState !== WebSocket.OPEN) return DROPPED;
     if (this.#socket.bufferedAmount > this.#maxBufferedBytes) return DROPPED;
-    // Copy: `ws` holds the buffer until the kernel takes it, but the outbox is reused.
-    this.#socket.send(Buffer.from(bytes), { binary: true });
+    // `ws` would need a copy. Without compression it queues nothing, so frames stay in order.
+    writeDirectly(this.#stream, this.#descriptor, [headerFor(bytes.length), bytes]);
     return this.#socket.bufferedAmount === 0 ? SENT : BUFFERED;
   }
 

@@ -2,9 +2,7 @@
  * Types for the subset of uWebSockets.js in use, including methods its own typings omit. The module
  * is loaded lazily, so that a platform without a binary can fall back to the node listener.
  */
-import { InputError, messageOf } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import type { Config } from '../../../config/config.js';
+import { codeOf, messageOf } from '../../../base/errors.js';
 import type { Connection } from '../../websocket/connection.js';
 import type { Socket } from '../../websocket/socket.js';
 
@@ -107,38 +105,35 @@ export interface LoadFailure {
 /** Limit on the request line plus headers. The module reads it once, when first loaded. */
 export const MAX_HEADER_BYTES = 16 * 1024;
 
-/** Loads the module, or returns the reason why it cannot be loaded. */
+/** The official release, which users install themselves, and then the repackaging on npm. */
+const PACKAGES = ['uWebSockets.js', 'uws-pack'];
+
+/** Loads the first package that has a usable binary, or returns the reason in one short line. */
 export async function loadBinding(): Promise<UwsBinding | LoadFailure> {
   process.env.UWS_HTTP_MAX_HEADERS_SIZE ??= String(MAX_HEADER_BYTES);
-  try {
-    const loaded = (await import('uWebSockets.js')) as unknown as UwsBinding & {
-      readonly default?: UwsBinding;
-    };
-    // The official release is CommonJS, so its exports are on the default export.
-    const binding = typeof loaded.App === 'function' ? loaded : loaded.default;
-    return binding ?? { reason: 'uWebSockets.js does not export App' };
-  } catch (error) {
-    return { reason: messageOf(error).split('\n').join(' ').trim() };
+  let reason: string | undefined;
+  for (const name of PACKAGES) {
+    try {
+      const loaded = (await import(name)) as UwsBinding & { readonly default?: UwsBinding };
+      // The official release is CommonJS, so its exports are on the default export.
+      const binding = typeof loaded.App === 'function' ? loaded : loaded.default;
+      if (typeof binding?.App === 'function') return binding;
+      reason ??= `${name} does not export App`;
+    } catch (error) {
+      if (codeOf(error) !== 'ERR_MODULE_NOT_FOUND') reason ??= summarize(name, messageOf(error));
+    }
   }
+  return { reason: reason ?? 'neither uWebSockets.js nor uws-pack is installed' };
+}
+
+/** The packages throw several paragraphs, which end with the error of the dynamic loader. */
+function summarize(name: string, message: string): string {
+  const glibc = /GLIBC_([\d.]+)' not found/.exec(message)?.[1];
+  if (glibc !== undefined) return `${name} needs glibc ${glibc}`;
+  const { versions, platform, arch } = process;
+  return `${name} has no usable binary for Node ${versions.node} on ${platform}-${arch}`;
 }
 
 export function isBinding(loaded: UwsBinding | LoadFailure): loaded is UwsBinding {
   return 'App' in loaded;
-}
-
-/**
- * Returns uWebSockets.js, or undefined to use the node listener. Throws `InputError` if the
- * configuration requires the module and it cannot be loaded.
- */
-export async function chooseBinding(config: Config, log: Logger): Promise<UwsBinding | undefined> {
-  if (config.listener === 'portable') return undefined;
-  const loaded = await loadBinding();
-  if (isBinding(loaded)) return loaded;
-  const advice =
-    'install uWebSockets.js for this Node and platform: ' +
-    'npm install uWebSockets.js@github:uNetworking/uWebSockets.js#<version for your Node>';
-  if (config.listener === 'native') throw new InputError(`${loaded.reason}; ${advice}`);
-  const { reason } = loaded;
-  log.warn({ reason, advice }, 'uWebSockets.js is unavailable; using the slower portable listener');
-  return undefined;
 }

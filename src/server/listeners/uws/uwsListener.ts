@@ -1,12 +1,11 @@
 import type { ServerThread } from '../../serverThread.js';
-import type { Listener } from '../listener.js';
+import type { HandOffTarget, Listener } from '../listener.js';
 import { diagnoseListenError } from '../listenOn.js';
 import type { Descriptor, UwsApp, UwsBinding } from './binding.js';
 import { createApp } from './uwsApp.js';
 
 /** Listens with uWebSockets.js and distributes accepted sockets over the I/O threads. */
 export class UwsListener implements Listener {
-  readonly kind = 'native';
   readonly #binding: UwsBinding;
   readonly #app: UwsApp;
   #listenSocket: object | undefined;
@@ -41,14 +40,12 @@ export class UwsListener implements Listener {
     });
   }
 
-  /** Starts handing a share of the accepted sockets to this app's thread. */
-  attach(descriptor: Descriptor): void {
-    this.#app.addChildAppDescriptor(descriptor);
+  attach(target: HandOffTarget): void {
+    this.#app.addChildAppDescriptor(target as Descriptor);
   }
 
-  /** Stops handing sockets to this app's thread. Those already in transit still arrive. */
-  detach(descriptor: Descriptor): void {
-    this.#app.removeChildAppDescriptor(descriptor);
+  detach(target: HandOffTarget): void {
+    this.#app.removeChildAppDescriptor(target as Descriptor);
   }
 
   stop(): void {

@@ -1,0 +1,66 @@
+/** Selects the listener implementation, and loads only the one that is used. */
+import { InputError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import type { Config } from '../../config/config.js';
+import type { ServerThread } from '../serverThread.js';
+import type { Listener, ListenerName, ThreadListener } from './listener.js';
+import { canHandOffSockets } from './socketHandOff.js';
+import { isBinding, loadBinding, type UwsBinding } from './uws/binding.js';
+import { createApp } from './uws/uwsApp.js';
+import { UwsListener } from './uws/uwsListener.js';
+
+/** Creates both sides of one kind of listener. */
+export interface ListenerFactory {
+  readonly name: ListenerName;
+  /** `thread` serves the sockets accepted while no I/O thread is attached. */
+  forMainThread(thread: ServerThread): Listener;
+  forIoThread(thread: ServerThread): ThreadListener;
+}
+
+export interface ListenerChoice {
+  readonly factory: ListenerFactory;
+  /** The number of I/O threads: as configured, or 0 if sockets cannot be handed to them. */
+  readonly threads: number;
+}
+
+function nativeFactory(binding: UwsBinding): ListenerFactory {
+  return {
+    name: 'native',
+    forMainThread: (thread) => new UwsListener(binding, thread),
+    forIoThread(thread) {
+      const app = createApp(binding, thread);
+      return { target: app.getDescriptor(), close: () => app.close() };
+    },
+  };
+}
+
+/** Throws `InputError` if the listener is `native` and uWebSockets.js does not load. */
+export async function loadListener(name: ListenerName): Promise<ListenerFactory> {
+  if (name === 'portable') {
+    const { NodeListener, serveHandedSockets } = await import('./node/nodeListener.js');
+    const forMainThread = (thread: ServerThread): Listener => new NodeListener(thread);
+    return { name, forMainThread, forIoThread: serveHandedSockets };
+  }
+  const loaded = await loadBinding();
+  if (isBinding(loaded)) return nativeFactory(loaded);
+  throw new InputError(
+    `cannot use --listener native: ${loaded.reason}; use auto, or see docs/guides/node-versions.md`,
+  );
+}
+
+/** Applies the `listener` and `threads` settings to this platform. Throws `InputError`. */
+export async function chooseListener(config: Config, log: Logger): Promise<ListenerChoice> {
+  const { listener, threads } = config;
+  const factory = await loadListener(listener === 'auto' ? await detectListener(log) : listener);
+  if (factory.name === 'native' || threads === 0 || canHandOffSockets())
+    return { factory, threads };
+  log.warn({}, 'serving on the main thread: I/O threads need the koffi package, on Linux or macOS');
+  return { factory, threads: 0 };
+}
+
+async function detectListener(log: Logger): Promise<ListenerName> {
+  const loaded = await loadBinding();
+  if (isBinding(loaded)) return 'native';
+  log.info({ reason: loaded.reason }, 'using the portable listener');
+  return 'portable';
+}

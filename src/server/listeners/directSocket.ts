@@ -1,0 +1,66 @@
+/**
+ * Reads and writes a TCP socket without Node's streams, which allocate a buffer for every read and
+ * a request for every write.
+ */
+import { writevSync } from 'node:fs';
+import { Socket, type SocketConstructorOpts } from 'node:net';
+
+/** All sockets of a thread read into this buffer. */
+const READ_BUFFER = new ArrayBuffer(512 * 1024);
+const READ_VIEW = new Uint8Array(READ_BUFFER);
+
+/** The socket's file descriptor, or -1 if it is closed or has none, as on Windows. */
+export function descriptorOf(socket: Socket): number {
+  const { _handle } = socket as Socket & { readonly _handle?: { readonly fd?: number } | null };
+  return _handle?.fd ?? -1;
+}
+
+/** A socket over an open descriptor. It is an ordinary stream until `reader` is set. */
+export class DirectSocket extends Socket {
+  /**
+   * Gets the received bytes in place of `data` events. It may modify them, and must copy those
+   * that it needs after the call.
+   */
+  reader: ((bytes: Uint8Array) => void) | undefined;
+
+  constructor(descriptor: number) {
+    const onread = { buffer: READ_VIEW, callback: (length: number) => this.#onRead(length) };
+    super({ fd: descriptor, allowHalfOpen: true, onread } as SocketConstructorOpts);
+  }
+
+  #onRead(length: number): boolean {
+    const bytes = new Uint8Array(READ_BUFFER, 0, length);
+    if (this.reader === undefined) return this.push(Buffer.from(bytes));
+    this.reader(bytes);
+    return true;
+  }
+}
+
+/**
+ * Writes `parts` in order with the socket's other writes. They may be reused afterwards: only what
+ * the kernel does not take at once is copied. `descriptor` is that of `descriptorOf(socket)`.
+ */
+export function writeDirectly(
+  socket: Socket,
+  descriptor: number,
+  parts: readonly Uint8Array[],
+): void {
+  // `writable` is false once the descriptor is closed, when its number may mean another file.
+  const isDirect = descriptor >= 0 && socket.writable && socket.writableLength === 0;
+  let written = isDirect ? tryWrite(descriptor, parts) : 0;
+  let rest: Uint8Array[] | undefined;
+  for (const part of parts) {
+    if (written < part.length) rest = [...(rest ?? []), part.subarray(Math.max(0, written))];
+    written -= part.length;
+  }
+  if (rest !== undefined) socket.write(Buffer.concat(rest));
+}
+
+function tryWrite(descriptor: number, parts: readonly Uint8Array[]): number {
+  try {
+    return writevSync(descriptor, parts);
+  } catch {
+    // The stream waits if the kernel's buffer is full, and reports any other error as usual.
+    return 0;
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * Reads the common WebSocket frame, a whole binary message, in place. `ws` copies it and unmasks it
+ * byte by byte, which costs more than executing its requests. All other frames (control, text,
+ * fragmented, too large or invalid) are passed on unchanged, so `ws` still enforces RFC 6455.
+ *
+ *   | FIN, opcode | MASK, length | 0, 2 or 8 bytes of length, big-endian | mask 4 | payload |
+ */
+
+/** The first byte of a frame that is a whole binary message. */
+export const FINAL_BINARY = 0x82;
+/** Values of the 7-bit length that announce a 16-bit or a 64-bit length. */
+export const LENGTH_16 = 126;
+export const LENGTH_64 = 127;
+
+const FIN = 0x80;
+const CONTROL = 0x08;
+const MASKED = 0x80;
+const MASK_BYTES = 4;
+/** Shorter payloads are unmasked byte by byte, because a view costs more than it saves. */
+const MIN_WORDWISE_BYTES = 96;
+const EMPTY = new Uint8Array(0);
+
+export interface FrameSink {
+  /** The payload of a message, valid only during the call. */
+  onMessage(payload: Uint8Array): void;
+  /** The next bytes of the frames that are not handled here, valid only during the call. */
+  onOtherBytes(bytes: Uint8Array): void;
+}
+
+/** The size of the header at `at`. Only its first two bytes need to be present. */
+function headerBytesAt(bytes: Uint8Array, at: number): number {
+  const second = bytes[at + 1] ?? 0;
+  const length = second & ~MASKED;
+  const lengthBytes = length === LENGTH_64 ? 8 : length === LENGTH_16 ? 2 : 0;
+  return 2 + lengthBytes + (second & MASKED ? MASK_BYTES : 0);
+}
+
+function payloadBytesAt(bytes: Uint8Array, at: number): number {
+  const short = (bytes[at + 1] ?? 0) & ~MASKED;
+  if (short < LENGTH_16) return short;
+  const end = at + (short === LENGTH_16 ? 4 : 10);
+  let length = 0;
+  for (let i = at + 2; i < end; i++) length = length * 256 + (bytes[i] ?? 0);
+  return length;
+}
+
+const maskBytes = new Uint8Array(8);
+const maskWords = new BigInt64Array(maskBytes.buffer);
+
+/** Unmasks the bytes from..to-1. The mask is in the four bytes before them. */
+function unmask(bytes: Uint8Array, from: number, to: number): void {
+  const maskAt = from - MASK_BYTES;
+  let at = from;
+  if (to - from >= MIN_WORDWISE_BYTES) {
+    const aligned = from + (-(bytes.byteOffset + from) & 7);
+    for (; at < aligned; at++)
+      bytes[at] = (bytes[at] ?? 0) ^ (bytes[maskAt + ((at - from) & 3)] ?? 0);
+    for (let i = 0; i < 8; i++) maskBytes[i] = bytes[maskAt + ((at - from + i) & 3)] ?? 0;
+    const count = ((to - at) >>> 5) * 4;
+    // Links between nodes use a mask of zero.
+    if (maskWords[0] !== 0n)
+      xorWords(new BigInt64Array(bytes.buffer, bytes.byteOffset + at, count));
+    at += count * 8;
+  }
+  for (; at < to; at++) bytes[at] = (bytes[at] ?? 0) ^ (bytes[maskAt + ((at - from) & 3)] ?? 0);
+}
+
+/** V8 compiles this to 64-bit instructions, without allocating. The length is a multiple of 4. */
+function xorWords(words: BigInt64Array): void {
+  const mask = maskWords[0] as bigint;
+  const count = words.length;
+  for (let i = 0; i < count; i += 4) {
+    words[i] = (words[i] as bigint) ^ mask;
+    words[i + 1] = (words[i + 1] as bigint) ^ mask;
+    words[i + 2] = (words[i + 2] as bigint) ^ mask;
+    words[i + 3] = (words[i + 3] as bigint) ^ mask;
+  }
+}
+
+/** Splits the bytes that one client sends into messages and other frames, keeping their order. */
+export class FrameFastPath {
+  readonly #sink: FrameSink;
+  readonly #maxPayloadBytes: number;
+  /** The start of a header or message that a read cut off. */
+  #partial: Uint8Array = EMPTY;
+  #partialBytes = 0;
+  /** The size at which the partial frame is worth parsing again. */
+  #neededBytes = 0;
+  /** Bytes of the current frame that are still to be passed on. */
+  #otherBytes = 0;
+  /** A fragmented message is incomplete, so a new message would be a protocol error. */
+  #isFragmented = false;
+
+  constructor(sink: FrameSink, maxPayloadBytes: number) {
+    this.#sink = sink;
+    this.#maxPayloadBytes = maxPayloadBytes;
+  }
+
+  /** Takes the next bytes of the connection. They are modified, and not retained. */
+  read(bytes: Uint8Array): void {
+    let at = 0;
+    while (this.#partialBytes > 0 && at < bytes.length) {
+      const end = Math.min(bytes.length, at + this.#neededBytes - this.#partialBytes);
+      this.#keep(bytes.subarray(at, end));
+      at = end;
+      if (this.#parse(this.#partial, 0, this.#partialBytes) === 0) continue;
+      this.#partial = EMPTY;
+      this.#partialBytes = 0;
+    }
+    at = this.#parse(bytes, at, bytes.length);
+    if (at < bytes.length) this.#keep(bytes.subarray(at));
+  }
+
+  /** The buffer grows with the bytes received, so announcing a large frame reserves nothing. */
+  #keep(bytes: Uint8Array): void {
+    const length = this.#partialBytes + bytes.length;
+    if (length > this.#partial.length) {
+      // Not a Buffer, whose `slice` would not copy. Zeroing it is unnecessary.
+      const { buffer } = Buffer.allocUnsafeSlow(Math.min(this.#neededBytes, 2 * length));
+      const grown = new Uint8Array(buffer);
+      grown.set(this.#partial.subarray(0, this.#partialBytes));
+      this.#partial = grown;
+    }
+    this.#partial.set(bytes, this.#partialBytes);
+    this.#partialBytes = length;
+  }
+
+  /** Returns the offset of the first header or message that is incomplete, or `to`. */
+  #parse(bytes: Uint8Array, from: number, to: number): number {
+    let at = from;
+    while (at < to) {
+      const end =
+        this.#otherBytes > 0 ? this.#passOn(bytes, at, to) : this.#parseFrame(bytes, at, to);
+      if (end === at) break;
+      at = end;
+    }
+    return at;
+  }
+
+  #parseFrame(bytes: Uint8Array, at: number, to: number): number {
+    const headerBytes = to - at < 2 ? 2 : headerBytesAt(bytes, at);
+    this.#neededBytes = headerBytes;
+    if (to - at < headerBytes) return at;
+    const first = bytes[at] ?? 0;
+    const payloadBytes = payloadBytesAt(bytes, at);
+    const isCommon =
+      first === FINAL_BINARY &&
+      ((bytes[at + 1] ?? 0) & MASKED) !== 0 &&
+      payloadBytes <= this.#maxPayloadBytes &&
+      !this.#isFragmented;
+    if (!isCommon) {
+      if ((first & CONTROL) === 0) this.#isFragmented = (first & FIN) === 0;
+      this.#otherBytes = headerBytes + payloadBytes;
+      return this.#passOn(bytes, at, to);
+    }
+    this.#neededBytes += payloadBytes;
+    const end = at + this.#neededBytes;
+    if (end > to) return at;
+    unmask(bytes, at + headerBytes, end);
+    this.#sink.onMessage(bytes.subarray(at + headerBytes, end));
+    return end;
+  }
+
+  #passOn(bytes: Uint8Array, at: number, to: number): number {
+    const end = Math.min(to, at + this.#otherBytes);
+    this.#otherBytes -= end - at;
+    this.#sink.onOtherBytes(bytes.subarray(at, end));
+    return end;
+  }
+}

@@ -1,0 +1,202 @@
+/**
+ * One thread's HTTP and WebSocket server on node:http and `ws`. It does not listen, but serves the
+ * sockets that it is given. It behaves like a uWebSockets.js app, down to the close codes: both
+ * drive the same `ServerThread`, and the same tests run against both.
+ */
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { WebSocket, WebSocketServer } from 'ws';
+import { AUTH_TAG_BYTES } from '../../../cluster/transport/handshakeCodec.js';
+import { maxUnreadBytes } from '../../../pipeline/limits.js';
+import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
+import type { Reply } from '../../http/exchange.js';
+import { BAD_ORIGIN } from '../../http/origin.js';
+import { statusLine } from '../../http/replies.js';
+import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
+import type { ServerThread } from '../../serverThread.js';
+import type { Connection } from '../../websocket/connection.js';
+import { DirectSocket } from '../directSocket.js';
+import { FrameFastPath } from './frameFastPath.js';
+import { hasBody, NodeExchange } from './nodeExchange.js';
+import { NodeSocket } from './nodeSocket.js';
+
+const MAX_HEADER_BYTES = 16 * 1024;
+/** Matches uWebSockets.js. */
+const HEADERS_TIMEOUT_MS = 10_000;
+const TIMEOUT_CHECK_INTERVAL_MS = 2000;
+/** A connection with more outstanding HTTP requests than this is closed. */
+const MAX_PIPELINED_REQUESTS = 1000;
+/**
+ * If so, a request with a body cannot be replayed, and node:http itself must ignore its upgrade
+ * offer. That is only the second choice, because it drops requests pipelined behind the offer.
+ */
+const UPGRADE_CONSUMES_BODY = Number.parseInt(process.versions.node, 10) > 24;
+
+export class NodeServer {
+  readonly #thread: ServerThread;
+  readonly #server: Server;
+  readonly #sockets: WebSocketServer;
+  readonly #guard: (work: () => void) => void;
+  readonly #maxPayloadBytes: number;
+  readonly #open = new Set<Socket>();
+  /** Per connection, the responses that are not yet fully sent, in request order. */
+  readonly #pending = new WeakMap<Socket, ServerResponse[]>();
+
+  constructor(thread: ServerThread) {
+    this.#thread = thread;
+    this.#guard = (work) => thread.guard(work);
+    this.#maxPayloadBytes = thread.limits.maxFrameBytes + AUTH_TAG_BYTES;
+    this.#sockets = new WebSocketServer({
+      noServer: true,
+      maxPayload: this.#maxPayloadBytes,
+      perMessageDeflate: false,
+      clientTracking: false,
+      handleProtocols: () => SUBPROTOCOL,
+    });
+    const options = {
+      maxHeaderSize: MAX_HEADER_BYTES,
+      headersTimeout: HEADERS_TIMEOUT_MS,
+      connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
+      shouldUpgradeCallback: (request: IncomingMessage) =>
+        !UPGRADE_CONSUMES_BODY || !hasBody(request) || isWebSocketUpgrade(request),
+    };
+    this.#server = createServer(options);
+    // node:http enforces its timeouts only after this event.
+    this.#server.emit('listening');
+    this.#server.on('request', (request, response) => this.#onRequest(request, response));
+    this.#server.on('upgrade', (request: IncomingMessage, stream: Duplex, head: Buffer) => {
+      this.#guard(() => this.#onUpgrade(request, stream, head));
+    });
+  }
+
+  /** Serves a newly accepted socket, or closes it if the thread has too many. */
+  serve(socket: Socket): void {
+    if (this.#open.size >= this.#thread.limits.maxSockets) {
+      socket.destroy();
+      return;
+    }
+    this.#open.add(socket);
+    socket.once('close', () => this.#open.delete(socket));
+    this.#server.emit('connection', socket);
+  }
+
+  /**
+   * Handles a request only after the previous reply on its connection has been sent. Otherwise
+   * node:http would buffer every reply for a client that pipelines requests and never reads.
+   */
+  #onRequest(request: IncomingMessage, response: ServerResponse): void {
+    const { socket } = request;
+    const pending = this.#pending.get(socket) ?? [];
+    this.#pending.set(socket, pending);
+    const last = pending.at(-1);
+    pending.push(response);
+    response.once('close', () => pending.shift());
+    const handle = (): void => {
+      const exchange = new NodeExchange(request, response, this.#thread);
+      this.#thread.router.handle(exchange);
+    };
+    if (pending.length > MAX_PIPELINED_REQUESTS) socket.destroy();
+    else if (last === undefined) this.#guard(handle);
+    else {
+      // Skip the request if the connection closed meanwhile.
+      last.once('close', () => {
+        if (!socket.destroyed) this.#guard(handle);
+      });
+    }
+  }
+
+  #onUpgrade(request: IncomingMessage, stream: Duplex, head: Buffer): void {
+    const { headers } = request;
+    if (!isWebSocketUpgrade(request)) {
+      this.#ignoreUpgrade(request, stream, head);
+    } else if (!this.#thread.allowsOrigin(headers.origin ?? '')) {
+      rejectUpgrade(stream, BAD_ORIGIN);
+    } else if (!offersSubprotocol(headers['sec-websocket-protocol'] ?? '')) {
+      rejectUpgrade(stream, NO_SUBPROTOCOL);
+    } else {
+      this.#sockets.handleUpgrade(request, stream as Socket, head, (socket) => {
+        this.#guard(() => this.#onOpen(socket, stream as Socket));
+      });
+    }
+  }
+
+  /**
+   * Some clients offer an h2c upgrade on every request and continue with HTTP/1.1 if it is ignored.
+   * node:http has already detached the socket, so it is handed back as a new connection, with the
+   * request replayed without its `upgrade` header.
+   */
+  #ignoreUpgrade(request: IncomingMessage, stream: Duplex, head: Buffer): void {
+    const { method, url, httpVersion, rawHeaders } = request;
+    const lines = [`${method} ${url} HTTP/${httpVersion}`];
+    for (let at = 0; at < rawHeaders.length; at += 2) {
+      const name = rawHeaders[at] ?? '';
+      if (name.toLowerCase() !== 'upgrade') lines.push(`${name}: ${rawHeaders[at + 1]}`);
+    }
+    stream.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]));
+    this.#server.emit('connection', stream);
+  }
+
+  #onOpen(socket: WebSocket, stream: Socket): void {
+    const guard = this.#guard;
+    const thread = this.#thread;
+    // The 'close' event follows any error, but an 'error' without a listener would be thrown.
+    socket.on('error', () => {});
+    const maxBuffered = maxUnreadBytes(thread.limits);
+    const adapter = new NodeSocket(socket, stream, thread.timers, maxBuffered);
+    const connection = thread.open(adapter);
+    if (connection === undefined) return;
+    stream.on('drain', () => guard(() => connection.onDrain()));
+    socket.on('pong', () => {
+      connection.active = true;
+    });
+    socket.on('message', (data: Buffer, isBinary) => {
+      guard(() => (isBinary ? connection.receive(data) : connection.receiveText()));
+    });
+    socket.on('close', () => guard(() => thread.close(connection)));
+    // Bytes that came with the upgrade request are on their way to `ws`, and may end mid-frame.
+    if (stream instanceof DirectSocket && stream.readableLength === 0) {
+      this.#readDirectly(socket, stream, connection);
+    }
+  }
+
+  #readDirectly(socket: WebSocket, stream: DirectSocket, connection: Connection): void {
+    const onMessage = (payload: Uint8Array): void => {
+      // Nothing counts after a close frame or a protocol error.
+      if (socket.readyState === WebSocket.OPEN) connection.receive(payload);
+    };
+    // `ws` parses these before `emit` returns, so all messages stay in order.
+    const onOtherBytes = (bytes: Uint8Array): void => void stream.emit('data', Buffer.from(bytes));
+    const frames = new FrameFastPath({ onMessage, onOtherBytes }, this.#maxPayloadBytes);
+    stream.reader = (bytes) => {
+      try {
+        frames.read(bytes);
+      } catch (error) {
+        this.#thread.fail(error);
+      }
+    };
+  }
+
+  /** Closes all connections. */
+  close(): void {
+    this.#server.close();
+    for (const socket of this.#open) socket.destroy();
+  }
+}
+
+function isWebSocketUpgrade({ url = '', headers }: IncomingMessage): boolean {
+  return url.split('?', 1)[0] === SOCKET_PATH && headers.upgrade?.toLowerCase() === 'websocket';
+}
+
+/** Rejects an upgrade request with an HTTP reply. */
+function rejectUpgrade(stream: Duplex, { status, headers, body }: Reply): void {
+  const head = [
+    `HTTP/1.1 ${statusLine(status)}`,
+    'connection: close',
+    ...headers.map(([name, value]) => `${name}: ${value}`),
+    `content-length: ${Buffer.byteLength(body)}`,
+  ];
+  stream.on('error', () => stream.destroy());
+  // The stream is no longer read, so the client's FIN would never be noticed.
+  stream.end(`${head.join('\r\n')}\r\n\r\n${body}`, () => stream.destroy());
+}

@@ -1,0 +1,24 @@
+/** `--threads` is in effect with the default listener. `test:versions` runs it on each Node. */
+import { expect, it, onTestFinished } from 'vitest';
+import { HAS_NATIVE } from './support/listeners.js';
+import { get, RawSocket, set } from './support/rawSocket.js';
+import { startServer } from './support/server.js';
+
+it('two I/O threads share the connections and the store', async () => {
+  const environment = { ORLOP_FAULT_INJECTION: '1' };
+  const server = await startServer({ flags: ['--threads', '2'], environment });
+  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  const stats = await (await fetch(`${server.httpUrl}/v1/stats`)).json();
+  expect(stats).toMatchObject({
+    server: { node: process.version },
+    settings: { listener: HAS_NATIVE ? 'native' : 'portable', threads: 2 },
+  });
+
+  // Consecutive connections go to different threads, so the failure of one closes exactly one.
+  const sockets = [await RawSocket.connect(server.url), await RawSocket.connect(server.url)];
+  for (const [n, socket] of sockets.entries()) await socket.request(set(1, `key${n}`, `by ${n}`));
+  process.kill(server.pid, 'SIGUSR2');
+  const lost = await Promise.race(sockets.map(({ closed }, n) => closed.then(() => n)));
+  const response = await sockets[1 - lost]?.request(get(2, `key${lost}`));
+  expect(Buffer.from(response?.body ?? []).toString()).toBe(`by ${lost}`);
+});

@@ -1,0 +1,88 @@
+/** Frames are encoded by `ws`, so the masking and the lengths are checked independently. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import * as ws from 'ws';
+import { FrameFastPath } from '../../../../../src/server/listeners/node/frameFastPath.js';
+import { checkProperty } from '../../../../support/seed.js';
+
+const FILE = 'test/unit/server/listeners/node/frameFastPath.test.ts';
+const MAX_PAYLOAD_BYTES = 66_000;
+const [CONTINUATION, TEXT, BINARY, PING] = [0, 1, 2, 9];
+const { Sender } = ws as unknown as { Sender: { frame(data: Buffer, options: object): Buffer[] } };
+
+const frames = fc.record({
+  opcode: fc.constantFrom(BINARY, BINARY, BINARY, BINARY, CONTINUATION, TEXT, PING),
+  fin: fc.constantFrom(true, true, true, false),
+  mask: fc.constantFrom(true, true, true, true, true, false),
+  rsv1: fc.constantFrom(false, false, false, false, false, true),
+  key: fc.oneof(fc.constant(0), fc.nat(2 ** 32 - 1)),
+  length: fc.oneof(
+    { weight: 8, arbitrary: fc.nat(300) },
+    fc.constantFrom(0, 125, 126, 65_535, 65_536, MAX_PAYLOAD_BYTES, MAX_PAYLOAD_BYTES + 1),
+  ),
+});
+type Frame = typeof frames extends fc.Arbitrary<infer T> ? T : never;
+
+/** Messages and other bytes in order. Adjacent other bytes are joined. */
+class Transcript {
+  readonly entries: { isMessage: boolean; text: string }[] = [];
+
+  onMessage(payload: Uint8Array): void {
+    // The pipeline keeps frames with `slice`, which must copy.
+    expect(Buffer.isBuffer(payload)).toBe(false);
+    this.entries.push({ isMessage: true, text: Buffer.from(payload).toString('latin1') });
+  }
+
+  onOtherBytes(bytes: Uint8Array): void {
+    const text = Buffer.from(bytes).toString('latin1');
+    const last = this.entries.at(-1);
+    if (last?.isMessage === false) last.text += text;
+    else this.entries.push({ isMessage: false, text });
+  }
+}
+
+function encode(list: readonly Frame[]): { wire: Buffer; expected: Transcript } {
+  const expected = new Transcript();
+  let isFragmented = false;
+  const encoded = list.map((frame, n) => {
+    const payload = Buffer.alloc(frame.length, `payload number ${n}`);
+    const generateMask = (mask: Buffer): number => mask.writeUInt32LE(frame.key);
+    const options = { ...frame, readOnly: true, generateMask, maskBuffer: Buffer.alloc(4) };
+    const bytes = Buffer.concat(Sender.frame(payload, options));
+    const isWhole = frame.opcode === BINARY && frame.fin && !isFragmented;
+    if (isWhole && frame.mask && !frame.rsv1 && frame.length <= MAX_PAYLOAD_BYTES) {
+      expected.onMessage(new Uint8Array(payload));
+    } else expected.onOtherBytes(bytes);
+    if (frame.opcode !== PING) isFragmented = !frame.fin;
+    return bytes;
+  });
+  return { wire: Buffer.concat(encoded), expected };
+}
+
+test('whole binary messages are unmasked and all else is passed on, however reads cut them', () => {
+  const readSizes = fc.array(fc.oneof(fc.nat(15), fc.nat(400), fc.nat(100_000)), { maxLength: 30 });
+  const property = fc.property(fc.array(frames, { maxLength: 10 }), readSizes, (list, sizes) => {
+    const { wire, expected } = encode(list);
+    const actual = new Transcript();
+    const reader = new FrameFastPath(actual, MAX_PAYLOAD_BYTES);
+    let at = 0;
+    for (const size of [...sizes, wire.length]) {
+      const bytes = new Uint8Array(wire.subarray(at, at + size));
+      at += size;
+      reader.read(bytes);
+      // The next read of any socket overwrites the buffer.
+      bytes.fill(0xee);
+    }
+    expect(actual.entries).toEqual(expected.entries);
+  });
+  checkProperty(FILE, 1000, property);
+});
+
+test('a header alone does not reserve the memory that it announces', () => {
+  const readers = Array.from({ length: 64 }, () => new FrameFastPath(new Transcript(), 2 ** 30));
+  const before = process.memoryUsage().arrayBuffers;
+  for (const reader of readers) {
+    reader.read(Uint8Array.of(0x82, 0xff, 0, 0, 0, 0, 0x10, 0, 0, 0, 1, 2, 3, 4, 5));
+  }
+  expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(2 ** 28);
+});

@@ -1,0 +1,90 @@
+/** Uses real sockets. The receivers run on this thread; `test/e2e` covers worker threads. */
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { buffer, text } from 'node:stream/consumers';
+import { MessageChannel } from 'node:worker_threads';
+import { expect, onTestFinished, test } from 'vitest';
+import {
+  type DirectSocket,
+  descriptorOf,
+  writeDirectly,
+} from '../../../../src/server/listeners/directSocket.js';
+import {
+  receiveSockets,
+  SocketDistributor,
+} from '../../../../src/server/listeners/socketHandOff.js';
+
+const HOST = '127.0.0.1';
+
+/** Replies with its name and the whole request, after the client has half-closed. */
+const echoAs = (name: string) => (socket: Socket) => {
+  let request = '';
+  socket.on('data', (chunk) => (request += chunk));
+  socket.on('end', () => socket.end(`${name} ${request}`));
+};
+
+async function listen() {
+  const distributor = new SocketDistributor(echoAs('main'));
+  const port = await distributor.listen(HOST, 0);
+  onTestFinished(() => distributor.stop());
+  const attach = (serve: (socket: DirectSocket) => void) => {
+    const receiver = receiveSockets(serve);
+    onTestFinished(() => receiver.close());
+    distributor.attach(receiver.target);
+    return receiver;
+  };
+  const request = (body: string): Promise<string> => text(connect(port, HOST).end(body));
+  return { distributor, port, attach, request };
+}
+
+test('sockets go round-robin to the attached receivers, or stay if there is none', async () => {
+  const { distributor, attach, request } = await listen();
+  const replies = [await request('0')];
+  const [a, b] = [attach(echoAs('a')), attach(echoAs('b'))];
+  for (const body of '1234') replies.push(await request(body));
+  distributor.detach(a.target);
+  for (const body of '56') replies.push(await request(body));
+  b.close();
+  await once(b.target, 'close');
+  replies.push(await request('7'));
+  expect(replies).toEqual(['main 0', 'b 1', 'a 2', 'b 3', 'a 4', 'b 5', 'b 6', 'main 7']);
+});
+
+test('a socket in transit to a receiver that ends is closed', async () => {
+  const { distributor, port } = await listen();
+  const { port1: unresponsive, port2: target } = new MessageChannel();
+  distributor.attach(target);
+  const client = connect(port, HOST);
+  await once(unresponsive, 'message');
+  unresponsive.close();
+  expect(await text(client)).toBe('');
+});
+
+test('a socket that has arrived stays open when its receiver ends', async () => {
+  const { attach, port } = await listen();
+  const receiver = attach((socket) => {
+    echoAs('a')(socket);
+    receiver.close();
+  });
+  const client = connect(port, HOST);
+  await once(receiver.target, 'close');
+  expect(await text(client.end('later'))).toBe('a later');
+});
+
+test('direct writes stay in order when the kernel takes only a part', async () => {
+  const { attach, port } = await listen();
+  const accepted = new Promise<DirectSocket>(attach);
+  const client = connect(port, HOST);
+  const socket = await accepted;
+  const sent: Buffer[] = [];
+  const parts = [Buffer.alloc(7), Buffer.alloc(300_001)];
+  // The client cannot read during this loop. The last rounds queue behind the partial write.
+  for (let queued = 0; queued < 3; queued += socket.writableLength > 0 ? 1 : 0) {
+    for (const [n, part] of parts.entries()) part.fill(`${n} of ${sent.length};`);
+    writeDirectly(socket, descriptorOf(socket), parts);
+    sent.push(Buffer.concat(parts));
+  }
+  for (const part of parts) part.fill(0);
+  socket.resume().end();
+  expect((await buffer(client)).equals(Buffer.concat(sent))).toBe(true);
+});
