@@ -8,6 +8,7 @@ import { tier } from './test/support/tier.js';
 //   npm run check          tidy
 //   npm test               unit, model, smoke
 //   npm run test:ci        smoke, e2e, durable, sim, long
+//   npm run test:versions  smoke, on each version of Node
 //   npm run test:nightly   unit, model, smoke, durable, sim, long
 //
 // How much a test tries in each tier is set in the test, with `byTier` of test/support/tier.ts.
@@ -26,6 +27,7 @@ const SMOKE = e2eFiles(
   'cli',
   'client',
   'http',
+  'io-threads',
   'node-protocol',
   'durable/log-restart',
   'durable/backup',

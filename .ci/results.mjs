@@ -9,9 +9,15 @@
 import { appendFileSync } from 'node:fs';
 
 const path = process.env.RESULTS ?? 'results.jsonl';
+/** Put before each file's name, to tell apart several runs of the same files. */
+const prefix = process.env.RESULTS_PREFIX ?? '';
+const FILE_FIELDS = ['began', 'ended', 'file'];
 
 function note(line) {
-  appendFileSync(path, `${JSON.stringify(line)}\n`);
+  const named = Object.entries(line).map(([key, value]) => {
+    return [key, FILE_FIELDS.includes(key) ? `${prefix}${value}` : value];
+  });
+  appendFileSync(path, `${JSON.stringify(Object.fromEntries(named))}\n`);
 }
 
 function messagesOf(errors) {
