@@ -2,7 +2,8 @@
  * Entry point of `npm run bench` and `npm run bench:peers`. Prints tables, and writes the rows and
  * run metadata to `bench/results/latest.json` or `peers.json`.
  */
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
+import { LISTENERS } from '../src/config/config.js';
 import { benchArenas } from './core/arenas.js';
 import { benchScale } from './core/scale/main.js';
 import { ORLOP, type PeerFlags, withPeerOptions } from './lib/binaries.js';
@@ -19,6 +20,7 @@ import { type Row, rowsJson, writeReport } from './lib/report.js';
 import type { Settings } from './lib/settings.js';
 import { benchLoad, type Target, withTargets } from './server/loadTest.js';
 import { benchFloor, benchPeers } from './server/peers.js';
+import { benchPortable, benchValues } from './server/redisGoals.js';
 import { benchEncryption } from './studies/encryption.js';
 import { benchLimit } from './studies/limit/main.js';
 import { benchPairs } from './studies/limit/pairs.js';
@@ -37,6 +39,8 @@ const BENCHES = [
   'http',
   'peers',
   'floor',
+  'portable',
+  'values',
 ] as const;
 type Bench = (typeof BENCHES)[number];
 const DEFAULT_BENCHES: readonly Bench[] = ['micro', 'scale', 'load', 'http'];
@@ -46,6 +50,8 @@ interface Flags extends PeerFlags {
   readonly json: boolean;
   readonly keys: number;
   readonly threads: number;
+  readonly node?: string;
+  readonly listener: string;
   readonly scaleThreads: number;
   readonly arenas: number;
   readonly connections: number;
@@ -64,6 +70,12 @@ function commandLine(): Command {
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--keys <number>', 'number of keys', positiveInteger, 1_000_000)
     .option('--threads <number>', 'I/O threads of each server under load', positiveInteger, 1)
+    .option('--node <path>', 'Node.js binary for Orlop under load (default: this one)')
+    .addOption(
+      new Option('--listener <kind>', 'listener of Orlop under load')
+        .choices(LISTENERS)
+        .default('auto'),
+    )
     .option(
       '--scale-threads <number>',
       'maximum threads in the scale benchmark',
@@ -76,7 +88,7 @@ function commandLine(): Command {
     .option('--seconds <number>', 'measured time per round and scenario', positiveNumber, 3)
     .option(
       '--baseline <dir>',
-      'another built Orlop checkout for `peers` to compare with; repeatable',
+      'another built Orlop checkout to compare with; repeatable',
       (directory: string, previous: string[]) => [...previous, directory],
       [],
     )
@@ -90,6 +102,8 @@ Examples:
   npm run bench -- embedded --rounds 5  the in-process cache; also takes --baseline DIR
   npm run bench:peers                   compare with Redis, Valkey and memcached
   npm run bench -- peers --baseline DIR also compare with the Orlop build in DIR
+  npm run bench -- portable --node BIN  the portable listener on that Node, against Redis
+  npm run bench -- values               4 KiB and 64 KiB values, against Redis
   npm run bench -- load --json >rows.json`,
     );
 }
@@ -118,6 +132,8 @@ async function runOne(bench: Bench, settings: Settings, target?: Target): Promis
   if (bench === 'encryption') return benchEncryption(settings);
   if (bench === 'peers') return benchPeers(settings);
   if (bench === 'floor') return benchFloor(settings);
+  if (bench === 'portable') return benchPortable(settings);
+  if (bench === 'values') return benchValues(settings);
   if (target === undefined) throw new Error(`${bench} needs a running node`);
   if (bench === 'load') return benchLoad(target, settings);
   return (await import('./server/http.js')).benchHttp(target, settings);

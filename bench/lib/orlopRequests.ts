@@ -56,18 +56,23 @@ export function writeGet(bytes: Buffer, at: number, key: number): void {
 }
 
 /** Writes a SET for key number `key` (below 2^32) at `at`. */
-export function writeSet(bytes: Buffer, at: number, key: number): void {
-  writeHeader(bytes, at, SET_BYTES, key, OP_SET);
+export function writeSet(bytes: Buffer, at: number, key: number, valueBytes = VALUE_BYTES): void {
+  writeHeader(bytes, at, SET_KEY_AT + KEY_BYTES + valueBytes, key, OP_SET);
   bytes[at + REQUEST_FLAGS_AT] = FLAG_TTL;
   bytes.writeBigUInt64LE(BigInt(TTL_MS), at + REQUEST_HEADER_BYTES);
   writeKey(bytes, at + SET_KEY_AT, key);
-  writeValue(bytes, at + SET_KEY_AT + KEY_BYTES, key);
+  writeValue(bytes, at + SET_KEY_AT + KEY_BYTES, key, valueBytes);
 }
 
 /** Encodes requests without WebSocket framing, as a lane accepts them. */
-export const orlopEncoder: Encoder = {
-  getBytes: GET_BYTES,
-  setBytes: SET_BYTES,
-  writeGet,
-  writeSet,
-};
+export function orlopEncoderFor(valueBytes: number): Encoder {
+  return {
+    getBytes: GET_BYTES,
+    setBytes: SET_KEY_AT + KEY_BYTES + valueBytes,
+    writeGet,
+    writeSet: (bytes, at, key) => writeSet(bytes, at, key, valueBytes),
+  };
+}
+
+/** The encoder for values of the default size. */
+export const orlopEncoder = orlopEncoderFor(VALUE_BYTES);

@@ -8,7 +8,8 @@ import type { Program, System } from './driver/messages.js';
 
 const START_TIMEOUT_MS = 10_000;
 const STOP_TIMEOUT_MS = 60_000;
-const MEMORY_MB = 1024;
+/** The default memory limit in MiB. */
+export const MEMORY_MB = 1024;
 /** memcached's default. */
 const HASH_POWER = 16;
 
@@ -24,6 +25,8 @@ export interface DataOptions {
 export interface ServerOptions {
   /** The path of a `Binary`. Defaults to this checkout for Orlop and to PATH for its peers. */
   readonly path?: string | undefined;
+  /** The Node.js binary for Orlop. Defaults to the one running the benchmark. */
+  readonly node?: string | undefined;
   /** I/O threads of Orlop, Redis or Valkey; worker threads of memcached. */
   readonly threads: number;
   /** Memory limit in MiB; default 1024. Redis and Valkey run without a limit. */
@@ -74,7 +77,14 @@ function commandLine(system: Program, port: number, options: ServerOptions): Com
   const flags = ['--port', String(port), '--threads', threads, '--memory', `${memoryMb}mb`];
   const log = data ? ['--data-dir', data.directory, '--fsync', data.fsync] : [];
   const main = path ?? packageFile('dist', 'src', 'main.js');
-  return [process.execPath, main, 'serve', ...flags, ...log, ...(options.flags ?? [])];
+  return [
+    options.node ?? process.execPath,
+    main,
+    'serve',
+    ...flags,
+    ...log,
+    ...(options.flags ?? []),
+  ];
 }
 
 async function freePort(): Promise<number> {

@@ -8,6 +8,12 @@ export interface Settings extends PeerFlags {
   readonly keys: number;
   /** I/O threads of each server under load. */
   readonly threads: number;
+  /** The Node.js binary that runs Orlop under load. Defaults to the one running the benchmark. */
+  readonly node?: string;
+  /** Orlop's `--listener` under load. */
+  readonly listener: string;
+  /** The size of the preloaded values; default 100. */
+  readonly valueBytes?: number;
   /** Maximum threads in the scale benchmark. */
   readonly scaleThreads: number;
   /** Maximum arenas in the arenas benchmark. */

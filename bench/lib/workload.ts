@@ -5,7 +5,7 @@
 
 /** Key size. */
 export const KEY_BYTES = 16;
-/** Value size. */
+/** Value size, unless a benchmark chooses another. */
 export const VALUE_BYTES = 100;
 
 const PREFIX = 'key:';
@@ -24,9 +24,14 @@ export function writeKey(bytes: Uint8Array, at: number, index: number): void {
 }
 
 /** Writes the value of key number `index` at `at`. */
-export function writeValue(bytes: Uint8Array, at: number, index: number): void {
+export function writeValue(
+  bytes: Uint8Array,
+  at: number,
+  index: number,
+  length = VALUE_BYTES,
+): void {
   writeKey(bytes, at, index);
-  for (let i = KEY_BYTES; i < VALUE_BYTES; i++) bytes[at + i] = bytes[at + i - KEY_BYTES] ?? 0;
+  for (let i = KEY_BYTES; i < length; i++) bytes[at + i] = bytes[at + i - KEY_BYTES] ?? 0;
 }
 
 /** Key number `index` as a string. */
@@ -45,9 +50,21 @@ export function isValueOf(bytes: Uint8Array, at: number, index: number): boolean
   return true;
 }
 
-/** Throws unless the bytes at `at` are the value of key number `index`. */
-export function checkValue(bytes: Uint8Array, at: number, index: number): void {
-  if (isValueOf(bytes, at, index)) return;
+/** Whether the `length` bytes at `at` repeat their first `KEY_BYTES`. */
+function repeatsKey(bytes: Uint8Array, at: number, length: number): boolean {
+  const value = bytes.subarray(at, at + length);
+  return Buffer.compare(value.subarray(KEY_BYTES), value.subarray(0, -KEY_BYTES)) === 0;
+}
+
+/** Throws unless the `length` bytes at `at` are the value of key number `index`. */
+export function checkValue(
+  bytes: Uint8Array,
+  at: number,
+  index: number,
+  length = VALUE_BYTES,
+): void {
+  if (isValueOf(bytes, at, index) && (length === VALUE_BYTES || repeatsKey(bytes, at, length)))
+    return;
   const got = Buffer.from(bytes.subarray(at, at + VALUE_BYTES)).toString('latin1');
   throw new Error(`wrong value for ${keyText(index)}: ${JSON.stringify(got)}`);
 }

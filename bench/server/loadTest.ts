@@ -38,16 +38,14 @@ const WARM_MS = 400;
 
 async function openTarget(binary: Binary<Program>, settings: Settings): Promise<Target> {
   const { system, name, path } = binary;
-  const server = await Server.start(system, { path, threads: settings.threads });
+  const { threads, node, listener, connections, valueBytes } = settings;
+  const flags = ['--listener', listener];
+  const server = await Server.start(system, { path, threads, node, flags });
   try {
     const { port, pid } = server;
-    const driver = await DriverProcess.open({
-      system,
-      port,
-      pid,
-      connections: settings.connections,
-    });
+    const driver = await DriverProcess.open({ system, port, pid, connections, valueBytes });
     if (system === 'noop') return { binary, server, driver };
+    if (system === 'orlop') settings.print(`${name}: ${await describeNode(port)}`);
     settings.print(`${name}: storing ${settings.keys} keys and reading them back`);
     await driver.preload(settings.keys);
     return { binary, server, driver };
@@ -55,6 +53,16 @@ async function openTarget(binary: Binary<Program>, settings: Settings): Promise<
     await server.stop();
     throw error;
   }
+}
+
+/** What the node says it runs on, so that a fallback to another listener cannot go unnoticed. */
+async function describeNode(port: number): Promise<string> {
+  const reply = await fetch(`http://127.0.0.1:${port}/v1/stats`);
+  const { server, settings } = (await reply.json()) as {
+    server: { node: string };
+    settings: { listener: string; threads: number };
+  };
+  return `Node ${server.node}, ${settings.listener} listener, --threads ${settings.threads}`;
 }
 
 async function closeTarget(target: Target): Promise<void> {
@@ -78,14 +86,15 @@ export async function withTargets<T>(
 }
 
 /**
- * Measures every scenario on every target. Within a round the targets alternate scenario by
- * scenario, so that drift in machine speed affects all of them alike.
+ * Measures the runs of `order`: by default, every scenario on every target. Within a round the
+ * targets alternate scenario by scenario, so that drift in machine speed affects all alike.
  */
 export async function measure(
   targets: readonly Target[],
   settings: Settings,
+  order = runOrder(targets),
 ): Promise<LoadResult[]> {
-  const runs = runOrder(targets).map(([target, scenario]) => {
+  const runs = order.map(([target, scenario]) => {
     return { target, scenario, rounds: [] as RunResult[] };
   });
   const { keys, measuredMs } = settings;

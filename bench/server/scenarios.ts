@@ -11,6 +11,8 @@ export interface Scenario {
   readonly depth: number;
   /** Requests per WebSocket frame. Makes no difference to protocols without frames. */
   readonly perFrame: number;
+  /** The fraction of requests that are SETs; default 0. */
+  readonly setShare?: number;
 }
 
 /** No pipelining: a client that awaits every call. */

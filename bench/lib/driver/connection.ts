@@ -9,6 +9,7 @@
 import { writeSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { codeOf } from '../../../src/base/errors.js';
+import { descriptorOf } from '../../../src/server/listeners/directSocket.js';
 import { checkValue } from '../workload.js';
 import type { Protocol } from './protocol.js';
 
@@ -145,13 +146,13 @@ export class Connection {
     return this.keys[this.entry + this.received] ?? 0;
   }
 
-  /** Counts a hit for `key` whose value starts at `at`, and verifies a sample of values. */
-  countHit(bytes: Uint8Array, at: number, key: number): void {
+  /** Counts a hit for `key` with `length` bytes at `at`, and verifies a sample of values. */
+  countHit(bytes: Uint8Array, at: number, key: number, length: number): void {
     this.hits++;
     this.received++;
     if (++this.#unchecked < CHECK_EVERY) return;
     this.#unchecked = 0;
-    checkValue(bytes, at, key);
+    checkValue(bytes, at, key, length);
   }
 
   countStored(): void {
@@ -163,10 +164,4 @@ export class Connection {
     this.#fail = () => undefined;
     this.#socket.destroy();
   }
-}
-
-/** The socket's file descriptor, or -1 if this Node.js version does not expose it. */
-function descriptorOf(socket: Socket): number {
-  const { _handle } = socket as Socket & { readonly _handle?: { readonly fd?: number } };
-  return _handle?.fd ?? -1;
 }

@@ -6,8 +6,9 @@
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { messageOf } from '../../../src/base/errors.js';
 import { churn, generateRequests, sequentialWrites } from '../requestSequence.js';
+import { VALUE_BYTES } from '../workload.js';
 import { Engine } from './engine.js';
-import { memcached } from './memcached.js';
+import { memcachedFor } from './memcached.js';
 import type {
   ChurnCommand,
   Command,
@@ -17,12 +18,17 @@ import type {
   RunCommand,
   RunResult,
 } from './messages.js';
-import { orlop } from './orlop.js';
+import { orlopFor } from './orlop.js';
 import { encodePool, type Pool } from './pool.js';
 import type { Protocol } from './protocol.js';
-import { resp } from './resp.js';
+import { resp, respFor } from './resp.js';
 
-const PROTOCOLS = { orlop, redis: resp, memcached, noop: orlop } as const;
+const PROTOCOLS = {
+  orlop: orlopFor,
+  redis: respFor,
+  memcached: memcachedFor,
+  noop: orlopFor,
+} as const;
 /** Keys encoded at a time while preloading. */
 const PRELOAD_SLICE = 65_536;
 const PRELOAD_DEPTH = 64;
@@ -34,7 +40,7 @@ let protocol: Protocol = resp;
 const pools = new Map<string, Pool>();
 
 async function open(command: OpenCommand): Promise<void> {
-  protocol = PROTOCOLS[command.system];
+  protocol = PROTOCOLS[command.system](command.valueBytes ?? VALUE_BYTES);
   engine = await Engine.open(protocol, command.port, command.pid, command.connections);
 }
 

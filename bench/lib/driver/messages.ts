@@ -13,6 +13,8 @@ export interface OpenCommand {
   readonly port: number;
   readonly pid: number;
   readonly connections: number;
+  /** The size of every value, from 100 bytes (the default) to 256 KiB. */
+  readonly valueBytes?: number | undefined;
 }
 
 /** Stores the keys 0..keys-1. */

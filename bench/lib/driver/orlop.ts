@@ -14,9 +14,9 @@ import {
   SOCKET_PATH,
   SUBPROTOCOL,
 } from '../../../src/protocol/wire.js';
-import { HIT_BYTES, HIT_WORD, orlopEncoder, STORED_BYTES, STORED_WORD } from '../orlopRequests.js';
+import { HIT_WORD, orlopEncoderFor, STORED_BYTES, STORED_WORD } from '../orlopRequests.js';
+import { VALUE_BYTES } from '../workload.js';
 import type { Connection } from './connection.js';
-import type { Encoder } from './pool.js';
 import { type Protocol, throwUnexpected } from './protocol.js';
 import {
   BINARY,
@@ -30,8 +30,6 @@ import {
   payloadBytesAt,
   writeMaskedFrame,
 } from './websocket.js';
-
-const encoder: Encoder = { ...orlopEncoder, headBytes: maskedHeadBytes, finish: writeMaskedFrame };
 
 function hello(): Buffer {
   const writer = new FrameWriter();
@@ -70,14 +68,16 @@ function parseResponses(
   bytes: Uint8Array,
   from: number,
   to: number,
+  valueBytes: number,
 ): number {
+  const hitBytes = RESPONSE_HEADER_BYTES + valueBytes;
   let at = from;
   while (connection.messageRemaining > 0 && to - at >= RESPONSE_HEADER_BYTES) {
     const size = word(bytes, at);
     const kind = word(bytes, at + RESPONSE_STATUS_AT);
-    if (size === HIT_BYTES && kind === HIT_WORD) {
-      if (to - at < HIT_BYTES) return at;
-      connection.countHit(bytes, at + RESPONSE_HEADER_BYTES, word(bytes, at + ID_AT));
+    if (size === hitBytes && kind === HIT_WORD) {
+      if (to - at < hitBytes) return at;
+      connection.countHit(bytes, at + RESPONSE_HEADER_BYTES, word(bytes, at + ID_AT), valueBytes);
     } else if (size === STORED_BYTES && kind === STORED_WORD) connection.countStored();
     else throwUnexpected(bytes, at, to);
     at += size;
@@ -104,11 +104,17 @@ function rejectMessage(bytes: Uint8Array, at: number, to: number): never {
   throw new Error(`the server closed the connection: ${reason}`);
 }
 
-function parse(connection: Connection, bytes: Uint8Array, from: number, to: number): number {
+function parse(
+  connection: Connection,
+  bytes: Uint8Array,
+  from: number,
+  to: number,
+  valueBytes: number,
+): number {
   let at = from;
   for (;;) {
     if (connection.messageRemaining > 0) {
-      at = parseResponses(connection, bytes, at, to);
+      at = parseResponses(connection, bytes, at, to, valueBytes);
       if (connection.messageRemaining > 0) return at;
     }
     const head = headBytesAt(bytes, at, to);
@@ -125,4 +131,17 @@ function parse(connection: Connection, bytes: Uint8Array, from: number, to: numb
 }
 
 /** Orlop's binary protocol over WebSocket. */
-export const orlop: Protocol = { encoder, open, parse };
+export function orlopFor(valueBytes: number): Protocol {
+  return {
+    encoder: {
+      ...orlopEncoderFor(valueBytes),
+      headBytes: maskedHeadBytes,
+      finish: writeMaskedFrame,
+    },
+    open,
+    parse: (connection, bytes, from, to) => parse(connection, bytes, from, to, valueBytes),
+  };
+}
+
+/** The protocol for values of the default size. */
+export const orlop = orlopFor(VALUE_BYTES);

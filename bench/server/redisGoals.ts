@@ -1,0 +1,101 @@
+/**
+ * The goals against Redis 8.8 that `peers` does not cover: pipelined requests on the portable
+ * listener, and large values. Rounds alternate between the servers, as in `peers`.
+ */
+import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import type { RunResult } from '../lib/driver/messages.js';
+import { verdict } from '../lib/goals.js';
+import { mergeHistograms, percentileUs } from '../lib/latencies.js';
+import { medianRatio, type Row, table } from '../lib/report.js';
+import { MEMORY_MB } from '../lib/servers.js';
+import type { Settings } from '../lib/settings.js';
+import { VALUE_BYTES } from '../lib/workload.js';
+import {
+  cpuUsOf,
+  type LoadResult,
+  loadTable,
+  measure,
+  rowOf,
+  type Target,
+  withTargets,
+} from './loadTest.js';
+import { DEPTH_1, DEPTH_16, DEPTH_64, type Scenario } from './scenarios.js';
+
+/** A scenario with upper limits for Orlop's ratios to Redis. */
+interface Goal extends Scenario {
+  readonly maxCpu: number;
+  readonly maxP99?: number;
+}
+
+const PORTABLE_GOALS: readonly Goal[] = [
+  { ...DEPTH_16, name: 'portable, depth 16', maxCpu: 0.8 },
+  { ...DEPTH_64, name: 'portable, depth 64', maxCpu: 0.5 },
+];
+
+const KIB = 1024;
+const LARGE_VALUE_BYTES = [4 * KIB, 64 * KIB];
+/** The total size of the large values: beyond the CPU's caches, and well within `--memory`. */
+const DATA_BYTES = 128 * KIB * KIB;
+
+/** Pipelined GETs on the portable listener. `--node` selects the version of Node. */
+export async function benchPortable(settings: Settings): Promise<Row[]> {
+  const results = await measureGoals(PORTABLE_GOALS, { ...settings, listener: 'portable' });
+  return results.map(rowOf);
+}
+
+/** GET and SET of large values, one at a time on each connection. */
+export async function benchValues(settings: Settings): Promise<Row[]> {
+  const rows: Row[] = [];
+  for (const valueBytes of LARGE_VALUE_BYTES) {
+    const goals = (['GET', 'SET'] as const).map((command) => {
+      const name = `${command} ${valueBytes / KIB} KiB`;
+      return { ...DEPTH_1, name, setShare: command === 'SET' ? 1 : 0, maxCpu: 1, maxP99: 1.5 };
+    });
+    const keys = Math.min(settings.keys, DATA_BYTES / valueBytes);
+    rows.push(...(await measureGoals(goals, { ...settings, keys, valueBytes })).map(rowOf));
+  }
+  return rows;
+}
+
+async function measureGoals(goals: readonly Goal[], settings: Settings): Promise<LoadResult[]> {
+  const { print } = settings;
+  const others = [...settings.baseline.map(baselineAt), ...findPeers(settings, print, ['redis'])];
+  const results = await withTargets([ORLOP, ...others], settings, async (targets) => {
+    if (goals.some(({ setShare }) => setShare)) await warmMemory(targets, settings);
+    const order = goals.flatMap((goal) => targets.map((target) => [target, goal] as const));
+    return measure(targets, settings, order);
+  });
+  print(loadTable(results));
+  for (const other of others) print(`\n${ratioTable(goals, results, other)}`);
+  return results;
+}
+
+/**
+ * Orlop appends every write, so it touches all of `--memory` once before it reuses any. Without
+ * this step, the rounds would measure the kernel's first-touch page faults instead of a node that
+ * has been running for a while. Every server gets the same writes.
+ */
+async function warmMemory(targets: readonly Target[], settings: Settings): Promise<void> {
+  const { keys, valueBytes = VALUE_BYTES } = settings;
+  const writes = (1.25 * MEMORY_MB * KIB * KIB) / valueBytes;
+  const run = { ...DEPTH_16, keys, setShare: 1, warmMs: 0, measuredMs: 250 };
+  for (const { driver } of targets) {
+    for (let done = 0; done < writes; ) done += (await driver.run(run)).operations;
+  }
+}
+
+const p99Of = (round: RunResult): number => percentileUs(mergeHistograms([round.latencies]), 99);
+
+function ratioTable(goals: readonly Goal[], results: readonly LoadResult[], other: Binary): string {
+  const lines = goals.map((goal) => {
+    const roundsOf = (binary: Binary): readonly RunResult[] =>
+      results.find((result) => result.binary === binary && result.scenario === goal)?.rounds ?? [];
+    const cells = (metric: (round: RunResult) => number, max: number | undefined): string[] => {
+      const ratio = medianRatio(roundsOf(ORLOP).map(metric), roundsOf(other).map(metric));
+      const hasGoal = other.id === 'redis' && max !== undefined;
+      return [ratio.toFixed(2), hasGoal ? verdict(ratio <= max, `≤ ${max.toFixed(2)}`) : '–'];
+    };
+    return [goal.name, ...cells(cpuUsOf, goal.maxCpu), ...cells(p99Of, goal.maxP99)];
+  });
+  return table([`${ORLOP.name} / ${other.name}`, 'CPU per op', 'goal', 'p99', 'goal'], lines);
+}
