@@ -93,7 +93,7 @@ class Traversal {
     if (ArrayBuffer.isView(value)) return copyView(value);
     const { then, toJSON } = value as { readonly then?: unknown; readonly toJSON?: unknown };
     if (typeof then === 'function') throw new TypeError('it is a promise; an await is missing');
-    if (useToJson && typeof toJSON === 'function' && classOf(value) !== 'Date') {
+    if (useToJson && typeof toJSON === 'function' && tagOf(value) !== 'Date') {
       const step = this.#steps.at(-1) ?? '';
       return this.copy(toJSON.call(value, typeof step === 'object' ? '' : String(step)), false);
     }
@@ -136,10 +136,11 @@ class Traversal {
   #copyInstance(value: object): unknown {
     const name = classOf(value);
     if (name === 'Object') return this.#copyObject(value);
+    const tag = tagOf(value);
+    // Subclasses count too, because the fake timers of Vitest and Jest replace `Date` with one.
+    if (tag === 'Date') return new Date((value as Date).getTime());
     // A class of the application may share a name with a built-in one, or extend it.
-    switch (name === tagOf(value) ? name : undefined) {
-      case 'Date':
-        return new Date((value as Date).getTime());
+    switch (name === tag ? name : undefined) {
       case 'Map':
         return this.#copyMap(value as ReadonlyMap<unknown, unknown>);
       case 'Set':

@@ -93,6 +93,13 @@ describe('values', () => {
     deepStrictEqual(roundTrip(runInNewContext(source)), expected);
   });
 
+  test('a date that was created under fake timers comes back as a date', () => {
+    vi.useFakeTimers({ toFake: ['Date'] });
+    const value = { at: new Date(5) };
+    vi.useRealTimers();
+    deepStrictEqual(roundTrip(value), { at: new Date(5) });
+  });
+
   test('a getter runs once, and its error is reported with its path', () => {
     let reads = 0;
     const value = {
