@@ -71,6 +71,8 @@ export class DirectPath {
     }
     const ttlMs = request.ttlMs ?? 0;
     const nowMs = this.#clock.nowMs();
+    // A fake clock can start at 0, and the core would then count the TTL from an earlier reading.
+    if (nowMs === NO_CLOCK) return false;
     return this.#lane.setDirect(keyBytes, length, encoding, ttlMs, nowMs) === this.#stored;
   }
 

@@ -113,6 +113,17 @@ describe('the direct path', () => {
     expect(cache.get('brief')).toBeUndefined();
   });
 
+  test('counts a TTL from the time 0, where the fake clock of node:test starts', () => {
+    const cache = open();
+    const realMs = nowMs;
+    cache.set('earlier', 'v');
+    nowMs = 0;
+    cache.set('brief', 'v', { ttl: 10 });
+    const ttlMs = cache.ttl('brief');
+    nowMs = realMs;
+    expect(ttlMs).toBe(10);
+  });
+
   test('enforces the limits of keys and values', () => {
     const cache = open({ maxValue: '1kb' });
     const longest = '語'.repeat(65_535 / 3);
