@@ -343,12 +343,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   #expire(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY;
     const check = (call: Call): void => {
+      // A hedged call may have settled on another node, but this node missed the deadline too.
+      this.#timedOut ||= call.deadlineMs <= nowMs;
       if (call.done) return;
-      if (call.deadlineMs > nowMs) nextMs = Math.min(nextMs, call.deadlineMs);
-      else {
-        this.#timedOut = true;
-        call.fail(this.#timeoutError(call));
-      }
+      if (call.deadlineMs <= nowMs) call.fail(this.#timeoutError(call));
+      else nextMs = Math.min(nextMs, call.deadlineMs);
     };
     this.#inFlight.forEach(check);
     for (const call of this.#queue) check(call);

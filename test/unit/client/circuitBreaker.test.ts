@@ -90,3 +90,15 @@ test('in a cluster, the loader runs at once only when no node is left', async ()
   refuse(nodes.socket('a'));
   expect(await immediateResult(env, client)).toBe('loaded');
 });
+
+test('a hedged call that times out opens the breaker of every node that it tried', async () => {
+  const env = new FakeEnvironment();
+  const nodes = new FakeCluster(env, ['a', 'b'], 2);
+  const client = await nodes.connect({ timeoutMs: 200 });
+  const [key = ''] = nodes.keysOf('b', 1);
+  await nodes.connectAndRead(client, key, 'b');
+  const first = track(client.getOrSet(key, () => 'first'));
+  await env.advance(205);
+  expect(first.value).toBe('first');
+  expect(await immediateResult(env, client)).toBe('loaded');
+});
