@@ -164,7 +164,7 @@ export class Client {
    * Read-through get: on a miss, calls `load` and stores its result unless that is undefined.
    * Concurrent calls for a key on this client share one load. If the cache fails, the value is
    * still loaded, and later calls load it at once until the node responds again. Rejects only if
-   * `load` fails or an argument is invalid.
+   * `load` fails, its result is a value that `set` refuses, or an argument is invalid.
    */
   getOrSet<T>(key: Key, load: () => T | Promise<T>, options?: GetOrSetOptions): Promise<T> {
     return this.#readThrough.read(key, load, options) as Promise<T>;

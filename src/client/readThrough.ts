@@ -13,7 +13,7 @@ import { checkOptions } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { checkKey, EXPIRY_OPTIONS, setRequest } from '../protocol/requestBuilders.js';
 import { readText } from '../protocol/text.js';
-import { decodeValue, encodeValue, encodingOf } from '../protocol/value.js';
+import { checkValue, decodeValue, encodeValue, encodingOf } from '../protocol/value.js';
 import type { Batch } from './batchCall.js';
 import type { CallOptions } from './options.js';
 
@@ -106,12 +106,16 @@ export class ReadThrough {
     const found = await ignoreCacheFailure(this.#cache.get(key, call));
     if (found?.response !== undefined) return found.response;
     const value = await load();
-    // Skip the write if the read failed. `ifAbsent` preserves a concurrently stored value.
-    if (found !== undefined && value !== undefined && !pending.stale) {
-      await ignoreCacheFailure(
-        this.#cache.set(key, value, { ...call, ttl, expiresAt, ifAbsent: true }),
-      );
+    if (value === undefined) return value;
+    if (found === undefined || pending.stale) {
+      // The value is not stored, but whether it is refused must not depend on the cache's health.
+      checkValue(value);
+      return value;
     }
+    // `ifAbsent` preserves a concurrently stored value.
+    await ignoreCacheFailure(
+      this.#cache.set(key, value, { ...call, ttl, expiresAt, ifAbsent: true }),
+    );
     return value;
   }
 

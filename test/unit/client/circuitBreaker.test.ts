@@ -102,3 +102,13 @@ test('a hedged call that times out opens the breaker of every node that it tried
   expect(first.value).toBe('first');
   expect(await immediateResult(env, client)).toBe('loaded');
 });
+
+test('a loaded value that cannot be stored is refused while the breaker is open too', async () => {
+  const env = new FakeEnvironment();
+  const client = env.connect();
+  refuse(env.socket);
+  const load = () => ({ user: Promise.resolve(7) });
+  const results = [track(client.getOrSet('k', load)), track(client.getOrSet('k', load))];
+  await env.tick();
+  expect(results.map(({ state }) => state)).toEqual(['rejected', 'rejected']);
+});
