@@ -161,6 +161,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     return this.#timedOut || (!this.#connection.up && this.#connection.triedAll);
   }
 
+  /** Opens the circuit breaker, because a call that is pending here has timed out. */
+  recordTimeout(): void {
+    this.#timedOut = true;
+  }
+
   /** Other nodes are known: from now on, calls queue here only during a connection attempt. */
   enableFailover(): void {
     this.#standalone = false;
@@ -343,11 +348,12 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   #expire(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY;
     const check = (call: Call): void => {
-      // A hedged call may have settled on another node, but this node missed the deadline too.
-      this.#timedOut ||= call.deadlineMs <= nowMs;
       if (call.done) return;
-      if (call.deadlineMs <= nowMs) call.fail(this.#timeoutError(call));
-      else nextMs = Math.min(nextMs, call.deadlineMs);
+      if (call.deadlineMs > nowMs) nextMs = Math.min(nextMs, call.deadlineMs);
+      else {
+        this.recordTimeout();
+        call.fail(this.#timeoutError(call));
+      }
     };
     this.#inFlight.forEach(check);
     for (const call of this.#queue) check(call);

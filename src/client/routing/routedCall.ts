@@ -27,6 +27,7 @@ import type { ParkedCall } from './retryQueue.js';
 
 /** One attempt at the request, on one node. */
 class Attempt implements Call {
+  readonly peer: Peer;
   readonly queuedBytes: number;
   sent = false;
   readonly #routedCall: RoutedCall;
@@ -34,7 +35,8 @@ class Attempt implements Call {
   #finished = false;
   #hedged = false;
 
-  constructor(routedCall: RoutedCall, startMs: number) {
+  constructor(routedCall: RoutedCall, peer: Peer, startMs: number) {
+    this.peer = peer;
     this.#routedCall = routedCall;
     this.#startMs = startMs;
     this.queuedBytes = routedCall.call.queuedBytes;
@@ -128,12 +130,14 @@ export class RoutedCall implements ParkedCall {
   #nextPeer(): Peer | undefined {
     const { key, opcode } = this.request;
     const intent = isRead(opcode) ? 'read' : 'write';
-    return this.#router.pick(key, intent, this.#tried);
+    const peer = this.#router.pick(key, intent, this.#tried);
+    if (!this.call.failFast || peer === undefined) return peer;
+    return peer.rank < RANK.reconnecting ? peer : undefined;
   }
 
   #attempt(peer: Peer, nowMs: number): void {
     this.#tried.push(peer);
-    const attempt = new Attempt(this, nowMs);
+    const attempt = new Attempt(this, peer, nowMs);
     this.#attempts.add(attempt);
     peer.submit(attempt, nowMs);
   }
@@ -191,6 +195,10 @@ export class RoutedCall implements ParkedCall {
   /** Handles the failure of an attempt. */
   onFailure(attempt: Attempt, error: OrlopError): void {
     this.#attempts.delete(attempt);
+    // The nodes that the call was hedged on have missed the deadline too.
+    if (error instanceof TimeoutError) {
+      for (const { peer } of this.#attempts) peer.dispatcher.recordTimeout();
+    }
     const { idempotent } = this.call.policy;
     if (!canFailOverOnError(error, idempotent) || this.#router.closed) {
       this.#reject(error);

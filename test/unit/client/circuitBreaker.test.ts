@@ -97,7 +97,18 @@ test('a hedged call that times out opens the breaker of every node that it tried
   const client = await nodes.connect({ timeoutMs: 200 });
   const [key = ''] = nodes.keysOf('b', 1);
   await nodes.connectAndRead(client, key, 'b');
-  const first = track(client.getOrSet(key, () => 'first'));
+  const next = () => client.getOrSet(key, () => 'second');
+  const result = track(client.getOrSet(key, () => 'first').then(next));
+  await env.advance(205);
+  expect(result.value).toBe('second');
+});
+
+test('in a cluster, an overdue connection attempt is not waited for again', async () => {
+  const env = new FakeEnvironment();
+  const nodes = new FakeCluster(env, ['a', 'b'], 2);
+  const client = await nodes.connect({ timeoutMs: 200 });
+  refuse(nodes.socket('a'));
+  const first = track(client.getOrSet('k', () => 'first'));
   await env.advance(205);
   expect(first.value).toBe('first');
   expect(await immediateResult(env, client)).toBe('loaded');
