@@ -35,8 +35,8 @@ export function parseDuration(text: string | number): number {
 }
 
 /**
- * Like `parseDuration`, but text other than `0` needs a unit: most commands and configuration files
- * take `10` as seconds, so milliseconds would be a silent surprise.
+ * Like `parseDuration`, but text other than `0` needs a unit: most other tools read `10` as
+ * seconds, so reading it as milliseconds would hide a mistake.
  */
 export function parseDurationWithUnit(text: string): number {
   const bare = text.trim();

@@ -43,7 +43,7 @@ export interface Call {
   requeue?(index: number, executed: boolean): boolean;
   /**
    * Called periodically while a routed call is pending, so that it can hedge on another node.
-   * `silentMs` is how long this node has kept the client waiting; Infinity if it has failed.
+   * `silentMs` is how long this node has not responded; Infinity if it has failed.
    */
   maybeHedge?(nowMs: number, silentMs: number): void;
 }

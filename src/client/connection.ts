@@ -49,7 +49,7 @@ export function backoffMs(attempt: number, minMs: number, maxMs: number, random:
 export interface ConnectionOwner {
   /** Whether this is the only known node, which makes a fatal handshake error permanent. */
   readonly isOnlyNode: boolean;
-  /** The identity that the node must have; undefined if any node will do. */
+  /** The identity that the node must have; undefined if any node is accepted. */
   expectedIdentity(): ExpectedIdentity | undefined;
   /** The handshake completed; requests may be sent. */
   onUp(hello: HelloResponse): void;

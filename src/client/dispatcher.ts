@@ -12,7 +12,7 @@
  *
  * Each connection has a circuit breaker for `failFast` calls. It opens when the connection fails or
  * a call times out, and closes with the next message from the node. It needs no trial calls: the
- * reconnect attempts, or the request that is still unanswered, serve as probes.
+ * reconnect attempts, or the request that is still in flight, serve as probes.
  */
 import type { Clock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
@@ -45,7 +45,7 @@ import type { Runtime } from './runtime.js';
 export interface ConnectionObserver {
   /** Whether this is the only known node. */
   readonly isOnlyNode: boolean;
-  /** The identity that the node must have; undefined if any node will do. */
+  /** The identity that the node must have; undefined if any node is accepted. */
   expectedIdentity(): ExpectedIdentity | undefined;
   /** The handshake completed. Control requests sent now precede all queued calls. */
   onConnected(hello: HelloResponse): void;

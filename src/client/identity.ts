@@ -6,7 +6,7 @@
 import { DisconnectedError } from '../protocol/errors.js';
 import type { NodeIdentity } from '../protocol/hello.js';
 
-/** What a node must report before it gets a request. Absent fields are not checked. */
+/** The identity that a node must report to get requests. Absent fields are not checked. */
 export interface ExpectedIdentity {
   readonly clusterName?: string | undefined;
   readonly clusterId?: string | undefined;
@@ -33,7 +33,7 @@ function mismatchOf(actual: NodeIdentity, expected: ExpectedIdentity): string | 
   return undefined;
 }
 
-/** Throws `DisconnectedError` unless the node at `url` is the expected one, or any will do. */
+/** Throws `DisconnectedError` if `expected` is given and the node at `url` does not match it. */
 export function checkIdentity(
   url: string,
   actual: NodeIdentity,

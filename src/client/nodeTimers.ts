@@ -30,7 +30,7 @@ function startTimer(delayMs: number, task: () => void, repeats: boolean): Timer 
     if (repeats) arm();
     task();
   };
-  // A pending wait cannot be unref'd, so it starts after the caller has had its chance to.
+  // A pending wait cannot be unref'd, so it starts in a microtask, after any `unref` call.
   void Promise.resolve().then(arm);
   const timer: Timer = {
     cancel: () => controller.abort(),

@@ -1,8 +1,8 @@
 /**
  * The direct path of `get` and `set`: keys and values are written straight into the lane's memory
  * and the core is called as a function, without frames or responses. `assembly/exec/direct.ts`
- * describes the calls. Whatever may wait or fail is left to the `SyncExecutor`, so that each error
- * has one source.
+ * describes the calls. A call that may wait or fail is left to the `SyncExecutor`, so that each
+ * error has one source.
  */
 import type { Clock } from '../base/clock.js';
 import type { Key } from '../protocol/apiTypes.js';

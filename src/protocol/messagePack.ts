@@ -1,5 +1,5 @@
 /**
- * MessagePack through msgpackr, with three extension types for what msgpackr would change silently.
+ * MessagePack through msgpackr, with three extension types for values that msgpackr would alter.
  * `docs/internals/protocol.md` specifies them. Values must pass `toPackable` before `pack`.
  */
 import { addExtension, Packr } from 'msgpackr';

@@ -12,7 +12,7 @@ import { isBuffer } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
 import { EscapedString, MapEntries, ObjectEntries } from './messagePack.js';
 
-/** The deepest nesting of objects. It leaves msgpackr, which is recursive, ample stack. */
+/** The deepest nesting of objects. msgpackr is recursive, and must not overflow the stack. */
 export const MAX_VALUE_DEPTH = 200;
 
 /** Holes cost no memory in a sparse array, but they do in its copy. */

@@ -12,7 +12,7 @@ import type { Runtime } from '../runtime.js';
 export interface PeerOwner {
   /** The only peer, as long as no multi-node cluster is known. */
   readonly single: Peer | undefined;
-  /** The identity that a peer's node must have; undefined if any node will do. */
+  /** The identity that a peer's node must have; undefined if any node is accepted. */
   expectedIdentityOf(peer: Peer): ExpectedIdentity | undefined;
   /** The handshake completed. */
   onPeerConnected(peer: Peer, hello: HelloResponse): void;

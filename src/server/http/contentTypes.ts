@@ -101,8 +101,9 @@ function negotiate(bytes: Uint8Array, accept: string): Representation | undefine
   const json = preferenceFor(JSON_TYPE, accept);
   const msgpack = preferenceFor(MSGPACK_TYPE, accept);
   const asStored = { type: MSGPACK_TYPE, body: bytes };
-  const lead = json.quality - msgpack.quality || json.specificity - msgpack.specificity;
-  if (json.quality <= 0 || lead < 0) return asStored;
+  const prefersMsgpack =
+    (msgpack.quality - json.quality || msgpack.specificity - json.specificity) > 0;
+  if (json.quality <= 0 || prefersMsgpack) return asStored;
   const body = convertToJson(bytes);
   if (body !== undefined) return { type: JSON_TYPE, body };
   return msgpack.quality > 0 ? asStored : undefined;
