@@ -4,7 +4,7 @@
  * the deadline.
  */
 
-import { parseDuration } from '../base/durations.js';
+import { parseDurationWithUnit } from '../base/durations.js';
 import { messageOf } from '../base/errors.js';
 import type {
   DelWithMetaOptions,
@@ -58,7 +58,7 @@ function throwInvalidTtl(ttl: unknown, reason: string): never {
 
 function parseTtlString(text: string): number {
   try {
-    return parseDuration(text);
+    return parseDurationWithUnit(text);
   } catch (error) {
     throw new InvalidArgumentError(messageOf(error), { cause: error });
   }

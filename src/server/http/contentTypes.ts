@@ -6,6 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { toJsonText } from '../../base/json.js';
 import { unpack, unwrapJson, wrapJson } from '../../protocol/messagePack.js';
+import { MAX_VALUE_DEPTH } from '../../protocol/packable.js';
 import { readText } from '../../protocol/text.js';
 import {
   ENCODING_MASK,
@@ -40,10 +41,16 @@ export interface Representation {
   readonly body: string | Uint8Array;
 }
 
+/** Recurses at most `levels` deep. */
+function fitsDepth(value: unknown, levels: number): boolean {
+  if (typeof value !== 'object' || value === null) return true;
+  return levels > 0 && Object.values(value).every((child) => fitsDepth(child, levels - 1));
+}
+
+/** Clients copy and print values recursively, so their depth limit applies here too. */
 function isJson(body: Uint8Array): boolean {
   try {
-    JSON.parse(readText(body));
-    return isUtf8(body);
+    return fitsDepth(JSON.parse(readText(body)), MAX_VALUE_DEPTH) && isUtf8(body);
   } catch {
     return false;
   }
@@ -63,7 +70,8 @@ export function storedValueOf(contentType: string, body: Uint8Array): StoredValu
     return { status: 'TOO_LARGE', message };
   }
   if (isJson(body)) return { value: wrapJson(body), encoding: ENCODING_MSGPACK };
-  return { status: 'BAD_REQUEST', message: 'an application/json body must be JSON in UTF-8' };
+  const rule = `must be JSON in UTF-8, nested at most ${MAX_VALUE_DEPTH} levels deep`;
+  return { status: 'BAD_REQUEST', message: `an application/json body ${rule}` };
 }
 
 /** How an `Accept` header rates a type (RFC 9110, section 12.5.1). */

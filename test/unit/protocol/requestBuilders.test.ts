@@ -101,6 +101,7 @@ describe('invalid arguments are rejected with a descriptive message', () => {
     ['ttl NaN', () => setRequest('k', 1, { ttl: Number.NaN }, false), /at least 1 ms/],
     ['ttl below 0', () => touchRequest('k', -5, undefined), /at least 1 ms/],
     ['ttl too long', () => setRequest('k', 1, { ttl: '3650000d' }, false), /34 years/],
+    ['ttl text without a unit', () => setRequest('k', 1, { ttl: '10' }, false), /needs a unit/],
     ['unparsable ttl', () => setRequest('k', 1, { ttl: 'soon' }, false), /not a duration/],
     ['two expiries', () => setRequest('k', 1, { ttl: 1, expiresAt: 5 }, false), /only one/],
     ['keepTtl and ttl', () => setRequest('k', 1, { ttl: 1, keepTtl: true }, false), /only one/],

@@ -62,3 +62,13 @@ test('a JSON body that is too large to validate is rejected', () => {
   const body = Buffer.alloc(16 * MIB + 1, '1');
   expect(storedValueOf(JSON_TYPE, body)).toMatchObject({ status: 'TOO_LARGE' });
 });
+
+test('a JSON body may be nested as deeply as a value of the client, and no deeper', () => {
+  const nested = (levels: number): string => `${'['.repeat(levels)}1${']'.repeat(levels)}`;
+  expect(() => encodeValue(JSON.parse(nested(200)))).not.toThrow();
+  expect(storedValueOf(JSON_TYPE, Buffer.from(nested(200)))).toHaveProperty('value');
+  expect(() => encodeValue(JSON.parse(nested(201)))).toThrow();
+  expect(storedValueOf(JSON_TYPE, Buffer.from(nested(201)))).toMatchObject({
+    status: 'BAD_REQUEST',
+  });
+});
