@@ -27,7 +27,7 @@ import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { applyViewUpdate } from './threadMessages.js';
 
-/** Sockets handed over just before the main thread detached this one arrive within this time. */
+/** Sockets handed over just before the main thread detached this thread arrive within this time. */
 const HANDOVER_GRACE_MS = 20;
 
 interface PendingRequest {

@@ -54,6 +54,16 @@ const REJECTED: readonly (readonly [string, number, number, number])[] = [
   ['a non-zero reserved byte', 19, 1, STATUS.BAD_REQUEST],
 ];
 
+/** WebSocket frames that violate RFC 6455. All have a zero mask. */
+const INVALID_WEBSOCKET_FRAMES: readonly (readonly [string, Uint8Array])[] = [
+  ['a reserved bit', Uint8Array.of(0xa2, 0x81, 0, 0, 0, 0, 1)],
+  ['a reserved opcode', Uint8Array.of(0x83, 0x81, 0, 0, 0, 0, 1)],
+  ['a continuation of nothing', Uint8Array.of(0x80, 0x81, 0, 0, 0, 0, 1)],
+  ['a fragmented ping', Uint8Array.of(0x09, 0x81, 0, 0, 0, 0, 1)],
+  ['an oversized ping', join(Uint8Array.of(0x89, 0xfe, 0, 126), new Uint8Array(4 + 126))],
+  ['text that is not UTF-8', Uint8Array.of(0x81, 0x81, 0, 0, 0, 0, 0xff)],
+];
+
 describe.each(LISTENERS)('malformed frames ($name)', ({ flags }) => {
   let server: TestServer;
   let canary: CanaryClient;
@@ -124,6 +134,16 @@ describe.each(LISTENERS)('malformed frames ($name)', ({ flags }) => {
     await socket.closed;
     const reader = await RawSocket.connect(server.url);
     expect(Buffer.from((await reader.request(get(5, 'order'))).body).toString()).toBe('second');
+    await reader.close();
+  });
+
+  it.each(INVALID_WEBSOCKET_FRAMES)('executes nothing after %s', async (key, invalid) => {
+    const socket = await RawSocket.connect(server.url);
+    const late = frameOf(set(1, key, 'executed'));
+    socket.stream.write(join(invalid, webSocketHeader(late.length), late));
+    await socket.closed;
+    const reader = await RawSocket.connect(server.url);
+    expect((await reader.request(get(2, key))).status).toBe(STATUS.NOT_FOUND);
     await reader.close();
   });
 

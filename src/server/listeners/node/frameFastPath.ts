@@ -3,6 +3,9 @@
  * byte by byte, which costs more than executing its requests. All other frames (control, text,
  * fragmented, too large or invalid) are passed on unchanged, so `ws` still enforces RFC 6455.
  *
+ * `ws` reports a protocol error only on the next tick, and nothing after an error may be executed.
+ * So after any such frame except a valid ping or pong, the rest of the connection is passed on too.
+ *
  *   | FIN, opcode | MASK, length | 0, 2 or 8 bytes of length, big-endian | mask 4 | payload |
  */
 
@@ -12,8 +15,8 @@ export const FINAL_BINARY = 0x82;
 export const LENGTH_16 = 126;
 export const LENGTH_64 = 127;
 
-const FIN = 0x80;
-const CONTROL = 0x08;
+const FINAL_PING = 0x89;
+const FINAL_PONG = 0x8a;
 const MASKED = 0x80;
 const MASK_BYTES = 4;
 /** Shorter payloads are unmasked byte by byte, because a view costs more than it saves. */
@@ -44,10 +47,16 @@ function payloadBytesAt(bytes: Uint8Array, at: number): number {
   return length;
 }
 
+function isValidPingOrPong(bytes: Uint8Array, at: number): boolean {
+  const second = bytes[at + 1] ?? 0;
+  const isMaskedAndShort = (second & MASKED) !== 0 && (second & ~MASKED) < LENGTH_16;
+  return isMaskedAndShort && (bytes[at] === FINAL_PING || bytes[at] === FINAL_PONG);
+}
+
 const maskBytes = new Uint8Array(8);
 const maskWords = new BigInt64Array(maskBytes.buffer);
 
-/** Unmasks the bytes from..to-1. The mask is in the four bytes before them. */
+/** Unmasks the bytes in [from, to). The mask is in the four bytes before them. */
 function unmask(bytes: Uint8Array, from: number, to: number): void {
   const maskAt = from - MASK_BYTES;
   let at = from;
@@ -81,15 +90,13 @@ function xorWords(words: BigInt64Array): void {
 export class FrameFastPath {
   readonly #sink: FrameSink;
   readonly #maxPayloadBytes: number;
-  /** The start of a header or message that a read cut off. */
+  /** The start of a header or message that is split across reads. */
   #partial: Uint8Array = EMPTY;
   #partialBytes = 0;
-  /** The size at which the partial frame is worth parsing again. */
+  /** The size that the partial frame must reach before it is parsed again. */
   #neededBytes = 0;
-  /** Bytes of the current frame that are still to be passed on. */
+  /** Bytes that are still to be passed on: those of a ping or pong, or infinitely many. */
   #otherBytes = 0;
-  /** A fragmented message is incomplete, so a new message would be a protocol error. */
-  #isFragmented = false;
 
   constructor(sink: FrameSink, maxPayloadBytes: number) {
     this.#sink = sink;
@@ -141,16 +148,15 @@ export class FrameFastPath {
     const headerBytes = to - at < 2 ? 2 : headerBytesAt(bytes, at);
     this.#neededBytes = headerBytes;
     if (to - at < headerBytes) return at;
-    const first = bytes[at] ?? 0;
     const payloadBytes = payloadBytesAt(bytes, at);
     const isCommon =
-      first === FINAL_BINARY &&
+      bytes[at] === FINAL_BINARY &&
       ((bytes[at + 1] ?? 0) & MASKED) !== 0 &&
-      payloadBytes <= this.#maxPayloadBytes &&
-      !this.#isFragmented;
+      payloadBytes <= this.#maxPayloadBytes;
     if (!isCommon) {
-      if ((first & CONTROL) === 0) this.#isFragmented = (first & FIN) === 0;
-      this.#otherBytes = headerBytes + payloadBytes;
+      this.#otherBytes = isValidPingOrPong(bytes, at)
+        ? headerBytes + payloadBytes
+        : Number.POSITIVE_INFINITY;
       return this.#passOn(bytes, at, to);
     }
     this.#neededBytes += payloadBytes;

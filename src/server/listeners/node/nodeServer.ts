@@ -28,8 +28,9 @@ const TIMEOUT_CHECK_INTERVAL_MS = 2000;
 /** A connection with more outstanding HTTP requests than this is closed. */
 const MAX_PIPELINED_REQUESTS = 1000;
 /**
- * If so, a request with a body cannot be replayed, and node:http itself must ignore its upgrade
- * offer. That is only the second choice, because it drops requests pipelined behind the offer.
+ * Node 26 consumes the body of an upgrade request, so the request cannot be replayed, and node:http
+ * itself must ignore the offer. Replaying is preferred, because node:http then drops the requests
+ * that are pipelined behind the offer.
  */
 const UPGRADE_CONSUMES_BODY = Number.parseInt(process.versions.node, 10) > 24;
 
@@ -154,7 +155,7 @@ export class NodeServer {
       guard(() => (isBinary ? connection.receive(data) : connection.receiveText()));
     });
     socket.on('close', () => guard(() => thread.close(connection)));
-    // Bytes that came with the upgrade request are on their way to `ws`, and may end mid-frame.
+    // Bytes that came with the upgrade request are already queued for `ws`, and may end mid-frame.
     if (stream instanceof DirectSocket && stream.readableLength === 0) {
       this.#readDirectly(socket, stream, connection);
     }
@@ -162,7 +163,7 @@ export class NodeServer {
 
   #readDirectly(socket: WebSocket, stream: DirectSocket, connection: Connection): void {
     const onMessage = (payload: Uint8Array): void => {
-      // Nothing counts after a close frame or a protocol error.
+      // `ws` may have closed the connection earlier in this read, after too many pings.
       if (socket.readyState === WebSocket.OPEN) connection.receive(payload);
     };
     // `ws` parses these before `emit` returns, so all messages stay in order.

@@ -7,14 +7,18 @@ import { checkProperty } from '../../../../support/seed.js';
 
 const FILE = 'test/unit/server/listeners/node/frameFastPath.test.ts';
 const MAX_PAYLOAD_BYTES = 66_000;
-const [CONTINUATION, TEXT, BINARY, PING] = [0, 1, 2, 9];
+const [CONTINUATION, TEXT, BINARY, PING, PONG] = [0, 1, 2, 9, 10];
 const { Sender } = ws as unknown as { Sender: { frame(data: Buffer, options: object): Buffer[] } };
 
+/** The rare values end the fast path, which most frames should reach. */
+const mostly = <T>(common: T[], rare: T[]): fc.Arbitrary<T> =>
+  fc.oneof({ weight: 24, arbitrary: fc.constantFrom(...common) }, fc.constantFrom(...rare));
+
 const frames = fc.record({
-  opcode: fc.constantFrom(BINARY, BINARY, BINARY, BINARY, CONTINUATION, TEXT, PING),
-  fin: fc.constantFrom(true, true, true, false),
-  mask: fc.constantFrom(true, true, true, true, true, false),
-  rsv1: fc.constantFrom(false, false, false, false, false, true),
+  opcode: mostly([BINARY, BINARY, BINARY, BINARY, PING, PONG], [CONTINUATION, TEXT]),
+  fin: mostly([true], [false]),
+  mask: mostly([true], [false]),
+  rsv1: mostly([false], [true]),
   key: fc.oneof(fc.constant(0), fc.nat(2 ** 32 - 1)),
   length: fc.oneof(
     { weight: 8, arbitrary: fc.nat(300) },
@@ -43,23 +47,23 @@ class Transcript {
 
 function encode(list: readonly Frame[]): { wire: Buffer; expected: Transcript } {
   const expected = new Transcript();
-  let isFragmented = false;
+  let isFastPath = true;
   const encoded = list.map((frame, n) => {
     const payload = Buffer.alloc(frame.length, `payload number ${n}`);
     const generateMask = (mask: Buffer): number => mask.writeUInt32LE(frame.key);
     const options = { ...frame, readOnly: true, generateMask, maskBuffer: Buffer.alloc(4) };
     const bytes = Buffer.concat(Sender.frame(payload, options));
-    const isWhole = frame.opcode === BINARY && frame.fin && !isFragmented;
-    if (isWhole && frame.mask && !frame.rsv1 && frame.length <= MAX_PAYLOAD_BYTES) {
-      expected.onMessage(new Uint8Array(payload));
-    } else expected.onOtherBytes(bytes);
-    if (frame.opcode !== PING) isFragmented = !frame.fin;
+    const isMessage = frame.opcode === BINARY && frame.length <= MAX_PAYLOAD_BYTES;
+    const isPingOrPong = frame.opcode >= PING && frame.length <= 125;
+    isFastPath &&= frame.fin && frame.mask && !frame.rsv1 && (isMessage || isPingOrPong);
+    if (isFastPath && isMessage) expected.onMessage(new Uint8Array(payload));
+    else expected.onOtherBytes(bytes);
     return bytes;
   });
   return { wire: Buffer.concat(encoded), expected };
 }
 
-test('whole binary messages are unmasked and all else is passed on, however reads cut them', () => {
+test('whole binary messages are unmasked until an uncommon frame, wherever reads split them', () => {
   const readSizes = fc.array(fc.oneof(fc.nat(15), fc.nat(400), fc.nat(100_000)), { maxLength: 30 });
   const property = fc.property(fc.array(frames, { maxLength: 10 }), readSizes, (list, sizes) => {
     const { wire, expected } = encode(list);
