@@ -88,3 +88,29 @@ test('direct writes stay in order when the kernel takes only a part', async () =
   socket.resume().end();
   expect((await buffer(client)).equals(Buffer.concat(sent))).toBe(true);
 });
+
+test('a direct write does not overtake a queued one, although the kernel has room', async () => {
+  const { attach, port } = await listen();
+  const accepted = new Promise<DirectSocket>(attach);
+  const client = connect(port, HOST);
+  const socket = await accepted;
+  socket.cork();
+  socket.write('first ');
+  writeDirectly(socket, descriptorOf(socket), [Buffer.from('second')]);
+  socket.resume().end();
+  expect(await text(client)).toBe('first second');
+});
+
+test('a direct write to a closed socket does not use its former descriptor', async () => {
+  const { attach, port } = await listen();
+  const sockets: DirectSocket[] = [];
+  attach((socket) => sockets.push(socket));
+  const clients = [connect(port, HOST), connect(port, HOST)];
+  await expect.poll(() => sockets.length, { timeout: 60_000 }).toBe(2);
+  const [closed, open] = sockets as [DirectSocket, DirectSocket];
+  closed.destroy();
+  // As if the kernel had given the closed socket's number to the open one.
+  writeDirectly(closed, descriptorOf(open), [Buffer.from('not for this client')]);
+  open.resume().end();
+  expect(await Promise.all(clients.map((client) => text(client)))).toEqual(['', '']);
+});
