@@ -63,7 +63,7 @@ function encode(list: readonly Frame[]): { wire: Buffer; expected: Transcript } 
   return { wire: Buffer.concat(encoded), expected };
 }
 
-test('whole binary messages are unmasked until an uncommon frame, wherever reads split them', () => {
+test('whole binary messages are unmasked until an uncommon frame, at any read size', () => {
   const readSizes = fc.array(fc.oneof(fc.nat(15), fc.nat(400), fc.nat(100_000)), { maxLength: 30 });
   const property = fc.property(fc.array(frames, { maxLength: 10 }), readSizes, (list, sizes) => {
     const { wire, expected } = encode(list);
