@@ -152,7 +152,9 @@ export class NodeServer {
       connection.active = true;
     });
     socket.on('message', (data: Buffer, isBinary) => {
-      guard(() => (isBinary ? connection.receive(data) : connection.receiveText()));
+      // The pipeline keeps frames with `slice`. That of a Buffer would retain the whole read.
+      const bytes = new Uint8Array(data.buffer, data.byteOffset, data.length);
+      guard(() => (isBinary ? connection.receive(bytes) : connection.receiveText()));
     });
     socket.on('close', () => guard(() => thread.close(connection)));
     // Bytes that came with the upgrade request are already queued for `ws`, and may end mid-frame.
