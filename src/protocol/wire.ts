@@ -9,8 +9,8 @@
  *   | size | id   | op | level | namespace | flags | key length | deadline | encoding | 0  |
  *   | u32  | u32  | u8 | u8    | u16       | u16   | u16        | u16      | u8       | u8 |
  *   +------+------+----+-------+-----------+-------+------------+----------+----------+----+- - -
+ *
  * A response is a header, the optional fields whose flags are set, and the body:
- * An answer is a header, the optional fields whose flag is set, and the body as the rest:
  *
  *    0        4        8       9       10      11      12
  *   +--------+--------+-------+-------+-------+-------+ - - - - - - - + - - - - +
