@@ -4,8 +4,8 @@
 
 - name: Write the secrets
   ansible.builtin.copy:
-    content: |
-      {{ orlop_auth_token if item == 'auth-token' else orlop_cluster_keys | join('\n') }}
+    # In double quotes, because Ansible does not expand a backslash escape inside an expression.
+    content: "{{ orlop_auth_token if item == 'auth-token' else orlop_cluster_keys | join('\n') }}\n"
     dest: /etc/orlop/{{ item }}
     group: orlop
     mode: "0640"

@@ -1,4 +1,9 @@
 ---
+# The configuration names other files, such as keys, which may have changed since it was checked.
+- name: Check that the node would start
+  ansible.builtin.command: /usr/local/bin/orlop config --check --config /etc/orlop/orlop.yaml
+  changed_when: false
+
 # Stopping a node while another is down or recovering could take a quorum away.
 - name: Wait until the cluster can spare the node
   orlop_wait:
