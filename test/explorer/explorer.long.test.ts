@@ -23,7 +23,7 @@ const bound = Number(BOUND ?? byTier({ ci: 1, nightly: BOUND_DEFAULT }));
 const count = Number(COUNT ?? Math.ceil(102 * effort));
 const builds = (['release', 'debug'] as const).filter((build) => (BUILD ?? build) === build);
 /** One scenario in so many is run, unless some are asked for by name. */
-const stride = SCENARIO === undefined ? byTier({ ci: 4, nightly: 1 }) : 1;
+const stride = SCENARIO === undefined ? byTier({ ci: 8, nightly: 1 }) : 1;
 const scenarios = SCENARIOS.filter(
   ({ name }, n) => n % stride === 0 && name.includes(SCENARIO ?? ''),
 );

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { byTier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { get, RawSocket } from '../support/rawSocket.js';
@@ -195,7 +196,8 @@ describe('the disk tier', () => {
     });
   });
 
-  it.each(['lru', 'lfu', 'tinylfu', 'sieve', 'fifo'])('works with %s', async (policy) => {
+  const policies = byTier({ ci: ['lru'], nightly: ['lru', 'lfu', 'tinylfu', 'sieve', 'fifo'] });
+  it.each(policies)('works with %s', async (policy) => {
     await start('--policy', policy);
     await withClient(async (client) => {
       await fill(client);

@@ -6,7 +6,7 @@ import { History } from './history.js';
 import { emptyResults, problemsOf } from './results.js';
 import { runScenario, SCENARIOS } from './scenarios/index.js';
 
-const IN_CI = ['kill-logged', 'partition', 'join'];
+const IN_CI = ['kill-logged', 'partition'];
 const scenarios = byTier({
   ci: SCENARIOS.filter(({ name }) => IN_CI.includes(name)),
   nightly: SCENARIOS,
