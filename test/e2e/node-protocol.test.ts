@@ -35,8 +35,9 @@ describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
     const { node, cluster, boot, run, ...helloResponse } = JSON.parse(text(response.body));
     expect(node).toMatch(/^[A-Za-z0-9._-]+-\d+$/);
     // A standalone node forms a one-node cluster.
-    expect(cluster).toEqual({ id: expect.stringMatching(/^[0-9a-f]{16}$/), number: 1 });
-    for (const id of [boot, run]) expect(id).toMatch(/^[0-9a-f]{16}$/);
+    const id = expect.stringMatching(/^[0-9a-f]{16}$/);
+    expect(cluster).toEqual({ id, name: 'orlop', number: 1 });
+    for (const each of [boot, run]) expect(each).toMatch(/^[0-9a-f]{16}$/);
     expect(helloResponse).toEqual({
       server: `orlop/${VERSION}`,
       protocol: 1,
