@@ -223,6 +223,15 @@ describe('bad input stops the play, is named, and leaves the nodes running', () 
     expect(await onEach(FIRST, state)).toEqual(before);
   });
 
+  it('a key file that only root can read', async () => {
+    await ssh('cache-1', 'umask 077; head -c 32 /dev/urandom | base64 > /srv/data-key');
+    const orlop_settings = { 'data-key-file': '/srv/data-key' };
+    await expectNoRestart(async () => {
+      expect(await failingPlay(upgrade, { orlop_settings })).toContain('cannot read the key file');
+    });
+    await ssh('cache-1', 'test -z "$(grep data-key /etc/orlop/orlop.yaml)"');
+  });
+
   it('an unreachable host', async () => {
     setHosts({ ...FIRST_HOSTS, 'cache-3': { ansible_port: 23, ansible_ssh_timeout: 3 } });
     onTestFinished(() => setHosts(FIRST_HOSTS));
@@ -293,6 +302,16 @@ describe('upgrade.yml', () => {
     await expectRollingRestart(() => play('upgrade.yml'));
     application.token = NEXT_TOKEN;
     await expectHealthy(FIRST);
+  });
+
+  it('changes no cluster key while one node has missed a step of the rotation', async () => {
+    const file = '/etc/orlop/cluster-keys';
+    await ssh('cache-3', `sed -i.saved 2d ${file}`);
+    const before = await onEach(FIRST, `sha256sum ${file}`);
+    const orlop_cluster_keys = '{{ [vault_next_cluster_key] + vault_orlop_cluster_keys }}';
+    expect(await failingPlay('upgrade.yml', { orlop_cluster_keys })).toContain('Rotate in three');
+    expect(await onEach(FIRST, `sha256sum ${file}`)).toEqual(before);
+    await ssh('cache-3', `mv ${file}.saved ${file}`);
   });
 });
 

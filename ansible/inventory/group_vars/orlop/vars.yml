@@ -14,6 +14,6 @@ orlop_settings:
 firewall_client_networks:
   - 10.0.1.0/24
 
-# Define the two vault_ variables with: ansible-vault create inventory/group_vars/orlop/vault.yml
+# The two vault_ variables belong in vault.yml, beside this file. The guide shows how to create it.
 orlop_auth_token: "{{ vault_orlop_auth_token }}"
 orlop_cluster_keys: "{{ vault_orlop_cluster_keys }}"

@@ -52,10 +52,15 @@
   register: _firewall_unit
 
 # Not a handler: the rules must be in force before a node starts, even if a later task fails.
+# They are loaded in every run, because an interrupted run may have written them without loading.
 - name: Load the rules
   ansible.builtin.systemd_service:
     name: orlop-firewall
-    state: "{{ 'reloaded' if _firewall_rules is changed else 'started' }}"
+    state: reloaded
     enabled: true
     daemon_reload: "{{ _firewall_unit is changed }}"
+  register: _firewall_service
+  changed_when: >-
+    _firewall_rules is changed or _firewall_service.status.ActiveState != 'active'
+    or _firewall_service.status.UnitFileState != 'enabled'
   when: not (ansible_check_mode and _firewall_unit is changed)

@@ -19,7 +19,10 @@
     dest: /etc/orlop/orlop.yaml
     group: orlop
     mode: "0640"
-    validate: "{{ _orlop_command }} config --check --config %s"
+    # As the service user, who must be able to read the files that the settings name. That user
+    # cannot enter Ansible's temporary directory, so the file is passed as standard input.
+    validate: >-
+      sh -c 'runuser -u orlop -- {{ _orlop_command }} config --check --config /dev/stdin < %s'
 
 - name: Install the unit
   ansible.builtin.template:

@@ -1,4 +1,9 @@
 ---
+# On all hosts before any is changed: after an interrupted run, their cluster keys can differ.
+- name: Check that a running node can accept the changes
+  ansible.builtin.import_tasks: before_update.yml
+  when: _orlop_was_running
+
 - name: Install Node.js and the release
   ansible.builtin.import_tasks: install.yml
 

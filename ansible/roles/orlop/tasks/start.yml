@@ -1,12 +1,12 @@
 ---
-- name: Look for the mark of a removed node
+- name: Look for the marker file of a removed node
   ansible.builtin.stat:
     path: "{{ orlop_data_dir }}/decommissioned"
-  register: _orlop_mark
+  register: _orlop_marker
 
 - name: Refuse to start a removed node on its outdated data
   ansible.builtin.assert:
-    that: not _orlop_mark.stat.exists
+    that: not _orlop_marker.stat.exists
     fail_msg: >-
       {{ inventory_hostname }} was removed from the cluster. Delete it from the inventory, or empty
       {{ orlop_data_dir }} to add it again.
