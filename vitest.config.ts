@@ -6,24 +6,41 @@ import { tier } from './test/support/tier.js';
 // Each test file belongs to exactly one project. The npm scripts choose the projects of a tier:
 //
 //   npm run check          tidy
-//   npm test               unit, model, smoke
+//   npm test               unit, isolated, model, smoke
 //   npm run test:ci        smoke, e2e, durable, sim, long
 //   npm run test:versions  smoke, on each version of Node
-//   npm run test:nightly   unit, model, smoke, durable, sim, long
+//   npm run test:nightly   unit, isolated, model, smoke, durable, sim, long
 //
 // How much a test tries in each tier is set in the test, with `byTier` of test/support/tier.ts.
 
-/** Files by their names under test/e2e. One that was renamed must not drop out unnoticed. */
-function e2eFiles(...names: string[]): string[] {
+/** Test files by their names under `folder`. One that was renamed must not drop out unnoticed. */
+function filesIn(folder: string, ...names: string[]): string[] {
   return names.map((name) => {
-    const path = `test/e2e/${name}.test.ts`;
+    const path = `${folder}/${name}.test.ts`;
     if (!existsSync(new URL(path, import.meta.url))) throw new Error(`${path} does not exist`);
     return path;
   });
 }
 
+/**
+ * Unit tests share a process, because one per file would spend a third of their time on imports.
+ * These need their own: they measure its memory, or change its modules or flags.
+ */
+const ISOLATED = filesIn(
+  'test/unit',
+  'cluster/replication/hints/hintBuffer',
+  'embedded/cache',
+  'persistence/backup/backup',
+  'persistence/disk/encryption',
+  'persistence/tier/recordReader',
+  'protocol/text',
+  'server/listeners/node/frameFastPath',
+  'store/hugePages',
+);
+
 /** One quick file for each end-to-end path. They need nothing but Node. */
-const SMOKE = e2eFiles(
+const SMOKE = filesIn(
+  'test/e2e',
   'cli',
   'client',
   'http',
@@ -35,7 +52,8 @@ const SMOKE = e2eFiles(
 );
 
 /** The part of test/e2e/durable that `npm run test:ci` runs beside the smoke tests. */
-const DURABLE_IN_CI = e2eFiles(
+const DURABLE_IN_CI = filesIn(
+  'test/e2e',
   'durable/client-cluster',
   'durable/hinted-handoff',
   'durable/log-compaction',
@@ -52,7 +70,6 @@ const LONG = 'test/**/*.long.test.ts';
 
 function project(name: string, timeoutMs: number, include: string[], exclude: string[] = [LONG]) {
   const pool = 'forks' as const;
-  // A process per file would spend a third of the unit tests' time on importing modules.
   const isolate = name !== 'unit';
   const timeouts = { testTimeout: timeoutMs, hookTimeout: timeoutMs };
   return { test: { name, include, exclude, pool, isolate, ...timeouts } };
@@ -70,7 +87,8 @@ export default defineConfig({
   test: {
     projects: [
       project('tidy', 60_000, ['test/tidy/**/*.test.ts']),
-      project('unit', 60_000, ['test/unit/**/*.test.ts']),
+      project('unit', 60_000, ['test/unit/**/*.test.ts'], [LONG, ...ISOLATED]),
+      project('isolated', 60_000, ISOLATED),
       project('model', 300_000, ['test/model/**/*.test.ts']),
       project('smoke', 300_000, SMOKE),
       project('e2e', 180_000, ['test/e2e/**/*.test.ts'], [LONG, DURABLE, ...SMOKE]),

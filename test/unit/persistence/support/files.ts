@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach } from 'vitest';
+import { onTestFinished } from 'vitest';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
 import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import type { FileHeader, Purpose } from '../../../../src/persistence/format/fileHeader.js';
@@ -14,21 +14,15 @@ import { scanBlocks } from '../../../../src/persistence/format/verify.js';
 /** Base time for test versions, in Unix ms. */
 export const START_MS = 1_750_000_000_000;
 
-const folders: string[] = [];
-
 /** Prefer tmpfs, because these tests sync thousands of times. */
 const TEMP_ROOT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 
 /** Creates a temporary folder that is removed after the test. */
 export function newFolder(): string {
   const folder = mkdtempSync(join(TEMP_ROOT, 'orlop-log-'));
-  folders.push(folder);
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   return folder;
 }
-
-afterEach(() => {
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
-});
 
 export const versionAt = (timeMs: number): bigint => BigInt(timeMs) << 22n;
 
