@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemDevice } from '../../../../src/persistence/disk/device.js';
 import { PREALLOC_BYTES } from '../../../../src/persistence/format/logFile.js';
@@ -191,7 +191,10 @@ const MAX_COMMIT_BYTES = 1000;
 const isAt = (call: Call, index: number): boolean => call.index === index;
 
 /** The device calls of a fault-free run. */
-const baselineCalls = runWorkload(() => undefined).device.calls;
+let baselineCalls: readonly Call[] = [];
+beforeEach(() => {
+  if (baselineCalls.length === 0) baselineCalls = runWorkload(() => undefined).device.calls;
+});
 /** Excludes syncs of a new file header or manifest, which are rewritten after a failure. */
 const syncsRecords = ({ name, index }: Call): boolean =>
   name === 'sync' && baselineCalls[index - 2]?.name !== 'create';
