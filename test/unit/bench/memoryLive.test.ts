@@ -95,6 +95,8 @@ describe('reachable bytes', () => {
       const { key, valueBytes } = writes.next();
       store.set(key, new Uint8Array(valueBytes));
     }
+    // The next few requests, even reads, finish the evictions that the last writes made due.
+    await reachableIn(store);
     const { items, itemBytes, evicted } = store.stats();
     expect(evicted.policy).toBeGreaterThan(1000);
     expect(await reachableIn(store)).toEqual({ items, bytes: itemBytes });
