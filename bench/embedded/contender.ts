@@ -10,7 +10,7 @@ const KEYS = 100_000;
 /** Passes of writes before measuring: enough to fill that memory, so that the cleaner runs. */
 const WARM_UP_PASSES = 6;
 
-/** What to measure. The response is CPU nanoseconds per call. */
+/** A request for one measurement. The response is CPU nanoseconds per call. */
 export interface Measurement {
   readonly command: 'get' | 'set';
   readonly order: 'sequential' | 'random';

@@ -55,7 +55,7 @@ async function openTarget(binary: Binary<Program>, settings: Settings): Promise<
   }
 }
 
-/** What the node says it runs on, so that a fallback to another listener cannot go unnoticed. */
+/** Reads the settings in effect, so that a fallback to another listener cannot go unnoticed. */
 async function describeNode(port: number): Promise<string> {
   const reply = await fetch(`http://127.0.0.1:${port}/v1/stats`);
   const { server, settings } = (await reply.json()) as {

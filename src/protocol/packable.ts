@@ -185,7 +185,7 @@ class Traversal {
 
 function copyRegExp({ source, flags }: RegExp): RegExp {
   if (!NEEDS_ESCAPING.test(source)) return new RegExp(source, flags);
-  throw new TypeError('its pattern has a lone surrogate or a byte order mark; write it as \\uXXXX');
+  throw new TypeError('its pattern has a lone surrogate or a byte order mark; use a \\u escape');
 }
 
 function copyView(view: ArrayBufferView): ArrayBufferView {

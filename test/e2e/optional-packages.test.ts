@@ -1,4 +1,4 @@
-/** What a node does without uWebSockets.js, koffi or the `flock` command. */
+/** The behavior of a node without uWebSockets.js, koffi or the `flock` command. */
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';

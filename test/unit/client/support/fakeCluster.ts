@@ -26,7 +26,7 @@ export function members(...ids: string[]): Member[] {
   return ids.map((id, at) => member(id, { host: '127.0.0.1', port: 7001 + at }));
 }
 
-/** What a node with this topology reports about itself. */
+/** The identity that a node with this topology reports. */
 export function identityOf(node: string, { cluster, version, name }: Topology): NodeIdentity {
   return { node, cluster: { id: cluster, number: version, name } };
 }
