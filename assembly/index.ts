@@ -109,7 +109,7 @@ export { BATCH_SIZE } from "./exec/batch";
 export {
   getDirect, setDirect, DIRECT_VALUE_AT, DIRECT_STORED, DIRECT_MISS, DIRECT_NEEDS_CLOCK,
   DIRECT_FALLBACK,
-} from "./exec/direct";
+} from "./exec/directCalls";
 export {
   execute, outboxEnd, pendingConnection, pendingArrival, pendingAt, pendingEnd, skipPending, DONE,
   MORE, WAIT,

@@ -30,7 +30,7 @@ import {
   readHelloResponse,
   readIdentity,
 } from './handshake.js';
-import { checkIdentity, type ExpectedIdentity } from './identity.js';
+import { checkIdentity, type ExpectedIdentity } from './nodeIdentity.js';
 import type { Settings } from './options.js';
 import type { Runtime } from './runtime.js';
 import type { Socket, SocketEvents } from './socket.js';

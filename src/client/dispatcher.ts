@@ -35,9 +35,9 @@ import { Connection, type ConnectionOwner } from './connection.js';
 import { DeadlineTimer } from './deadlineTimer.js';
 import { FrameBuilder } from './frameBuilder.js';
 import { isFatal, isGracefulShutdown } from './handshake.js';
-import type { ExpectedIdentity } from './identity.js';
 import { InFlightTable } from './inFlight.js';
 import { Keepalive, keepalivePing } from './keepalive.js';
+import type { ExpectedIdentity } from './nodeIdentity.js';
 import type { Settings } from './options.js';
 import type { Runtime } from './runtime.js';
 

@@ -1,6 +1,6 @@
 /**
  * The direct path of `get` and `set`: keys and values are written straight into the lane's memory
- * and the core is called as a function, without frames or responses. `assembly/exec/direct.ts`
+ * and the core is called as a function, without frames or responses. `assembly/exec/directCalls.ts`
  * describes the calls. A call that may wait or fail is left to the `SyncExecutor`, so that each
  * error has one source.
  */

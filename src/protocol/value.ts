@@ -1,6 +1,6 @@
 /**
  * Value serialization. A string is stored as UTF-8 and a `Uint8Array` as is. Everything else is
- * MessagePack, if `packable.ts` accepts it.
+ * MessagePack, if `valueValidation.ts` accepts it.
  *
  * Decoded values never alias the source buffer: the buffer may be reused, and a small value must
  * not keep a large message alive.
@@ -9,8 +9,8 @@ import { messageOf } from '../base/errors.js';
 import { copyToBuffer } from './bytes.js';
 import { InvalidArgumentError, ValueError } from './errors.js';
 import { pack, unpack } from './messagePack.js';
-import { toPackable } from './packable.js';
 import { readText } from './text.js';
+import { toPackable } from './valueValidation.js';
 import { ENCODING_MASK, ENCODING_MSGPACK, ENCODING_RAW, ENCODING_UTF8 } from './wire.js';
 
 /** Chooses the `ENCODING_…` for a value. */

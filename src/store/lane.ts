@@ -13,7 +13,7 @@
  * `message…` fields to describe the current one.
  */
 import type { Core, CoreFunctions } from './core.js';
-import { copyShared } from './sharedCopy.js';
+import { copyShared } from './sharedMemoryCopy.js';
 import type { WasmMemory } from './wasm.js';
 
 /**
@@ -223,7 +223,7 @@ export class Lane implements StoreLane {
     return this.memory.subarray(this.#outboxAt, end);
   }
 
-  /** See `assembly/exec/direct.ts`. No frames may be queued. Throws `LaneTrap`. */
+  /** See `assembly/exec/directCalls.ts`. No frames may be queued. Throws `LaneTrap`. */
   getDirect(keyLength: number, nowMs: number): number {
     if (this.#trap !== undefined) throw this.#trap;
     try {
@@ -233,7 +233,7 @@ export class Lane implements StoreLane {
     }
   }
 
-  /** See `assembly/exec/direct.ts`. No frames may be queued. Throws `LaneTrap`. */
+  /** See `assembly/exec/directCalls.ts`. No frames may be queued. Throws `LaneTrap`. */
   setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number {
     if (this.#trap !== undefined) throw this.#trap;
     try {

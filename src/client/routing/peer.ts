@@ -3,7 +3,7 @@ import type { HelloResponse } from '../../protocol/hello.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Call } from '../call.js';
 import { Dispatcher } from '../dispatcher.js';
-import type { ExpectedIdentity } from '../identity.js';
+import type { ExpectedIdentity } from '../nodeIdentity.js';
 import type { Settings } from '../options.js';
 import { SESSION_ID, type SessionTracker } from '../readYourWrites.js';
 import type { Runtime } from '../runtime.js';

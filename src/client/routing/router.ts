@@ -25,7 +25,7 @@ import { STATUS } from '../../protocol/status.js';
 import { BatchCall } from '../batchCall.js';
 import type { Call } from '../call.js';
 import { type EventListener, safeListener } from '../events.js';
-import type { ExpectedIdentity } from '../identity.js';
+import type { ExpectedIdentity } from '../nodeIdentity.js';
 import type { Settings } from '../options.js';
 import type { SessionTracker } from '../readYourWrites.js';
 import type { Runtime } from '../runtime.js';

@@ -6,8 +6,8 @@
 import { isUtf8 } from 'node:buffer';
 import { toJsonText } from '../../base/json.js';
 import { unpack, unwrapJson, wrapJson } from '../../protocol/messagePack.js';
-import { MAX_VALUE_DEPTH } from '../../protocol/packable.js';
 import { readText } from '../../protocol/text.js';
+import { MAX_VALUE_DEPTH } from '../../protocol/valueValidation.js';
 import {
   ENCODING_MASK,
   ENCODING_MSGPACK,

@@ -4,7 +4,7 @@
  */
 
 import { type Core, instantiateCore } from '../core.js';
-import { copyShared } from '../sharedCopy.js';
+import { copyShared } from '../sharedMemoryCopy.js';
 import { createMemory, PAGE_BYTES, type WasmModule } from '../wasm.js';
 
 /** Enough memory to query the core for the size it needs. */

@@ -13,7 +13,7 @@
  */
 
 import type { Lane } from '../lane.js';
-import { copyShared } from '../sharedCopy.js';
+import { copyShared } from '../sharedMemoryCopy.js';
 
 const EMPTY = new Uint8Array(0);
 /** Initial size of the merge buffer. */

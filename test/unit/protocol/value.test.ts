@@ -3,9 +3,9 @@ import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { InvalidArgumentError, ValueError } from '../../../src/protocol/errors.js';
-import { MAX_VALUE_DEPTH } from '../../../src/protocol/packable.js';
 import { textBytes } from '../../../src/protocol/text.js';
 import { decodeValue, encodeValue, encodingOf } from '../../../src/protocol/value.js';
+import { MAX_VALUE_DEPTH } from '../../../src/protocol/valueValidation.js';
 import { ENCODING_MSGPACK, ENCODING_RAW, ENCODING_UTF8 } from '../../../src/protocol/wire.js';
 import { testValueProperties } from '../../support/values.js';
 

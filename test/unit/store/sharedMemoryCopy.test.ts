@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { copyShared } from '../../../src/store/sharedCopy.js';
+import { copyShared } from '../../../src/store/sharedMemoryCopy.js';
 import { createMemory, PAGES_MAX } from '../../../src/store/wasm.js';
 
 const memory = new Uint8Array(createMemory(PAGES_MAX).buffer);
