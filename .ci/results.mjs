@@ -11,13 +11,13 @@ import { appendFileSync } from 'node:fs';
 const path = process.env.RESULTS ?? 'results.jsonl';
 /** Put before each file's name, to tell apart several runs of the same files. */
 const prefix = process.env.RESULTS_PREFIX ?? '';
-const FILE_FIELDS = ['began', 'ended', 'file'];
 
 function note(line) {
-  const named = Object.entries(line).map(([key, value]) => {
-    return [key, FILE_FIELDS.includes(key) ? `${prefix}${value}` : value];
-  });
-  appendFileSync(path, `${JSON.stringify(Object.fromEntries(named))}\n`);
+  appendFileSync(path, `${JSON.stringify(line)}\n`);
+}
+
+function fileOf(module) {
+  return `${prefix}${module.relativeModuleId}`;
 }
 
 function messagesOf(errors) {
@@ -25,14 +25,14 @@ function messagesOf(errors) {
 }
 
 class Results {
-  onTestModuleStart({ relativeModuleId }) {
-    note({ began: relativeModuleId });
+  onTestModuleStart(module) {
+    note({ began: fileOf(module) });
   }
 
   onTestCaseResult(test) {
     const { state, errors = [] } = test.result();
     if (state === 'skipped') return;
-    const { relativeModuleId: file } = test.module;
+    const file = fileOf(test.module);
     const passed = state === 'passed';
     note({ file, test: test.fullName, passed, messages: messagesOf(errors) });
   }
@@ -40,19 +40,20 @@ class Results {
   onTestSuiteResult(suite) {
     const messages = messagesOf(suite.errors());
     if (messages.length === 0) return;
-    const { relativeModuleId: file } = suite.module;
+    const file = fileOf(suite.module);
     note({ file, test: suite.fullName, passed: false, messages });
   }
 
   onTestModuleEnd(module) {
-    const { relativeModuleId: file } = module;
+    const file = fileOf(module);
     const messages = messagesOf(module.errors());
     if (messages.length > 0) note({ file, passed: false, messages });
     note({ ended: file });
   }
 
   onTestRunEnd(_modules, errors) {
-    if (errors.length > 0) note({ file: 'the run', passed: false, messages: messagesOf(errors) });
+    if (errors.length === 0) return;
+    note({ file: `${prefix}the run`, passed: false, messages: messagesOf(errors) });
   }
 }
 

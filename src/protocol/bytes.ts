@@ -13,15 +13,11 @@ export function u64Of(low: number, high: number): bigint {
 }
 
 /**
- * Whether `value` is a `SharedArrayBuffer`. Browsers define it only under cross-origin isolation.
+ * Whether `bytes` is a view on shared memory. Browsers define `SharedArrayBuffer` only under
+ * cross-origin isolation.
  */
-export function isSharedMemory(value: unknown): boolean {
-  return typeof SharedArrayBuffer !== 'undefined' && value instanceof SharedArrayBuffer;
-}
-
-/** Whether `bytes` is a view on shared memory. */
 export function isShared(bytes: Uint8Array): boolean {
-  return isSharedMemory(bytes.buffer);
+  return typeof SharedArrayBuffer !== 'undefined' && bytes.buffer instanceof SharedArrayBuffer;
 }
 
 /** Copies `bytes[at, end)` into a plain `Uint8Array`. `Buffer.slice` would return a view. */
