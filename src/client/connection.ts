@@ -220,8 +220,8 @@ export class Connection {
     }
   }
 
-  #onIdentity(identity: NodeIdentity | undefined): void {
-    if (identity !== undefined) this.checkIdentity(identity);
+  #onIdentity(identity: NodeIdentity): void {
+    this.checkIdentity(identity);
     this.#sendHello();
   }
 

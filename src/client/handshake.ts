@@ -3,6 +3,7 @@ import {
   DisconnectedError,
   errorOfStatus,
   type OrlopError,
+  ProtocolError,
   UnauthenticatedError,
   UnsupportedVersionError,
 } from '../protocol/errors.js';
@@ -28,9 +29,13 @@ export function identifyFrame(): Uint8Array<ArrayBuffer> {
   return requestFrame({ id: 0, opcode: OP_IDENTIFY });
 }
 
-/** Decodes the response to IDENTIFY; undefined if the node does not know the command. */
-export function readIdentity(response: ResponseReader): NodeIdentity | undefined {
-  return response.status === STATUS.UNAUTHENTICATED ? undefined : readHelloResponse(response);
+/**
+ * Decodes the response to IDENTIFY. Any status but OK is a `ProtocolError`, so that a refusal is
+ * not mistaken for a rejected token, which would close the client.
+ */
+export function readIdentity(response: ResponseReader): NodeIdentity {
+  if (response.status !== STATUS.OK) throw new ProtocolError('the node did not identify itself');
+  return readHelloResponse(response);
 }
 
 /** The frame that authenticates a connection. */

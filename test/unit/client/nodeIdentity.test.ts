@@ -68,16 +68,23 @@ describe.each(STRANGERS)("when a member's address leads to %s", (_, strangerOf) 
   });
 });
 
-test.each([
-  ['confirms its identity', STATUS.OK],
-  ['does not know IDENTIFY', STATUS.UNAUTHENTICATED],
-])('a member that %s gets the token', async (_, status) => {
+test('a node that refuses IDENTIFY does not get the token', async () => {
+  const { nodes, client, key } = await setUp(['a', 'b'], 'secret');
+  track(client.set(key, 'v'));
+  const socket = nodes.socket('b');
+  socket.events.onOpen();
+  socket.respond({ id: 0, opcode: OP_IDENTIFY, status: STATUS.UNAUTHENTICATED });
+  expect(opcodesOf(socket)).toEqual([OP_IDENTIFY]);
+  expect(socket.terminated).toBe(true);
+});
+
+test('a member that confirms its identity gets the token', async () => {
   const { nodes, client, key } = await setUp(['a', 'b'], 'secret');
   track(client.set(key, 'v'));
   const socket = nodes.socket('b');
   const body = JSON.stringify(identityOf('b', nodes.topology));
   socket.events.onOpen();
-  socket.respond({ id: 0, opcode: OP_IDENTIFY, status, body });
+  socket.respond({ id: 0, opcode: OP_IDENTIFY, status: STATUS.OK, body });
   expect(opcodesOf(socket)).toEqual([OP_IDENTIFY, OP_HELLO]);
   socket.respond({ id: 0, opcode: OP_HELLO, status: STATUS.OK, body });
   expect(socket.requests().at(-1)).toMatchObject({ key });
