@@ -179,6 +179,19 @@ export class DataNode implements Process {
     this.#pipeline.submit(this.#client, requestFrame({ ...request, id }));
   }
 
+  /** Sends requests in one frame. `callback` gets each response and the index of its request. */
+  sendFrame(
+    requests: readonly Omit<Request, 'id'>[],
+    callback: (response: ResponseReader, index: number) => void,
+  ): void {
+    const encoded = requests.map((request, index) => {
+      const id = this.#nextId++;
+      this.#pending.set(id, (response) => callback(response, index));
+      return requestFrame({ ...request, id });
+    });
+    this.#pipeline.submit(this.#client, Buffer.concat(encoded));
+  }
+
   /**
    * Sends a request with a read-your-writes token. `callback` also receives the updated token, and
    * is not called if the connection would have been lost.

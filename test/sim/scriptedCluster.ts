@@ -2,6 +2,9 @@
 
 import { applyChange, type Change } from '../../src/cluster/topology/change.js';
 import type { Topology } from '../../src/cluster/topology/topology.js';
+import type { Request } from '../../src/protocol/request.js';
+import type { ResponseReader } from '../../src/protocol/responseReader.js';
+import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_SET } from '../../src/protocol/wire.js';
 import { DataNode } from './dataNode.js';
@@ -13,12 +16,26 @@ import { World } from './world.js';
 const DAY_MS = 24 * 3_600_000;
 export const SECOND_MS = 1_000;
 
+/** The default of `--max-skew`. */
+const MAX_SKEW_MS = 500;
+
+export interface CallResult {
+  readonly status: number;
+  /** Decoded as Latin-1. */
+  readonly value: string;
+}
+
+function resultOf(response: ResponseReader): CallResult {
+  return { status: response.status, value: Buffer.from(response.body()).toString('latin1') };
+}
+
 /** All nodes learn each topology change immediately. */
 export class ScriptedCluster {
   readonly world = new World(1);
   readonly nodes = new Map<string, DataNode>();
   #topology: Topology;
   #skippedMs = 0;
+  #maxSkewMs: number | undefined;
 
   constructor(...ids: readonly string[]) {
     this.#topology = topologyOf(
@@ -65,7 +82,7 @@ export class ScriptedCluster {
     if (host.running) host.crash(false);
     host.start(() => {
       const store = this.nodes.get(id)?.store;
-      const node = new DataNode(host, this.#topology, undefined, true, store);
+      const node = new DataNode(host, this.#topology, this.#maxSkewMs, true, store);
       this.nodes.set(id, node);
       return node;
     });
@@ -93,6 +110,56 @@ export class ScriptedCluster {
       result.status = status;
     });
     return result;
+  }
+
+  node(id: string): DataNode {
+    const node = this.nodes.get(id);
+    if (node === undefined) throw new Error(`there is no node ${id}`);
+    return node;
+  }
+
+  /** Restarts all nodes with the default limit on clock skew; they start without a limit. */
+  limitSkew(): void {
+    this.#maxSkewMs = MAX_SKEW_MS;
+    for (const id of [...this.nodes.keys()]) this.start(id);
+  }
+
+  /** Sends a request to a node, and runs the cluster until the response arrives. */
+  call(id: string, request: Omit<Request, 'id'>, token?: SessionToken): CallResult {
+    if (token === undefined) return this.callAll(id, [request])[0] as CallResult;
+    const results: CallResult[] = [];
+    this.node(id).sendWithToken(token, request, (response) => results.push(resultOf(response)));
+    this.#runUntil(() => results.length > 0);
+    return results[0] as CallResult;
+  }
+
+  /** Like `call`, for the requests of one frame. */
+  callAll(id: string, requests: readonly Omit<Request, 'id'>[]): CallResult[] {
+    const results = new Map<number, CallResult>();
+    this.node(id).sendFrame(requests, (response, n) => results.set(n, resultOf(response)));
+    this.#runUntil(() => results.size === requests.length);
+    return requests.map((_, n) => results.get(n) as CallResult);
+  }
+
+  #runUntil(isDone: () => boolean): void {
+    for (let ms = 0; !isDone(); ms++) {
+      if (ms > 10 * SECOND_MS) throw new Error('a request got no response');
+      this.world.run(1);
+    }
+  }
+
+  ownersOf(key: string): string[] {
+    const [node] = this.nodes.values();
+    const [owners = []] = node?.view.groupsOf(Buffer.from(key)) ?? [];
+    return owners.map(({ id }) => id);
+  }
+
+  /** Finds a key that has exactly these owners, in this order. */
+  keyWithOwners(...ids: readonly string[]): string {
+    for (let n = 0; n < 10_000; n++) {
+      if (this.ownersOf(`key ${n}`).join() === ids.join()) return `key ${n}`;
+    }
+    throw new Error(`no key has the owners ${ids.join()}`);
   }
 
   /** Returns the ids of the nodes that store a key. */

@@ -1,0 +1,128 @@
+/** Writes at `quorum` or with a token, while the owners' clocks differ and a link is cut. */
+import { describe, expect, test } from 'vitest';
+import { SessionToken } from '../../src/protocol/sessionToken.js';
+import { STATUS } from '../../src/protocol/status.js';
+import {
+  FLAG_IF_ABSENT,
+  FLAG_RETURN_OLD,
+  LEVEL_ONE,
+  LEVEL_QUORUM,
+  OP_CLEAR,
+  OP_DELETE,
+  OP_GET,
+  OP_INCR,
+  OP_SET,
+} from '../../src/protocol/wire.js';
+import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+
+const SKEW_MS = 200;
+const level = LEVEL_QUORUM;
+
+/** A running cluster in which the clock of `a` is ahead and `a` cannot reach `b`. */
+function skewedAndCut(cluster = new ScriptedCluster('a', 'b', 'c')): ScriptedCluster {
+  cluster.limitSkew();
+  cluster.world.host('a').skewMs = SKEW_MS;
+  cluster.world.run(5 * SECOND_MS);
+  cluster.cut('a', ['b']);
+  cluster.world.run(3 * SECOND_MS);
+  return cluster;
+}
+
+/** The key's value on each owner after the network has healed; `undefined` if it is absent. */
+function finalValues(cluster: ScriptedCluster, key: string): (string | undefined)[] {
+  cluster.world.network.heal();
+  cluster.world.run(10 * SECOND_MS);
+  return cluster.ownersOf(key).map((id) => {
+    const { status, value } = cluster.node(id).peek(key);
+    return status === STATUS.OK ? value : undefined;
+  });
+}
+
+describe('a write supersedes an earlier one from a faster clock', () => {
+  test.each([
+    ['SET', { opcode: OP_SET, value: 'second' }, 'second'],
+    ['DELETE', { opcode: OP_DELETE }, undefined],
+  ])('%s at quorum', (_, second, expected) => {
+    const cluster = skewedAndCut();
+    const first = cluster.call('a', { opcode: OP_SET, key: 'k', value: 'first', level });
+    expect(first.status).toBe(STATUS.OK);
+    expect(cluster.call('b', { ...second, key: 'k', level }).status).toBe(STATUS.OK);
+    expect(finalValues(cluster, 'k')).toEqual([expected, expected, expected]);
+  });
+
+  test('SET at quorum after a CLEAR that a majority has', () => {
+    const cluster = skewedAndCut();
+    cluster.call('a', { opcode: OP_CLEAR });
+    cluster.world.run(50);
+    const { status } = cluster.call('b', { opcode: OP_SET, key: 'k', value: 'v', level });
+    expect(status).toBe(STATUS.OK);
+    expect(finalValues(cluster, 'k')).toEqual(['v', 'v', 'v']);
+  });
+
+  test.each([LEVEL_ONE, LEVEL_QUORUM])('SET with a token, at level %i', (tokenLevel) => {
+    const cluster = skewedAndCut();
+    const token = new SessionToken();
+    const write = { opcode: OP_SET, key: 'k', level: tokenLevel };
+    expect(cluster.call('a', { ...write, value: 'first' }, token).status).toBe(STATUS.OK);
+    expect(cluster.call('b', { ...write, value: 'second' }, token).status).toBe(STATUS.OK);
+    expect(finalValues(cluster, 'k')).toEqual(['second', 'second', 'second']);
+  });
+
+  test('SET with a token, through a node that is no owner', () => {
+    const cluster = skewedAndCut(new ScriptedCluster('a', 'b', 'c', 'd'));
+    const key = cluster.keyWithOwners('b', 'a', 'c');
+    const token = new SessionToken();
+    for (const id of ['a', 'd'])
+      expect(cluster.call(id, { opcode: OP_SET, key, value: id }, token).status).toBe(STATUS.OK);
+    expect(finalValues(cluster, key)).toEqual(['d', 'd', 'd']);
+  });
+
+  test('a forged token delays a write by at most twice the maximum skew', () => {
+    const cluster = skewedAndCut();
+    const token = new SessionToken();
+    token.record({ id: 'gone', run: '1'.repeat(16), round: 1, timeMs: 2 ** 42 - 1 });
+    const write = { opcode: OP_SET, key: 'k', value: 'v', deadlineMs: 1_500 };
+    expect(cluster.call('b', write, token).status).toBe(STATUS.OK);
+  });
+});
+
+describe('a new counter leader that missed writes at quorum', () => {
+  /** Runs `request` on the leader `a`, which `b` cannot see, and then lets `b` take over. */
+  function afterTakeover(request: { opcode: number; flags?: number; value?: string }) {
+    const cluster = skewedAndCut();
+    const full = { ...request, key: cluster.keyWithOwners('a', 'b', 'c'), level };
+    expect(cluster.call('a', full).status).toBe(STATUS.OK);
+    cluster.world.host('a').crash(false);
+    for (const id of ['b', 'c']) cluster.node(id).view.setDown(['a']);
+    expect(cluster.node('b').peek(full.key).status).toBe(STATUS.NOT_FOUND);
+    return { cluster, full };
+  }
+
+  test('does not grant ifAbsent again', () => {
+    const { cluster, full } = afterTakeover({ opcode: OP_SET, flags: FLAG_IF_ABSENT, value: 'v' });
+    expect(cluster.call('c', full).status).toBe(STATUS.EXISTS);
+  });
+
+  test('continues a counter', () => {
+    const { cluster, full } = afterTakeover({ opcode: OP_INCR });
+    expect(cluster.call('b', full).status).toBe(STATUS.OK);
+    expect(cluster.call('c', { opcode: OP_GET, key: full.key, level }).value).toBe('2');
+  });
+
+  test('returns the replaced value', () => {
+    const { cluster, full } = afterTakeover({ opcode: OP_SET, value: 'old' });
+    // Long enough for the old version to be in the past, so that it is not fetched for its time.
+    cluster.world.run(2 * SKEW_MS);
+    const swap = { ...full, flags: FLAG_RETURN_OLD, value: 'new' };
+    expect(cluster.call('b', swap)).toMatchObject({ status: STATUS.OK, value: 'old' });
+  });
+});
+
+test('a quorum write that cannot read a majority changes nothing', () => {
+  const cluster = new ScriptedCluster('a', 'b', 'c');
+  cluster.world.run(5 * SECOND_MS);
+  cluster.cut('a', ['b', 'c']);
+  const { status } = cluster.call('a', { opcode: OP_SET, key: 'k', value: 'v', level });
+  expect(status).toBe(STATUS.UNAVAILABLE);
+  expect(finalValues(cluster, 'k')).toEqual([undefined, undefined, undefined]);
+});
