@@ -74,6 +74,15 @@ export interface ExecutorDeps {
   readonly onFailure: (error: unknown) => void;
 }
 
+/** A callback that waits until a session's frames have been executed. */
+interface ExecutionWaiter {
+  readonly session: Session;
+  readonly callback: () => void;
+  /** The session's `submittedBytes` at the end of the tick in which the wait began. */
+  untilBytes: number | undefined;
+  isDue: boolean;
+}
+
 export class Executor {
   readonly #lane: StoreLane;
   readonly #deps: ExecutorDeps;
@@ -83,6 +92,7 @@ export class Executor {
   #closedSlots: number[] = [];
   /** Unpaused sessions with queued frames, in FIFO order. */
   #backlog: Session[] = [];
+  #waiters: ExecutionWaiter[] = [];
   #arrivalMs = 0;
   #nowMs = 0;
   #scheduled = false;
@@ -134,6 +144,7 @@ export class Executor {
     this.#slots[slot] = undefined;
     if (this.#lane.queuedBytes === 0) this.#freeSlots.push(slot);
     else this.#closedSlots.push(slot);
+    if (this.#waiters.length > 0) this.#schedule();
   }
 
   /** Delivers responses that do not come from the lane. */
@@ -144,8 +155,32 @@ export class Executor {
   /** Copies a frame of whole requests, to be executed at the end of this tick. */
   submit(session: Session, bytes: Uint8Array): void {
     if (!this.#scheduled) this.#schedule();
-    if (!session.held && this.#push(session, this.#arrivalMs, bytes)) return;
-    this.#submitLater(session, bytes);
+    if (session.held || !this.#push(session, this.#arrivalMs, bytes))
+      this.#submitLater(session, bytes);
+    session.submittedBytes += bytes.length;
+  }
+
+  /**
+   * Calls back, never synchronously, once the frames that the session submits up to the end of this
+   * tick have been executed or the session has closed.
+   */
+  whenExecuted(session: Session, callback: () => void): void {
+    this.#waiters.push({ session, callback, untilBytes: undefined, isDue: false });
+    this.#schedule();
+  }
+
+  /** The inbox must be empty, so that all unexecuted frames are in their sessions' queues. */
+  #markDueWaiters(): void {
+    for (const waiter of this.#waiters) {
+      const { session, untilBytes = Number.POSITIVE_INFINITY } = waiter;
+      if (session.submittedBytes - session.queue.bytes >= untilBytes) waiter.isDue = true;
+    }
+  }
+
+  #callDueWaiters(): void {
+    const waiters = this.#waiters;
+    this.#waiters = waiters.filter(({ isDue }) => !isDue);
+    for (const { isDue, callback } of waiters) if (isDue) callback();
   }
 
   #push(session: Session, arrivalMs: number, bytes: Uint8Array): boolean {
@@ -204,7 +239,10 @@ export class Executor {
 
   #tick(): void {
     this.#scheduled = false;
+    for (const waiter of this.#waiters) waiter.untilBytes ??= waiter.session.submittedBytes;
+    if (this.#lane.queuedBytes === 0) this.#markDueWaiters();
     if (!this.idle) this.run();
+    if (this.#waiters.length > 0) this.#callDueWaiters();
     if (!this.idle && !this.#tier?.full) this.#schedule();
   }
 
@@ -284,9 +322,11 @@ export class Executor {
     // The interrupted session goes last; the others in the order of their last frames.
     for (const session of [...waiting].reverse()) this.#addToBacklog(session);
     if (interrupted !== undefined) this.#addToBacklog(interrupted);
+    this.#markDueWaiters();
   }
 
   #onInboxEmpty(): void {
+    this.#markDueWaiters();
     for (const slot of this.#closedSlots) this.#freeSlots.push(slot);
     if (this.#closedSlots.length > 0) this.#closedSlots = [];
     if (this.#backlog.length > 0) this.#submitBacklog();

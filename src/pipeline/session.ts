@@ -21,6 +21,8 @@ export abstract class Session {
   slot = -1;
   /** Frames that wait behind the lane's inbox. */
   readonly queue = new FrameQueue();
+  /** The total size of the frames that the executor has been given. */
+  submittedBytes = 0;
   /** New frames must go to `queue` to stay in order: the session is paused or has frames there. */
   held = false;
   /** None of the session's requests may run until the executor resumes it. */

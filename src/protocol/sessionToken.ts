@@ -5,10 +5,10 @@
  * replica waits briefly or forwards the request.
  *
  *    0        2       4
- *   +--------+-------+- - - - - - - - - - - - - - - - - - - +
- *   | format | count | count x (run id u64, round u64, id)  |
- *   | u16    | u16   |                                      |
- *   +--------+-------+- - - - - - - - - - - - - - - - - - - +
+ *   +--------+-------+- - - - - - - - - - - - - - - - - - - - - - - - +
+ *   | format | count | count x (run id u64, round u64, time u64, id)  |
+ *   | u16    | u16   |                                                |
+ *   +--------+-------+- - - - - - - - - - - - - - - - - - - - - - - - +
  */
 import { FieldReader, FieldWriter, FormatError, tryDecode } from '../base/fields.js';
 import { isMemberId } from '../base/memberId.js';
@@ -23,6 +23,8 @@ export interface Watermark {
   /** The node's run id, as 16 hex digits. Rounds are comparable only within one run. */
   readonly run: string;
   readonly round: number;
+  /** Unix milliseconds. A clock that has reached it issues versions above those of the writes. */
+  readonly timeMs: number;
 }
 
 /** A map key that identifies one run of one node. */
@@ -44,11 +46,12 @@ export class SessionToken {
   record(watermark: Watermark): boolean {
     const name = runKeyOf(watermark);
     const known = this.#watermarks.get(name);
-    const newer = known === undefined || known.round < watermark.round;
+    const round = Math.max(watermark.round, known?.round ?? 0);
+    const timeMs = Math.max(watermark.timeMs, known?.timeMs ?? 0);
     this.#watermarks.delete(name);
-    this.#watermarks.set(name, newer ? watermark : known);
+    this.#watermarks.set(name, { ...watermark, round, timeMs });
     if (this.#watermarks.size > MAX_WATERMARKS) this.#evictOne();
-    return newer;
+    return known?.round !== round || known.timeMs !== timeMs;
   }
 
   /** Evicts the oldest watermark of a node that has several, or else the oldest overall. */
@@ -69,9 +72,10 @@ export class SessionToken {
     const writer = new FieldWriter();
     writer.u16(FORMAT);
     writer.u16(this.#watermarks.size);
-    for (const { id, run, round } of this.#watermarks.values()) {
+    for (const { id, run, round, timeMs } of this.#watermarks.values()) {
       writer.hex64(run);
       writer.count(round);
+      writer.count(timeMs);
       writer.text(id);
     }
     return writer.toBytes();
@@ -88,9 +92,10 @@ export class SessionToken {
       throw new FormatError(`the token has ${count} watermarks; the maximum is ${MAX_WATERMARKS}`);
     const token = new SessionToken();
     for (let n = 0; n < count; n++) {
-      const [run, round, id] = [reader.hex64(), reader.count(), reader.text()];
+      const [run, round, timeMs] = [reader.hex64(), reader.count(), reader.count()];
+      const id = reader.text();
       if (!isMemberId(id)) throw new FormatError('a watermark has an invalid node id');
-      token.record({ id, run, round });
+      token.record({ id, run, round, timeMs });
     }
     reader.end();
     return token;

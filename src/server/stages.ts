@@ -50,8 +50,12 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         acks,
         maxWaitingBytes: maxHeldBytes,
         submit: (session, frame) => pipeline.submitLocal(session, frame),
+        whenExecuted: (session, callback) => pipeline.whenExecuted(session, callback),
+        clearVersion: () =>
+          lane.arenaLanes.map((arena) => arena.clearVersion()).reduce((a, b) => (a > b ? a : b)),
         deliver: (session, responses) => pipeline.respond(session, responses),
         callLocal: (request, callback) => pipeline.callLocal(request, callback),
+        callLocalFrame: (frame, callback) => pipeline.callLocalFrame(frame, callback),
       }),
   );
   pipeline.use((next) => ({

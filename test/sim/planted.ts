@@ -123,8 +123,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'acknowledged-early': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/writeAcks.js',
-    find: 'unmet.push(request);',
-    replace: 'void request;',
+    find: 'unmet.push(ids[n]);',
+    replace: ';',
     description: 'a quorum write is acknowledged before the replicas have it',
   },
   'minority-quorum': {
@@ -220,11 +220,11 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'rejected-write-applied': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/coordinator.js',
-    find: 'if (!isLevelMet(owners, level, has))',
+    file: 'src/cluster/coordinator/dispatcher.js',
+    find: 'if (!this.#isWritable(owners, level))',
     replace:
-      'if (!isLevelMet(owners, level, has)) void this.#reject(request, STATUS.UNAVAILABLE);' +
-      'if (false)',
+      'if (!this.#isWritable(owners, level)) this.#deps.submit(request.session, bytes);' +
+      'if (!this.#isWritable(owners, level))',
     description: 'a write is reported as rejected but still applied',
   },
   'future-write-accepted': {

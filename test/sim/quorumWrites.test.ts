@@ -77,11 +77,11 @@ describe('a write supersedes an earlier one from a faster clock', () => {
     expect(finalValues(cluster, key)).toEqual(['d', 'd', 'd']);
   });
 
-  test('a forged token delays a write by at most twice the maximum skew', () => {
+  test('a token with a time that no clock can show does not delay a write', () => {
     const cluster = skewedAndCut();
     const token = new SessionToken();
     token.record({ id: 'gone', run: '1'.repeat(16), round: 1, timeMs: 2 ** 42 - 1 });
-    const write = { opcode: OP_SET, key: 'k', value: 'v', deadlineMs: 1_500 };
+    const write = { opcode: OP_SET, key: 'k', value: 'v', deadlineMs: 100 };
     expect(cluster.call('b', write, token).status).toBe(STATUS.OK);
   });
 });

@@ -36,25 +36,34 @@ export interface FastPathDeps {
 const u16At = (bytes: Uint8Array, at: number): number =>
   (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
 
+/**
+ * Must run before a write is routed: a jump of the clock or a pause of the process changes which
+ * writes this node may execute. Returns the Unix time in ms.
+ */
+export function detectTimeJumps({ view, clock, progress }: FastPathDeps): number {
+  const nowMs = clock.nowMs();
+  progress.detectClockJump(nowMs, clock);
+  if (!view.hasPrimaries) progress.replicaState.detectPause(nowMs);
+  return nowMs;
+}
+
 /** `ownsAll` means that this node is a replica of every key. */
 export function isLocalFrame(
-  { view, clock, progress }: FastPathDeps,
+  deps: FastPathDeps,
   { isPeer, tokenState }: Session,
   frame: Uint8Array,
   ownsAll: boolean,
 ): boolean {
+  const { view, progress } = deps;
   const hasUnmetWatermarks = tokenState !== undefined && tokenState.unmet.length > 0;
   const { hasPrimaries } = view;
   // Reads do not depend on the time, and reading the clock costs more than all the rest.
   const from =
     hasPrimaries || hasUnmetWatermarks ? 0 : skipLocalReads(view, frame, isPeer || ownsAll);
   if (from === frame.length) return true;
-  const nowMs = clock.nowMs();
-  progress.detectClockJump(nowMs, clock);
+  const nowMs = detectTimeJumps(deps);
   if (hasPrimaries)
     return !isPeer && !hasUnmetWatermarks && isLocalWithPrimaries(view, progress, frame);
-  // A process pause must be detected before any read-modify-write that arrived during it runs.
-  progress.replicaState.detectPause(nowMs);
   const { isSkewExceeded } = progress;
   const limitMs = nowMs + progress.maxSkewMs;
   const end = frame.length - REQUEST_HEADER_BYTES;
@@ -62,7 +71,7 @@ export function isLocalFrame(
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;
     if (isRouted(opcode)) {
       if (!isLocalReplica(view, frame, at, isPeer || ownsAll)) return false;
-      if (hasUnmetWatermarks && isRead(opcode)) return false;
+      if (hasUnmetWatermarks) return false;
       if (!isBlind(frame, at, opcode) && (!isPeer || progress.replicaState.isCatchingUp))
         return false;
     } else if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK) return false;

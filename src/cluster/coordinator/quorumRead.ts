@@ -82,7 +82,7 @@ export function readFromOwners(
     topologyVersion: view.topology?.version ?? 0,
     nowMs: () => clock.nowMs(),
     maxSkewMs: progress.maxSkewMs,
-    readRepair: !view.hasPrimaries,
+    readRepair: !view.hasPrimaries && read.onResolved === undefined,
     timers,
     isReachable: (id) => {
       const member = members.get(id);
@@ -131,6 +131,7 @@ export interface QuorumReadDeps {
   ) => void;
   /** A replica has a newer topology. May be called more than once. */
   readonly onOutdated: () => void;
+  readonly onResolved?: (replicas: readonly ReplicaResponse[]) => void;
   /** Called once, with the response under request id 0 and whether the level was met. */
   readonly done: (response: Uint8Array, isReached: boolean) => void;
 }
@@ -148,6 +149,8 @@ export interface QuorumReadRequest {
   readonly reservation: MemoryReservation;
   /** Nodes that must respond in addition to the quorum. */
   readonly required?: ReadonlySet<string>;
+  /** If set, gets the owners' responses once the level is met, and there is no read repair. */
+  readonly onResolved?: (replicas: readonly ReplicaResponse[]) => void;
 }
 
 export function startQuorumRead(deps: QuorumReadDeps): void {
@@ -225,6 +228,7 @@ class QuorumRead {
 
   #respond(): void {
     const newest = this.#newest;
+    this.#deps.onResolved?.([...this.#replicas]);
     this.#deps.done(responseOf(newest, this.#deps.flags), true);
     this.#readRepair(this.#replicas);
   }

@@ -11,13 +11,15 @@
  *                │ no
  *                ▼
  *             check, and wait briefly ── reached ──▶ route as usual
- *                      └─ not reached: reads also go to the issuing nodes (`coordinator.ts`)
+ *                      └─ not reached: reads also go to the issuing nodes (`dispatcher.ts`),
+ *                         and writes wait until this node's clock has passed the watermarks
  *
  * A watermark of an ended run (its node restarted, is down or was removed) can never be reached.
  * Writes lost with that run stay lost; reads then query all live owners.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Timers } from '../../base/timers.js';
+import { versionTimeMs } from '../../base/versionTime.js';
 import { acknowledgesWrite } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
 import type { TokenState } from '../../pipeline/tokenState.js';
@@ -52,6 +54,8 @@ export interface ReadYourWritesDeps {
   readonly resume: (session: Session, frame: Uint8Array) => void;
   /** The limit on one session's held frame bytes. */
   readonly maxWaitingBytes: number;
+  /** A version above all that this node has issued or merged. */
+  readonly clearVersion: () => bigint;
 }
 
 /** `ended`: the issuing run is gone, so the watermark can never be reached. */
@@ -68,6 +72,24 @@ interface PendingCheck {
 const WAIT_MS = 100;
 /** How many ended runs are remembered. */
 const MAX_ENDED_RUNS = 1024;
+
+/** The Unix time in ms from which new versions are above all writes that the watermarks cover. */
+export function latestTimeMs(watermarks: readonly Watermark[]): number {
+  return watermarks.reduce((latest, { timeMs }) => Math.max(latest, timeMs), 0);
+}
+
+/**
+ * How long a node whose clock shows `nowMs` has to wait for `timeMs`. Two accepted clocks differ by
+ * at most twice the maximum skew, so a later time is forged or wrong, and is not waited for.
+ */
+export function skewDelayMs(
+  { maxSkewMs }: Pick<ReplicationProgress, 'maxSkewMs'>,
+  timeMs: number,
+  nowMs: number,
+): number {
+  const delayMs = timeMs - nowMs;
+  return delayMs > 0 && delayMs <= 2 * maxSkewMs + 1 ? delayMs : 0;
+}
 
 export class ReadYourWrites {
   readonly #deps: ReadYourWritesDeps;
@@ -89,8 +111,11 @@ export class ReadYourWrites {
 
   /** The watermark that covers every write this node has acknowledged so far. */
   get currentWatermark(): Watermark {
-    const { progress, view } = this.#deps;
-    return { id: view.self, run: progress.runId, round: progress.round + 1 };
+    const { progress, view, clock, clearVersion } = this.#deps;
+    const [highestMs, nextMs] = [versionTimeMs(clearVersion()), clock.nowMs() + 1];
+    // Versions beyond the maximum skew are left by a wrong clock, and no write can wait for them.
+    const timeMs = highestMs <= nextMs + progress.maxSkewMs ? highestMs : nextMs;
+    return { id: view.self, run: progress.runId, round: progress.round + 1, timeMs };
   }
 
   statusOf(watermark: Watermark): WatermarkStatus {
@@ -127,8 +152,9 @@ export class ReadYourWrites {
     const token = new SessionToken();
     for (const watermark of tokenState.unsent.watermarks) token.record(watermark);
     tokenState.unsent.clear();
-    token.record(this.currentWatermark);
-    tokenState.token.record(this.currentWatermark);
+    const { currentWatermark } = this;
+    token.record(currentWatermark);
+    tokenState.token.record(currentWatermark);
     const writer = new FrameWriter(responses.length + 256);
     writer.data(responses);
     const response = { id: tokenState.id, opcode: OP_SESSION, status: STATUS.OK };

@@ -25,6 +25,7 @@ import { type Held, HoldQueue } from '../../pipeline/holdQueue.js';
 import { partitionResponses, withStatus } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
 import type { Deliver, Stage } from '../../pipeline/stage.js';
+import { u32At } from '../../protocol/bytes.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { ID_AT, RESPONSE_STATUS_AT, SIZE_AT } from '../../protocol/wire.js';
@@ -43,7 +44,9 @@ export interface PendingWrite {
   /** Each peer's stream generation before the write was executed. */
   readonly generations: ReadonlyMap<string, number>;
   /** Multi-master only. */
-  readonly retry?: DirectRetry;
+  readonly retry?: DirectRetry | undefined;
+  /** Set by `WriteAcks` when the write falls back to `retry`. */
+  retryState?: 'begun' | 'done';
 }
 
 /** The fallback for when feed positions can no longer show that the owners have a write. */
@@ -67,19 +70,23 @@ export interface WriteAcksDeps {
 }
 
 interface HeldForAcks extends Held {
-  readonly writes: Map<number, PendingWrite>;
+  /** The writes among the responses, and their request ids. */
+  readonly writes: readonly PendingWrite[];
+  readonly ids: readonly number[];
   readonly heads: readonly number[];
   readonly deadlineMs: number;
 }
+
+/** `lost`: too few owners can still acknowledge the write through the stream. */
+type StreamVerdict = 'met' | 'pending' | 'lost';
 
 export class WriteAcks implements Stage {
   readonly #deps: WriteAcksDeps;
   readonly #held: HoldQueue<HeldForAcks>;
   /** Writes that have not been executed yet, by session and request id. */
   readonly #expected = new WeakMap<Session, Map<number, PendingWrite>>();
-  /** Writes that have fallen back to the direct retry. */
-  readonly #retries = new WeakMap<PendingWrite, 'begun' | 'done'>();
   readonly #poller: ProgressPoller;
+  #hasWokenReplicator = false;
 
   constructor(deps: WriteAcksDeps) {
     this.#deps = deps;
@@ -105,28 +112,35 @@ export class WriteAcks implements Stage {
     this.#expected.get(session)?.delete(id);
   }
 
+  /** One wake-up covers all writes of a call of the core. */
+  executed(): void {
+    this.#hasWokenReplicator = false;
+  }
+
   response(session: Session, responses: Uint8Array, closeCode: number): boolean {
     const expected = this.#expected.get(session);
     if (expected === undefined) return this.#deps.deliver(session, responses, closeCode);
-    const writes = takeWrites(expected, responses);
+    const { writes, ids, hasOthers } = takeWrites(expected, responses);
     // A message that closes the connection waits behind all held responses.
     const isLast = closeCode !== 0 && this.#held.holds(session);
-    if (writes.size === 0 && !isLast) return this.#deps.deliver(session, responses, closeCode);
-    const [held, immediate] = partitionResponses(
-      responses,
-      (id) => closeCode !== 0 || writes.has(id),
-    );
+    if (writes.length === 0 && !isLast) return this.#deps.deliver(session, responses, closeCode);
+    const heldIds = hasOthers && closeCode === 0 ? new Set(ids) : undefined;
+    const [held, immediate] = heldIds
+      ? partitionResponses(responses, (id) => heldIds.has(id))
+      : [Buffer.from(responses)];
     this.#held.push({
       session,
       responses: held,
       closeCode,
       writes,
+      ids,
       heads: this.#deps.heads(),
-      deadlineMs: Math.max(0, ...[...writes.values()].map(({ deadlineMs }) => deadlineMs)),
+      deadlineMs: writes.reduce((latest, { deadlineMs }) => Math.max(latest, deadlineMs), 0),
     });
-    this.#deps.progress.wakeReplicator();
+    if (!this.#hasWokenReplicator) this.#deps.progress.wakeReplicator();
+    this.#hasWokenReplicator = true;
     this.#poller.start();
-    const isBackpressured = immediate.length > 0 && this.#deps.deliver(session, immediate, 0);
+    const isBackpressured = immediate !== undefined && this.#deps.deliver(session, immediate, 0);
     return isBackpressured || this.#held.isOverLimit(session);
   }
 
@@ -142,27 +156,27 @@ export class WriteAcks implements Stage {
   }
 
   /** The request ids of the writes that too few owners have. */
-  #unmetOf({ writes, heads }: HeldForAcks): number[] {
+  #unmetOf({ writes, ids, heads }: HeldForAcks): number[] {
     const unmet: number[] = [];
-    for (const [request, write] of writes) if (!this.#isMet(write, heads)) unmet.push(request);
+    let previous: PendingWrite | undefined;
+    let verdict: StreamVerdict = 'pending';
+    for (let n = 0; n < writes.length; n++) {
+      const write = writes[n] as PendingWrite;
+      if (previous === undefined || !hasSameCondition(write, previous))
+        verdict = this.#verdictOf(write, heads);
+      previous = write;
+      if (!isConfirmed(write, verdict)) unmet.push(ids[n] as number);
+    }
     return unmet;
   }
 
-  #isMet(write: PendingWrite, heads: readonly number[]): boolean {
+  #verdictOf(write: PendingWrite, heads: readonly number[]): StreamVerdict {
     const { owners, level, generations, retry } = write;
-    const state = this.#retries.get(write);
-    if (state !== undefined) return state === 'done';
-    const { view } = this.#deps;
-    const isOutdated = retry !== undefined && view.topology?.version !== retry.topologyVersion;
-    const groups = isOutdated ? [] : owners();
-    const has = (id: string): boolean => this.#has(id, heads, generations);
-    if (!isOutdated && isLevelMet(groups, level, has)) return true;
-    const mayHave = (id: string): boolean => this.#mayHave(id, generations);
-    if (retry !== undefined && (isOutdated || !isLevelMet(groups, level, mayHave))) {
-      this.#retries.set(write, 'begun');
-      retry.start(() => this.#retries.set(write, 'done'));
-    }
-    return false;
+    if (retry !== undefined && this.#deps.view.topology?.version !== retry.topologyVersion)
+      return 'lost';
+    const groups = owners();
+    if (isLevelMet(groups, level, (id) => this.#has(id, heads, generations))) return 'met';
+    return isLevelMet(groups, level, (id) => this.#mayHave(id, generations)) ? 'pending' : 'lost';
   }
 
   #has(id: string, heads: readonly number[], generations: ReadonlyMap<string, number>): boolean {
@@ -189,20 +203,43 @@ export class WriteAcks implements Stage {
   }
 }
 
-/** Removes the writes that the message responds to, and returns those without an error. */
+/** True for most writes of one message: they share their owners and their sample of generations. */
+function hasSameCondition(a: PendingWrite, b: PendingWrite): boolean {
+  return a.generations === b.generations && a.level === b.level && a.owners() === b.owners();
+}
+
+/** Whether enough owners have a write. Starts its direct retry if the stream cannot show that. */
+function isConfirmed(write: PendingWrite, verdict: StreamVerdict): boolean {
+  if (write.retryState !== undefined) return write.retryState === 'done';
+  if (verdict === 'lost' && write.retry !== undefined) {
+    write.retryState = 'begun';
+    write.retry.start(() => {
+      write.retryState = 'done';
+    });
+  }
+  return verdict === 'met';
+}
+
+/**
+ * Removes the writes that the message responds to, and returns those without an error. `hasOthers`
+ * tells whether the message has any further responses.
+ */
 function takeWrites(
-  writes: Map<number, PendingWrite>,
+  expected: Map<number, PendingWrite>,
   responses: Uint8Array,
-): Map<number, PendingWrite> {
-  const found = new Map<number, PendingWrite>();
-  if (writes.size === 0) return found;
-  const view = new DataView(responses.buffer, responses.byteOffset, responses.byteLength);
-  for (let at = 0; at < responses.length; at += view.getUint32(at + SIZE_AT, true)) {
-    const id = view.getUint32(at + ID_AT, true);
-    const write = writes.get(id);
-    if (write === undefined) continue;
-    writes.delete(id);
-    if ((responses[at + RESPONSE_STATUS_AT] ?? 0) < FIRST_ERROR) found.set(id, write);
+): { writes: PendingWrite[]; ids: number[]; hasOthers: boolean } {
+  const found = { writes: [] as PendingWrite[], ids: [] as number[], hasOthers: false };
+  if (expected.size === 0) return found;
+  for (let at = 0; at < responses.length; at += u32At(responses, at + SIZE_AT)) {
+    const id = u32At(responses, at + ID_AT);
+    const write = expected.get(id);
+    expected.delete(id);
+    if (write === undefined || (responses[at + RESPONSE_STATUS_AT] ?? 0) >= FIRST_ERROR)
+      found.hasOthers = true;
+    else {
+      found.writes.push(write);
+      found.ids.push(id);
+    }
   }
   return found;
 }

@@ -254,7 +254,7 @@ export class RepairScheduler {
     const row = progress.rowOf(id);
     if (row === undefined) return;
     this.#running = true;
-    const watermark = { id, run: progress.runIdOf(row), round: 0 };
+    const watermark = { id, run: progress.runIdOf(row), round: 0, timeMs: 0 };
     const { version = 0 } = view.topology ?? {};
     const check = { id: view.self, runId: progress.runId, watermark, topologyVersion: version };
     const sendToPeer = this.#streamDeps(id).sendRemote;

@@ -6,25 +6,26 @@ const runOf = (n: number): string => n.toString(16).padStart(16, '0');
 
 describe('SessionToken', () => {
   const token = new SessionToken();
-  token.record({ id: 'a', run: runOf(1), round: 5 });
-  token.record({ id: 'b', run: runOf(2), round: 9 });
-  token.record({ id: 'a', run: runOf(1), round: 4 });
+  token.record({ id: 'a', run: runOf(1), round: 5, timeMs: 1 });
+  token.record({ id: 'b', run: runOf(2), round: 9, timeMs: 1 });
+  token.record({ id: 'a', run: runOf(1), round: 4, timeMs: 7 });
 
-  test('keeps the latest watermark per node', () => {
+  test('keeps the highest round and the latest time per run', () => {
     expect(token.watermarks).toEqual([
-      { id: 'b', run: runOf(2), round: 9 },
-      { id: 'a', run: runOf(1), round: 5 },
+      { id: 'b', run: runOf(2), round: 9, timeMs: 1 },
+      { id: 'a', run: runOf(1), round: 5, timeMs: 7 },
     ]);
   });
 
   test('keeps several runs of a node until it is full', () => {
     const other = new SessionToken();
-    other.record({ id: 'a', run: runOf(1), round: 50 });
-    other.record({ id: 'a', run: runOf(2), round: 1 });
+    other.record({ id: 'a', run: runOf(1), round: 50, timeMs: 1 });
+    other.record({ id: 'a', run: runOf(2), round: 1, timeMs: 1 });
     expect(other.watermarks.map(({ round }) => round)).toEqual([50, 1]);
-    for (let run = 0; run < 100; run++) other.record({ id: 'b', run: runOf(run), round: 1 });
+    for (let run = 0; run < 100; run++)
+      other.record({ id: 'b', run: runOf(run), round: 1, timeMs: 1 });
     expect(other.watermarks.filter(({ id }) => id === 'a')).toEqual([
-      { id: 'a', run: runOf(2), round: 1 },
+      { id: 'a', run: runOf(2), round: 1, timeMs: 1 },
     ]);
   });
 
@@ -41,7 +42,7 @@ describe('SessionToken', () => {
   test('evicts the least recently written node', () => {
     const other = new SessionToken();
     for (let n = 0; n <= MAX_WATERMARKS; n++)
-      other.record({ id: `n${n}`, run: runOf(1), round: n });
+      other.record({ id: `n${n}`, run: runOf(1), round: n, timeMs: 1 });
     expect(other.watermarks.length).toBe(MAX_WATERMARKS);
     expect(other.watermarks[0]?.id).toBe('n1');
   });

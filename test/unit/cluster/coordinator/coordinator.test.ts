@@ -59,7 +59,7 @@ class Owner implements Link {
     if (watermark === undefined) {
       return { id, opcode, status: STATUS.OK, flags: RESPONSE_VERSION, version: 1n };
     }
-    const now = { id: 'a', run, round: watermark.round };
+    const now = { id: 'a', run, round: watermark.round, timeMs: 0 };
     return watermarkResponse(id, { generation: 0, ackedRound: watermark.round, current: now });
   }
 
@@ -88,6 +88,16 @@ class ExpectedWrites {
   cancel(_session: Session, id: number): void {
     this.ids.delete(id);
   }
+}
+
+/** The dependencies that stand for the local store, for tests that must not read it. */
+function withoutStore(timers: ManualTimers) {
+  return {
+    callLocal: () => expect.fail('unexpected local read'),
+    callLocalFrame: () => expect.fail('unexpected local read'),
+    whenExecuted: (_: Session, callback: () => void) => timers.soon(callback),
+    clearVersion: () => 0n,
+  };
 }
 
 /** Node d, which owns nothing, and a client of d that has written through node a. */
@@ -121,14 +131,14 @@ function rig(strategy: Strategy = 'multi-master') {
     timers,
     maxWaitingBytes: 1000,
     acks,
-    callLocal: () => expect.fail('unexpected local read'),
+    ...withoutStore(timers),
     submit: () => expect.fail('unexpected local execution'),
     deliver: (to, responses) => void to.deliver(responses, 0),
   });
   const client = new RecordingSession(CLIENT);
   client.slot = 1;
   const token = new SessionToken();
-  token.record({ id: 'a', run: RUN, round: 5 });
+  token.record({ id: 'a', run: RUN, round: 5, timeMs: 0 });
   client.tokenState = new TokenState(1, token);
   const keys = Array.from({ length: 50 }, (_, n) => `key ${n}`);
   const key = keys.find((candidate) => view.route(Buffer.from(candidate))[0]?.id === 'a') ?? '';
@@ -225,7 +235,7 @@ describe('a node that cannot reach the counter leader', () => {
       forwarder: new Forwarder({ ...shared, self: () => 'b', makeLink }),
       maxWaitingBytes: 1000,
       acks,
-      callLocal: () => expect.fail('unexpected local read'),
+      ...withoutStore(timers),
       submit: () => {},
       deliver: (to, responses) => void to.deliver(responses, 0),
     });

@@ -2,6 +2,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
+import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { ReadYourWrites } from '../../../../src/cluster/coordinator/readYourWrites.js';
 import { tokenService } from '../../../../src/cluster/coordinator/tokenService.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
@@ -27,6 +28,8 @@ import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import { bytesOf, fieldOf, hex, vectorsOf } from '../../protocol/support/vectors.js';
 import { firstTopology, member } from '../support/clusters.js';
 
+/** The time in the protocol's vectors. */
+const TIME_MS = 1_700_000_000_000;
 const RUN_A = '0123456789abcdef';
 const RUN_B = '00000000000000ff';
 
@@ -76,6 +79,7 @@ function createNode(id: string, run: string, makeLink: LinkFactory): TestNode {
     clock,
     timers,
     maxWaitingBytes: 100,
+    clearVersion: () => firstVersionAt(TIME_MS),
     deliver: (session, responses) => void session.deliver(responses, 0),
     resume: (_, frame) => void resumed.push(frame),
   });
@@ -133,7 +137,7 @@ function rig() {
 }
 
 const frame = (n: number): Uint8Array => Uint8Array.of(n);
-const watermarkOfA = (round: number, run = RUN_A) => ({ id: 'a', run, round });
+const watermarkOfA = (round: number, run = RUN_A) => ({ id: 'a', run, round, timeMs: TIME_MS });
 
 describe('SESSION requests', () => {
   test.each(vectorsOf('session').map((v) => [v.name, v] as const))(
@@ -144,7 +148,7 @@ describe('SESSION requests', () => {
       expect(services.request(client, request)).toBeUndefined();
       expect(client.received.map(hex)).toEqual([hex(bytesOf(v, 'response'))]);
       const actual = client.tokenState?.token.watermarks
-        .map((m) => `${m.id}/${m.run}/${m.round}`)
+        .map((m) => `${m.id}/${m.run}/${m.round}/${m.timeMs}`)
         .join(' ');
       expect(actual).toBe(fieldOf(v, 'watermarks'));
       const text = fieldOf(v, 'text');

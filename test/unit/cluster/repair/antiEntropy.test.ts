@@ -97,7 +97,7 @@ class Fixture {
       this.b.sendFromPeer(request, callback);
       return;
     }
-    const current = { id: 'b', run: '0'.repeat(16), round: 0 };
+    const current = { id: 'b', run: '0'.repeat(16), round: 0, timeMs: 0 };
     const status = { generation: GENERATION, ackedRound: 0, current };
     const reader = new ResponseReader();
     reader.reset(responseMessage(watermarkResponse(0, status)));

@@ -1,0 +1,376 @@
+/**
+ * Takes a request for a key from its arrival to its response or its local execution.
+ *
+ *   earlier requests of the session hold the key? ─▶ queue (`keyOrder.ts`)
+ *   route (`routing.ts`) ─┬─ another node ─▶ `forwarding.ts`
+ *                         ├─ read above `one` ─▶ `readBatch.ts`, or `quorumRead.ts`
+ *                         ├─ write above `one` ─▶ `versionCheck.ts` ─▶ execute ─▶ `writeAcks.ts`
+ *                         └─ otherwise ─▶ execute
+ *
+ * After each wait, the request is routed again from the start, because the topology or the counter
+ * leader may have changed. `KeyRequest` records the steps that it has completed. The methods that
+ * return a boolean return true if the request is to be executed locally now.
+ */
+import { MemoryReservation } from '../../pipeline/memoryBudget.js';
+import type { Session } from '../../pipeline/session.js';
+import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { responseMessage } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import { FLAG_NO_VALUE, FLAG_WITH_META, ID_AT } from '../../protocol/wire.js';
+import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
+import type { Member } from '../topology/topology.js';
+import { writeDirectly } from './directWrite.js';
+import { Forwarding } from './forwarding.js';
+import { KeyOrder } from './keyOrder.js';
+import type { KeyRequest } from './keyRequest.js';
+import { type OwnerSet, OwnerSets } from './ownerSets.js';
+import { PeekBatcher, type PeekBatcherDeps } from './peekBatch.js';
+import {
+  canReach,
+  type QuorumReadRequest,
+  type ReplicaAccess,
+  readFromOwners,
+} from './quorumRead.js';
+import { ReadComparison } from './readBatch.js';
+import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
+import { countedOwners, type Route, routeMultiMaster, routePrimary } from './routing.js';
+import { VersionCheck } from './versionCheck.js';
+import type { DirectRetry, WriteAcks } from './writeAcks.js';
+
+export interface DispatcherDeps extends ReplicaAccess, Pick<PeekBatcherDeps, 'callLocalFrame'> {
+  /** The limit on one session's waiting request bytes. */
+  readonly maxWaitingBytes: number;
+  readonly acks: Pick<WriteAcks, 'expect' | 'cancel'>;
+  readonly readYourWrites: ReadYourWrites;
+  /** Executes a frame on this node, bypassing the request stages. */
+  readonly submit: (session: Session, frame: Uint8Array) => void;
+  /** Calls back once the frames that the session has submitted have been executed. */
+  readonly whenExecuted: (session: Session, callback: () => void) => void;
+  readonly deliver: (session: Session, responses: Uint8Array) => void;
+  /** The last of a session's requests that held a key has finished. */
+  readonly onSessionIdle: (session: Session) => void;
+}
+
+type ReadTargets = Pick<QuorumReadRequest, 'groups' | 'required'>;
+
+/** The state of the replication streams, sampled once for all writes of a tick. */
+interface StreamSample {
+  readonly generations: ReadonlyMap<string, number>;
+  /** Whether enough owners are connected, by level. */
+  readonly isWritable: Map<OwnerSet, Partial<Record<ConsistencyLevel, boolean>>>;
+}
+
+/** Any other flag makes a read invalid or a peek, which a batch does not handle. */
+const BATCHED_READ_FLAGS = FLAG_WITH_META | FLAG_NO_VALUE;
+
+export class Dispatcher {
+  readonly #deps: DispatcherDeps;
+  readonly #ownerSets: OwnerSets;
+  readonly #reads: PeekBatcher;
+  readonly #versionCheck: VersionCheck;
+  readonly #forwarding: Forwarding;
+  /** Only of sessions that hold a key. A peer has none: its coordinator orders the requests. */
+  readonly #orders = new Map<Session, KeyOrder<KeyRequest>>();
+  #streamSample: StreamSample | undefined;
+  #unfinished = 0;
+  readonly #reachable = (members: readonly Member[]): Member[] =>
+    members.filter((member) => canReach(this.#deps, member));
+
+  constructor(deps: DispatcherDeps) {
+    this.#deps = deps;
+    const ownerSets = new OwnerSets(deps);
+    this.#ownerSets = ownerSets;
+    const finish = (request: KeyRequest): void => this.#finish(request);
+    this.#reads = new PeekBatcher({
+      ...deps,
+      ownerSets,
+      // These peeks count as accesses, so that the peers do not evict keys that are being read.
+      peerFlags: FLAG_NO_VALUE,
+      createComparison: (requests) => new ReadComparison({ ...deps, finish }, requests),
+      fallBack: (request) => {
+        request.hasLeftBatch = true;
+        this.#resume(request);
+      },
+    });
+    const onChecked = (request: KeyRequest): void => {
+      if (request.state === 'waiting') this.#resume(request);
+    };
+    this.#versionCheck = new VersionCheck({ ...deps, ownerSets, onChecked });
+    this.#forwarding = new Forwarding({
+      ...deps,
+      respond: (request, response) => this.#respond(request, response),
+      reject: (request, status) => this.#reject(request, status),
+      runLocally: (request) => {
+        if (this.#applyLevel(request)) this.#execute(request);
+      },
+    });
+  }
+
+  /** True when no request waits. */
+  get idle(): boolean {
+    return this.#unfinished === 0;
+  }
+
+  /** Whether some of a session's requests are still to be responded to or executed. */
+  holdsKeys(session: Session): boolean {
+    return this.#orders.size > 0 && this.#orders.has(session);
+  }
+
+  /** Takes a new request. If it returns true, the caller must have the request executed. */
+  accept(request: KeyRequest): boolean {
+    const order = this.#orders.get(request.session);
+    if (!order?.mustWait(request.keyHash, request.isRead)) return this.#dispatch(request);
+    if (!this.#reserve(request)) return false;
+    request.state = 'queued';
+    order.enqueue(request);
+    // Without this head start, each pipelined write of one key would cost a round trip.
+    const needsCheck = !request.isRead && request.level !== 'one';
+    if (needsCheck && this.#routeOf(request).kind === 'localWithLevel')
+      this.#versionCheck.start(request);
+    return false;
+  }
+
+  /** Reserves memory for a request that has to wait, or responds BUSY. */
+  #reserve(request: KeyRequest): boolean {
+    const { session, bytes } = request;
+    request.reservation = MemoryReservation.open(session, bytes, this.#deps.maxWaitingBytes);
+    if (request.reservation === undefined) return this.#reject(request, STATUS.BUSY);
+    this.#unfinished++;
+    return true;
+  }
+
+  /** Must precede any wait: makes the request hold its key. Returns false if it was rejected. */
+  #beginWait(request: KeyRequest): boolean {
+    if (request.state !== 'new') return true;
+    if (!this.#reserve(request)) return false;
+    request.state = 'waiting';
+    if (!request.session.isPeer) this.#orderOf(request.session).acquire(request);
+    return true;
+  }
+
+  #orderOf(session: Session): KeyOrder<KeyRequest> {
+    let order = this.#orders.get(session);
+    if (order === undefined) {
+      order = new KeyOrder((request) => {
+        request.state = 'waiting';
+        if (request.versionCheck !== 'running') this.#resume(request);
+      });
+      this.#orders.set(session, order);
+    }
+    return order;
+  }
+
+  #resume(request: KeyRequest): void {
+    if (request.session.slot < 0) this.#finish(request);
+    else if (request.versionCheck === 'failed') this.#reject(request, STATUS.UNAVAILABLE);
+    else if (this.#deps.clock.monotonicMs() >= request.deadlineMs)
+      this.#reject(request, STATUS.TIMEOUT);
+    else if (this.#dispatch(request)) this.#execute(request);
+  }
+
+  #execute(request: KeyRequest): void {
+    this.#deps.submit(request.session, request.bytes);
+    this.#finish(request);
+  }
+
+  #respond(request: KeyRequest, response: Uint8Array): void {
+    const { session, id, isRead } = request;
+    // It may have been routed locally before; see `Pipeline.reroute`.
+    if (!isRead) this.#deps.acks.cancel(session, id);
+    this.#deps.deliver(session, response);
+    this.#finish(request);
+  }
+
+  #reject(request: KeyRequest, status: number): false {
+    this.#respond(request, responseMessage({ id: request.id, opcode: request.opcode, status }));
+    return false;
+  }
+
+  #finish(request: KeyRequest): void {
+    const { session, state } = request;
+    request.state = 'finished';
+    if (state !== 'waiting') return;
+    request.reservation?.close();
+    this.#unfinished--;
+    const order = this.#orders.get(session);
+    order?.release(request);
+    // Releasing can finish further requests, and one of those may have removed the order.
+    if (!order?.idle || this.#orders.get(session) !== order) return;
+    this.#orders.delete(session);
+    this.#deps.onSessionIdle(session);
+  }
+
+  #routeOf(request: KeyRequest): Route {
+    const { view, progress } = this.#deps;
+    return view.hasPrimaries
+      ? routePrimary(view, progress, request)
+      : routeMultiMaster({ view, progress, reachable: this.#reachable }, request);
+  }
+
+  #dispatch(request: KeyRequest): boolean {
+    if (request.isRead && this.#readWithToken(request)) return false;
+    const route = this.#routeOf(request);
+    if (route.kind === 'local') return true;
+    if (route.kind === 'localWithLevel') return this.#applyLevel(request);
+    if (route.kind === 'chain') return this.#awaitAcks(request, 'all', route.owners);
+    const targets = route.kind === 'forward' ? this.#reachable(route.targets) : [];
+    if (targets.length === 0) return this.#reject(request, STATUS.UNAVAILABLE);
+    const usesLocalCopy = !request.isRead && this.#deps.view.holds(request.key);
+    if (!this.#beginWait(request) || (usesLocalCopy && this.#awaitLocalRequests(request)))
+      return false;
+    this.#forwarding.start(request, targets);
+    return false;
+  }
+
+  /**
+   * A peek at this node's copy could overtake the session's earlier requests in the executor.
+   * Returns true if the request now waits for them.
+   */
+  #awaitLocalRequests(request: KeyRequest): boolean {
+    if (request.followsLocalRequests) return false;
+    request.followsLocalRequests = true;
+    this.#deps.whenExecuted(request.session, () => this.#resume(request));
+    return true;
+  }
+
+  /** Involves as many owners as the level requires, for a request that this node coordinates. */
+  #applyLevel(request: KeyRequest): boolean {
+    if (!request.isRead) return this.#write(request);
+    if (request.level === 'one') return true;
+    if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return false;
+    if (!request.hasLeftBatch && (request.flags & ~BATCHED_READ_FLAGS) === 0) {
+      this.#reads.add(request);
+      return false;
+    }
+    const { view, progress } = this.#deps;
+    const groups = view.groupsOf(request.key);
+    const reachable = new Set(this.#reachable(groups.flat()).map(({ id }) => id));
+    if (!isLevelMet(countedOwners(view, groups), request.level, (id) => reachable.has(id)))
+      return this.#reject(request, STATUS.UNAVAILABLE);
+    // This node may have executed the session's earlier write at level `one`.
+    const counts = view.holds(request.key) && view.isInSync(view.self) && progress.countsForQuorum;
+    this.#readFromOwners(request, { groups, required: new Set(counts ? [view.self] : []) });
+    return false;
+  }
+
+  /**
+   * If the serving replica may lack writes that the client's token covers, also reads from the
+   * nodes that executed them. Returns true if it has taken over the read.
+   */
+  #readWithToken(request: KeyRequest): boolean {
+    const { view, readYourWrites } = this.#deps;
+    const { tokenState } = request.session;
+    if (tokenState === undefined || view.hasPrimaries) return false;
+    const { key, level } = request;
+    const [holder] = this.#reachable(view.candidatesFor('read', key));
+    const base = view.holds(key) ? view.memberOf(view.self) : holder;
+    if (base === undefined) return false;
+    const { ids, lost } = readYourWrites.requiredNodes(tokenState, base.id);
+    if (ids.size === 0 && !lost) return false;
+    if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return true;
+    if (lost) for (const { id } of this.#reachable(view.route(key))) ids.add(id);
+    ids.add(base.id);
+    const groups = level === 'one' ? [[base]] : view.groupsOf(key);
+    // A node that restarted during the read may have responded without its earlier writes.
+    const isValid = (): boolean => lost || !readYourWrites.requiredNodes(tokenState, base.id).lost;
+    this.#readFromOwners(request, { groups, required: ids }, isValid);
+    return true;
+  }
+
+  /** Routes the read again if the topology has changed or `isValid` returns false. */
+  #readFromOwners(request: KeyRequest, from: ReadTargets, isValid = () => true): void {
+    const { id, key, flags, level, deadlineMs } = request;
+    const reservation = request.reservation as MemoryReservation;
+    const read = { key, flags, level, reservation, ...from };
+    readFromOwners(this.#deps, read, deadlineMs, (response) => {
+      if (response === undefined || !isValid()) this.#resume(request);
+      else {
+        new DataView(response.buffer, response.byteOffset).setUint32(ID_AT, id, true);
+        this.#respond(request, response);
+      }
+    });
+  }
+
+  #write(request: KeyRequest): boolean {
+    const { view } = this.#deps;
+    const { level, bytes, keyAt, keyEnd } = request;
+    if (level === 'one') return !this.#awaitClock(request);
+    const owners = this.#ownerSets.of(bytes, keyAt, keyEnd);
+    if (!this.#isWritable(owners, level)) return this.#reject(request, STATUS.UNAVAILABLE);
+    if (request.versionCheck === 'due') {
+      if (this.#beginWait(request)) this.#versionCheck.start(request);
+      return false;
+    }
+    if (this.#awaitClock(request)) return false;
+    if (view.hasPrimaries) {
+      const current = (): OwnerGroups =>
+        view.topology === owners.topology
+          ? owners.groups
+          : countedOwners(view, view.groupsOf(request.key));
+      return this.#awaitAcks(request, level, current);
+    }
+    return this.#awaitAcks(request, level, () => owners.groups, {
+      topologyVersion: owners.topology?.version ?? 0,
+      start: (done) => writeDirectly(this.#deps, request, done),
+    });
+  }
+
+  /**
+   * Delays a write that this node's clock would give a lower version than an earlier write which
+   * this node does not have. Returns true if the request now waits, or was rejected.
+   */
+  #awaitClock(request: KeyRequest): boolean {
+    const { view, progress, clock, timers } = this.#deps;
+    const { tokenState } = request.session;
+    const tokenMs = tokenState && !view.hasPrimaries ? latestTimeMs(tokenState.unmet) : 0;
+    const timeMs = Math.max(request.notBeforeMs, tokenMs);
+    const delayMs = timeMs === 0 ? 0 : skewDelayMs(progress, timeMs, clock.nowMs());
+    if (delayMs === 0) return false;
+    const untilDeadlineMs = Math.ceil(request.deadlineMs - clock.monotonicMs());
+    if (this.#beginWait(request))
+      timers.after(Math.min(delayMs, untilDeadlineMs), () => this.#resume(request));
+    return true;
+  }
+
+  /** An earlier sample is safe: a generation that has changed since only leads to a direct retry. */
+  get #streams(): StreamSample {
+    if (this.#streamSample === undefined) {
+      this.#streamSample = {
+        generations: this.#deps.progress.generations(),
+        isWritable: new Map(),
+      };
+      this.#deps.timers.soon(() => {
+        this.#streamSample = undefined;
+      });
+    }
+    return this.#streamSample;
+  }
+
+  /** Whether enough owners are reachable, and connected for replication. */
+  #isWritable(owners: OwnerSet, level: ConsistencyLevel): boolean {
+    const { isWritable } = this.#streams;
+    const known = isWritable.get(owners);
+    if (known?.[level] !== undefined) return known[level];
+    const { view, progress } = this.#deps;
+    const connected = this.#reachable(owners.peers).filter(({ id }) => {
+      const row = progress.rowOf(id);
+      return row !== undefined && progress.isConnected(row);
+    });
+    const has = (id: string): boolean => id === view.self || connected.some((m) => m.id === id);
+    const isMet = isLevelMet(owners.groups, level, has);
+    isWritable.set(owners, { ...known, [level]: isMet });
+    return isMet;
+  }
+
+  /** Makes the response to a write that is executed now wait until enough owners have it. */
+  #awaitAcks(
+    { session, id, deadlineMs }: KeyRequest,
+    level: ConsistencyLevel,
+    owners: () => OwnerGroups,
+    retry?: DirectRetry,
+  ): true {
+    const { generations } = this.#streams;
+    this.#deps.acks.expect(session, id, { owners, level, deadlineMs, generations, retry });
+    return true;
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * Forwards a client's request to the node that must execute it, and relays the response.
+ *
+ * The executing node may lack the client's earlier writes, and this node would lack the forwarded
+ * one, because replication is asynchronous. So a forwarded write takes up to four steps:
+ *
+ * 1. If this node is an owner too, it gives the counter leader its copy of the key.
+ * 2. With a read-your-writes token, it waits until the target's clock has passed the token's writes.
+ * 3. It forwards the write.
+ * 4. If this node is an owner too, it fetches the result, which the client's next read finds here.
+ */
+import type { ResponseCallback } from '../../pipeline/localClient.js';
+import { responseWithId } from '../../pipeline/responses.js';
+import { isReadModifyWrite } from '../../protocol/commands.js';
+import { requestFrame } from '../../protocol/request.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
+import { OP_CLOCK } from '../../protocol/wire.js';
+import type { Member } from '../topology/topology.js';
+import { sendWithFailover } from './hedgedRequest.js';
+import type { KeyRequest } from './keyRequest.js';
+import { syncKey } from './keySync.js';
+import type { ReplicaAccess } from './quorumRead.js';
+import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
+
+/** Exactly one of the three callbacks is called for each request. */
+export interface ForwardingDeps extends ReplicaAccess {
+  readonly readYourWrites: Pick<ReadYourWrites, 'fetchWatermark'>;
+  readonly respond: (request: KeyRequest, response: Uint8Array) => void;
+  readonly reject: (request: KeyRequest, status: number) => void;
+  /** The next target is this node. */
+  readonly runLocally: (request: KeyRequest) => void;
+}
+
+/** A forwarded read that takes this long is also sent to the next owner. */
+const HEDGE_MS = 250;
+/** The longest time for which a response waits for step 4. */
+const FETCH_RESULT_MS = 250;
+const CLOCK_REQUEST = requestFrame({ id: 0, opcode: OP_CLOCK });
+
+export class Forwarding {
+  readonly #deps: ForwardingDeps;
+
+  constructor(deps: ForwardingDeps) {
+    this.#deps = deps;
+  }
+
+  /** Forwards to the first target that can respond; reads are hedged. */
+  start(request: KeyRequest, targets: readonly Member[]): void {
+    const { clock, timers } = this.#deps;
+    const { isRead, opcode, flags, deadlineMs } = request;
+    // At level `one`, only a node that may not be counter leader rejects a read-modify-write, and
+    // then all coordinators fail over to the same next owner.
+    const mayFailOver = request.level === 'one' || !isReadModifyWrite(opcode, flags);
+    sendWithFailover({
+      targets,
+      timers,
+      hedgeMs: isRead ? HEDGE_MS : undefined,
+      send: (target, callback) => this.#send(request, target, callback),
+      shouldRetry: (response) => {
+        const isRejected = response?.status === STATUS.UNAVAILABLE && mayFailOver;
+        const isAwaited = request.session.slot >= 0 && clock.monotonicMs() < deadlineMs;
+        return (response ? isRejected : isRead) && isAwaited;
+      },
+      done: (response, target) => {
+        if (response === undefined) this.#failUnanswered(request);
+        else this.#relay(request, target, response);
+      },
+    });
+  }
+
+  #send(request: KeyRequest, target: Member, callback: ResponseCallback): void {
+    const { view, forwarder, clock, runLocally, reject } = this.#deps;
+    const { bytes, deadlineMs } = request;
+    if (target.id === view.self) runLocally(request);
+    else if (request.isRead) forwarder.request(target, bytes, deadlineMs, callback);
+    else {
+      this.#shareCopy(request, target, () =>
+        this.#awaitTargetClock(request, target, () => {
+          if (clock.monotonicMs() >= deadlineMs) reject(request, STATUS.TIMEOUT);
+          else forwarder.request(target, bytes, deadlineMs, callback);
+        }),
+      );
+    }
+  }
+
+  /** Step 1. If it fails, the write still runs, as it would if it had come from another node. */
+  #shareCopy(request: KeyRequest, target: Member, done: () => void): void {
+    const { view, progress } = this.#deps;
+    // A replica has no writes of its own, and a recovering node may have keys that were deleted.
+    if (view.hasPrimaries || progress.replicaState.isRecovering) done();
+    else this.#sync(request, target, target.id, request.deadlineMs, done);
+  }
+
+  /** Step 2. */
+  #awaitTargetClock(request: KeyRequest, target: Member, done: () => void): void {
+    const { view, progress, forwarder, clock, timers, reject } = this.#deps;
+    const { watermarks = [] } = request.session.tokenState?.token ?? {};
+    const timeMs = latestTimeMs(watermarks.filter(({ id }) => id !== target.id));
+    const isPastOnAllClocks = timeMs === 0 || timeMs + 2 * progress.maxSkewMs < clock.nowMs();
+    if (view.hasPrimaries || isPastOnAllClocks) {
+      done();
+      return;
+    }
+    forwarder.request(target, CLOCK_REQUEST, request.deadlineMs, (response) => {
+      const targetMs = response?.version();
+      if (targetMs === undefined) reject(request, STATUS.UNAVAILABLE);
+      else {
+        const delayMs = skewDelayMs(progress, timeMs, Number(targetMs));
+        if (delayMs === 0) done();
+        else timers.after(delayMs, done);
+      }
+    });
+  }
+
+  /** Compares this node's copy with that of `other`, and updates the node `to` if it is behind. */
+  #sync(
+    request: KeyRequest,
+    other: Member,
+    to: string,
+    deadlineMs: number,
+    done: () => void,
+  ): void {
+    const { view, progress } = this.#deps;
+    const self = view.memberOf(view.self);
+    // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
+    if (self === undefined || !view.holds(request.key) || progress.isSkewExceeded) done();
+    else {
+      const groups = [[self, other]];
+      syncKey(this.#deps, { request, groups, level: 'all', target: to, deadlineMs }, done);
+    }
+  }
+
+  #relay(request: KeyRequest, target: Member, response: ResponseReader): void {
+    const { view, clock, respond } = this.#deps;
+    const relayed = responseWithId(request.id, response);
+    if (request.isRead || response.status >= FIRST_ERROR || request.session.slot < 0) {
+      respond(request, relayed);
+      return;
+    }
+    const done = (): void => this.#recordWatermark(request, target, relayed);
+    // Step 4. A chain acknowledges a write only when the node that serves its reads has it.
+    if (view.topology?.strategy === 'chain') done();
+    else this.#sync(request, target, view.self, clock.monotonicMs() + FETCH_RESULT_MS, done);
+  }
+
+  /** With a token, fetches the watermark of the write before responding. */
+  #recordWatermark(request: KeyRequest, target: Member, response: Uint8Array): void {
+    const { readYourWrites, respond, reject } = this.#deps;
+    const { tokenState } = request.session;
+    if (tokenState === undefined) {
+      respond(request, response);
+      return;
+    }
+    readYourWrites.fetchWatermark(target, (watermark) => {
+      if (watermark === undefined) reject(request, STATUS.OUTCOME_UNKNOWN);
+      else {
+        tokenState.unsent.record(watermark);
+        tokenState.token.record(watermark);
+        respond(request, response);
+      }
+    });
+  }
+
+  /** No owner responded, so the outcome of a write is unknown. */
+  #failUnanswered(request: KeyRequest): void {
+    const { clock, reject } = this.#deps;
+    const failed = clock.monotonicMs() >= request.deadlineMs ? STATUS.TIMEOUT : STATUS.UNAVAILABLE;
+    reject(request, request.isRead ? failed : STATUS.OUTCOME_UNKNOWN);
+  }
+}

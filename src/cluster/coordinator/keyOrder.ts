@@ -1,0 +1,101 @@
+/**
+ * Keeps one session's requests for the same key in order while some of them wait for other nodes.
+ * The executor runs a session's local requests in order, but a request that is forwarded or reads
+ * other owners leaves that queue. It therefore holds its key, as with a FIFO readers-writer lock:
+ * reads run together, a write runs alone, and requests for other keys are not delayed.
+ *
+ * Keys are identified by a hash. A collision only orders two keys that did not need it.
+ */
+
+export interface OrderedRequest<T> {
+  readonly keyHash: number;
+  readonly isRead: boolean;
+  /** The next request that waits for the same key. Only `KeyOrder` uses it. */
+  next: T | undefined;
+}
+
+interface KeyLock<T> {
+  readers: number;
+  hasWriter: boolean;
+  first: T | undefined;
+  last: T | undefined;
+  /** Set while waiting requests are being started, which can release the lock again at once. */
+  isStarting: boolean;
+}
+
+const FNV_OFFSET_BASIS = 0x811c9dc5;
+const FNV_PRIME = 0x01000193;
+
+/** FNV-1a of `bytes[at, end)`, cut to 30 bits so that V8 does not allocate a number for it. */
+export function hashKey(bytes: Uint8Array, at: number, end: number): number {
+  let hash = FNV_OFFSET_BASIS | 0;
+  for (let n = at; n < end; n++) hash = Math.imul(hash ^ (bytes[n] as number), FNV_PRIME);
+  return (hash ^ (hash >>> 15)) & 0x3fffffff;
+}
+
+function isCompatible(lock: KeyLock<unknown>, isRead: boolean): boolean {
+  return !lock.hasWriter && (isRead || lock.readers === 0);
+}
+
+export class KeyOrder<T extends OrderedRequest<T>> {
+  readonly #locks = new Map<number, KeyLock<T>>();
+  readonly #start: (request: T) => void;
+
+  /** `start` is called for a request that has waited, and now holds its key. */
+  constructor(start: (request: T) => void) {
+    this.#start = start;
+  }
+
+  /** True when no request holds a key or waits for one. */
+  get idle(): boolean {
+    return this.#locks.size === 0;
+  }
+
+  /** Whether a new request has to wait for earlier ones. */
+  mustWait(keyHash: number, isRead: boolean): boolean {
+    const lock = this.#locks.get(keyHash);
+    return lock !== undefined && (lock.first !== undefined || !isCompatible(lock, isRead));
+  }
+
+  /** Takes the key for a request that does not have to wait. */
+  acquire(request: T): void {
+    const lock = this.#lockOf(request);
+    if (request.isRead) lock.readers++;
+    else lock.hasWriter = true;
+  }
+
+  /** Queues a request for which `mustWait` returned true. */
+  enqueue(request: T): void {
+    const lock = this.#lockOf(request);
+    if (lock.last === undefined) lock.first = request;
+    else lock.last.next = request;
+    lock.last = request;
+  }
+
+  /** Releases a request's key, and starts the requests that can now run. */
+  release(request: T): void {
+    const lock = this.#lockOf(request);
+    if (request.isRead) lock.readers--;
+    else lock.hasWriter = false;
+    if (lock.isStarting) return;
+    lock.isStarting = true;
+    for (let next = lock.first; next && isCompatible(lock, next.isRead); next = lock.first) {
+      lock.first = next.next;
+      if (lock.first === undefined) lock.last = undefined;
+      next.next = undefined;
+      this.acquire(next);
+      this.#start(next);
+    }
+    lock.isStarting = false;
+    if (lock.readers === 0 && !lock.hasWriter) this.#locks.delete(request.keyHash);
+  }
+
+  #lockOf({ keyHash }: T): KeyLock<T> {
+    let lock = this.#locks.get(keyHash);
+    if (lock === undefined) {
+      lock = { readers: 0, hasWriter: false, first: undefined, last: undefined, isStarting: false };
+      this.#locks.set(keyHash, lock);
+    }
+    return lock;
+  }
+}

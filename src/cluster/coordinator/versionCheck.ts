@@ -1,0 +1,182 @@
+/**
+ * The first phase of a write at `quorum` or `all`, as in the ABD register (Attiya, Bar-Noy and
+ * Dolev, "Sharing Memory Robustly in Message-Passing Systems"): before this node executes the
+ * write, it reads the key's version from a quorum, and fetches the item if its own is older.
+ *
+ * Any two quorums overlap, so this node then has every write that was acknowledged at these levels
+ * before. The core gives the new write a higher version than the stored item's, whatever the clocks
+ * show, and a condition or a counter sees the current value.
+ *
+ * An owner without the item reports the version up to which it has evicted or cleared keys instead.
+ * If that is ahead of this node's clock, the write waits until the clock has passed it.
+ */
+import { VERSION_COUNTER_BITS, versionTimeMs } from '../../base/versionTime.js';
+import { u32At } from '../../protocol/bytes.js';
+import { isReadModifyWrite } from '../../protocol/commands.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import { FIRST_ERROR } from '../../protocol/status.js';
+import {
+  FIELD_BYTES,
+  FLAG_NO_VALUE,
+  FLAG_RETURN_OLD,
+  FLAG_WITH_META,
+  OP_SET,
+  RESPONSE_CURSOR,
+  RESPONSE_HEADER_BYTES,
+  RESPONSE_VERSION,
+} from '../../protocol/wire.js';
+import type { KeyRequest } from './keyRequest.js';
+import { syncKey } from './keySync.js';
+import {
+  type BatchRequests,
+  type Comparison,
+  PeekBatcher,
+  type PeekBatcherDeps,
+} from './peekBatch.js';
+import type { ReplicaAccess } from './quorumRead.js';
+
+export interface VersionCheckDeps
+  extends ReplicaAccess,
+    Pick<PeekBatcherDeps, 'ownerSets' | 'callLocalFrame'> {
+  /** Called once per check, asynchronously, after `request.versionCheck` has been set. */
+  readonly onChecked: (request: KeyRequest) => void;
+}
+
+/** A version without the value, which does not count as an access for eviction. */
+const VERSION_ONLY = FLAG_NO_VALUE | FLAG_WITH_META;
+
+export class VersionCheck {
+  readonly #deps: VersionCheckDeps;
+  readonly #batcher: PeekBatcher;
+
+  constructor(deps: VersionCheckDeps) {
+    this.#deps = deps;
+    const pass = (request: KeyRequest): void => this.#end(request, 'passed');
+    this.#batcher = new PeekBatcher({
+      ...deps,
+      peerFlags: VERSION_ONLY,
+      createComparison: (requests) => new WriteComparison(requests, deps.clock, pass),
+      fallBack: (request) => this.#checkAlone(request),
+    });
+  }
+
+  /** The request must have a memory reservation. */
+  start(request: KeyRequest): void {
+    request.versionCheck = 'running';
+    this.#batcher.add(request);
+  }
+
+  #checkAlone(request: KeyRequest): void {
+    const { view } = this.#deps;
+    const { key, level, deadlineMs } = request;
+    const sync = { request, level, deadlineMs, groups: view.groupsOf(key), target: view.self };
+    syncKey(this.#deps, sync, (result) => {
+      if (result === 'outdated') this.#checkAlone(request);
+      else if (result === 'failed') this.#end(request, 'failed');
+      else {
+        for (const { evictionWatermark } of result)
+          waitUntilAfter(request, versionTimeMs(evictionWatermark));
+        this.#end(request, 'passed');
+      }
+    });
+  }
+
+  #end(request: KeyRequest, outcome: 'passed' | 'failed'): void {
+    request.versionCheck = outcome;
+    this.#deps.onChecked(request);
+  }
+}
+
+function waitUntilAfter(request: KeyRequest, timeMs: number): void {
+  request.notBeforeMs = Math.max(request.notBeforeMs, timeMs + 1);
+}
+
+/** Whether neither the effect nor the response of a write depends on the stored item. */
+function isBlind({ opcode, flags }: KeyRequest): boolean {
+  return opcode === OP_SET && !isReadModifyWrite(opcode, flags) && (flags & FLAG_RETURN_OLD) === 0;
+}
+
+const COUNTER_MASK = 2 ** VERSION_COUNTER_BITS - 1;
+const MS_PER_HIGH_WORD = 2 ** (32 - VERSION_COUNTER_BITS);
+
+/** The time of the version at `at`. A `bigint` per response would cost too much. */
+function timeAt(bytes: Uint8Array, at: number): number {
+  return u32At(bytes, at + 4) * MS_PER_HIGH_WORD + (u32At(bytes, at) >>> VERSION_COUNTER_BITS);
+}
+
+/** Passes the writes of a batch for which this node does not have to fetch anything. */
+class WriteComparison implements Comparison {
+  readonly #requests: BatchRequests;
+  readonly #clock: ReplicaAccess['clock'];
+  readonly #pass: (request: KeyRequest) => void;
+  /** Per key, the time and the counter of the peers' highest version; 0 if they have none. */
+  readonly #newest: Float64Array;
+
+  constructor(
+    requests: BatchRequests,
+    clock: ReplicaAccess['clock'],
+    pass: (request: KeyRequest) => void,
+  ) {
+    this.#requests = requests;
+    this.#clock = clock;
+    this.#pass = pass;
+    this.#newest = new Float64Array(2 * requests.length);
+  }
+
+  onPeerResponse(index: number, response: ResponseReader): void {
+    const { bytes, at, flags, bodyAt } = response;
+    const request = this.#requests[index];
+    if (request === undefined) return;
+    if (flags & RESPONSE_CURSOR) waitUntilAfter(request, timeAt(bytes, bodyAt - FIELD_BYTES));
+    if (this.#compare(index, response) <= 0) return;
+    this.#newest[2 * index] = timeAt(bytes, at + RESPONSE_HEADER_BYTES);
+    this.#newest[2 * index + 1] = u32At(bytes, at + RESPONSE_HEADER_BYTES) & COUNTER_MASK;
+  }
+
+  /** Positive if the response has a higher version than the peers' highest, negative if lower. */
+  #compare(index: number, { bytes, at, flags }: ResponseReader): number {
+    const timeMs = this.#newest[2 * index] as number;
+    if ((flags & RESPONSE_VERSION) === 0) return -timeMs;
+    const counter = u32At(bytes, at + RESPONSE_HEADER_BYTES) & COUNTER_MASK;
+    return (
+      timeAt(bytes, at + RESPONSE_HEADER_BYTES) - timeMs ||
+      counter - (this.#newest[2 * index + 1] as number)
+    );
+  }
+
+  /** A blind write needs no local peek if this node's clock alone puts it above the peers. */
+  onPeersDone(): boolean {
+    const nowMs = this.#clock.nowMs();
+    let needsLocalFrame = false;
+    for (let index = 0; index < this.#requests.length; index++) {
+      const request = this.#requests[index] as KeyRequest;
+      const timeMs = this.#newest[2 * index] as number;
+      if (timeMs === 0 || (timeMs < nowMs && isBlind(request))) this.#resolve(index);
+      else needsLocalFrame = true;
+    }
+    return needsLocalFrame;
+  }
+
+  localFlags(): number {
+    return VERSION_ONLY;
+  }
+
+  onLocalResponses(responses: Uint8Array): number {
+    const response = new ResponseReader();
+    response.reset(responses);
+    const current: number[] = [];
+    let count = 0;
+    for (; response.next(); count++) {
+      const { id, status } = response;
+      if (status < FIRST_ERROR && this.#compare(id, response) >= 0) current.push(id);
+    }
+    for (const index of current) this.#resolve(index);
+    return count;
+  }
+
+  #resolve(index: number): void {
+    const request = this.#requests[index];
+    this.#requests[index] = undefined;
+    if (request !== undefined) this.#pass(request);
+  }
+}
