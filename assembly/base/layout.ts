@@ -89,6 +89,10 @@ export const H_WATERMARKS_AT: u32 = 184;
 /** Shared words, grouped by cache line. `docs/internals/concurrency.md` lists their writers. */
 export const H_EPOCH: u32 = 256;
 export const H_CLEAR_VERSION: u32 = 320;
+/** Clears up to this version are not reported in quorum reads. Written by the host. */
+export const H_LOCAL_CLEAR_VERSION: u32 = 328;
+/** The highest version known from the data log or from peers. Written by the host. */
+export const H_OBSERVED_VERSION: u32 = 336;
 export const H_OVERFLOW_BUMP: u32 = 384;
 export const H_SEGMENT_SEQUENCE: u32 = 448;
 export const H_FREE_HINT: u32 = 512;

@@ -1,5 +1,6 @@
 /** GET, including the PEEK form that peers use for quorum reads and repair. */
 import { COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
+import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
   RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK,
@@ -48,15 +49,18 @@ function miss(hash: u64, item: u32): u32 {
 
 /**
  * Responds to a peer's lookup of an absent key with the version of its tombstone or dead item, if
- * any, and the higher of its eviction watermark and the clear version.
+ * any, and the higher of its eviction watermark and the clear version. In a quorum read the body is
+ * the version of the cluster's last clear, which overrules the older copies of other replicas.
  */
 function respondAbsent(hash: u64, item: u32): u32 {
   const flags = item == 0 ? RESPONSE_CURSOR : RESPONSE_VERSION | RESPONSE_CURSOR;
-  let at = respond(STATUS_NOT_FOUND, flags, 0, 0);
+  const hasClear = has(FLAG_VERSION) && clearVersion > atomic.load<u64>(H_LOCAL_CLEAR_VERSION);
+  let at = respond(STATUS_NOT_FOUND, flags, 0, hasClear ? FIELD_BYTES : 0);
   if (item != 0) {
     store<u64>(at, replicatedVersion(item));
     at += FIELD_BYTES;
   }
   store<u64>(at, max<u64>(evictionWatermark(hash, keyAt, keyLength), clearVersion));
+  if (hasClear) store<u64>(at + FIELD_BYTES, clearVersion);
   return DONE;
 }

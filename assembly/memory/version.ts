@@ -13,8 +13,8 @@
  * version. An insert takes max(clock, floor + 1) and rechecks the floor before it commits.
  */
 import {
-  FLOORS, H_CLEAR_VERSION, L_NOW, L_VERSION_MAX, VERSION_COUNTER_BITS, floorsAt, laneAt, laneBlock,
-  lanes,
+  FLOORS, H_CLEAR_VERSION, H_OBSERVED_VERSION, L_NOW, L_VERSION_MAX, VERSION_COUNTER_BITS, floorsAt,
+  laneAt, laneBlock, lanes,
 } from "../base/layout";
 import { ITEM_MERGED, itemFlags, itemVersion } from "./item";
 
@@ -130,9 +130,9 @@ export function latestClock(): u64 {
   return top;
 }
 
-/** The highest version issued or cleared. */
-function highestIssued(): u64 {
-  let top = atomic.load<u64>(H_CLEAR_VERSION);
+/** The highest version issued, merged, cleared or observed. */
+export function highestVersion(): u64 {
+  let top = max<u64>(atomic.load<u64>(H_CLEAR_VERSION), atomic.load<u64>(H_OBSERVED_VERSION));
   for (let n: u32 = 0; n < lanes; n++) {
     top = max<u64>(top, atomic.load<u64>(laneBlock(n), L_VERSION_MAX));
   }
@@ -148,7 +148,7 @@ function highestIssued(): u64 {
  * publishes its clock later reads the clear afterwards and writes above it.
  */
 export function versionOfClear(): u64 {
-  const highest = max<u64>(latestClock(), highestIssued());
+  const highest = max<u64>(latestClock(), highestVersion());
   return ((highest >> VERSION_COUNTER_BITS) + 1) << VERSION_COUNTER_BITS;
 }
 

@@ -11,6 +11,8 @@ export interface NodeStats {
   readonly keys: number;
   readonly memoryBytes: number;
   readonly uptimeMs: number;
+  /** How a wrong clock currently impairs the node, if it does. */
+  readonly clockIssue?: string | undefined;
   /** Set in a peer's response: its cluster id, or empty if it has no cluster. */
   readonly cluster?: string;
 }
@@ -21,9 +23,16 @@ function isCount(value: unknown): value is number {
 
 /** Returns undefined if the response is missing or malformed. */
 function parseNodeStats(response: unknown): NodeStats | undefined {
-  const { keys, memoryBytes, uptimeMs, cluster } = (response ?? {}) as Partial<NodeStats>;
+  const { keys, memoryBytes, uptimeMs, cluster, clockIssue } = (response ??
+    {}) as Partial<NodeStats>;
   if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
-  return { keys, memoryBytes, uptimeMs, ...(typeof cluster === 'string' && { cluster }) };
+  return {
+    keys,
+    memoryBytes,
+    uptimeMs,
+    ...(typeof cluster === 'string' && { cluster }),
+    ...(typeof clockIssue === 'string' && { clockIssue }),
+  };
 }
 
 /** Fetches statistics by node id, omitting nodes that do not respond in time. */

@@ -210,6 +210,9 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
   return [
     ...down.map((id) => downIssue(id, members)),
     ...foreignNodeIssues(sources),
+    ...[...sources.stats].flatMap(([id, { clockIssue }]) =>
+      clockIssue ? [`${id} ${clockIssue}`] : [],
+    ),
     ...catchingUp.map(({ id }) => `${id} is demoted until it has caught up`),
     ...(unavailable > 0 ? [`${unavailable} partitions have no reachable owner`] : []),
     ...(underReplicated > 0 ? [`${underReplicated} partitions are under-replicated`] : []),

@@ -15,6 +15,7 @@ import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
 import { Cleanup } from './rebalance/cleanup.js';
 import { RepairScheduler } from './repair/antiEntropy.js';
+import { type ClearBaselineStore, ClusterClear } from './repair/clusterClear.js';
 import type { ShutdownMarker } from './repair/rejoin/recoveryGate.js';
 import type { LastContactStore } from './repair/rejoin/staleReplicaCheck.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
@@ -36,8 +37,9 @@ export interface ReplicatorDeps
   readonly forwarder: () => Forwarder | undefined;
   /** Sends a request to the local store. */
   readonly sendLocal: (request: Uint8Array, callback: ResponseCallback) => void;
-  /** State that survives a restart. All three are absent without a data directory. */
+  /** State that survives a restart. All are absent without a data directory. */
   readonly hints?: HintLocation | undefined;
+  readonly clearBaseline?: ClearBaselineStore | undefined;
   readonly lastContact?: LastContactStore | undefined;
   readonly shutdownMarker?: ShutdownMarker | undefined;
 }
@@ -62,6 +64,7 @@ export class Replicator {
   readonly failover: ReplicationFailover;
   readonly #unsubscribe: () => void;
   readonly #clockMonitor: ClockMonitor;
+  readonly #clusterClear: ClusterClear;
   #timer: Timer | undefined;
   #publishing = false;
   readonly repairs: RepairScheduler;
@@ -91,6 +94,7 @@ export class Replicator {
       log,
     });
     this.#hints = this.#hintStore.hints;
+    this.#clusterClear = new ClusterClear(deps);
     this.repairs = new RepairScheduler({
       view,
       progress,
@@ -101,19 +105,18 @@ export class Replicator {
       forwarder,
       sendLocal,
       connected: (id) => this.#connectedPeer(id)?.member,
-      clearVersion: () => this.#fanOut.clearVersion,
+      clearVersion: () => this.#clusterClear.version,
+      onPeerClearVersion: (version) => this.#clusterClear.onPeerVersion(version),
       isReadOnly: () => store.isRejectingWrites,
       isEmpty: store.stats().items === 0,
       lastContact: deps.lastContact,
       shutdownMarker: deps.shutdownMarker,
     });
     this.#clockMonitor = new ClockMonitor({
-      clock,
-      progress,
-      log,
-      forwarder,
+      ...deps,
       requestReplicaState: (id, callback) => this.repairs.client.requestReplicaState(id, callback),
       onSkewResolved: () => this.repairs.scheduleAll(),
+      onLimitRaised: () => this.repairs.scheduleAll(),
     });
     this.failover = new ReplicationFailover({
       view,
@@ -158,6 +161,11 @@ export class Replicator {
     return peer?.up === true ? peer : undefined;
   }
 
+  /** See `ClockMonitor.issue`. */
+  get clockIssue(): string | undefined {
+    return this.#clockMonitor.issue;
+  }
+
   /** Total size of the stored hints. */
   get hintBytes(): number {
     return this.#hints.bytes;
@@ -177,6 +185,7 @@ export class Replicator {
     }
     // A node that once had peers keeps writing tombstones: a peer may return with old data.
     this.#setPublishing(members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION);
+    if (view.topology) this.#clusterClear.onTopology(view.topology.cluster, this.#publishing);
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
     this.#fanOut.invalidateRoutes();
     this.repairs.setPeers(new Set(members.keys()));

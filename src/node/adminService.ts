@@ -18,6 +18,7 @@ interface NodeSources extends MetricSources {
 export class AdminService {
   #sources: NodeSources;
   #admin: ClusterAdmin | undefined;
+  #replicator: Replicator | undefined;
 
   /** The node is treated as standalone until `attachCluster` is called. */
   constructor(sources: Omit<MetricSources, 'cluster'>) {
@@ -26,6 +27,7 @@ export class AdminService {
 
   attachReplicator(peers: Replicator): void {
     this.#sources = { ...this.#sources, peers };
+    this.#replicator = peers;
   }
 
   attachCluster(cluster: ClusterNode, admin: ClusterAdmin): void {
@@ -52,6 +54,7 @@ export class AdminService {
   readonly nodeStats = (): NodeStats => {
     const { store, uptimeMs } = takeSnapshot(this.#sources);
     const keys = Math.max(0, store.items - store.tombstones);
-    return { keys, memoryBytes: store.memory.usedBytes, uptimeMs };
+    const clockIssue = this.#replicator?.clockIssue;
+    return { keys, memoryBytes: store.memory.usedBytes, uptimeMs, clockIssue };
   };
 }

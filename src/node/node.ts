@@ -15,6 +15,7 @@ import { systemRandom } from '../base/random.js';
 import { sleep, systemTimers, type Timers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, startCluster } from '../cluster/clusterNode.js';
+import { clearBaselineStoreOf } from '../cluster/repair/clearBaselineFile.js';
 import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
 import { hintLocationOf } from '../cluster/replication/hints/hintedHandoff.js';
@@ -292,6 +293,8 @@ class RunningNode implements Node {
     const clusterState = this.#clusterState;
     if (clusterState === undefined) {
       this.#log.info({}, 'no cluster key; gossip is disabled and the node runs standalone');
+      // A clear from now on is local, even if the node returns to its former cluster.
+      clearBaselineStoreOf(this.#config)?.save(undefined);
       return;
     }
     const replicator = this.#createReplicator(clusterState);
@@ -358,6 +361,7 @@ class RunningNode implements Node {
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       hints: hintLocationOf(this.#config),
+      clearBaseline: clearBaselineStoreOf(this.#config),
       lastContact: lastContactStoreOf(this.#config),
       shutdownMarker: shutdownMarkerOf(this.#config),
     });

@@ -162,9 +162,30 @@ export class Arena {
     const floors = this.constant('FLOORS');
     for (let floor = floorsAt; floor < floorsAt + floors; floor++) this.#raise(floor, highest);
     this.#raise(this.constant('H_CLEAR_VERSION') / 8, cleared);
+    this.observeVersion(highest);
     const watermarksAt = (words[this.constant('H_WATERMARKS_AT') / 4] ?? 0) / 8;
     const slots = watermarksAt === 0 ? 0 : this.constant('WATERMARK_SLOTS');
     for (let slot = 0; slot < slots; slot++) this.#raise(watermarksAt + slot, evictionWatermark);
+  }
+
+  /** The highest version written, merged, cleared, restored or observed. */
+  get highestVersion(): bigint {
+    return BigInt.asUintN(64, this.#core.functions.highestVersion());
+  }
+
+  /** Makes later clears cover `version`, which exists elsewhere. Call from one thread only. */
+  observeVersion(version: bigint): void {
+    this.#raise(this.constant('H_OBSERVED_VERSION') / 8, version);
+  }
+
+  /** Items at or below this version are cleared; 0n if there was no clear. */
+  get clearVersion(): bigint {
+    return Atomics.load(this.#counters, this.constant('H_CLEAR_VERSION') / 8);
+  }
+
+  /** Keeps clears up to `version` out of the responses to quorum reads. */
+  setLocalClearVersion(version: bigint): void {
+    Atomics.store(this.#counters, this.constant('H_LOCAL_CLEAR_VERSION') / 8, version);
   }
 
   #raise(word: number, version: bigint): void {

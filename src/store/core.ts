@@ -52,6 +52,8 @@ export interface CoreFunctions {
   countersAt(lane: number): number;
   /** The version a CLEAR would get now, as a signed 64-bit integer. */
   versionOfClear(): bigint;
+  /** As a signed 64-bit integer. */
+  highestVersion(): bigint;
   splitFormat(frameBytes: number): number;
   splitPrepare(): void;
   split(length: number, arenas: number): number;

@@ -18,6 +18,8 @@ import { type ArenaStats, sumStats } from './stats.js';
 
 const RUN_ID_BYTES = 8;
 
+const higher = (a: bigint, b: bigint): bigint => (a > b ? a : b);
+
 /** Memory, item and stub limits are totals over all arenas. */
 export interface StoreOptions extends ArenaOptions {
   /** Number of arenas, 1 to 256. If 0 or omitted, the fewest that hold the memory. */
@@ -96,6 +98,26 @@ export class Store {
   /** See `Arena.restoreVersions`. */
   restoreVersions(highest: bigint, cleared: bigint, evictionWatermark = 0n): void {
     for (const arena of this.arenas) arena.restoreVersions(highest, cleared, evictionWatermark);
+  }
+
+  /** See `Arena.highestVersion`. */
+  get highestVersion(): bigint {
+    return this.arenas.map((arena) => arena.highestVersion).reduce(higher);
+  }
+
+  /** See `Arena.observeVersion`. */
+  observeVersion(version: bigint): void {
+    for (const arena of this.arenas) arena.observeVersion(version);
+  }
+
+  /** See `Arena.clearVersion`. */
+  get clearVersion(): bigint {
+    return this.arenas.map((arena) => arena.clearVersion).reduce(higher);
+  }
+
+  /** See `Arena.setLocalClearVersion`. */
+  setLocalClearVersion(version: bigint): void {
+    for (const arena of this.arenas) arena.setLocalClearVersion(version);
   }
 
   /** See `Arena.publish`. */

@@ -5,6 +5,7 @@
 
 import type { Timer } from '../../src/base/timers.js';
 import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/rebalancer.js';
+import type { ClearBaseline } from '../../src/cluster/repair/clusterClear.js';
 import { encodeRepairRequest } from '../../src/cluster/repair/repairMessage.js';
 import { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../src/cluster/replicator.js';
@@ -39,6 +40,9 @@ export const INSTANCE_ID = '0'.repeat(16);
 /** Small, so that a slow peer's backlog turns into hints in many seeds. */
 const LIMITS = { window: 8 * KIB, capacity: 32 * KIB };
 const SILENT_LOG = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
+
+/** The saved baseline survives a restart exactly when the store does. */
+const CLEAR_BASELINES = new WeakMap<Store, ClearBaseline | undefined>();
 
 /** A session that passes its responses to a callback. */
 class CallbackSession extends Session {
@@ -138,6 +142,10 @@ export class DataNode implements Process {
       progress,
       log: SILENT_LOG,
       limits: LIMITS,
+      clearBaseline: {
+        load: () => CLEAR_BASELINES.get(store),
+        save: (baseline) => CLEAR_BASELINES.set(store, baseline),
+      },
       topologyVersion: () => view.topology?.version ?? 0,
       forwarder: () => forwarder,
       sendLocal: (request, callback) => this.#pipeline.callLocal(request, callback),
@@ -263,6 +271,10 @@ export class DataNode implements Process {
   /** Number of writes that peers have not acknowledged. */
   get lag(): number {
     return this.#replicator.lags().reduce((sum, { records }) => sum + records, 0);
+  }
+
+  get clockIssue(): string | undefined {
+    return this.#replicator.clockIssue;
   }
 
   /** Bytes of hints stored for peers. */

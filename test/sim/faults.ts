@@ -46,7 +46,7 @@ export interface FaultInjectorDeps {
 /** Probability that a kind of fault is enabled. */
 const ENABLE_PROBABILITY = 0.6;
 /** Maximum clock skew, in milliseconds. */
-export const SKEW_MAX_MS = 288_000;
+const SKEW_MAX_MS = 288_000;
 const PAUSE_MAX_MS = 20_000;
 const DOWN_MAX_MS = 25_000;
 const CUT_MAX_MS = 60_000;

@@ -19,6 +19,7 @@ export class ScriptedCluster {
   readonly nodes = new Map<string, DataNode>();
   #topology: Topology;
   #skippedMs = 0;
+  #maxSkewMs: number | undefined;
 
   constructor(...ids: readonly string[]) {
     this.#topology = topologyOf(
@@ -50,6 +51,12 @@ export class ScriptedCluster {
     for (const host of hosts.values()) host.skewMs = this.#skippedMs;
   }
 
+  /** Restarts all nodes with a clock skew limit. */
+  limitSkew(maxSkewMs: number): void {
+    this.#maxSkewMs = maxSkewMs;
+    for (const id of this.nodes.keys()) this.start(id);
+  }
+
   /** Partitions a node from `others`. */
   cut(id: string, others: readonly string[]): void {
     const endpointOf = (hostId: string): string => `${this.#host(hostId).address}:${GOSSIP_PORT}`;
@@ -65,7 +72,7 @@ export class ScriptedCluster {
     if (host.running) host.crash(false);
     host.start(() => {
       const store = this.nodes.get(id)?.store;
-      const node = new DataNode(host, this.#topology, undefined, true, store);
+      const node = new DataNode(host, this.#topology, this.#maxSkewMs, true, store);
       this.nodes.set(id, node);
       return node;
     });

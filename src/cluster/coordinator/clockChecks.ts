@@ -32,11 +32,13 @@ export function applyClockChecks(
     return reject(STATUS.UNAVAILABLE);
   if (opcode === OP_CLOCK) {
     if (!session.isPeer) return reject(STATUS.FORBIDDEN);
-    deliver(session, clockResponse(id, clock.nowMs(), progress.replicaState.flags));
+    deliver(session, clockResponse(id, clock.nowMs(), progress));
     return true;
   }
-  const limitMs = clock.nowMs() + progress.maxSkewMs;
-  if (!session.isPeer || !isFutureWrite(frame, at, limitMs)) return false;
+  if (!session.isPeer) return false;
+  const nowMs = clock.nowMs();
+  const limitMs = nowMs + progress.maxVersionLeadMs(nowMs);
+  if (!isFutureWrite(frame, at, limitMs)) return false;
   progress.countFutureWriteRejected();
   // All writes of a replication frame share one id, so the version identifies the rejected ones.
   return reject(STATUS.FUTURE_TIMESTAMP, {

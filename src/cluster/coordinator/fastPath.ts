@@ -56,7 +56,7 @@ export function isLocalFrame(
   // A process pause must be detected before any read-modify-write that arrived during it runs.
   progress.replicaState.detectPause(nowMs);
   const { isSkewExceeded } = progress;
-  const limitMs = nowMs + progress.maxSkewMs;
+  const limitMs = isPeer ? nowMs + progress.maxVersionLeadMs(nowMs) : nowMs;
   const end = frame.length - REQUEST_HEADER_BYTES;
   for (let at = from; at <= end; ) {
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;

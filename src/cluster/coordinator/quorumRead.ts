@@ -81,7 +81,7 @@ export function readFromOwners(
     owners: countedOwners(view, read.groups),
     topologyVersion: view.topology?.version ?? 0,
     nowMs: () => clock.nowMs(),
-    maxSkewMs: progress.maxSkewMs,
+    maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
     readRepair: !view.hasPrimaries,
     timers,
     isReachable: (id) => {

@@ -51,6 +51,8 @@ export interface RepairSchedulerDeps {
   readonly connected: (id: string) => Member | undefined;
   /** The latest CLEAR version that this node knows; 0n if none. */
   readonly clearVersion: () => bigint;
+  /** Called with the latest CLEAR version that a peer knows. */
+  readonly onPeerClearVersion?: (version: bigint) => void;
   /** Whether the store currently rejects writes, in which case repair could apply nothing. */
   readonly isReadOnly: () => boolean;
   /** Whether the node started with no keys. */
@@ -140,8 +142,8 @@ export class RepairScheduler {
         deps.isEmpty && deps.progress.replicaState.mayHaveLostWrites
           ? 0
           : this.staleCheck.deletionHorizonMs,
-      // With primaries, a CLEAR may have come from a demoted one and must not spread.
-      clearVersion: () => (view.hasPrimaries ? 0n : deps.clearVersion()),
+      // The writes of a demoted node, its clears included, must not spread.
+      clearVersion: () => (view.isDemoted ? 0n : deps.clearVersion()),
       stateFlags: () => deps.progress.replicaState.flags,
     });
     this.#catchUpGate = new CatchUpGate(deps);
@@ -282,7 +284,7 @@ export class RepairScheduler {
     runRepairSession(
       {
         ...this.#streamDeps(id),
-        maxSkewMs: this.#deps.progress.maxSkewMs,
+        maxSkewMs: this.#deps.progress.maxVersionLeadMs(clock.nowMs()),
         clock,
         random,
         cluster,
@@ -355,7 +357,10 @@ export class RepairScheduler {
     const { timers, clock, sendLocal } = this.#deps;
     const sendRemote: SendRequest = (request, callback) => this.sendToPeer(id, request, callback);
     const requestClearVersion: StreamDeps['requestClearVersion'] = (callback) =>
-      this.client.requestClearVersion(id, callback);
+      this.client.requestClearVersion(id, (version) => {
+        if (version !== undefined) this.#deps.onPeerClearVersion?.(version);
+        callback(version);
+      });
     return {
       timers,
       sendLocal,

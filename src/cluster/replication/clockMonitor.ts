@@ -3,13 +3,18 @@
  * `--max-skew` from the median rejects writes and reports not ready. Replicas also reject any write
  * whose version is further than that in the future.
  *
- * The CLOCK response carries the peer's `ReplicaState` flags, so that read-modify-writes can avoid
- * an owner that is catching up. A node that lost its state cannot be connected to until a topology
- * change readmits it, so live peers without a connection are polled over gossip instead.
+ * Versions never decrease, so a clock that was ahead leaves future versions behind, and later
+ * writes must exceed them. The CLOCK response therefore carries the peer's highest version. If the
+ * peer's clock agrees with the local one, this node accepts writes up to `--max-skew` above that
+ * version, and places its clears above it. A peer whose clock is still wrong raises no limit.
+ *
+ * The CLOCK response also carries the peer's `ReplicaState` flags, so that read-modify-writes can
+ * avoid an owner that is catching up. A node that lost its state cannot be connected to until a
+ * topology change readmits it, so live peers without a connection are polled over gossip instead.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
-import { firstVersionAt, VERSION_COUNTER_BITS } from '../../base/versionTime.js';
+import { firstVersionAt, VERSION_COUNTER_BITS, versionTimeMs } from '../../base/versionTime.js';
 import { u32At } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
 import { responseMessage } from '../../protocol/response.js';
@@ -24,16 +29,20 @@ import {
   REQUEST_HEADER_BYTES,
   REQUEST_OPCODE_AT,
   RESPONSE_CURSOR,
+  RESPONSE_HAS_VALUE,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
+import type { Store } from '../../store/store.js';
 import type { Member } from '../topology/topology.js';
 import type { Forwarder } from '../transport/forwarder.js';
+import { versionIn } from './replicaRequests.js';
 import type { ReplicationProgress } from './replicationProgress.js';
 import { SkewEstimator } from './skewEstimator.js';
 
 export interface ClockMonitorDeps {
   readonly clock: Clock;
   readonly progress: ReplicationProgress;
+  readonly store: Pick<Store, 'highestVersion' | 'observeVersion'>;
   readonly log: Logger;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
@@ -43,9 +52,15 @@ export interface ClockMonitorDeps {
    * Called when the skew is within the limit again. The wrong clock may have expired items early.
    */
   readonly onSkewResolved: () => void;
+  /** Called when versions become acceptable that repair may have skipped. */
+  readonly onLimitRaised: () => void;
 }
 
 const POLL_INTERVAL_MS = 1_000;
+/** The interval while writes are being rejected, since their sender's clock may be right again. */
+const REJECTING_POLL_INTERVAL_MS = 100;
+/** A rejection is reported for this long. Senders retry once a second. */
+const REJECTION_REPORT_MS = 3_000;
 /** Slower responses are discarded as too imprecise. */
 const POLL_TIMEOUT_MS = 500;
 /** Milliseconds per unit of a version's high word. The low word holds the remainder. */
@@ -55,16 +70,31 @@ export class ClockMonitor {
   readonly #deps: ClockMonitorDeps;
   readonly #skew = new SkewEstimator();
   #nextPollMs = 0;
+  #lastPollMs = 0;
   #isSkewExceeded = false;
+  #rejectedWrites = 0;
+  #lastRejectionMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: ClockMonitorDeps) {
     this.#deps = deps;
+    deps.progress.setHighestVersion(deps.store.highestVersion);
   }
 
   /** The lowest version that peers would reject as a future timestamp. */
   get minFutureVersion(): bigint {
     const { clock, progress } = this.#deps;
-    return firstVersionAfter(clock.nowMs() + progress.maxSkewMs);
+    const nowMs = clock.nowMs();
+    return firstVersionAfter(nowMs + progress.maxVersionLeadMs(nowMs));
+  }
+
+  /** How a wrong clock currently impairs this node, if it does. Follows the node's name. */
+  get issue(): string | undefined {
+    const { clock, progress } = this.#deps;
+    if (progress.isSkewExceeded)
+      return `rejects writes: its clock is off by ${Math.abs(progress.skewMs)} ms`;
+    return clock.monotonicMs() - this.#lastRejectionMs < REJECTION_REPORT_MS
+      ? 'rejects replicated writes with future timestamps: the clocks of the nodes disagree'
+      : undefined;
   }
 
   /**
@@ -74,8 +104,11 @@ export class ClockMonitor {
   tick(peers: Iterable<Member>, others: Iterable<Member>): void {
     const monotonicMs = this.#deps.clock.monotonicMs();
     this.#checkSkew(monotonicMs);
+    this.#checkRejections(monotonicMs);
+    this.#deps.progress.setHighestVersion(this.#deps.store.highestVersion);
     if (monotonicMs < this.#nextPollMs) return;
     this.#nextPollMs = monotonicMs + POLL_INTERVAL_MS;
+    this.#lastPollMs = monotonicMs;
     const members = [...peers];
     this.#skew.retain(new Set(members.map(({ id }) => id)));
     for (const member of members) this.poll(member);
@@ -99,6 +132,29 @@ export class ClockMonitor {
     if (!this.#isSkewExceeded) onSkewResolved();
   }
 
+  #checkRejections(monotonicMs: number): void {
+    const { futureWritesRejected } = this.#deps.progress;
+    if (futureWritesRejected === this.#rejectedWrites) return;
+    this.#rejectedWrites = futureWritesRejected;
+    this.#lastRejectionMs = monotonicMs;
+    this.#nextPollMs = this.#lastPollMs + REJECTING_POLL_INTERVAL_MS;
+  }
+
+  /** Accepts a peer's highest version if its clock, read within the last `rttMs`, agrees. */
+  #acceptVersion(version: bigint, peerMs: number, rttMs: number): void {
+    const { clock, progress, store, log, onLimitRaised } = this.#deps;
+    const nowMs = clock.nowMs();
+    if (Math.abs(peerMs - (nowMs - rttMs / 2)) > progress.maxSkewMs + rttMs / 2) return;
+    const leadMs = versionTimeMs(version) - nowMs;
+    // Within twice the limit, the version may come from a clock that is merely within the limit.
+    const wasRejected = leadMs > progress.maxVersionLeadMs(nowMs) + progress.maxSkewMs;
+    progress.raisePeerVersionTime(versionTimeMs(version));
+    store.observeVersion(version);
+    if (!wasRejected) return;
+    log.warn({ leadMs }, 'a peer holds versions from a clock that was ahead; accepting them');
+    onLimitRaised();
+  }
+
   #recordPeerState(id: string, stateFlags: number | undefined): void {
     const row = this.#deps.progress.rowOf(id);
     if (row !== undefined && stateFlags !== undefined) {
@@ -115,21 +171,31 @@ export class ClockMonitor {
       const peerMs = response?.status === STATUS.OK ? response.version() : undefined;
       if (peerMs === undefined) return;
       this.#recordPeerState(member.id, Number(response?.cursor() ?? 0n));
-      this.#skew.addSample(member.id, Number(peerMs), sentMs, clock.monotonicMs());
+      const receivedMs = clock.monotonicMs();
+      this.#skew.addSample(member.id, Number(peerMs), sentMs, receivedMs);
+      const highest = response && versionIn(response.body());
+      if (highest !== undefined) this.#acceptVersion(highest, Number(peerMs), receivedMs - sentMs);
     });
   }
 }
 
-/** Encodes the CLOCK response: this node's time and its `ReplicaState` flags. */
-export function clockResponse(id: number, nowMs: number, stateFlags: number): Uint8Array {
+/** Encodes the CLOCK response: this node's time, `ReplicaState` flags and highest version. */
+export function clockResponse(
+  id: number,
+  nowMs: number,
+  progress: ReplicationProgress,
+): Uint8Array {
+  const body = new Uint8Array(FIELD_BYTES);
+  new DataView(body.buffer).setBigUint64(0, progress.highestVersion, true);
   const version = BigInt(Math.floor(nowMs));
   return responseMessage({
     id,
     opcode: OP_CLOCK,
     status: STATUS.OK,
-    flags: RESPONSE_VERSION | RESPONSE_CURSOR,
+    flags: RESPONSE_VERSION | RESPONSE_CURSOR | RESPONSE_HAS_VALUE,
     version,
-    cursor: BigInt(stateFlags),
+    cursor: BigInt(progress.replicaState.flags),
+    body,
   });
 }
 

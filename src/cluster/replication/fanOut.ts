@@ -48,7 +48,6 @@ export class FanOut {
   readonly #awaited = new Map<Sender, number>();
   /** The stream generation in which a peer's positions were last fast-forwarded. */
   readonly #fastForwards = new WeakMap<Sender, number>();
-  #clearVersion = 0n;
   #cluster: string | undefined;
 
   constructor(deps: FanOutDeps) {
@@ -56,19 +55,10 @@ export class FanOut {
   }
 
   /**
-   * The highest CLEAR version seen, local or replicated, since this node first had peers in this
-   * cluster; 0n if none. Earlier clears were local to this node.
-   */
-  get clearVersion(): bigint {
-    return this.#clearVersion;
-  }
-
-  /**
    * Starts replicating from the feeds' current heads. Earlier writes do not concern these peers.
    */
   start(): void {
     for (const feed of this.#deps.feeds) feed.skip();
-    this.#clearVersion = 0n;
     this.#cluster = this.#deps.view.topology?.cluster;
   }
 
@@ -129,8 +119,6 @@ export class FanOut {
     let isWithheld = false;
     while (bytes < PUMP_MAX_BYTES && feed.next()) {
       bytes += feed.keyLength + feed.valueLength;
-      if (feed.kind === 'clear' && feed.version() > this.#clearVersion)
-        this.#clearVersion = feed.version();
       if (feed.fromPeer) continue;
       // A demoted primary must not replicate writes that its successors do not have.
       if (view.isDemoted) isWithheld = true;

@@ -15,10 +15,12 @@ export interface ReplicaVersion {
   readonly tombstone: boolean;
   /** The highest version evicted or cleaned up from the key's slot; 0n if there is an item. */
   readonly evictionWatermark: bigint;
+  /** The version of the cluster's last clear, if the replica lacks the key and reported one. */
+  readonly clearVersion?: bigint | undefined;
 }
 
 export interface Resolution {
-  /** Undefined if no replica has the key. */
+  /** Undefined if no replica has the key, or only those that missed a clear of it. */
   readonly newest: ReplicaVersion | undefined;
   /** Ids of the replicas to repair. */
   readonly stale: readonly string[];
@@ -46,7 +48,10 @@ export function resolveVersions(replicas: readonly ReplicaVersion[]): Resolution
   let newest: ReplicaVersion | undefined;
   for (const replica of replicas) if (isNewer(replica, newest)) newest = replica;
   const best = newest;
-  if (best === undefined) return { newest, stale: [] };
+  const isCleared = replicas.some(
+    ({ clearVersion = -1n }) => clearVersion >= (best?.version ?? 0n),
+  );
+  if (best === undefined || isCleared) return { newest: undefined, stale: [] };
   return {
     newest,
     stale: replicas.filter((replica) => needsRepair(replica, best)).map(({ id }) => id),

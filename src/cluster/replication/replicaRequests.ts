@@ -7,6 +7,7 @@ import { requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
+  FIELD_BYTES,
   FLAG_EXPIRY,
   FLAG_NO_VALUE,
   FLAG_PEEK,
@@ -65,15 +66,23 @@ export function decodeReplicaResponse(
   const found = response.status === STATUS.OK;
   if (!found && response.status !== STATUS.NOT_FOUND) return undefined;
   const version = response.version();
+  const body = response.bytes.slice(response.bodyAt, response.bodyEnd);
   return {
     id,
     version,
     tombstone: !found && version !== undefined,
     evictionWatermark: response.cursor() ?? 0n,
+    clearVersion: found ? undefined : versionIn(body),
     encoding: response.encoding,
     ttlMs: response.ttlMs(),
-    value: response.bytes.slice(response.bodyAt, response.bodyEnd),
+    value: body,
   };
+}
+
+/** Decodes a response body that consists of one version; undefined for any other length. */
+export function versionIn(body: Uint8Array): bigint | undefined {
+  if (body.length !== FIELD_BYTES) return undefined;
+  return new DataView(body.buffer, body.byteOffset).getBigUint64(0, true);
 }
 
 /** Builds the MERGE that writes `replica`'s item or tombstone to another node. */

@@ -5,7 +5,8 @@
  *   header  0 change counter i32 | 4 wake counter i32 | 8 row count i32 | 16 run id u64
  *           24 round u64 | 32 skew i32, ms | 36 max skew i32, ms
  *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
- *           56 cluster time minus monotonic time i32, ms | 60 late writes i32 | 64 rows
+ *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
+ *           64 highest local version u64 | 72 time of the peers' highest version u64, ms | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 128 position u32 per feed
@@ -43,7 +44,9 @@ const CLUSTER_TIME_OFFSET = 14;
 const LATE_WRITES = 15;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
-const HEADER_BYTES = 64;
+const HIGHEST_VERSION_AT = 64;
+const PEER_VERSION_MS_AT = 72;
+const HEADER_BYTES = 128;
 const ROW_HEADER_BYTES = 128;
 const GENERATION = 1;
 const CONNECTED = 2;
@@ -108,6 +111,31 @@ export class ReplicationProgress {
     return this.#words[MAX_SKEW] ?? 0;
   }
 
+  /**
+   * How far ahead of `nowMs` a replicated version may be. That is the skew limit, counted from the
+   * peers' highest version if a clock that has since been corrected put it beyond that limit.
+   */
+  maxVersionLeadMs(nowMs: number): number {
+    const { maxSkewMs } = this;
+    const leadMs = Number(Atomics.load(this.#longs, PEER_VERSION_MS_AT / 8)) - nowMs;
+    return leadMs > maxSkewMs ? leadMs + maxSkewMs : maxSkewMs;
+  }
+
+  /** Records the time of a version held by a peer whose clock is right. Main thread only. */
+  raisePeerVersionTime(timeMs: number): void {
+    if (timeMs > Atomics.load(this.#longs, PEER_VERSION_MS_AT / 8))
+      Atomics.store(this.#longs, PEER_VERSION_MS_AT / 8, BigInt(timeMs));
+  }
+
+  /** The store's highest version, as last published by the main thread. */
+  get highestVersion(): bigint {
+    return Atomics.load(this.#longs, HIGHEST_VERSION_AT / 8);
+  }
+
+  setHighestVersion(version: bigint): void {
+    Atomics.store(this.#longs, HIGHEST_VERSION_AT / 8, version);
+  }
+
   /** How far this node's clock is ahead of the cluster median; negative if behind. */
   get skewMs(): number {
     return Atomics.load(this.#words, SKEW);
@@ -157,9 +185,10 @@ export class ReplicationProgress {
     return Math.abs(this.skewMs) > this.maxSkewMs;
   }
 
-  /** Counts a replicated write rejected for its future timestamp. */
+  /** Counts a replicated write rejected for its future timestamp, and wakes the clock monitor. */
   countFutureWriteRejected(): void {
     Atomics.add(this.#words, FUTURE_WRITES_REJECTED, 1);
+    this.wakeReplicator();
   }
 
   /** Wraps at 2^32. */

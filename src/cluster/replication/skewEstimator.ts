@@ -17,6 +17,8 @@ interface Sample {
 
 /** Samples kept per peer. */
 const SAMPLES = 4;
+/** Allows for drift between samples, and for clock readings in whole milliseconds. */
+const TOLERANCE_MS = 5;
 
 export class SkewEstimator {
   readonly #samples = new Map<string, Sample[]>();
@@ -27,8 +29,12 @@ export class SkewEstimator {
   /** Adds a peer's clock reading, taken between two local monotonic times. */
   addSample(id: string, peerMs: number, sentMs: number, receivedMs: number): void {
     const offsetMs = peerMs - (sentMs + receivedMs) / 2;
-    const samples = this.#samples.get(id) ?? [];
-    this.#samples.set(id, [...samples, { offsetMs, rttMs: receivedMs - sentMs }].slice(-SAMPLES));
+    const rttMs = receivedMs - sentMs;
+    // Samples that contradict the new one were taken before the peer's clock was set.
+    const samples = (this.#samples.get(id) ?? []).filter(
+      (old) => Math.abs(old.offsetMs - offsetMs) <= (old.rttMs + rttMs) / 2 + TOLERANCE_MS,
+    );
+    this.#samples.set(id, [...samples, { offsetMs, rttMs }].slice(-SAMPLES));
     this.#updateMedianBounds();
   }
 

@@ -124,7 +124,7 @@ export class BackupRoutes {
     const restore = new Restore({
       pipeline,
       merge,
-      maxSkewMs: progress?.maxSkewMs ?? STANDALONE_MAX_SKEW_MS,
+      maxSkewMs: progress?.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
       checkMerge: () => mergeRejectionReason(progress, cluster),
       clock,
       timers,

@@ -1,18 +1,22 @@
-/** Clock skew detection. libfaketime shifts the clock of one of three running nodes. */
-import { afterEach, expect, it } from 'vitest';
+/** Clock skew detection and correction. libfaketime shifts the clocks of running nodes. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, expect, it, onTestFinished } from 'vitest';
 import { Skew, skewProblem } from '../../faults/cluster/skew.js';
 import { fetchNodes, freePorts, startMember } from '../support/cluster.js';
 import type { TestServer } from '../support/server.js';
 
 const LIMIT = { timeout: 60_000, interval: 50 };
 const AHEAD_MS = 20_000;
+const HOUR_MS = 3_600_000;
 
 const running: TestServer[] = [];
 const skew = new Skew();
 afterEach(async () => {
   await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
-  skew.close();
 });
+afterAll(() => skew.close());
 
 async function put({ httpUrl }: TestServer, key: string, level = 'one', match = '') {
   const headers = { 'orlop-level': level, ...(match && { 'if-none-match': match }) };
@@ -61,6 +65,9 @@ it('a node with clock skew applies no writes until its clock is corrected', asyn
   skew.set(2, AHEAD_MS);
   await expect.poll(() => readiness(c), LIMIT).toMatch(/^503 .*CLOCK_SKEW.* ms ahead of/);
   for (const server of [a, b]) expect(await readiness(server)).toMatch(/^200/);
+  expect(await (await fetch(`${a.httpUrl}/cache/cluster/status`)).text()).toMatch(
+    /c rejects writes: its clock is off/,
+  );
   // Other nodes take over its writes, including the conditional writes that it would run.
   expect((await put(c, 'late')).status).toBe(204);
   await expect.poll(() => writeTime(a, 'late'), LIMIT).not.toBe(0);
@@ -72,4 +79,37 @@ it('a node with clock skew applies no writes until its clock is corrected', asyn
   skew.set(2, 0);
   await expect.poll(() => readiness(c), LIMIT).toMatch(/^200/);
   expect((await put(c, 'again')).status).toBe(204);
+});
+
+it('a key written while all clocks were ahead stays writable, also after a restart', async () => {
+  expect(skewProblem()).toBeUndefined();
+  const folder = await mkdtemp(join(tmpdir(), 'orlop-corrected-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const environment = skew.environment(0, HOUR_MS);
+  const ports = await freePorts(3);
+  const startAll = async (): Promise<TestServer> => {
+    const started = ports.map((port, n) =>
+      startMember(`n${n}`, port, ports, ['--data-dir', join(folder, `${n}`)], environment),
+    );
+    running.push(...(await Promise.all(started)));
+    for (const server of running) {
+      const members = async () => (await fetchNodes(server)).topology?.members.length;
+      await expect.poll(members, LIMIT).toBe(3);
+    }
+    return running[0] as TestServer;
+  };
+  const write = (server: TestServer, key: string) =>
+    expect.poll(async () => (await put(server, key, 'all')).status, LIMIT).toBe(204);
+  const leadMs = async (server: TestServer, key: string): Promise<number> => {
+    await write(server, key);
+    return (await writeTime(server, key)) - Date.now();
+  };
+  const first = await startAll();
+  expect(await leadMs(first, 'key')).toBeGreaterThan(HOUR_MS / 2);
+  skew.set(0, 0);
+  let probes = 0;
+  await expect.poll(() => leadMs(first, `probe${probes++}`), LIMIT).toBeLessThan(HOUR_MS / 2);
+  await write(first, 'key');
+  await Promise.all(running.splice(0).map((server) => server.stop('SIGTERM')));
+  expect(await leadMs(await startAll(), 'key')).toBeGreaterThan(HOUR_MS / 2);
 });

@@ -8,9 +8,6 @@ const CONCURRENCY = 32;
 const CONVERGENCE_TIMEOUT_MS = 30_000;
 /** The limit on a busy machine. */
 const BUSY_CONVERGENCE_TIMEOUT_MS = 60_000;
-/** A version holds milliseconds above this many bits. */
-const CLOCK_SHIFT = 22n;
-const MAX_SKEW_MS = 500;
 /** Replication lag: a write at `one` this close to the loss of a node may be lost with it. */
 const LAG_MS = 100;
 const BUSY_LAG_MS = 500;
@@ -25,15 +22,8 @@ export interface ConvergenceCheck {
   readonly owners?: readonly number[];
   /** Start of the convergence timeout, from `performance.now`. Default: now. */
   readonly sinceMs?: number;
-  /** Set if a clock ran ahead: peers reject its writes until their own clocks catch up. */
-  readonly mayBeAhead?: boolean;
   /** When a node was killed together with its unreplicated writes, from `performance.now`. */
   readonly lostNodeMs?: number;
-}
-
-/** Whether the version is so far in the future that other replicas still reject it. */
-function isFutureVersion(found: ReadResult | undefined): boolean {
-  return Number((found?.version ?? 0n) >> CLOCK_SHIFT) > Date.now() + MAX_SKEW_MS;
 }
 
 async function forEachConcurrently<T>(
@@ -51,7 +41,7 @@ async function forEachConcurrently<T>(
 export async function checkConvergence(check: ConvergenceCheck): Promise<void> {
   const { nodes, histories, results, idleMachine } = check;
   const limitMs = idleMachine ? CONVERGENCE_TIMEOUT_MS : BUSY_CONVERGENCE_TIMEOUT_MS;
-  const { owners = nodes.running, sinceMs = performance.now(), mayBeAhead = false } = check;
+  const { owners = nodes.running, sinceMs = performance.now() } = check;
   const all = histories.acknowledged;
   let differing: readonly History[] = all;
   const found = new Map<History, ReadResult>();
@@ -59,13 +49,9 @@ export async function checkConvergence(check: ConvergenceCheck): Promise<void> {
     const still: History[] = [];
     await forEachConcurrently(differing, async (history) => {
       const held = await Promise.all(owners.map((n) => tryReadLocal(nodes, n, history.key)));
-      const ahead = mayBeAhead ? held.filter(isFutureVersion) : [];
-      const settled = held.filter((copy) => !ahead.includes(copy));
-      const [first = ABSENT] = settled;
-      found.set(history, ahead[0] ?? first);
-      // Only the skewed node may hold a future version. A second copy was accepted too early.
-      const differ = ahead.length > 1 || settled.some((copy) => copy?.version !== first.version);
-      if (differ) still.push(history);
+      const [first = ABSENT] = held;
+      found.set(history, first);
+      if (held.some((copy) => copy?.version !== first.version)) still.push(history);
     });
     differing = still;
     return still.length === 0;

@@ -61,6 +61,12 @@ describe('cluster status', () => {
     });
   });
 
+  test('is degraded while a node rejects writes because of a clock', () => {
+    const stats = new Map([['b', { keys: 0, memoryBytes: 0, uptimeMs: 0, clockIssue: 'rejects' }]]);
+    const { health } = statusDocument(sourcesOf(three, all, { stats }));
+    expect(health).toEqual({ overall: 'degraded', issues: ['b rejects'] });
+  });
+
   test('is degraded by a foreign node or a member without state', () => {
     const healthOf = (id: string, cluster: string): unknown => {
       const figures = new Map([[id, { keys: 0, memoryBytes: 0, uptimeMs: 0, cluster }]]);

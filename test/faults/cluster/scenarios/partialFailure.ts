@@ -191,6 +191,6 @@ export function clockJump(skew: Skew): (context: ScenarioContext) => Promise<voi
     });
     await nodes.waitUntilStable(3);
     await checkQuorumReads(client, context);
-    await checkConvergence({ ...context, mayBeAhead: true });
+    await checkConvergence(context);
   };
 }

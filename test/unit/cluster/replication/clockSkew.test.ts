@@ -17,6 +17,15 @@ function skewOf(peersMs: readonly number[]): number {
 }
 
 describe('clock skew', () => {
+  test('follows peers whose clocks were set at once, even by slower samples', () => {
+    const skew = new SkewEstimator();
+    for (const id of ['b', 'c']) {
+      skew.addSample(id, NOW_MS + 3_600_000, 1000, 1000);
+      skew.addSample(id, NOW_MS, 990, 1010);
+    }
+    expect(skew.skewMs(NOW_MS, 1000)).toBe(0);
+  });
+
   test.each([
     ['a single node', [], 0],
     ['a node whose only peer disagrees', [60_000], 0],

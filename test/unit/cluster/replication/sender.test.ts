@@ -140,22 +140,6 @@ describe('Sender and FanOut', () => {
     expect(ofB.length).toBeLessThan(40);
   });
 
-  test('track the latest CLEAR version since replication started', () => {
-    const pair = new Pair();
-    const clear = (ms: number): bigint => {
-      const version = BigInt(pair.node.nowMs + ms) << 22n;
-      pair.node.call({ op: OP.CLEAR, flags: FLAG.VERSION, version });
-      return version;
-    };
-    clear(1);
-    pair.fanOut.start();
-    pair.fanOut.pump();
-    expect(pair.fanOut.clearVersion).toBe(0n);
-    const version = clear(2);
-    pair.fanOut.pump();
-    expect(pair.fanOut.clearVersion).toBe(version);
-  });
-
   test('resend unacknowledged frames after a reconnect', () => {
     const pair = new Pair();
     const lost: Uint8Array[] = [];

@@ -1,0 +1,87 @@
+/** A node returns with keys that were cleared while it was away. */
+import { expect, it } from 'vitest';
+import { STATUS } from '../../src/protocol/status.js';
+import { LEVEL_QUORUM, OP_CLEAR, OP_GET, OP_SET } from '../../src/protocol/wire.js';
+import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+
+function join(cluster: ScriptedCluster, id: string): void {
+  cluster.admit(id);
+  cluster.start(id);
+  cluster.commit();
+  cluster.world.run(10 * SECOND_MS);
+}
+
+function leave(cluster: ScriptedCluster, id: string): void {
+  cluster.world.host(id).crash(false);
+  cluster.changeTopology({ kind: 'remove', id });
+  cluster.commit();
+}
+
+function startWithKey(): ScriptedCluster {
+  const cluster = new ScriptedCluster('a', 'b', 'c');
+  cluster.send('a', OP_SET, 'cleared');
+  cluster.world.run(5 * SECOND_MS);
+  expect(cluster.nodesWith('cleared')).toEqual(['a', 'b', 'c']);
+  return cluster;
+}
+
+it.each(['restarted', 'been replaced'])('it drops them after the others have %s', (fate) => {
+  const cluster = startWithKey();
+  leave(cluster, 'c');
+  cluster.send('a', OP_CLEAR, '');
+  cluster.send('a', OP_SET, 'kept');
+  cluster.world.run(SECOND_MS);
+  for (const id of ['a', 'b']) cluster.start(id);
+  for (const id of fate === 'restarted' ? [] : ['a', 'b']) {
+    join(cluster, `${id}2`);
+    leave(cluster, id);
+    cluster.start(`${id}2`);
+  }
+  join(cluster, 'c');
+  expect(cluster.nodesWith('cleared')).toEqual([]);
+  expect(cluster.nodesWith('kept')).toContain('c');
+});
+
+it('a clear whose node crashed before replicating it reaches the others', () => {
+  const cluster = startWithKey();
+  cluster.cut('a', ['b', 'c']);
+  cluster.send('a', OP_CLEAR, '');
+  cluster.world.run(SECOND_MS);
+  cluster.start('a');
+  cluster.world.network.heal();
+  cluster.world.run(10 * SECOND_MS);
+  expect(cluster.nodesWith('cleared')).toEqual([]);
+});
+
+it('quorum reads do not return them before it has learned of the clear', () => {
+  const cluster = startWithKey();
+  cluster.world.host('c').crash(false);
+  cluster.send('a', OP_CLEAR, '');
+  // The sweep removes the cleared items, and the restarts lose the queued clear.
+  cluster.world.run(10 * SECOND_MS);
+  for (const id of ['a', 'b', 'c']) cluster.start(id);
+  cluster.world.run(500);
+  const reads = ['a', 'c'].map((id) => cluster.send(id, OP_GET, 'cleared', LEVEL_QUORUM));
+  cluster.world.run(300);
+  expect(cluster.nodesWith('cleared')).toEqual(['c']);
+  expect(reads.map(({ status }) => status)).toEqual([STATUS.NOT_FOUND, STATUS.NOT_FOUND]);
+});
+
+it('a clear from before a node had peers does not spread, also after a restart', () => {
+  const alone = new ScriptedCluster('a');
+  alone.world.run(10 * SECOND_MS);
+  alone.send('a', OP_CLEAR, '');
+  alone.world.run(SECOND_MS);
+  // The newcomer's key is older than the clear.
+  alone.admit('b');
+  alone.world.host('b').skewMs = -5 * SECOND_MS;
+  alone.start('b');
+  alone.commit();
+  alone.send('b', OP_SET, 'key');
+  alone.world.run(5 * SECOND_MS);
+  alone.start('a');
+  alone.world.run(5 * SECOND_MS);
+  const read = alone.send('a', OP_GET, 'key', LEVEL_QUORUM);
+  alone.world.run(SECOND_MS);
+  expect([alone.nodesWith('key'), read.status]).toEqual([['b'], STATUS.OK]);
+});
