@@ -62,7 +62,7 @@ export class ClusterClear {
     this.#setBaseline(isReplicating ? { cluster, version } : undefined);
   }
 
-  /** A clear that a peer reports is the cluster's, even if it reached this node before it joined. */
+  /** A clear that a peer reports is the cluster's, even if it arrived before the topology. */
   onPeerVersion(version: bigint): void {
     const baseline = this.#baseline;
     if (version === baseline?.version) this.#setBaseline({ ...baseline, version: 0n });
