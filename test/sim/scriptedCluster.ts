@@ -67,6 +67,12 @@ export class ScriptedCluster {
     for (const host of hosts.values()) host.skewMs = this.#skippedMs;
   }
 
+  /** Restarts all nodes with a clock skew limit. */
+  limitSkew(maxSkewMs: number): void {
+    this.#maxSkewMs = maxSkewMs;
+    for (const id of this.nodes.keys()) this.start(id);
+  }
+
   /** Partitions a node from `others`. */
   cut(id: string, others: readonly string[]): void {
     const endpointOf = (hostId: string): string => `${this.#host(hostId).address}:${GOSSIP_PORT}`;

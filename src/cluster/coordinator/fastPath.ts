@@ -65,7 +65,7 @@ export function isLocalFrame(
   if (hasPrimaries)
     return !isPeer && !hasUnmetWatermarks && isLocalWithPrimaries(view, progress, frame);
   const { isSkewExceeded } = progress;
-  const limitMs = nowMs + progress.maxSkewMs;
+  const limitMs = isPeer ? nowMs + progress.maxVersionLeadMs(nowMs) : nowMs;
   const end = frame.length - REQUEST_HEADER_BYTES;
   for (let at = from; at <= end; ) {
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;
