@@ -33,15 +33,18 @@ export function get(hash: u64): u32 {
   return DONE;
 }
 
-/** Whether this PEEK is part of a client's quorum read. */
+/**
+ * Whether this PEEK is part of a client's quorum read. NO_VALUE implies WITH_META, so a lookup on
+ * the node's own behalf marks itself by setting both.
+ */
 function isForClient(): bool {
-  return has(FLAG_VERSION) && !has(FLAG_NO_VALUE);
+  return has(FLAG_VERSION) && !(has(FLAG_NO_VALUE) && has(FLAG_WITH_META));
 }
 
 /** Responds with NOT_FOUND. `item` is the key's dead item or tombstone, or 0. */
 function miss(hash: u64, item: u32): u32 {
   if (!has(FLAG_PEEK)) count(COUNTER_GET_MISS);
-  else if (has(FLAG_WITH_META)) return respondAbsent(hash, item);
+  else if (has(FLAG_WITH_META | FLAG_NO_VALUE)) return respondAbsent(hash, item);
   respondStatus(STATUS_NOT_FOUND);
   return DONE;
 }

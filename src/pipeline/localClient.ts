@@ -1,4 +1,4 @@
-/** The sessions behind `Pipeline.call` and `Pipeline.callLocal`, which have no socket. */
+/** The sessions behind the `call…` methods of `Pipeline`, which have no socket. */
 import { ResponseReader } from '../protocol/responseReader.js';
 import { ID_AT } from '../protocol/wire.js';
 import type { Principal } from '../security/principal.js';
@@ -44,6 +44,32 @@ export class LocalClient extends Session {
   override overflow(): void {
     for (const callback of this.#callbacks.values()) callback(undefined);
     this.#callbacks.clear();
+  }
+}
+
+/** Receives some of a frame's responses, in any order. The bytes are valid only during the call. */
+export type FrameCallback = (responses: Uint8Array) => void;
+
+/** A session with one frame of requests. */
+export class FrameCall extends Session {
+  readonly #callback: FrameCallback;
+
+  constructor(principal: Principal, callback: FrameCallback) {
+    super(principal);
+    this.#callback = callback;
+  }
+
+  override deliver(responses: Uint8Array): boolean {
+    this.#callback(responses);
+    return false;
+  }
+
+  override resumeIfWritable(): void {
+    // It never applies backpressure.
+  }
+
+  override overflow(): void {
+    // The queue always has room for a single frame.
   }
 }
 

@@ -7,7 +7,7 @@ import type { Session } from './session.js';
 /** A session's budget as a multiple of its request queue limit: response values count too. */
 const BUDGET_FACTOR = 4;
 /** The estimated bookkeeping overhead of one request. */
-const REQUEST_OVERHEAD_BYTES = 1024;
+export const REQUEST_OVERHEAD_BYTES = 1024;
 
 /** One request's share of its session's budget. */
 export class MemoryReservation {

@@ -13,7 +13,13 @@
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize } from './authorization.js';
 import { Executor, type ExecutorDeps } from './executor.js';
-import { LocalClient, type ResponseCallback, SingleCall } from './localClient.js';
+import {
+  FrameCall,
+  type FrameCallback,
+  LocalClient,
+  type ResponseCallback,
+  SingleCall,
+} from './localClient.js';
 import type { Session } from './session.js';
 import type { Deliver, Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
@@ -136,6 +142,17 @@ export class Pipeline {
       this.open(this.#localClient);
     }
     this.submitLocal(this.#localClient, this.#localClient.expect(request, callback));
+  }
+
+  /**
+   * Like `callLocal`, for a frame whose requests keep their ids. The caller must call the returned
+   * function once it has all responses, or wants no more of them.
+   */
+  callLocalFrame(frame: Uint8Array, callback: FrameCallback): () => void {
+    const session = new FrameCall(LOCAL_REPLICA, callback);
+    this.open(session);
+    this.submitLocal(session, frame);
+    return () => this.close(session);
   }
 
   /** Passes responses that did not come from the local core through the response stages. */

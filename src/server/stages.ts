@@ -52,6 +52,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         submit: (session, frame) => pipeline.submitLocal(session, frame),
         deliver: (session, responses) => pipeline.respond(session, responses),
         callLocal: (request, callback) => pipeline.callLocal(request, callback),
+        callLocalFrame: (frame, callback) => pipeline.callLocalFrame(frame, callback),
       }),
   );
   pipeline.use((next) => ({

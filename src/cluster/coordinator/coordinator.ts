@@ -3,7 +3,7 @@
  * in Dynamo and Cassandra. A request for a key that this node does not own is forwarded to an
  * owner, and a read-modify-write goes to the key's counter leader (`routing.ts`). Above level
  * `one`, a write waits for replica acknowledgements (`writeAcks.ts`) and a read queries several
- * owners (`quorumRead.ts`).
+ * owners (`batchReader.ts`, `quorumRead.ts`).
  *
  *   frame ─▶ all local? (`fastPath.ts`) ──yes──▶ executor
  *              │ no: per request
@@ -43,13 +43,16 @@ import type { ReplicationProgress } from '../replication/replicationProgress.js'
 import { type Member, membersOf } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
+import { BatchReader } from './batchReader.js';
 import { applyClockChecks } from './clockChecks.js';
 import { writeDirectly } from './directWrite.js';
 import { isLocalFrame } from './fastPath.js';
 import { FenceCheck, isFenced } from './fenceCheck.js';
 import { sendWithFailover } from './hedgedRequest.js';
+import { isCurrentPeekFrame } from './peekFrame.js';
 import type { QuorumReadRequest } from './quorumRead.js';
 import { canReach, readFromOwners } from './quorumRead.js';
+import type { ReadBatchDeps, UnresolvedRead } from './readBatch.js';
 import { ReadYourWrites } from './readYourWrites.js';
 import { countedOwners, routeMultiMaster, routePrimary } from './routing.js';
 import type { DirectRetry, WriteAcks } from './writeAcks.js';
@@ -67,6 +70,7 @@ export interface CoordinatorDeps {
   readonly acks: Pick<WriteAcks, 'expect' | 'cancel'>;
   /** Executes a request on this node's store as one of the key's replicas. */
   readonly callLocal: (request: Uint8Array, callback: ResponseCallback) => void;
+  readonly callLocalFrame: ReadBatchDeps['callLocalFrame'];
   /** Executes a frame on this node, bypassing the request stages. */
   readonly submit: (session: Session, frame: Uint8Array) => void;
   readonly deliver: (session: Session, responses: Uint8Array) => void;
@@ -94,6 +98,7 @@ export class Coordinator implements Stage {
   readonly #deps: CoordinatorDeps;
   readonly readYourWrites: ReadYourWrites;
   readonly #fenceCheck: FenceCheck;
+  readonly #batchReader: BatchReader;
   readonly #unsubscribe: () => void;
   #hasTopology = false;
   #hasPeers = false;
@@ -110,6 +115,7 @@ export class Coordinator implements Stage {
     };
     this.readYourWrites = new ReadYourWrites({ ...deps, resume });
     this.#fenceCheck = new FenceCheck(deps);
+    this.#batchReader = new BatchReader({ ...deps, fallBack: (read) => this.#readAlone(read) });
     this.#unsubscribe = deps.view.onTopology(() => this.#applyTopology());
     this.#applyTopology();
   }
@@ -151,7 +157,8 @@ export class Coordinator implements Stage {
 
   #routeFrame(session: Session, frame: Uint8Array): Uint8Array | undefined {
     const isLocal = isLocalFrame(this.#deps, session, frame, this.#ownsAll);
-    return isLocal ? frame : this.#routeEach(session, frame);
+    if (isLocal || (session.isPeer && isCurrentPeekFrame(this.#deps, frame))) return frame;
+    return this.#routeEach(session, frame);
   }
 
   /** The slow path: routes each request separately and returns the local ones. */
@@ -161,6 +168,7 @@ export class Coordinator implements Stage {
     while (reader.next()) {
       if (reader.opcode === OP_CHECK_WATERMARK)
         this.readYourWrites.handleCheck(session, reader, frame);
+      else if (!fenced && this.#batchReader.add(session, frame, reader)) continue;
       else if (applyClockChecks(this.#deps, session, reader, frame)) continue;
       else if (fenced || this.#isLocal(session, frame, reader)) {
         local.push(frame.subarray(reader.at, reader.end));
@@ -177,8 +185,15 @@ export class Coordinator implements Stage {
       : this.#fenceCheck.allowUnfenced(session, reader);
   }
 
+  /** Routes a read that its batch has not responded to. */
+  #readAlone({ session, request, arrivalMs }: UnresolvedRead): void {
+    const reader = new RequestReader(request);
+    reader.next();
+    if (this.#route(session, request, reader, arrivalMs)) this.#deps.submit(session, request);
+  }
+
   /** Routes a request for a key. Returns true to execute it locally. */
-  #route(session: Session, frame: Uint8Array, reader: RequestReader): boolean {
+  #route(session: Session, frame: Uint8Array, reader: RequestReader, arrivalMs?: number): boolean {
     const { clock } = this.#deps;
     const { opcode, flags, id } = reader;
     const level = CONSISTENCY_LEVELS[reader.level];
@@ -186,7 +201,8 @@ export class Coordinator implements Stage {
     if (level === undefined || reader.valueAt === reader.keyAt) return true;
     const isPeek = (flags & FLAG_PEEK) !== 0;
     if (isPeek && !session.isPeer) return true;
-    const deadlineMs = clock.monotonicMs() + (reader.deadlineMs || DEFAULT_TIMEOUT_MS);
+    const deadlineMs =
+      (arrivalMs ?? clock.monotonicMs()) + (reader.deadlineMs || DEFAULT_TIMEOUT_MS);
     const bytes = frame.slice(reader.at, reader.end);
     const key = bytes.subarray(reader.keyAt - reader.at, reader.valueAt - reader.at);
     const request: KeyRequest = { session, id, opcode, flags, key, level, bytes, deadlineMs };
@@ -394,7 +410,7 @@ export class Coordinator implements Stage {
 
   /** True when no request waits for another node. */
   get idle(): boolean {
-    return this.#deps.forwarder.idle;
+    return this.#deps.forwarder.idle && this.#batchReader.idle;
   }
 
   stop(): void {

@@ -148,9 +148,9 @@ export class ClusterView {
     return this.#target?.selfIndex ?? -1;
   }
 
-  /** The slot or range of a key under the target layout; 0 without a topology. */
-  partitionOf(key: Uint8Array): number {
-    return this.#target?.partitionOf(key) ?? 0;
+  /** The slot or range of the key in `bytes[at, end)` under the target layout; 0 without one. */
+  partitionOf(bytes: Uint8Array, at = 0, end = bytes.length): number {
+    return this.#target?.partitionOf(bytes, at, end) ?? 0;
   }
 
   /**

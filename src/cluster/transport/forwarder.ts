@@ -8,14 +8,16 @@ import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
+import { u32At } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { responseMessage } from '../../protocol/response.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { ID_AT, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
+import { ID_AT, REQUEST_OPCODE_AT, SIZE_AT } from '../../protocol/wire.js';
 import type { Member } from '../topology/topology.js';
 import type { PeerCredentials } from './peerCredentials.js';
 import { createWebSocketLink, type Link, type LinkFactory } from './peerLink.js';
+import { PendingBatch, type RequestBatch } from './pendingBatch.js';
 
 export interface ForwarderDeps {
   readonly self: () => string;
@@ -43,6 +45,8 @@ interface PeerConnection {
   /** The peer's frame limit, from its last handshake. */
   maxFrameBytes: number;
   readonly pending: Map<number, PendingRequest>;
+  /** The oldest first, which is the one that a response usually belongs to. */
+  batches: PendingBatch[];
   nextId: number;
   send: ((frame: Uint8Array) => void) | undefined;
 }
@@ -71,7 +75,9 @@ export class Forwarder {
 
   /** Whether no requests are in flight. */
   get idle(): boolean {
-    for (const { pending } of this.#peers.values()) if (pending.size > 0) return false;
+    for (const { pending, batches } of this.#peers.values()) {
+      if (pending.size > 0 || batches.length > 0) return false;
+    }
     return true;
   }
 
@@ -88,22 +94,37 @@ export class Forwarder {
     callback: ResponseCallback,
   ): void {
     const peer = this.#peerFor(member);
-    const { frame } = peer;
-    if (frame.at + request.length > FRAME_BYTES) this.#finishFrame(peer);
-    const heldBytes = peer.waitingBytes + frame.at;
-    const rejection = rejectionFor(peer, request);
-    if (rejection !== undefined || (heldBytes > 0 && heldBytes + request.length > WAITING_MAX)) {
-      this.#deps.timers.soon(() => callback(rejection));
-      return;
-    }
-    const { at } = frame;
     const id = peer.nextId;
-    peer.nextId = (id + 1) >>> 0;
-    frame.data(request);
-    frame.view.setUint32(at + ID_AT, id, true);
-    peer.pending.set(id, { callback, deadlineMs });
+    if (this.#append(peer, request, callback)) peer.pending.set(id, { callback, deadlineMs });
+  }
+
+  /** Sends many requests to a member, without allocating for each. The frame is copied. */
+  requestBatch(member: Member, batch: RequestBatch): void {
+    const peer = this.#peerFor(member);
+    const firstId = peer.nextId;
+    if (!this.#append(peer, batch.frame, () => batch.done(false))) return;
+    peer.batches.push(new PendingBatch(batch, firstId, (peer.nextId - firstId) >>> 0));
+  }
+
+  /** Queues requests under the link's next ids. If it cannot, calls `reject` later. */
+  #append(peer: PeerConnection, requests: Uint8Array, reject: ResponseCallback): boolean {
+    const { frame } = peer;
+    if (frame.at + requests.length > FRAME_BYTES) this.#finishFrame(peer);
+    const heldBytes = peer.waitingBytes + frame.at;
+    const rejection = rejectionFor(peer, requests);
+    if (rejection !== undefined || (heldBytes > 0 && heldBytes + requests.length > WAITING_MAX)) {
+      this.#deps.timers.soon(() => reject(rejection));
+      return false;
+    }
+    const start = frame.at;
+    frame.data(requests);
+    for (let at = start; at < frame.at; at += u32At(frame.bytes, at + SIZE_AT)) {
+      frame.view.setUint32(at + ID_AT, peer.nextId, true);
+      peer.nextId = (peer.nextId + 1) >>> 0;
+    }
     this.#schedule();
     this.#timer ??= this.#deps.timers.every(TIMEOUT_CHECK_MS, () => this.#expireRequests());
+    return true;
   }
 
   #peerFor(member: Member): PeerConnection {
@@ -138,6 +159,7 @@ export class Forwarder {
       waitingBytes: 0,
       maxFrameBytes: Number.POSITIVE_INFINITY,
       pending: new Map(),
+      batches: [],
       nextId: 1,
       send: undefined,
     };
@@ -179,11 +201,15 @@ export class Forwarder {
     peer.waitingBytes = 0;
   }
 
-  #onResponses({ pending }: PeerConnection, responses: ResponseReader): void {
+  #onResponses(peer: PeerConnection, responses: ResponseReader): void {
+    const { pending } = peer;
     while (responses.next()) {
       const entry = pending.get(responses.id);
-      pending.delete(responses.id);
-      entry?.callback(responses);
+      if (entry === undefined) acceptInBatch(peer, responses);
+      else {
+        pending.delete(responses.id);
+        entry.callback(responses);
+      }
     }
   }
 
@@ -193,6 +219,7 @@ export class Forwarder {
     peer.pending.clear();
     peer.frame.clear(FRAME_BYTES);
     this.#clearWaiting(peer);
+    failBatches(peer, Number.POSITIVE_INFINITY);
     for (const { callback } of failed) callback(undefined);
   }
 
@@ -213,6 +240,7 @@ export class Forwarder {
         callback(undefined);
       }
     }
+    for (const peer of this.#peers.values()) failBatches(peer, nowMs);
     if (!this.idle) return;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -232,6 +260,23 @@ export class Forwarder {
     this.#timer?.cancel();
     this.retain(new Set());
   }
+}
+
+function acceptInBatch(peer: PeerConnection, response: ResponseReader): void {
+  for (const pending of peer.batches) {
+    if (!pending.accept(response)) continue;
+    if (!pending.isComplete) return;
+    peer.batches = peer.batches.filter(({ isComplete }) => !isComplete);
+    pending.batch.done(true);
+    return;
+  }
+}
+
+/** Fails the batches whose deadline is at or before `nowMs`. */
+function failBatches(peer: PeerConnection, nowMs: number): void {
+  const { batches } = peer;
+  peer.batches = batches.filter(({ batch }) => nowMs < batch.deadlineMs);
+  for (const { batch } of batches) if (nowMs >= batch.deadlineMs) batch.done(false);
 }
 
 /** A local error response if the request exceeds the peer's limit or the socket is backed up. */

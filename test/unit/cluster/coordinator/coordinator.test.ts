@@ -122,6 +122,7 @@ function rig(strategy: Strategy = 'multi-master') {
     maxWaitingBytes: 1000,
     acks,
     callLocal: () => expect.fail('unexpected local read'),
+    callLocalFrame: () => expect.fail('unexpected local read'),
     submit: () => expect.fail('unexpected local execution'),
     deliver: (to, responses) => void to.deliver(responses, 0),
   });
@@ -226,6 +227,7 @@ describe('a node that cannot reach the counter leader', () => {
       maxWaitingBytes: 1000,
       acks,
       callLocal: () => expect.fail('unexpected local read'),
+      callLocalFrame: () => expect.fail('unexpected local read'),
       submit: () => {},
       deliver: (to, responses) => void to.deliver(responses, 0),
     });

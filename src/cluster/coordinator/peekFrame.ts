@@ -1,0 +1,80 @@
+/**
+ * Frames of the peeks that count towards a consistency level (`quorumPeekRequest`). They are built
+ * and checked without allocating per request.
+ */
+import { u32At } from '../../protocol/bytes.js';
+import type { FrameWriter } from '../../protocol/frameWriter.js';
+import {
+  FIELD_BYTES,
+  FIELD_FLAGS,
+  FLAG_PEEK,
+  FLAG_VERSION,
+  ID_AT,
+  OP_GET,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_KEY_LENGTH_AT,
+  REQUEST_LEVEL_AT,
+  REQUEST_OPCODE_AT,
+  SIZE_AT,
+} from '../../protocol/wire.js';
+import type { ReplicaAccess } from './quorumRead.js';
+
+/** The flags of every such peek. The version field is the sender's topology version. */
+export const PEEK_FLAGS = FLAG_PEEK | FLAG_VERSION;
+/** Offset of the key in a peek. */
+export const PEEK_KEY_AT = REQUEST_HEADER_BYTES + FIELD_BYTES;
+
+/** The fields that the peeks of a frame have in common. */
+export interface PeekHeader {
+  /** A `LEVEL_…` constant. */
+  readonly level: number;
+  /** `PEEK_FLAGS`, with `FLAG_NO_VALUE` or `FLAG_WITH_META` or both. */
+  readonly flags: number;
+  readonly topologyVersion: number;
+}
+
+/** Appends a peek for the key in `bytes[keyAt, keyEnd)`. The unused bytes must be zero. */
+export function appendPeek(
+  writer: FrameWriter,
+  header: PeekHeader,
+  id: number,
+  bytes: Uint8Array,
+  keyAt: number,
+  keyEnd: number,
+): void {
+  const size = PEEK_KEY_AT + keyEnd - keyAt;
+  writer.reserve(size);
+  const { at, view, bytes: target } = writer;
+  view.setUint32(at + SIZE_AT, size, true);
+  view.setUint32(at + ID_AT, id, true);
+  target[at + REQUEST_OPCODE_AT] = OP_GET;
+  target[at + REQUEST_LEVEL_AT] = header.level;
+  view.setUint16(at + REQUEST_FLAGS_AT, header.flags, true);
+  view.setUint16(at + REQUEST_KEY_LENGTH_AT, keyEnd - keyAt, true);
+  writer.at += REQUEST_HEADER_BYTES;
+  writer.u64(header.topologyVersion);
+  // Keys are short, and `set` would need a new view for each.
+  for (let from = keyAt, to = writer.at; from < keyEnd; ) target[to++] = bytes[from++] as number;
+  writer.at = at + size;
+}
+
+/**
+ * Whether a peer's frame has only peeks that this node may respond to: it counts for quorums, and
+ * its topology is no newer than theirs. Any other frame has to be checked request by request.
+ */
+export function isCurrentPeekFrame(
+  { view, progress }: Pick<ReplicaAccess, 'view' | 'progress'>,
+  frame: Uint8Array,
+): boolean {
+  const topologyVersion = view.topology?.version ?? 0;
+  let at = 0;
+  while (at + PEEK_KEY_AT <= frame.length && frame[at + REQUEST_OPCODE_AT] === OP_GET) {
+    const size = u32At(frame, at + SIZE_AT);
+    const flags = u32At(frame, at + REQUEST_FLAGS_AT) & (FLAG_PEEK | FIELD_FLAGS);
+    if (size < PEEK_KEY_AT || flags !== PEEK_FLAGS) return false;
+    if (u32At(frame, at + REQUEST_HEADER_BYTES) < topologyVersion) return false;
+    at += size;
+  }
+  return at === frame.length && progress.countsForQuorum;
+}
