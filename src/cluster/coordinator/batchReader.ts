@@ -16,7 +16,7 @@ import { type OwnerSet, OwnerSets } from './ownerSets.js';
 import { ReadBatch, type ReadBatchDeps } from './readBatch.js';
 
 /** The longest time for which a batch is waited for before its reads fall back. */
-const MAX_WAIT_MS = 250;
+const MAX_WAIT_MS = 2000;
 const READ_FLAGS = FLAG_WITH_META | FLAG_NO_VALUE;
 
 export class BatchReader {

@@ -1,5 +1,7 @@
 /**
- * Quorum reads with read repair, as in Dynamo. Every owner of the key reports its value or
+ * The quorum read of one key, for the cases that a batch (`readBatch.ts`) does not resolve.
+ *
+ * It includes read repair, as in Dynamo. Every owner of the key reports its value or
  * tombstone. Once enough have responded, the newest version is returned and sent to the stale
  * owners. An owner without the key is repaired only if that version is above its eviction
  * watermark, so that evicted keys are not resurrected.

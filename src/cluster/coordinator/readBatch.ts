@@ -4,11 +4,14 @@
  *
  *   one frame of version-only peeks to just enough peers ─▶ one local frame, with the values
  *      ├─ all report the same version, or that they have none ─▶ respond
- *      └─ they differ, one fails, or the time is up ─▶ fall back to a read per key (`quorumRead.ts`)
+ *      └─ they differ, one fails, or the time is up ─▶ one read per key (`quorumRead.ts`)
  *
  * Owners that agree are a quorum with nothing to resolve or repair, so `quorumRead.ts` would give
  * the same response if they were the first to respond. The local frame runs last, so that no value
  * is held in memory while the batch waits for the network.
+ *
+ * A slow peer is first worked around by hedging the whole batch. Reads per key cost many times as
+ * much: if every delay caused them, they would overload the nodes and so cause further delays.
  */
 import type { Timer } from '../../base/timers.js';
 import type { FrameCallback } from '../../pipeline/localClient.js';
@@ -73,6 +76,8 @@ export interface ReadBatchOptions {
 /** With one more request of any size, this still fits into a frame between nodes. */
 const FULL_BYTES = 64 * 1024;
 const INITIAL_BYTES = 512;
+/** The share of `waitMs` after which the peeks are also sent to other peers. */
+const HEDGE_SHARE = 1 / 8;
 /** After this time, the forwarder forgets a batch that a peer has not responded to. */
 const PEER_TIMEOUT_MS = 5000;
 
@@ -95,7 +100,7 @@ export class ReadBatch {
   /** One per run of consecutive reads of a session. */
   readonly #reservations: MemoryReservation[] = [];
   #runBytes = 0;
-  readonly #awaitedPeers = new Set<Member>();
+  #awaitedPeers: Iterable<Member> = [];
   #awaitedLocal = 0;
   #timer: Timer | undefined;
   #endLocalCall: (() => void) | undefined;
@@ -147,20 +152,14 @@ export class ReadBatch {
   }
 
   start(): void {
-    const { ownerSets, owners } = this.#options;
-    const level = this.level === LEVEL_ALL ? 'all' : 'quorum';
-    const mayStart = this.#ids.length > 0 && this.#countsLocally;
-    const peers = mayStart ? ownerSets.choosePeers(owners, level) : undefined;
-    if (peers === undefined) {
-      this.#finish();
-      return;
-    }
-    const { timers } = this.#deps;
-    // If it was this thread that stalled, the responses have arrived and only need to be read.
-    this.#timer = timers.after(this.waitMs, () => timers.soon(() => this.#finish()));
-    const agreement = new VersionAgreement(this.#ids.length);
-    for (const peer of peers) this.#requestVersions(peer, agreement);
-    if (peers.length === 0) this.#readLocally(agreement);
+    const hedgeMs = Math.ceil(this.waitMs * HEDGE_SHARE);
+    this.#timer = this.#deps.timers.after(hedgeMs, () => {
+      this.#timer = this.#deps.timers.after(this.waitMs - hedgeMs, () => this.#finish());
+      if (!this.#isAwaitingPeers) return;
+      for (const peer of this.#awaitedPeers) this.#options.ownerSets.avoid(peer);
+      this.#requestVersions();
+    });
+    this.#requestVersions();
   }
 
   /** The checks that a peer applies to a peek, for this node's own copy. */
@@ -170,9 +169,33 @@ export class ReadBatch {
     return this.level === LEVEL_ALL || progress.countsForQuorum;
   }
 
-  #requestVersions(peer: Member, agreement: VersionAgreement): void {
+  /** Asks just enough peers. If it is called again, the first set of peers to respond is used. */
+  #requestVersions(): void {
+    const { ownerSets, owners } = this.#options;
+    const level = this.level === LEVEL_ALL ? 'all' : 'quorum';
+    const mayStart = this.#ids.length > 0 && this.#countsLocally;
+    const peers = mayStart ? ownerSets.choosePeers(owners, level) : undefined;
+    if (peers === undefined) {
+      this.#finish();
+      return;
+    }
+    const agreement = new VersionAgreement(this.#ids.length);
+    const awaited = new Set(peers);
+    this.#awaitedPeers = awaited;
+    for (const peer of peers) {
+      this.#sendPeeks(peer, agreement, (isServed) => {
+        awaited.delete(peer);
+        if (!isServed) ownerSets.avoid(peer);
+        if (!this.#isAwaitingPeers) return;
+        if (!isServed) this.#finish();
+        else if (awaited.size === 0) this.#readLocally(agreement);
+      });
+    }
+    if (peers.length === 0) this.#readLocally(agreement);
+  }
+
+  #sendPeeks(peer: Member, agreement: VersionAgreement, done: (isServed: boolean) => void): void {
     let isRejected = false;
-    this.#awaitedPeers.add(peer);
     this.#deps.forwarder.requestBatch(peer, {
       frame: this.#peeks.frame(),
       deadlineMs: this.#arrivalMs + PEER_TIMEOUT_MS,
@@ -180,16 +203,12 @@ export class ReadBatch {
         isRejected ||= response.status !== STATUS.OK && response.status !== STATUS.NOT_FOUND;
         agreement.record(index, response);
       },
-      done: (isComplete) => {
-        if (this.#isFinished) return;
-        this.#awaitedPeers.delete(peer);
-        if (isRejected || !isComplete) {
-          this.#options.ownerSets.avoid(peer);
-          this.#awaitedPeers.clear();
-          this.#finish();
-        } else if (this.#awaitedPeers.size === 0) this.#readLocally(agreement);
-      },
+      done: (isComplete) => done(isComplete && !isRejected),
     });
+  }
+
+  get #isAwaitingPeers(): boolean {
+    return !this.#isFinished && this.#endLocalCall === undefined;
   }
 
   #readLocally(agreement: VersionAgreement): void {
@@ -253,7 +272,6 @@ export class ReadBatch {
     this.#isFinished = true;
     this.#timer?.cancel();
     this.#endLocalCall?.();
-    for (const peer of this.#awaitedPeers) this.#options.ownerSets.avoid(peer);
     for (const reservation of this.#reservations) reservation.close();
     this.#sessions.forEach((session, index) => {
       if (session !== undefined) this.#fallBack(session, index);

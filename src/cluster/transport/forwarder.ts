@@ -94,19 +94,23 @@ export class Forwarder {
     callback: ResponseCallback,
   ): void {
     const peer = this.#peerFor(member);
-    const id = peer.nextId;
-    if (this.#append(peer, request, callback)) peer.pending.set(id, { callback, deadlineMs });
+    if (!this.#append(peer, request, callback)) return;
+    peer.pending.set(assignId(peer, peer.frame.at - request.length), { callback, deadlineMs });
   }
 
   /** Sends many requests to a member, without allocating for each. The frame is copied. */
   requestBatch(member: Member, batch: RequestBatch): void {
     const peer = this.#peerFor(member);
-    const firstId = peer.nextId;
     if (!this.#append(peer, batch.frame, () => batch.done(false))) return;
+    const { frame, nextId: firstId } = peer;
+    for (let at = frame.at - batch.frame.length; at < frame.at; ) {
+      assignId(peer, at);
+      at += u32At(frame.bytes, at + SIZE_AT);
+    }
     peer.batches.push(new PendingBatch(batch, firstId, (peer.nextId - firstId) >>> 0));
   }
 
-  /** Queues requests under the link's next ids. If it cannot, calls `reject` later. */
+  /** Copies requests to the end of the current frame. If it cannot, calls `reject` later. */
   #append(peer: PeerConnection, requests: Uint8Array, reject: ResponseCallback): boolean {
     const { frame } = peer;
     if (frame.at + requests.length > FRAME_BYTES) this.#finishFrame(peer);
@@ -116,12 +120,7 @@ export class Forwarder {
       this.#deps.timers.soon(() => reject(rejection));
       return false;
     }
-    const start = frame.at;
     frame.data(requests);
-    for (let at = start; at < frame.at; at += u32At(frame.bytes, at + SIZE_AT)) {
-      frame.view.setUint32(at + ID_AT, peer.nextId, true);
-      peer.nextId = (peer.nextId + 1) >>> 0;
-    }
     this.#schedule();
     this.#timer ??= this.#deps.timers.every(TIMEOUT_CHECK_MS, () => this.#expireRequests());
     return true;
@@ -260,6 +259,14 @@ export class Forwarder {
     this.#timer?.cancel();
     this.retain(new Set());
   }
+}
+
+/** Gives the link's next id to the request at `at` in the current frame, and returns it. */
+function assignId(peer: PeerConnection, at: number): number {
+  const id = peer.nextId;
+  peer.nextId = (id + 1) >>> 0;
+  peer.frame.view.setUint32(at + ID_AT, id, true);
+  return id;
 }
 
 function acceptInBatch(peer: PeerConnection, response: ResponseReader): void {

@@ -119,5 +119,6 @@ describeBuilds('get', (open) => {
     const counted = FLAG.PEEK | FLAG.VERSION | FLAG.WITH_META;
     expect(survivors(counted, 1n)).toBeGreaterThan(90);
     expect(survivors(counted | FLAG.NO_VALUE, 1n)).toBeLessThan(10);
+    expect(survivors(FLAG.PEEK | FLAG.VERSION | FLAG.NO_VALUE, 1n)).toBeGreaterThan(90);
   });
 });

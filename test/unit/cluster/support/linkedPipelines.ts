@@ -1,0 +1,141 @@
+/** Request pipelines over real stores, linked in memory and without replication between them. */
+import { seededRandom } from '../../../../src/base/random.js';
+import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import type { Topology } from '../../../../src/cluster/topology/topology.js';
+import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
+import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
+import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
+import { SharedState } from '../../../../src/pipeline/counters.js';
+import type { TierLink } from '../../../../src/pipeline/executor.js';
+import { commandTotals, LatencySampler } from '../../../../src/pipeline/latency.js';
+import { FrameCall } from '../../../../src/pipeline/localClient.js';
+import type { Pipeline } from '../../../../src/pipeline/pipeline.js';
+import { ResponseReader } from '../../../../src/protocol/responseReader.js';
+import { CLIENT, PEER } from '../../../../src/security/principal.js';
+import { buildPipeline } from '../../../../src/server/stages.js';
+import { Store } from '../../../../src/store/store.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
+import { RecordingSession } from '../../../support/pipelineHarness.js';
+
+const MIB = 1024 * 1024;
+
+export interface NodeOptions {
+  readonly arenas?: number;
+  readonly maxPipelinedBytes?: number;
+  /** Enables the disk tier. */
+  readonly reader?: TierLink['reader'];
+}
+
+export class LinkedNode {
+  readonly view = new ClusterView();
+  readonly progress = ReplicationProgress.create(1);
+  readonly forwarder: Forwarder;
+  readonly pipeline: Pipeline;
+  /** The frames that peers have sent to this node. */
+  readonly received: Uint8Array[] = [];
+  /** While it is set, the handling of those frames is queued here. */
+  stalled: (() => void)[] | undefined;
+  /** Each function breaks one inbound link for good. */
+  readonly disconnects: (() => void)[] = [];
+
+  constructor(cluster: LinkedPipelines, id: string, options: NodeOptions) {
+    const { arenas = 1, maxPipelinedBytes = 64 * MIB, reader } = options;
+    const { timers } = cluster;
+    const { view, progress } = this;
+    const tier = reader && { minValueBytes: 256, stubs: 1000 };
+    const sizes = { memoryBytes: arenas * 8 * MIB, maxValueBytes: 64 * 1024 };
+    const store = Store.create({ ...sizes, arenas, lanes: 1, tier });
+    const lane = store.openLane(0);
+    const counters = SharedState.create(1).counters(0);
+    const shared = { clock: timers, timers };
+    view.identify(id);
+    this.forwarder = new Forwarder({
+      ...shared,
+      self: () => id,
+      credentials: NO_CREDENTIALS,
+      random: seededRandom(1),
+      makeLink: (deps) => cluster.node(deps.host).#accept(deps),
+    });
+    this.pipeline = buildPipeline({
+      ...shared,
+      view,
+      lane,
+      counters,
+      maxPipelinedBytes,
+      log: undefined,
+      tier: reader && { reader },
+      latency: new LatencySampler(commandTotals(store, lane), counters, timers),
+      cluster: { progress, forwarder: this.forwarder },
+      onFailure: (error) => {
+        throw error;
+      },
+    });
+  }
+
+  #accept({ timers, onUp, onDown, onResponses }: PeerLinkDeps): Link {
+    const session = new FrameCall(PEER, (responses) => {
+      const reader = new ResponseReader();
+      reader.reset(responses.slice());
+      timers.soon(() => onResponses(reader));
+    });
+    this.pipeline.open(session);
+    const send = (frame: Uint8Array): void => {
+      const handle = (): void => this.pipeline.submit(session, frame);
+      this.received.push(frame);
+      if (this.stalled === undefined) timers.soon(handle);
+      else this.stalled.push(handle);
+    };
+    const start = (): void => onUp(send, undefined);
+    const link = { up: true, failed: false, start, drop() {}, stop() {} };
+    this.disconnects.push(() => {
+      link.failed = true;
+      onDown();
+    });
+    return link;
+  }
+
+  /** Handles the frames that were queued while the node was stalled. */
+  resume(): void {
+    const { stalled = [] } = this;
+    this.stalled = undefined;
+    for (const handle of stalled) handle();
+  }
+
+  openClient(): RecordingSession {
+    const session = new RecordingSession(CLIENT);
+    this.pipeline.open(session);
+    return session;
+  }
+}
+
+/** The host of each member must be its id. */
+export class LinkedPipelines {
+  readonly timers = new ManualTimers();
+  readonly nodes = new Map<string, LinkedNode>();
+
+  constructor(topology: Topology, options: NodeOptions = {}) {
+    for (const { id } of topology.target.members) {
+      this.nodes.set(id, new LinkedNode(this, id, options));
+    }
+    for (const { view } of this.nodes.values()) {
+      view.setTopology(topology);
+      view.confirm(topology.version);
+    }
+  }
+
+  node(id: string): LinkedNode {
+    const node = this.nodes.get(id);
+    if (node === undefined) throw new Error(`there is no node ${id}`);
+    return node;
+  }
+
+  /** Runs everything that is due within `spanMs`. */
+  run(spanMs = 0): void {
+    this.timers.runUntilIdle();
+    for (let ms = 0; ms < spanMs; ms++) {
+      this.timers.advance(1);
+      this.timers.runUntilIdle();
+    }
+  }
+}
