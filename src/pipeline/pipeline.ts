@@ -106,6 +106,11 @@ export class Pipeline {
     this.#executor.submit(session, frame);
   }
 
+  /** See `Executor.whenExecuted`. */
+  whenExecuted(session: Session, callback: () => void): void {
+    this.#executor.whenExecuted(session, callback);
+  }
+
   #runRequestStages(session: Session, frame: Uint8Array): Uint8Array | undefined {
     let rest = authorize(session, frame);
     const stages = this.#requestStages;

@@ -1,12 +1,12 @@
 /** Batched reads at `quorum` and `all`, and every way in which they fall back to reads per key. */
 import { describe, expect, test } from 'vitest';
-import { BatchReader } from '../../../../src/cluster/coordinator/batchReader.js';
 import type { Topology } from '../../../../src/cluster/topology/topology.js';
 import { LocationFrame } from '../../../../src/persistence/tier/locationFrame.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM } from '../../../../src/protocol/wire.js';
-import type { RecordingSession } from '../../../support/pipelineHarness.js';
+import { TIER } from '../../../../src/security/principal.js';
+import { RecordingSession } from '../../../support/pipelineHarness.js';
 import { concat, encodeRequest, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
 import { firstTopology, layout, member } from '../support/clusters.js';
 import { LinkedPipelines, type NodeOptions } from '../support/linkedPipelines.js';
@@ -145,7 +145,11 @@ describe('owners that agree', () => {
     const stub = new LocationFrame();
     const item = { key: Buffer.from('cold'), version: OLD, expiryMs: 0, kind: 1 };
     stub.addStub(item, { file: 4, offset: 128 }, value.length);
-    for (const { pipeline } of rig.nodes.values()) pipeline.callLocal(stub.bytes(), () => {});
+    for (const { pipeline } of rig.nodes.values()) {
+      const session = new RecordingSession(TIER);
+      pipeline.open(session);
+      pipeline.submitLocal(session, stub.bytes());
+    }
     rig.put('abc', 'hot', OLD, 'v');
     expect(rig.read(['cold', 'hot'])).toEqual(['v']);
     await new Promise(setImmediate);
@@ -309,34 +313,15 @@ describe('memory', () => {
   });
 });
 
-test('each read ends once: with its response, its closed session, or its fallback', () => {
+test('the reads of a session that closes end without a fallback', () => {
   const rig = new Rig();
-  const node = rig.node('a');
-  const { view, progress, forwarder, pipeline } = node;
+  const { pipeline } = rig.node('a');
   rig.put('a', 'differs', NEW, 'v');
-  const events: string[] = [];
-  const reader = new BatchReader({
-    ...{ view, progress, forwarder, clock: rig.timers, timers: rig.timers },
-    maxWaitingBytes: 10_000,
-    callLocalFrame: (frame, callback) => pipeline.callLocalFrame(frame, callback),
-    deliver: () => events.push('response'),
-    fallBack: ({ done }) => {
-      events.push('fallback');
-      done?.();
-    },
-  });
-  const closed = node.openClient();
-  const add = (session: RecordingSession, key: string, name: string): void => {
-    const frame = encodeRequest({ op: OP.GET, key, level: LEVEL_QUORUM });
-    const request = new RequestReader(frame);
-    request.next();
-    expect(reader.add(session, frame, request, () => events.push(name))).toBe(true);
-  };
-  add(rig.client, 'differs', 'first');
-  add(rig.client, 'same', 'second');
-  add(closed, 'differs', 'third');
-  pipeline.close(closed);
-  rig.run(3000);
-  expect(events).toEqual(['response', 'second', 'fallback', 'first', 'third']);
-  expect([reader.idle, closed.forwardedBytes]).toEqual([true, 0]);
+  rig.stall('bc');
+  rig.read(['differs', 'same']);
+  pipeline.close(rig.client);
+  for (const id of 'bc') rig.node(id).resume();
+  rig.run();
+  expect([rig.client.responses, rig.fallbacks]).toEqual([[], []]);
+  expect([pipeline.done, rig.client.forwardedBytes]).toEqual([true, 0]);
 });
