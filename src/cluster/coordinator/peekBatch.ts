@@ -8,6 +8,9 @@
  *      └─ it does not, a peer fails, or the time is up ─▶ fall back to a quorum read of that key
  *
  * The local frame runs last, so that no value is held in memory while the batch waits for peers.
+ *
+ * A slow peer is first worked around by hedging the whole batch. Reads per key cost many times as
+ * much: if every delay caused them, they would overload the nodes and so cause further delays.
  */
 import type { Timer } from '../../base/timers.js';
 import type { FrameCallback } from '../../pipeline/localClient.js';
@@ -49,7 +52,9 @@ export interface PeekBatcherDeps extends Omit<ReplicaAccess, 'callLocal'> {
 }
 
 /** The longest time for which a batch is waited for before its requests fall back. */
-const MAX_WAIT_MS = 250;
+const MAX_WAIT_MS = 2000;
+/** The share of that time after which the peeks are also sent to other peers. */
+const HEDGE_SHARE = 1 / 8;
 /** With one more peek of any size, this still fits into a frame between nodes. */
 const FULL_BYTES = 64 * 1024;
 const INITIAL_BYTES = 512;
@@ -107,7 +112,7 @@ class PeekBatch {
   readonly #header: PeekHeader;
   readonly #peeks = new FrameWriter(INITIAL_BYTES);
   readonly #requests: BatchRequests = [];
-  readonly #awaitedPeers = new Set<Member>();
+  #awaitedPeers: Iterable<Member> = [];
   #timer: Timer | undefined;
   #endLocalCall: (() => void) | undefined;
   #isFinished = false;
@@ -135,17 +140,15 @@ class PeekBatch {
   }
 
   start(): void {
-    const { ownerSets, timers, createComparison } = this.#deps;
-    const peers = this.#countsLocally ? ownerSets.choosePeers(this.#owners, this.level) : undefined;
-    if (peers === undefined) {
-      this.#finish();
-      return;
-    }
-    // If it was this thread that stalled, the responses have arrived and only need to be read.
-    this.#timer = timers.after(this.waitMs, () => timers.soon(() => this.#finish()));
-    const comparison = createComparison(this.#requests);
-    for (const peer of peers) this.#requestVersions(peer, comparison);
-    if (peers.length === 0) this.#compareLocally(comparison);
+    const { timers, ownerSets } = this.#deps;
+    const hedgeMs = Math.ceil(this.waitMs * HEDGE_SHARE);
+    this.#timer = timers.after(hedgeMs, () => {
+      this.#timer = timers.after(this.waitMs - hedgeMs, () => this.#finish());
+      if (!this.#isAwaitingPeers) return;
+      for (const peer of this.#awaitedPeers) ownerSets.avoid(peer);
+      this.#requestVersions();
+    });
+    this.#requestVersions();
   }
 
   /** The checks that a peer applies to a peek, for this node's own copy. */
@@ -155,10 +158,36 @@ class PeekBatch {
     return this.level === 'all' || progress.countsForQuorum;
   }
 
-  #requestVersions(peer: Member, comparison: Comparison): void {
+  get #isAwaitingPeers(): boolean {
+    return !this.#isFinished && this.#endLocalCall === undefined;
+  }
+
+  /** Asks just enough peers. If it is called again, the first set of peers to respond is used. */
+  #requestVersions(): void {
+    const { ownerSets, createComparison } = this.#deps;
+    const peers = this.#countsLocally ? ownerSets.choosePeers(this.#owners, this.level) : undefined;
+    if (peers === undefined) {
+      this.#finish();
+      return;
+    }
+    const comparison = createComparison(this.#requests);
+    const awaited = new Set(peers);
+    this.#awaitedPeers = awaited;
+    for (const peer of peers) {
+      this.#sendPeeks(peer, comparison, (isServed) => {
+        awaited.delete(peer);
+        if (!isServed) ownerSets.avoid(peer);
+        if (!this.#isAwaitingPeers) return;
+        if (!isServed) this.#finish();
+        else if (awaited.size === 0) this.#compareLocally(comparison);
+      });
+    }
+    if (peers.length === 0) this.#compareLocally(comparison);
+  }
+
+  #sendPeeks(peer: Member, comparison: Comparison, done: (isServed: boolean) => void): void {
     const { forwarder, clock } = this.#deps;
     let isRejected = false;
-    this.#awaitedPeers.add(peer);
     forwarder.requestBatch(peer, {
       frame: this.#peeks.frame(),
       deadlineMs: clock.monotonicMs() + PEER_TIMEOUT_MS,
@@ -166,15 +195,7 @@ class PeekBatch {
         isRejected ||= response.status !== STATUS.OK && response.status !== STATUS.NOT_FOUND;
         comparison.onPeerResponse(index, response);
       },
-      done: (isComplete) => {
-        if (this.#isFinished) return;
-        if (isRejected || !isComplete) {
-          this.#finish([peer]);
-          return;
-        }
-        this.#awaitedPeers.delete(peer);
-        if (this.#awaitedPeers.size === 0) this.#compareLocally(comparison);
-      },
+      done: (isComplete) => done(isComplete && !isRejected),
     });
   }
 
@@ -197,12 +218,11 @@ class PeekBatch {
   }
 
   /** Ends the batch. The requests that are not resolved yet fall back. */
-  #finish(failedPeers: Iterable<Member> = this.#awaitedPeers): void {
+  #finish(): void {
     if (this.#isFinished) return;
     this.#isFinished = true;
     this.#timer?.cancel();
     this.#endLocalCall?.();
-    for (const peer of failedPeers) this.#deps.ownerSets.avoid(peer);
     for (const request of this.#requests.splice(0)) {
       if (request !== undefined) this.#deps.fallBack(request);
     }
