@@ -92,6 +92,7 @@ export class EncryptedChannel implements Channel {
   readonly #sessions = new Map<string, ReplayWindow>();
   /** The trusted boot id at each endpoint. */
   readonly #bootIds = new Map<string, string>();
+  /** By endpoint, least recently addressed first. */
   readonly #waiting = new Map<string, Waiting>();
   #counter = 0;
   #onBody: BodyHandler = () => {};
@@ -122,21 +123,17 @@ export class EncryptedChannel implements Channel {
   #enqueue(endpoint: string, body: Uint8Array): void {
     const nowMs = this.#deps.clock.monotonicMs();
     const waiting = this.#waiting.get(endpoint) ?? { handshakeMs: -HANDSHAKE_RETRY_MS, bodies: [] };
-    if (!this.#waiting.has(endpoint) && this.#waiting.size >= WAITING_MAX) this.#expire(nowMs);
-    if (this.#waiting.size >= WAITING_MAX) return;
+    this.#waiting.delete(endpoint);
     this.#waiting.set(endpoint, waiting);
+    // Refusing the newest instead would let silent endpoints block handshakes with live ones.
+    const [oldest = endpoint] = this.#waiting.keys();
+    if (this.#waiting.size > WAITING_MAX) this.#waiting.delete(oldest);
     waiting.bodies = waiting.bodies.filter(({ sinceMs }) => nowMs - sinceMs < WAIT_MS);
     if (waiting.bodies.length >= WAITING_BODIES_MAX) waiting.bodies.shift();
     waiting.bodies.push({ body: Uint8Array.from(body), sinceMs: nowMs });
     if (nowMs - waiting.handshakeMs < HANDSHAKE_RETRY_MS) return;
     waiting.handshakeMs = nowMs;
     this.#sendHandshake(endpoint, UNKNOWN_BOOT_ID, NO_COOKIE, endpoint);
-  }
-
-  #expire(nowMs: number): void {
-    for (const [endpoint, { handshakeMs }] of this.#waiting) {
-      if (nowMs - handshakeMs > WAIT_MS) this.#waiting.delete(endpoint);
-    }
   }
 
   /** Sends `proof`, and a challenge if `challengeFor` is set. */

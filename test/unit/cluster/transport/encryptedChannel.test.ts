@@ -100,6 +100,16 @@ describe('two nodes with the same key', () => {
     expect(again.bodies).toEqual([`${a.bootId}: two`]);
   });
 
+  it.each([255, 256])('connect while %i other endpoints do not respond', (silent) => {
+    const { world } = recording();
+    const [a, b] = [new Peer(world.addHost()), new Peer(world.addHost())];
+    for (let n = 0; n < silent; n++) a.channel.send(`10.9.9.9:${1 + n}`, Buffer.from('unheard'));
+    a.send(b, 'one');
+    a.send(b, 'two');
+    world.run(100);
+    expect(b.bodies).toEqual([`${a.bootId}: one`, `${a.bootId}: two`]);
+  });
+
   it('send no plaintext', () => {
     const { world, recorded } = recording();
     const [a, b] = [new Peer(world.addHost()), new Peer(world.addHost())];
