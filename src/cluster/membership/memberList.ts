@@ -24,6 +24,8 @@ export type MergeOutcome = 'stale' | 'accepted' | 'confirmation' | 'refuted';
 
 /** A previous boot of this node needs one or two refutations. This many means it is running. */
 const CONFLICT_THRESHOLD = 3;
+/** Each restart of a process with this node's name has a new boot id, so few are remembered. */
+const CONFLICTS_MAX = 16;
 
 /** All known members, including this node. */
 export class MemberList {
@@ -148,6 +150,8 @@ export class MemberList {
     } else if (isPresent(record)) {
       const count = (this.#conflictCounts.get(record.bootId) ?? 0) + 1;
       this.#conflictCounts.set(record.bootId, count);
+      const [oldest = ''] = this.#conflictCounts.keys();
+      if (this.#conflictCounts.size > CONFLICTS_MAX) this.#conflictCounts.delete(oldest);
       if (count >= CONFLICT_THRESHOLD) this.#conflictingNode = record;
     }
     this.#setIncarnation(record.incarnation + 1);

@@ -114,6 +114,19 @@ describe('an update about this node', () => {
     expect(list.conflictingNode?.id).toBe(list.self.id);
   });
 
+  it('is counted only for the most recent other processes', () => {
+    const list = new MemberList(nodeInfo('a', 'f'.repeat(16)), clock);
+    const claim = (boot: number): void => {
+      list.merge(record('alive', list.self.incarnation + 1, 'a', `${boot}`.padStart(16, '0')));
+    };
+    claim(0);
+    for (let boot = 0; boot < 100; boot++) claim(boot);
+    claim(0);
+    expect(list.conflictingNode).toBeUndefined();
+    for (const boot of [99, 98, 99]) claim(boot);
+    expect(list.conflictingNode?.bootId).toBe('99'.padStart(16, '0'));
+  });
+
   it('does not revive the node after it has left', () => {
     const list = new MemberList(nodeInfo('a'), clock);
     list.updateSelf({ state: 'left' });
