@@ -1,8 +1,9 @@
-/** Validation of node names, which appear in topologies and in read-your-writes tokens. */
+/** Validation of node names, which appear in gossip, topologies and read-your-writes tokens. */
 
-const ID = /^[A-Za-z0-9._-]{1,64}$/;
+/** Valid node names. */
+export const ID_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
 /** Whether `id` is a valid node name. */
 export function isMemberId(id: string): boolean {
-  return ID.test(id);
+  return ID_PATTERN.test(id);
 }

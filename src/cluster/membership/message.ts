@@ -21,9 +21,10 @@
  * refute it along with its ack.
  */
 import { FieldReader, type FieldWriter, FormatError } from '../../base/fields.js';
+import { ID_PATTERN } from '../../base/memberId.js';
 import { splitAddress } from '../discovery/discovery.js';
 import { MEMBER_STATES, type MemberRecord, type MemberState, precedenceOf } from './member.js';
-import { ID_PATTERN, readRecord, writeRecord } from './recordCodec.js';
+import { readRecord, writeRecord } from './recordCodec.js';
 
 /** Wire values of the message kinds. */
 export const KINDS = {

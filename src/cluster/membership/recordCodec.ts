@@ -8,10 +8,9 @@
  *    u8     u32          8     u16   u16          u16      strings: u8 length, then ASCII
  */
 import { type FieldReader, type FieldWriter, FormatError } from '../../base/fields.js';
+import { ID_PATTERN } from '../../base/memberId.js';
 import { MEMBER_STATES, type MemberRecord, precedenceOf } from './member.js';
 
-/** Valid node ids. */
-export const ID_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 /** Valid zone names. */
 export const ZONE_PATTERN = /^[A-Za-z0-9._/-]{0,32}$/;
 /** Maximum member weight. */

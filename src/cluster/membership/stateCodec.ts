@@ -10,12 +10,13 @@
  * The first record is the sender's own.
  */
 import { FieldReader, FieldWriter, FormatError } from '../../base/fields.js';
+import { ID_PATTERN } from '../../base/memberId.js';
 import type { Random } from '../../base/random.js';
 import { RPC_BODY_MAX } from '../transport/rpc.js';
 import type { Member, MemberRecord } from './member.js';
 import { MEMBERS_MAX } from './memberList.js';
 import { APP_STATE_MAX, type AppState } from './message.js';
-import { ID_PATTERN, readRecord, writeRecord } from './recordCodec.js';
+import { readRecord, writeRecord } from './recordCodec.js';
 
 /** At most one application state per topic. */
 const APP_STATES_MAX = 255;

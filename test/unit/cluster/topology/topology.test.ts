@@ -138,6 +138,8 @@ describe('a topology', () => {
       [{ target: layout([member('a', { weight: 0 })], 1) }, /weigh/],
       [{ target: layout([member('a', { weight: 1001 })], 1) }, /weight of a/],
       [{ target: layout([member('a b')], 1) }, /invalid node name/],
+      // Gossip rejects this name, so the member could never be seen alive.
+      [{ target: layout([member('-a')], 1) }, /invalid node name/],
       [{ target: layout([member('a', { host: '' })], 1) }, /host/],
       [{ target: layout([member('a', { port: 0 })], 1) }, /port/],
       [{ target: layout([member('a', { instanceId: '1' })], 1) }, /instance id/],
