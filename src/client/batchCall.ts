@@ -1,6 +1,6 @@
 /** A multi-key call: many requests that settle one promise. */
 import type { Key } from '../protocol/apiTypes.js';
-import { OrlopError } from '../protocol/errors.js';
+import { type OrlopError, withUnknownOutcome } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import type { Call, CallPolicy, RequestSink } from './call.js';
@@ -107,9 +107,8 @@ export class BatchCall<T> implements Call {
   /** The error concerns one request, but others in the batch may have been applied. */
   #abort(error: unknown): void {
     this.done = true;
-    if (this.sent && error instanceof OrlopError) error.outcome = 'unknown';
     this.#batch = undefined;
-    this.#reject(error);
+    this.#reject(this.sent ? withUnknownOutcome(error) : error);
   }
 
   fail(error: OrlopError): void {

@@ -23,13 +23,23 @@ export class OrlopError extends Error {
   /** Stable machine-readable identifier, such as `TIMEOUT`. */
   readonly code: string;
   /** Whether the failed call may have modified the store. */
-  outcome: Outcome;
+  readonly outcome: Outcome;
 
   constructor(code: string, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
     this.outcome = details.outcome ?? 'none';
   }
+}
+
+/** Returns the error with outcome `unknown`, as a copy because several calls may share it. */
+export function withUnknownOutcome(error: unknown): unknown {
+  if (!(error instanceof OrlopError) || error.outcome === 'unknown') return error;
+  // The subclasses' constructors differ, so the copy gets its class and fields without them.
+  const { message, cause, stack } = error;
+  const options = cause === undefined ? undefined : { cause };
+  const copy: Error = Reflect.construct(Error, [message, options], error.constructor);
+  return Object.assign(copy, error, { stack, outcome: 'unknown' });
 }
 
 /** `INVALID_ARGUMENT`: an argument or option is invalid. */
@@ -48,7 +58,10 @@ export class ProtocolError extends OrlopError {
   }
 }
 
-/** `BAD_VALUE`: a stored value cannot be decoded with its declared encoding. */
+/**
+ * `BAD_VALUE`: a stored value cannot be decoded with its declared encoding. If that is the old value
+ * of a write that was applied, the outcome is `unknown`.
+ */
 export class ValueError extends OrlopError {
   override readonly name = 'ValueError';
   constructor(message: string, details?: ErrorDetails) {

@@ -4,7 +4,7 @@
  */
 
 import type { DelResult, FailedCondition, Meta, SetResult } from './apiTypes.js';
-import { errorOfStatus, ProtocolError, UnsafeIntegerError } from './errors.js';
+import { errorOfStatus, ProtocolError, UnsafeIntegerError, withUnknownOutcome } from './errors.js';
 import type { ResponseReader } from './responseReader.js';
 import { decodeRawScanPage, decodeScanPage } from './scanPage.js';
 import { STATUS } from './status.js';
@@ -56,6 +56,15 @@ export function readApplied(response: ResponseReader): boolean {
   return failedCondition(response.status) === undefined;
 }
 
+/** The value that a write replaced, or left in place if its condition failed. */
+function oldValue(response: ResponseReader): unknown {
+  try {
+    return bodyValue(response);
+  } catch (error) {
+    throw response.status === OK ? withUnknownOutcome(error) : error;
+  }
+}
+
 /** The result of `setWithMeta`. */
 export function readSetWithMeta(response: ResponseReader): SetResult<unknown> {
   const reason = failedCondition(response.status);
@@ -64,7 +73,7 @@ export function readSetWithMeta(response: ResponseReader): SetResult<unknown> {
     reason,
     version: response.version(),
     ttlMs: response.ttlMs(),
-    old: bodyValue(response),
+    old: oldValue(response),
   };
 }
 
@@ -76,7 +85,7 @@ export function readDelWithMeta(response: ResponseReader): DelResult<unknown> {
     deleted: reason === undefined,
     reason,
     version: response.version(),
-    old: bodyValue(response),
+    old: oldValue(response),
   };
 }
 
