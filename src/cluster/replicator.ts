@@ -64,8 +64,6 @@ export class Replicator {
   readonly #clockMonitor: ClockMonitor;
   #timer: Timer | undefined;
   #publishing = false;
-  /** Hints of the previous run were lost, and its peers are not known yet. */
-  #hasLostHints: boolean;
   readonly repairs: RepairScheduler;
   /** Drops keys that this node no longer owns. */
   readonly cleanup: Cleanup;
@@ -93,7 +91,6 @@ export class Replicator {
       log,
     });
     this.#hints = this.#hintStore.hints;
-    this.#hasLostHints = this.#hintStore.corruptBytes > 0;
     this.repairs = new RepairScheduler({
       view,
       progress,
@@ -171,6 +168,7 @@ export class Replicator {
     const { view } = this.#deps;
     const members = new Map(membersOf(view.topology).map((member) => [member.id, member]));
     members.delete(view.self);
+    this.#hintStore.onPeers([...members.keys()]);
     this.failover.onTopologyChange();
     for (const [id, peer] of [...this.#peers]) {
       const { host, port } = peer.member;
@@ -181,7 +179,6 @@ export class Replicator {
     // A node that once had peers keeps writing tombstones: a peer may return with old data.
     this.#setPublishing(members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION);
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
-    if (members.size > 0) this.#hasLostHints = false;
     this.#fanOut.invalidateRoutes();
     this.repairs.setPeers(new Set(members.keys()));
   }
@@ -213,7 +210,6 @@ export class Replicator {
     };
     const peer = new PeerState({ ...this.#deps, ...shared }, member, row);
     this.#peers.set(id, peer);
-    if (this.#hasLostHints) this.#hints.markNeedsRepair(id);
     for (const [feedIndex, feed] of this.#feeds.entries())
       progress.advance(row, feedIndex, feed.position);
     peer.start();

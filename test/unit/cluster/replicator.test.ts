@@ -1,9 +1,6 @@
 /** Replication while peers restart, disconnect or reject writes. */
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { applyClockChecks } from '../../../src/cluster/coordinator/clockChecks.js';
 import {
@@ -11,8 +8,6 @@ import {
   encodeRepairResponse,
   encodeU64,
 } from '../../../src/cluster/repair/repairMessage.js';
-import type { HintLocation } from '../../../src/cluster/replication/hints/hintedHandoff.js';
-import { HINT_FILE } from '../../../src/cluster/replication/hints/hintFile.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../../src/cluster/replicator.js';
 import type { Topology } from '../../../src/cluster/topology/topology.js';
@@ -20,7 +15,6 @@ import { ClusterView } from '../../../src/cluster/topology/view.js';
 import { Forwarder } from '../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
-import { systemDevice } from '../../../src/persistence/disk/device.js';
 import type { Session } from '../../../src/pipeline/session.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../src/protocol/response.js';
@@ -53,7 +47,7 @@ function responsesOf(frame: Uint8Array, timers: ManualTimers, behindMs: number):
 }
 
 /** Node a with a live link to peer b, which responds only if `behindMs` is given. */
-function open(behindMs?: number, hints?: HintLocation) {
+function open(behindMs?: number) {
   const timers = new ManualTimers();
   const rig = new Rig({ feedBytes: MIB });
   const progress = ReplicationProgress.create(1, undefined, MAX_SKEW_MS);
@@ -99,7 +93,6 @@ function open(behindMs?: number, hints?: HintLocation) {
     topologyVersion: () => 1,
     forwarder: () => forwarder,
     sendLocal: () => {},
-    hints,
     makeLink,
   });
   const expected = (): (string | undefined)[] => instanceIds.map((get) => get());
@@ -162,26 +155,6 @@ test('asks peers to repair after writes arrive under an older topology', () => {
   timers.advance(100);
   expect(asked).toEqual([]);
   progress.markLateWrites();
-  timers.advance(100);
-  expect(asked).toEqual(['b']);
-  replicator.stop();
-});
-
-test('a corrupt hint file makes only the peers of that time repair', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-hints-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  writeFileSync(join(folder, HINT_FILE), 'not a hint file');
-  const { timers, view, replicator } = open(undefined, { device: systemDevice, folder });
-  const asked: string[] = [];
-  replicator.repairs.serve({
-    serve: () => {},
-    request: (id, _topic, body) => {
-      if (decodeRepairRequest(body)?.kind === 'repair') asked.push(id);
-    },
-  });
-  view.setTopology(firstTopology([member('a'), member('b')]));
-  timers.advance(100);
-  view.setTopology({ ...firstTopology([member('a'), member('b'), member('c')]), version: 2 });
   timers.advance(100);
   expect(asked).toEqual(['b']);
   replicator.stop();

@@ -43,13 +43,12 @@ export interface HintStoreDeps {
 export class HintStore {
   readonly hints: HintBuffer;
   /** Corrupt bytes discarded from the previous run's file; 1 if it was unreadable. */
-  readonly corruptBytes: number;
+  #corruptBytes = 0;
   readonly #file: HintFile | undefined;
 
   constructor({ limits, location, clock, random, log }: HintStoreDeps) {
     if (location === undefined) {
       this.hints = new HintBuffer(limits);
-      this.corruptBytes = 0;
       return;
     }
     const { folder } = location;
@@ -62,7 +61,7 @@ export class HintStore {
     const file = new HintFile({ ...location, clock, random, onError });
     this.hints = new HintBuffer(limits, file);
     this.#file = file;
-    this.corruptBytes = this.#restore(location, clock, log);
+    this.#corruptBytes = this.#restore(location, clock, log);
     file.rewrite(this.hints.all());
   }
 
@@ -80,6 +79,13 @@ export class HintStore {
       log.error({ folder, reason: messageOf(error) }, 'failed to read the hint file');
       return 1;
     }
+  }
+
+  /** If hints of the previous run were lost, marks the first peers of this run for repair. */
+  onPeers(ids: readonly string[]): void {
+    if (this.#corruptBytes === 0 || ids.length === 0) return;
+    for (const id of ids) this.hints.markNeedsRepair(id);
+    this.#corruptBytes = 0;
   }
 
   /** Stores the writes in `frames` as hints for node `id`, skipping those below `minVersion`. */
