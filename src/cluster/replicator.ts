@@ -176,6 +176,7 @@ export class Replicator {
     const { view } = this.#deps;
     const members = new Map(membersOf(view.topology).map((member) => [member.id, member]));
     members.delete(view.self);
+    this.#hintStore.onPeers([...members.keys()]);
     this.failover.onTopologyChange();
     for (const [id, peer] of [...this.#peers]) {
       const { host, port } = peer.member;
@@ -218,7 +219,6 @@ export class Replicator {
     };
     const peer = new PeerState({ ...this.#deps, ...shared }, member, row);
     this.#peers.set(id, peer);
-    if (this.#hintStore.corruptBytes > 0) this.#hints.markNeedsRepair(id);
     for (const [feedIndex, feed] of this.#feeds.entries())
       progress.advance(row, feedIndex, feed.position);
     peer.start();
