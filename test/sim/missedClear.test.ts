@@ -1,7 +1,7 @@
 /** A node returns with keys that were cleared while it was away. */
 import { expect, it } from 'vitest';
 import { STATUS } from '../../src/protocol/status.js';
-import { LEVEL_QUORUM, OP_CLEAR, OP_GET, OP_SET } from '../../src/protocol/wire.js';
+import { LEVEL_QUORUM, OP_CLEAR, OP_DELETE, OP_GET, OP_SET } from '../../src/protocol/wire.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 function join(cluster: ScriptedCluster, id: string): void {
@@ -53,7 +53,8 @@ it('a clear whose node crashed before replicating it reaches the others', () => 
   expect(cluster.nodesWith('cleared')).toEqual([]);
 });
 
-it('quorum reads do not return them before it has learned of the clear', () => {
+/** Node c has just returned with the key, and has not learned of the clear yet. */
+function returnAfterClear(): ScriptedCluster {
   const cluster = startWithKey();
   cluster.world.host('c').crash(false);
   cluster.send('a', OP_CLEAR, '');
@@ -61,10 +62,21 @@ it('quorum reads do not return them before it has learned of the clear', () => {
   cluster.world.run(10 * SECOND_MS);
   for (const id of ['a', 'b', 'c']) cluster.start(id);
   cluster.world.run(500);
-  const reads = ['a', 'c'].map((id) => cluster.send(id, OP_GET, 'cleared', LEVEL_QUORUM));
-  cluster.world.run(300);
   expect(cluster.nodesWith('cleared')).toEqual(['c']);
-  expect(reads.map(({ status }) => status)).toEqual([STATUS.NOT_FOUND, STATUS.NOT_FOUND]);
+  return cluster;
+}
+
+it.each(['a', 'c'])('until it learns of the clear, a quorum read on %s misses', (id) => {
+  const cluster = returnAfterClear();
+  const read = cluster.call(id, { opcode: OP_GET, key: 'cleared', level: LEVEL_QUORUM });
+  expect(read).toEqual({ status: STATUS.NOT_FOUND, value: '' });
+  expect(cluster.nodesWith('cleared')).toEqual(['c']);
+});
+
+it('until it learns of the clear, a quorum write on it does not find them', () => {
+  const cluster = returnAfterClear();
+  const removal = cluster.call('c', { opcode: OP_DELETE, key: 'cleared', level: LEVEL_QUORUM });
+  expect(removal.status).toBe(STATUS.NOT_FOUND);
 });
 
 it('a clear from before a node had peers does not spread, also after a restart', () => {

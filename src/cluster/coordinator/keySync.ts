@@ -3,6 +3,7 @@
  * version into the target, and waits for that. Unlike read repair, it ignores the target's eviction
  * watermark, because a client is about to use the key there.
  */
+import { versionTimeMs } from '../../base/versionTime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
@@ -54,27 +55,40 @@ export function syncKey(
 }
 
 function mergeNewest(
-  { view, clock, forwarder, callLocal }: ReplicaAccess,
+  { view, progress, clock, forwarder, callLocal }: ReplicaAccess,
   { request, target, deadlineMs }: KeySync,
   replicas: readonly ReplicaResponse[],
   done: (result: SyncResult) => void,
 ): void {
-  const { newest } = resolveVersions(replicas);
-  const source = replicas.find((replica) => replica === newest);
+  const source = newestOf(replicas);
   const stored = replicas.find(({ id }) => id === target);
   const isCurrent = stored?.version === source?.version && stored?.tombstone === source?.tombstone;
-  if (source === undefined || isCurrent) {
+  if (source?.version === undefined || isCurrent) {
     done(replicas);
     return;
   }
   const member = view.memberOf(target);
+  const nowMs = clock.nowMs();
+  const isFromWrongClock = versionTimeMs(source.version) > nowMs + progress.maxVersionLeadMs(nowMs);
   // The source may have been demoted during the read.
-  if (member === undefined || !view.canRepairFrom(source.id)) {
+  if (member === undefined || isFromWrongClock || !view.canRepairFrom(source.id)) {
     done('failed');
     return;
   }
-  const merge = mergeRequest(request.key, source, clock.nowMs());
+  const merge = mergeRequest(request.key, source, nowMs);
   const callback: ResponseCallback = (merged) => done(isMerged(merged) ? replicas : 'failed');
   if (target === view.self) callLocal(merge, callback);
   else forwarder.request(member, merge, deadlineMs, callback);
+}
+
+/** The newest item or tombstone. A clear that is newer than all of them counts as a tombstone. */
+function newestOf(replicas: readonly ReplicaResponse[]): ReplicaResponse | undefined {
+  const { newest } = resolveVersions(replicas);
+  if (newest !== undefined) return replicas.find((replica) => replica === newest);
+  let latest: ReplicaResponse | undefined;
+  for (const replica of replicas) {
+    const { clearVersion: version = 0n } = replica;
+    if (version > (latest?.version ?? 0n)) latest = { ...replica, version, tombstone: true };
+  }
+  return latest;
 }

@@ -92,8 +92,9 @@ export class ReadComparison implements Comparison {
 }
 
 /**
- * Moves the response to a peek down to `to` in its own buffer, without the fields that the client
- * must not get: those of a miss, and those of a hit unless `withMeta`. Returns its new size.
+ * Moves the response to a peek down to `to` in its own buffer, without the parts that only peers
+ * get: all fields and the body of a miss, and the fields of a hit unless `withMeta`. Returns its
+ * new size.
  */
 function moveResponse(response: ResponseReader, to: number, withMeta: boolean): number {
   const { bytes, at, bodyAt, bodyEnd, flags } = response;
@@ -103,6 +104,7 @@ function moveResponse(response: ResponseReader, to: number, withMeta: boolean): 
   }
   for (let n = 0; n < RESPONSE_HEADER_BYTES; n++) bytes[to + n] = bytes[at + n] as number;
   bytes[to + RESPONSE_FLAGS_AT] = flags & ~RESPONSE_FIELD_FLAGS;
+  if (response.status !== STATUS.OK) return RESPONSE_HEADER_BYTES;
   bytes.copyWithin(to + RESPONSE_HEADER_BYTES, bodyAt, bodyEnd);
   return RESPONSE_HEADER_BYTES + bodyEnd - bodyAt;
 }

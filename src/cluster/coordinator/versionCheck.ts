@@ -7,14 +7,13 @@
  * before. The core gives the new write a higher version than the stored item's, whatever the clocks
  * show, and a condition or a counter sees the current value.
  *
- * An owner without the item reports the version up to which it has evicted or cleared keys instead.
- * If that is ahead of this node's clock, the write waits until the clock has passed it.
+ * An owner without the item reports the version up to which it has evicted keys instead. If that is
+ * ahead of this node's clock, the write waits until the clock has passed it.
  */
 import { VERSION_COUNTER_BITS, versionTimeMs } from '../../base/versionTime.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isReadModifyWrite } from '../../protocol/commands.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
-import { FIRST_ERROR } from '../../protocol/status.js';
 import {
   FIELD_BYTES,
   FLAG_NO_VALUE,
@@ -124,24 +123,27 @@ class WriteComparison implements Comparison {
   }
 
   onPeerResponse(index: number, response: ResponseReader): void {
-    const { bytes, at, flags, bodyAt } = response;
+    const { bytes, at, flags, bodyAt, bodyEnd } = response;
     const request = this.#requests[index];
     if (request === undefined) return;
     if (flags & RESPONSE_CURSOR) waitUntilAfter(request, timeAt(bytes, bodyAt - FIELD_BYTES));
-    if (this.#compare(index, response) <= 0) return;
-    this.#newest[2 * index] = timeAt(bytes, at + RESPONSE_HEADER_BYTES);
-    this.#newest[2 * index + 1] = u32At(bytes, at + RESPONSE_HEADER_BYTES) & COUNTER_MASK;
+    if (flags & RESPONSE_VERSION) this.#raiseNewest(index, bytes, at + RESPONSE_HEADER_BYTES);
+    // The body of a miss is the version of the last clear.
+    if (bodyEnd - bodyAt === FIELD_BYTES) this.#raiseNewest(index, bytes, bodyAt);
   }
 
-  /** Positive if the response has a higher version than the peers' highest, negative if lower. */
-  #compare(index: number, { bytes, at, flags }: ResponseReader): number {
-    const timeMs = this.#newest[2 * index] as number;
-    if ((flags & RESPONSE_VERSION) === 0) return -timeMs;
-    const counter = u32At(bytes, at + RESPONSE_HEADER_BYTES) & COUNTER_MASK;
-    return (
-      timeAt(bytes, at + RESPONSE_HEADER_BYTES) - timeMs ||
-      counter - (this.#newest[2 * index + 1] as number)
-    );
+  #raiseNewest(index: number, bytes: Uint8Array, at: number): void {
+    if (this.#reachesNewest(index, bytes, at)) {
+      this.#newest[2 * index] = timeAt(bytes, at);
+      this.#newest[2 * index + 1] = u32At(bytes, at) & COUNTER_MASK;
+    }
+  }
+
+  /** Whether the version at `at` is at least as high as the peers' highest. */
+  #reachesNewest(index: number, bytes: Uint8Array, at: number): boolean {
+    const laterMs = timeAt(bytes, at) - (this.#newest[2 * index] as number);
+    if (laterMs !== 0) return laterMs > 0;
+    return (u32At(bytes, at) & COUNTER_MASK) >= (this.#newest[2 * index + 1] as number);
   }
 
   /** A blind write needs no local peek if this node's clock alone puts it above the peers. */
@@ -167,8 +169,12 @@ class WriteComparison implements Comparison {
     const current: number[] = [];
     let count = 0;
     for (; response.next(); count++) {
-      const { id, status } = response;
-      if (status < FIRST_ERROR && this.#compare(id, response) >= 0) current.push(id);
+      const { id, bytes, at, flags, bodyAt, bodyEnd } = response;
+      const isCurrent =
+        ((flags & RESPONSE_VERSION) !== 0 &&
+          this.#reachesNewest(id, bytes, at + RESPONSE_HEADER_BYTES)) ||
+        (bodyEnd - bodyAt === FIELD_BYTES && this.#reachesNewest(id, bytes, bodyAt));
+      if (isCurrent) current.push(id);
     }
     for (const index of current) this.#resolve(index);
     return count;
