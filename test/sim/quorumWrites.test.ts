@@ -20,7 +20,7 @@ const level = LEVEL_QUORUM;
 
 /** A running cluster in which the clock of `a` is ahead and `a` cannot reach `b`. */
 function skewedAndCut(cluster = new ScriptedCluster('a', 'b', 'c')): ScriptedCluster {
-  cluster.limitSkew();
+  cluster.limitSkew(500);
   cluster.world.host('a').skewMs = SKEW_MS;
   cluster.world.run(5 * SECOND_MS);
   cluster.cut('a', ['b']);

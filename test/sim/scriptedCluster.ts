@@ -16,9 +16,6 @@ import { World } from './world.js';
 const DAY_MS = 24 * 3_600_000;
 export const SECOND_MS = 1_000;
 
-/** The default of `--max-skew`. */
-const MAX_SKEW_MS = 500;
-
 export interface CallResult {
   readonly status: number;
   /** Decoded as Latin-1. */
@@ -122,12 +119,6 @@ export class ScriptedCluster {
     const node = this.nodes.get(id);
     if (node === undefined) throw new Error(`there is no node ${id}`);
     return node;
-  }
-
-  /** Restarts all nodes with the default limit on clock skew; they start without a limit. */
-  limitSkew(): void {
-    this.#maxSkewMs = MAX_SKEW_MS;
-    for (const id of [...this.nodes.keys()]) this.start(id);
   }
 
   /** Sends a request to a node, and runs the cluster until the response arrives. */

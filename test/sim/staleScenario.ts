@@ -28,6 +28,8 @@ import { World } from './world.js';
 const STEP_MS = 10;
 const KEYS = 200;
 const DEADLINE_MS = 1_000;
+/** Long enough for a write to outlast the migration. */
+const WRITE_DEADLINE_MS = 8_000;
 
 class StaleScenario {
   readonly #seed: number;
@@ -41,7 +43,7 @@ class StaleScenario {
   readonly #violations = new Set<string>();
   /** The highest acknowledged version of each key. */
   readonly #acked = new Map<string, bigint>();
-  readonly #faults = { cut: 0, committed: 0, unknownOutcomes: 0, failedReads: 0 };
+  readonly #faults = { cut: 0, committed: 0, failedWrites: 0, failedReads: 0 };
   #newest: Topology;
   #count = 0;
 
@@ -113,9 +115,9 @@ class StaleScenario {
       const key = `k${random.below(KEYS)}`;
       if (!node.view.holds(Buffer.from(key))) continue;
       const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value: 'v' };
-      node.send({ ...request, level: LEVEL_QUORUM, deadlineMs: DEADLINE_MS }, (response) => {
+      node.send({ ...request, level: LEVEL_QUORUM, deadlineMs: WRITE_DEADLINE_MS }, (response) => {
         const isStale = this.#faults.committed > 0 && node.view.self === this.#stale.id;
-        if (isStale && response.status === STATUS.OUTCOME_UNKNOWN) this.#faults.unknownOutcomes++;
+        if (isStale && response.status !== STATUS.OK) this.#faults.failedWrites++;
         if (response.status !== STATUS.OK) return;
         this.#count++;
         const version = response.version() ?? 0n;
