@@ -5,6 +5,8 @@ import type { ClusterResult } from './localCluster.js';
 
 /** The command-line options, shared by all cluster benchmarks. */
 export interface Flags {
+  /** Another built checkout, which `idle` compares with. */
+  readonly baseline?: string;
   readonly json: boolean;
   readonly keys: number;
   readonly rounds: number;

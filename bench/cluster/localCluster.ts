@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RunResult } from '../lib/driver/messages.js';
 import { DriverProcess } from '../lib/driverProcess.js';
-import { Server } from '../lib/servers.js';
+import { Server, type ServerOptions } from '../lib/servers.js';
 
 const MEMORY_MB = 256;
 const FORMATION_TIMEOUT_MS = 30_000;
@@ -122,12 +122,17 @@ export class LocalCluster {
   }
 }
 
-async function startServers(count: number): Promise<Server[]> {
+/** Starts the nodes of a cluster and waits until it has formed. `optionsOf` gets a node's index. */
+export async function startServers(
+  count: number,
+  optionsOf: (n: number) => Pick<ServerOptions, 'path' | 'data'> = () => ({}),
+): Promise<Server[]> {
   const ports = await gossipPorts(count);
   const list = ports.map((port) => `127.0.0.1:${port}`).join(',');
   const servers = await Promise.all(
     ports.map((port, n) =>
       Server.start('orlop', {
+        ...optionsOf(n),
         threads: 1,
         memoryMb: MEMORY_MB,
         startTimeoutMs: FORMATION_TIMEOUT_MS,

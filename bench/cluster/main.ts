@@ -11,6 +11,7 @@ import {
 } from '../lib/commandLine.js';
 import { type Row, rowsJson, writeReport } from '../lib/report.js';
 import type { Benchmark, Flags } from './benchmark.js';
+import { benchIdle } from './idle.js';
 import { benchQuorum } from './quorum.js';
 import { benchReplication } from './replication.js';
 
@@ -18,6 +19,7 @@ import { benchReplication } from './replication.js';
 const BENCHMARKS = {
   replication: benchReplication,
   quorum: benchQuorum('GET', 'SET'),
+  idle: benchIdle,
 } satisfies Record<string, Benchmark>;
 
 /** Also has parts of the default benchmarks, which run only when named. */
@@ -34,6 +36,7 @@ async function main(): Promise<void> {
       `any of ${names.join(', ')} (default: ${defaults.join(', ')})`,
       oneOf('benches', names),
     )
+    .option('--baseline <directory>', 'idle: also measure another built checkout')
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--keys <number>', 'number of keys', positiveInteger, 100_000)
     .option('--rounds <number>', 'rounds; the median is reported', positiveInteger, 9)

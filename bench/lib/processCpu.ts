@@ -1,5 +1,5 @@
 /** Reads CPU time from /proc: that of another process, and the machine's steal time. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 
 /** `USER_HZ`, which is 100 on every Linux platform that Node.js supports. */
 const TICKS_PER_SECOND = 100;
@@ -18,6 +18,30 @@ export function cpuSecondsIn(stat: string): number {
 /** CPU seconds used by process `pid`. Throws if it does not exist. */
 export function cpuSecondsOf(pid: number): number {
   return cpuSecondsIn(readFileSync(`/proc/${pid}/stat`, 'utf8'));
+}
+
+/** What one thread has used so far. */
+export interface ThreadUsage {
+  readonly cpuSeconds: number;
+  /** Voluntary context switches: each is a sleep, and so a wake-up. */
+  readonly wakeups: number;
+}
+
+/** The usage of each thread of `pid`, by thread id. Unlike `cpuSecondsOf`, exact to a nanosecond. */
+export function threadUsageOf(pid: number): Map<string, ThreadUsage> {
+  const usage = new Map<string, ThreadUsage>();
+  for (const id of readdirSync(`/proc/${pid}/task`)) {
+    const read = (file: string): string => readFileSync(`/proc/${pid}/task/${id}/${file}`, 'utf8');
+    try {
+      const cpuSeconds = Number.parseInt(read('schedstat'), 10) / 1e9;
+      const wakeups = Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(read('status'))?.[1]);
+      usage.set(id, { cpuSeconds, wakeups });
+    } catch (error) {
+      // Only a thread that has just exited may be missing.
+      if (existsSync(`/proc/${pid}/task/${id}`)) throw error;
+    }
+  }
+  return usage;
 }
 
 /** `steal` is the 8th number after `cpu`. */

@@ -1,0 +1,147 @@
+/**
+ * CPU time and wake-ups of nodes that get no requests. All nodes of all builds run at once and are
+ * measured over the same intervals, so they share whatever else happens on the machine.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect } from '../../src/client/index.js';
+import { type Binary, baselineAt, ORLOP } from '../lib/binaries.js';
+import { verdict } from '../lib/goals.js';
+import { type ThreadUsage, threadUsageOf } from '../lib/processCpu.js';
+import { median, medianRatio, type Row, table } from '../lib/report.js';
+import type { Server } from '../lib/servers.js';
+import type { Flags, Print } from './benchmark.js';
+import { startServers } from './localCluster.js';
+
+interface Scenario {
+  readonly name: string;
+  readonly nodes: number;
+  /** Whether the nodes have a data directory and hold keys, half of them with a TTL. */
+  readonly hasData: boolean;
+}
+
+const SCENARIOS: readonly Scenario[] = [
+  { name: '3 nodes, empty', nodes: 3, hasData: false },
+  { name: '3 nodes, keys and data directory', nodes: 3, hasData: true },
+  { name: '1 node, empty', nodes: 1, hasData: false },
+  { name: '1 node, keys and data directory', nodes: 1, hasData: true },
+];
+/** Outlasts what follows a start: the cleanup pass after a minute, and V8 shrinking its heaps. */
+const SETTLE_MS = 90_000;
+const BATCH_KEYS = 1000;
+const VALUE = new Uint8Array(100);
+const TTL_MS = 3_600_000;
+const RATIO_GOAL = 0.2;
+
+/** The nodes of one build in one scenario, and their mean usage per second in each round. */
+interface Group {
+  readonly scenario: Scenario;
+  readonly binary: Binary;
+  readonly servers: readonly Server[];
+  readonly rounds: ThreadUsage[];
+}
+
+async function storeKeys({ port }: Server, keys: number): Promise<void> {
+  const client = connect(`ws://127.0.0.1:${port}`);
+  try {
+    for (let first = 0; first < keys; first += BATCH_KEYS) {
+      const batch = Array.from({ length: Math.min(BATCH_KEYS, keys - first) }, (_, n) =>
+        client.set(`key ${first + n}`, VALUE, n % 2 === 0 ? {} : { ttl: TTL_MS }),
+      );
+      await Promise.all(batch);
+    }
+  } finally {
+    await client.close();
+  }
+}
+
+async function startGroup(scenario: Scenario, binary: Binary, folder: string): Promise<Group> {
+  const servers = await startServers(scenario.nodes, () => ({
+    path: binary.path,
+    data: scenario.hasData
+      ? { directory: mkdtempSync(join(folder, 'node-')), fsync: 'everysec' }
+      : undefined,
+  }));
+  return { scenario, binary, servers, rounds: [] };
+}
+
+/** Adds one round to a group. */
+async function measure({ servers, rounds }: Group, seconds: number): Promise<void> {
+  const read = (): Map<string, ThreadUsage> =>
+    new Map(servers.flatMap(({ pid }) => [...threadUsageOf(pid)]));
+  const [before, startMs] = [read(), performance.now()];
+  await sleep(seconds * 1000);
+  const [after, endMs] = [read(), performance.now()];
+  const perSecond = (name: keyof ThreadUsage): number => {
+    let total = 0;
+    for (const [id, usage] of after) total += usage[name] - (before.get(id)?.[name] ?? 0);
+    return (total * 1000) / (endMs - startMs) / servers.length;
+  };
+  rounds.push({ cpuSeconds: perSecond('cpuSeconds'), wakeups: perSecond('wakeups') });
+}
+
+const cpuOf = ({ rounds }: Group): number[] => rounds.map(({ cpuSeconds }) => cpuSeconds);
+const wakeupsOf = ({ rounds }: Group): number => median(rounds.map(({ wakeups }) => wakeups));
+
+/** The operation of a row is a wake-up. */
+function rowOf(group: Group): Row {
+  return {
+    system: group.binary.id,
+    scenario: `idle ${group.scenario.name}`,
+    opsPerSecond: wakeupsOf(group),
+    p50Us: null,
+    p99Us: null,
+    p999Us: null,
+    cpuUsPerOp: (median(cpuOf(group)) * 1e6) / wakeupsOf(group),
+    driverCpu: null,
+  };
+}
+
+function report(groups: readonly Group[], print: Print): void {
+  const lines = groups.map((group) => [
+    group.scenario.name,
+    group.binary.name,
+    `${(median(cpuOf(group)) * 100).toFixed(2)} %`,
+    wakeupsOf(group).toFixed(0),
+  ]);
+  print(table(['per idle node', 'build', 'CPU of a core', 'wake-ups/s'], lines));
+  for (const scenario of SCENARIOS) {
+    const [ours, baseline] = groups.filter((group) => group.scenario === scenario);
+    if (ours === undefined || baseline === undefined) continue;
+    const ratio = medianRatio(cpuOf(ours), cpuOf(baseline));
+    const goal = verdict(ratio <= RATIO_GOAL, `≤ ${RATIO_GOAL}`);
+    print(`idle CPU against the baseline, ${scenario.name}: ${ratio.toFixed(2)}, ${goal}`);
+  }
+}
+
+/** Measures idle nodes of this build and, with `--baseline`, of another. */
+export async function benchIdle(flags: Flags, print: Print): Promise<Row[]> {
+  const binaries = flags.baseline === undefined ? [ORLOP] : [ORLOP, baselineAt(flags.baseline)];
+  const folder = mkdtempSync(join(tmpdir(), 'orlop-idle-'));
+  const groups: Group[] = [];
+  // Each server has an exit handler, and there are more than Node's warning limit.
+  process.setMaxListeners(0);
+  try {
+    for (const scenario of SCENARIOS) {
+      print(`starting ${scenario.name}`);
+      for (const binary of binaries) {
+        const group = await startGroup(scenario, binary, folder);
+        groups.push(group);
+        const [first] = group.servers;
+        if (scenario.hasData && first !== undefined) await storeKeys(first, flags.keys);
+      }
+    }
+    print(`waiting ${SETTLE_MS / 1000} s for the nodes to settle`);
+    await sleep(SETTLE_MS);
+    for (let round = 0; round < flags.rounds; round++) {
+      await Promise.all(groups.map((group) => measure(group, flags.seconds)));
+    }
+    report(groups, print);
+    return groups.map(rowOf);
+  } finally {
+    await Promise.all(groups.flatMap(({ servers }) => servers.map((server) => server.stop())));
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
