@@ -93,7 +93,7 @@ export {
   REGION_OUT, REGION_WINDOW, REGION_PROBATION, REGION_PROTECTED, REGIONS,
 } from "./policy/regions";
 export { CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES } from "./eviction/cleanerBatch";
-export { sweep, sweepLines } from "./eviction/sweep";
+export { changeCount, sweep, sweepLines, sweptExpiry } from "./eviction/sweep";
 export {
   pendingReadsAt, PENDING_READS_MAX, PENDING_READS_AT, PENDING_READ_BYTES, PENDING_READ_REQUEST,
   PENDING_READ_LOCATION, PENDING_READ_VERSION, PENDING_READ_EXPIRY, PENDING_READ_LENGTH,

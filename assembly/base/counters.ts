@@ -80,6 +80,15 @@ export function countBy(counter: u32, n: u64): void {
   store<u64>(at, load<u64>(at, L_COUNTERS) + n, L_COUNTERS);
 }
 
+/** The sum of a counter over all lanes. */
+export function countTotal(counter: u32): u64 {
+  let total: u64 = 0;
+  for (let n: u32 = 0; n < lanes; n++) {
+    total += atomic.load<u64>(laneBlock(n) + L_COUNTERS + (counter << 3));
+  }
+  return total;
+}
+
 /** The sum of `added` minus `removed` over all lanes; approximate under concurrent updates. */
 export function countNet(added: u32, removed: u32): u64 {
   let net: i64 = 0;

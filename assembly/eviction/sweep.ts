@@ -1,13 +1,17 @@
 /**
  * Active expiry: sweeps the table for expired and cleared items, so that they do not occupy memory
- * until eviction. The host sweeps continuously, one pass every few seconds. When memory is low,
- * lanes also sweep in proportion to their allocations, and faster while they find expired items.
+ * until eviction. The host sweeps one pass every few seconds, unless nothing can have expired. When
+ * memory is low, lanes also sweep in proportion to their allocations, and faster while they find
+ * expired items.
  * With replication the host's sweep leaves expiry tombstones (`itemStatus.ts`); the low-memory
  * sweep does not.
  */
 import {
-  BUCKET_BYTES, H_SWEEP_CURSOR, LINES_PER_BUCKET, policy, segmentBytes, segments, tableAt,
-  tableBuckets,
+  COUNTER_DELETED_ADDED, COUNTER_ITEMS_ADDED, COUNTER_TOMBSTONES_ADDED, countTotal,
+} from "../base/counters";
+import {
+  BUCKET_BYTES, H_CLEAR_VERSION, H_SWEEP_CURSOR, LINES_PER_BUCKET, policy, segmentBytes, segments,
+  tableAt, tableBuckets,
 } from "../base/layout";
 import { POLICY_SIEVE } from "../base/policyKind";
 import { pin, unpin } from "../memory/epoch";
@@ -41,6 +45,8 @@ let sink: u64 = 0;
 /** Blocks this lane is behind, multiplied by the arena's bytes. */
 let debt: u64 = 0;
 let eager: bool = false;
+/** The earliest expiry seen by the last `sweep`, minus 1, so that 0 (never) is the maximum. */
+let earliestExpiry: u64 = 0;
 
 /**
  * Sweeps the next `lines` cache lines of the base table and their chains, at host time `now` (Unix
@@ -48,6 +54,7 @@ let eager: bool = false;
  */
 export function sweep(now: f64, lines: u32): u32 {
   setClock(u64(now));
+  earliestExpiry = u64.MAX_VALUE;
   const blocks = (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
   let removed: u32 = 0;
   for (let done: u32 = 0; done < lines; done += BLOCK_BUCKETS * LINES_PER_BUCKET) {
@@ -111,6 +118,7 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
       const entry = loadEntry(at);
       if (entry == 0 || isTentative(entry)) continue;
       const item = entryItem(entry);
+      if (leaveTombstones) earliestExpiry = min<u64>(earliestExpiry, itemExpiryMs(item) - 1);
       if (!isExpired(item) && !isCleared(item)) {
         if (!leaveTombstones && evictExpiryTombstone(at, entry, item)) removed++;
         continue;
@@ -133,6 +141,21 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
 function evictExpiryTombstone(at: u32, entry: u64, item: u32): bool {
   return policy == POLICY_SIEVE && isExpiryTombstone(item)
     && removeEntry(at, entry, hashOfItem(item), itemVersion(item));
+}
+
+/** The earliest expiry (Unix ms) of the items that the last `sweep` saw, even if it removed them. */
+export function sweptExpiry(): f64 {
+  return earliestExpiry == u64.MAX_VALUE ? Infinity : f64(earliestExpiry + 1);
+}
+
+/**
+ * A number that changes with every clear and after every item stored, which may create work for the
+ * sweep. Expiry tombstones are left out, because the sweep makes them itself.
+ */
+export function changeCount(): u32 {
+  const expiryTombstones = countTotal(COUNTER_TOMBSTONES_ADDED) - countTotal(COUNTER_DELETED_ADDED);
+  const cleared = atomic.load<u64>(H_CLEAR_VERSION);
+  return u32(countTotal(COUNTER_ITEMS_ADDED) - expiryTombstones + cleared + (cleared >> 32));
 }
 
 /** The number of cache lines in the base table: one full pass of `sweep`. */

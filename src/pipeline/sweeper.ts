@@ -2,6 +2,11 @@
  * Active expiry: removes expired items that are never read again. A pass over the whole table takes
  * about ten seconds, in slices short enough not to delay requests. Like Redis's active expire
  * cycle, it runs more often while it finds many expired items.
+ *
+ * After a whole pass during which the store did not change, no item expires before the earliest
+ * expiry that the pass saw. Sweeping pauses until then, or until the store changes. A write is
+ * counted after it is visible and the count is read before each slice, so a write that a pass missed
+ * starts another pass. Writers do nothing for this: the count comes from their statistics.
  */
 
 import type { Clock } from '../base/clock.js';
@@ -14,6 +19,13 @@ const PASS_MS = 10_000;
 const PERIOD_MS = 50;
 /** Delay between slices while many expired items are found. */
 const EAGER_PERIOD_MS = 5;
+/** The longest delay between slices, and the interval of the check for changes during a pause. */
+const IDLE_PERIOD_MS = 1_000;
+/**
+ * A pass can miss an item whose thread died before counting it, or that a lane short of memory
+ * moved the shared cursor past. So a pause ends after this time in any case.
+ */
+const MAX_PAUSE_MS = 600_000;
 /** Time budget of one slice. */
 const SLICE_MS = 1;
 /** Table lines swept between clock reads. */
@@ -27,6 +39,11 @@ export class Sweeper {
   readonly #timers: Timers;
   readonly #onFailure: (error: unknown) => void;
   #timer: Timer | undefined;
+  #changeCount = 0;
+  /** The lines to sweep before the next pause. */
+  #remainingLines = 0;
+  /** The Unix time until which the lines swept since the last change hold no expired item. */
+  #nextExpiryMs = 0;
 
   constructor(lane: StoreLane, clock: Clock, timers: Timers, onFailure: (error: unknown) => void) {
     this.#lane = lane;
@@ -50,24 +67,44 @@ export class Sweeper {
 
   #sweep(): void {
     try {
-      this.#schedule(this.slice() ? EAGER_PERIOD_MS : PERIOD_MS);
+      this.#schedule(this.slice());
     } catch (error) {
       this.#onFailure(error);
     }
   }
 
-  /** Sweeps one slice. Returns true if the next one should follow after the eager period. */
-  slice(): boolean {
-    const lines = Math.ceil((this.#lane.sweepLines() * PERIOD_MS) / PASS_MS);
+  /** Sweeps one slice, unless nothing can have expired. Returns the delay until the next, in ms. */
+  slice(): number {
+    const passLines = this.#lane.sweepLines();
+    const changeCount = this.#lane.changeCount();
+    const isChanged = changeCount !== this.#changeCount;
+    this.#changeCount = changeCount;
+    const nowMs = this.#clock.nowMs();
+    if (isChanged || nowMs >= this.#nextExpiryMs) {
+      this.#remainingLines = passLines;
+      this.#nextExpiryMs = nowMs + MAX_PAUSE_MS;
+    }
+    if (this.#remainingLines <= 0) return IDLE_PERIOD_MS;
+    // Without writes, the same rate is reached with fewer wake-ups and larger slices.
+    const periodMs = isChanged ? PERIOD_MS : IDLE_PERIOD_MS;
+    const { swept, removed } = this.#sweepLines(Math.ceil((passLines * periodMs) / PASS_MS));
+    if (removed * EAGER_LINES > swept) return EAGER_PERIOD_MS;
+    return Math.max(PERIOD_MS, Math.floor((swept * PASS_MS) / passLines));
+  }
+
+  /** Sweeps up to `lines` lines within the time budget. */
+  #sweepLines(lines: number): { readonly swept: number; readonly removed: number } {
     const endMs = this.#clock.monotonicMs() + SLICE_MS;
     let swept = 0;
     let removed = 0;
     while (swept < lines) {
       const step = Math.min(STEP_LINES, lines - swept);
       removed += this.#lane.sweep(this.#clock.nowMs(), step);
+      this.#nextExpiryMs = Math.min(this.#nextExpiryMs, this.#lane.sweptExpiryMs());
       swept += step;
       if (this.#clock.monotonicMs() >= endMs) break;
     }
-    return removed * EAGER_LINES > swept;
+    this.#remainingLines -= swept;
+    return { swept, removed };
   }
 }

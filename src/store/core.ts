@@ -47,6 +47,8 @@ export interface CoreFunctions {
   skipPending(): void;
   sweep(nowMs: number, lines: number): number;
   sweepLines(): number;
+  sweptExpiry(): number;
+  changeCount(): number;
   recoverLane(lane: number, nowMs: number): void;
   collectGauges(): number;
   countersAt(lane: number): number;

@@ -63,6 +63,12 @@ export interface StoreLane {
   /** Number of table lines in one full sweep. */
   sweepLines(): number;
 
+  /** The earliest expiry, in Unix milliseconds, that the last `sweep` saw; Infinity if none. */
+  sweptExpiryMs(): number;
+
+  /** A number that changes when any lane stores an item or clears the store. */
+  changeCount(): number;
+
   /** Releases the resources of a lane whose thread died, so that it can be opened again. */
   recoverLane(lane: number, nowMs: number): void;
 }
@@ -325,6 +331,14 @@ export class Lane implements StoreLane {
   /** Number of table lines in one full sweep. */
   sweepLines(): number {
     return this.#core.sweepLines() >>> 0;
+  }
+
+  sweptExpiryMs(): number {
+    return this.#core.sweptExpiry();
+  }
+
+  changeCount(): number {
+    return this.#core.changeCount();
   }
 
   /** Releases the resources of a lane whose thread died, so that it can be opened again. */

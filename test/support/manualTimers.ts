@@ -12,6 +12,8 @@ export class ManualTimers implements Clock, Timers {
   #nowMs = 1_700_000_000_000;
   #soon: (() => void)[] = [];
   readonly #due = new Set<ScheduledTask>();
+  /** How many timers have fired so far. */
+  fired = 0;
 
   nowMs(): number {
     return this.#nowMs;
@@ -65,6 +67,7 @@ export class ManualTimers implements Clock, Timers {
       // Reuse the entry, because `cancel` finds it by identity.
       next.atMs += next.periodMs;
       if (next.periodMs > 0) this.#due.add(next);
+      this.fired++;
       next.task();
     }
     this.#nowMs = endMs;

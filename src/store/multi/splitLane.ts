@@ -226,6 +226,14 @@ export class SplitLane implements StoreLane {
     return this.arenaLanes.reduce((sum, lane) => sum + lane.sweepLines(), 0);
   }
 
+  sweptExpiryMs(): number {
+    return Math.min(...this.arenaLanes.map((lane) => lane.sweptExpiryMs()));
+  }
+
+  changeCount(): number {
+    return this.arenaLanes.reduce((sum, lane) => sum + lane.changeCount(), 0);
+  }
+
   recoverLane(lane: number, nowMs: number): void {
     for (const part of this.arenaLanes) part.recoverLane(lane, nowMs);
   }
