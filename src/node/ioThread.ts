@@ -62,7 +62,7 @@ export class IoThread {
       onFailure: (error) => this.#onFailure(error),
     });
     this.#listener = factory.forIoThread(this.#thread);
-    new EventLoopDelayMonitor(this.#thread.counters, systemTimers);
+    new EventLoopDelayMonitor(this.#thread.counters, systemClock, systemTimers);
     port.on('message', (message: ToIoThread) => {
       this.#thread.guard(() => this.#receive(message));
     });

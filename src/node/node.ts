@@ -179,7 +179,7 @@ class RunningNode implements Node {
     const onFailure = (error: unknown): void => this.#thread.fail(error);
     this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
     this.#adminService = this.#createAdminService();
-    new EventLoopDelayMonitor(this.#thread.counters, this.#timers);
+    new EventLoopDelayMonitor(this.#thread.counters, this.#clock, this.#timers);
   }
 
   readonly #injectFailure = (): void => {
