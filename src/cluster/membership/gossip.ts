@@ -352,6 +352,7 @@ export class Gossip {
 
   #notifyChange(member: Member, before: MemberState | undefined): void {
     this.#broadcast(member);
+    if (this.#running) this.#prober.start();
     for (const listener of this.#listeners) listener(member, before);
   }
 
@@ -367,17 +368,20 @@ export class Gossip {
     if (notify) this.#appStates.notify(appState);
   }
 
-  /** Schedules gossip rounds until the broadcast queue is empty. */
+  /**
+   * Schedules gossip rounds until the broadcast queue is empty or no member is left to receive it.
+   * A member that appears is itself broadcast, which resumes the rounds.
+   */
   #scheduleGossip(): void {
     if (this.#gossipTimer !== undefined || !this.#running) return;
     this.#gossipTimer = this.#deps.timers.after(GOSSIP_INTERVAL_MS, () => {
       this.#gossipTimer = undefined;
-      this.#gossip();
-      if (this.#broadcasts.size > 0) this.#scheduleGossip();
+      if (this.#gossip() && this.#broadcasts.size > 0) this.#scheduleGossip();
     });
   }
 
-  #gossip(): void {
+  /** Returns false if there was no member to gossip to. */
+  #gossip(): boolean {
     const { clock, random } = this.#deps;
     const nowMs = clock.monotonicMs();
     const targets = this.#memberList.all().filter((member) => {
@@ -389,6 +393,7 @@ export class Gossip {
     for (const member of sample(targets, GOSSIP_FANOUT, random)) {
       this.#packets.send(endpointOfMember(member));
     }
+    return targets.length > 0;
   }
 
   #reap(): void {

@@ -76,14 +76,19 @@ export class Prober {
     this.#seq = deps.random.below(SEQ_LIMIT);
   }
 
-  /** Starts probing at a random offset within the first interval. */
+  /**
+   * Starts probing at a random offset within the first interval, unless it is running. Probing ends
+   * when no other member is present, so call this again whenever a member changes.
+   */
   start(): void {
+    if (this.#timer !== undefined) return;
     this.#schedule(this.#deps.random.fraction() * PROBE_INTERVAL_MS);
   }
 
   /** Stops probing and cancels pending probes. */
   stop(): void {
     this.#timer?.cancel();
+    this.#timer = undefined;
     for (const { timer } of [...this.#probes.values(), ...this.#indirectPings.values()])
       timer.cancel();
     this.#probes.clear();
@@ -99,9 +104,11 @@ export class Prober {
   #tick(): void {
     const { clock, awareness } = this.#deps;
     if (clock.monotonicMs() - this.#dueMs > LATE_MS) this.#discardProbes();
-    this.#schedule(awareness.scaleTimeout(PROBE_INTERVAL_MS));
+    this.#timer = undefined;
     const target = this.#next();
-    if (target !== undefined) this.#probe(target);
+    if (target === undefined) return;
+    this.#schedule(awareness.scaleTimeout(PROBE_INTERVAL_MS));
+    this.#probe(target);
   }
 
   /** This process was paused, so its pending probes say nothing about their targets. */

@@ -17,8 +17,10 @@
  *
  * No state here needs to survive a crash: a restarted node polls, streams and rolls back again.
  */
+
+import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Timers } from '../../base/timers.js';
 import type { RollbackRequest, StreamRequest } from '../repair/operations.js';
 import { ownershipKey } from '../topology/change.js';
 import { inSyncOwners } from '../topology/roles.js';
@@ -121,7 +123,7 @@ export class Failover {
   #generation = 0;
   #retryAtTick = 0;
   #ticks = 0;
-  #timer: Timer | undefined;
+  readonly #timer: ConditionalTimer;
   #stopped = false;
 
   constructor(deps: FailoverDeps) {
@@ -130,6 +132,8 @@ export class Failover {
       const request = decode(body);
       if (request !== undefined) reply(encode(this.#statusFor(from, request)));
     });
+    const hasWork = (): boolean => this.#hasWork();
+    this.#timer = new ConditionalTimer(deps.timers, TICK_MS, hasWork, () => this.#tick());
     let before = deps.view.topology;
     deps.view.onTopology(() => {
       const { topology } = deps.view;
@@ -139,16 +143,17 @@ export class Failover {
         this.#generation++;
       }
       before = topology;
+      this.#timer.resume();
     });
   }
 
   start(): void {
-    this.#timer = this.#deps.timers.every(TICK_MS, () => this.#tick());
+    this.#timer.start();
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#timer?.cancel();
+    this.#timer.stop();
   }
 
   /** Whether a demoted member has exactly the writes of the in-sync owners. */
@@ -169,11 +174,18 @@ export class Failover {
     return { cluster: ownCluster, version: ownVersion, delivered, caughtUpEpoch: caughtUp };
   }
 
+  /** Only a topology change makes this true. */
+  #hasWork(): boolean {
+    const { view } = this.#deps;
+    const hasDemoted = view.topology?.target.members.some(({ demoted }) => demoted) ?? false;
+    return view.hasPrimaries && (!view.isConfirmed || view.isDemoted || hasDemoted);
+  }
+
   #tick(): void {
     const { view, isController } = this.#deps;
     const { topology } = view;
     this.#ticks++;
-    if (topology === undefined || !view.hasPrimaries) return;
+    if (topology === undefined) return;
     if (!view.isConfirmed) this.#confirm(topology);
     if (view.isDemoted) this.#startCatchUp(topology);
     if (this.#ticks % POLL_EVERY_TICKS === 0 && isController()) this.#pollDemoted(topology);

@@ -7,8 +7,9 @@
  * always cover a complete window under the current topology.
  */
 import type { Clock } from '../../base/clock.js';
+import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Timers } from '../../base/timers.js';
 import { entriesOf, type Page, type SendRequest, scanPages } from '../../pipeline/scan.js';
 import { peekRequest } from '../replication/replicaRequests.js';
 import type { ClusterView } from '../topology/view.js';
@@ -38,7 +39,7 @@ const PAGE_PAUSE_MS = 5;
 
 export class RangeReporter {
   readonly #deps: RangeReporterDeps;
-  #timer: Timer | undefined;
+  readonly #timer: ConditionalTimer;
   /** Topology version and monotonic start time of the current window. */
   #version = -1;
   #sinceMs = 0;
@@ -53,15 +54,18 @@ export class RangeReporter {
 
   constructor(deps: RangeReporterDeps) {
     this.#deps = deps;
+    const hasRanges = (): boolean => deps.view.topology?.partitioner === 'range';
+    this.#timer = new ConditionalTimer(deps.timers, TICK_MS, hasRanges, () => this.#tick());
+    deps.view.onTopology(() => this.#timer.resume());
   }
 
   start(): void {
-    this.#timer = this.#deps.timers.every(TICK_MS, () => this.#tick()).unref();
+    this.#timer.start();
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#timer?.cancel();
+    this.#timer.stop();
   }
 
   /** Undefined until a full window has passed under the current topology. */

@@ -15,8 +15,9 @@
  * the polling.
  */
 import type { Clock } from '../../base/clock.js';
+import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Timers } from '../../base/timers.js';
 import type { StreamRequest, StreamResult } from '../repair/operations.js';
 import { ownershipKey } from '../topology/change.js';
 import { hasFullyDemotedPartition } from '../topology/placement.js';
@@ -130,7 +131,7 @@ export class Rebalancer {
   readonly #reports = new Map<string, MigrationReport>();
   /** No stream starts before this monotonic time. */
   #pausedUntilMs = 0;
-  #timer: Timer | undefined;
+  readonly #timer: ConditionalTimer;
   #stopped = false;
   #items = 0;
   #bytes = 0;
@@ -140,17 +141,20 @@ export class Rebalancer {
     this.#limiter = new RateLimiter(deps.bytesPerSecond, deps.clock);
     const { rpc, topic, view } = deps;
     rpc.serve(topic, (_, __, reply) => reply(encodeReport(this.report())));
+    const isMigrating = (): boolean => view.topology?.previous !== undefined;
+    this.#timer = new ConditionalTimer(deps.timers, TICK_MS, isMigrating, () => this.#tick());
+    view.onTopology(() => this.#timer.resume());
     view.onTopology(() => this.#replan());
     this.#replan();
   }
 
   start(): void {
-    this.#timer = this.#deps.timers.every(TICK_MS, () => this.#tick());
+    this.#timer.start();
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#timer?.cancel();
+    this.#timer.stop();
   }
 
   /** Rate limit for incoming data. */

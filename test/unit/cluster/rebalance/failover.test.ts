@@ -125,3 +125,13 @@ test('a node that may have lost writes confirms no role until repaired', () => {
   mayMissWrites = false;
   expect(isConfirmedSoon()).toBe(true);
 });
+
+test('no timer runs while there is no role to take up, until the topology changes', () => {
+  const { timers, rollbacks, view } = start([], (version) => version);
+  view.confirm(1);
+  timers.advance(10_000);
+  expect(timers.fired).toBe(1);
+  view.setTopology(applyChange(view.topology as Topology, demote('a')));
+  timers.advance(100);
+  expect(rollbacks).toHaveLength(1);
+});
