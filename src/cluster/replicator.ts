@@ -5,8 +5,9 @@
  *   feeds ─▶ fan-out ─▶ peer's sender ─▶ link ─▶ peer      responses ─▶ progress
  *                           └ dropped ─▶ hints ─▶ sender, once the peer is connected
  *
- * It runs on the main thread, next to the listener and gossip, so each tick does little work. When
- * idle it polls the feeds 100 times a second.
+ * It runs on the main thread, next to the listener and gossip, so each tick does little work. A
+ * tick pumps the feeds and does the housekeeping; a wake-up only pumps. When idle, the replicator
+ * sets its `SleepFlag`, so that the next write wakes it, and ticks only for the housekeeping.
  */
 
 import { sleep, type Timer } from '../base/timers.js';
@@ -46,11 +47,16 @@ export interface ReplicatorDeps
 const HINT_LIMITS = { bytes: 64 * 1024 * 1024, ageMs: 3 * 3600 * 1000 };
 /**
  * Delay after a tick that replicated writes. It lets frames fill, since a frame costs both sides as
- * much as dozens of writes. A request waiting for acknowledgements cuts it short.
+ * much as dozens of writes. A request waiting for acknowledgements has its writes sent sooner.
  */
 const BUSY_MS = 5;
-/** Delay after a tick that found no writes. */
-const IDLE_MS = 10;
+/** Delay after a tick that found no writes, while other work is in progress. */
+const WAITING_MS = 10;
+/**
+ * Delay while asleep. Ticks drive the heartbeat, so it must be far below `MAX_PAUSE_MS`. It also
+ * bounds the delay of a write whose thread died before it could wake the replicator.
+ */
+const ASLEEP_MS = 500;
 
 export class Replicator {
   readonly #deps: ReplicatorDeps;
@@ -64,6 +70,10 @@ export class Replicator {
   readonly #clockMonitor: ClockMonitor;
   #timer: Timer | undefined;
   #publishing = false;
+  #isAsleep = false;
+  #isPumpScheduled = false;
+  /** The sum of the feed positions at the last tick. */
+  #tickPosition = 0;
   readonly repairs: RepairScheduler;
   /** Drops keys that this node no longer owns. */
   readonly cleanup: Cleanup;
@@ -130,9 +140,13 @@ export class Replicator {
       log,
       requestLocal: sendLocal,
       request: (member, request, callback) => this.repairs.sendToPeer(member.id, request, callback),
-      replicate: ({ id }, request) => this.#peers.get(id)?.sender.putRequest(request),
+      replicate: ({ id }, request) => {
+        this.#peers.get(id)?.sender.putRequest(request);
+        this.#endSleep();
+      },
     });
     this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
+    view.onLiveness(() => this.#endSleep());
     this.#syncWithTopology();
     this.#listenForWakeups();
   }
@@ -180,6 +194,7 @@ export class Replicator {
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
     this.#fanOut.invalidateRoutes();
     this.repairs.setPeers(new Set(members.keys()));
+    this.#endSleep();
   }
 
   /** Feeds stay off until the node first has a peer. */
@@ -232,8 +247,7 @@ export class Replicator {
 
   #tick(): void {
     if (this.#stopped || !this.#publishing) return;
-    const before = this.#position();
-    const more = this.#fanOut.pump();
+    if (!this.#isAsleep || this.#hasUnread()) this.#pump();
     const nowMs = this.#deps.clock.monotonicMs();
     // Treat late writes like lost hints: ask every peer to run a repair.
     if (this.#deps.progress.takeLateWrites())
@@ -244,25 +258,66 @@ export class Replicator {
     this.#hintStore.flush();
     this.repairs.tick(nowMs);
     this.cleanup.tick(nowMs);
-    if (more) {
-      this.#deps.timers.soon(() => this.#tick());
-      return;
+    this.#scheduleNextTick();
+  }
+
+  #scheduleNextTick(): void {
+    const { sleepFlag } = this.#deps.progress;
+    const position = this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
+    const isBusy = position !== this.#tickPosition;
+    this.#tickPosition = position;
+    this.#isAsleep = !isBusy && !this.#isWaiting() && sleepFlag.trySleep(this.#hasUnread);
+    if (this.#isAsleep) this.#schedule(ASLEEP_MS);
+    else {
+      sleepFlag.clear();
+      this.#schedule(isBusy ? BUSY_MS : WAITING_MS);
     }
-    this.#schedule(this.#position() === before ? IDLE_MS : BUSY_MS);
   }
 
-  #position(): number {
-    return this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
+  readonly #hasUnread = (): boolean => this.#feeds.some(({ position, head }) => position !== head);
+
+  /** Whether retries, hints or a rejoin are in progress, all of which advance with the ticks. */
+  #isWaiting(): boolean {
+    if (this.#deps.progress.replicaState.isCatchingUp) return true;
+    for (const [id, { sender }] of this.#peers) {
+      if (sender.connected && (!sender.idle || this.#hints.countFor(id) > 0)) return true;
+    }
+    return false;
   }
 
-  /** Ticks immediately whenever a request starts waiting for acknowledgements. */
+  /** Sends the published writes. A backlog continues after the event loop has handled I/O. */
+  #pump(): void {
+    if (this.#stopped || !this.#publishing) return;
+    this.#deps.progress.batchAcks(() => {
+      if (!this.#fanOut.pump() || this.#isPumpScheduled) return;
+      this.#isPumpScheduled = true;
+      this.#deps.timers.soon(() => {
+        this.#isPumpScheduled = false;
+        this.#pump();
+      });
+    });
+  }
+
+  /** Returns to frequent ticks. */
+  #endSleep(): void {
+    if (!this.#isAsleep) return;
+    this.#isAsleep = false;
+    this.#deps.progress.sleepFlag.clear();
+    this.#schedule(BUSY_MS);
+  }
+
+  /**
+   * Pumps at once when a request waits for acknowledgements or a write ends the sleep. The next wait
+   * begins before the pump, so a wake-up during the pump is not lost.
+   */
   #listenForWakeups(): void {
     const { progress } = this.#deps;
     const { wakeCount } = progress;
     progress.whenWoken(wakeCount, () => {
       if (this.#stopped) return;
       this.#listenForWakeups();
-      this.#tick();
+      this.#pump();
+      this.#endSleep();
     });
   }
 
@@ -275,7 +330,7 @@ export class Replicator {
     while (clock.monotonicMs() < endMs) {
       this.#tick();
       if (!busy()) return;
-      await sleep(timers, IDLE_MS);
+      await sleep(timers, WAITING_MS);
     }
   }
 

@@ -5,6 +5,7 @@ import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
 import type { ClusterView } from '../cluster/topology/view.js';
 import { Durability } from '../pipeline/durability.js';
+import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { Services } from '../pipeline/services.js';
 
@@ -17,6 +18,8 @@ export interface StagesDeps extends PipelineDeps {
 export function buildPipeline(deps: StagesDeps): Pipeline {
   const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
   const pipeline = new Pipeline(deps);
+  if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
+  if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
   const topology = new TopologyService(view);
   pipeline.use(() => new Services(cluster ? [topology, tokenService] : [topology]));
   const acks =

@@ -26,6 +26,7 @@ import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
+import { simulateWakeups } from '../support/simulatedWakeups.js';
 import type { Host, Process } from './host.js';
 import { SimTransport } from './links.js';
 import { createStore } from './store.js';
@@ -111,6 +112,7 @@ export class DataNode implements Process {
     // Peers react to a new run id with repair. Without repair nodes never crash and send none.
     const progress = ReplicationProgress.create(2, hasRepair ? host.runId : undefined, maxSkewMs);
     progress.replicaState.setLostWrites(isRecovering);
+    simulateWakeups(progress, timers);
     this.#progress = progress;
     view.identify(host.id, INSTANCE_ID);
     const counters = SharedState.create(2).counters(0);

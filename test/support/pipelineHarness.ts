@@ -58,8 +58,9 @@ export class PipelineHarness {
     reader: TierLink['reader'] | undefined = undefined,
   ) {
     const memoryBytes = arenas * 64 * MIB;
+    const feedBytes = log && 4 * MIB;
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
-    this.store = Store.create({ memoryBytes, arenas, lanes: 1, maxValueBytes, tier });
+    this.store = Store.create({ memoryBytes, arenas, lanes: 1, maxValueBytes, tier, feedBytes });
     this.lane = this.store.openLane(0);
     this.counters = SharedState.create(1).counters(0);
     const { lane, timers, counters } = this;

@@ -138,6 +138,8 @@ export class PeerState {
         // Either side may have missed writes or lost its data.
         this.#deps.repairs.schedule(id);
         this.#deps.clocks.poll(this.member);
+        // Hints may be waiting for this peer.
+        progress.wakeIfAsleep();
       },
       onDown: () => {
         this.sender.disconnect();
@@ -159,9 +161,11 @@ export class PeerState {
     if (this.#stopped) return;
     const nowMs = this.#deps.clock.monotonicMs();
     this.#lastResponseMs = nowMs;
-    while (responses.next()) {
-      this.sender.onResponse(responses.id, responses.status, nowMs, responses.version());
-    }
+    this.#deps.progress.batchAcks(() => {
+      while (responses.next()) {
+        this.sender.onResponse(responses.id, responses.status, nowMs, responses.version());
+      }
+    });
   }
 
   /** Stores writes that the peer rejected as future timestamps as hints, to retry later. */

@@ -2,8 +2,8 @@
  * Replication progress per peer, in memory shared by all threads. Server threads read it to decide
  * when enough replicas have acknowledged a write.
  *
- *   header  0 change counter i32 | 4 wake counter i32 | 8 row count i32 | 16 run id u64
- *           24 round u64 | 32 skew i32, ms | 36 max skew i32, ms
+ *   header  0 change counter i32 | 4 wake counter i32 | 8 row count i32 | 12 sleep flag i32
+ *           16 run id u64 | 24 round u64 | 32 skew i32, ms | 36 max skew i32, ms
  *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32 | 64 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
@@ -26,11 +26,13 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
+import { SleepFlag } from '../../base/sleepFlag.js';
 import { hasRecoveringFlags, ReplicaState } from './replicaState.js';
 
 const CHANGE_COUNT = 0;
 const WAKE_COUNT = 1;
 const ROWS = 2;
+const SLEEP_FLAG = 3;
 const RUN_ID_AT = 16;
 const ROUND_AT = 24;
 const SKEW = 8;
@@ -64,6 +66,8 @@ const ROWS_MAX = 256;
 export class ReplicationProgress {
   readonly buffer: SharedArrayBuffer;
   readonly replicaState: ReplicaState;
+  /** Set while the replicator does not poll the feeds. */
+  readonly sleepFlag: SleepFlag;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #longs: BigUint64Array<SharedArrayBuffer>;
   readonly #rowWords: number;
@@ -73,6 +77,8 @@ export class ReplicationProgress {
   readonly #rows = new Map<string, number>();
   #rowSequence = 0;
   #clockCheckedMs = 0;
+  #isBatching = false;
+  #hasBatchedChanges = false;
 
   constructor(buffer: SharedArrayBuffer) {
     this.buffer = buffer;
@@ -81,6 +87,7 @@ export class ReplicationProgress {
     this.replicaState = new ReplicaState(this.#words.subarray(REPLICA_STATE, REPLICA_STATE_END));
     this.#changed = new Futex(this.#words, CHANGE_COUNT);
     this.#wake = new Futex(this.#words, WAKE_COUNT);
+    this.sleepFlag = new SleepFlag(this.#words, SLEEP_FLAG);
     this.#rowWords = (this.#words.length - HEADER_BYTES / 4) / ROWS_MAX;
   }
 
@@ -124,15 +131,18 @@ export class ReplicationProgress {
   }
 
   /**
-   * Lets any thread detect a forward clock jump before the main thread does. Otherwise every write
-   * until then would get a future timestamp. `nowMs` is the wall time just read.
+   * Lets any thread detect a clock jump before the main thread does. Otherwise every write until
+   * then would get a wrong timestamp. `nowMs` is the wall time just read.
    */
   detectClockJump(nowMs: number, clock: Clock): void {
     if (nowMs === this.#clockCheckedMs) return;
     this.#clockCheckedMs = nowMs;
     const offsetMs = Atomics.load(this.#words, CLUSTER_TIME_OFFSET);
     const skewMs = (nowMs - clock.monotonicMs() - offsetMs) | 0;
-    if (offsetMs !== 0 && skewMs > this.maxSkewMs && !this.isSkewExceeded) this.setSkew(skewMs);
+    if (offsetMs === 0 || Math.abs(skewMs) <= this.maxSkewMs || this.isSkewExceeded) return;
+    // A pause between the two clock reads looks like a jump back, but not in the opposite order.
+    const monotonicMs = clock.monotonicMs();
+    this.setSkew(skewMs > 0 ? skewMs : Math.min(0, (clock.nowMs() - monotonicMs - offsetMs) | 0));
   }
 
   /** Whether this replica may take part in quorum reads. */
@@ -145,6 +155,7 @@ export class ReplicationProgress {
    */
   markLateWrites(): void {
     Atomics.store(this.#words, LATE_WRITES, 1);
+    this.wakeIfAsleep();
   }
 
   /** Returns and clears the flag set by `markLateWrites`. */
@@ -249,6 +260,11 @@ export class ReplicationProgress {
     this.#wake.notify();
   }
 
+  /** Called after publishing work for the replicator that no request waits for. */
+  wakeIfAsleep(): void {
+    if (this.sleepFlag.take()) this.wakeReplicator();
+  }
+
   /** Read this first, then pass it to `whenWoken`. */
   get wakeCount(): number {
     return this.#wake.value;
@@ -259,10 +275,27 @@ export class ReplicationProgress {
     this.#wake.waitAsync(wakeCount, callback);
   }
 
+  /** Runs `work`, and wakes the waiting threads once for all acknowledgements that it records. */
+  batchAcks(work: () => void): void {
+    const wasBatching = this.#isBatching;
+    this.#isBatching = true;
+    try {
+      work();
+    } finally {
+      this.#isBatching = wasBatching;
+      if (this.#hasBatchedChanges) this.#notifyAck();
+    }
+  }
+
+  #notifyAck(): void {
+    this.#hasBatchedChanges = this.#isBatching;
+    if (!this.#isBatching) this.#changed.notify();
+  }
+
   /** Records that a peer has applied a feed up to `position`. */
   advance(row: number, feedIndex: number, position: number): void {
     Atomics.store(this.#words, this.#at(row) + ROW_HEADER_BYTES / 4 + feedIndex, position | 0);
-    this.#changed.notify();
+    this.#notifyAck();
   }
 
   /** Whether a peer has applied a feed up to `position`. */
@@ -284,7 +317,7 @@ export class ReplicationProgress {
   /** Records that a peer has applied all its writes up to and including `round`. */
   setAckedRound(row: number, round: number): void {
     Atomics.store(this.#longs, this.#longAt(row, ACKED_ROUND_AT), BigInt(round));
-    this.#changed.notify();
+    this.#notifyAck();
   }
 
   /** The last round that a peer has fully applied, apart from dropped writes. */

@@ -1,6 +1,7 @@
 /**
  * Group commit scheduling: the main loop of the write-ahead log thread. The thread blocks on disk
  * I/O during a commit, and sleeps between commits until it is woken or its poll interval ends.
+ * Once all writes are synced and no more arrive, it stops polling, and the next write wakes it.
  *
  * With `fsync=always`, clients wait for each commit, and a commit takes as long for one write as
  * for fifty. The clients released by one commit send their next writes at about the same time, and
@@ -23,7 +24,7 @@ import { decodeManifest, encodeManifest } from '../format/manifest.js';
 import { Locator } from '../tier/locator.js';
 import type { ManifestEdit, Rotation } from './manifestEdit.js';
 import { WalState } from './walState.js';
-import { type WalEvent, WalWriter } from './writeAheadLog.js';
+import { SYNC_PERIOD_MS, type WalEvent, WalWriter } from './writeAheadLog.js';
 
 /** The `workerData` of the log thread. */
 export interface WalThreadOptions {
@@ -70,6 +71,8 @@ export interface WalThreadDeps {
 const BUSY_POLL_MS = 10;
 /** Maximum poll interval, which bounds the delay of a write that does not wake the thread. */
 const IDLE_POLL_MS = 100;
+/** Interval of the disk space check while the thread sleeps until the next write. */
+const ASLEEP_MS = 1_000;
 /** Retry interval while the disk is full. */
 const DISK_FULL_RETRY_MS = 100;
 /** Retry interval while a preempted thread has a visible but unpublished write. */
@@ -109,6 +112,8 @@ class GroupCommitLoop {
   /** Whether the last commit had more than one record. */
   #wasBatched = false;
   #commitStartMs = 0;
+  /** When the last commit that had records ended. */
+  #lastWriteMs = 0;
   #batchPollMs = BATCH_POLL_MS;
 
   constructor(options: WalThreadOptions, deps: WalThreadDeps) {
@@ -154,6 +159,7 @@ class GroupCommitLoop {
       const sleepMs = this.#commit();
       if (this.#wasBatched && this.#waitForInterval()) continue;
       this.#walState.waitForWork(work, sleepMs);
+      this.#walState.sleepFlag.clear();
       if (this.#syncAlways) this.#waitForBatch(this.#commitDelayMs());
     }
   }
@@ -188,13 +194,20 @@ class GroupCommitLoop {
     this.#wasBatched = false;
     if (batchBytes > 0) {
       this.#usualBatchBytes = Math.max(batchBytes, this.#usualBatchBytes * BATCH_SIZE_DECAY);
-      this.#syncMs = clock.monotonicMs() - this.#commitStartMs;
+      this.#lastWriteMs = clock.monotonicMs();
+      this.#syncMs = this.#lastWriteMs - this.#commitStartMs;
     }
     if (this.#writer.failed || this.#writer.full) return DISK_FULL_RETRY_MS;
     if (this.#writer.hasUnpublishedWrites) return UNPUBLISHED_RETRY_MS;
     this.#wasBatched = this.#syncAlways && this.#walState.counter('records') - before > 1;
     this.#sleepMs = batchBytes > 0 ? BUSY_POLL_MS : Math.min(IDLE_POLL_MS, this.#sleepMs * 2);
-    return this.#sleepMs;
+    return this.#trySleep() ? ASLEEP_MS : this.#sleepMs;
+  }
+
+  /** A commit that began a whole sync period after the last write has left nothing to sync. */
+  #trySleep(): boolean {
+    if (this.#commitStartMs - this.#lastWriteMs < SYNC_PERIOD_MS) return false;
+    return this.#walState.sleepFlag.trySleep(() => this.#pendingBytes() > 0);
   }
 
   /** Sleeps until the next commit may start. Returns whether any writes are pending. */

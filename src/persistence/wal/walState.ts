@@ -1,7 +1,8 @@
 /**
  * Shared-memory state between the write-ahead log thread and the threads that serve requests.
  *
- *    0 work | 4 started | 8 durable | 12 status | 16 progress, i32 each | 64 counters, f64 each
+ *    0 work | 4 started | 8 durable | 12 status | 16 progress | 20 sleep flag, i32 each
+ *   64 counters, f64 each
  *
  * Each group commit drains all feeds, writes and syncs. `started` is the sequence number of the
  * latest commit to begin, and `durable` that of the latest one fully on disk. Any write that a
@@ -12,6 +13,7 @@
  * `durable` or `status` does: a waiter reads it, checks those two, and then waits for it to change.
  */
 import { Futex } from '../../base/futex.js';
+import { SleepFlag } from '../../base/sleepFlag.js';
 import { STATUS } from '../../protocol/status.js';
 
 export const RUNNING = 0;
@@ -41,6 +43,7 @@ const STARTED = 1;
 const DURABLE = 2;
 const STATUS_WORD = 3;
 const PROGRESS = 4;
+const SLEEP_FLAG = 5;
 const HEADER_BYTES = 64;
 
 /** Counters and gauges, in their order in shared memory. */
@@ -70,6 +73,8 @@ const COUNTER_INDEX = Object.fromEntries(
 /** Each thread constructs its own view over the shared buffer. */
 export class WalState {
   readonly buffer: SharedArrayBuffer;
+  /** Set while the log thread does not poll the feeds. */
+  readonly sleepFlag: SleepFlag;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #counters: Float64Array<SharedArrayBuffer>;
   readonly #work: Futex;
@@ -81,6 +86,7 @@ export class WalState {
     this.#counters = new Float64Array(buffer, HEADER_BYTES, WAL_COUNTERS.length);
     this.#work = new Futex(this.#words, WORK);
     this.#progress = new Futex(this.#words, PROGRESS);
+    this.sleepFlag = new SleepFlag(this.#words, SLEEP_FLAG);
   }
 
   /** Allocates new state with status `RUNNING`. */
@@ -110,6 +116,11 @@ export class WalState {
   /** Wakes the log thread. */
   wake(): void {
     this.#work.notify();
+  }
+
+  /** Called after publishing writes that no request waits for. */
+  wakeIfAsleep(): void {
+    if (this.sleepFlag.take()) this.wake();
   }
 
   /** The token for `onProgress`. Read it before checking `isDurable` and `status`. */

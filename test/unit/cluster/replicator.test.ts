@@ -1,6 +1,8 @@
 /** Replication while peers restart, disconnect or reject writes. */
 
-import { describe, expect, test } from 'vitest';
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { applyClockChecks } from '../../../src/cluster/coordinator/clockChecks.js';
 import {
@@ -15,6 +17,7 @@ import { ClusterView } from '../../../src/cluster/topology/view.js';
 import { Forwarder } from '../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
+import { FeedWaker } from '../../../src/pipeline/feedWaker.js';
 import type { Session } from '../../../src/pipeline/session.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../src/protocol/response.js';
@@ -24,6 +27,7 @@ import { PEER } from '../../../src/security/principal.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { RecordingSession } from '../../support/pipelineHarness.js';
 import { MIB, Rig } from '../../support/rig.js';
+import { simulateWakeups } from '../../support/simulatedWakeups.js';
 import { firstTopology, member } from './support/clusters.js';
 
 const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
@@ -47,10 +51,13 @@ function responsesOf(frame: Uint8Array, timers: ManualTimers, behindMs: number):
 }
 
 /** Node a with a live link to peer b, which responds only if `behindMs` is given. */
-function open(behindMs?: number) {
+function open(behindMs?: number, wakeups: 'simulated' | 'real' = 'simulated') {
   const timers = new ManualTimers();
-  const rig = new Rig({ feedBytes: MIB });
-  const progress = ReplicationProgress.create(1, undefined, MAX_SKEW_MS);
+  const rig = new Rig({ feedBytes: MIB, lanes: 2 });
+  const progress = ReplicationProgress.create(2, undefined, MAX_SKEW_MS);
+  if (wakeups === 'simulated') simulateWakeups(progress, timers);
+  const waker = new FeedWaker(rig.lane, () => progress.wakeIfAsleep());
+  const sent: Uint8Array[] = [];
   const view = new ClusterView();
   view.identify('a');
   let drop = (): void => {};
@@ -63,6 +70,7 @@ function open(behindMs?: number) {
         deps.onDown();
       };
       deps.onUp((frame) => {
+        sent.push(frame);
         if (behindMs === undefined) return;
         const reader = new ResponseReader();
         for (const response of responsesOf(frame, timers, behindMs)) {
@@ -100,9 +108,11 @@ function open(behindMs?: number) {
   const write = (key: string, spanMs: number): void => {
     rig.nowMs = timers.nowMs();
     rig.set(key, 'v');
+    waker.executed();
+    timers.runUntilIdle();
     timers.advance(spanMs);
   };
-  return { timers, view, replicator, progress, expected, write, drop: () => drop() };
+  return { timers, view, replicator, progress, expected, write, rig, sent, drop: () => drop() };
 }
 
 test('expects the new instance id of a peer that was readmitted', () => {
@@ -187,5 +197,89 @@ describe('while a peer keeps rejecting the newest writes as future timestamps', 
     expect(polls).toBeGreaterThan(2);
     expect(polls).toBeLessThan(60);
     replicator.stop();
+  });
+});
+
+describe('an idle replicator', () => {
+  /** A node that has caught up with its peer and has had nothing to do for a second. */
+  function openIdle(wakeups?: 'real') {
+    const node = open(0, wakeups);
+    onTestFinished(() => node.replicator.stop());
+    node.view.setTopology(firstTopology([member('a'), member('b'), member('c')]));
+    node.progress.replicaState.setCatchingUp(false);
+    node.timers.advance(1_000);
+    return node;
+  }
+
+  test('ticks twice a second, without taking that for a process pause', () => {
+    const { timers, replicator, progress } = openIdle();
+    const housekeeping = vi.spyOn(replicator.repairs, 'tick');
+    timers.advance(10_000);
+    expect(housekeeping).toHaveBeenCalledTimes(20);
+    expect(progress.replicaState.isCatchingUp).toBe(false);
+  });
+
+  test('sends a write within 10 ms, however long ago the previous one was', () => {
+    const { timers, write, sent } = openIdle();
+    for (let gapMs = 0; gapMs < 40; gapMs++) {
+      sent.length = 0;
+      write('key', 10);
+      expect(sent, `after ${gapMs} ms`).toHaveLength(2);
+      timers.advance(gapMs);
+    }
+  });
+
+  test('is woken once by a stream of writes, which it batches', () => {
+    const { progress, write, sent } = openIdle();
+    const { wakeCount } = progress;
+    for (let n = 0; n < 100; n++) write(`key ${n}`, 1);
+    expect(progress.wakeCount - wakeCount).toBe(1);
+    expect(sent).toHaveLength(2 * (1 + 100 / 5));
+  });
+
+  test('does not sleep on a write that was published during its last tick', () => {
+    const { timers, replicator, rig, write, sent } = openIdle();
+    write('first', 5);
+    sent.length = 0;
+    // This runs after the pump and before the sleep flag is set, so the writer wakes nobody.
+    vi.spyOn(replicator.cleanup, 'tick').mockImplementationOnce(() => void rig.set('late', 'v'));
+    timers.advance(5 + 10);
+    expect(sent).toHaveLength(2);
+  });
+
+  test('only pumps when a pending write wakes it, and notifies waiting threads once', () => {
+    const { timers, replicator, progress, rig, sent } = openIdle();
+    const housekeeping = vi.spyOn(replicator.repairs, 'tick');
+    const { changeCount } = progress;
+    rig.set('key', 'v');
+    progress.wakeReplicator();
+    timers.runUntilIdle();
+    expect(sent).toHaveLength(2);
+    expect(progress.changeCount - changeCount).toBe(1);
+    expect(housekeeping).not.toHaveBeenCalled();
+  });
+
+  test('notices a short time in a minority', () => {
+    const { timers, view, progress } = openIdle();
+    view.setDown(['b', 'c']);
+    timers.advance(10);
+    expect(progress.replicaState.isCatchingUp).toBe(true);
+  });
+
+  test('is woken by writes on another thread that race with its falling asleep', async () => {
+    const { timers, progress, rig, sent } = openIdle('real');
+    const workerData = { store: rig.store.handle, progress: progress.buffer, lane: 1 };
+    const worker = new Worker(new URL('./support/writerThread.mjs', import.meta.url), {
+      workerData,
+    });
+    onTestFinished(async () => void (await worker.terminate()));
+    for (let n = 1; n <= 100; n++) {
+      const written = once(worker, 'message');
+      worker.postMessage(timers.nowMs());
+      // Long enough to fall asleep. Time then stands still, so only a wake-up can send the write.
+      timers.advance(20);
+      await written;
+      await vi.waitUntil(() => sent.length === 2 * n, { interval: 1, timeout: 30_000 });
+    }
   });
 });

@@ -203,3 +203,16 @@ test('no response is held under everysec', () => {
   send(session, set(0, 'k', 'v'));
   expect(seen(session)).toEqual([[0, 0]]);
 });
+
+test('the first write wakes a sleeping log thread; reads and further writes do not', () => {
+  const { harness, walState, send } = open('everysec');
+  harness.store.publish(true);
+  const session = harness.session();
+  walState.sleepFlag.trySleep(() => false);
+  send(session, get(0, 'k'));
+  expect(walState.work).toBe(0);
+  send(session, set(1, 'k', 'v'));
+  expect(walState.work).toBe(1);
+  send(session, set(2, 'k', 'v'));
+  expect(walState.work).toBe(1);
+});

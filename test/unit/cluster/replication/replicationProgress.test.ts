@@ -44,3 +44,22 @@ describe('ReplicationProgress', () => {
     expect(theirs.isConnected(row)).toBe(true);
   });
 });
+
+describe('detectClockJump', () => {
+  /** The skew recorded by a thread that read `nowMs`, if the clocks then show the other two. */
+  function skewAfter(nowMs: number, laterNowMs: number, monotonicMs: number): number {
+    const progress = ReplicationProgress.create(1, undefined, 500);
+    progress.setClusterTime(100_001, 0);
+    progress.detectClockJump(nowMs, { nowMs: () => laterNowMs, monotonicMs: () => monotonicMs });
+    return progress.skewMs;
+  }
+
+  test('detects a jump in either direction', () => {
+    expect(skewAfter(105_001, 105_001, 0)).toBe(5_000);
+    expect(skewAfter(95_001, 95_001, 0)).toBe(-5_000);
+  });
+
+  test('does not take a pause between its clock reads for a jump', () => {
+    expect(skewAfter(100_001, 105_001, 5_000)).toBe(0);
+  });
+});

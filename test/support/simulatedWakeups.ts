@@ -1,0 +1,19 @@
+import type { Timers } from '../../src/base/timers.js';
+import type { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
+
+/**
+ * Delivers the replicator's wake-ups through `timers`. The real ones come from `Atomics.waitAsync`,
+ * which never completes while virtual time runs.
+ */
+export function simulateWakeups(progress: ReplicationProgress, timers: Timers): void {
+  const waiters: (() => void)[] = [];
+  const notify = progress.wakeReplicator.bind(progress);
+  progress.wakeReplicator = () => {
+    notify();
+    for (const waiter of waiters.splice(0)) timers.soon(waiter);
+  };
+  progress.whenWoken = (wakeCount, callback) => {
+    if (wakeCount === progress.wakeCount) waiters.push(callback);
+    else timers.soon(callback);
+  };
+}
