@@ -18,7 +18,7 @@ import { ANOMALIES, checkHistory } from './history.js';
 import type { Host } from './host.js';
 import { addressOf } from './memberNode.js';
 import { QuorumWorkload, type RecordedOperation } from './quorumWorkload.js';
-import type { Report } from './report.js';
+import { ACKED_MIN, type Report } from './report.js';
 import { TcpNetwork } from './tcpLinks.js';
 import { World } from './world.js';
 
@@ -85,6 +85,10 @@ class CombinedScenario {
       this.#nodes.set(host, node);
       return node;
     });
+  }
+
+  get #acked(): number {
+    return this.#workload.history.filter(({ outcome }) => outcome === 'ok').length;
   }
 
   #count(fault: string): void {
@@ -212,7 +216,9 @@ class CombinedScenario {
       this.#runRound(round === joinRound);
       this.#settle();
     }
-    world.run(CALM_MS);
+    // Short rounds leave too few requests; `#checkProgress` covers the time of the faults.
+    const missing = Math.max(0, ACKED_MIN - this.#acked);
+    world.run(CALM_MS + missing * STEP_MS);
     this.#isWorking = false;
     world.run(QUIET_MS);
     this.#settle();
@@ -222,18 +228,17 @@ class CombinedScenario {
     this.#checkHistory();
     this.#checkProgress();
     for (const host of world.hosts.values()) host.crash(false);
-    const { history } = this.#workload;
     const report = {
       seed: this.#seed,
       nodes: world.hosts.size,
-      acked: history.filter(({ outcome }) => outcome === 'ok').length,
+      acked: this.#acked,
       faultsFired: this.#faults,
       simulatedMs: world.nowMs,
       events: world.scheduler.count,
       hash: world.trace.hash,
       violations: [...this.#violations],
     };
-    return { report, history };
+    return { report, history: this.#workload.history };
   }
 }
 

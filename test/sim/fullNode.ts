@@ -19,6 +19,7 @@ import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { ServerThread } from '../../src/server/serverThread.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
+import { simulateWakeups } from '../support/simulatedWakeups.js';
 import { CallbackSession, type KeyState, peekKey, SILENT_LOG } from './dataNode.js';
 import type { Host, Process } from './host.js';
 import { createMemberNode } from './memberNode.js';
@@ -78,6 +79,7 @@ export class FullNode implements Process {
     const { lanes, arenas } = store;
     const clusterState = createClusterState(config, { runId, lanes, arenas });
     this.#clusterState = clusterState ?? fail(new Error('gossip is disabled'));
+    simulateWakeups(this.#clusterState.progress, timers);
     const makeLink: LinkFactory = (linkDeps) => network.link(host, linkDeps);
     const shared = { store, clock, timers, random, makeLink };
     this.#observer = store.openLane(1);
