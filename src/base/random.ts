@@ -20,11 +20,16 @@ function secureBytes(length: number): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
+/** A call of `getRandomValues` costs about the same for one word as for these. */
+const wordPool = new Uint32Array(256);
+let unusedWords = 0;
+
 function secureWord(): number {
-  return globalThis.crypto.getRandomValues(new Uint32Array(1))[0] ?? 0;
+  if (unusedWords === 0) unusedWords = globalThis.crypto.getRandomValues(wordPool).length;
+  return wordPool[--unusedWords] ?? 0;
 }
 
-/** Cryptographically secure: suitable for keys and tokens, but slow in tight loops. */
+/** Cryptographically secure: suitable for keys and tokens, but slower than `seededRandom`. */
 export const systemRandom: Random = {
   fraction: () => secureWord() / TWO_32,
   below: (limit) => Math.floor((secureWord() / TWO_32) * limit),

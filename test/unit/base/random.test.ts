@@ -39,3 +39,9 @@ describe('seededRandom', () => {
     expect(Math.max(...counts)).toBeLessThan(10_400);
   });
 });
+
+it('systemRandom draws fresh words across many refills of its pool', () => {
+  const words = new Set(Array.from({ length: 2000 }, () => systemRandom.below(2 ** 32)));
+  // Even one repeat among 2000 words has a probability of only 1 in 2000.
+  expect(words.size).toBeGreaterThan(1990);
+});
