@@ -29,7 +29,7 @@ const SCENARIOS: readonly Scenario[] = [
   { name: '1 node, keys and data directory', nodes: 1, hasData: true },
 ];
 /** Outlasts what follows a start: the cleanup pass after a minute, and V8 shrinking its heaps. */
-const SETTLE_MS = 90_000;
+const SETTLE_MS = 130_000;
 const BATCH_KEYS = 1000;
 const VALUE = new Uint8Array(100);
 const TTL_MS = 3_600_000;
