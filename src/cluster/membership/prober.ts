@@ -22,6 +22,11 @@ import { LATE_MS } from './suspicion.js';
 
 /** Interval between probes. */
 export const PROBE_INTERVAL_MS = 250;
+/**
+ * Probes are the largest cost of an idle node. With so few other members, half the rate still
+ * reaches each of them once a second, as the full rate does in a cluster of five.
+ */
+const FEW_MEMBERS = 2;
 /** Timeout of the first, direct ping. */
 export const DIRECT_TIMEOUT_MS = 200;
 /** Timeout of the whole probe. */
@@ -102,12 +107,13 @@ export class Prober {
   }
 
   #tick(): void {
-    const { clock, awareness } = this.#deps;
+    const { clock, awareness, memberList } = this.#deps;
     if (clock.monotonicMs() - this.#dueMs > LATE_MS) this.#discardProbes();
     this.#timer = undefined;
     const target = this.#next();
     if (target === undefined) return;
-    this.#schedule(awareness.scaleTimeout(PROBE_INTERVAL_MS));
+    const factor = memberList.others().length <= FEW_MEMBERS ? 2 : 1;
+    this.#schedule(awareness.scaleTimeout(factor * PROBE_INTERVAL_MS));
     this.#probe(target);
   }
 
