@@ -143,7 +143,7 @@ function evictExpiryTombstone(at: u32, entry: u64, item: u32): bool {
     && removeEntry(at, entry, hashOfItem(item), itemVersion(item));
 }
 
-/** The earliest expiry (Unix ms) of the items that the last `sweep` saw, even if it removed them. */
+/** The earliest expiry (Unix ms) of the items that the last `sweep` saw, removed or not. */
 export function sweptExpiry(): f64 {
   return earliestExpiry == u64.MAX_VALUE ? Infinity : f64(earliestExpiry + 1);
 }

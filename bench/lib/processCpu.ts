@@ -20,14 +20,14 @@ export function cpuSecondsOf(pid: number): number {
   return cpuSecondsIn(readFileSync(`/proc/${pid}/stat`, 'utf8'));
 }
 
-/** What one thread has used so far. */
+/** The totals of one thread. */
 export interface ThreadUsage {
   readonly cpuSeconds: number;
   /** Voluntary context switches: each is a sleep, and so a wake-up. */
   readonly wakeups: number;
 }
 
-/** The usage of each thread of `pid`, by thread id. Unlike `cpuSecondsOf`, exact to a nanosecond. */
+/** The usage of each thread of `pid`, by thread id. More precise than `cpuSecondsOf`. */
 export function threadUsageOf(pid: number): Map<string, ThreadUsage> {
   const usage = new Map<string, ThreadUsage>();
   for (const id of readdirSync(`/proc/${pid}/task`)) {

@@ -6,7 +6,7 @@
  *
  * All four accesses are sequentially consistent, so at least one side sees the other's store, as in
  * Dekker's algorithm: the consumer finds the work and stays awake, or the producer finds the flag.
- * The wake-up itself goes through a `Futex`, whose value the consumer reads before it sets the flag.
+ * The wake-up itself goes through a `Futex`, whose value the consumer reads beforehand.
  */
 export class SleepFlag {
   readonly #words: Int32Array<SharedArrayBuffer>;

@@ -140,14 +140,11 @@ export class Replicator {
       log,
       requestLocal: sendLocal,
       request: (member, request, callback) => this.repairs.sendToPeer(member.id, request, callback),
-      replicate: ({ id }, request) => {
-        this.#peers.get(id)?.sender.putRequest(request);
-        this.#endSleep();
-      },
+      replicate: ({ id }, request) => this.#replicate(id, request),
     });
     this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
-    view.onLiveness(() => this.#endSleep());
     this.#syncWithTopology();
+    view.onLiveness(() => this.#endSleep());
     this.#listenForWakeups();
   }
 
@@ -298,6 +295,12 @@ export class Replicator {
     });
   }
 
+  /** Queues a write that is in no feed. */
+  #replicate(id: string, request: Uint8Array): void {
+    this.#peers.get(id)?.sender.putRequest(request);
+    this.#endSleep();
+  }
+
   /** Returns to frequent ticks. */
   #endSleep(): void {
     if (!this.#isAsleep) return;
@@ -307,8 +310,8 @@ export class Replicator {
   }
 
   /**
-   * Pumps at once when a request waits for acknowledgements or a write ends the sleep. The next wait
-   * begins before the pump, so a wake-up during the pump is not lost.
+   * Pumps at once when a request waits for acknowledgements or a write ends the sleep. The next
+   * wait begins before the pump, so a wake-up during the pump is not lost.
    */
   #listenForWakeups(): void {
     const { progress } = this.#deps;

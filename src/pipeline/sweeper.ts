@@ -5,8 +5,8 @@
  *
  * After a whole pass during which the store did not change, no item expires before the earliest
  * expiry that the pass saw. Sweeping pauses until then, or until the store changes. A write is
- * counted after it is visible and the count is read before each slice, so a write that a pass missed
- * starts another pass. Writers do nothing for this: the count comes from their statistics.
+ * counted after it is visible and the count is read before each slice, so a write that a pass
+ * missed starts another pass. Writers do nothing for this: the count comes from their statistics.
  */
 
 import type { Clock } from '../base/clock.js';

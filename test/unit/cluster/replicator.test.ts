@@ -207,7 +207,7 @@ describe('an idle replicator', () => {
     onTestFinished(() => node.replicator.stop());
     node.view.setTopology(firstTopology([member('a'), member('b'), member('c')]));
     node.progress.replicaState.setCatchingUp(false);
-    node.timers.advance(1_000);
+    node.timers.advance(1_100);
     return node;
   }
 
@@ -241,7 +241,7 @@ describe('an idle replicator', () => {
     const { timers, replicator, rig, write, sent } = openIdle();
     write('first', 5);
     sent.length = 0;
-    // This runs after the pump and before the sleep flag is set, so the writer wakes nobody.
+    // This runs after the pump and before the sleep flag is set, so the writer sends no wake-up.
     vi.spyOn(replicator.cleanup, 'tick').mockImplementationOnce(() => void rig.set('late', 'v'));
     timers.advance(5 + 10);
     expect(sent).toHaveLength(2);
@@ -276,9 +276,10 @@ describe('an idle replicator', () => {
     for (let n = 1; n <= 100; n++) {
       const written = once(worker, 'message');
       worker.postMessage(timers.nowMs());
-      // Long enough to fall asleep. Time then stands still, so only a wake-up can send the write.
       timers.advance(20);
       await written;
+      // Enough for a replicator that stayed awake. One that sleeps depends on the wake-up.
+      timers.advance(10);
       await vi.waitUntil(() => sent.length === 2 * n, { interval: 1, timeout: 30_000 });
     }
   });

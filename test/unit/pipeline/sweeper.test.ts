@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Clock } from '../../../src/base/clock.js';
 import { Sweeper } from '../../../src/pipeline/sweeper.js';
+import type { Request } from '../../../src/protocol/request.js';
 import { FLAG_TTL, OP_CLEAR, OP_SET, OP_TOUCH } from '../../../src/protocol/wire.js';
 import { frameOf } from '../../e2e/support/rawSocket.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
@@ -88,7 +89,7 @@ describe.each([1, 2])('Sweeper of an idle store with %i arenas', (arenas) => {
     const harness = filled(TTL_MS, arenas, 100);
     sweeperOf(harness).start();
     harness.timers.advance(RECLAIM_MS);
-    const send = (request: Parameters<typeof frameOf>[0]): void => {
+    const send = (request: Request): void => {
       harness.pipeline.submit(harness.session(), frameOf(request));
       harness.timers.runUntilIdle();
     };

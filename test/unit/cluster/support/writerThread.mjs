@@ -1,6 +1,6 @@
 /** Worker thread that writes a key at the time in each message, as an I/O thread would. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { ReplicationProgress } from '../../../../dist/src/cluster/replication/replicationProgress.js';
+import * as shared from '../../../../dist/src/cluster/replication/replicationProgress.js';
 import { FeedWaker } from '../../../../dist/src/pipeline/feedWaker.js';
 import { requestFrame } from '../../../../dist/src/protocol/request.js';
 import { OP_SET } from '../../../../dist/src/protocol/wire.js';
@@ -8,7 +8,7 @@ import { CLIENT } from '../../../../dist/src/security/principal.js';
 import { Store } from '../../../../dist/src/store/store.js';
 
 const lane = Store.attach(workerData.store).openLane(workerData.lane);
-const progress = new ReplicationProgress(workerData.progress);
+const progress = new shared.ReplicationProgress(workerData.progress);
 const waker = new FeedWaker(lane, () => progress.wakeIfAsleep());
 const frame = requestFrame({ id: 0, opcode: OP_SET, key: 'key', value: 'v' });
 
