@@ -22,6 +22,11 @@ import { LATE_MS } from './suspicion.js';
 
 /** Interval between probes. */
 export const PROBE_INTERVAL_MS = 250;
+/**
+ * Probes are the largest cost of an idle node. With so few other members, half the rate still
+ * reaches each of them once a second, as the full rate does in a cluster of five.
+ */
+const FEW_MEMBERS = 2;
 /** Timeout of the first, direct ping. */
 export const DIRECT_TIMEOUT_MS = 200;
 /** Timeout of the whole probe. */
@@ -76,14 +81,19 @@ export class Prober {
     this.#seq = deps.random.below(SEQ_LIMIT);
   }
 
-  /** Starts probing at a random offset within the first interval. */
+  /**
+   * Starts probing at a random offset within the first interval, unless it is running. Probing ends
+   * when no other member is present, so call this again whenever a member changes.
+   */
   start(): void {
+    if (this.#timer !== undefined) return;
     this.#schedule(this.#deps.random.fraction() * PROBE_INTERVAL_MS);
   }
 
   /** Stops probing and cancels pending probes. */
   stop(): void {
     this.#timer?.cancel();
+    this.#timer = undefined;
     for (const { timer } of [...this.#probes.values(), ...this.#indirectPings.values()])
       timer.cancel();
     this.#probes.clear();
@@ -97,11 +107,14 @@ export class Prober {
   }
 
   #tick(): void {
-    const { clock, awareness } = this.#deps;
+    const { clock, awareness, memberList } = this.#deps;
     if (clock.monotonicMs() - this.#dueMs > LATE_MS) this.#discardProbes();
-    this.#schedule(awareness.scaleTimeout(PROBE_INTERVAL_MS));
+    this.#timer = undefined;
     const target = this.#next();
-    if (target !== undefined) this.#probe(target);
+    if (target === undefined) return;
+    const factor = memberList.others().length <= FEW_MEMBERS ? 2 : 1;
+    this.#schedule(awareness.scaleTimeout(factor * PROBE_INTERVAL_MS));
+    this.#probe(target);
   }
 
   /** This process was paused, so its pending probes say nothing about their targets. */
