@@ -6,6 +6,7 @@
  *   POST   /cache/cluster/nodes        add a node, set its weight, or replace it with a standby
  *   DELETE /cache/cluster/nodes/{id}   decommission a live node, or remove one that is down
  *   POST   /cache/cluster/rebalance    restore the configured weights, or set rate and threshold
+ *   POST   /cache/cluster/recover      continue with a surviving minority
  *   GET    /cache/partitioning         partition ownership
  *   POST   /cache/partitioning         split a range
  *   GET    /cache/replication          replication settings, lag and repair
@@ -18,11 +19,13 @@ import type { Timers } from '../base/timers.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { splitAddress } from '../cluster/discovery/discovery.js';
 import { isPresent } from '../cluster/membership/member.js';
+import { recoveredTopology } from '../cluster/metadata/forcedRecovery.js';
 import { PendingProposals, type ProposalOutcome } from '../cluster/metadata/pendingProposals.js';
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
 import { parseSettingsUpdate, RebalanceSettings } from '../cluster/rebalance/rebalanceSettings.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
-import type { Change } from '../cluster/topology/change.js';
+import { DISCOVERY_MS } from '../cluster/repair/rejoin/recoveryGate.js';
+import { type Change, ChangeError } from '../cluster/topology/change.js';
 import {
   MAX_SPLIT_BYTES,
   MAX_WEIGHT,
@@ -80,9 +83,11 @@ export class ClusterAdmin {
   readonly #deps: AdminDeps;
   readonly #proposals: PendingProposals;
   readonly #settings: RebalanceSettings;
+  readonly #startMs: number;
 
   constructor(deps: AdminDeps) {
     this.#deps = deps;
+    this.#startMs = deps.clock.monotonicMs();
     const { node, timers } = deps;
     const propose = (change: Change): void => node.metadata.propose(change);
     this.#settings = new RebalanceSettings(node, deps.thresholdPercent);
@@ -90,6 +95,7 @@ export class ClusterAdmin {
     node.rpc.serve('figures', () => ({
       ...deps.stats(),
       cluster: node.view.topology?.cluster ?? '',
+      topologyVersion: node.view.topology?.version ?? 0,
     }));
   }
 
@@ -98,6 +104,7 @@ export class ClusterAdmin {
     if (method === 'POST') {
       if (resource === 'rebalance') return this.#rebalance(body);
       if (resource === 'partitioning') return this.#split(body);
+      if (resource === 'recover') return this.#recover(body);
       return this.#changeNode((body ?? {}) as NodeChangeBody);
     }
     if (resource === 'nodes') return jsonResponse(200, nodesDocument(this.#deps.node));
@@ -136,6 +143,8 @@ export class ClusterAdmin {
       members: members.map((member) => ({ ...member, stateAgeMs: nowMs - member.sinceMs })),
       topology: view.topology,
       placement: view.placement,
+      previousPlacement: view.previousPlacement,
+      unresponsive: others.map(({ id }) => id).filter((id) => !found.has(id)),
       stats: found,
       migrated: migratedFraction(node.rebalancer.clusterProgress()),
       ranges: reports && node.splitter.documentOf(reports),
@@ -212,6 +221,35 @@ export class ClusterAdmin {
     if (id === view.self) return decommission.start() ?? '';
     const { refusal } = ((await rpc.call(id, 'leave', null)) ?? {}) as { refusal?: unknown };
     return typeof refusal === 'string' ? refusal : undefined;
+  }
+
+  /** Removes the lost majority without its votes. */
+  async #recover(body: unknown): Promise<AdminResponse> {
+    const { lost: confirmed = [] } = (body ?? {}) as { lost?: unknown };
+    if (!Array.isArray(confirmed) || confirmed.some((id) => typeof id !== 'string'))
+      return errorResponse(400, 'BAD_REQUEST', 'expected {"lost": ["<node name>", …]}');
+    const { node, clock } = this.#deps;
+    const { view, metadata, rpc } = node;
+    const { self } = view;
+    const others = view.topology?.target.members.filter(({ id }) => id !== self) ?? [];
+    const isAlive = (id: string): boolean => view.isAlive(id);
+    const reports = await fetchNodeStats(rpc, others.map(({ id }) => id).filter(isAlive));
+    const { topology } = view;
+    if (topology === undefined || !metadata.isMember)
+      return errorResponse(409, 'REFUSED', 'this node is not a member: use a surviving member');
+    const isUnseen = others.some(({ id }) => node.gossip.member(id) === undefined);
+    if (isUnseen && clock.monotonicMs() - this.#startMs < DISCOVERY_MS)
+      return errorResponse(409, 'REFUSED', 'this node is still looking for its peers: try again');
+    try {
+      const recovered = recoveredTopology({ self, topology, isAlive, reports, confirmed });
+      metadata.force(recovered);
+      return (view.topology?.version ?? 0) < recovered.version
+        ? errorResponse(503, 'UNAVAILABLE', 'this node failed to save the new topology')
+        : responseFor({ kind: 'committed', topology: recovered });
+    } catch (error) {
+      if (error instanceof ChangeError) return errorResponse(409, 'REFUSED', error.message);
+      throw error;
+    }
   }
 
   /** Splits the range that contains the given key, so that a new range starts at it. */

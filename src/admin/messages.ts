@@ -4,7 +4,7 @@
 export interface ClusterRequest {
   /** `GET`, `POST` or `DELETE`. */
   readonly method: string;
-  /** `status`, `nodes`, `rebalance`, `partitioning` or `replication`. */
+  /** `status`, `nodes`, `rebalance`, `recover`, `partitioning` or `replication`. */
   readonly resource: string;
   /** The node id from the path, if it has one. */
   readonly node: string | undefined;

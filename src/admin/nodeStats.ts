@@ -13,6 +13,10 @@ export interface NodeStats {
   readonly uptimeMs: number;
   /** Set in a peer's response: its cluster id, or empty if it has no cluster. */
   readonly cluster?: string;
+  /** Set in a peer's response: its topology version, or 0 if it has no cluster. */
+  readonly topologyVersion?: number;
+  /** Whether the node may lack writes that other owners have. */
+  readonly recovering?: boolean;
 }
 
 function isCount(value: unknown): value is number {
@@ -21,9 +25,17 @@ function isCount(value: unknown): value is number {
 
 /** Returns undefined if the response is missing or malformed. */
 function parseNodeStats(response: unknown): NodeStats | undefined {
-  const { keys, memoryBytes, uptimeMs, cluster } = (response ?? {}) as Partial<NodeStats>;
+  const stats = (response ?? {}) as Partial<NodeStats>;
+  const { keys, memoryBytes, uptimeMs, cluster, topologyVersion, recovering } = stats;
   if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
-  return { keys, memoryBytes, uptimeMs, ...(typeof cluster === 'string' && { cluster }) };
+  return {
+    keys,
+    memoryBytes,
+    uptimeMs,
+    recovering: recovering === true,
+    ...(typeof cluster === 'string' && { cluster }),
+    ...(isCount(topologyVersion) && { topologyVersion }),
+  };
 }
 
 /** Fetches statistics by node id, omitting nodes that do not respond in time. */

@@ -1,4 +1,5 @@
 /** Reasons why a cluster node is not ready to serve or to accept a restore, for operators. */
+import { isReceiving, RECEIVING_REASON } from '../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { ClusterView } from '../cluster/topology/view.js';
 
@@ -38,6 +39,9 @@ export function recoveryReason(
 ): string | undefined {
   if (cluster.isRejoining) return 'this node is demoted until it has caught up';
   if (progress === undefined) return undefined;
+  if (cluster.topology !== undefined && cluster.selfIndex < 0)
+    return 'this node has been removed from its cluster';
+  if (isReceiving(cluster)) return RECEIVING_REASON;
   const { isRecovering, isRejoining, isStarting } = progress.replicaState;
   if (!isRecovering && (cluster.hasPrimaries || !isRejoining)) return undefined;
   const owners = cluster.topology?.target.members.filter(({ weight }) => weight > 0) ?? [];

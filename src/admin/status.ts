@@ -32,6 +32,10 @@ export interface StatusSources {
   readonly members: readonly MemberView[];
   readonly topology: Topology | undefined;
   readonly placement: Placement | undefined;
+  /** During a migration, the owners that have the data. */
+  readonly previousPlacement?: Placement | undefined;
+  /** The ids of nodes that gossip considers up, but that did not report their state. */
+  readonly unresponsive?: readonly string[];
   /** By node id; only nodes that responded. */
   readonly stats: ReadonlyMap<string, NodeStats>;
   /** Migration progress from 0 to 1; undefined without a migration. */
@@ -128,18 +132,29 @@ export function distributionOf(placement: Placement): Record<string, number> {
   return Object.fromEntries(entries);
 }
 
-/** Counts the partitions with no reachable owner, and those with only some. */
+interface DegradedPartitions {
+  /** With no reachable owner. */
+  readonly unavailable: number;
+  /** With a reachable owner, but not all owners reachable and complete. */
+  readonly underReplicated: number;
+}
+
 function countDegradedPartitions(
   { owners, copies, partitions, members }: Placement,
   isPresent: (id: string) => boolean,
-): { unavailable: number; underReplicated: number } {
+  recovering: readonly string[],
+): DegradedPartitions {
   const present = members.map(({ id }) => isPresent(id));
+  const complete = members.map(({ id }) => isPresent(id) && !recovering.includes(id));
   let [unavailable, underReplicated] = [0, 0];
   for (let at = 0; at < partitions * copies; at += copies) {
-    let alive = 0;
-    for (let copy = at; copy < at + copies; copy++) if (present[owners[copy] ?? 0]) alive++;
+    let [alive, intact] = [0, 0];
+    for (let copy = at; copy < at + copies; copy++) {
+      if (present[owners[copy] ?? 0]) alive++;
+      if (complete[owners[copy] ?? 0]) intact++;
+    }
     if (alive === 0) unavailable++;
-    else if (alive < copies) underReplicated++;
+    else if (intact < copies) underReplicated++;
   }
   return { unavailable, underReplicated };
 }
@@ -161,24 +176,30 @@ function imbalanceIssues({ placement, thresholdPercent }: StatusSources): string
 }
 
 /** Availability of the members and their partitions. */
-interface Availability {
+interface Availability extends DegradedPartitions {
   readonly down: readonly string[];
-  readonly unavailable: number;
-  readonly underReplicated: number;
+  readonly recovering: readonly string[];
   readonly hasMajority: boolean;
 }
 
-function availabilityOf(placement: Placement, members: readonly MemberView[]): Availability {
+function availabilityOf(placement: Placement, sources: StatusSources): Availability {
+  const { members, stats, topology, previousPlacement = placement } = sources;
   const present = new Set(
     members.filter(({ state }) => PRESENT.includes(state)).map(({ id }) => id),
   );
   const ids = placement.members.map(({ id }) => id);
   const down = ids.filter((id) => !present.has(id));
-  const hasMajority = 2 * down.length < ids.length;
+  // A node that runs without this cluster's state neither votes nor serves its partitions.
+  const takesPart = (id: string): boolean =>
+    present.has(id) && (stats.get(id)?.cluster ?? topology?.cluster) === topology?.cluster;
+  const hasMajority = 2 * ids.filter(takesPart).length > ids.length;
+  const all = membersOf(topology).map(({ id }) => id);
+  const recovering = all.filter((id) => takesPart(id) && stats.get(id)?.recovering);
   return {
     down,
+    recovering,
     hasMajority,
-    ...countDegradedPartitions(placement, (id) => present.has(id)),
+    ...countDegradedPartitions(previousPlacement, takesPart, recovering),
   };
 }
 
@@ -198,21 +219,30 @@ function foreignNodeIssues({ stats, topology }: StatusSources): string[] {
   });
 }
 
+function lostCopiesIssues({ topology, placement }: StatusSources): string[] {
+  if (topology?.lostCopies === undefined || placement === undefined) return [];
+  const copies = `${placement.copies} of ${topology.target.replicas} copies`;
+  return [`owners were removed, and each key has only ${copies}: add a node`];
+}
+
 function issuesOf(sources: StatusSources, availability: Availability | undefined): string[] {
-  const { migrated, members, topology, waitReason } = sources;
+  const { migrated, members, topology, waitReason, unresponsive = [] } = sources;
   if (availability === undefined) {
     const suffix = waitReason === undefined ? '' : `: ${waitReason}`;
     return [`this node has not joined a cluster yet${suffix}`];
   }
-  const { down, unavailable, underReplicated, hasMajority } = availability;
+  const { down, recovering, unavailable, underReplicated, hasMajority } = availability;
   const demoted = topology?.target.members.filter((member) => member.demoted) ?? [];
   const catchingUp = demoted.filter(({ id }) => !down.includes(id));
   return [
     ...down.map((id) => downIssue(id, members)),
+    ...unresponsive.map((id) => `${id} did not report its state`),
     ...foreignNodeIssues(sources),
+    ...recovering.map((id) => `${id} is recovering`),
     ...catchingUp.map(({ id }) => `${id} is demoted until it has caught up`),
     ...(unavailable > 0 ? [`${unavailable} partitions have no reachable owner`] : []),
     ...(underReplicated > 0 ? [`${underReplicated} partitions are under-replicated`] : []),
+    ...lostCopiesIssues(sources),
     ...(hasMajority
       ? []
       : ['a majority of the members is unreachable: the topology cannot be changed']),
@@ -245,8 +275,8 @@ function syncStatus(
 }
 
 export function statusDocument(sources: StatusSources): StatusDocument {
-  const { topology, placement, cluster, members } = sources;
-  const availability = placement && availabilityOf(placement, members);
+  const { topology, placement, cluster } = sources;
+  const availability = placement && availabilityOf(placement, sources);
   const issues = issuesOf(sources, availability);
   const isMigrating = sources.migrated !== undefined;
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';

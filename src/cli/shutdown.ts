@@ -31,7 +31,7 @@ const FORCE_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 /** Signals that start a graceful shutdown. */
 export const SHUTDOWN_SIGNALS = [...FORCE_SIGNALS, 'SIGHUP'] as const;
 /** Time allowed for closing, on top of draining, before shutdown counts as stuck. */
-const CLOSE_TIMEOUT_MS = 4_000;
+const CLOSE_TIMEOUT_MS = 6_000;
 
 type Signal = (typeof SHUTDOWN_SIGNALS)[number];
 

@@ -31,6 +31,7 @@ import { savedNodeName, setUpController } from './metadata/controllerSetup.js';
 import { Decommission } from './metadata/decommission.js';
 import { JoinService } from './metadata/join.js';
 import type { HardStateStore, MetadataService } from './metadata/metadataService.js';
+import { resign } from './metadata/resignation.js';
 import { Failover } from './rebalance/failover.js';
 import { startRangeServices } from './rebalance/rangeSetup.js';
 import type { RangeSplitter } from './rebalance/rangeSplitter.js';
@@ -65,8 +66,8 @@ export interface ClusterNode {
   readonly splitter: RangeSplitter;
   /** The bound UDP port. */
   readonly gossipPort: number;
-  /** Announces the shutdown by gossip, then closes the socket. */
-  leave(): Promise<void>;
+  /** Resigns if the node has no data directory, and announces the shutdown. Call `close` next. */
+  leave(done: () => void): void;
   /** Closes the socket without notifying peers. */
   close(): Promise<void>;
 }
@@ -182,8 +183,8 @@ export interface ClusterOptions {
   readonly log: Logger;
   /** Kept up to date by the cluster services. */
   readonly view: ClusterView;
-  /** Tells whether this node may have lost acknowledged writes. */
-  readonly progress: Pick<ReplicationProgress, 'replicaState'>;
+  /** Tells whether this node or a peer may have lost acknowledged writes. */
+  readonly progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerRecovering'>;
   /** The node has no state for its cluster, so any data it once held may be lost. */
   readonly onEmptyState: () => void;
   /** Scans another node's keys and pulls those that are missing or older here. */
@@ -260,10 +261,24 @@ function createDecommission(
   const { view, minThreadVersion } = options;
   const hasDelivered = (id: string, version: number): boolean =>
     minThreadVersion() >= version && options.hasDelivered(id, version);
+  const isRecovering = (id: string): boolean => options.progress.isPeerRecovering(id);
   const { timers } = options.runtime;
-  const decommission = new Decommission({ view, controller, hasDelivered, timers });
+  const decommission = new Decommission({ view, controller, hasDelivered, isRecovering, timers });
   rpc.serve('leave', () => ({ refusal: decommission.start() ?? '' }));
   return decommission;
+}
+
+function announceShutdown(
+  gossip: Gossip,
+  controller: Controller,
+  { config, view, runtime: { timers } }: ClusterOptions,
+  done: () => void,
+): void {
+  const { join, joinFile } = config.cluster;
+  // A node without seeds finds its cluster after a restart only as long as it is a member there.
+  const hasSeeds = join.length > 0 || joinFile !== undefined;
+  if (config.dataDir !== undefined || !hasSeeds) gossip.leave(done);
+  else resign({ view, controller, timers }, () => gossip.leave(done));
 }
 
 /** A node's gossip, not yet started, on an open channel. */
@@ -381,10 +396,6 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     closing ??= network.close();
     return closing;
   };
-  const leave = async (): Promise<void> => {
-    await new Promise<void>((resolve) => gossip.leave(resolve));
-    await close();
-  };
   return {
     gossip,
     cluster: config.cluster,
@@ -393,7 +404,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     view,
     metadata,
     waitReason: () => controller.waitReason,
-    leave,
+    leave: (done) => announceShutdown(gossip, controller, options, done),
     close,
     rpc,
     joinService,

@@ -5,6 +5,7 @@ import type { AdminResponse } from '../admin/messages.js';
 import { jsonResponse } from '../admin/messages.js';
 import { collectClusterMetrics, type NodeStats } from '../admin/nodeStats.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
+import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import type { Replicator } from '../cluster/replicator.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
@@ -38,10 +39,16 @@ export class AdminService {
       const node = adminRequest.scope && this.#sources.cluster;
       return renderMetrics(await collectClusterMetrics(this.localMetrics(), node));
     }
-    if (adminRequest.name === 'stats') return jsonResponse(200, statsDocument(this.#sources));
+    if (adminRequest.name === 'stats') return jsonResponse(200, this.#stats());
     if (this.#admin !== undefined) return this.#admin.handle(adminRequest.request);
     const message = 'this node is standalone and not part of a cluster';
     return jsonResponse(503, { error: 'UNAVAILABLE', message });
+  }
+
+  #stats(): object {
+    const { cluster, clocks } = this.#sources;
+    const incomplete = cluster && incompleteReason(clocks?.replicaState, cluster.view);
+    return { ...statsDocument(this.#sources), incomplete };
   }
 
   /** The metrics of this node only. */
@@ -52,6 +59,10 @@ export class AdminService {
   readonly nodeStats = (): NodeStats => {
     const { store, uptimeMs } = takeSnapshot(this.#sources);
     const keys = Math.max(0, store.items - store.tombstones);
-    return { keys, memoryBytes: store.memory.usedBytes, uptimeMs };
+    const { cluster, clocks } = this.#sources;
+    const state = clocks?.replicaState;
+    const recovering =
+      state !== undefined && cluster !== undefined && isBehind(state, cluster.view);
+    return { keys, memoryBytes: store.memory.usedBytes, uptimeMs, recovering };
   };
 }

@@ -199,7 +199,7 @@ class RunningNode implements Node {
   get status(): NodeStatus {
     const { state } = this.#sharedState;
     if (state === DRAINING) return 'draining';
-    if (state !== SERVING) return 'waiting for the cluster';
+    if (state !== SERVING || this.#view.isInMinority) return 'waiting for the cluster';
     const reason = recoveryReason(this.#clusterState?.progress, this.#view);
     return reason === undefined ? 'serving' : 'recovering';
   }
@@ -409,7 +409,9 @@ class RunningNode implements Node {
     this.#listener?.stop();
     const threads = [this.#thread, this.#supervisor];
     await drainNode({ clock: this.#clock, threads, replicator: this.#replicator }, drainMs);
-    await this.#cluster?.leave();
+    const cluster = this.#cluster;
+    if (cluster !== undefined) await new Promise<void>((done) => cluster.leave(done));
+    await cluster?.close();
     await sleep(this.#timers, LINGER_MS);
     await this.destroy();
     await this.#notifier?.close();

@@ -1,5 +1,6 @@
 /** Assembles a thread's request pipeline from the stages that the node's configuration needs. */
 import { Coordinator, type CoordinatorDeps } from '../cluster/coordinator/coordinator.js';
+import { rejectIncompleteScans } from '../cluster/coordinator/scanCheck.js';
 import { tokenService } from '../cluster/coordinator/tokenService.js';
 import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
@@ -40,6 +41,10 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
     pipeline.use((deliver) => new Durability({ walState: log.walState, maxHeldBytes, deliver }));
   }
   if (cluster === undefined || acks === undefined) return pipeline;
+  const scanDeps = { view, progress: cluster.progress, deliver: pipeline.respond.bind(pipeline) };
+  pipeline.use(() => ({
+    request: (session, frame) => rejectIncompleteScans(scanDeps, session, frame),
+  }));
   const { readYourWrites } = pipeline.use(
     () =>
       new Coordinator({

@@ -83,7 +83,7 @@ describe.each(LISTENERS)('shutdown ($name)', ({ flags }) => {
     const server = await startServer({ flags: [...flags, ...limits] });
     const stalled = await RawSocket.connectStalled(server.url);
     await pause(200);
-    // The node would kill itself four seconds after the drain timeout.
+    // The node would kill itself six seconds after the drain timeout.
     expect(await server.stop()).toEqual({ code: 0, signal: null });
     stalled.socket.terminate();
   });
@@ -241,7 +241,7 @@ describe('a cluster node', () => {
     const stalled = await RawSocket.connectStalled(server.url);
     await cluster.at(1).freeze();
     expect(await cluster.put(0, 'untold', '1')).toBe(204);
-    // The node would kill itself four seconds after the drain timeout.
+    // The node would kill itself six seconds after the drain timeout.
     expect(await server.stop()).toEqual({ code: 0, signal: null });
     stalled.socket.terminate();
   });

@@ -2,6 +2,7 @@
  * A simulated node with all cluster modules: the production server thread, replicator and cluster
  * services over the release core, composed as in `src/node/node.ts` without I/O threads.
  */
+import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
@@ -145,6 +146,17 @@ export class FullNode implements Process {
   /** Whether the node lost its data and does not count toward quorums yet. */
   get isRecovering(): boolean {
     return this.#clusterState.progress.replicaState.isRecovering;
+  }
+
+  get cluster(): ClusterNode {
+    return this.#cluster;
+  }
+
+  /** Whether `/readyz` would return 200, if the clock and the disk are in order. */
+  get isReady(): boolean {
+    const { view } = this;
+    const reason = recoveryReason(this.#clusterState.progress, view);
+    return view.selfIndex >= 0 && !view.isInMinority && reason === undefined;
   }
 
   /** Opens a client connection. */

@@ -22,6 +22,7 @@ const COMMIT_INTERVAL_MS = 500;
 export interface MetadataNodeOptions extends Partial<MemberOptions> {
   readonly strategy?: Strategy;
   readonly replaceAfterMs?: number;
+  readonly isRecovering?: (id: string) => boolean;
 }
 
 export interface MetadataNode {
@@ -108,6 +109,7 @@ export function startMetadataNode(host: Host, options: MetadataNodeOptions = {})
       controller,
       timers,
       hasDelivered: () => true,
+      isRecovering: options.isRecovering ?? (() => false),
     });
     timers.every(COMMIT_INTERVAL_MS, () => {
       const { previous, version = 0 } = view.topology ?? {};

@@ -134,6 +134,19 @@ export async function forgetNode(id: string, flags: ConnectionFlags, shell: Shel
   await applyChange(nodePath(id), { method: 'DELETE' }, nodeFlags, shell);
 }
 
+/** Continues without the members in `lost`, a list with commas, although they are a majority. */
+export async function recoverCluster(
+  lost: string | undefined,
+  flags: ConnectionFlags,
+  shell: Shell,
+): Promise<void> {
+  if (resolveConnection(flags, shell).urls.length > 1) {
+    throw new InputError('--url must name exactly one surviving node');
+  }
+  const body = { lost: lost?.split(',') ?? [] };
+  await applyChange('/cache/cluster/recover', { method: 'POST', body }, flags, shell);
+}
+
 /** Decommissions the node at `--url`. */
 export async function leaveCluster(flags: ConnectionFlags, shell: Shell): Promise<void> {
   if (resolveConnection(flags, shell).urls.length > 1) {

@@ -24,6 +24,7 @@ import { type Chunks, fetchFromNode, streamFromNode } from '../nodeHttp.js';
 interface BackupFlags extends ConnectionFlags {
   readonly cluster?: boolean;
   readonly gzip?: boolean;
+  readonly incomplete?: boolean;
   readonly plain?: boolean;
   readonly dataKeyFile?: string;
 }
@@ -134,7 +135,9 @@ interface ClusterStatus {
 async function holdsPartialData(flags: ConnectionFlags, shell: Shell): Promise<boolean> {
   try {
     const status: ClusterStatus = await fetchFromNode('/cache/cluster/status', flags, shell);
-    const owners = (status.nodes ?? []).filter(({ role }) => role === 'owner').length;
+    // The other owners may not have received the keys of a leaving node yet.
+    const roles = ['owner', 'leaving'];
+    const owners = (status.nodes ?? []).filter(({ role }) => roles.includes(role)).length;
     return owners > (status.replication?.factor ?? owners);
   } catch {
     // The check is advisory; the backup itself succeeded.
@@ -150,7 +153,11 @@ async function openBackup(
   const keys = loadDataKeys(flags);
   if (flags.cluster) return clusterBackup(flags, keys, shell, onCount);
   const isReencrypted = keys !== NO_KEYS;
-  const path = flags.plain || isReencrypted ? '/cache/backup?plain' : '/cache/backup';
+  const options = [
+    ...(flags.plain || isReencrypted ? ['plain'] : []),
+    ...(flags.incomplete ? ['incomplete'] : []),
+  ];
+  const path = options.length === 0 ? '/cache/backup' : `/cache/backup?${options.join('&')}`;
   const response = await streamFromNode(path, flags, shell, { method: 'POST' });
   return isReencrypted ? reencrypt(response, keys, onCount) : verify(response, onCount);
 }
@@ -186,6 +193,9 @@ export function define(command: Command, shell: Shell): void {
     .description('Writes all items of a node or cluster to a file while it keeps serving.')
     .argument('<file>', 'output file, or - for standard output')
     .option('--cluster', 'back up the whole cluster instead of one node')
+    .addOption(
+      new Option('--incomplete', 'back up a node even if it may lack keys').conflicts('cluster'),
+    )
     .option('--gzip', 'compress regardless of the file name')
     .addOption(new Option('--plain', 'do not encrypt the backup').conflicts('dataKeyFile'))
     .option(

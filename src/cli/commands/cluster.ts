@@ -7,6 +7,7 @@ import {
   forgetNode,
   leaveCluster,
   rebalance,
+  recoverCluster,
   replaceNode,
   setRate,
   setWeight,
@@ -128,6 +129,16 @@ const SUBCOMMANDS: readonly Subcommand[] = [
     description: 'Removes a member that is down. The other nodes take over its partitions.',
     parameters: [['<node>', 'node name']],
     run: ([id = ''], flags, shell) => forgetNode(id, flags, shell),
+  },
+  {
+    name: 'recover',
+    summary: 'continue with a surviving minority',
+    description:
+      'Removes the lost members of a cluster that has no majority left. Writes that only they ' +
+      'have are given up. If they are still running, there are two clusters until they meet ' +
+      'again. Without an argument, names the lost members and changes nothing.',
+    parameters: [['[lost]', 'the names of all lost members, separated by commas']],
+    run: ([lost], flags, shell) => recoverCluster(lost, flags, shell),
   },
   {
     name: 'leave',

@@ -180,10 +180,15 @@ export class Router implements CallRouter, PeerOwner {
     return this.#discovered;
   }
 
-  /** The nodes that own keys, as `[name, peer]` pairs. */
+  /** The members that hold keys. During a migration, only the previous owners have them all. */
+  get #holders(): Member[] {
+    const { target, previous = target } = this.#routingTable.topology ?? {};
+    return previous?.members.filter(({ weight }) => weight > 0) ?? [];
+  }
+
+  /** The nodes that hold keys, as `[name, peer]` pairs. */
   owners(): (readonly [string, Peer])[] {
-    const { members } = this.#routingTable;
-    const ownerIds = new Set(members.filter(({ weight }) => weight > 0).map(({ id }) => id));
+    const ownerIds = new Set(this.#holders.map(({ id }) => id));
     return [...this.#peers].filter(([id]) => ownerIds.has(id));
   }
 
@@ -192,11 +197,12 @@ export class Router implements CallRouter, PeerOwner {
     return this.#routingTable.routeOf(key, 'list').find(({ id }) => !failed.has(id))?.id;
   }
 
-  /** Whether every key still has an owner that is not in `failed`. */
+  /** Whether every key still has an in-sync owner that is not in `failed`. */
   canTolerate(failed: ReadonlySet<string>): boolean {
-    const { target, previous } = this.#routingTable.topology ?? {};
-    const copies = Math.min(target?.replicas ?? 1, previous?.replicas ?? 7, this.owners().length);
-    return failed.size < copies;
+    const { target, previous = target } = this.#routingTable.topology ?? {};
+    const holders = this.#holders;
+    const unusable = holders.filter(({ id, demoted }) => demoted || failed.has(id));
+    return unusable.length < Math.min(previous?.replicas ?? 1, holders.length);
   }
 
   park(parked: ParkedCall): void {

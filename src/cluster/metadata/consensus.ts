@@ -29,7 +29,7 @@ import {
   type ProposerRules,
   startRound,
 } from '../consensus/paxos/paxos.js';
-import { initialTopology } from '../topology/bootstrap.js';
+import { INITIAL_VERSION, initialTopology } from '../topology/bootstrap.js';
 import { applyChange, type Change, ChangeError } from '../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../topology/topology.js';
 import { decodeTopology, encodeTopology } from '../topology/topologyCodec.js';
@@ -309,7 +309,13 @@ class MetadataConsensus {
 
   /** Adopts a received topology or, if this node is not in it, considers joining its cluster. */
   #onTopology(from: string, topology: Topology): void {
-    const { hardState } = this.state;
+    const { hardState, self } = this.state;
+    // Seeds that resigned may restart together. Their cluster does not need their votes to readmit
+    // them, so they must not bootstrap another one.
+    const mayHaveResigned =
+      topology.version > INITIAL_VERSION && memberOf(topology.target, self.id) === undefined;
+    if (hardState.current === undefined && mayHaveResigned)
+      this.state = { ...this.state, attempt: undefined };
     if (this.learn(topology)) this.proposeNext();
     else if (hardState.current?.cluster === topology.cluster) return;
     else if (isDissolved(hardState)) return;

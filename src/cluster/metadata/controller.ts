@@ -20,6 +20,7 @@ import { RPC_TOPICS } from '../transport/rpc.js';
 import { bootstrapWaitReason, findOwnSeed } from './bootstrap.js';
 import { type HardStateStore, MetadataService } from './metadataService.js';
 import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
+import { Successors } from './successors.js';
 
 export interface ControllerDeps {
   readonly gossip: Gossip;
@@ -98,6 +99,7 @@ class GossipController implements Controller {
   readonly #seeds: readonly string[];
   /** When each member unknown to gossip was first missed, in monotonic milliseconds. */
   readonly #missingSinceMs = new Map<string, number>();
+  readonly #successors: Successors;
   readonly #timer;
   #joiningSuspended = false;
   #ticks = 0;
@@ -108,6 +110,7 @@ class GossipController implements Controller {
     this.#deps = deps;
     const { gossip, bootstrap, timers } = deps;
     this.#seeds = bootstrap.seeds;
+    this.#successors = new Successors(deps.policy.replaceAfterMs);
     const { rpc } = gossip;
     const topic = RPC_TOPICS.metadata;
     let cluster: string | undefined;
@@ -115,6 +118,7 @@ class GossipController implements Controller {
       // This node may once have been a member of that cluster, but has none of its data.
       if (cluster !== undefined && cluster !== topology.cluster) deps.onEmptyState?.();
       cluster = topology.cluster;
+      this.#successors.onTopology(topology, deps.clock.monotonicMs());
       this.#announce(topology);
       deps.onTopology(topology);
     };
@@ -167,7 +171,10 @@ class GossipController implements Controller {
     const { gossip, clock, policy } = this.#deps;
     const nowMs = clock.monotonicMs();
     const liveness = this.#liveness(topology, nowMs);
-    this.metadata.setReconcileActions(reconcile(gossip.self.id, topology, liveness, nowMs, policy));
+    this.metadata.setReconcileActions([
+      ...reconcile(gossip.self.id, topology, liveness, nowMs, policy),
+      ...this.#successors.removals(liveness, nowMs),
+    ]);
   }
 
   #pollRandomPeer(): void {

@@ -9,7 +9,7 @@
  */
 import type { Timer, Timers } from '../../base/timers.js';
 import { type Change, validateChange } from '../topology/change.js';
-import { memberOf, type Topology } from '../topology/topology.js';
+import { type Layout, memberOf, type Topology } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
 import type { Controller } from './controller.js';
 import type { MetadataService } from './metadataService.js';
@@ -26,6 +26,8 @@ export interface DecommissionDeps {
   readonly timers: Timers;
   /** Whether node `id` has all writes made here before topology `version` was known. */
   readonly hasDelivered: (id: string, version: number) => boolean;
+  /** Whether node `id` may have lost writes. Absent if nodes never lose data. */
+  readonly isRecovering?: (id: string) => boolean;
 }
 
 export class Decommission {
@@ -51,7 +53,9 @@ export class Decommission {
   start(): string | undefined {
     const rejection = this.#rejection;
     if (rejection !== undefined || this.started) return rejection;
-    const { controller, timers } = this.#deps;
+    const { view, controller, timers } = this.#deps;
+    if (view.isInMinority)
+      return 'the node cannot leave: it cannot reach a majority of the members';
     this.#timer = timers.every(POLL_MS, () => this.#advance());
     controller.suspendJoining();
     this.#advance();
@@ -86,10 +90,17 @@ export class Decommission {
     const id = this.#deps.view.self;
     const member = memberOf(target, id);
     if (member === undefined) return undefined;
-    if (member.weight > 0) return { kind: 'setWeight', id, weight: 0 };
+    if (member.weight > 0)
+      return this.#isNeededForRecovery(target) ? undefined : { kind: 'setWeight', id, weight: 0 };
     return previous === undefined && this.#isReplicated(version)
       ? { kind: 'remove', id }
       : undefined;
+  }
+
+  /** An owner that stays streams nothing, so it can get its lost writes only from an owner. */
+  #isNeededForRecovery({ members }: Layout): boolean {
+    const { view, isRecovering } = this.#deps;
+    return members.some(({ id }) => id !== view.self && view.isAlive(id) && isRecovering?.(id));
   }
 
   /** Whether all live peers have this node's writes. They would reject them after removal. */

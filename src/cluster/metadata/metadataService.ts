@@ -180,6 +180,25 @@ export class MetadataService {
     this.#send(peer, { kind: 'fetch', cluster: current.cluster, version: current.version });
   }
 
+  /** Calls `onConfirmed` if `peer` responds that it knows this node's topology or a newer one. */
+  confirmTopology(peer: string, onConfirmed: () => void): void {
+    const { current } = this.#state.hardState;
+    if (current === undefined || this.#stopped) return;
+    const { rpc, topic } = this.#deps;
+    const { cluster, version } = current;
+    const request = encodeMessage({ kind: 'fetch', cluster, version: version - 1 });
+    rpc.request(peer, topic, request, RPC_TIMEOUT_MS, (response) => {
+      const message = response && tryDecodeMessage(response);
+      if (message?.kind === 'learned' && message.topology.cluster === cluster) onConfirmed();
+    });
+  }
+
+  /** Adopts a topology that no majority has decided; see `forcedRecovery.ts`. */
+  force(topology: Topology): void {
+    const message = { kind: 'learned', topology } as const;
+    this.#enqueue({ event: { kind: 'message', from: this.self.id, message } });
+  }
+
   /** Dissolves a one-node cluster and sends join requests to the given ids or addresses. */
   dissolve(hosts: readonly string[]): void {
     this.#enqueue({ event: { kind: 'dissolve', peers: hosts } });

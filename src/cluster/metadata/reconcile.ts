@@ -8,7 +8,7 @@
  * A member that is down (stopped, dead or never seen) keeps its partitions for `replaceAfterMs`, so
  * a restart moves no data. After that a standby takes over its weight or, without one, the other
  * members share its partitions. Under strategies with primaries, a member that is down is also
- * demoted immediately.
+ * demoted immediately. `resignation.ts` and `successors.ts` remove some stopped members earlier.
  */
 import type { Change } from '../topology/change.js';
 import { hasPrimaries } from '../topology/roles.js';

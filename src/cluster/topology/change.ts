@@ -11,7 +11,6 @@ import {
   type Layout,
   type Member,
   memberOf,
-  type Strategy,
   type Topology,
   validateTopology,
 } from './topology.js';
@@ -82,26 +81,30 @@ function requireValidHost(member: Member): Member {
   throw new ChangeError(`invalid host ${JSON.stringify(host)} for member ${id}`);
 }
 
-function admitMember(layout: Layout, member: Member, strategy: Strategy): Layout {
-  const existing = memberOf(layout, member.id);
+function admitMember({ target: layout, previous, strategy }: Topology, member: Member): Layout {
+  const current = memberOf(layout, member.id);
+  // A removed member keeps its roles in the previous layout until the migration commits.
+  const existing = current ?? (previous && memberOf(previous, member.id));
   if (existing === undefined) return withMember(layout, requireValidHost(member));
   const lostData = existing.instanceId !== member.instanceId && strategy !== 'multi-master';
-  const { weight } = existing;
+  const { weight } = current ?? member;
   const updated = { ...member, weight, demoted: existing.demoted || lostData };
-  return sameMember(existing, updated) ? layout : withMember(layout, requireValidHost(updated));
+  return current && sameMember(current, updated)
+    ? layout
+    : withMember(layout, requireValidHost(updated));
 }
 
 /** Returns the layout after a change, or the same object if the change is a no-op. */
 function changeLayout(before: Topology, change: Exclude<Change, { kind: 'commit' }>): Layout {
-  const { target, strategy } = before;
+  const { target } = before;
   switch (change.kind) {
     case 'admit':
-      return admitMember(target, change.member, strategy);
+      return admitMember(before, change.member);
     case 'remove':
       return memberOf(target, change.id) === undefined ? target : withoutMember(target, change.id);
     case 'replace': {
       if (memberOf(target, change.id) === undefined) {
-        return admitMember(target, change.member, strategy);
+        return admitMember(before, change.member);
       }
       return withMember(withoutMember(target, change.id), requireValidHost(change.member));
     }
@@ -145,10 +148,15 @@ function refreshMembers(previous: Layout, layout: Layout): Layout {
   return { ...previous, members };
 }
 
-function nextTopology(before: Topology, layout: Layout): Topology {
+function copiesOf({ members, replicas }: Layout): number {
+  return Math.min(replicas, members.filter(({ weight }) => weight > 0).length);
+}
+
+function nextTopology(before: Topology, layout: Layout, version = before.version + 1): Topology {
   const ownershipChanged = ownershipKey(before.target) !== ownershipKey(layout);
-  const version = before.version + 1;
-  const { previous: older, ...head } = before;
+  const { previous: older, lostCopies: lostBefore = 0, ...rest } = before;
+  const lostCopies = lostBefore + copiesOf(before.target) - copiesOf(layout);
+  const head = lostCopies > 0 ? { ...rest, lostCopies } : rest;
   const from = older ?? (ownershipChanged ? before.target : undefined);
   const migrationDone = from === undefined || ownershipKey(from) === ownershipKey(layout);
   const ownersChanged = ownershipChanged || ownerOrderKey(before.target) !== ownerOrderKey(layout);
@@ -191,10 +199,18 @@ export function applyChange(before: Topology, change: Change): Topology {
   if (withDemotion !== undefined) return withDemotion;
   const layout = changeLayout(before, change);
   if (layout === before.target) return before;
-  const after = nextTopology(before, layout);
-  const problem = validateTopology(after);
+  return requireValid(nextTopology(before, layout));
+}
+
+function requireValid(topology: Topology): Topology {
+  const problem = validateTopology(topology);
   if (problem !== undefined) throw new ChangeError(problem);
-  return after;
+  return topology;
+}
+
+/** Removes several members at once, as topology `version`. Throws `ChangeError` if invalid. */
+export function forceRemoval(before: Topology, ids: readonly string[], version: number): Topology {
+  return requireValid(nextTopology(before, ids.reduce(withoutMember, before.target), version));
 }
 
 /** Returns the reason a change is invalid, or undefined if it is valid. */

@@ -1,7 +1,8 @@
 /**
  * The cluster topology: the members and every other input to placement. Placement is a pure
  * function of it, so nodes and clients with the same topology compute the same owners. Versions are
- * consecutive, and each is agreed by a majority of the previous version's members.
+ * consecutive, and each is agreed by a majority of the previous version's members, unless an
+ * operator forces a recovery.
  *
  * During a migration the topology is joint, as in Raft's joint consensus: `previous` holds the
  * layout that partitions are moving from. A key is then owned under both layouts, and a quorum
@@ -71,6 +72,11 @@ export interface Topology {
   readonly target: Layout;
   /** The layout that partitions are migrating from, if a migration is in progress. */
   readonly previous?: Layout | undefined;
+  /**
+   * How many copies of each key the target layout has lost by the removal of owners; absent if
+   * none. It tells a cluster that has shrunk from one that never had `replicas` owners.
+   */
+  readonly lostCopies?: number;
 }
 
 /** Maximum number of members. */
@@ -183,6 +189,7 @@ export function validateTopology(topology: Topology): string | undefined {
   if (!isName(name)) return `cluster name must be at most ${MAX_NAME_CHARS} ASCII characters`;
   if (!isIntegerIn(version, 1, Number.MAX_SAFE_INTEGER)) return `invalid version ${version}`;
   if (!isIntegerIn(epoch, 1, version)) return `epoch must be 1 to ${version}`;
+  if (!isIntegerIn(topology.lostCopies ?? 0, 0, MAX_REPLICAS - 1)) return 'too many lost copies';
   const problem = validateLayout(target, partitioner);
   return problem ?? (previous === undefined ? undefined : validateLayout(previous, partitioner));
 }

@@ -2,13 +2,14 @@
  * Binary encoding of a topology, used for consensus, storage, clients and digests. Integers are
  * little-endian; strings are ASCII with a u8 length prefix.
  *
- *    0        2          3             4       5     8         16        24         32      40
- *   +--------+----------+-------------+-------+-----+---------+---------+----------+-------+
- *   | format | strategy | partitioner | joint | 0   | cluster | version | previous | epoch |
- *   | u16    | u8       | u8          | 0, 1  | 3 B | u64     | u64     | digest   | u64   |
- *   +--------+----------+-------------+-------+-----+---------+---------+----------+-------+
+ *    0        2          3             4       5      6     8         16        24         32
+ *   +--------+----------+-------------+-------+------+-----+---------+---------+----------+-------+
+ *   | format | strategy | partitioner | joint | lost | 0   | cluster | version | previous | epoch |
+ *   | u16    | u8       | u8          | 0, 1  | u8   | 2 B | u64     | u64     | digest   | u64   |
+ *   +--------+----------+-------------+-------+------+-----+---------+---------+----------+-------+
  *
- * The cluster name follows, then the target layout and, in a joint topology, the previous one:
+ * `lost` is the number of lost copies. The cluster name follows, then the target layout and, in a
+ * joint topology, the previous one:
  *
  *    0          1    2         4        6
  *   +----------+----+---------+--------+- - - - -+- - - - +
@@ -118,7 +119,8 @@ export function encodeTopology(topology: Topology): Uint8Array<ArrayBuffer> {
   writer.u8(STRATEGIES.indexOf(strategy));
   writer.u8(PARTITIONERS.indexOf(partitioner));
   writer.u8(previous === undefined ? 0 : 1);
-  writer.raw(new Uint8Array(3));
+  writer.u8(topology.lostCopies ?? 0);
+  writer.u16(0);
   writer.hex64(topology.cluster);
   writer.count(topology.version);
   writer.hex64(topology.previousDigest);
@@ -145,7 +147,8 @@ function readTopology(reader: FieldReader): Topology {
   const strategy = oneOf(STRATEGIES, reader.u8(), 'strategy');
   const partitioner = oneOf(PARTITIONERS, reader.u8(), 'partitioner');
   const isJoint = oneOf([false, true], reader.u8(), 'a layout');
-  if (reader.raw(3).some((byte) => byte !== 0)) throw new FormatError('reserved byte is not zero');
+  const lostCopies = reader.u8();
+  if (reader.u16() !== 0) throw new FormatError('reserved byte is not zero');
   const [cluster, version] = [reader.hex64(), reader.count()];
   const [previousDigest, epoch] = [reader.hex64(), reader.count()];
   const name = reader.text();
@@ -161,6 +164,7 @@ function readTopology(reader: FieldReader): Topology {
     strategy,
     partitioner,
     target,
+    ...(lostCopies > 0 && { lostCopies }),
   };
   return previous === undefined ? head : { ...head, previous };
 }

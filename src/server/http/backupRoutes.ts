@@ -8,6 +8,7 @@ import { mergeRejectionReason } from '../../admin/readiness.js';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
+import { incompleteReason } from '../../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
 import type { ClusterView } from '../../cluster/topology/view.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
@@ -23,7 +24,7 @@ import { RestoreBuffers } from './restoreBuffers.js';
 
 export const CACHE_PATH = '/cache/';
 
-const QUERIES = { backup: ['plain', 'keys'], restore: ['merge'] };
+const QUERIES = { backup: ['plain', 'keys', 'incomplete'], restore: ['merge'] };
 
 /** Maximum clock skew of merged versions on a standalone node. */
 const STANDALONE_MAX_SKEW_MS = 60_000;
@@ -68,19 +69,32 @@ export class BackupRoutes {
       return true;
     }
     if (name !== 'backup' && name !== 'restore') return false;
+    const options = query === '' ? [] : query.split('&');
+    const refusal = name === 'backup' ? this.#backupRefusal(options) : undefined;
     if (method !== 'POST') this.#deps.reply(exchange, methodNotAllowed('POST'));
-    else if (query !== '' && !QUERIES[name].includes(query)) {
+    else if (options.some((option) => !QUERIES[name].includes(option))) {
       const hint = `unknown query parameter; expected ${QUERIES[name].join(' or ')}`;
       this.#deps.reply(exchange, statusReply('BAD_REQUEST', hint));
     } else if (this.#inProgress.has(name)) {
       this.#deps.reply(exchange, statusReply('BUSY', `a ${name} is already in progress`));
-    } else {
+    } else if (refusal !== undefined) this.#deps.reply(exchange, refusal);
+    else {
       this.#inProgress.add(name);
-      if (name === 'backup')
-        this.#backup(exchange, query === '' ? this.#keys : NO_KEYS, query === 'keys');
-      else this.#restore(exchange, query === 'merge');
+      const keysOnly = options.includes('keys');
+      const keys = keysOnly || options.includes('plain') ? NO_KEYS : this.#keys;
+      if (name === 'backup') this.#backup(exchange, keys, keysOnly);
+      else this.#restore(exchange, options.includes('merge'));
     }
     return true;
+  }
+
+  /** A cluster backup, which asks for `keys`, decides by itself which nodes it can rely on. */
+  #backupRefusal(options: readonly string[]): Reply | undefined {
+    if (options.includes('keys') || options.includes('incomplete')) return undefined;
+    const reason = incompleteReason(this.#deps.progress?.replicaState, this.#deps.cluster);
+    if (reason === undefined) return undefined;
+    const hint = 'use another node, or accept that with --incomplete (?incomplete over HTTP)';
+    return statusReply('UNAVAILABLE', `${reason}, so its backup may lack keys: ${hint}`);
   }
 
   #describeSource(method: string): Reply {

@@ -19,6 +19,7 @@ const ROUTES: readonly Route[] = [
   { path: '/cache/cluster/status', resource: 'status', methods: ['GET'] },
   { path: '/cache/cluster/nodes', resource: 'nodes', methods: ['GET', 'POST'] },
   { path: '/cache/cluster/rebalance', resource: 'rebalance', methods: ['POST'] },
+  { path: '/cache/cluster/recover', resource: 'recover', methods: ['POST'] },
   { path: '/cache/partitioning', resource: 'partitioning', methods: ['GET', 'POST'] },
   { path: '/cache/replication', resource: 'replication', methods: ['GET'] },
 ];

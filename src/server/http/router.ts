@@ -11,6 +11,7 @@ import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
+import { NO_MAJORITY_REASON } from '../../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
 import type { ClusterView } from '../../cluster/topology/view.js';
 import { FAILED } from '../../persistence/wal/walState.js';
@@ -117,13 +118,16 @@ export class HttpRouter {
       this.#reply(exchange, methodNotAllowed(READ_ONLY));
       return;
     }
-    const notReady = exchange.path === '/livez' ? undefined : this.#checkReadiness();
+    const notReady = exchange.path === '/livez' ? undefined : this.#checkReadiness(exchange);
     this.#reply(exchange, notReady ?? jsonReply(200, { status: 'ok' }));
   }
 
   /** Returns the 503 reply that says why the node is not ready, or undefined if it is ready. */
-  #checkReadiness(): Reply | undefined {
+  #checkReadiness({ query }: HttpExchange): Reply | undefined {
     const { sharedState, log, progress, cluster } = this.#deps;
+    const excluded = new URLSearchParams(query).get('exclude');
+    if (excluded !== null && excluded !== 'NO_MAJORITY')
+      return statusReply('BAD_REQUEST', 'exclude must be NO_MAJORITY');
     if (sharedState.state === DRAINING) return statusReply('SHUTTING_DOWN');
     if (sharedState.state !== SERVING)
       return errorReply(503, 'STARTING', 'the node is not ready yet');
@@ -131,6 +135,8 @@ export class HttpRouter {
       return errorReply(503, 'DISK_FAILED', statusText('DISK_FAILED'));
     }
     if (progress?.isSkewExceeded) return errorReply(503, 'CLOCK_SKEW', clockSkewMessage(progress));
+    if (cluster.isInMinority && excluded === null)
+      return errorReply(503, 'NO_MAJORITY', NO_MAJORITY_REASON);
     const reason = recoveryReason(progress, cluster);
     return reason === undefined ? undefined : errorReply(503, 'RECOVERING', reason);
   }

@@ -143,6 +143,14 @@ describe('a node that restarts empty after a crash', () => {
     },
   );
 
+  it('is readmitted by the only other node after an orderly stop', async () => {
+    const cluster = await TestCluster.start([], 2);
+    await cluster.at(1).stop();
+    await cluster.launch(1);
+    await expect.poll(() => cluster.isReady(1), LIMIT).toBe(true);
+    expect(await cluster.get(1, 'settled 0')).toBe('1');
+  });
+
   it('waits for an owner that is down, but not for one that is also empty', async () => {
     const cluster = await TestCluster.start(['--replicas', '3'], 5);
     const [down, lost, survivor] = (await ownersOf(cluster, 'key')) as [number, number, number];

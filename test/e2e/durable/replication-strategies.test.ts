@@ -222,6 +222,7 @@ describe('a backup', () => {
       const cluster = await TestCluster.start(['--strategy', strategy, '--replicas', '3']);
       for (const key of KEYS)
         await expect.poll(() => cluster.put(0, key, key, 'all'), LIMIT).toBe(204);
+      await expect.poll(() => cluster.isReady(0), LIMIT).toBe(true);
       const backup = await backUp(cluster.at(0));
       // A rejected delete may have been partly applied, so the retry can return 404.
       for (const key of KEYS) {

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { mergeRejectionReason, recoveryReason } from '../../../src/admin/readiness.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
-import type { Strategy } from '../../../src/cluster/topology/topology.js';
+import { applyChange } from '../../../src/cluster/topology/change.js';
+import type { Strategy, Topology } from '../../../src/cluster/topology/topology.js';
 import { ClusterView } from '../../../src/cluster/topology/view.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
@@ -70,6 +71,21 @@ test('a restarted node is not ready unless all nodes have restarted', () => {
   // A node that was only paused stays ready.
   progress.replicaState.setCatchingUp(true);
   expect(recoveryReason(progress, view)).toBeUndefined();
+});
+
+test('a new owner is not ready until its migration commits, and the others stay ready', () => {
+  const reasonIn = (topology: Topology, self: string): string | undefined => {
+    const view = new ClusterView();
+    view.identify(self);
+    view.setTopology(topology);
+    return recoveryReason(ReplicationProgress.create(1), view);
+  };
+  const two = firstTopology([member('a'), member('b'), member('standby', { weight: 0 })]);
+  const moving = applyChange(two, { kind: 'admit', member: member('c') });
+  expect(reasonIn(moving, 'c')).toMatch(/still receiving its partitions/);
+  for (const id of ['a', 'standby']) expect(reasonIn(moving, id)).toBeUndefined();
+  expect(reasonIn(applyChange(moving, { kind: 'commit', version: 2 }), 'c')).toBeUndefined();
+  expect(reasonIn(applyChange(two, { kind: 'remove', id: 'b' }), 'b')).toMatch(/been removed/);
 });
 
 test('a node is not ready until it has confirmed its roles', () => {

@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { ownerRunsOf } from '../../../src/admin/responseBodies.js';
 import { type MemberView, type StatusSources, statusDocument } from '../../../src/admin/status.js';
-import { applyChange } from '../../../src/cluster/topology/change.js';
+import { applyChange, type Change } from '../../../src/cluster/topology/change.js';
 import { ownersOf, placementOf } from '../../../src/cluster/topology/placement.js';
 import type { Topology } from '../../../src/cluster/topology/topology.js';
+import { decodeTopology, encodeTopology } from '../../../src/cluster/topology/topologyCodec.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
 const three = firstTopology(['a', 'b', 'c'].map((id) => member(id)));
@@ -70,7 +71,10 @@ describe('cluster status', () => {
       { overall: 'degraded', issues: ['d is in another cluster with the same name'] },
       {
         overall: 'degraded',
-        issues: ['b has lost its cluster state and has not been readmitted yet'],
+        issues: [
+          'b has lost its cluster state and has not been readmitted yet',
+          '16384 partitions are under-replicated',
+        ],
       },
       { overall: 'healthy', issues: [] },
     ]);
@@ -100,8 +104,53 @@ describe('cluster status', () => {
     expect(statusDocument(sourcesOf(three, [])).health.overall).toBe('unavailable');
   });
 
+  test('is degraded until the copies of removed owners are restored', () => {
+    const healthAfter = (...changes: Change[]): unknown => {
+      const topology = decodeTopology(encodeTopology(changes.reduce(applyChange, three)));
+      return statusDocument(sourcesOf(topology, all)).health;
+    };
+    const removals = ['b', 'c'].map((id) => ({ kind: 'remove', id }) as const);
+    const [b, c] = [member('b'), member('c')];
+    const degraded = (copies: number): object => ({
+      overall: 'degraded',
+      issues: [`owners were removed, and each key has only ${copies} of 3 copies: add a node`],
+    });
+    expect(healthAfter(...removals)).toEqual(degraded(1));
+    const twoAgain = [...removals, { kind: 'admit', member: b } as const];
+    expect(healthAfter(...twoAgain)).toEqual(degraded(2));
+    expect(healthAfter(...twoAgain, { kind: 'admit', member: c })).toMatchObject({ issues: [] });
+  });
+
+  test('is not healthy while a node is recovering or its state is unknown', () => {
+    const stats = new Map([['b', { keys: 0, memoryBytes: 0, uptimeMs: 0, recovering: true }]]);
+    expect(statusDocument(sourcesOf(three, all, { stats }))).toMatchObject({
+      replication: { sync_status: 'degraded' },
+      health: { issues: ['b is recovering', '16384 partitions are under-replicated'] },
+    });
+    const { health } = statusDocument(sourcesOf(three, all, { unresponsive: ['c'] }));
+    expect(health).toEqual({ overall: 'degraded', issues: ['c did not report its state'] });
+  });
+
+  test('does not count nodes without cluster state towards the majority', () => {
+    const empty = { keys: 0, memoryBytes: 0, uptimeMs: 0, cluster: '' };
+    const stats = new Map(['b', 'c'].map((id) => [id, empty]));
+    const { issues } = statusDocument(sourcesOf(three, all, { stats })).health;
+    expect(issues.join()).toContain('a majority of the members is unreachable');
+  });
+
+  test('judges availability by the owners that have the data during a migration', () => {
+    const one = firstTopology([member('a')], 1);
+    const moving = applyChange(one, { kind: 'admit', member: member('b') });
+    const more = { previousPlacement: placementOf(one.target, 'hash'), migrated: 0 };
+    const healthWith = (id: string) =>
+      statusDocument(sourcesOf(moving, [memberView(id)], more)).health;
+    expect(healthWith('a').overall).toBe('degraded');
+    expect(healthWith('b').issues).toContain('16384 partitions have no reachable owner');
+  });
+
   test('reports node roles and migration progress', () => {
-    const four = applyChange(three, { kind: 'remove', id: 'c' });
+    const twoCopies = firstTopology(three.target.members, 2);
+    const four = applyChange(twoCopies, { kind: 'remove', id: 'c' });
     const moving = applyChange(four, { kind: 'admit', member: member('d', { weight: 0 }) });
     const views = [...all, memberView('d'), memberView('e')];
     const status = statusDocument(sourcesOf(moving, views, { migrated: 0.257 }));

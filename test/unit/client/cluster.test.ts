@@ -332,6 +332,31 @@ describe('a scan', () => {
     expect(result.error).toMatchObject({ code: 'DISCONNECTED' });
   });
 
+  test('takes the keys of a node that is being decommissioned from that node', async () => {
+    const { env, nodes, client } = await setUp();
+    const keys = ['a', 'b', 'c'].flatMap((id) => nodes.keysOf(id, 4));
+    nodes.push('a', applyChange(nodes.topology, { kind: 'setWeight', id: 'b', weight: 0 }));
+    await env.tick();
+    const result = track(collect(client.scan()));
+    await env.tick();
+    const held = (id: string): string[] => keys.filter((key) => nodes.ownersOf(key).includes(id));
+    for (const id of ['a', 'b', 'c']) page(nodes, id, held(id));
+    await env.tick();
+    expect(result.value?.sort()).toEqual(keys.sort());
+  });
+
+  test('fails if the only other owner of some keys is demoted', async () => {
+    const { env, nodes, client } = await setUp();
+    const withPrimaries = { ...nodes.topology, strategy: 'primary-replica' } as const;
+    nodes.push('a', applyChange(withPrimaries, { kind: 'setDemoted', id: 'c', demoted: true }));
+    await env.tick();
+    const result = track(collect(client.scan()));
+    await env.tick();
+    nodes.socket('b').events.onClose(1006, '', undefined);
+    await env.tick();
+    expect(result.error).toMatchObject({ code: 'DISCONNECTED' });
+  });
+
   /** Collects the remaining keys of a scan. */
   async function collect(scan: AsyncIterable<string>): Promise<string[]> {
     const keys: string[] = [];

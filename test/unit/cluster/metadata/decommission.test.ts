@@ -53,6 +53,24 @@ describe('a decommissioning node', () => {
     expect(seen).toEqual(['n1 n2 n3 n4*0, moving', 'n1 n2 n3 n4*0', 'n1 n2 n3']);
   });
 
+  test('keeps its partitions while an owner that stays is recovering', () => {
+    const recovering = new Set(['n2']);
+    const { world, nodes } = cluster(2, { isRecovering: (id) => recovering.has(id) });
+    expect(nodes[0].decommission.start()).toBeUndefined();
+    world.run(5_000);
+    expect(membersOf(nodes[1])).toBe('n1 n2');
+    recovering.clear();
+    world.run(5_000);
+    expect(membersOf(nodes[1])).toBe('n2');
+  });
+
+  test('refuses to leave without a majority', () => {
+    const { world, hosts, nodes } = cluster(3);
+    for (const host of hosts.slice(1)) host.crash(false);
+    world.run(20_000);
+    expect(nodes[0].decommission.start()).toMatch(/cannot reach a majority/);
+  });
+
   test('keeps acting as the controller until it is removed', () => {
     const { world, hosts, nodes } = cluster(3, { strategy: 'primary-replica' });
     nodes[0].controller.suspendJoining();

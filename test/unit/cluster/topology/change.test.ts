@@ -150,3 +150,11 @@ describe('a topology change', () => {
     expect(() => applyChange(alone, { kind: 'setWeight', id: 'a', weight: 0 })).toThrow(/weigh/);
   });
 });
+
+test('a removed primary that returns without its state during the migration is demoted', () => {
+  const three = firstTopology([...'abc'].map((id) => member(id)));
+  const moving = applyChange({ ...three, strategy: 'chain' }, { kind: 'remove', id: 'a' });
+  const restarted = member('a', { instanceId: '00000000000000b1' });
+  const { target } = applyChange(moving, { kind: 'admit', member: restarted });
+  expect(target.members[0]).toEqual({ ...restarted, demoted: true });
+});

@@ -1,0 +1,60 @@
+/**
+ * Removes a stopping node from the topology if it has no data directory. Its vote and its data end
+ * with its process, so as a member it would only count against the majority, and in a cluster of
+ * two no majority could readmit it. The removal is an ordinary topology change, on which the node
+ * still votes.
+ */
+import type { Timers } from '../../base/timers.js';
+import { validateChange } from '../topology/change.js';
+import type { ClusterView } from '../topology/view.js';
+import type { Controller } from './controller.js';
+
+const POLL_MS = 50;
+/** Leaves time for one retry of the proposal. */
+const TIMEOUT_MS = 2_000;
+
+export interface ResignationDeps {
+  readonly view: ClusterView;
+  readonly controller: Pick<Controller, 'metadata' | 'suspendJoining'>;
+  readonly timers: Timers;
+}
+
+function canResign({ view, controller }: ResignationDeps): boolean {
+  const { topology, self } = view;
+  if (topology === undefined || !controller.metadata.isMember) return false;
+  const { members } = topology.target;
+  const hasMajority = 2 * members.filter(({ id }) => view.isAlive(id)).length > members.length;
+  return hasMajority && validateChange(topology, { kind: 'remove', id: self }) === undefined;
+}
+
+/**
+ * Calls `done` once another member knows of the removal, or when that is impossible or takes too
+ * long. A removal that only this node knows of would leave the others waiting for its vote.
+ */
+export function resign(deps: ResignationDeps, done: () => void): void {
+  const { view, controller, timers } = deps;
+  const { metadata } = controller;
+  if (!canResign(deps)) {
+    done();
+    return;
+  }
+  let isDone = false;
+  const finish = (): void => {
+    if (isDone) return;
+    isDone = true;
+    poll.cancel();
+    timeout.cancel();
+    done();
+  };
+  const poll = timers.every(POLL_MS, () => {
+    if (metadata.isMember) {
+      if (!canResign(deps)) finish();
+      return;
+    }
+    const live = view.topology?.target.members.filter(({ id }) => view.isAlive(id)) ?? [];
+    for (const { id } of live) metadata.confirmTopology(id, finish);
+  });
+  const timeout = timers.after(TIMEOUT_MS, finish);
+  controller.suspendJoining();
+  metadata.propose({ kind: 'remove', id: view.self });
+}

@@ -1,0 +1,74 @@
+/**
+ * Removes a member that has left in order once a new owner has joined in its place, like Consul's
+ * autopilot. Otherwise a rolling replacement with new names would add voters that never return,
+ * until the majority is lost.
+ *
+ * A node that stops cannot tell whether it will return, and a restart must not move data. So a
+ * member that left has a successor only if:
+ *
+ * - an owner joined after it left; or
+ * - a rolling replacement is in progress, in which each successor joins first: an owner has
+ *   recently joined and another was removed, and more owners have joined than were removed.
+ *
+ * Every member applies this rule, not only the controller: gossip does not tell a new node about
+ * members that left before it came.
+ */
+import type { Change } from '../topology/change.js';
+import type { Layout, Member, Topology } from '../topology/topology.js';
+import type { LivenessMap } from './reconcile.js';
+
+const ownersOf = ({ members }: Layout): Member[] => members.filter(({ weight }) => weight > 0);
+
+/** Whether every partition has an owner that is up, from which the successor can stream. */
+function hasLiveSources({ target, previous = target }: Topology, liveness: LivenessMap): boolean {
+  const owners = ownersOf(previous);
+  const down = owners.filter(({ id }) => liveness.get(id)?.state !== 'alive');
+  return down.length < Math.min(previous.replicas, owners.length);
+}
+
+/** Pairs the owners that join with those that leave. Times are on the monotonic clock. */
+export class Successors {
+  readonly #windowMs: number;
+  #topology: Topology | undefined;
+  /** When the owners joined that no removal has been paired with, oldest first. */
+  #joinedMs: number[] = [];
+  /** When a removal was last paired with a join. */
+  #pairedMs = Number.NEGATIVE_INFINITY;
+
+  /** Joins and removals are forgotten after `windowMs`. */
+  constructor(windowMs: number) {
+    this.#windowMs = windowMs;
+  }
+
+  /** Call with every topology that this node learns. */
+  onTopology(topology: Topology, nowMs: number): void {
+    const before = this.#topology;
+    this.#topology = topology;
+    const isSameCluster = before?.cluster === topology.cluster;
+    this.#joinedMs = isSameCluster ? this.#recentJoins(nowMs) : [];
+    if (!isSameCluster) return;
+    const growth = ownersOf(topology.target).length - ownersOf(before.target).length;
+    for (let n = 0; n < growth; n++) this.#joinedMs.push(nowMs);
+    if (growth < 0 && this.#joinedMs.splice(growth).length > 0) this.#pairedMs = nowMs;
+  }
+
+  #recentJoins(nowMs: number): number[] {
+    return this.#joinedMs.filter((joinedMs) => nowMs - joinedMs < this.#windowMs);
+  }
+
+  /** The removal to propose now, if any. There is at most one, because it uses up a successor. */
+  removals(liveness: LivenessMap, nowMs: number): Change[] {
+    const topology = this.#topology;
+    const joinedMs = this.#recentJoins(nowMs).at(-1);
+    if (topology === undefined || joinedMs === undefined) return [];
+    const owners = ownersOf(topology.target);
+    const isRolling =
+      nowMs - this.#pairedMs < this.#windowMs && owners.length > topology.target.replicas;
+    const replaced = owners.find(({ id }) => {
+      const member = liveness.get(id);
+      return member?.state === 'left' && (isRolling || member.sinceMs <= joinedMs);
+    });
+    if (replaced === undefined || !hasLiveSources(topology, liveness)) return [];
+    return [{ kind: 'remove', id: replaced.id }];
+  }
+}

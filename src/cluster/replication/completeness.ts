@@ -1,0 +1,43 @@
+/**
+ * Whether a node's keys can stand for its share of the cluster's data. Whatever lists or copies all
+ * of them must ask, because it cannot tell a missing key from one that does not exist.
+ */
+import { memberOf } from '../topology/topology.js';
+import type { ClusterView } from '../topology/view.js';
+import type { ReplicaState } from './replicaState.js';
+
+export const NO_MAJORITY_REASON = 'this node cannot reach a majority of the members';
+export const RECEIVING_REASON = 'this node is still receiving its partitions';
+
+/** Whether this node has become an owner, and holds no partition until the migration commits. */
+export function isReceiving({ topology, self }: ClusterView): boolean {
+  if (topology?.previous === undefined) return false;
+  const [before, after] = [memberOf(topology.previous, self), memberOf(topology.target, self)];
+  return (before?.weight ?? 0) === 0 && (after?.weight ?? 0) > 0;
+}
+
+/** Whether this node has yet to repair the writes that it lost, or missed while it was down. */
+export function isBehind(state: ReplicaState, view: ClusterView): boolean {
+  // With primaries, a node that was down is demoted instead.
+  return state.isRecovering || (state.isRejoining && !view.hasPrimaries);
+}
+
+/** Why this node may lack writes to the partitions that it holds, if it may. */
+export function missingWritesReason(state: ReplicaState, view: ClusterView): string | undefined {
+  if (view.topology === undefined) return 'this node has not joined a cluster yet';
+  if (view.isInMinority) return NO_MAJORITY_REASON;
+  return isBehind(state, view) ? 'this node is recovering' : undefined;
+}
+
+/** Why this node's keys may be incomplete, if they may be. A standalone node has no `state`. */
+export function incompleteReason(
+  state: ReplicaState | undefined,
+  view: ClusterView,
+): string | undefined {
+  if (state === undefined) return undefined;
+  const reason = missingWritesReason(state, view);
+  if (reason !== undefined) return reason;
+  if (view.memberOf(view.self) === undefined) return 'this node is not a member of its cluster';
+  if (view.isDemoted) return 'this node is demoted until it has caught up';
+  return isReceiving(view) ? RECEIVING_REASON : undefined;
+}

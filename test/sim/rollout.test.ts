@@ -1,0 +1,245 @@
+/** Replacing, restarting and losing members, with all cluster modules and default settings. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { recoveredTopology } from '../../src/cluster/metadata/forcedRecovery.js';
+import type { Strategy, Topology } from '../../src/cluster/topology/topology.js';
+import { topologyDigest } from '../../src/cluster/topology/topologyCodec.js';
+import { configFromFlags } from '../../src/config/load.js';
+import { type Request, requestFrame } from '../../src/protocol/request.js';
+import { ResponseReader } from '../../src/protocol/responseReader.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { LEVEL_QUORUM, OP_SCAN, OP_SET } from '../../src/protocol/wire.js';
+import { byTier } from '../support/tier.js';
+import { FullNode, Volume } from './fullNode.js';
+import { addressOf } from './memberNode.js';
+import { TcpNetwork } from './tcpLinks.js';
+import { freeWorlds, World } from './world.js';
+
+const STEP_MS = 50;
+/** Far below `replace-after`, which must not be what repairs the cluster. */
+const WAIT_MS = 90_000;
+const KEYS_PER_WRITE = 10;
+const SEEDS = Array.from({ length: byTier({ ci: 1, nightly: 4 }) }, (_, n) => n + 1);
+
+afterEach(freeWorlds);
+
+interface FleetOptions {
+  readonly hasDataDir?: boolean;
+  readonly strategy?: Strategy;
+  readonly seed?: number;
+}
+
+/** Nodes named by one letter each. Fails the test if two topologies have the same version. */
+class Fleet {
+  readonly world: World;
+  readonly nodes = new Map<string, FullNode>();
+  readonly #options: FleetOptions;
+  readonly #network: TcpNetwork;
+  readonly #volumes = new Map<string, Volume>();
+  readonly #digests = new Map<number, string>();
+  readonly #keys: string[] = [];
+
+  constructor(ids: string, options: FleetOptions = {}) {
+    this.#options = options;
+    this.world = new World(options.seed ?? 1);
+    this.#network = new TcpNetwork(this.world);
+    for (const id of ids) this.world.addHost(id);
+    for (const id of ids) this.start(id, ids);
+    this.expectHealthy(ids);
+    this.write();
+  }
+
+  node(id: string): FullNode {
+    return this.nodes.get(id) as FullNode;
+  }
+
+  start(id: string, seeds = [...this.nodes.keys()].join('')): void {
+    const { world } = this;
+    const { hasDataDir, strategy = 'multi-master' } = this.#options;
+    const host = world.hosts.get(id) ?? world.addHost(id);
+    const join = [...seeds].map((seed) => addressOf(world.host(seed))).join();
+    const flags = configFromFlags({ cluster: 'sim', join, strategy });
+    const config = hasDataDir ? { ...flags, dataDir: id } : flags;
+    const volume = this.#volumes.get(id) ?? new Volume(host);
+    if (hasDataDir) this.#volumes.set(id, volume);
+    host.start(() => {
+      const node = new FullNode({ host, config, volume, network: this.#network });
+      node.view.onTopology(() => this.#record(node.view.topology as Topology));
+      this.nodes.set(id, node);
+      return node;
+    });
+  }
+
+  #record(topology: Topology): void {
+    const digest = topologyDigest(topology);
+    expect(this.#digests.get(topology.version) ?? digest).toBe(digest);
+    this.#digests.set(topology.version, digest);
+  }
+
+  kill(id: string): void {
+    this.world.host(id).crash(!this.#options.hasDataDir);
+    this.nodes.delete(id);
+  }
+
+  /** Stops nodes in order, all at once. */
+  stop(ids: string): void {
+    for (const id of ids) this.node(id).cluster.leave(() => this.kill(id));
+    this.until(`${ids} stopped`, () => [...ids].every((id) => !this.nodes.has(id)));
+  }
+
+  until(what: string, isDone: () => boolean): void {
+    const endMs = this.world.nowMs + WAIT_MS;
+    while (!isDone() && this.world.nowMs < endMs) this.world.run(STEP_MS);
+    const issues = [...this.nodes].map(([id, node]) => `${id}: ${node.healthIssues()}`);
+    expect(isDone(), `${what}; ${issues.join('; ')}`).toBe(true);
+  }
+
+  untilReady(id: string): void {
+    this.until(`${id} is ready`, () => this.node(id).isReady);
+  }
+
+  /** Returns the status of the response. */
+  send(id: string, request: Omit<Request, 'id'>): number | undefined {
+    const reader = new ResponseReader();
+    let status: number | undefined;
+    const connection = this.node(id).connect((responses) => {
+      reader.reset(responses);
+      if (reader.next()) ({ status } = reader);
+    });
+    connection.receive(requestFrame({ ...request, id: 1 }));
+    for (let ms = 0; status === undefined && ms < WAIT_MS; ms++) this.world.run(1);
+    connection.close();
+    return status;
+  }
+
+  /** Writes new keys at `quorum`. */
+  write(): void {
+    const [id = ''] = this.nodes.keys();
+    for (let n = 0; n < KEYS_PER_WRITE; n++) {
+      const key = `key ${this.#keys.length}`;
+      const request = { opcode: OP_SET, key, value: key, level: LEVEL_QUORUM };
+      let isWritten = false;
+      this.until(`${key} is written`, () => (isWritten ||= this.send(id, request) === STATUS.OK));
+      this.#keys.push(key);
+    }
+  }
+
+  membersOn(id: string): string | undefined {
+    const { target } = this.node(id).view.topology ?? {};
+    return target?.members.map((member) => member.id).join('');
+  }
+
+  /** Waits until exactly these nodes are members, are ready and have all their keys. */
+  expectHealthy(ids: string): void {
+    const isHealthy = (id: string): boolean => {
+      const node = this.node(id);
+      return this.membersOn(id) === ids && node.isReady && node.healthIssues().length === 0;
+    };
+    this.until(`${ids} are healthy`, () => [...ids].every(isHealthy));
+    this.until('no key is missing', () => [...ids].every((id) => this.missingOn(id).length === 0));
+  }
+
+  missingOn(id: string): string[] {
+    const node = this.node(id);
+    return this.#keys.filter(
+      (key) => node.view.owns(Buffer.from(key)) && node.peek(key).value !== key,
+    );
+  }
+
+  /** Continues with `id` alone. */
+  recover(id: string, lost: string): void {
+    const { view, cluster } = this.node(id);
+    const topology = view.topology as Topology;
+    const isAlive = (other: string): boolean => view.isAlive(other);
+    this.until(`${lost} are dead`, () => ![...lost].some(isAlive));
+    const inputs = { self: id, topology, isAlive, reports: new Map(), confirmed: [...lost] };
+    cluster.metadata.force(recoveredTopology(inputs));
+  }
+}
+
+describe.each(SEEDS)('with seed %i', (seed) => {
+  it.each<FleetOptions>([
+    { hasDataDir: false },
+    { hasDataDir: true },
+    { hasDataDir: false, strategy: 'primary-replica' },
+  ])('a rollout with new names keeps all keys while datagrams are lost: %o', (options) => {
+    const fleet = new Fleet('mno', { ...options, seed });
+    fleet.world.network.conditions.loss = 0.05;
+    // The new nodes have the lower ids, so the controller has not seen the old ones leave.
+    for (const [fresh = '', old = ''] of ['cm', 'bn', 'ao']) {
+      fleet.start(fresh);
+      fleet.untilReady(fresh);
+      expect(fleet.missingOn(fresh)).toEqual([]);
+      fleet.stop(old);
+      fleet.write();
+    }
+    fleet.expectHealthy('abc');
+  });
+
+  it.each<Strategy>(['multi-master', 'chain'])(
+    'two nodes without data directories restart in turn: %s',
+    (strategy) => {
+      const fleet = new Fleet('ab', { strategy, seed });
+      for (const id of 'ba') {
+        fleet.stop(id);
+        fleet.start(id, 'ab');
+        fleet.untilReady(id);
+        expect(fleet.missingOn(id)).toEqual([]);
+      }
+      fleet.expectHealthy('ab');
+    },
+  );
+
+  it('a majority of the seeds restarts together and rejoins its cluster', () => {
+    const fleet = new Fleet('abc', { seed });
+    fleet.start('d');
+    fleet.expectHealthy('abcd');
+    fleet.stop('ab');
+    expect(fleet.membersOn('c')).toBe('cd');
+    for (const id of 'ab') fleet.start(id, 'abc');
+    fleet.expectHealthy('abcd');
+  });
+});
+
+it('a restart with a data directory does not change the topology', () => {
+  const fleet = new Fleet('abcd', { hasDataDir: true });
+  const { topology } = fleet.node('b').view;
+  fleet.stop('a');
+  fleet.world.run(20_000);
+  fleet.write();
+  fleet.start('a', 'abcd');
+  fleet.expectHealthy('abcd');
+  expect(fleet.node('b').view.topology).toBe(topology);
+});
+
+it('a node rejects scans while it is recovering or has no majority', () => {
+  const fleet = new Fleet('abc');
+  const scan = (): number | undefined => fleet.send('a', { opcode: OP_SCAN });
+  fleet.kill('a');
+  fleet.start('a', 'abc');
+  expect(scan()).toBe(STATUS.UNAVAILABLE);
+  fleet.until('a has a topology', () => fleet.membersOn('a') !== undefined);
+  expect(scan()).toBe(STATUS.UNAVAILABLE);
+  fleet.untilReady('a');
+  expect(scan()).toBe(STATUS.OK);
+  for (const id of 'bc') fleet.kill(id);
+  fleet.until('a is in a minority', () => fleet.node('a').view.isInMinority);
+  expect(scan()).toBe(STATUS.UNAVAILABLE);
+});
+
+it.each<Strategy>(['multi-master', 'primary-replica'])(
+  'a forced recovery supersedes a majority that was only partitioned: %s',
+  (strategy) => {
+    const fleet = new Fleet('abc', { hasDataDir: true, strategy });
+    const { world } = fleet;
+    for (const id of 'bc') {
+      world.network.cut(addressOf(world.host('a')), addressOf(world.host(id)));
+      world.network.cut(addressOf(world.host(id)), addressOf(world.host('a')));
+    }
+    fleet.recover('a', 'bc');
+    fleet.node('b').cluster.metadata.propose({ kind: 'remove', id: 'a' });
+    fleet.until('each side is on its own', () => fleet.membersOn('c') === 'bc');
+    fleet.write();
+    world.network.heal();
+    fleet.expectHealthy('abc');
+  },
+);

@@ -1,0 +1,58 @@
+import { expect, test } from 'vitest';
+import type { Liveness } from '../../../../src/cluster/metadata/reconcile.js';
+import { Successors } from '../../../../src/cluster/metadata/successors.js';
+import { applyChange, type Change } from '../../../../src/cluster/topology/change.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+const WINDOW_MS = 600_000;
+
+/**
+ * Plays events a second apart and returns the ids that were removed. `+x`: x joins; `-x`: it
+ * leaves in order; `!x`: it dies; `wait`: the window passes.
+ */
+function removedAfter(ids: string, events: string, replicas = 3): string {
+  const successors = new Successors(WINDOW_MS);
+  let topology = firstTopology(
+    [...ids].map((id) => member(id)),
+    replicas,
+  );
+  const liveness = new Map<string, Liveness>();
+  let [nowMs, removed] = [0, ''];
+  const apply = (change: Change): void => {
+    const moving = applyChange(topology, change);
+    topology = applyChange(moving, { kind: 'commit', version: moving.version });
+    successors.onTopology(topology, nowMs);
+  };
+  successors.onTopology(topology, nowMs);
+  for (const id of ids) liveness.set(id, { state: 'alive', sinceMs: 0 });
+  for (const event of events.split(' ')) {
+    nowMs += event === 'wait' ? WINDOW_MS : 1_000;
+    const [kind, id = ''] = event;
+    const state = kind === '+' ? 'alive' : kind === '-' ? 'left' : 'dead';
+    if (event !== 'wait') liveness.set(id, { state, sinceMs: nowMs });
+    if (kind === '+') apply({ kind: 'admit', member: member(id) });
+    for (const change of successors.removals(liveness, nowMs)) {
+      if (change.kind === 'remove') removed += change.id;
+      apply(change);
+    }
+  }
+  return removed;
+}
+
+test.each([
+  ['a restart', 'abcde', '-a', ''],
+  ['a restart after a scale-out', 'abc', '+d +e -a', ''],
+  ['a replacement', 'abc', '-a +d', 'a'],
+  ['a restart after a replacement', 'abcde', '-a +f -b', 'a'],
+  ['a join while a member is dead', 'abc', '!a +d', ''],
+  ['one join for two members that left', 'abcde', '-a -b +f -c', 'a'],
+  ['a rollout that starts each successor first', 'abc', '+d -a +e -b +f -c', 'abc'],
+  ['a rollout that stops each member first', 'abc', '-a +d -b +e -c +f', 'abc'],
+  ['a restart long after an unfinished rollout', 'abc', '+d -a +e wait -b', 'a'],
+])('%s: %s, %s removes "%s"', (_, ids, events, expected) => {
+  expect(removedAfter(ids, events)).toBe(expected);
+});
+
+test('keeps a member that has the only copy of its keys', () => {
+  expect(removedAfter('abc', '-a +d', 1)).toBe('');
+});
