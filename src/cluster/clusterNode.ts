@@ -276,7 +276,9 @@ function announceShutdown(
 ): void {
   const { join, joinFile } = config.cluster;
   // A node without seeds finds its cluster after a restart only as long as it is a member there.
-  const hasSeeds = join.length > 0 || joinFile !== undefined;
+  const own = gossip.seeds().flatMap(({ address, self }) => (self ? [address] : []));
+  const hasSeeds =
+    joinFile !== undefined || join.some((address) => !own.includes(normalizeAddress(address)));
   if (config.dataDir !== undefined || !hasSeeds) gossip.leave(done);
   else resign({ view, controller, timers }, () => gossip.leave(done));
 }

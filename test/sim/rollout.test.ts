@@ -35,7 +35,7 @@ class Fleet {
   readonly #options: FleetOptions;
   readonly #network: TcpNetwork;
   readonly #volumes = new Map<string, Volume>();
-  readonly #digests = new Map<number, string>();
+  readonly #digests = new Map<string, string>();
   readonly #keys: string[] = [];
 
   constructor(ids: string, options: FleetOptions = {}) {
@@ -71,8 +71,9 @@ class Fleet {
 
   #record(topology: Topology): void {
     const digest = topologyDigest(topology);
-    expect(this.#digests.get(topology.version) ?? digest).toBe(digest);
-    this.#digests.set(topology.version, digest);
+    const name = `${topology.cluster}/${topology.version}`;
+    expect(this.#digests.get(name) ?? digest).toBe(digest);
+    this.#digests.set(name, digest);
   }
 
   kill(id: string): void {
@@ -195,8 +196,10 @@ describe.each(SEEDS)('with seed %i', (seed) => {
     fleet.expectHealthy('abcd');
     fleet.stop('ab');
     expect(fleet.membersOn('c')).toBe('cd');
+    const { cluster } = fleet.node('c').view.topology as Topology;
     for (const id of 'ab') fleet.start(id, 'abc');
     fleet.expectHealthy('abcd');
+    expect(fleet.node('a').view.topology?.cluster).toBe(cluster);
   });
 });
 
@@ -209,6 +212,15 @@ it('a restart with a data directory does not change the topology', () => {
   fleet.start('a', 'abcd');
   fleet.expectHealthy('abcd');
   expect(fleet.node('b').view.topology).toBe(topology);
+});
+
+it('a node that is its only seed stays a member, and so rejoins after a restart', () => {
+  const fleet = new Fleet('a');
+  for (const id of 'bc') fleet.start(id, 'a');
+  fleet.expectHealthy('abc');
+  fleet.stop('a');
+  fleet.start('a', 'a');
+  fleet.expectHealthy('abc');
 });
 
 it('a node rejects scans while it is recovering or has no majority', () => {

@@ -12,7 +12,7 @@ import type { Topology } from '../topology/topology.js';
 /** Far more than the changes that the lost members could make before they meet a survivor. */
 const VERSION_GAP = 10_000;
 
-/** What a member says about itself. */
+/** A member's own report of its cluster state. */
 export interface MemberReport {
   /** Empty if it has no cluster. */
   readonly cluster?: string | undefined;

@@ -1,4 +1,4 @@
-/** What a node reports without a majority, and `orlop cluster recover`. */
+/** A node without a majority, and `orlop cluster recover`. */
 import { afterEach, expect, it } from 'vitest';
 import { orlop } from '../support/cli.js';
 import { stopClusters, TestCluster } from '../support/testCluster.js';
