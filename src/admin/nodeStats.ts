@@ -15,6 +15,10 @@ export interface NodeStats {
   readonly clockIssue?: string | undefined;
   /** Set in a peer's response: its cluster id, or empty if it has no cluster. */
   readonly cluster?: string;
+  /** Set in a peer's response: its topology version, or 0 if it has no cluster. */
+  readonly topologyVersion?: number;
+  /** Whether the node may lack writes that other owners have. */
+  readonly recovering?: boolean;
 }
 
 function isCount(value: unknown): value is number {
@@ -23,14 +27,16 @@ function isCount(value: unknown): value is number {
 
 /** Returns undefined if the response is missing or malformed. */
 function parseNodeStats(response: unknown): NodeStats | undefined {
-  const { keys, memoryBytes, uptimeMs, cluster, clockIssue } = (response ??
-    {}) as Partial<NodeStats>;
+  const stats = (response ?? {}) as Partial<NodeStats>;
+  const { keys, memoryBytes, uptimeMs, cluster, topologyVersion, recovering, clockIssue } = stats;
   if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
   return {
     keys,
     memoryBytes,
     uptimeMs,
+    recovering: recovering === true,
     ...(typeof cluster === 'string' && { cluster }),
+    ...(isCount(topologyVersion) && { topologyVersion }),
     ...(typeof clockIssue === 'string' && { clockIssue }),
   };
 }
