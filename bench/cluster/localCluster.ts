@@ -36,7 +36,7 @@ interface Replication {
 }
 
 /** Finds UDP ports that are currently free. */
-async function gossipPorts(count: number): Promise<number[]> {
+export async function gossipPorts(count: number): Promise<number[]> {
   const sockets = Array.from({ length: count }, (): Socket => createSocket('udp4'));
   const ports: number[] = [];
   for (const socket of sockets) {

@@ -1,0 +1,181 @@
+/**
+ * The cost of a join. Three nodes with three copies are loaded with pipelined SETs at level `one`,
+ * and a fourth node joins. The CPU time of all nodes per moved item is compared with that per
+ * written item.
+ *
+ * The join has three phases: the migration, including the start of the new process; the repair
+ * that follows its commit; and the cleanup a minute later. The wait for the cleanup is not counted.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DriverProcess } from '../lib/driverProcess.js';
+import { verdict } from '../lib/goals.js';
+import { cpuSecondsOf } from '../lib/processCpu.js';
+import { cpuRow, type Row, table } from '../lib/report.js';
+import { Server } from '../lib/servers.js';
+import { keyText, VALUE_BYTES } from '../lib/workload.js';
+import { gossipPorts, LocalCluster } from './localCluster.js';
+
+const COPIES = 3;
+const CONNECTIONS = 50;
+const MEMORY_MB = 256;
+const RATIO_GOAL = 2;
+/** The nodes' CPU time includes responding to these polls. */
+const POLL_INTERVAL_MS = 500;
+const PHASE_TIMEOUT_MS = 600_000;
+/** Slightly less than the delay between a commit and its cleanup. */
+const CLEANUP_DELAY_MS = 58_000;
+const SAMPLED_KEYS = 1000;
+
+interface Nodes {
+  readonly nodes: readonly { readonly gossip_port: number }[];
+  readonly topology?: { readonly members: readonly unknown[]; readonly migrating: boolean };
+}
+
+interface Replication {
+  readonly peers: readonly {
+    readonly last_repair?: { readonly seconds_ago: number; readonly complete: boolean };
+  }[];
+}
+
+interface Phase {
+  readonly name: string;
+  readonly seconds: number;
+  readonly cpuSeconds: number;
+}
+
+async function getJson<T>({ port }: Server, path: string): Promise<T> {
+  return (await (await fetch(`http://127.0.0.1:${port}${path}`)).json()) as T;
+}
+
+async function itemsOf(server: Server): Promise<number> {
+  return (await getJson<{ items: { count: number } }>(server, '/v1/stats')).items.count;
+}
+
+async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<void> {
+  const deadlineMs = performance.now() + PHASE_TIMEOUT_MS;
+  while (!(await isDone())) {
+    if (performance.now() > deadlineMs) throw new Error(`timed out waiting for ${what}`);
+    await sleep(POLL_INTERVAL_MS);
+  }
+}
+
+/** Waits until the nodes together hold exactly `COPIES` copies of `keys` keys. */
+function waitForCopies(servers: readonly Server[], keys: number): Promise<void> {
+  return waitFor(`${COPIES} copies of each key`, async () => {
+    const counts = await Promise.all(servers.map(itemsOf));
+    return counts.reduce((sum, count) => sum + count) === COPIES * keys;
+  });
+}
+
+/** Waits until every node has completed a repair from every peer after `sinceMs`. */
+async function waitForRepairs(servers: readonly Server[], sinceMs: number): Promise<void> {
+  for (const server of servers) {
+    await waitFor('repair', async () => {
+      const { peers } = await getJson<Replication>(server, '/cache/replication');
+      const seconds = (performance.now() - sinceMs) / 1000;
+      // The reported age is rounded.
+      return peers.every(
+        ({ last_repair: last }) => last?.complete && last.seconds_ago + 0.5 < seconds,
+      );
+    });
+  }
+}
+
+/** Measures `run`, which may add to `servers`. */
+async function measure(
+  name: string,
+  servers: readonly Server[],
+  run: () => Promise<void>,
+): Promise<Phase> {
+  const cpuSeconds = (): number => servers.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0);
+  const [startMs, before] = [performance.now(), cpuSeconds()];
+  await run();
+  return { name, seconds: (performance.now() - startMs) / 1000, cpuSeconds: cpuSeconds() - before };
+}
+
+async function write(servers: readonly Server[], keys: number): Promise<Phase> {
+  const { system, port, pid } = servers[0] as Server;
+  const driver = await DriverProcess.open({ system, port, pid, connections: CONNECTIONS });
+  try {
+    return await measure('write', servers, async () => {
+      await driver.churn({ from: 0, writes: keys, overwrites: 0, recent: 1 });
+      await waitForCopies(servers, keys);
+    });
+  } finally {
+    await driver.close();
+  }
+}
+
+/** Starts another node, adds it to `servers`, and waits for the commit of its migration. */
+async function addNode(servers: Server[]): Promise<void> {
+  const [port] = await gossipPorts(1);
+  const { nodes } = await getJson<Nodes>(servers[0] as Server, '/cache/cluster/nodes');
+  const seeds = nodes.map((node) => `127.0.0.1:${node.gossip_port}`).join(',');
+  const flags = ['--name', `node-${servers.length}`, '--gossip-port', `${port}`, '--join', seeds];
+  const options = { threads: 1, memoryMb: MEMORY_MB, startTimeoutMs: PHASE_TIMEOUT_MS, flags };
+  const added = await Server.start('orlop', options);
+  servers.push(added);
+  await waitFor('the migration', async () => {
+    const { topology } = await getJson<Nodes>(added, '/cache/cluster/nodes');
+    return topology?.members.length === servers.length && !topology.migrating;
+  });
+}
+
+/** Reads evenly spaced keys through a node, which serves those that it owns from its own store. */
+async function verifyValues({ port }: Server, keys: number): Promise<void> {
+  for (let key = 0; key < keys; key += Math.ceil(keys / SAMPLED_KEYS)) {
+    const response = await fetch(`http://127.0.0.1:${port}/v1/keys/${keyText(key)}`);
+    const { byteLength } = await response.arrayBuffer();
+    if (!response.ok || byteLength !== VALUE_BYTES)
+      throw new Error(`the new node lacks ${keyText(key)}: status ${response.status}`);
+  }
+}
+
+function report(written: Phase, phases: readonly Phase[], keys: number, moved: number): string[] {
+  const sum = (of: 'seconds' | 'cpuSeconds'): number =>
+    phases.reduce((total, phase) => total + phase[of], 0);
+  const join = { name: 'join', seconds: sum('seconds'), cpuSeconds: sum('cpuSeconds') };
+  const cells = ({ name, seconds, cpuSeconds }: Phase, items: number): string[] => [
+    name,
+    String(items),
+    ...[seconds, cpuSeconds, (cpuSeconds * 1e6) / items].map((value) => value.toFixed(2)),
+  ];
+  const lines = [cells(written, keys), ...[...phases, join].map((phase) => cells(phase, moved))];
+  const ratio = join.cpuSeconds / moved / (written.cpuSeconds / keys);
+  return [
+    table(['phase', 'items', 'seconds', 'CPU seconds', 'CPU µs per item'], lines),
+    `CPU per moved item / per written item: ${ratio.toFixed(2)}, ` +
+      verdict(ratio <= RATIO_GOAL, `≤ ${RATIO_GOAL}`),
+  ];
+}
+
+/** Runs the benchmark on `keys` keys. Throws if the new node lacks a key that it owns. */
+export async function benchJoin(keys: number, print: (text: string) => void): Promise<Row[]> {
+  const cluster = await LocalCluster.start(COPIES, 0, 0);
+  const servers = [...cluster.servers];
+  try {
+    print(`storing ${keys} keys`);
+    const written = await write(servers, keys);
+    print('adding a fourth node');
+    const phases = [await measure('migration', servers, () => addNode(servers))];
+    const committedMs = performance.now();
+    const added = servers.at(-1) as Server;
+    const moved = await itemsOf(added);
+    phases.push(await measure('repair', servers, () => waitForRepairs(servers, committedMs)));
+    print('waiting for the cleanup');
+    const waitMs = Math.max(0, committedMs + CLEANUP_DELAY_MS - performance.now());
+    const wait = await measure('wait', servers, () => sleep(waitMs));
+    print(`not counted: ${wait.cpuSeconds.toFixed(2)} CPU seconds in ${wait.seconds.toFixed(0)} s`);
+    phases.push(await measure('cleanup', servers, () => waitForCopies(servers, keys)));
+    if ((await itemsOf(added)) !== moved) throw new Error('the migration missed some keys');
+    await verifyValues(added, keys);
+    for (const text of report(written, phases, keys, moved)) print(text);
+    const joinSeconds = phases.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0);
+    return [
+      cpuRow('orlop', 'cluster join, written item', (written.cpuSeconds * 1e9) / keys),
+      cpuRow('orlop', 'cluster join, moved item', (joinSeconds * 1e9) / moved),
+    ];
+  } finally {
+    await Promise.all(servers.map((server) => server.stop()));
+  }
+}
