@@ -16,6 +16,10 @@ export interface Load {
   readonly depth: number;
   readonly setShare: number;
   readonly measuredMs: number;
+  /** Requests per frame; default 1. */
+  readonly perFrame?: number;
+  /** The consistency level, a `LEVEL_…` constant; default `LEVEL_ONE`. */
+  readonly level?: number;
 }
 
 /** The combined result of all drivers. */
@@ -59,17 +63,22 @@ export class LocalCluster {
   }
 
   /**
-   * Starts `nodes` nodes and `drivers` drivers, assigned round-robin, with `connections` each.
-   * Resolves when every node owns every key.
+   * Starts `nodes` nodes and `drivers` drivers, assigned round-robin, with `connections` each
+   * (or a count per driver). Resolves when every node owns every key.
    */
-  static async start(nodes: number, drivers: number, connections: number): Promise<LocalCluster> {
+  static async start(
+    nodes: number,
+    drivers: number,
+    connections: number | readonly number[],
+  ): Promise<LocalCluster> {
     const servers = await startServers(nodes);
     const opened: DriverProcess[] = [];
     for (let n = 0; n < drivers; n++) {
       const server = servers[n % nodes];
       if (server === undefined) throw new Error('a cluster needs at least one node');
       const { system, port, pid } = server;
-      opened.push(await DriverProcess.open({ system, port, pid, connections }));
+      const count = typeof connections === 'number' ? connections : (connections[n] ?? 0);
+      opened.push(await DriverProcess.open({ system, port, pid, connections: count }));
     }
     return new LocalCluster(servers, opened);
   }
@@ -93,7 +102,7 @@ export class LocalCluster {
 
   /** Runs all drivers concurrently. */
   async run(load: Load): Promise<ClusterResult> {
-    const command = { ...load, perFrame: 1, warmMs: 500 };
+    const command = { perFrame: 1, ...load, warmMs: 500 };
     const results = await Promise.all(this.#drivers.map((driver) => driver.run(command)));
     // Drivers that share a node each report that node's whole CPU time.
     const perNode = this.#drivers.length / this.servers.length;

@@ -1,165 +1,39 @@
-/**
- * Entry point of `npm run bench:cluster`. A single node and a three-node cluster with replication
- * factor 3 alternately get the same load: 90 % GET and 10 % SET at level `one`.
- *
- * The cluster then runs at reduced load while SETs at level `all` are timed. Each completes once
- * all three nodes have it, so their latency bounds the replication lag.
- */
-import { setTimeout as sleep } from 'node:timers/promises';
+/** Entry point of `npm run bench:cluster`, which runs the named cluster benchmarks. */
 import { Command } from 'commander';
 import {
   createPrinter,
+  oneOf,
   positiveInteger,
   positiveNumber,
   runBench,
+  selectedOr,
   startRun,
 } from '../lib/commandLine.js';
-import { verdict } from '../lib/goals.js';
-import { mergeHistograms, newLatencies, percentilesOf, TICKS_PER_MS } from '../lib/latencies.js';
-import {
-  median,
-  medianRatio,
-  metricCells,
-  type Row,
-  rowsJson,
-  table,
-  usText,
-  writeReport,
-} from '../lib/report.js';
-import { type ClusterResult, LocalCluster } from './localCluster.js';
+import { type Row, rowsJson, writeReport } from '../lib/report.js';
+import type { Benchmark, Flags } from './benchmark.js';
+import { benchQuorum } from './quorum.js';
+import { benchReplication } from './replication.js';
 
-const NODES = 3;
-const CLUSTER_SCENARIO = `cluster ${NODES} nodes, ${NODES} replicas`;
-const DRIVERS = 3;
-const CONNECTIONS = 16;
-const DEPTH = 64;
-const SET_SHARE = 0.1;
-/** Depths to try, with one connection per driver, until the load reaches half the maximum. */
-const HALF_DEPTHS = [16, 32, 48, 64, 96, 128, 192, 256, 384, 512];
-/** Keeps JIT compilation, which three nodes do three times, out of the measurement. */
-const WARM_MS = 5000;
-const TRIAL_MS = 1000;
-const PROBE_MS = 5;
-const SHARE_GOAL = 0.5;
-const LAG_GOAL_US = 50_000;
+/** The benchmarks that run by default. */
+const BENCHMARKS = {
+  replication: benchReplication,
+  quorum: benchQuorum('GET', 'SET'),
+} satisfies Record<string, Benchmark>;
 
-interface Flags {
-  readonly json: boolean;
-  readonly keys: number;
-  readonly rounds: number;
-  readonly seconds: number;
-}
-
-type Print = (text: string) => void;
-
-/** `share` is the median ratio of operations per CPU second, three nodes to one. */
-interface Throughput {
-  readonly rows: readonly Row[];
-  readonly share: number;
-}
-
-const cpuUsOf = ({ operations, cpuSeconds }: ClusterResult): number =>
-  (cpuSeconds * 1e6) / operations;
-
-function rowOf(scenario: string, rounds: readonly ClusterResult[]): Row {
-  const latencies = mergeHistograms(rounds.flatMap((round) => round.latencies));
-  return {
-    system: 'orlop',
-    scenario,
-    opsPerSecond: median(rounds.map(({ operations, seconds }) => operations / seconds)),
-    ...percentilesOf(latencies),
-    cpuUsPerOp: median(rounds.map(cpuUsOf)),
-    driverCpu: null,
-  };
-}
-
-/** Measures one node and three nodes in alternating rounds. */
-async function throughput({ keys, rounds, seconds }: Flags, print: Print): Promise<Throughput> {
-  const load = { keys, depth: DEPTH, setShare: SET_SHARE, measuredMs: seconds * 1000 };
-  const clusters: LocalCluster[] = [];
-  try {
-    for (const nodes of [1, NODES])
-      clusters.push(await LocalCluster.start(nodes, DRIVERS, CONNECTIONS));
-    print(`storing ${keys} keys`);
-    for (const cluster of clusters) await cluster.preload(keys);
-    for (const cluster of clusters) await cluster.run({ ...load, measuredMs: WARM_MS });
-    const results = clusters.map((): ClusterResult[] => []);
-    for (let round = 0; round < rounds; round++) {
-      for (const [n, cluster] of clusters.entries()) results[n]?.push(await cluster.run(load));
-    }
-    const [single = [], replicated = []] = results;
-    const share = medianRatio(single.map(cpuUsOf), replicated.map(cpuUsOf));
-    return { rows: [rowOf('cluster 1 node', single), rowOf(CLUSTER_SCENARIO, replicated)], share };
-  } finally {
-    for (const cluster of clusters) await cluster.stop();
-  }
-}
-
-/** Times SETs at level `all` until `load` completes. */
-async function probe(cluster: LocalCluster, load: Promise<ClusterResult>): Promise<Row> {
-  const latencies = newLatencies();
-  const finished = load.then(() => true);
-  const startMs = performance.now();
-  let sets = 0;
-  while (!(await Promise.race([finished, sleep(PROBE_MS, false)]))) {
-    const sentMs = performance.now();
-    await cluster.setOnAllReplicas(`probe-${sets++}`);
-    latencies.recordValue(Math.ceil((performance.now() - sentMs) * TICKS_PER_MS));
-  }
-  return {
-    system: 'orlop',
-    scenario: `${CLUSTER_SCENARIO}, SET at level all`,
-    opsPerSecond: (sets * 1000) / (performance.now() - startMs),
-    ...percentilesOf(latencies),
-    cpuUsPerOp: null,
-    driverCpu: null,
-  };
-}
-
-/** Measures replication lag at the lowest depth that reaches half of `full` operations/s. */
-async function lag({ keys, rounds, seconds }: Flags, full: number, print: Print): Promise<Row[]> {
-  const cluster = await LocalCluster.start(NODES, DRIVERS, 1);
-  const measure = async (depth: number, measuredMs: number): Promise<Row[]> => {
-    const load = cluster.run({ keys, depth, setShare: SET_SHARE, measuredMs });
-    const set = await probe(cluster, load);
-    return [rowOf(`${CLUSTER_SCENARIO}, reduced load`, [await load]), set];
-  };
-  const isHalf = ([part]: readonly Row[]): boolean => (part?.opsPerSecond ?? 0) >= full / 2;
-  try {
-    print('measuring SETs at level all under reduced load');
-    await cluster.preload(keys);
-    let rows: Row[] = [];
-    for (const depth of HALF_DEPTHS) {
-      rows = await measure(depth, TRIAL_MS);
-      if (isHalf(rows)) rows = await measure(depth, rounds * seconds * 1000);
-      if (isHalf(rows)) break;
-    }
-    return rows;
-  } finally {
-    await cluster.stop();
-  }
-}
-
-function report(rows: readonly Row[], share: number, print: Print): void {
-  const lines = rows.map((row) => [row.scenario, ...metricCells(row)]);
-  print(table(['90 % GET, 10 % SET', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'], lines));
-  print('latencies and server CPU per operation in µs');
-  const [, cluster, part, set] = rows;
-  print(
-    `operations per CPU second, 3 replicas / 1: ${share.toFixed(2)}, ` +
-      verdict(share >= SHARE_GOAL, `≥ ${SHARE_GOAL}`),
-  );
-  const load = (part?.opsPerSecond ?? 0) / (cluster?.opsPerSecond ?? 1);
-  const p99 = set?.p99Us ?? Number.POSITIVE_INFINITY;
-  print(
-    `p99 replication lag at ${(load * 100).toFixed(0)} % load: ${usText(p99)} µs, ` +
-      verdict(load >= 0.5 && p99 <= LAG_GOAL_US, '≤ 50 ms at half load'),
-  );
-}
+/** Also has parts of the default benchmarks, which run only when named. */
+const ALL = { ...BENCHMARKS, 'quorum-get': benchQuorum('GET'), 'quorum-set': benchQuorum('SET') };
+type Name = keyof typeof ALL;
 
 async function main(): Promise<void> {
+  const names = Object.keys(ALL) as Name[];
+  const defaults = Object.keys(BENCHMARKS) as Name[];
   const program = new Command('bench:cluster')
-    .description('Compares a fully replicated three-node cluster with a single node.')
+    .description('Measures clusters of nodes on this machine.')
+    .argument(
+      '[benches...]',
+      `any of ${names.join(', ')} (default: ${defaults.join(', ')})`,
+      oneOf('benches', names),
+    )
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--keys <number>', 'number of keys', positiveInteger, 100_000)
     .option('--rounds <number>', 'rounds; the median is reported', positiveInteger, 9)
@@ -168,11 +42,13 @@ async function main(): Promise<void> {
   const flags = program.opts<Flags>();
   const print = createPrinter(flags.json);
   const { about } = startRun(print);
-  const { rows: full, share } = await throughput(flags, print);
-  const rows = [...full, ...(await lag(flags, full.at(-1)?.opsPerSecond ?? 0, print))];
-  report(rows, share, print);
-  writeReport('cluster', rows, about);
-  if (flags.json) process.stdout.write(rowsJson(rows));
+  const all: Row[] = [];
+  for (const name of selectedOr(program, defaults)) {
+    const rows = await ALL[name](flags, print);
+    writeReport(name === 'replication' ? 'cluster' : `cluster-${name}`, rows, about);
+    all.push(...rows);
+  }
+  if (flags.json) process.stdout.write(rowsJson(all));
 }
 
 runBench('bench:cluster', main);

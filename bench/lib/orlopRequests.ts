@@ -14,6 +14,7 @@ import {
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
+  REQUEST_LEVEL_AT,
   REQUEST_OPCODE_AT,
   RESPONSE_HAS_VALUE,
   RESPONSE_HEADER_BYTES,
@@ -71,6 +72,21 @@ export function orlopEncoderFor(valueBytes: number): Encoder {
     setBytes: SET_KEY_AT + KEY_BYTES + valueBytes,
     writeGet,
     writeSet: (bytes, at, key) => writeSet(bytes, at, key, valueBytes),
+  };
+}
+
+/** Wraps an encoder of Orlop requests so that they have the consistency level `level`. */
+export function atLevel(encoder: Encoder, level: number): Encoder {
+  return {
+    ...encoder,
+    writeGet(bytes, at, key) {
+      encoder.writeGet(bytes, at, key);
+      bytes[at + REQUEST_LEVEL_AT] = level;
+    },
+    writeSet(bytes, at, key) {
+      encoder.writeSet(bytes, at, key);
+      bytes[at + REQUEST_LEVEL_AT] = level;
+    },
   };
 }
 

@@ -5,6 +5,8 @@
  */
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { messageOf } from '../../../src/base/errors.js';
+import { LEVEL_ONE } from '../../../src/protocol/wire.js';
+import { atLevel } from '../orlopRequests.js';
 import { churn, generateRequests, sequentialWrites } from '../requestSequence.js';
 import { VALUE_BYTES } from '../workload.js';
 import { Engine } from './engine.js';
@@ -68,17 +70,18 @@ async function write(command: ChurnCommand): Promise<void> {
   if (stored !== command.writes) throw new Error(`stored ${stored} of ${command.writes} keys`);
 }
 
-function poolOf(keys: number, perFrame: number, setShare: number): Pool {
-  const name = `${keys} ${perFrame} ${setShare}`;
+function poolOf(keys: number, perFrame: number, setShare: number, level = LEVEL_ONE): Pool {
+  const name = `${keys} ${perFrame} ${setShare} ${level}`;
+  const encoder = level === LEVEL_ONE ? protocol.encoder : atLevel(protocol.encoder, level);
   const pool =
     pools.get(name) ??
-    encodePool(generateRequests(keys, 'uniform', setShare, SEED), perFrame, protocol.encoder);
+    encodePool(generateRequests(keys, 'uniform', setShare, SEED), perFrame, encoder);
   pools.set(name, pool);
   return pool;
 }
 
 async function run(command: RunCommand): Promise<RunResult> {
-  const pool = poolOf(command.keys, command.perFrame, command.setShare ?? 0);
+  const pool = poolOf(command.keys, command.perFrame, command.setShare ?? 0, command.level);
   const { latencies, ...measured } = await requireEngine().measure(pool, command);
   return { ...measured, latencies: encodeIntoCompressedBase64(latencies) };
 }

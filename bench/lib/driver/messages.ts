@@ -44,6 +44,8 @@ export interface RunCommand {
   readonly depth: number;
   /** Requests per frame. Makes no difference to protocols without frames. */
   readonly perFrame: number;
+  /** Orlop only: the consistency level, a `LEVEL_…` constant; default `LEVEL_ONE`. */
+  readonly level?: number;
   readonly warmMs: number;
   readonly measuredMs: number;
 }
