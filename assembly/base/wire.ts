@@ -35,6 +35,8 @@ export const FLAG_LOCATION: u32 = 1 << 7;
 export const FLAG_IF_ABSENT: u32 = 1 << 8;
 export const FLAG_IF_PRESENT: u32 = 1 << 9;
 export const FLAG_KEEP_TTL: u32 = 1 << 10;
+/** The same bit in a GET. */
+export const FLAG_WITH_EXPIRY: u32 = FLAG_KEEP_TTL;
 export const FLAG_RETURN_OLD: u32 = 1 << 11;
 export const FLAG_WITH_META: u32 = 1 << 12;
 export const FLAG_TOMBSTONE: u32 = 1 << 13;
@@ -46,6 +48,7 @@ export const FIELD_FLAGS: u32 = 0xff;
 export const RESPONSE_VERSION: u32 = 1 << 0;
 export const RESPONSE_TTL: u32 = 1 << 1;
 export const RESPONSE_CURSOR: u32 = 1 << 2;
+export const RESPONSE_EXPIRY: u32 = 1 << 3;
 export const RESPONSE_HAS_VALUE: u32 = 1 << 4;
 
 export const ENCODING_RAW: u32 = 0;

@@ -5,7 +5,7 @@
  *
  * A fingerprint covers the kind, the length and the first bytes of the value; reading whole values
  * would dominate the cost of repair. The bytes are left out for values that may be only on disk.
- * The expiry is left out because peers exchange it as a remaining TTL.
+ * The expiry is left out too.
  */
 import { tierMinBytes } from "../base/layout";
 import { itemInlineAt, itemKind } from "../memory/item";

@@ -7,18 +7,18 @@
  */
 import { outboxAt_, outboxBytes_ } from "../base/layout";
 import {
-  FIELD_BYTES, MESSAGE_BYTES_MAX, RESPONSE_CURSOR, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES,
-  RESPONSE_TTL, RESPONSE_VERSION,
+  FIELD_BYTES, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_GET, RESPONSE_CURSOR, RESPONSE_EXPIRY,
+  RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION,
 } from "../base/wire";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { copyValue, valueLength } from "../memory/itemStatus";
 import { nowMs } from "../memory/version";
-import { opcode, requestId } from "./request";
+import { has, opcode, requestId } from "./request";
 
 export const MESSAGE_HEADER_BYTES: u32 = 16;
 const MESSAGE_LENGTH: u32 = 4;
 const MESSAGE_CLOSE: u32 = 8;
-const FIELDS: u32 = RESPONSE_VERSION | RESPONSE_TTL | RESPONSE_CURSOR;
+const FIELDS: u32 = RESPONSE_VERSION | RESPONSE_TTL | RESPONSE_CURSOR | RESPONSE_EXPIRY;
 
 /** The write position in the outbox. */
 let next: u32 = 0;
@@ -134,10 +134,12 @@ export function respondMalformed(status: u32, id: u32): void {
 
 @inline
 function metaFlags(item: u32): u32 {
-  return itemExpiryMs(item) == 0 ? RESPONSE_VERSION : RESPONSE_VERSION | RESPONSE_TTL;
+  if (itemExpiryMs(item) == 0) return RESPONSE_VERSION;
+  const expiry = has(FLAG_WITH_EXPIRY) && opcode() == OP_GET ? RESPONSE_EXPIRY : 0;
+  return RESPONSE_VERSION | RESPONSE_TTL | expiry;
 }
 
-/** Writes the version and remaining TTL of `item` at `at`; returns the offset after them. */
+/** Writes the fields of `item` that `flags` selects at `at`; returns the offset after them. */
 function writeMeta(at: u32, item: u32, flags: u32): u32 {
   if (flags & RESPONSE_VERSION) {
     store<u64>(at, itemVersion(item));
@@ -146,6 +148,10 @@ function writeMeta(at: u32, item: u32, flags: u32): u32 {
   if (flags & RESPONSE_TTL) {
     const expiry = itemExpiryMs(item);
     store<u64>(at, expiry > nowMs ? expiry - nowMs : 0);
+    at += FIELD_BYTES;
+  }
+  if (flags & RESPONSE_EXPIRY) {
+    store<u64>(at, itemExpiryMs(item));
     at += FIELD_BYTES;
   }
   return at;

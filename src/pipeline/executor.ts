@@ -84,7 +84,6 @@ export class Executor {
   /** Unpaused sessions with queued frames, in FIFO order. */
   #backlog: Session[] = [];
   #arrivalMs = 0;
-  #nowMs = 0;
   #scheduled = false;
   #failed = false;
   #running = false;
@@ -107,11 +106,6 @@ export class Executor {
   /** True when the inbox and the backlog are empty. */
   get idle(): boolean {
     return this.#lane.queuedBytes === 0 && this.#backlog.length === 0;
-  }
-
-  /** The Unix time in ms at which the responses now being delivered were computed. */
-  get nowMs(): number {
-    return this.#nowMs;
   }
 
   /** The open sessions by slot, with gaps. */
@@ -230,8 +224,7 @@ export class Executor {
     const { clock, counters, latency } = this.#deps;
     increment(counters, COUNTER.batches);
     for (let round = 0; round < ROUNDS_PER_TICK; round++) {
-      this.#nowMs = clock.nowMs();
-      const result = this.#lane.execute(this.#nowMs);
+      const result = this.#lane.execute(clock.nowMs());
       this.#logWaker?.wakeIfNeeded();
       const stalled = this.#tier?.collect(this.#lane.arenaLanes) ?? false;
       const backpressured = this.#deliver() || stalled;

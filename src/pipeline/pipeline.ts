@@ -69,11 +69,6 @@ export class Pipeline {
     return this.#executor.done && this.#stages.every(({ idle }) => idle !== false);
   }
 
-  /** The Unix time in ms that TTLs in the responses now being delivered are relative to. */
-  get nowMs(): number {
-    return this.#executor.nowMs;
-  }
-
   /** The open sessions by slot, with gaps. */
   get sessions(): readonly (Session | undefined)[] {
     return this.#executor.sessions;

@@ -25,16 +25,13 @@ import { LocationFrame } from '../persistence/tier/locationFrame.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import { RequestReader } from '../protocol/requestReader.js';
-import { encodeResponse } from '../protocol/response.js';
+import { encodeResponse, metaFlagsFor } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import {
   FLAG_PEEK,
   FLAG_VERSION,
-  FLAG_WITH_META,
   OP_MERGE,
   RESPONSE_HAS_VALUE,
-  RESPONSE_TTL,
-  RESPONSE_VERSION,
 } from '../protocol/wire.js';
 import { TIER } from '../security/principal.js';
 import type { Lane } from '../store/lane.js';
@@ -268,16 +265,15 @@ function encodeHit(
 ): void {
   const { version, expiryMs, kind } = pending;
   const { id, opcode, flags } = readRequest(pending);
-  const withMeta = (flags & FLAG_WITH_META) !== 0;
-  const meta = withMeta ? RESPONSE_VERSION | (expiryMs === 0 ? 0 : RESPONSE_TTL) : 0;
   encodeResponse(writer, {
     id,
     status: STATUS.OK,
     opcode,
-    flags: RESPONSE_HAS_VALUE | meta,
+    flags: RESPONSE_HAS_VALUE | metaFlagsFor(flags, expiryMs),
     encoding: kind,
     version,
     ttlMs: Math.max(0, expiryMs - nowMs),
+    expiryMs,
     body: value,
   });
 }

@@ -18,6 +18,7 @@ import {
   FLAG_TOMBSTONE,
   FLAG_TTL,
   FLAG_VERSION,
+  FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
   OP_CLEAR,
   OP_DELETE,
@@ -94,7 +95,7 @@ export const COMMANDS: readonly Command[] = [
     access: 'read',
     routed: true,
     permission: PERMISSION.get,
-    flags: FLAG_WITH_META | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION,
+    flags: FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION,
   }),
   command(OP_SET, 'set', {
     access: 'write',

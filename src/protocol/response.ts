@@ -2,9 +2,13 @@
 import { FrameWriter } from './frameWriter.js';
 import {
   FIELD_BYTES,
+  FLAG_NO_VALUE,
+  FLAG_WITH_EXPIRY,
+  FLAG_WITH_META,
   ID_AT,
   RESPONSE_CURSOR,
   RESPONSE_ENCODING_AT,
+  RESPONSE_EXPIRY,
   RESPONSE_FIELD_FLAGS,
   RESPONSE_FLAGS_AT,
   RESPONSE_HEADER_BYTES,
@@ -29,18 +33,31 @@ export interface Response {
   /** Remaining TTL in milliseconds; needs `RESPONSE_TTL`. */
   ttlMs?: number;
   cursor?: bigint;
+  /** Absolute expiry in Unix milliseconds; needs `RESPONSE_EXPIRY`. */
+  expiryMs?: number;
   /** A string is written as UTF-8. */
   body?: string | Uint8Array;
+}
+
+/**
+ * The flags of the metadata in the response to a GET with `requestFlags`, for an item that expires
+ * at `expiryMs` (0 = never).
+ */
+export function metaFlagsFor(requestFlags: number, expiryMs: number): number {
+  if ((requestFlags & (FLAG_WITH_META | FLAG_NO_VALUE)) === 0) return 0;
+  if (expiryMs === 0) return RESPONSE_VERSION;
+  return RESPONSE_VERSION | RESPONSE_TTL | (requestFlags & FLAG_WITH_EXPIRY ? RESPONSE_EXPIRY : 0);
 }
 
 function writeFields(writer: FrameWriter, response: Response, flags: number): void {
   if (flags & RESPONSE_VERSION) writer.bigU64(response.version ?? 0n);
   if (flags & RESPONSE_TTL) writer.u64(response.ttlMs ?? 0);
   if (flags & RESPONSE_CURSOR) writer.bigU64(response.cursor ?? 0n);
+  if (flags & RESPONSE_EXPIRY) writer.u64(response.expiryMs ?? 0);
 }
 
-/** The header plus all three optional fields. */
-const FIXED_BYTES = RESPONSE_HEADER_BYTES + 3 * FIELD_BYTES;
+/** The header plus all four optional fields. */
+const FIXED_BYTES = RESPONSE_HEADER_BYTES + 4 * FIELD_BYTES;
 
 /** Appends a response and returns its size in bytes. */
 export function encodeResponse(writer: FrameWriter, response: Response): number {

@@ -10,6 +10,7 @@ import {
   ID_AT,
   RESPONSE_CURSOR,
   RESPONSE_ENCODING_AT,
+  RESPONSE_EXPIRY,
   RESPONSE_FIELD_FLAGS,
   RESPONSE_FLAGS_AT,
   RESPONSE_HAS_VALUE,
@@ -24,7 +25,7 @@ const TWO_32 = 2 ** 32;
 const EMPTY = new Uint8Array(0);
 
 function countFields(flags: number): number {
-  return (flags & 1) + ((flags >> 1) & 1) + ((flags >> 2) & 1);
+  return (flags & 1) + ((flags >> 1) & 1) + ((flags >> 2) & 1) + ((flags >> 3) & 1);
 }
 
 /** A reusable cursor over the responses of a message. */
@@ -117,6 +118,13 @@ export class ResponseReader {
     if ((this.flags & RESPONSE_CURSOR) === 0) return undefined;
     const before = countFields(this.flags & (RESPONSE_VERSION | RESPONSE_TTL));
     return this.#view.getBigUint64(this.#fieldsAt + FIELD_BYTES * before, true);
+  }
+
+  /** The absolute expiry in Unix milliseconds, or 0 if the response carries none. */
+  expiryMs(): number {
+    if ((this.flags & RESPONSE_EXPIRY) === 0) return 0;
+    const at = this.bodyAt - FIELD_BYTES;
+    return this.#view.getUint32(at, true) + this.#view.getUint32(at + 4, true) * TWO_32;
   }
 
   /** A copy of the body. */

@@ -132,6 +132,8 @@ export const FLAG_IF_ABSENT = 1 << 8;
 export const FLAG_IF_PRESENT = 1 << 9;
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
+/** The same bit in a GET: return the absolute expiry along with the remaining TTL. */
+export const FLAG_WITH_EXPIRY = FLAG_KEEP_TTL;
 /** Modifier: return the previous value. */
 export const FLAG_RETURN_OLD = 1 << 11;
 /** Modifier: return the version and remaining TTL. */
@@ -149,8 +151,10 @@ export const RESPONSE_VERSION = 1 << 0;
 export const RESPONSE_TTL = 1 << 1;
 /** Optional response field: the next scan cursor, u64; 0 when the scan is complete. */
 export const RESPONSE_CURSOR = 1 << 2;
+/** Optional response field: absolute expiry in Unix milliseconds, u64. */
+export const RESPONSE_EXPIRY = 1 << 3;
 /** Response flags that each add an 8-byte field. */
-export const RESPONSE_FIELD_FLAGS = 0x0007;
+export const RESPONSE_FIELD_FLAGS = 0x000f;
 /** The response body is a value, possibly an empty one. */
 export const RESPONSE_HAS_VALUE = 1 << 4;
 

@@ -137,6 +137,12 @@ export class TestReplica {
     return this.rig.call({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META }).version;
   }
 
+  /** When a key expires, in Unix milliseconds; NaN if it is absent or never does. */
+  expiryOf(key: string): number {
+    const { ttlMs = Number.NaN } = this.rig.call({ op: OP.GET, key, flags: FLAG.WITH_META });
+    return this.rig.nowMs + ttlMs;
+  }
+
   /** Consumes the change feed to free space in it. */
   drain(): void {
     for (const feed of this.rig.store.openFeeds(0, 'peers')) {

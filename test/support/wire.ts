@@ -54,6 +54,7 @@ export const FLAG = {
   IF_ABSENT: 1 << 8,
   IF_PRESENT: 1 << 9,
   KEEP_TTL: 1 << 10,
+  WITH_EXPIRY: 1 << 10,
   RETURN_OLD: 1 << 11,
   WITH_META: 1 << 12,
   TOMBSTONE: 1 << 13,
@@ -61,7 +62,7 @@ export const FLAG = {
   PEEK: 1 << 15,
 } as const;
 
-export const RESPONSE = { VERSION: 1, TTL: 2, CURSOR: 4, HAS_VALUE: 16 } as const;
+export const RESPONSE = { VERSION: 1, TTL: 2, CURSOR: 4, EXPIRY: 8, HAS_VALUE: 16 } as const;
 
 export const ENCODING = { RAW: 0, TEXT: 1, MSGPACK: 2 } as const;
 
@@ -106,6 +107,7 @@ export interface Response {
   version: bigint | undefined;
   ttlMs: number | undefined;
   cursor: bigint | undefined;
+  expiryMs?: number;
   /** The body, or undefined if the response carries no value. */
   value: Uint8Array | undefined;
   body: Uint8Array;
@@ -181,7 +183,7 @@ export function encodeFrame(requests: readonly Request[]): Uint8Array {
   return concat(requests.map(encodeRequest));
 }
 
-const KNOWN_RESPONSE_FLAGS = RESPONSE.VERSION | RESPONSE.TTL | RESPONSE.CURSOR | RESPONSE.HAS_VALUE;
+const KNOWN_RESPONSE_FLAGS = RESPONSE.VERSION | RESPONSE.TTL | RESPONSE.CURSOR | RESPONSE.EXPIRY | RESPONSE.HAS_VALUE;
 
 function decodeResponse(bytes: Uint8Array): Response {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -197,6 +199,7 @@ function decodeResponse(bytes: Uint8Array): Response {
   const version = field(RESPONSE.VERSION);
   const ttl = field(RESPONSE.TTL);
   const cursor = field(RESPONSE.CURSOR);
+  const expiry = field(RESPONSE.EXPIRY);
   const body = bytes.slice(at);
   return {
     id: view.getUint32(4, true),
@@ -207,6 +210,7 @@ function decodeResponse(bytes: Uint8Array): Response {
     version,
     ttlMs: ttl === undefined ? undefined : Number(ttl),
     cursor,
+    ...(expiry !== undefined && { expiryMs: Number(expiry) }),
     value: (flags & RESPONSE.HAS_VALUE) === 0 ? undefined : body,
     body,
   };

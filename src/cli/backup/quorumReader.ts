@@ -17,6 +17,7 @@ import { getRequest, pingRequest } from '../../protocol/requestBuilders.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readOk } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
+import { FLAG_WITH_EXPIRY, FLAG_WITH_META } from '../../protocol/wire.js';
 import type { ConnectionOptions } from '../connectionFlags.js';
 import { withScheme } from '../nodeAddress.js';
 
@@ -29,8 +30,7 @@ export interface Item {
 function readItem(key: Uint8Array, response: ResponseReader): Item | undefined {
   if (response.status === STATUS.NOT_FOUND) return undefined;
   if (response.status !== STATUS.OK) throw errorOfStatus(response.status);
-  const ttlMs = response.ttlMs();
-  const expiryMs = ttlMs === undefined ? 0 : systemClock.nowMs() + ttlMs;
+  const expiryMs = response.expiryMs();
   const version = response.version() ?? 0n;
   const value = copyBytes(response.bytes, response.bodyAt, response.bodyEnd);
   return { key, value, fields: { kind: 'put', encoding: response.encoding, version, expiryMs } };
@@ -78,7 +78,8 @@ export class QuorumReader {
 
   #get(key: Uint8Array): Promise<Item | undefined> {
     const read: ReadResult<Item | undefined> = (response) => readItem(key, response);
-    return this.#call(getRequest(key, true, undefined), read, 'quorum');
+    const flags = FLAG_WITH_META | FLAG_WITH_EXPIRY;
+    return this.#call({ ...getRequest(key, true, undefined), flags }, read, 'quorum');
   }
 
   #call<T>(request: Request, read: ReadResult<T>, level: ConsistencyLevel): Promise<T> {

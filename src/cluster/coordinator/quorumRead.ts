@@ -19,16 +19,13 @@ import { versionTimeMs } from '../../base/versionTime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
-import { responseMessage } from '../../protocol/response.js';
+import { metaFlagsFor, responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_NO_VALUE,
-  FLAG_WITH_META,
   OP_GET,
   RESPONSE_HAS_VALUE,
-  RESPONSE_TTL,
-  RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 import { type OwnerGroups, QuorumTracker } from '../replication/consistencyLevel.js';
 import { resolveVersions } from '../replication/readRepair.js';
@@ -247,16 +244,16 @@ class QuorumRead {
 /** Builds the client's GET response, under request id 0. */
 function responseOf(replica: ReplicaResponse | undefined, flags: number): Uint8Array {
   if (replica === undefined || replica.tombstone) return statusResponse(STATUS.NOT_FOUND);
-  const { version = 0n, ttlMs, encoding, value } = replica;
+  const { version = 0n, ttlMs, expiryMs, encoding, value } = replica;
   const omitsValue = (flags & FLAG_NO_VALUE) !== 0;
-  const hasMeta = omitsValue || (flags & FLAG_WITH_META) !== 0;
-  const meta = hasMeta ? RESPONSE_VERSION | (ttlMs === undefined ? 0 : RESPONSE_TTL) : 0;
+  const meta = metaFlagsFor(flags, expiryMs);
   return responseMessage({
     id: 0,
     status: STATUS.OK,
     opcode: OP_GET,
     encoding,
     version,
+    expiryMs,
     flags: meta | (omitsValue ? 0 : RESPONSE_HAS_VALUE),
     ...(ttlMs === undefined ? {} : { ttlMs }),
     ...(omitsValue ? {} : { body: value }),

@@ -12,6 +12,7 @@ import {
   FLAG_PEEK,
   FLAG_TOMBSTONE,
   FLAG_VERSION,
+  FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
   OP_DELETE,
   OP_GET,
@@ -23,16 +24,23 @@ import { TOMBSTONE_GRACE_MS } from './replicatedWrite.js';
 /** A replica's copy of a key. The value is copied out of the response buffer. */
 export interface ReplicaResponse extends ReplicaVersion {
   readonly encoding: number;
+  /** By the replica's clock when it responded. For clients; a copy must use `expiryMs`. */
   readonly ttlMs: number | undefined;
+  /** Unix milliseconds; 0 means no expiry. */
+  readonly expiryMs: number;
   readonly value: Uint8Array;
+}
+
+/** The flags of a GET that returns everything needed to copy an item, or only its version. */
+export function peekFlags(withValue: boolean): number {
+  return FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY | (withValue ? 0 : FLAG_NO_VALUE);
 }
 
 /**
  * Builds a GET that returns a key's version, tombstones included, without counting as an access.
  */
 export function peekRequest(key: Uint8Array, withValue: boolean): Uint8Array {
-  const flags = FLAG_PEEK | FLAG_WITH_META | (withValue ? 0 : FLAG_NO_VALUE);
-  return requestFrame({ id: 0, opcode: OP_GET, flags, key });
+  return requestFrame({ id: 0, opcode: OP_GET, flags: peekFlags(withValue), key });
 }
 
 /**
@@ -46,7 +54,7 @@ export function quorumPeekRequest(
   topologyVersion: number,
   withValue = true,
 ): Uint8Array {
-  const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_VERSION | (withValue ? 0 : FLAG_NO_VALUE);
+  const flags = peekFlags(withValue) | FLAG_VERSION;
   return requestFrame({
     id: 0,
     opcode: OP_GET,
@@ -72,11 +80,15 @@ export function decodeReplicaResponse(
     evictionWatermark: response.cursor() ?? 0n,
     encoding: response.encoding,
     ttlMs: response.ttlMs(),
+    expiryMs: response.expiryMs(),
     value: response.bytes.slice(response.bodyAt, response.bodyEnd),
   };
 }
 
-/** Builds the MERGE that writes `replica`'s item or tombstone to another node. */
+/**
+ * Builds the MERGE that writes `replica`'s item or tombstone to another node. An item keeps its
+ * absolute expiry. A tombstone's grace period starts again at `nowMs`.
+ */
 export function mergeRequest(key: Uint8Array, replica: ReplicaResponse, nowMs: number): Uint8Array {
   const version = replica.version ?? 0n;
   const base = { id: 0, opcode: OP_MERGE, key, version };
@@ -85,9 +97,8 @@ export function mergeRequest(key: Uint8Array, replica: ReplicaResponse, nowMs: n
     const flags = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE;
     return requestFrame({ ...base, flags, expiryMs });
   }
-  const expiryMs = replica.ttlMs === undefined ? 0 : nowMs + replica.ttlMs;
+  const { expiryMs, encoding, value } = replica;
   const flags = FLAG_VERSION | (expiryMs === 0 ? 0 : FLAG_EXPIRY);
-  const { encoding, value } = replica;
   return requestFrame({ ...base, flags, expiryMs, encoding, value });
 }
 

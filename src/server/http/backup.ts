@@ -28,6 +28,7 @@ import {
   FLAG_CURSOR,
   FLAG_LIMIT,
   FLAG_PEEK,
+  FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
   OP_GET,
   OP_SCAN,
@@ -130,7 +131,7 @@ export class Backup extends Session {
   }
 
   #get(): void {
-    const flags = FLAG_PEEK | FLAG_WITH_META;
+    const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
     this.#frame.clear();
     this.#keys.forEach((key, id) => {
       encodeRequest(this.#frame, { id, opcode: OP_GET, flags, key });
@@ -188,8 +189,7 @@ export class Backup extends Session {
     // The key was removed after the scan.
     if (key === undefined || response.status === STATUS.NOT_FOUND) return;
     if (response.status !== STATUS.OK) throw new Error(`GET failed with status ${response.status}`);
-    const ttlMs = response.ttlMs();
-    const expiryMs = ttlMs === undefined ? 0 : this.#deps.pipeline.nowMs + ttlMs;
+    const expiryMs = response.expiryMs();
     const version = response.version() ?? 0n;
     const fields = { kind: 'put', encoding: response.encoding, version, expiryMs } as const;
     const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);

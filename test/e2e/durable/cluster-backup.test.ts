@@ -41,6 +41,13 @@ function expectBackup(items: Iterable<readonly [string, string]>, keys = NO_KEYS
   expect(found.filter((item) => item.startsWith('key-')).sort()).toEqual(expected.sort());
 }
 
+function expiriesInBackup(): number[] {
+  const expiries: number[] = [];
+  const reader = new BackupReader(Infinity, ({ expiryMs }) => expiries.push(expiryMs), NO_KEYS);
+  reader.push(readFileSync(backupFile()));
+  return expiries.filter((expiryMs) => expiryMs !== 0);
+}
+
 function expectFailure({ code, stderr }: CliResult, exitCode: number, message: RegExp): void {
   expect(stderr).toMatch(message);
   expect(code).toBe(exitCode);
@@ -85,15 +92,17 @@ it('writes the newest value of every key once, and restores into an empty cluste
     expected.set(`key-${n}`, large);
   });
   await Promise.all(writes);
+  const expiresAt = Date.now() + 3_600_000;
   const binaryKey = Uint8Array.of(0xff, 0);
   await withClient(cluster.at(1), async (client) => {
     await client.del('key-0', { level: 'quorum' });
-    await client.set(binaryKey, { a: [1n] }, { level: 'quorum', ttl: '1h' });
+    await client.set(binaryKey, { a: [1n] }, { level: 'quorum', expiresAt });
     await client.incr('counter', 41, { level: 'quorum' });
   });
   expected.delete('key-0');
   expect(await backUp(cluster.at(1))).toMatchObject({ code: 0, stderr: '' });
   expectBackup(expected);
+  expect(expiriesInBackup()).toEqual([expiresAt]);
 
   await stopClusters();
   const empty = await startCluster([...PORTABLE, '--replicas', '2']);

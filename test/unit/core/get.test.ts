@@ -83,6 +83,23 @@ describeBuilds('get', (open) => {
     expect(rig.arena.stats()).toMatchObject({ hits: 2, misses: 1, items: 1 });
   });
 
+  test('with WITH_EXPIRY adds the absolute expiry to the remaining TTL', () => {
+    const rig = open();
+    const expiryMs = rig.nowMs + 1000;
+    const written = rig.set('mortal', 'v', { ttlMs: 1000, flags: FLAG.WITH_META });
+    rig.set('eternal', 'v');
+    rig.nowMs += 400;
+    const get = (key: string, flags: number) => rig.call({ op: OP.GET, key, flags });
+    for (const meta of [FLAG.WITH_META, FLAG.NO_VALUE]) {
+      const { version } = written;
+      expect(get('mortal', meta | FLAG.WITH_EXPIRY)).toMatchObject({ version, ttlMs: 600, expiryMs });
+      expect(get('mortal', meta).expiryMs).toBeUndefined();
+      expect(get('eternal', meta | FLAG.WITH_EXPIRY).expiryMs).toBeUndefined();
+    }
+    const kept = rig.set('mortal', 'w', { flags: FLAG.KEEP_TTL | FLAG.WITH_META });
+    expect([kept.ttlMs, kept.expiryMs]).toEqual([600, undefined]);
+  });
+
   test('with PEEK counts no hit or miss and needs the MERGE permission', () => {
     const rig = open();
     const { version } = rig.set('key', 'value');

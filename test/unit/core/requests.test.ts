@@ -15,7 +15,7 @@ import {
 
 const KNOWN: [number, number][] = [
   [OP.PING, 0],
-  [OP.GET, FLAG.WITH_META | FLAG.NO_VALUE],
+  [OP.GET, FLAG.WITH_META | FLAG.WITH_EXPIRY | FLAG.NO_VALUE],
   [
     OP.SET,
     FLAG.TTL |

@@ -29,6 +29,8 @@ interface PendingDiskRead {
 class TierHarness {
   readonly reads: PendingDiskRead[] = [];
   readonly harness: PipelineHarness;
+  /** The expiry of the stubs that are added. */
+  expiryMs = 0;
   readonly #node: RecordingSession;
 
   constructor(arenas = 1) {
@@ -51,7 +53,7 @@ class TierHarness {
   addStubsOfLength(length: number, ...keys: string[]): void {
     const frame = new LocationFrame();
     keys.forEach((key, n) => {
-      const item = { key: Buffer.from(key), version: VERSION, expiryMs: 0, kind: 1 };
+      const item = { key: Buffer.from(key), version: VERSION, expiryMs: this.expiryMs, kind: 1 };
       frame.addStub(item, { file: 4, offset: 128 + 8 * n }, length);
     });
     this.harness.pipeline.submit(this.#node, frame.bytes());
@@ -92,6 +94,16 @@ const seen = (session: RecordingSession): unknown[] =>
 /** The order of responses from different arenas is unspecified. */
 const inOrder = (session: RecordingSession): unknown[] => seen(session).sort();
 const touch = (id: number, key: string): Request => ({ opcode: OP.TOUCH, id, key });
+
+test('a value on disk is returned with its absolute expiry on request', async () => {
+  const disk = new TierHarness();
+  disk.expiryMs = Date.UTC(2040, 0, 1);
+  disk.addStubs('a');
+  const session = disk.harness.session();
+  disk.send(session, { ...get(1, 'a'), flags: FLAG.WITH_META | FLAG.WITH_EXPIRY });
+  await disk.serve();
+  expect(session.responses).toMatchObject([{ status: STATUS.OK, expiryMs: disk.expiryMs }]);
+});
 
 test.each([1, 3])('a value on disk is read, returned and promoted (%i arenas)', async (arenas) => {
   const disk = new TierHarness(arenas);

@@ -126,6 +126,15 @@ describe('Cleanup', () => {
     expect(pair.b.get(known)).toBe('v');
   });
 
+  test('hands over the absolute expiry', async () => {
+    const pair = new Pair();
+    pair.view.setTopology(topologyOf(2, ['a', 'b']));
+    const key = pair.keys.find((one) => pair.owner(one) === 'b') ?? '';
+    pair.a.set(key, 'v', { ttlMs: 60_000 });
+    await pair.until(() => pair.b.get(key) !== undefined);
+    expect(pair.b.call({ op: OP.GET, key, flags: FLAG.WITH_META }).ttlMs).toBe(60_000);
+  });
+
   test('keeps keys while the owner is unreachable, and retries', async () => {
     const pair = new Pair();
     pair.reachable = false;

@@ -140,6 +140,15 @@ describe('repair session', () => {
     expect(a.rig.get('key')).toBeUndefined();
   });
 
+  test.each([300, -300])('copies the absolute expiry to a clock %i ms ahead', async (skewMs) => {
+    const [a, b] = [new TestReplica(), new TestReplica()];
+    const ttls = { minute: 60_000, year: 365 * 86_400_000 };
+    for (const [key, ttlMs] of Object.entries(ttls)) b.rig.set(key, 'v', { ttlMs });
+    a.rig.nowMs += skewMs;
+    expect(await a.repairWith(b)).toMatchObject({ complete: true, repaired: 2 });
+    for (const key of Object.keys(ttls)) expect(a.expiryOf(key) - b.expiryOf(key)).toBe(0);
+  });
+
   test('resolves different values with the same version', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
     const put = (side: TestReplica, key: string, value: string): void => {

@@ -63,3 +63,12 @@ test("replaces an expired divergent write with the primary's value", async () =>
   expect(await rollBack()).toEqual({ complete: true, rolledBack: 1 });
   expect(a.rig.get('key')).toBe('theirs');
 });
+
+test("copies the primary's absolute expiry, whatever the clocks", async () => {
+  const { a, b, rollBack } = threeNodes();
+  b.rig.set('key', 'theirs', { ttlMs: 60_000 });
+  a.rig.nowMs += 300;
+  a.rig.set('key', 'own');
+  expect(await rollBack()).toEqual({ complete: true, rolledBack: 1 });
+  expect(a.expiryOf('key')).toBe(b.expiryOf('key'));
+});
