@@ -13,9 +13,9 @@
  * With PEEK, used by peers, tombstones are included and each key is followed by its version and its
  * value fingerprint (`fingerprint.ts`).
  */
-import { sameBytes } from "../base/bytes";
+import { copyBytes, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
-import { BUCKET_BYTES, outboxAt_, tableAt, tableBuckets } from "../base/layout";
+import { BUCKET_BYTES, LINE_BYTES, outboxAt_, tableAt, tableBuckets } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, RESPONSE_CURSOR, RESPONSE_HEADER_BYTES,
   SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
@@ -25,6 +25,7 @@ import { STATE_LIVE, itemKeyAt, itemKeyLength, itemState } from "../memory/item"
 import { isAlive, isVisibleToPeers, replicatedVersion } from "../memory/itemStatus";
 import {
   BUCKET_LINK, ENTRY_BYTES, belongsToOtherChain, entryItem, isTentative, loadEntry, overflowOf,
+  peekItem,
 } from "../table/table";
 import { valueFingerprint } from "./fingerprint";
 import { DONE } from "./outcome";
@@ -36,6 +37,8 @@ const POSITION_BITS: u64 = 16;
 const POSITION_MASK: u64 = 0xffff;
 /** The most buckets visited per request. */
 const BUCKETS_MAX: u32 = 8192;
+/** The buckets whose items are prefetched together. */
+const PREFETCH_BUCKETS: u32 = 8;
 /** The work budget charged per bucket; a keyed request costs 1. */
 const BUCKET_COST: u32 = 2;
 /** A request stops at this body size, so that one more key still fits a nearly full outbox. */
@@ -47,6 +50,8 @@ let chainPosition: u32 = 0;
 let bodyAt: u32 = 0;
 let bodyBytes: u32 = 0;
 let keysLeft: u32 = 0;
+/** Receives prefetched words, so that the compiler keeps the loads. */
+let sink: u64 = 0;
 
 /** Responds with the next keys after the request's cursor. */
 export function scan(): u32 {
@@ -65,9 +70,9 @@ export function scan(): u32 {
   bodyAt = bodyScratchAt();
   const first = bucket;
   const bucketEnd = min<u32>(bucket + BUCKETS_MAX, tableBuckets);
-  while (bucket < bucketEnd && scanChain()) {
-    bucket++;
-    chainPosition = 0;
+  for (; bucket < bucketEnd; bucket++, chainPosition = 0) {
+    if ((bucket - first) % PREFETCH_BUCKETS == 0) prefetchItems(bucketEnd);
+    if (!scanChain()) break;
   }
   chargeBudget((bucket - first) * BUCKET_COST);
   const next: u64 =
@@ -84,6 +89,23 @@ export function scan(): u32 {
 @inline
 function bodyScratchAt(): u32 {
   return outboxAt_ + responseBytes() + 64 + RESPONSE_HEADER_BYTES + FIELD_BYTES;
+}
+
+/**
+ * Loads the items of the next buckets, so that their cache misses overlap. With PEEK, that includes
+ * the start of the value, for its fingerprint. An empty entry loads the arena's header.
+ */
+function prefetchItems(bucketEnd: u32): void {
+  const stride: u32 = has(FLAG_PEEK) ? LINE_BYTES : 16;
+  const end = tableAt + min<u32>(bucket + PREFETCH_BUCKETS, bucketEnd) * BUCKET_BYTES;
+  let loaded: u64 = 0;
+  for (let home = tableAt + bucket * BUCKET_BYTES; home < end; home += BUCKET_BYTES) {
+    for (let at = home; at < home + BUCKET_LINK; at += ENTRY_BYTES) {
+      const item = peekItem(at);
+      loaded += load<u64>(item) + load<u64>(item + stride) + load<u64>(item + 2 * stride);
+    }
+  }
+  sink += loaded;
 }
 
 /** Appends the chain's keys from `chainPosition` on; returns false when a limit is reached. */
@@ -120,7 +142,7 @@ function append(entry: u64, home: u32, from: u32): void {
   if (has(FLAG_PEEK) ? !isVisibleToPeers(item) : !isAlive(item)) return;
   const to = bodyAt + bodyBytes;
   store<u16>(to, u16(length));
-  memory.copy(to + 2, itemKeyAt(item), length);
+  copyBytes(to + 2, itemKeyAt(item), length);
   bodyBytes += 2 + length;
   keysLeft--;
   if (!has(FLAG_PEEK)) return;

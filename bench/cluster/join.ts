@@ -13,6 +13,7 @@ import { cpuSecondsOf } from '../lib/processCpu.js';
 import { cpuRow, type Row, table } from '../lib/report.js';
 import { Server } from '../lib/servers.js';
 import { keyText, VALUE_BYTES } from '../lib/workload.js';
+import type { Flags, Print } from './benchmark.js';
 import { gossipPorts, LocalCluster } from './localCluster.js';
 
 const COPIES = 3;
@@ -150,7 +151,7 @@ function report(written: Phase, phases: readonly Phase[], keys: number, moved: n
 }
 
 /** Runs the benchmark on `keys` keys. Throws if the new node lacks a key that it owns. */
-export async function benchJoin(keys: number, print: (text: string) => void): Promise<Row[]> {
+export async function benchJoin({ keys }: Flags, print: Print): Promise<Row[]> {
   const cluster = await LocalCluster.start(COPIES, 0, 0);
   const servers = [...cluster.servers];
   try {

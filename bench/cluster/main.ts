@@ -11,6 +11,7 @@ import {
 } from '../lib/commandLine.js';
 import { type Row, rowsJson, writeReport } from '../lib/report.js';
 import type { Benchmark, Flags } from './benchmark.js';
+import { benchJoin } from './join.js';
 import { benchQuorum } from './quorum.js';
 import { benchReplication } from './replication.js';
 
@@ -18,6 +19,7 @@ import { benchReplication } from './replication.js';
 const BENCHMARKS = {
   replication: benchReplication,
   quorum: benchQuorum('GET', 'SET'),
+  join: benchJoin,
 } satisfies Record<string, Benchmark>;
 
 /** Also has parts of the default benchmarks, which run only when named. */

@@ -7,6 +7,7 @@
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
+import type { SendBatch } from '../../src/cluster/repair/batches.js';
 import { RepairHandler } from '../../src/cluster/repair/repairHandler.js';
 import {
   type RepairSessionDeps,
@@ -81,22 +82,35 @@ class Replica {
     this.bytes += request.length;
   };
 
+  readonly sendBatch: SendBatch = ({ frame, onResponse, done }) => {
+    const copy = frame.slice();
+    this.bytes += frame.length;
+    systemTimers.soon(() => {
+      this.#execute(copy, (response) => onResponse(response.id, response));
+      done(true);
+    });
+  };
+
   #flush(): void {
     const callbacks = this.#callbacks;
     this.#callbacks = [];
+    if (callbacks.length === 0) return;
+    const frame = this.#frame.frame().slice();
+    this.#frame.clear(MIB);
+    this.#execute(frame, (response) => callbacks[response.id]?.(response));
+  }
+
+  #execute(frame: Uint8Array, onResponse: (response: ResponseReader) => void): void {
     const lane = this.#lane;
     const nowMs = Date.now();
-    if (callbacks.length === 0) return;
-    if (!lane.push(1, this.#permissions, nowMs, this.#frame.frame()))
-      throw new Error('the inbox is full');
-    this.#frame.clear(MIB);
+    if (!lane.push(1, this.#permissions, nowMs, frame)) throw new Error('the inbox is full');
     for (let result = -1; result !== DONE; ) {
       result = lane.execute(nowMs);
       while (lane.next()) {
         const reader = new ResponseReader();
         reader.reset(lane.memory.slice(lane.messageAt, lane.messageAt + lane.messageLength));
         this.bytes += lane.messageLength;
-        while (reader.next()) callbacks[reader.id]?.(reader);
+        while (reader.next()) onResponse(reader);
       }
     }
   }
@@ -126,6 +140,8 @@ function depsOf(local: Replica, remote: Replica): RepairSessionDeps {
     shouldContinue: () => true,
     sendLocal: local.send,
     sendRemote: remote.send,
+    sendLocalBatch: local.sendBatch,
+    sendRemoteBatch: remote.sendBatch,
     requestClearVersion: (callback) => systemTimers.soon(() => callback(0n)),
     nowMs: () => Date.now(),
     sendToHandler: (request, callback) => {

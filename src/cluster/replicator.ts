@@ -15,6 +15,7 @@ import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
 import { Cleanup } from './rebalance/cleanup.js';
 import { RepairScheduler } from './repair/antiEntropy.js';
+import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/batches.js';
 import type { ShutdownMarker } from './repair/rejoin/recoveryGate.js';
 import type { LastContactStore } from './repair/rejoin/staleReplicaCheck.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
@@ -36,6 +37,7 @@ export interface ReplicatorDeps
   readonly forwarder: () => Forwarder | undefined;
   /** Sends a request to the local store. */
   readonly sendLocal: (request: Uint8Array, callback: ResponseCallback) => void;
+  readonly callLocalFrame: CallLocalFrame;
   /** State that survives a restart. All three are absent without a data directory. */
   readonly hints?: HintLocation | undefined;
   readonly lastContact?: LastContactStore | undefined;
@@ -91,6 +93,7 @@ export class Replicator {
       log,
     });
     this.#hints = this.#hintStore.hints;
+    const sendLocalBatch = localBatchSender(deps.callLocalFrame);
     this.repairs = new RepairScheduler({
       view,
       progress,
@@ -100,6 +103,7 @@ export class Replicator {
       log,
       forwarder,
       sendLocal,
+      sendLocalBatch,
       connected: (id) => this.#connectedPeer(id)?.member,
       clearVersion: () => this.#fanOut.clearVersion,
       isReadOnly: () => store.isRejectingWrites,
@@ -123,18 +127,25 @@ export class Replicator {
       peers: this.#peers,
       pump: () => this.#fanOut.pump(),
     });
-    this.cleanup = new Cleanup({
+    this.cleanup = this.#createCleanup(sendLocalBatch);
+    this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
+    this.#syncWithTopology();
+    this.#listenForWakeups();
+  }
+
+  #createCleanup(sendLocalBatch: SendBatch): Cleanup {
+    const { view, clock, timers, log, sendLocal } = this.#deps;
+    return new Cleanup({
       view,
       clock,
       timers,
       log,
       requestLocal: sendLocal,
+      sendLocalBatch,
       request: (member, request, callback) => this.repairs.sendToPeer(member.id, request, callback),
+      sendBatch: (member, batch) => this.repairs.sendBatchToPeer(member.id, batch),
       replicate: ({ id }, request) => this.#peers.get(id)?.sender.putRequest(request),
     });
-    this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
-    this.#syncWithTopology();
-    this.#listenForWakeups();
   }
 
   /** The connected peers if `up`, otherwise the live peers without a connection. */

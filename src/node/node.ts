@@ -359,6 +359,7 @@ class RunningNode implements Node {
       topologyVersion: () => this.#sharedState.minTopologyVersion,
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
+      callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       hints: hintLocationOf(this.#config),
       lastContact: lastContactStoreOf(this.#config),
       shutdownMarker: shutdownMarkerOf(this.#config),

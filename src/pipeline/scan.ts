@@ -102,6 +102,25 @@ export function visitEntries({ body }: Page, visitor: Visitor): void {
   }
 }
 
+/** Whether to select the key `bytes[start, end)`. */
+export type KeyFilter = (bytes: Uint8Array, start: number, end: number) => boolean;
+
+/** Selects entries without allocating for each: an entry is the offset of its key in the body. */
+export function selectEntries({ body }: Page, filter: KeyFilter): number[] {
+  const entries: number[] = [];
+  for (let keyAt = 2; keyAt < body.length; ) {
+    const keyEnd = keyEndOf(body, keyAt);
+    if (filter(body, keyAt, keyEnd)) entries.push(keyAt);
+    keyAt = keyEnd + ENTRY_TRAILER_BYTES + 2;
+  }
+  return entries;
+}
+
+/** The end of an entry's key, where its version begins. */
+export function keyEndOf(body: Uint8Array, keyAt: number): number {
+  return keyAt + ((body[keyAt - 2] as number) | ((body[keyAt - 1] as number) << 8));
+}
+
 /** The keys are views into the page. */
 export function entriesOf(page: Page): ScanEntry[] {
   const entries: ScanEntry[] = [];

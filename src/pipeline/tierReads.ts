@@ -27,12 +27,7 @@ import { FrameWriter } from '../protocol/frameWriter.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { encodeResponse, metaFlagsFor } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
-import {
-  FLAG_PEEK,
-  FLAG_VERSION,
-  OP_MERGE,
-  RESPONSE_HAS_VALUE,
-} from '../protocol/wire.js';
+import { FLAG_PEEK, FLAG_VERSION, OP_MERGE, RESPONSE_HAS_VALUE } from '../protocol/wire.js';
 import { TIER } from '../security/principal.js';
 import type { Lane } from '../store/lane.js';
 import { type PendingRead, takePendingReads } from '../store/pendingReads.js';

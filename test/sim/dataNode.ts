@@ -155,6 +155,7 @@ export class DataNode implements Process {
       topologyVersion: () => view.topology?.version ?? 0,
       forwarder: () => forwarder,
       sendLocal: (request, callback) => this.#pipeline.callLocal(request, callback),
+      callLocalFrame: (frame, callback) => this.#pipeline.callLocalFrame(frame, callback),
     });
     const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';
     if (hasRepair) this.#replicator.repairs.serve(this.#transport.createRpc(addressOf));

@@ -3,8 +3,11 @@ import { expect, it } from 'vitest';
 import {
   FLAG_EXPIRY,
   FLAG_VERSION,
+  FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
   LEVEL_ALL,
+  LEVEL_ONE,
+  LEVEL_QUORUM,
   OP_GET,
   OP_MERGE,
   OP_SET,
@@ -37,7 +40,8 @@ function skewedCluster() {
     const gainsMs: Record<string, number> = {};
     for (const [id, node] of nodes) {
       node.send({ opcode: OP_GET, flags: FLAG_WITH_META, key }, (response) => {
-        const expiryMs = Math.floor(world.host(id).clock.nowMs()) + (response.ttlMs() ?? Number.NaN);
+        const expiryMs =
+          Math.floor(world.host(id).clock.nowMs()) + (response.ttlMs() ?? Number.NaN);
         gainsMs[id] = expiryMs - item.expiryMs;
       });
     }
@@ -61,6 +65,24 @@ it('read repair keeps the expiry', () => {
   writeOnlyToA();
   cluster.send('b', OP_GET, key, LEVEL_ALL);
   expectSameExpiry();
+});
+
+it('a read at `quorum` returns the expiry for a backup, whether the owners agree or not', () => {
+  const { cluster, writeOnlyToA } = skewedCluster();
+  writeOnlyToA();
+  const request = { opcode: OP_GET, flags: FLAG_WITH_META | FLAG_WITH_EXPIRY, key };
+  const expiriesMs: number[] = [];
+  for (const [id, level] of [
+    ['a', LEVEL_ONE],
+    ['b', LEVEL_ALL],
+    ['c', LEVEL_QUORUM],
+  ] as const) {
+    cluster.nodes.get(id)?.send({ ...request, level }, (got) => expiriesMs.push(got.expiryMs()));
+    cluster.world.run(SECOND_MS);
+  }
+  const [expiryMs] = expiriesMs;
+  expect(expiryMs).toBeGreaterThan(0);
+  expect(expiriesMs).toEqual([expiryMs, expiryMs, expiryMs]);
 });
 
 it('anti-entropy keeps the expiry', () => {

@@ -101,6 +101,7 @@ export class FullNode implements Process {
       topologyVersion: () => this.#sharedState.minTopologyVersion,
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
+      callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,
     });
     this.#cluster = this.#startCluster();

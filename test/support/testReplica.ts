@@ -3,6 +3,7 @@ import { expect } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { seededRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
+import { localBatchSender, type SendBatch } from '../../src/cluster/repair/batches.js';
 import { RepairHandler } from '../../src/cluster/repair/repairHandler.js';
 import { type RepairReport, runRepairSession } from '../../src/cluster/repair/repairSession.js';
 import type { Rpc, RpcHandler } from '../../src/cluster/transport/rpc.js';
@@ -22,6 +23,17 @@ export interface RepairOptions {
   readonly loss?: number;
   readonly isShared?: (slot: number) => boolean;
   readonly maxSkewMs?: number;
+}
+
+/** Sends batches to a rig. */
+export function batchSenderFor(rig: Rig): SendBatch {
+  return localBatchSender((frame, callback) => {
+    const copy = frame.slice();
+    systemTimers.soon(() => {
+      for (const { bytes } of rig.send(copy)) callback(bytes);
+    });
+    return () => {};
+  });
 }
 
 /** A store on the release core, with the handler that serves repair requests from peers. */
@@ -73,6 +85,14 @@ export class TestReplica {
     else this.send(request, callback);
   };
 
+  readonly sendBatch = batchSenderFor(this.rig);
+
+  /** Like `sendBatch`, but subject to `shouldDrop`. */
+  readonly sendBatchFromPeer: SendBatch = (batch) => {
+    if (this.shouldDrop(batch.frame)) systemTimers.soon(() => batch.done(false));
+    else this.sendBatch(batch);
+  };
+
   readonly requestClearVersion = (callback: (version: bigint | undefined) => void): void => {
     systemTimers.soon(() => callback(this.#clearVersion));
   };
@@ -94,6 +114,8 @@ export class TestReplica {
           requestClearVersion: other.requestClearVersion,
           sendLocal: this.send,
           sendRemote: other.sendFromPeer,
+          sendLocalBatch: this.sendBatch,
+          sendRemoteBatch: other.sendBatchFromPeer,
           cluster: CLUSTER,
           topologyVersion,
           isShared,

@@ -183,7 +183,8 @@ export function encodeFrame(requests: readonly Request[]): Uint8Array {
   return concat(requests.map(encodeRequest));
 }
 
-const KNOWN_RESPONSE_FLAGS = RESPONSE.VERSION | RESPONSE.TTL | RESPONSE.CURSOR | RESPONSE.EXPIRY | RESPONSE.HAS_VALUE;
+const KNOWN_RESPONSE_FLAGS =
+  RESPONSE.VERSION | RESPONSE.TTL | RESPONSE.CURSOR | RESPONSE.EXPIRY | RESPONSE.HAS_VALUE;
 
 function decodeResponse(bytes: Uint8Array): Response {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);

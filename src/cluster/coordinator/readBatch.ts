@@ -22,6 +22,7 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_NO_VALUE,
+  FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
   ID_AT,
   LEVEL_ALL,
@@ -199,7 +200,8 @@ export class ReadBatch {
     }
     const { view } = this.#peeks;
     this.#peekOffsets.forEach((at, index) => {
-      const flags = (this.#flags[index] as number) & FLAG_NO_VALUE || FLAG_WITH_META;
+      const requested = this.#flags[index] as number;
+      const flags = (requested & FLAG_NO_VALUE || FLAG_WITH_META) | (requested & FLAG_WITH_EXPIRY);
       view.setUint16(at + REQUEST_FLAGS_AT, PEEK_FLAGS | flags, true);
     });
     this.#awaitedLocal = this.#ids.length;
@@ -228,7 +230,11 @@ export class ReadBatch {
         runAt = end;
       }
       run.push(index);
-      const size = moveResponse(response, end, this.#flags[index] !== 0);
+      const size = moveResponse(
+        response,
+        end,
+        ((this.#flags[index] as number) & ~FLAG_WITH_EXPIRY) !== 0,
+      );
       view.setUint32(end + SIZE_AT, size, true);
       view.setUint32(end + ID_AT, this.#ids[index] as number, true);
       end += size;

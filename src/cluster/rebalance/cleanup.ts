@@ -19,17 +19,20 @@ import { slotMask, slotOf } from '../../base/slot.js';
 import type { Timers } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import {
-  entriesOf,
+  type KeyFilter,
+  keyEndOf,
   type Page,
   type SendRequest,
   scanPages,
-  type VersionedKey,
+  selectEntries,
 } from '../../pipeline/scan.js';
 import { STATUS } from '../../protocol/status.js';
-import { mapConcurrently, needsVersion } from '../repair/streaming.js';
+import { FLAG_PEEK, FLAG_VERSION, OP_DELETE } from '../../protocol/wire.js';
+import { type Batch, frameFor, type SendBatch } from '../repair/batches.js';
+import { mapConcurrently } from '../repair/streaming.js';
+import { compareVersions } from '../repair/versionComparison.js';
 import {
   decodeReplicaResponse,
-  dropRequest,
   isMerged,
   mergeRequest,
   peekRequest,
@@ -46,6 +49,8 @@ export interface CleanupDeps {
   readonly requestLocal: SendRequest;
   /** Sends a request to a member. The callback runs once, asynchronously. */
   readonly request: (member: Member, frame: Uint8Array, callback: ResponseCallback) => void;
+  readonly sendLocalBatch: SendBatch;
+  readonly sendBatch: (member: Member, batch: Batch) => void;
   /** Appends a write to the replication stream of a member. */
   readonly replicate: (member: Member, change: Uint8Array) => void;
   /** Delay after a topology change. Defaults to one minute. */
@@ -64,12 +69,16 @@ export interface CleanupStats {
 
 const DEFAULT_DELAY_MS = 60_000;
 const REPEAT_MS = 600_000;
-const PAGE_KEYS = 256;
-/** These pauses limit a pass to about 25,000 keys scanned, or a few thousand dropped, a second. */
-const SCAN_PAUSE_MS = 10;
-const DROP_PAUSE_MS = 50;
+const PAGE_KEYS = 4096;
+/** The pause after a page limits a pass to about 200,000 keys a second. */
+const PAGE_PAUSE_MS = 20;
+/** Keys are handed over one by one, which is rare: at most this many at once, then a pause. */
+const HAND_OVER_KEYS = 64;
+const HAND_OVER_PAUSE_MS = 10;
 
-type KeyOutcome = 'dropped' | 'handedOver' | 'kept' | 'skipped';
+function keyOf({ body }: Page, entry: number): Uint8Array {
+  return body.subarray(entry, keyEndOf(body, entry));
+}
 
 /** Schedules and runs the cleanup passes of one node. */
 export class Cleanup {
@@ -79,6 +88,8 @@ export class Cleanup {
   /** The topology version of the current or next pass. */
   #version = -1;
   #dueMs = 0;
+  /** The owner to ask for each partition, in the current pass. */
+  readonly #owners = new Map<number, Member>();
   #running = false;
   #stopped = false;
 
@@ -114,8 +125,9 @@ export class Cleanup {
   #runPass(): void {
     const { timers, requestLocal, clock, log } = this.#deps;
     const before = this.#stats;
-    const isOwned = this.#ownership();
-    if (isOwned === undefined) return;
+    const isUnowned = this.#unownedFilter();
+    if (isUnowned === undefined) return;
+    this.#owners.clear();
     this.#running = true;
     scanPages({
       timers,
@@ -123,7 +135,8 @@ export class Cleanup {
       cursor: 0n,
       pageKeys: PAGE_KEYS,
       shouldContinue: () => this.#mayRun(),
-      onPage: (page, next) => this.#cleanPage(page, isOwned, next),
+      onPage: (page, next) =>
+        this.#cleanPage(page, selectEntries(page, isUnowned), () => next(PAGE_PAUSE_MS)),
       done: (complete) => {
         this.#running = false;
         const { dropped, kept } = this.#stats;
@@ -136,88 +149,108 @@ export class Cleanup {
     });
   }
 
-  /** A predicate for the keys that this node owns; undefined if it owns every slot. */
-  #ownership(): ((key: Uint8Array) => boolean) | undefined {
+  /** Selects the keys that this node does not own; undefined if it owns every slot. */
+  #unownedFilter(): KeyFilter | undefined {
     const { view } = this.#deps;
-    if (view.topology?.partitioner === 'range') return (key) => view.owns(key);
+    if (view.topology?.partitioner === 'range')
+      return (bytes, start, end) => !view.owns(bytes.subarray(start, end));
     const owned = slotMask((slot) =>
       view.groupsOfSlot(slot).some((group) => group.some(({ id }) => id === view.self)),
     );
-    return owned.includes(0) ? (key) => owned[slotOf(key)] === 1 : undefined;
+    if (!owned.includes(0)) return undefined;
+    return (bytes, start, end) => owned[slotOf(bytes, start, end)] === 0;
   }
 
-  #cleanPage(
-    page: Page,
-    isOwned: (key: Uint8Array) => boolean,
-    next: (pauseMs: number) => void,
-  ): void {
-    const unowned = entriesOf(page).filter(({ key }) => !isOwned(key));
-    const cleanOne = (item: VersionedKey, callback: (outcome: KeyOutcome) => void): void => {
-      if (this.#mayRun()) this.#cleanKey(item, callback);
-      else callback('skipped');
-    };
-    mapConcurrently(unowned, cleanOne, (outcomes) => {
-      const count = (...kinds: KeyOutcome[]): number =>
-        outcomes.filter((item) => kinds.includes(item)).length;
-      const { dropped, handedOver, kept } = this.#stats;
-      this.#stats = {
-        dropped: dropped + count('dropped', 'handedOver'),
-        handedOver: handedOver + count('handedOver'),
-        kept: kept + count('kept'),
-      };
-      next(unowned.length > 0 ? DROP_PAUSE_MS : SCAN_PAUSE_MS);
-    });
+  #count(name: keyof CleanupStats, keys: number): void {
+    this.#stats = { ...this.#stats, [name]: this.#stats[name] + keys };
   }
 
-  #cleanKey({ key, version }: VersionedKey, callback: (outcome: KeyOutcome) => void): void {
-    const { view, request } = this.#deps;
-    const [owner] = view.candidatesFor('write', key);
-    if (owner === undefined || owner.id === view.self || !view.isAlive(owner.id)) callback('kept');
-    else {
-      request(owner, peekRequest(key, false), (response) => {
-        const replica = response && decodeReplicaResponse('', response);
-        if (replica === undefined) callback('kept');
-        else if (needsVersion(replica, version, false))
-          this.#handOver(owner, { key, version }, callback);
-        else this.#drop({ key, version }, 'dropped', callback);
-      });
+  /** Asks the owners about the `unowned` entries, with one batch for each owner. */
+  #cleanPage(page: Page, unowned: readonly number[], done: () => void): void {
+    const byOwner = new Map<Member, number[]>();
+    for (const entry of this.#mayRun() ? unowned : []) {
+      const owner = this.#liveOwnerOf(keyOf(page, entry));
+      if (owner === undefined) this.#count('kept', 1);
+      else if (byOwner.has(owner)) byOwner.get(owner)?.push(entry);
+      else byOwner.set(owner, [entry]);
     }
-  }
-
-  #handOver(owner: Member, listed: VersionedKey, callback: (outcome: KeyOutcome) => void): void {
-    const { view, request, replicate, requestLocal, clock } = this.#deps;
-    requestLocal(peekRequest(listed.key, true), (response) => {
-      const replica = response && decodeReplicaResponse('', response);
-      if (replica?.version === undefined) {
-        callback('skipped');
-        return;
-      }
-      const { version } = replica;
-      const change = mergeRequest(listed.key, replica, clock.nowMs());
-      if (view.hasPrimaries) {
-        if (!view.isDemoted) replicate(owner, change);
-        callback('kept');
-        return;
-      }
-      request(owner, change, (merged) => {
-        if (isMerged(merged)) this.#drop({ key: listed.key, version }, 'handedOver', callback);
-        else callback('kept');
+    const clean = ([owner, entries]: [Member, number[]], callback: (_: null) => void): void => {
+      const send: SendBatch = (batch) => this.#deps.sendBatch(owner, batch);
+      compareVersions(send, page, entries, false, ({ missing, known }) => {
+        this.#count('kept', entries.length - missing.length - known.length);
+        this.#drop(page, known, () => this.#handOver(owner, page, missing, () => callback(null)));
       });
-    });
+    };
+    mapConcurrently([...byOwner], clean, done);
   }
 
-  #drop(
-    { key, version }: VersionedKey,
-    outcome: KeyOutcome,
-    callback: (outcome: KeyOutcome) => void,
-  ): void {
-    // This node may have become an owner again while it waited for the response.
-    if (!this.#mayRun()) {
-      callback('skipped');
+  #liveOwnerOf(key: Uint8Array): Member | undefined {
+    const { view } = this.#deps;
+    const partition = view.partitionOf(key);
+    const known = this.#owners.get(partition);
+    if (known !== undefined && view.isAlive(known.id)) return known;
+    const [owner] = view.candidatesFor('write', key);
+    if (owner === undefined || owner.id === view.self || !view.isAlive(owner.id)) return undefined;
+    this.#owners.set(partition, owner);
+    return owner;
+  }
+
+  /** Sends the entries' items to their owner, and drops those that it has accepted. */
+  #handOver(owner: Member, page: Page, entries: readonly number[], done: () => void): void {
+    if (entries.length === 0 || !this.#mayRun()) {
+      done();
       return;
     }
-    this.#deps.requestLocal(dropRequest(key, version), (result) => {
-      callback(result?.status === STATUS.OK ? outcome : 'skipped');
+    const group = entries.slice(0, HAND_OVER_KEYS);
+    const send = (entry: number, callback: (isAccepted: boolean) => void): void =>
+      this.#sendItem(owner, keyOf(page, entry), callback);
+    const next = (): void => this.#handOver(owner, page, entries.slice(group.length), done);
+    mapConcurrently(group, send, (isAccepted) => {
+      const accepted = group.filter((_, n) => isAccepted[n]);
+      this.#drop(page, accepted, (dropped) => {
+        this.#count('handedOver', dropped);
+        this.#deps.timers.after(HAND_OVER_PAUSE_MS, next);
+      });
+    });
+  }
+
+  #sendItem(owner: Member, key: Uint8Array, callback: (isAccepted: boolean) => void): void {
+    const { view, request, replicate, requestLocal, clock } = this.#deps;
+    const finish = (isAccepted: boolean): void => {
+      if (!isAccepted) this.#count('kept', 1);
+      callback(isAccepted);
+    };
+    requestLocal(peekRequest(key, true), (response) => {
+      const replica = response && decodeReplicaResponse('', response);
+      if (replica?.version === undefined) {
+        callback(false);
+        return;
+      }
+      const change = mergeRequest(key, replica, clock.nowMs());
+      if (view.hasPrimaries) {
+        if (!view.isDemoted) replicate(owner, change);
+        finish(false);
+      } else request(owner, change, (merged) => finish(isMerged(merged)));
+    });
+  }
+
+  /** Drops the listed versions. A key that has been written since the scan stays. */
+  #drop(page: Page, entries: readonly number[], done: (dropped: number) => void): void {
+    // This node may have become an owner again while it waited for the response.
+    if (entries.length === 0 || !this.#mayRun()) {
+      done(0);
+      return;
+    }
+    let dropped = 0;
+    this.#deps.sendLocalBatch({
+      frame: frameFor(page, entries, OP_DELETE, FLAG_PEEK | FLAG_VERSION),
+      onResponse: (_, { status }) => {
+        if (status === STATUS.OK) dropped++;
+      },
+      done: () => {
+        this.#count('dropped', dropped);
+        done(dropped);
+      },
     });
   }
 

@@ -16,6 +16,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
+import { slotMask } from '../../base/slot.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { StreamRequest, StreamResult } from '../repair/operations.js';
 import { ownershipKey } from '../topology/change.js';
@@ -325,6 +326,7 @@ function keyFilter(
     partitions.map((partition) => (partition.kind === 'slot' ? partition.slot : -1)),
   );
   const ranges = partitions.filter((partition) => partition.kind === 'range');
-  if (ranges.length === 0) return (key) => slots.has(partitionOf(key));
+  const mask = slotMask((slot) => slots.has(slot));
+  if (ranges.length === 0) return (key) => mask[partitionOf(key)] === 1;
   return (key) => ranges.some((range) => isInRange(range, key));
 }

@@ -25,7 +25,8 @@ import type { Member } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import type { Rpc } from '../transport/rpc.js';
-import type { SharedKeyFilter } from './hashTreeBuilder.js';
+import type { Batch, SendBatch } from './batches.js';
+import { NOTHING_SHARED, type SharedKeyFilter } from './hashTreeBuilder.js';
 import type { RollbackRequest, StreamRequest } from './operations.js';
 import { CatchUpGate } from './rejoin/catchUpGate.js';
 import { RecoveryGate, type ShutdownMarker } from './rejoin/recoveryGate.js';
@@ -44,9 +45,10 @@ export interface RepairSchedulerDeps {
   readonly random: Random;
   readonly log: Logger;
   /** The main thread's forwarder. */
-  readonly forwarder: () => Pick<Forwarder, 'request'> | undefined;
+  readonly forwarder: () => Pick<Forwarder, 'request' | 'requestBatch'> | undefined;
   /** Sends a request to the local store. */
   readonly sendLocal: SendRequest;
+  readonly sendLocalBatch: SendBatch;
   /** Returns the member if its replication link is up. */
   readonly connected: (id: string) => Member | undefined;
   /** The latest CLEAR version that this node knows; 0n if none. */
@@ -345,14 +347,17 @@ export class RepairScheduler {
     const { target, previous = target, partitioner } = topology;
     const placement = placementOf(previous, partitioner);
     const [isMine, isTheirs] = [ownedBy(placement, self), ownedBy(placement, peer)];
-    const isShared = (partition: number): boolean => isMine(partition) && isTheirs(partition);
-    if (partitioner === 'hash') return isShared;
+    const shared = new Uint8Array(placement.partitions).map((_, partition) =>
+      isMine(partition) && isTheirs(partition) ? 1 : 0,
+    );
+    if (!shared.includes(1)) return NOTHING_SHARED;
+    if (partitioner === 'hash') return (slot) => shared[slot] === 1;
     return (_, bytes, start, end) =>
-      isShared(partitionOf(previous, partitioner, bytes, start, end));
+      shared[partitionOf(previous, partitioner, bytes, start, end)] === 1;
   }
 
   #streamDeps(id: string): StreamDeps {
-    const { timers, clock, sendLocal } = this.#deps;
+    const { timers, clock, sendLocal, sendLocalBatch } = this.#deps;
     const sendRemote: SendRequest = (request, callback) => this.sendToPeer(id, request, callback);
     const requestClearVersion: StreamDeps['requestClearVersion'] = (callback) =>
       this.client.requestClearVersion(id, callback);
@@ -360,6 +365,8 @@ export class RepairScheduler {
       timers,
       sendLocal,
       sendRemote,
+      sendLocalBatch,
+      sendRemoteBatch: (batch) => this.sendBatchToPeer(id, batch),
       requestClearVersion,
       nowMs: () => clock.nowMs(),
     };
@@ -374,6 +381,15 @@ export class RepairScheduler {
     const [transport, member] = [forwarder(), connected(id)];
     if (transport === undefined || member === undefined) timers.soon(() => callback(undefined));
     else transport.request(member, request, clock.monotonicMs() + REQUEST_TIMEOUT_MS, callback);
+  }
+
+  /** Like `sendToPeer`, for a batch. */
+  sendBatchToPeer(id: string, batch: Batch): void {
+    const { timers, clock, forwarder, connected } = this.#deps;
+    const [transport, member] = [forwarder(), connected(id)];
+    const deadlineMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS;
+    if (transport === undefined || member === undefined) timers.soon(() => batch.done(false));
+    else transport.requestBatch(member, { ...batch, deadlineMs });
   }
 
   /**

@@ -24,6 +24,9 @@ export type SharedKeyFilter = (
   end: number,
 ) => boolean;
 
+/** The filter of two nodes that own no partition in common, which need no scan. */
+export const NOTHING_SHARED: SharedKeyFilter = () => false;
+
 export interface TreeScanDeps {
   readonly timers: Timers;
   readonly clock: Clock;
@@ -33,7 +36,7 @@ export interface TreeScanDeps {
 }
 
 /** About one millisecond of work. */
-const PAGE_KEYS = 2048;
+const PAGE_KEYS = 4096;
 const PAUSE_MIN_MS = 1;
 const PAUSE_MAX_MS = 20;
 
@@ -46,6 +49,10 @@ function scanSharedKeys(
   done: (complete: boolean) => void,
 ): void {
   const { timers, clock, send, isShared, shouldContinue } = deps;
+  if (isShared === NOTHING_SHARED) {
+    timers.soon(() => done(shouldContinue()));
+    return;
+  }
   scanPages({
     timers,
     send,

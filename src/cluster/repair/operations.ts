@@ -3,9 +3,9 @@
  * rolling back a demoted primary's divergent writes.
  */
 
-/** The result of streaming one page. */
+/** The result of streaming a page, or a part of it. */
 export interface StreamPage {
-  /** The cursor of the next page. */
+  /** The cursor of the first page that is not complete yet. */
   readonly cursor: bigint;
   /** Items and tombstones that were applied locally, and their size. */
   readonly repaired: number;
@@ -25,7 +25,7 @@ export interface StreamRequest {
   readonly cursor: bigint;
   /** Selects the keys to fetch. */
   readonly isWanted: (key: Uint8Array) => boolean;
-  /** Called after each page. Returns the pause before the next one, in milliseconds. */
+  /** Called after each page or part of it. Returns the pause before the next, in milliseconds. */
   readonly onPage: (page: StreamPage) => number;
   readonly shouldContinue: () => boolean;
   readonly done: (end: StreamResult) => void;

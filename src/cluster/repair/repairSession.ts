@@ -3,7 +3,7 @@
  * build a hash tree (`hashTree.ts`) over the keys they share. If the top levels match, the session
  * ends after about 1.5 KB of traffic. Otherwise it descends into the differing branches:
  *
- *   groups ─▶ slots ─▶ leaves ─▶ keys ─▶ `fetchMissing`
+ *   groups ─▶ slots ─▶ leaves ─▶ keys ─▶ records
  *
  * Any missed CLEAR is applied first. If too many keys differ to list them, the session scans all
  * the peer's keys and filters by leaf. A concurrent write looks like a difference and costs one
@@ -15,7 +15,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import { slotOf } from '../../base/slot.js';
-import { entriesOf, type ScanEntry } from '../../pipeline/scan.js';
+import { entriesOf, type ScanEntry, selectEntries } from '../../pipeline/scan.js';
 import {
   countKeys,
   type Depth,
@@ -25,6 +25,7 @@ import {
   HashTree,
 } from './hashTree.js';
 import { buildHashTree, listLeafKeys, type SharedKeyFilter } from './hashTreeBuilder.js';
+import { type Applied, RecordFetcher } from './recordFetcher.js';
 import { LIST_KEYS_MAX } from './repairHandler.js';
 import {
   decodeRepairResponse,
@@ -34,13 +35,8 @@ import {
   type RepairRequest,
   type RepairResponse,
 } from './repairMessage.js';
-import {
-  applyMissedClear,
-  type FetchResult,
-  fetchMissing,
-  type StreamDeps,
-  streamFrom,
-} from './streaming.js';
+import { applyMissedClear, type FetchResult, type StreamDeps, streamFrom } from './streaming.js';
+import { compareVersions } from './versionComparison.js';
 
 export interface RepairSessionDeps extends StreamDeps {
   readonly clock: Clock;
@@ -96,6 +92,7 @@ class RepairSession {
   readonly #done: (report: RepairReport) => void;
   readonly #tree: HashTree;
   readonly #seed: number;
+  readonly #fetcher: RecordFetcher;
   readonly #localKeys = new Map<string, ScanEntry>();
   #failed = false;
   #deferredUntilMs = Number.POSITIVE_INFINITY;
@@ -112,6 +109,11 @@ class RepairSession {
     this.#done = done;
     this.#seed = deps.random.below(2 ** 32);
     this.#tree = new HashTree(this.#seed);
+    const onBatch = (applied: Applied): number => {
+      this.#addApplied(applied);
+      return 0;
+    };
+    this.#fetcher = new RecordFetcher(deps, { shouldContinue: deps.shouldContinue, onBatch });
   }
 
   start(): void {
@@ -236,35 +238,32 @@ class RepairSession {
 
   #repairPage(from: number): void {
     this.#request({ kind: 'page', treeId: this.#treeId, from }, ({ body }) => {
-      const listed = entriesOf({ cursor: 0n, body });
-      const { shouldContinue } = this.#deps;
-      if (listed.length === 0) {
+      const page = { cursor: 0n, body };
+      const entries = selectEntries(page, () => true);
+      if (entries.length === 0) {
         this.#finish(true);
         return;
       }
-      const isTie = (entry: ScanEntry): boolean => {
-        const local = this.#localKeys.get(keyString(entry));
-        return (
-          local !== undefined &&
-          local.version === entry.version &&
-          local.fingerprint !== entry.fingerprint
-        );
-      };
-      fetchMissing(
-        this.#deps,
-        { listed, ignoreWatermark: false, isTie, shouldContinue },
-        (fetched) => {
-          this.#addStats(listed.length, fetched);
-          this.#repairPage(from + listed.length);
-        },
-      );
+      const listed = entriesOf(page);
+      const ties = new Set(entries.filter((_, n) => this.#isTie(listed[n] as ScanEntry)));
+      compareVersions(this.#deps.sendLocalBatch, page, entries, false, ({ missing, known }) => {
+        const wanted = missing.concat(known.filter((entry) => ties.has(entry)));
+        this.#fetcher.fetch(page, wanted, (isComplete) => {
+          this.#failed ||= !isComplete || missing.length + known.length < entries.length;
+          this.#keys += entries.length;
+          this.#repairPage(from + entries.length);
+        });
+      });
     });
   }
 
-  #addStats(keys: number, { repaired, bytes, failed, deferredUntilMs }: FetchResult): void {
-    this.#failed ||= failed;
+  #isTie(entry: ScanEntry): boolean {
+    const local = this.#localKeys.get(keyString(entry));
+    return local?.version === entry.version && local.fingerprint !== entry.fingerprint;
+  }
+
+  #addApplied({ repaired, bytes, deferredUntilMs }: Applied): void {
     this.#deferredUntilMs = Math.min(this.#deferredUntilMs, deferredUntilMs);
-    this.#keys += keys;
     this.#repaired += repaired;
     this.#bytes += bytes;
   }
@@ -277,8 +276,9 @@ class RepairSession {
       if (!isShared(slot, key, 0, key.length)) return false;
       return leafSet.has(this.#tree.leafOf(slot, key, 0, key.length));
     };
-    const onPage = (page: FetchResult & { readonly keys: number }): number => {
-      this.#addStats(page.keys, page);
+    const onPage = (page: Applied & { readonly keys: number }): number => {
+      this.#keys += page.keys;
+      this.#addApplied(page);
       return STREAM_PAUSE_MS;
     };
     streamFrom(this.#deps, {

@@ -4,6 +4,7 @@
  *
  *   peer's keys and versions ─▶ local versions ─▶ older or absent ─▶ fetch from peer ─▶ merge
  *
+ * Each step handles a batch of keys in one frame (`versionComparison.ts`, `recordFetcher.ts`).
  * Candidate keys come from a hash tree comparison (`repairSession.ts`) when the nodes mostly agree,
  * or from streaming, a paged scan of all the peer's keys, when this node has few of them.
  *
@@ -11,27 +12,16 @@
  * expired and evicted keys are not resurrected. The scan cursor stays valid while the peer is
  * running, so an interrupted stream can resume.
  */
-import type { Timers } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
-import { entriesOf, type ScanEntry, type SendRequest, scanPages } from '../../pipeline/scan.js';
+import { type SendRequest, scanPages, selectEntries } from '../../pipeline/scan.js';
 import { requestFrame } from '../../protocol/request.js';
-import { STATUS } from '../../protocol/status.js';
 import { FLAG_VERSION, OP_CLEAR } from '../../protocol/wire.js';
-import {
-  decodeReplicaResponse,
-  isMerged,
-  mergeRequest,
-  peekRequest,
-  type ReplicaResponse,
-} from '../replication/replicaRequests.js';
+import { isMerged } from '../replication/replicaRequests.js';
 import type { StreamPage, StreamRequest } from './operations.js';
+import { type Applied, RecordFetcher, type RecordFetcherDeps } from './recordFetcher.js';
+import { compareVersions } from './versionComparison.js';
 
-export interface StreamDeps {
-  readonly timers: Timers;
-  /** Unix milliseconds. */
-  readonly nowMs: () => number;
-  /** Writes further than this in the future are deferred. Unlimited by default. */
-  readonly maxSkewMs?: number;
+export interface StreamDeps extends RecordFetcherDeps {
   /** Sends a request to the peer's store. */
   readonly sendRemote: SendRequest;
   /** Sends a request to the local store. */
@@ -44,27 +34,16 @@ export interface StreamDeps {
 export interface StreamOptions extends Omit<StreamRequest, 'source' | 'onPage'> {
   /** Set for newly owned partitions, where the local eviction watermark does not apply. */
   readonly ignoreWatermark?: boolean;
-  readonly onPage: (page: StreamPage & FetchResult & { readonly keys: number }) => number;
+  readonly onPage: (page: StreamPage & Applied & { readonly keys: number }) => number;
 }
 
-/** The number and size of the items and tombstones applied locally. */
-export interface FetchResult {
-  readonly repaired: number;
-  readonly bytes: number;
+export interface FetchResult extends Applied {
   /** Whether some keys remain unchecked because a request failed. */
   readonly failed: boolean;
-  /**
-   * The Unix time in milliseconds at which the first write deferred for its future timestamp
-   * becomes acceptable; Infinity if none was deferred.
-   */
-  readonly deferredUntilMs: number;
 }
 
-const PAGE_KEYS = 512;
-/** Maximum concurrent fetches. */
-const FETCH_KEYS = 64;
-/** After a batch larger than this, concurrency restarts at one. */
-const FETCH_BYTES = 1024 * 1024;
+const PAGE_KEYS = 4096;
+const NOTHING_APPLIED = { repaired: 0, bytes: 0, deferredUntilMs: Number.POSITIVE_INFINITY };
 
 /** Streams missing and newer keys from the peer. Never throws. */
 export function streamFrom(deps: StreamDeps, options: StreamOptions): void {
@@ -76,52 +55,37 @@ export function streamFrom(deps: StreamDeps, options: StreamOptions): void {
 
 function streamKeys(deps: StreamDeps, options: StreamOptions): void {
   const { shouldContinue, isWanted, onPage, done, ignoreWatermark = false } = options;
-  let at = options.cursor;
+  let cursor = options.cursor;
+  const fetcher = new RecordFetcher(deps, {
+    shouldContinue,
+    // A page of large values is far more than the rate limit allows at once.
+    onBatch: ({ repaired, bytes, deferredUntilMs }) =>
+      onPage({ cursor, keys: 0, repaired, bytes, deferredUntilMs }),
+  });
   scanPages({
     timers: deps.timers,
     send: deps.sendRemote,
-    cursor: options.cursor,
+    cursor,
     pageKeys: PAGE_KEYS,
     shouldContinue,
     onPage: (page, next) => {
-      const entries = entriesOf(page);
-      const selected = entries.filter(({ key }) => isWanted(key));
-      fetchMissing(deps, { listed: selected, ignoreWatermark, shouldContinue }, (fetched) => {
-        if (!shouldContinue() || fetched.failed) {
-          done({ complete: false, cursor: at });
-          return;
-        }
-        at = page.cursor;
-        next(onPage({ cursor: at, keys: entries.length, ...fetched }));
+      let keys = 0;
+      const wanted = selectEntries(page, (bytes, start, end) => {
+        keys++;
+        return isWanted(bytes.subarray(start, end));
+      });
+      compareVersions(deps.sendLocalBatch, page, wanted, ignoreWatermark, ({ missing, known }) => {
+        fetcher.fetch(page, missing, (isComplete) => {
+          if (!isComplete || missing.length + known.length < wanted.length || !shouldContinue()) {
+            done({ complete: false, cursor });
+            return;
+          }
+          cursor = page.cursor;
+          next(onPage({ cursor, keys, ...NOTHING_APPLIED }));
+        });
       });
     },
-    done: (complete, cursor) => done({ complete, cursor }),
-  });
-}
-
-/** Keys listed by the peer, and the options for checking them. */
-export interface FetchRequest {
-  readonly listed: readonly ScanEntry[];
-  readonly ignoreWatermark: boolean;
-  /** Whether the local copy has the same version but different contents. */
-  readonly isTie?: (listed: ScanEntry) => boolean;
-  readonly shouldContinue: () => boolean;
-}
-
-/** Fetches the listed keys that are absent or older locally. */
-export function fetchMissing(
-  deps: StreamDeps,
-  { listed, ignoreWatermark, isTie = () => false, shouldContinue }: FetchRequest,
-  done: (fetched: FetchResult) => void,
-): void {
-  mapConcurrently(listed, localLookup(deps), (local) => {
-    const missing = listed.filter(
-      (entry, at) => needsVersion(local[at], entry.version, ignoreWatermark) || isTie(entry),
-    );
-    const failed = local.includes(undefined);
-    fetchAll(deps, missing, shouldContinue, (fetched) =>
-      done(failed ? { ...fetched, failed } : fetched),
-    );
+    done: (complete, stoppedAt) => done({ complete, cursor: stoppedAt }),
   });
 }
 
@@ -140,102 +104,6 @@ export function mapConcurrently<T, R>(
       if (--remaining === 0) done(results);
     });
   }
-}
-
-function localLookup({ sendLocal }: StreamDeps) {
-  return ({ key }: ScanEntry, callback: (replica: ReplicaResponse | undefined) => void): void => {
-    sendLocal(peekRequest(key, false), (response) =>
-      callback(response && decodeReplicaResponse('', response)),
-    );
-  };
-}
-
-/**
- * Whether `replica` needs `version` of a key. The eviction watermark applies even if it has an
- * older tombstone: a restart with too little memory can load the tombstone but evict the later
- * write.
- */
-export function needsVersion(
-  replica: ReplicaResponse | undefined,
-  version: bigint,
-  ignoreWatermark: boolean,
-): boolean {
-  if (replica === undefined) return false;
-  return (
-    version > (replica.version ?? 0n) && (ignoreWatermark || version > replica.evictionWatermark)
-  );
-}
-
-/** Fetches keys in batches, falling back to one at a time after large values or failures. */
-function fetchAll(
-  deps: StreamDeps,
-  missing: readonly ScanEntry[],
-  shouldContinue: () => boolean,
-  done: (fetched: FetchResult) => void,
-): void {
-  const sum = { repaired: 0, bytes: 0, failed: false, deferredUntilMs: Number.POSITIVE_INFINITY };
-  const step = (remaining: readonly ScanEntry[], count: number): void => {
-    if (remaining.length === 0 || !shouldContinue()) {
-      done({ ...sum, failed: remaining.length > 0 });
-      return;
-    }
-    const batch = remaining.slice(0, count);
-    const fetch = ({ key }: ScanEntry, callback: (result: KeyResult | undefined) => void): void =>
-      fetchOne(deps, key, shouldContinue, callback);
-    mapConcurrently(batch, fetch, (results) => {
-      let bytes = 0;
-      for (const result of results) {
-        bytes += result?.bytes ?? 0;
-        if (result?.bytes !== undefined) sum.repaired++;
-        sum.deferredUntilMs = Math.min(
-          sum.deferredUntilMs,
-          result?.deferredUntilMs ?? Number.POSITIVE_INFINITY,
-        );
-      }
-      sum.bytes += bytes;
-      const retries = batch.filter((_, at) => results[at] === undefined);
-      const rest = [...retries, ...remaining.slice(count)];
-      if (count === 1 && retries.length > 0) done({ ...sum, failed: true });
-      else if (retries.length > 0 || bytes > FETCH_BYTES) step(rest, 1);
-      else step(rest, Math.min(FETCH_KEYS, count * 2));
-    });
-  };
-  step(missing, FETCH_KEYS);
-}
-
-interface KeyResult {
-  /** The size of the item or tombstone, if it was applied. */
-  readonly bytes?: number;
-  /** When a write with a future timestamp becomes acceptable, Unix ms. */
-  readonly deferredUntilMs?: number;
-}
-
-/** Merge statuses that a retry would not change. */
-const FINAL_STATUSES: readonly number[] = [STATUS.EXISTS, STATUS.TOO_LARGE, STATUS.NO_SPACE];
-
-/** Fetches and merges one key. Calls back with undefined on failure or cancellation. */
-function fetchOne(
-  { sendRemote, sendLocal, nowMs, maxSkewMs = Number.POSITIVE_INFINITY }: StreamDeps,
-  key: Uint8Array,
-  shouldContinue: () => boolean,
-  callback: (result: KeyResult | undefined) => void,
-): void {
-  sendRemote(peekRequest(key, true), (response) => {
-    const replica = response && shouldContinue() ? decodeReplicaResponse('', response) : undefined;
-    if (replica?.version === undefined) {
-      callback(replica && {});
-      return;
-    }
-    const dueMs = versionTimeMs(replica.version) - maxSkewMs;
-    if (dueMs > nowMs()) {
-      callback({ deferredUntilMs: dueMs });
-      return;
-    }
-    sendLocal(mergeRequest(key, replica, nowMs()), (merged) => {
-      if (merged?.status === STATUS.OK) callback({ bytes: key.length + replica.value.length });
-      else callback(FINAL_STATUSES.includes(merged?.status ?? -1) ? {} : undefined);
-    });
-  });
 }
 
 export type ClearResult = Pick<FetchResult, 'failed' | 'deferredUntilMs'>;

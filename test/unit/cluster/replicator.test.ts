@@ -93,6 +93,7 @@ function open(behindMs?: number) {
     topologyVersion: () => 1,
     forwarder: () => forwarder,
     sendLocal: () => {},
+    callLocalFrame: () => () => {},
     makeLink,
   });
   const expected = (): (string | undefined)[] => instanceIds.map((get) => get());

@@ -92,7 +92,11 @@ describeBuilds('get', (open) => {
     const get = (key: string, flags: number) => rig.call({ op: OP.GET, key, flags });
     for (const meta of [FLAG.WITH_META, FLAG.NO_VALUE]) {
       const { version } = written;
-      expect(get('mortal', meta | FLAG.WITH_EXPIRY)).toMatchObject({ version, ttlMs: 600, expiryMs });
+      expect(get('mortal', meta | FLAG.WITH_EXPIRY)).toMatchObject({
+        version,
+        ttlMs: 600,
+        expiryMs,
+      });
       expect(get('mortal', meta).expiryMs).toBeUndefined();
       expect(get('eternal', meta | FLAG.WITH_EXPIRY).expiryMs).toBeUndefined();
     }

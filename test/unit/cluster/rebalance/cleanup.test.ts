@@ -10,6 +10,7 @@ import type { SendRequest } from '../../../../src/pipeline/scan.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
 import { MIB, Rig } from '../../../support/rig.js';
+import { batchSenderFor } from '../../../support/testReplica.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { firstTopology, layout, member } from '../support/clusters.js';
 
@@ -70,6 +71,12 @@ class Pair {
         const isRefused = this.view.hasPrimaries && request[REQUEST_OPCODE_AT] === OP.MERGE;
         if (this.reachable && !isRefused) requestOwner(request, callback);
         else systemTimers.soon(() => callback(undefined));
+      },
+      sendLocalBatch: batchSenderFor(this.a),
+      sendBatch: (_, batch) => {
+        this.onRequest();
+        if (this.reachable) batchSenderFor(this.b)(batch);
+        else systemTimers.soon(() => batch.done(false));
       },
       replicate: (_, change) => expect(this.b.send(change)).toHaveLength(1),
     });
@@ -169,6 +176,17 @@ describe('Cleanup', () => {
     await pair.until(() => pair.view.topology?.version === 3);
     await new Promise((resolve) => setTimeout(resolve, 50));
     expect(pair.held(pair.a).size).toBe(pair.keys.length);
+  });
+
+  test('keeps a key that is written while its owner confirms the older version', async () => {
+    const pair = new Pair();
+    pair.view.setTopology(topologyOf(2, ['a', 'b']));
+    const [key = '', ...others] = pair.keys.filter((one) => pair.owner(one) === 'b');
+    for (const [one, version] of pair.held(pair.a))
+      pair.b.call({ op: OP.MERGE, key: one, value: 'v', version, flags: FLAG.VERSION });
+    pair.onRequest = () => pair.a.set(key, 'newer');
+    await pair.until(() => pair.cleanup.stats.dropped >= others.length);
+    expect(pair.a.get(key)).toBe('newer');
   });
 
   test('replicates to a primary, and drops the key once the primary has it', async () => {

@@ -71,8 +71,10 @@ class Fixture {
       log: { info: () => {}, warn: () => {}, error: () => {}, debug: () => {} },
       forwarder: () => ({
         request: (_, request, __, callback) => this.#askPeer(request, callback),
+        requestBatch: (_, batch) => this.b.sendBatchFromPeer(batch),
       }),
       sendLocal: this.a.send,
+      sendLocalBatch: this.a.sendBatch,
       clearVersion: () => 0n,
       isReadOnly: () => this.isReadOnly,
       isEmpty: false,

@@ -5,6 +5,8 @@ import { slotOf } from '../../../../src/base/slot.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import type { StreamPage, StreamResult } from '../../../../src/cluster/repair/operations.js';
 import { streamFrom } from '../../../../src/cluster/repair/streaming.js';
+import { REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
+import { MIB } from '../../../support/rig.js';
 import { slowTest } from '../../../support/slowTest.js';
 import { FIRST_VERSION, seed, TestReplica } from '../../../support/testReplica.js';
 import { FLAG, OP } from '../../../support/wire.js';
@@ -260,37 +262,94 @@ describe('repair session', () => {
 });
 
 describe('streaming', () => {
+  /** Streams from `b` to `a`, and reports the progress to `onPage`. */
+  function stream(
+    [a, b]: readonly [TestReplica, TestReplica],
+    onPage: (page: StreamPage) => number,
+    cursor = 0n,
+    sendLocalBatch = a.sendBatch,
+  ): Promise<StreamResult> {
+    const deps = {
+      timers: systemTimers,
+      nowMs: () => a.rig.nowMs,
+      requestClearVersion: b.requestClearVersion,
+      sendRemote: b.sendFromPeer,
+      sendRemoteBatch: b.sendBatchFromPeer,
+      sendLocal: a.send,
+      sendLocalBatch,
+    };
+    const all = { isWanted: () => true, shouldContinue: () => true, ignoreWatermark: true };
+    return new Promise((done) => streamFrom(deps, { ...all, cursor, onPage, done }));
+  }
+
   test('stops before a failed page and resumes from it', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
-    fill([b], 2000);
+    fill([b], 6000);
     const pages: StreamPage[] = [];
-    const stream = (cursor: bigint): Promise<StreamResult> =>
-      new Promise((done) => {
-        const deps = {
-          timers: systemTimers,
-          nowMs: () => a.rig.nowMs,
-          requestClearVersion: b.requestClearVersion,
-        };
-        const onPage = (page: StreamPage): number => {
-          pages.push(page);
-          return 0;
-        };
-        const all = { isWanted: () => true, shouldContinue: () => true, ignoreWatermark: true };
-        streamFrom(
-          { ...deps, sendRemote: b.sendFromPeer, sendLocal: a.send },
-          { ...all, cursor, onPage, done },
-        );
-      });
+    const record = (page: StreamPage): number => {
+      pages.push(page);
+      return 0;
+    };
     a.merge('cleared at the other one', 1n);
     b.clear(FIRST_VERSION - 1n);
-    let asked = 0;
-    b.shouldDrop = () => ++asked > 1200;
-    const first = await stream(0n);
-    expect(first).toEqual({ complete: false, cursor: pages.at(-1)?.cursor });
+    // The second page is listed, but none of its records arrives.
+    b.shouldDrop = (frame) => frame[REQUEST_OPCODE_AT] === OP.GET && pages.some((p) => p.cursor);
+    const first = await stream([a, b], record);
+    expect(first).toEqual({ complete: false, cursor: pages.find(({ cursor }) => cursor)?.cursor });
     expect(pages.reduce((sum, { repaired }) => sum + repaired, 0)).toBeGreaterThan(500);
     expect(a.rig.get('cleared at the other one')).toBeUndefined();
     b.shouldDrop = () => false;
-    expect(await stream(first.cursor)).toMatchObject({ complete: true });
-    for (let n = 0; n < 2000; n++) expect(a.versionOf(`key ${n}`)).toBe(FIRST_VERSION + BigInt(n));
+    expect(await stream([a, b], record, first.cursor)).toMatchObject({ complete: true });
+    expect(await a.repairWith(b)).toMatchObject({ complete: true, slots: 0 });
+  });
+
+  test('needs few frames for many keys, and fetches none a second time', async () => {
+    const [a, b] = [new TestReplica(), new TestReplica()];
+    fill([b], 3000);
+    let fetches = 0;
+    b.shouldDrop = (frame) => {
+      if (frame[REQUEST_OPCODE_AT] === OP.GET) fetches++;
+      return false;
+    };
+    await stream([a, b], () => 0);
+    expect(a.rig.store.stats().items).toBe(3000);
+    expect(fetches).toBeLessThan(16);
+    fetches = 0;
+    await stream([a, b], () => 0);
+    expect(fetches).toBe(0);
+  });
+
+  test('bounds the bytes that it holds and merges between two pauses', async () => {
+    const [a, b] = [new TestReplica(), new TestReplica()];
+    const value = 'v'.repeat(MIB / 4);
+    for (let n = 0; n < 24; n++) b.rig.set(`key ${n}`, value);
+    const [sizes, frameSizes]: [number[], number[]] = [[], []];
+    const onPage = ({ bytes }: StreamPage): number => {
+      sizes.push(bytes);
+      return 1;
+    };
+    const result = await stream([a, b], onPage, 0n, (batch) => {
+      frameSizes.push(batch.frame.length);
+      a.sendBatch(batch);
+    });
+    expect(result.complete).toBe(true);
+    expect(Math.max(...sizes)).toBeLessThan(2.5 * MIB);
+    expect(Math.max(...frameSizes)).toBeLessThan(MIB);
+    for (let n = 0; n < 24; n++) expect(a.rig.get(`key ${n}`) === value).toBe(true);
+  });
+
+  test('is incomplete while the local store rejects the merges', async () => {
+    const [a, b] = [new TestReplica(), new TestReplica()];
+    fill([b], 100);
+    const result = await stream(
+      [a, b],
+      () => 0,
+      0n,
+      (batch) => {
+        if (batch.frame[REQUEST_OPCODE_AT] === OP.MERGE) systemTimers.soon(() => batch.done(false));
+        else a.sendBatch(batch);
+      },
+    );
+    expect(result).toEqual({ complete: false, cursor: 0n });
   });
 });

@@ -1,0 +1,76 @@
+/**
+ * Batches of requests for the keys of a scan page. A batch is one frame with one set of callbacks,
+ * because a callback and a buffer per key would cost many times more than the store's own work.
+ */
+import type { FrameCallback } from '../../pipeline/localClient.js';
+import { keyEndOf, type Page } from '../../pipeline/scan.js';
+import { u32At } from '../../protocol/bytes.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import {
+  FIELD_BYTES,
+  FLAG_VERSION,
+  ID_AT,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_KEY_LENGTH_AT,
+  REQUEST_OPCODE_AT,
+  SIZE_AT,
+} from '../../protocol/wire.js';
+import type { RequestBatch } from '../transport/pendingBatch.js';
+
+/** The id of each request in `frame` must be its position. */
+export type Batch = Omit<RequestBatch, 'deadlineMs'>;
+
+/** Sends a batch to a store. */
+export type SendBatch = (batch: Batch) => void;
+
+/** `Pipeline.callLocalFrame`. */
+export type CallLocalFrame = (frame: Uint8Array, callback: FrameCallback) => () => void;
+
+/** Returns the function that sends batches to this node's store. */
+export function localBatchSender(callLocalFrame: CallLocalFrame): SendBatch {
+  return ({ frame, onResponse, done }) => {
+    let remaining = 0;
+    for (let at = 0; at < frame.length; at += u32At(frame, at + SIZE_AT)) remaining++;
+    const reader = new ResponseReader();
+    const end = callLocalFrame(frame, (responses) => {
+      reader.reset(responses);
+      for (; reader.next(); remaining--) onResponse(reader.id, reader);
+      if (remaining > 0) return;
+      end();
+      done(true);
+    });
+  };
+}
+
+/**
+ * Builds a frame with one request for each of a page's `entries`, as returned by `selectEntries`.
+ * With `FLAG_VERSION`, the only field that is supported, a request carries its entry's version.
+ */
+export function frameFor(
+  { body }: Page,
+  entries: readonly number[],
+  opcode: number,
+  flags: number,
+): Uint8Array {
+  const fieldBytes = flags & FLAG_VERSION ? FIELD_BYTES : 0;
+  const keyOffset = REQUEST_HEADER_BYTES + fieldBytes;
+  let length = 0;
+  for (const keyAt of entries) length += keyOffset + keyEndOf(body, keyAt) - keyAt;
+  const frame = new Uint8Array(length);
+  const view = new DataView(frame.buffer);
+  for (let id = 0, at = 0; id < entries.length; id++) {
+    const keyAt = entries[id] as number;
+    const keyEnd = keyEndOf(body, keyAt);
+    view.setUint32(at + SIZE_AT, keyOffset + keyEnd - keyAt, true);
+    view.setUint32(at + ID_AT, id, true);
+    view.setUint8(at + REQUEST_OPCODE_AT, opcode);
+    view.setUint16(at + REQUEST_FLAGS_AT, flags, true);
+    view.setUint16(at + REQUEST_KEY_LENGTH_AT, keyEnd - keyAt, true);
+    at += REQUEST_HEADER_BYTES;
+    // Keys are short, and `set` would need a new view for each.
+    for (let n = 0; n < fieldBytes; n++) frame[at++] = body[keyEnd + n] as number;
+    for (let from = keyAt; from < keyEnd; from++) frame[at++] = body[from] as number;
+  }
+  return frame;
+}

@@ -1,0 +1,218 @@
+/**
+ * Copies records from a peer in batches: one frame of peeks to the peer, whose responses become
+ * frames of merges for the local store.
+ *
+ * A scan page does not give the sizes of its values, so the number of keys in a batch follows the
+ * average size in the previous one. A batch that is far larger than expected is cut short, and the
+ * rest is fetched again.
+ */
+import type { Timers } from '../../base/timers.js';
+import { versionTimeMs } from '../../base/versionTime.js';
+import { keyEndOf, type Page } from '../../pipeline/scan.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest } from '../../protocol/request.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  FLAG_EXPIRY,
+  FLAG_TOMBSTONE,
+  FLAG_VERSION,
+  OP_GET,
+  OP_MERGE,
+} from '../../protocol/wire.js';
+import { peekFlags } from '../replication/replicaRequests.js';
+import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
+import { frameFor, type SendBatch } from './batches.js';
+
+export interface RecordFetcherDeps {
+  readonly timers: Timers;
+  /** Unix milliseconds. */
+  readonly nowMs: () => number;
+  /** Writes further than this in the future are deferred. Unlimited by default. */
+  readonly maxSkewMs?: number;
+  /** Sends a batch to the peer's store. */
+  readonly sendRemoteBatch: SendBatch;
+  /** Sends a batch to the local store. */
+  readonly sendLocalBatch: SendBatch;
+}
+
+/** The number and size of the items and tombstones applied locally. */
+export interface Applied {
+  readonly repaired: number;
+  readonly bytes: number;
+  /**
+   * The Unix time in milliseconds at which the first write deferred for its future timestamp
+   * becomes acceptable; Infinity if none was deferred.
+   */
+  readonly deferredUntilMs: number;
+}
+
+export interface FetchOptions {
+  /** Nothing is merged once this returns false. */
+  readonly shouldContinue: () => boolean;
+  /** Called after each batch. Returns the pause before the next one, in milliseconds. */
+  readonly onBatch: (applied: Applied) => number;
+}
+
+const INITIAL_BATCH_KEYS = 64;
+const MAX_BATCH_KEYS = 2048;
+/** The intended size of a batch, and the limit of a frame of several merges. */
+const BATCH_BYTES = 512 * 1024;
+/** A batch accepts no further records once it holds this much. */
+const MAX_BATCH_BYTES = 4 * BATCH_BYTES;
+/** Merge statuses that a retry would not change. */
+const FINAL_STATUSES: readonly number[] = [STATUS.EXISTS, STATUS.TOO_LARGE, STATUS.NO_SPACE];
+
+interface MergeFrame {
+  readonly writer: FrameWriter;
+  /** For each merge, the position of its key in the batch, and the size of its key and value. */
+  readonly indexes: number[];
+  readonly sizes: number[];
+}
+
+/** Fetches the keys of one stream or repair session. */
+export class RecordFetcher {
+  readonly #deps: RecordFetcherDeps;
+  readonly #options: FetchOptions;
+  /** Reused for the first frame of each batch. */
+  readonly #writer = new FrameWriter();
+  #batchKeys = INITIAL_BATCH_KEYS;
+
+  constructor(deps: RecordFetcherDeps, options: FetchOptions) {
+    this.#deps = deps;
+    this.#options = options;
+  }
+
+  /**
+   * Fetches and merges a page's `entries`. After a failure it retries with a single key, and gives
+   * up if that fails too. One call at a time.
+   */
+  fetch(page: Page, entries: readonly number[], done: (isComplete: boolean) => void): void {
+    const { shouldContinue, onBatch } = this.#options;
+    if (entries.length === 0 || !shouldContinue()) {
+      done(entries.length === 0);
+      return;
+    }
+    const selected = entries.slice(0, this.#batchKeys);
+    this.#writer.clear(BATCH_BYTES);
+    const batch = new RecordBatch(this.#deps, page, selected, this.#writer);
+    batch.run(shouldContinue, () => {
+      const pauseMs = onBatch(batch);
+      const retries = batch.unfinished();
+      const fitting = Math.floor((selected.length * BATCH_BYTES) / (batch.receivedBytes + 1));
+      const wanted = Math.min(fitting, 2 * this.#batchKeys, MAX_BATCH_KEYS);
+      this.#batchKeys = retries.length > 0 ? 1 : Math.max(1, wanted);
+      const next = (): void =>
+        this.fetch(page, retries.concat(entries.slice(selected.length)), done);
+      if (selected.length === 1 && retries.length > 0) done(false);
+      else if (pauseMs > 0) this.#deps.timers.after(pauseMs, next);
+      else next();
+    });
+  }
+}
+
+class RecordBatch implements Applied {
+  repaired = 0;
+  bytes = 0;
+  deferredUntilMs = Number.POSITIVE_INFINITY;
+  receivedBytes = 0;
+  readonly #deps: RecordFetcherDeps;
+  readonly #page: Page;
+  readonly #entries: readonly number[];
+  readonly #isFinished: Uint8Array;
+  readonly #frames: MergeFrame[];
+  readonly #nowMs: number;
+
+  constructor(
+    deps: RecordFetcherDeps,
+    page: Page,
+    entries: readonly number[],
+    writer: FrameWriter,
+  ) {
+    this.#deps = deps;
+    this.#page = page;
+    this.#entries = entries;
+    this.#isFinished = new Uint8Array(entries.length);
+    this.#frames = [{ writer, indexes: [], sizes: [] }];
+    this.#nowMs = deps.nowMs();
+  }
+
+  /** The entries that have to be fetched again. */
+  unfinished(): number[] {
+    return this.#entries.filter((_, index) => this.#isFinished[index] === 0);
+  }
+
+  run(shouldContinue: () => boolean, done: () => void): void {
+    const mergeNext = (): void => {
+      const frame = this.#frames.shift();
+      if (frame === undefined || frame.indexes.length === 0 || !shouldContinue()) done();
+      else this.#merge(frame, mergeNext);
+    };
+    this.#deps.sendRemoteBatch({
+      frame: frameFor(this.#page, this.#entries, OP_GET, peekFlags(true)),
+      onResponse: (index, response) => this.#onRecord(index, response),
+      done: mergeNext,
+    });
+  }
+
+  #onRecord(index: number, response: ResponseReader): void {
+    const isFull = this.receivedBytes >= MAX_BATCH_BYTES;
+    this.receivedBytes += response.size;
+    if (isFull || (response.status !== STATUS.OK && response.status !== STATUS.NOT_FOUND)) return;
+    const version = response.version();
+    if (version === undefined || this.#defer(version)) this.#isFinished[index] = 1;
+    else this.#appendMerge(index, version, response);
+  }
+
+  /** Returns true if the version is too far in the future to be merged now. */
+  #defer(version: bigint): boolean {
+    const { maxSkewMs, nowMs } = this.#deps;
+    if (maxSkewMs === undefined) return false;
+    const dueMs = versionTimeMs(version) - maxSkewMs;
+    if (dueMs <= this.#nowMs || dueMs <= nowMs()) return false;
+    this.deferredUntilMs = Math.min(this.deferredUntilMs, dueMs);
+    return true;
+  }
+
+  /** Encodes the same request as `mergeRequest`, without copying the value twice. */
+  #appendMerge(index: number, version: bigint, response: ResponseReader): void {
+    const { body } = this.#page;
+    const keyAt = this.#entries[index] as number;
+    const key = body.subarray(keyAt, keyEndOf(body, keyAt));
+    const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+    const isTombstone = response.status === STATUS.NOT_FOUND;
+    const expiryMs = isTombstone ? this.#nowMs + TOMBSTONE_GRACE_MS : response.expiryMs();
+    const flags =
+      FLAG_VERSION | (expiryMs === 0 ? 0 : FLAG_EXPIRY) | (isTombstone ? FLAG_TOMBSTONE : 0);
+    const size = key.length + value.length;
+    const { writer, indexes, sizes } = this.#frameWithRoomFor(size);
+    const { encoding } = response;
+    const id = indexes.length;
+    encodeRequest(writer, { id, opcode: OP_MERGE, flags, key, version, expiryMs, encoding, value });
+    indexes.push(index);
+    sizes.push(size);
+  }
+
+  /** A large value gets a frame of its own: the frame limit is just above the largest value. */
+  #frameWithRoomFor(size: number): MergeFrame {
+    const last = this.#frames.at(-1) as MergeFrame;
+    if (last.writer.at === 0 || last.writer.at + size <= BATCH_BYTES) return last;
+    const frame = { writer: new FrameWriter(), indexes: [], sizes: [] };
+    this.#frames.push(frame);
+    return frame;
+  }
+
+  #merge({ writer, indexes, sizes }: MergeFrame, done: () => void): void {
+    this.#deps.sendLocalBatch({
+      frame: writer.frame(),
+      onResponse: (id, { status }) => {
+        if (status === STATUS.OK) {
+          this.repaired++;
+          this.bytes += sizes[id] as number;
+        } else if (!FINAL_STATUSES.includes(status)) return;
+        this.#isFinished[indexes[id] as number] = 1;
+      },
+      done,
+    });
+  }
+}
