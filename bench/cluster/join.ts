@@ -4,7 +4,8 @@
  * written item.
  *
  * The join has three phases: the migration, including the start of the new process; the repair
- * that follows its commit; and the cleanup a minute later. The wait for the cleanup is not counted.
+ * that follows its commit; and the cleanup a minute later. The wait for the cleanup counts only
+ * if the nodes repair during it. Otherwise they are idle, and its CPU time is printed separately.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DriverProcess } from '../lib/driverProcess.js';
@@ -17,6 +18,7 @@ import type { Flags, Print } from './benchmark.js';
 import { gossipPorts, LocalCluster } from './localCluster.js';
 
 const COPIES = 3;
+const NEW_NODE = 'node-new';
 const CONNECTIONS = 50;
 const MEMORY_MB = 256;
 const RATIO_GOAL = 2;
@@ -33,7 +35,9 @@ interface Nodes {
 }
 
 interface Replication {
+  readonly repairs: { readonly runs: number };
   readonly peers: readonly {
+    readonly id: string;
     readonly last_repair?: { readonly seconds_ago: number; readonly complete: boolean };
   }[];
 }
@@ -68,18 +72,27 @@ function waitForCopies(servers: readonly Server[], keys: number): Promise<void> 
   });
 }
 
-/** Waits until every node has completed a repair from every peer after `sinceMs`. */
+/** Waits until the last of `servers` and each other node have repaired from each other. */
 async function waitForRepairs(servers: readonly Server[], sinceMs: number): Promise<void> {
   for (const server of servers) {
     await waitFor('repair', async () => {
       const { peers } = await getJson<Replication>(server, '/cache/replication');
       const seconds = (performance.now() - sinceMs) / 1000;
+      const awaited = peers.filter(({ id }) => server === servers.at(-1) || id === NEW_NODE);
       // The reported age is rounded.
-      return peers.every(
+      return awaited.every(
         ({ last_repair: last }) => last?.complete && last.seconds_ago + 0.5 < seconds,
       );
     });
   }
+}
+
+/** The number of repair sessions that the nodes have completed. */
+async function repairRuns(servers: readonly Server[]): Promise<number> {
+  const all = await Promise.all(
+    servers.map((server) => getJson<Replication>(server, '/cache/replication')),
+  );
+  return all.reduce((sum, { repairs }) => sum + repairs.runs, 0);
 }
 
 /** Measures `run`, which may add to `servers`. */
@@ -112,7 +125,7 @@ async function addNode(servers: Server[]): Promise<void> {
   const [port] = await gossipPorts(1);
   const { nodes } = await getJson<Nodes>(servers[0] as Server, '/cache/cluster/nodes');
   const seeds = nodes.map((node) => `127.0.0.1:${node.gossip_port}`).join(',');
-  const flags = ['--name', `node-${servers.length}`, '--gossip-port', `${port}`, '--join', seeds];
+  const flags = ['--name', NEW_NODE, '--gossip-port', `${port}`, '--join', seeds];
   const options = { threads: 1, memoryMb: MEMORY_MB, startTimeoutMs: PHASE_TIMEOUT_MS, flags };
   const added = await Server.start('orlop', options);
   servers.push(added);
@@ -165,8 +178,10 @@ export async function benchJoin({ keys }: Flags, print: Print): Promise<Row[]> {
     phases.push(await measure('repair', servers, () => waitForRepairs(servers, committedMs)));
     print('waiting for the cleanup');
     const waitMs = Math.max(0, committedMs + CLEANUP_DELAY_MS - performance.now());
+    const runs = await repairRuns(servers);
     const wait = await measure('wait', servers, () => sleep(waitMs));
-    print(`not counted: ${wait.cpuSeconds.toFixed(2)} CPU seconds in ${wait.seconds.toFixed(0)} s`);
+    if ((await repairRuns(servers)) > runs) phases.push({ ...wait, name: 'further repair' });
+    else print(`idle for ${wait.seconds.toFixed(0)} s: ${wait.cpuSeconds.toFixed(2)} CPU seconds`);
     phases.push(await measure('cleanup', servers, () => waitForCopies(servers, keys)));
     if ((await itemsOf(added)) !== moved) throw new Error('the migration missed some keys');
     await verifyValues(added, keys);

@@ -27,10 +27,27 @@ function crcOfByte(byte: number): number {
 
 const TABLE = Uint16Array.from({ length: 256 }, (_, byte) => crcOfByte(byte));
 
-/** CRC16/XMODEM of `bytes[start, end)`. */
+/** The CRCs of `table` after one more zero byte. */
+function extend(table: Uint16Array): Uint16Array {
+  return table.map((crc) => (crc << 8) ^ (TABLE[crc >> 8] as number));
+}
+
+const TABLE_1 = extend(TABLE);
+const TABLE_2 = extend(TABLE_1);
+const TABLE_3 = extend(TABLE_2);
+
+/** CRC16/XMODEM of `bytes[start, end)`, by slicing-by-4: the lookups of a step are independent. */
 export function crc16(bytes: Uint8Array, start = 0, end = bytes.length): number {
   let crc = 0;
-  for (let at = start; at < end; at++) {
+  let at = start;
+  for (; at + 4 <= end; at += 4) {
+    crc =
+      (TABLE_3[(crc >> 8) ^ (bytes[at] as number)] as number) ^
+      (TABLE_2[(crc & 0xff) ^ (bytes[at + 1] as number)] as number) ^
+      (TABLE_1[bytes[at + 2] as number] as number) ^
+      (TABLE[bytes[at + 3] as number] as number);
+  }
+  for (; at < end; at++) {
     crc = ((crc << 8) & 0xffff) ^ (TABLE[(crc >> 8) ^ (bytes[at] as number)] as number);
   }
   return crc;

@@ -82,7 +82,10 @@ export function scanPages(options: ScanOptions): void {
   step(options.cursor, 0);
 }
 
-/** Receives the key's range in `bytes`, the two halves of its version, and its fingerprint. */
+/**
+ * Receives the key's range in `bytes`, the two halves of its version, and its fingerprint. The
+ * three words are signed, because V8 allocates a number that does not fit 32 signed bits.
+ */
 export type Visitor = (
   bytes: Uint8Array,
   start: number,
@@ -96,8 +99,8 @@ export function visitEntries({ body }: Page, visitor: Visitor): void {
   const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
   for (let at = 0; at < body.length; ) {
     const end = at + 2 + view.getUint16(at, true);
-    const [low, high] = [view.getUint32(end, true), view.getUint32(end + 4, true)];
-    visitor(body, at + 2, end, low, high, view.getUint32(end + 8, true));
+    const low = view.getInt32(end, true);
+    visitor(body, at + 2, end, low, view.getInt32(end + 4, true), view.getInt32(end + 8, true));
     at = end + ENTRY_TRAILER_BYTES;
   }
 }
@@ -125,7 +128,17 @@ export function keyEndOf(body: Uint8Array, keyAt: number): number {
 export function entriesOf(page: Page): ScanEntry[] {
   const entries: ScanEntry[] = [];
   visitEntries(page, (bytes, start, end, low, high, fingerprint) => {
-    entries.push({ key: bytes.subarray(start, end), version: u64Of(low, high), fingerprint });
+    entries.push(entryOf(bytes.subarray(start, end), low, high, fingerprint));
   });
   return entries;
+}
+
+/** Builds an entry from the words that a `Visitor` receives. */
+export function entryOf(
+  key: Uint8Array,
+  low: number,
+  high: number,
+  fingerprint: number,
+): ScanEntry {
+  return { key, version: u64Of(low >>> 0, high >>> 0), fingerprint: fingerprint >>> 0 };
 }

@@ -5,7 +5,7 @@
  * - a connection comes up, or a peer that was down returns;
  * - a node fails, since it may have replicated a write to only some owners;
  * - a peer reports that it lost hints for this node;
- * - a migration commits;
+ * - a migration commits (`commitRepair.ts`);
  * - writes deferred for their future timestamps become acceptable.
  *
  * The scheduler also owns the checks for a rejoining replica (`rejoin/`), and provides streaming
@@ -26,6 +26,7 @@ import type { ClusterView } from '../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import type { Rpc } from '../transport/rpc.js';
 import type { Batch, SendBatch } from './batches.js';
+import { CommitRepair } from './commitRepair.js';
 import { NOTHING_SHARED, type SharedKeyFilter } from './hashTreeBuilder.js';
 import type { RollbackRequest, StreamRequest } from './operations.js';
 import { CatchUpGate } from './rejoin/catchUpGate.js';
@@ -103,6 +104,7 @@ export class RepairScheduler {
   readonly staleCheck: StaleReplicaCheck;
   readonly recoveryGate: RecoveryGate;
   readonly #catchUpGate: CatchUpGate;
+  readonly #commitRepair = new CommitRepair();
   /** The monotonic time of each peer's next repair. */
   readonly #dueMs = new Map<string, number>();
   readonly #last = new Map<string, LastRepair>();
@@ -200,9 +202,11 @@ export class RepairScheduler {
     const isMigrating = view.previousPlacement !== undefined;
     const { epoch = 0 } = view.topology ?? {};
     // A former primary may have replicated a write to only some owners.
-    const all = (this.#migrating && !isMigrating) || (view.hasPrimaries && epoch !== this.#epoch);
+    const all = view.hasPrimaries && epoch !== this.#epoch;
     this.#epoch = epoch;
     for (const id of ids) if (!this.#dueMs.has(id) || all) this.schedule(id);
+    for (const id of this.#commitRepair.onTopology(view.topology, view.self, [...ids]))
+      this.schedule(id);
     this.#migrating = isMigrating;
   }
 
@@ -279,6 +283,7 @@ export class RepairScheduler {
     const { cluster = '', version = 0 } = view.topology ?? {};
     const isShared = this.#sharedWith(id, cluster, version);
     if (isShared === undefined) return false;
+    if (this.#migrating && isShared !== NOTHING_SHARED) this.#commitRepair.onPartialRepair();
     const beganMs = clock.monotonicMs();
     const { attempt } = this.recoveryGate;
     runRepairSession(

@@ -39,12 +39,17 @@ export function fanoutAt(depth: Depth): number {
   return depth === 'slots' ? GROUP_SLOTS : SLOT_LEAVES;
 }
 
-/** Adds a key's hash, given as two halves, to the digest at `index`. */
-function addTo(words: Uint32Array, index: number, first: number, second: number): void {
-  const at = DIGEST_WORDS * index;
-  words[at] = (words[at] as number) + 1;
-  words[at + 1] = (words[at + 1] as number) + first;
-  words[at + 2] = (words[at + 2] as number) + second;
+/** Sets each digest of `parents` to the sum of its consecutive `children`. */
+function sumInto(parents: Uint32Array, children: Uint32Array): void {
+  const width = (DIGEST_WORDS * children.length) / parents.length;
+  for (let word = 0; word < parents.length; word++) {
+    const offset = word % DIGEST_WORDS;
+    const start = ((word - offset) / DIGEST_WORDS) * width;
+    let sum = 0;
+    for (let at = start + offset; at < start + width; at += DIGEST_WORDS)
+      sum = (sum + (children[at] as number)) | 0;
+    parents[word] = sum;
+  }
 }
 
 export class HashTree {
@@ -52,6 +57,8 @@ export class HashTree {
   readonly #leaves = new Uint32Array(DIGEST_WORDS * LEAVES);
   readonly #slots = new Uint32Array(DIGEST_WORDS * SLOTS);
   readonly #groups = new Uint32Array(DIGEST_WORDS * GROUPS);
+  /** The upper levels are computed on demand, so that a key touches only one cache line. */
+  #isSummed = true;
 
   /** `seed` is 32 bits. Only trees with the same seed are comparable. */
   constructor(seed: number) {
@@ -83,14 +90,22 @@ export class HashTree {
       b = Math.imul(b ^ (b >>> 15) ^ byte, 0x2c1b3c6d);
     }
     const first = mix32(mix32(a ^ low) ^ high ^ fingerprint);
-    const second = mix32(mix32(b ^ high) + low + Math.imul(fingerprint, 0x2545f491));
-    addTo(this.#leaves, slot * SLOT_LEAVES + (mix32(a) >>> LEAF_SHIFT), first, second);
-    addTo(this.#slots, slot, first, second);
-    addTo(this.#groups, Math.floor(slot / GROUP_SLOTS), first, second);
+    const second = mix32((mix32(b ^ high) + low + Math.imul(fingerprint, 0x2545f491)) | 0);
+    const leaves = this.#leaves;
+    const at = DIGEST_WORDS * (slot * SLOT_LEAVES + (mix32(a) >>> LEAF_SHIFT));
+    leaves[at] = (leaves[at] as number) + 1;
+    leaves[at + 1] = (leaves[at + 1] as number) + first;
+    leaves[at + 2] = (leaves[at + 2] as number) + second;
+    this.#isSummed = false;
   }
 
   /** The digests of all groups, of a group's slots, or of a slot's leaves. */
   children(depth: Depth, parent: number): Uint32Array {
+    if (!this.#isSummed) {
+      sumInto(this.#slots, this.#leaves);
+      sumInto(this.#groups, this.#slots);
+      this.#isSummed = true;
+    }
     if (depth === 'groups') return this.#groups;
     const words = depth === 'slots' ? this.#slots : this.#leaves;
     const width = DIGEST_WORDS * fanoutAt(depth);

@@ -7,13 +7,13 @@ import type { Clock } from '../../base/clock.js';
 import { slotOf } from '../../base/slot.js';
 import type { Timers } from '../../base/timers.js';
 import {
+  entryOf,
   type ScanEntry,
   type SendRequest,
   scanPages,
   type Visitor,
   visitEntries,
 } from '../../pipeline/scan.js';
-import { u64Of } from '../../protocol/bytes.js';
 import type { HashTree } from './hashTree.js';
 
 /** Whether both nodes own the key `bytes[start, end)`, which belongs to `slot`. */
@@ -96,7 +96,7 @@ export function listLeafKeys(
   const shouldContinue = (): boolean => keys.length <= max && deps.shouldContinue();
   const visitor: SharedVisitor = (slot, bytes, start, end, low, high, fingerprint) => {
     if (keys.length > max || !leaves.has(tree.leafOf(slot, bytes, start, end))) return;
-    keys.push({ key: bytes.slice(start, end), version: u64Of(low, high), fingerprint });
+    keys.push(entryOf(bytes.slice(start, end), low, high, fingerprint));
   };
   scanSharedKeys({ ...deps, shouldContinue }, visitor, (complete) => {
     done(complete || keys.length > max ? keys : undefined);

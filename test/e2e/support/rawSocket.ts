@@ -21,6 +21,7 @@ export interface DecodedResponse {
   readonly hasValue: boolean;
   readonly version: bigint | undefined;
   readonly ttlMs: number | undefined;
+  readonly expiryMs?: number;
   readonly cursor: bigint | undefined;
   readonly body: Uint8Array;
 }
@@ -81,6 +82,7 @@ export function decodeResponses(message: Uint8Array): DecodedResponse[] {
       hasValue: reader.hasValue,
       version: reader.version(),
       ttlMs: reader.ttlMs(),
+      ...(reader.expiryMs() !== 0 && { expiryMs: reader.expiryMs() }),
       cursor: reader.cursor(),
       body: reader.body(),
     });
