@@ -155,9 +155,12 @@ function report(written: Phase, phases: readonly Phase[], keys: number, moved: n
     ...[seconds, cpuSeconds, (cpuSeconds * 1e6) / items].map((value) => value.toFixed(2)),
   ];
   const lines = [cells(written, keys), ...[...phases, join].map((phase) => cells(phase, moved))];
-  const ratio = join.cpuSeconds / moved / (written.cpuSeconds / keys);
+  const ratioOf = ({ cpuSeconds }: Phase): number =>
+    cpuSeconds / moved / (written.cpuSeconds / keys);
+  const ratio = ratioOf(join);
   return [
     table(['phase', 'items', 'seconds', 'CPU seconds', 'CPU µs per item'], lines),
+    `the migration alone / per written item: ${ratioOf(phases[0] ?? join).toFixed(2)}`,
     `CPU per moved item / per written item: ${ratio.toFixed(2)}, ` +
       verdict(ratio <= RATIO_GOAL, `≤ ${RATIO_GOAL}`),
   ];

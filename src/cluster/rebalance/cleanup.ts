@@ -70,8 +70,8 @@ export interface CleanupStats {
 const DEFAULT_DELAY_MS = 60_000;
 const REPEAT_MS = 600_000;
 const PAGE_KEYS = 4096;
-/** The pause after a page limits a pass to about 200,000 keys a second. */
-const PAGE_PAUSE_MS = 20;
+/** The pause after a page limits a pass to about 400,000 keys a second. */
+const PAGE_PAUSE_MS = 10;
 /** Keys are handed over one by one, which is rare: at most this many at once, then a pause. */
 const HAND_OVER_KEYS = 64;
 const HAND_OVER_PAUSE_MS = 10;

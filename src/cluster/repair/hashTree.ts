@@ -20,6 +20,7 @@ export const LEAVES = SLOTS * SLOT_LEAVES;
 /** A digest is the key count and the two halves of the hash sum. */
 export const DIGEST_WORDS = 3;
 
+const PENDING_KEYS = 1024;
 const LEAF_SHIFT = 32 - Math.log2(SLOT_LEAVES);
 
 /** The MurmurHash3 32-bit finalizer. */
@@ -59,6 +60,9 @@ export class HashTree {
   readonly #groups = new Uint32Array(DIGEST_WORDS * GROUPS);
   /** The upper levels are computed on demand, so that a key touches only one cache line. */
   #isSummed = true;
+  /** The leaf index and the two halves of the hash of each key that is not in its leaf yet. */
+  readonly #pending = new Int32Array(3 * PENDING_KEYS);
+  #pendingWords = 0;
 
   /** `seed` is 32 bits. Only trees with the same seed are comparable. */
   constructor(seed: number) {
@@ -91,17 +95,30 @@ export class HashTree {
     }
     const first = mix32(mix32(a ^ low) ^ high ^ fingerprint);
     const second = mix32((mix32(b ^ high) + low + Math.imul(fingerprint, 0x2545f491)) | 0);
-    const leaves = this.#leaves;
-    const at = DIGEST_WORDS * (slot * SLOT_LEAVES + (mix32(a) >>> LEAF_SHIFT));
-    leaves[at] = (leaves[at] as number) + 1;
-    leaves[at + 1] = (leaves[at + 1] as number) + first;
-    leaves[at + 2] = (leaves[at + 2] as number) + second;
+    const pending = this.#pending;
+    pending[this.#pendingWords++] = slot * SLOT_LEAVES + (mix32(a) >>> LEAF_SHIFT);
+    pending[this.#pendingWords++] = first;
+    pending[this.#pendingWords++] = second;
     this.#isSummed = false;
+    if (this.#pendingWords === pending.length) this.#flush();
+  }
+
+  /** Adds the pending hashes to their leaves. In a loop of its own, the cache misses overlap. */
+  #flush(): void {
+    const [pending, leaves] = [this.#pending, this.#leaves];
+    for (let from = 0; from < this.#pendingWords; from += 3) {
+      const at = DIGEST_WORDS * (pending[from] as number);
+      leaves[at] = (leaves[at] as number) + 1;
+      leaves[at + 1] = (leaves[at + 1] as number) + (pending[from + 1] as number);
+      leaves[at + 2] = (leaves[at + 2] as number) + (pending[from + 2] as number);
+    }
+    this.#pendingWords = 0;
   }
 
   /** The digests of all groups, of a group's slots, or of a slot's leaves. */
   children(depth: Depth, parent: number): Uint32Array {
     if (!this.#isSummed) {
+      this.#flush();
       sumInto(this.#slots, this.#leaves);
       sumInto(this.#groups, this.#slots);
       this.#isSummed = true;
