@@ -67,7 +67,7 @@ it('read repair keeps the expiry', () => {
   expectSameExpiry();
 });
 
-it('a read at `quorum` returns the expiry for a backup, whether the owners agree or not', () => {
+it('a read at `quorum` returns the expiry for a backup', () => {
   const { cluster, writeOnlyToA } = skewedCluster();
   writeOnlyToA();
   const request = { opcode: OP_GET, flags: FLAG_WITH_META | FLAG_WITH_EXPIRY, key };

@@ -22,7 +22,6 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_NO_VALUE,
-  FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
   ID_AT,
   LEVEL_ALL,
@@ -200,8 +199,7 @@ export class ReadBatch {
     }
     const { view } = this.#peeks;
     this.#peekOffsets.forEach((at, index) => {
-      const requested = this.#flags[index] as number;
-      const flags = (requested & FLAG_NO_VALUE || FLAG_WITH_META) | (requested & FLAG_WITH_EXPIRY);
+      const flags = (this.#flags[index] as number) & FLAG_NO_VALUE || FLAG_WITH_META;
       view.setUint16(at + REQUEST_FLAGS_AT, PEEK_FLAGS | flags, true);
     });
     this.#awaitedLocal = this.#ids.length;
@@ -230,11 +228,7 @@ export class ReadBatch {
         runAt = end;
       }
       run.push(index);
-      const size = moveResponse(
-        response,
-        end,
-        ((this.#flags[index] as number) & ~FLAG_WITH_EXPIRY) !== 0,
-      );
+      const size = moveResponse(response, end, this.#flags[index] !== 0);
       view.setUint32(end + SIZE_AT, size, true);
       view.setUint32(end + ID_AT, this.#ids[index] as number, true);
       end += size;

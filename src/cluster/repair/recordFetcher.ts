@@ -179,8 +179,8 @@ class RecordBatch implements Applied {
     const { body } = this.#page;
     const keyAt = this.#entries[index] as number;
     const key = body.subarray(keyAt, keyEndOf(body, keyAt));
-    const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
     const isTombstone = response.status === STATUS.NOT_FOUND;
+    const value = response.bytes.subarray(response.bodyAt, isTombstone ? 0 : response.bodyEnd);
     const expiryMs = isTombstone ? this.#nowMs + TOMBSTONE_GRACE_MS : response.expiryMs();
     const flags =
       FLAG_VERSION | (expiryMs === 0 ? 0 : FLAG_EXPIRY) | (isTombstone ? FLAG_TOMBSTONE : 0);
