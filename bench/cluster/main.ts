@@ -12,6 +12,7 @@ import {
 import { type Row, rowsJson, writeReport } from '../lib/report.js';
 import type { Benchmark, Flags } from './benchmark.js';
 import { benchIdle } from './idle.js';
+import { benchJoin } from './join.js';
 import { benchQuorum } from './quorum.js';
 import { benchReplication } from './replication.js';
 
@@ -20,6 +21,7 @@ const BENCHMARKS = {
   replication: benchReplication,
   quorum: benchQuorum('GET', 'SET'),
   idle: benchIdle,
+  join: benchJoin,
 } satisfies Record<string, Benchmark>;
 
 /** Also has parts of the default benchmarks, which run only when named. */

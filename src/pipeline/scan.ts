@@ -82,7 +82,10 @@ export function scanPages(options: ScanOptions): void {
   step(options.cursor, 0);
 }
 
-/** Receives the key's range in `bytes`, the two halves of its version, and its fingerprint. */
+/**
+ * Receives the key's range in `bytes`, the two halves of its version, and its fingerprint. The
+ * three words are signed, because V8 allocates a number that does not fit 32 signed bits.
+ */
 export type Visitor = (
   bytes: Uint8Array,
   start: number,
@@ -96,17 +99,46 @@ export function visitEntries({ body }: Page, visitor: Visitor): void {
   const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
   for (let at = 0; at < body.length; ) {
     const end = at + 2 + view.getUint16(at, true);
-    const [low, high] = [view.getUint32(end, true), view.getUint32(end + 4, true)];
-    visitor(body, at + 2, end, low, high, view.getUint32(end + 8, true));
+    const low = view.getInt32(end, true);
+    visitor(body, at + 2, end, low, view.getInt32(end + 4, true), view.getInt32(end + 8, true));
     at = end + ENTRY_TRAILER_BYTES;
   }
+}
+
+/** Whether to select the key `bytes[start, end)`. */
+export type KeyFilter = (bytes: Uint8Array, start: number, end: number) => boolean;
+
+/** Selects entries without allocating for each: an entry is the offset of its key in the body. */
+export function selectEntries({ body }: Page, filter: KeyFilter): number[] {
+  const entries: number[] = [];
+  for (let keyAt = 2; keyAt < body.length; ) {
+    const keyEnd = keyEndOf(body, keyAt);
+    if (filter(body, keyAt, keyEnd)) entries.push(keyAt);
+    keyAt = keyEnd + ENTRY_TRAILER_BYTES + 2;
+  }
+  return entries;
+}
+
+/** The end of an entry's key, where its version begins. */
+export function keyEndOf(body: Uint8Array, keyAt: number): number {
+  return keyAt + ((body[keyAt - 2] as number) | ((body[keyAt - 1] as number) << 8));
 }
 
 /** The keys are views into the page. */
 export function entriesOf(page: Page): ScanEntry[] {
   const entries: ScanEntry[] = [];
   visitEntries(page, (bytes, start, end, low, high, fingerprint) => {
-    entries.push({ key: bytes.subarray(start, end), version: u64Of(low, high), fingerprint });
+    entries.push(entryOf(bytes.subarray(start, end), low, high, fingerprint));
   });
   return entries;
+}
+
+/** Builds an entry from the words that a `Visitor` receives. */
+export function entryOf(
+  key: Uint8Array,
+  low: number,
+  high: number,
+  fingerprint: number,
+): ScanEntry {
+  return { key, version: u64Of(low >>> 0, high >>> 0), fingerprint: fingerprint >>> 0 };
 }

@@ -5,7 +5,7 @@
  * - a connection comes up, or a peer that was down returns;
  * - a node fails, since it may have replicated a write to only some owners;
  * - a peer reports that it lost hints for this node;
- * - a migration commits;
+ * - a migration commits (`commitRepair.ts`);
  * - writes deferred for their future timestamps become acceptable.
  *
  * The scheduler also owns the checks for a rejoining replica (`rejoin/`), and provides streaming
@@ -25,7 +25,9 @@ import type { Member } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import type { Rpc } from '../transport/rpc.js';
-import type { SharedKeyFilter } from './hashTreeBuilder.js';
+import type { Batch, SendBatch } from './batches.js';
+import { CommitRepair } from './commitRepair.js';
+import { NOTHING_SHARED, type SharedKeyFilter } from './hashTreeBuilder.js';
 import type { RollbackRequest, StreamRequest } from './operations.js';
 import { CatchUpGate } from './rejoin/catchUpGate.js';
 import { RecoveryGate, type ShutdownMarker } from './rejoin/recoveryGate.js';
@@ -44,9 +46,10 @@ export interface RepairSchedulerDeps {
   readonly random: Random;
   readonly log: Logger;
   /** The main thread's forwarder. */
-  readonly forwarder: () => Pick<Forwarder, 'request'> | undefined;
+  readonly forwarder: () => Pick<Forwarder, 'request' | 'requestBatch'> | undefined;
   /** Sends a request to the local store. */
   readonly sendLocal: SendRequest;
+  readonly sendLocalBatch: SendBatch;
   /** Returns the member if its replication link is up. */
   readonly connected: (id: string) => Member | undefined;
   /** The latest CLEAR version that this node knows; 0n if none. */
@@ -103,6 +106,7 @@ export class RepairScheduler {
   readonly staleCheck: StaleReplicaCheck;
   readonly recoveryGate: RecoveryGate;
   readonly #catchUpGate: CatchUpGate;
+  readonly #commitRepair = new CommitRepair();
   /** The monotonic time of each peer's next repair. */
   readonly #dueMs = new Map<string, number>();
   readonly #last = new Map<string, LastRepair>();
@@ -200,9 +204,11 @@ export class RepairScheduler {
     const isMigrating = view.previousPlacement !== undefined;
     const { epoch = 0 } = view.topology ?? {};
     // A former primary may have replicated a write to only some owners.
-    const all = (this.#migrating && !isMigrating) || (view.hasPrimaries && epoch !== this.#epoch);
+    const all = view.hasPrimaries && epoch !== this.#epoch;
     this.#epoch = epoch;
     for (const id of ids) if (!this.#dueMs.has(id) || all) this.schedule(id);
+    for (const id of this.#commitRepair.onTopology(view.topology, view.self, [...ids]))
+      this.schedule(id);
     this.#migrating = isMigrating;
   }
 
@@ -279,6 +285,7 @@ export class RepairScheduler {
     const { cluster = '', version = 0 } = view.topology ?? {};
     const isShared = this.#sharedWith(id, cluster, version);
     if (isShared === undefined) return false;
+    if (this.#migrating && isShared !== NOTHING_SHARED) this.#commitRepair.onPartialRepair();
     const beganMs = clock.monotonicMs();
     const { attempt } = this.recoveryGate;
     runRepairSession(
@@ -347,14 +354,17 @@ export class RepairScheduler {
     const { target, previous = target, partitioner } = topology;
     const placement = placementOf(previous, partitioner);
     const [isMine, isTheirs] = [ownedBy(placement, self), ownedBy(placement, peer)];
-    const isShared = (partition: number): boolean => isMine(partition) && isTheirs(partition);
-    if (partitioner === 'hash') return isShared;
+    const shared = new Uint8Array(placement.partitions).map((_, partition) =>
+      isMine(partition) && isTheirs(partition) ? 1 : 0,
+    );
+    if (!shared.includes(1)) return NOTHING_SHARED;
+    if (partitioner === 'hash') return (slot) => shared[slot] === 1;
     return (_, bytes, start, end) =>
-      isShared(partitionOf(previous, partitioner, bytes, start, end));
+      shared[partitionOf(previous, partitioner, bytes, start, end)] === 1;
   }
 
   #streamDeps(id: string): StreamDeps {
-    const { timers, clock, sendLocal } = this.#deps;
+    const { timers, clock, sendLocal, sendLocalBatch } = this.#deps;
     const sendRemote: SendRequest = (request, callback) => this.sendToPeer(id, request, callback);
     const requestClearVersion: StreamDeps['requestClearVersion'] = (callback) =>
       this.client.requestClearVersion(id, (version) => {
@@ -365,6 +375,8 @@ export class RepairScheduler {
       timers,
       sendLocal,
       sendRemote,
+      sendLocalBatch,
+      sendRemoteBatch: (batch) => this.sendBatchToPeer(id, batch),
       requestClearVersion,
       nowMs: () => clock.nowMs(),
     };
@@ -379,6 +391,15 @@ export class RepairScheduler {
     const [transport, member] = [forwarder(), connected(id)];
     if (transport === undefined || member === undefined) timers.soon(() => callback(undefined));
     else transport.request(member, request, clock.monotonicMs() + REQUEST_TIMEOUT_MS, callback);
+  }
+
+  /** Like `sendToPeer`, for a batch. */
+  sendBatchToPeer(id: string, batch: Batch): void {
+    const { timers, clock, forwarder, connected } = this.#deps;
+    const [transport, member] = [forwarder(), connected(id)];
+    const deadlineMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS;
+    if (transport === undefined || member === undefined) timers.soon(() => batch.done(false));
+    else transport.requestBatch(member, { ...batch, deadlineMs });
   }
 
   /**

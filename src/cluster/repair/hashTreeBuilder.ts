@@ -7,13 +7,13 @@ import type { Clock } from '../../base/clock.js';
 import { slotOf } from '../../base/slot.js';
 import type { Timers } from '../../base/timers.js';
 import {
+  entryOf,
   type ScanEntry,
   type SendRequest,
   scanPages,
   type Visitor,
   visitEntries,
 } from '../../pipeline/scan.js';
-import { u64Of } from '../../protocol/bytes.js';
 import type { HashTree } from './hashTree.js';
 
 /** Whether both nodes own the key `bytes[start, end)`, which belongs to `slot`. */
@@ -24,6 +24,9 @@ export type SharedKeyFilter = (
   end: number,
 ) => boolean;
 
+/** The filter of two nodes that own no partition in common, which need no scan. */
+export const NOTHING_SHARED: SharedKeyFilter = () => false;
+
 export interface TreeScanDeps {
   readonly timers: Timers;
   readonly clock: Clock;
@@ -33,7 +36,7 @@ export interface TreeScanDeps {
 }
 
 /** About one millisecond of work. */
-const PAGE_KEYS = 2048;
+const PAGE_KEYS = 4096;
 const PAUSE_MIN_MS = 1;
 const PAUSE_MAX_MS = 20;
 
@@ -46,6 +49,10 @@ function scanSharedKeys(
   done: (complete: boolean) => void,
 ): void {
   const { timers, clock, send, isShared, shouldContinue } = deps;
+  if (isShared === NOTHING_SHARED) {
+    timers.soon(() => done(shouldContinue()));
+    return;
+  }
   scanPages({
     timers,
     send,
@@ -89,7 +96,7 @@ export function listLeafKeys(
   const shouldContinue = (): boolean => keys.length <= max && deps.shouldContinue();
   const visitor: SharedVisitor = (slot, bytes, start, end, low, high, fingerprint) => {
     if (keys.length > max || !leaves.has(tree.leafOf(slot, bytes, start, end))) return;
-    keys.push({ key: bytes.slice(start, end), version: u64Of(low, high), fingerprint });
+    keys.push(entryOf(bytes.slice(start, end), low, high, fingerprint));
   };
   scanSharedKeys({ ...deps, shouldContinue }, visitor, (complete) => {
     done(complete || keys.length > max ? keys : undefined);

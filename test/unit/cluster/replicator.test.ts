@@ -101,6 +101,7 @@ function open(behindMs?: number, wakeups: 'simulated' | 'real' = 'simulated') {
     topologyVersion: () => 1,
     forwarder: () => forwarder,
     sendLocal: () => {},
+    callLocalFrame: () => () => {},
     makeLink,
   });
   const expected = (): (string | undefined)[] => instanceIds.map((get) => get());
