@@ -49,6 +49,8 @@ export interface StatusNode {
   readonly id: string;
   readonly host: string;
   readonly port: number;
+  /** `HOST:PORT` for clients, if the member advertises a separate one. */
+  readonly client_address?: string;
   /** The gossip state, or `unknown` for a member that gossip has never seen. */
   readonly status: string;
   /** `owner`, `standby` (weight 0), `joining`, `leaving`, or `none` for a former member. */
@@ -103,13 +105,16 @@ function nodesOf({ members, topology, stats }: StatusSources): StatusNode[] {
     [...membersOf(topology), ...members].map(({ id, host, port }) => [id, { host, port }]),
   );
   const states = new Map(members.map(({ id, state }) => [id, state]));
+  const clientAddresses = new Map(membersOf(topology).map((one) => [one.id, one.clientAddress]));
   return [...known].map(([id, { host, port }]) => {
     const own = stats.get(id);
     const status = states.get(id) ?? 'unknown';
+    const clientAddress = clientAddresses.get(id);
     return {
       id,
       host,
       port,
+      ...(clientAddress !== undefined && { client_address: clientAddress }),
       status,
       role: roleOf(id, topology, PRESENT.includes(status)),
       memory_usage: own?.memoryBytes ?? null,

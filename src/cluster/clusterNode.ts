@@ -2,7 +2,7 @@
  * Wires up a node's cluster services on a real UDP socket (gossip, metadata consensus, rebalancing,
  * failover and range splitting) and shuts them down.
  */
-import { hostname, networkInterfaces } from 'node:os';
+import { hostname } from 'node:os';
 import { systemClock } from '../base/clock.js';
 import { InputError } from '../base/errors.js';
 import { endpointOf } from '../base/hosts.js';
@@ -10,10 +10,11 @@ import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
-import { bindHost } from '../config/bindAddress.js';
+import { bindHost, isLoopback } from '../config/bindAddress.js';
 import type { ClusterConfig, Config } from '../config/config.js';
 import { readFile } from '../config/readFile.js';
 import type { SendRequest } from '../pipeline/scan.js';
+import { advertisedAddress } from './discovery/advertisedAddress.js';
 import {
   Discovery,
   normalizeAddress,
@@ -22,6 +23,7 @@ import {
   textSource,
 } from './discovery/discovery.js';
 import { resolveAt, resolveHost, systemResolve } from './discovery/dns.js';
+import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
 import { endpointOfMember, type MemberState } from './membership/member.js';
 import { watchNameConflicts } from './membership/nameConflict.js';
@@ -89,16 +91,6 @@ function resolveNodeName(config: Config, port: number): string {
     .replace(/[^A-Za-z0-9._-]/g, '-')
     .replace(/^[^A-Za-z0-9]+/, '');
   return `${machine.slice(0, 56) || 'node'}-${port}`;
-}
-
-/** The address to advertise. For a wildcard bind, that of the first external interface. */
-function advertisedHost({ advertise }: ClusterConfig, host: string): string {
-  if (advertise !== undefined) return advertise;
-  if (host !== '0.0.0.0' && host !== '::') return host;
-  const family = host === '::' ? 'IPv6' : 'IPv4';
-  const all = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
-  const external = all.find((entry) => !entry.internal && entry.family === family);
-  return external?.address ?? (host === '::' ? '::1' : '127.0.0.1');
 }
 
 /** Seeds from the known topology: the addresses of members that are not currently alive. */
@@ -264,6 +256,8 @@ function createDecommission(
 interface Network extends Pick<OpenChannel, 'channel'> {
   readonly gossip: Gossip;
   readonly discovery: Discovery;
+  /** The bound UDP port. */
+  readonly gossipPort: number;
   close(): Promise<void>;
 }
 
@@ -273,15 +267,14 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   const id = resolveNodeName(nodeConfig, port);
   const host = await resolveHost(bindHost(nodeConfig));
   const gossipPort = config.gossipPort ?? (nodeConfig.port === 0 ? 0 : port + 1);
-  const socket = await openUdp(host, gossipPort, throttledErrorLogger(log, systemClock));
+  const isExposed = !isLoopback(host) || !isLoopback(config.advertise?.host ?? host);
+  const socket = await openUdp(host, gossipPort, throttledErrorLogger(log, systemClock), isExposed);
   const bootId = Buffer.from(systemRandom.bytes(8)).toString('hex');
   const { channel, watch } = openChannel({ config, socket, bootId, log, rekey });
   const facts = {
     id,
     bootId,
-    host: advertisedHost(config, host),
-    port,
-    gossipPort: socket.port,
+    ...advertisedAddress(config, { host, port, gossipPort: socket.port }),
     zone: config.zone,
     weight: config.weight,
     version: VERSION,
@@ -289,14 +282,21 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   const resolve = config.joinDns === undefined ? systemResolve : resolveAt(config.joinDns);
   const discovery = new Discovery(sourcesOf(config, view), resolve, systemTimers);
   const shared = { clock: systemClock, timers: systemTimers, random: systemRandom };
-  const gossip = new Gossip({ info: facts, channel, discovery, ...shared });
+  // Peer links and clients resolve advertised names with the system resolver, so gossip does too.
+  const resolving = new ResolvingChannel({
+    channel,
+    resolve: systemResolve,
+    clock: systemClock,
+    ownAddress: endpointOfMember(facts),
+  });
+  const gossip = new Gossip({ info: facts, channel: resolving, discovery, ...shared });
   logChanges(gossip, log);
   view.identify(gossip.self.id);
   const close = (): Promise<void> => {
     watch?.cancel();
     return socket.close();
   };
-  return { gossip, channel, discovery, close };
+  return { gossip, channel, discovery, gossipPort: socket.port, close };
 }
 
 function createController(
@@ -377,7 +377,7 @@ export async function startCluster(options: ClusterOptions): Promise<ClusterNode
     gossip,
     cluster: config.cluster,
     channel,
-    gossipPort,
+    gossipPort: network.gossipPort,
     view,
     metadata,
     waitReason: () => controller.waitReason,

@@ -1,6 +1,6 @@
 /** The cluster rows of the settings table. */
 import { formatDurationExactly } from '../base/durations.js';
-import { isValidHost } from '../base/hosts.js';
+import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
 import { PARTITIONERS, type Partitioner, STRATEGIES, type Strategy } from './config.js';
 import {
@@ -25,10 +25,16 @@ export const MIGRATION_RATE_MAX = 16 * 1024 ** 3;
 const showText = (value: Optional): string => value ?? '';
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const ZONE = /^[A-Za-z0-9._/-]{0,32}$/;
-const IP = /^(\d{1,3}(\.\d{1,3}){3}|[0-9A-Fa-f]*:[0-9A-Fa-f:.]+)$/;
-const IP_EXPECTED = 'must be an IP address';
+const HOST_PORT_EXPECTED =
+  'must be a DNS name or an IP address other than a wildcard, with an optional port, such as ' +
+  'node-1, 10.0.0.1:7700 or [fd00::1]:7700';
 const ADDRESS = /(\[[0-9A-Fa-f:.]+\]|[^\s:[\]/,]{1,255}):\d{1,5}/;
 const ADDRESSES = new RegExp(`^\\s*${ADDRESS.source}(\\s*,\\s*${ADDRESS.source})*\\s*$`);
+
+const hostPortField = textField(/\S/, HOST_PORT_EXPECTED).refine(
+  (text) => parseHostPort(text) !== undefined,
+  HOST_PORT_EXPECTED,
+);
 
 /** Error messages must not echo the keys. */
 const keysField = textField(/\S/, 'must be a key').refine(
@@ -80,11 +86,25 @@ export const clusterSettings = {
     help: 'UDP port for gossip; by default --port + 1',
   } satisfies Setting<number | undefined>,
   advertise: {
-    schema: textField(IP, IP_EXPECTED).refine(isValidHost, IP_EXPECTED),
+    schema: hostPortField,
     defaultValue: () => undefined,
     format: showText,
     placeholder: 'address',
-    help: 'IP address at which other nodes reach this one; by default that of --host',
+    help: 'HOST or HOST:PORT at which other nodes reach this one; by default --host and --port',
+  } satisfies Setting<Optional>,
+  'advertise-gossip-port': {
+    schema: integerField(1, 65_535),
+    defaultValue: () => undefined,
+    format: String,
+    placeholder: 'number',
+    help: 'UDP port to advertise; by default --gossip-port, or else the advertised port + 1',
+  } satisfies Setting<number | undefined>,
+  'advertise-client': {
+    schema: hostPortField,
+    defaultValue: () => undefined,
+    format: showText,
+    placeholder: 'address',
+    help: 'HOST or HOST:PORT at which clients reach this node; by default --advertise',
   } satisfies Setting<Optional>,
   zone: {
     schema: textField(

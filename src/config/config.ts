@@ -1,4 +1,5 @@
 /** The validated configuration of a node, and the allowed values of its enumerated settings. */
+import type { HostPort } from '../base/hosts.js';
 
 /** Eviction policies. */
 export const POLICIES = ['s3fifo', 'lru', 'lfu', 'tinylfu', 'sieve', 'fifo'] as const;
@@ -48,8 +49,12 @@ export interface ClusterConfig {
   readonly joinDns?: string;
   /** UDP port; by default the client port plus one. */
   readonly gossipPort?: number;
-  /** The IP address at which other nodes reach this one. */
-  readonly advertise?: string;
+  /** The host and TCP port at which other nodes reach this one. */
+  readonly advertise?: HostPort;
+  /** The UDP port at which other nodes reach this one, if it is mapped. */
+  readonly advertiseGossipPort?: number;
+  /** The host and TCP port at which clients reach this node, if not the same as for nodes. */
+  readonly advertiseClient?: HostPort;
   /** Failure domain, such as a rack. */
   readonly zone: string;
   /** Share of the data relative to other nodes. */

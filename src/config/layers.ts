@@ -75,13 +75,20 @@ const NON_SETTINGS = new Set(['ORLOP_URL', 'ORLOP_CONFIG', 'ORLOP_FAULT_INJECTIO
 const NON_SETTING_PREFIXES = ['ORLOP_TEST_', 'ORLOP_BENCH_'];
 
 /**
- * For a service named `orlop`, Kubernetes injects variables into every pod of the namespace:
- * `ORLOP_SERVICE_HOST`, `ORLOP_PORT_7700_TCP_ADDR` and even `ORLOP_PORT=tcp://10.0.0.7:7700`. They
- * must be ignored.
+ * Kubernetes describes each service of a namespace, and Docker each linked container, in variables
+ * that start with its name, such as `orlop` or `orlop-client`. Two of the forms can also be
+ * settings or misspellings of one (`ORLOP_GOSSIP_PORT`, `ORLOP_NAME`), so their values decide.
  */
+const SERVICE_LINKS: readonly (readonly [name: RegExp, value?: RegExp])[] = [
+  [/_SERVICE_(HOST|PORT(_.+)?)$/],
+  [/_PORT_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO|(PORT_)?(START|END)))?$/],
+  [/_PORT$/, /^(tcp|udp|sctp):\/\//],
+  [/_NAME$/, /^\/[^/]+\/[^/]+$/],
+  [/_ENV_./],
+];
+
 function isServiceLink(name: string, value: string): boolean {
-  if (/^ORLOP_(SERVICE_|PORT_\d+_)/.test(name)) return true;
-  return name === 'ORLOP_PORT' && /^(tcp|udp|sctp):\/\//.test(value);
+  return SERVICE_LINKS.some(([names, values]) => names.test(name) && (values?.test(value) ?? true));
 }
 
 /** The environment variable for a setting: `ORLOP_MAX_VALUE` for `max-value`. */

@@ -3,6 +3,7 @@
  * file and defaults. The first layer that contains a setting determines its value.
  */
 import { InputError } from '../base/errors.js';
+import { parseHostPort } from '../base/hosts.js';
 import type { ClusterConfig, Config } from './config.js';
 import { deriveClusterKey, parseKeys, readKeyFile } from './keys.js';
 import {
@@ -19,7 +20,7 @@ import {
 import { detectMachine, type Machine } from './machine.js';
 import { readSecretFile, readTokenFile } from './readFile.js';
 import { getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
-import { mayGossip, validateSettings } from './validation.js';
+import { advertisedGossipPort, mayGossip, validateSettings } from './validation.js';
 
 /** An effective setting formatted for display, with secrets masked. */
 export interface FormattedSetting {
@@ -160,7 +161,9 @@ function toClusterConfig(values: Values): ClusterConfig {
     ...optional('joinFile', values['join-file']),
     ...optional('joinDns', values['join-dns']),
     ...optional('gossipPort', values['gossip-port']),
-    ...optional('advertise', values.advertise),
+    ...optional('advertise', parseHostPort(values.advertise ?? '')),
+    ...optional('advertiseGossipPort', advertisedGossipPort(values)),
+    ...optional('advertiseClient', parseHostPort(values['advertise-client'] ?? '')),
     ...optional('keys', keys),
     ...optional('keyFile', values['cluster-key-file']),
   };

@@ -1,6 +1,7 @@
 /** Validation across settings. Each check throws an `InputError` that says how to fix it. */
 import { InputError } from '../base/errors.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
+import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
 import { ARENAS_MAX, feedBytes } from './config.js';
@@ -52,9 +53,35 @@ function checkMemory(values: Values): void {
   );
 }
 
+/** Whether an advertised address may be used by other machines. A DNS name always may. */
+function isExposed(advertised: string | undefined): boolean {
+  const host = parseHostPort(advertised ?? '')?.host;
+  return host !== undefined && !isLoopback(host);
+}
+
 /** Whether other machines can reach the gossip port. */
 function isGossipExposed({ host, advertise }: Values): boolean {
-  return !isLoopback(host) || (advertise !== undefined && !isLoopback(advertise));
+  return !isLoopback(host) || isExposed(advertise);
+}
+
+/** Undefined if the bound port is advertised. The default follows the advertised TCP port. */
+export function advertisedGossipPort(values: Values): number | undefined {
+  const port = parseHostPort(values.advertise ?? '')?.port;
+  const follows = port !== undefined && values['gossip-port'] === undefined;
+  return values['advertise-gossip-port'] ?? (follows ? port + 1 : undefined);
+}
+
+function checkAdvertised(values: Values): void {
+  if ((advertisedGossipPort(values) ?? 0) > 65_535) {
+    throw new InputError('the advertised port + 1 exceeds 65535: set advertise-gossip-port');
+  }
+  // A forwarder exposes a node that listens on loopback.
+  const name = (['advertise', 'advertise-client'] as const).find((one) => isExposed(values[one]));
+  if (name === undefined || values['auth-token'] !== undefined) return;
+  throw new InputError(
+    `refusing to advertise ${values[name]} without an auth token: other machines could read and ` +
+      `modify all data. Set ORLOP_AUTH_TOKEN or auth-token-file, or omit ${name}.`,
+  );
 }
 
 /** Gossip that other machines can reach requires a cluster key. */
@@ -63,7 +90,7 @@ export function mayGossip(values: Values): boolean {
 }
 
 /** Settings that require gossip. */
-const CLUSTER_ONLY = ['join', 'join-file', 'gossip-port', 'advertise'] as const;
+const CLUSTER_ONLY = ['join', 'join-file', 'gossip-port', 'advertise', 'advertise-gossip-port', 'advertise-client'] as const;
 
 function checkGossip(values: Values): void {
   const { port } = values;
@@ -119,6 +146,7 @@ function checkTier(values: Values): void {
 export function validateSettings(values: Values): void {
   checkProtectedMode({ host: values.host, authToken: values['auth-token'] });
   checkGossip(values);
+  checkAdvertised(values);
   checkMemory(values);
   checkTier(values);
   checkFitsFrame(values, 'max-pipelined');

@@ -15,6 +15,7 @@ import { systemRandom } from '../base/random.js';
 import { sleep, systemTimers, type Timers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, startCluster } from '../cluster/clusterNode.js';
+import { resolveHost } from '../cluster/discovery/dns.js';
 import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
 import { hintLocationOf } from '../cluster/replication/hints/hintedHandoff.js';
@@ -95,7 +96,9 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
       ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
       : undefined;
   try {
-    return await loadAndListen(config, log, notifier);
+    // A name may have several addresses, and TCP and UDP must use the same one.
+    const host = await resolveHost(bindHost(config));
+    return await loadAndListen({ ...config, host }, log, notifier);
   } catch (error) {
     await notifier?.close();
     throw error;

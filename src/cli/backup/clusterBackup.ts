@@ -15,9 +15,8 @@
 import type { BackupSourceDocument } from '../../admin/backupSource.js';
 import { systemClock } from '../../base/clock.js';
 import { InputError, messageOf } from '../../base/errors.js';
-import { endpointOf } from '../../base/hosts.js';
 import { systemRandom } from '../../base/random.js';
-import type { Topology } from '../../cluster/topology/topology.js';
+import { clientAddressOf, type Topology } from '../../cluster/topology/topology.js';
 import { topologyDigest } from '../../cluster/topology/topologyCodec.js';
 import { BackupDamageError, BackupReader } from '../../persistence/backup/backupReader.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
@@ -57,13 +56,13 @@ function* batchesOf(keys: Iterable<Uint8Array>): Generator<Uint8Array[]> {
   yield batch;
 }
 
-/** The owners at their advertised addresses, with the scheme and token of the seed node. */
+/** The owners at their client addresses, with the scheme and token of the seed node. */
 function sourcesOf(topology: Topology, seed: ConnectionFlags, context: Context): Source[] {
   const { url, token = tokenFromAddress(url) } = resolveConnection(seed, context);
   const { protocol } = new URL(httpUrl(url, '/'));
   const shared = { timeout: seed.timeout, ...(token === undefined ? {} : { authToken: token }) };
-  return ownersIn(topology).map(({ id, host, port }) => {
-    return { id, flags: { ...shared, url: `${protocol}//${endpointOf(host, port)}` } };
+  return ownersIn(topology).map((member) => {
+    return { id: member.id, flags: { ...shared, url: `${protocol}//${clientAddressOf(member)}` } };
   });
 }
 

@@ -3,6 +3,7 @@
 import progress from 'cli-progress';
 import { formatDuration } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
+import { endpointOf } from '../../base/hosts.js';
 import { formatSize } from '../../base/sizes.js';
 import { SLOTS } from '../../base/slot.js';
 import { sleep, systemTimers } from '../../base/timers.js';
@@ -118,7 +119,7 @@ function statusText(status: Status): string {
   const { nodes, partitioning, health } = status;
   const rows = nodes.map((node) => [
     node.id,
-    `${node.host}:${node.port}`,
+    node.client_address ?? endpointOf(node.host, node.port),
     node.status,
     node.role,
     `${partitioning.distribution[node.id] ?? 0} %`,
@@ -152,7 +153,7 @@ export async function showNodes(flags: ConnectionFlags, shell: Shell): Promise<v
   }
   const rows = members.nodes.map((node) => [
     node.id === members.self ? `${node.id} *` : node.id,
-    `${node.host}:${node.port}`,
+    endpointOf(node.host, node.port),
     node.state,
     node.zone || '-',
     String(node.weight),

@@ -11,7 +11,7 @@
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import type { Member, Topology } from '../../cluster/topology/topology.js';
+import { clientAddressOf, type Member, type Topology } from '../../cluster/topology/topology.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import {
   ClosedError,
@@ -305,10 +305,11 @@ export class Router implements CallRouter, PeerOwner {
   }
 
   /** A member's URL takes its scheme, path and query from the first seed URL. */
-  #urlOf({ host, port }: Member): string {
+  #urlOf(member: Member): string {
     const url = new URL(this.#seeds[0] ?? '');
-    url.host = `${host.includes(':') ? `[${host}]` : host}:${port}`;
-    url.port = String(port);
+    const address = clientAddressOf(member);
+    url.host = address;
+    url.port = address.slice(address.lastIndexOf(':') + 1);
     return url.href;
   }
 

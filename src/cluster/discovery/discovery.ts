@@ -2,7 +2,7 @@
  * Seed discovery. Sources list addresses as `HOST:GOSSIP_PORT`. They are polled and their names
  * resolved every few seconds, so changes to a file or to DNS take effect without a restart.
  */
-import { endpointOf, isIp } from '../../base/hosts.js';
+import { canonicalHost, endpointOf, isIp } from '../../base/hosts.js';
 import type { Timer, Timers } from '../../base/timers.js';
 
 /** Provides the current seed addresses. */
@@ -34,7 +34,7 @@ export function splitAddress(address: string): { host: string; port: number } | 
   const host = match?.[1] ?? match?.[2];
   const port = Number(match?.[3]);
   if (host === undefined || port < 1 || port > 65_535) return undefined;
-  return { host: host.toLowerCase() === 'localhost' ? '127.0.0.1' : host, port };
+  return { host: canonicalHost(host), port };
 }
 
 /** The canonical form of an address, which is the same on every node. */

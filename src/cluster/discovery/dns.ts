@@ -1,7 +1,8 @@
 /** DNS resolution for seed discovery and for this node's own host name. */
-import { lookup, Resolver } from 'node:dns';
+import { lookup } from 'node:dns';
+import { Resolver } from 'node:dns/promises';
 import { InputError } from '../../base/errors.js';
-import { isIp } from '../../base/hosts.js';
+import { canonicalHost, isIp } from '../../base/hosts.js';
 import type { Resolve } from './discovery.js';
 
 /** Resolves names with the system resolver, including the hosts file. */
@@ -16,19 +17,19 @@ export function resolveAt(server: string): Resolve {
   const resolver = new Resolver({ timeout: 2_000, tries: 2 });
   resolver.setServers([server]);
   return (name, callback) => {
-    resolver.resolve4(name, (error, addresses) => {
-      if (!error) callback([...addresses].sort());
-      else
-        resolver.resolve6(name, (error, addresses) => callback(error ? [] : [...addresses].sort()));
-    });
+    // A node may listen on only one of the families that its name has.
+    const sorted = (found: Promise<string[]>) => found.then((hosts) => hosts.sort()).catch(() => []);
+    const lookups = [resolver.resolve4(name), resolver.resolve6(name)].map(sorted);
+    void Promise.all(lookups).then((hosts) => callback(hosts.flat()));
   };
 }
 
 /** Resolves a host name or IP address to one IP address. Throws `InputError`. */
 export function resolveHost(host: string): Promise<string> {
-  if (isIp(host)) return Promise.resolve(host);
+  if (isIp(host)) return Promise.resolve(canonicalHost(host));
   return new Promise((resolve, reject) => {
-    systemResolve(host, ([address]) => {
+    systemResolve(host, (addresses) => {
+      const address = addresses.find((one) => !one.includes(':')) ?? addresses[0];
       if (address !== undefined) resolve(address);
       else reject(new InputError(`cannot resolve ${host}: set host to an IP address`));
     });

@@ -224,7 +224,7 @@ export class Gossip {
   #endpointOf(to: string): string | undefined {
     const member = this.#memberList.get(to);
     if (member !== undefined) return endpointOfMember(member);
-    return to.startsWith('@') ? this.#deps.discovery.endpointAt(to.slice(1)) : undefined;
+    return to.startsWith('@') ? this.#joiner.endpointAt(to.slice(1)) : undefined;
   }
 
   #receive(bootId: string, endpoint: string, body: Uint8Array): void {

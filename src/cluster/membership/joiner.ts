@@ -8,7 +8,7 @@ import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Discovery } from '../discovery/discovery.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import { endpointOfMember, type Member, type Seed } from './member.js';
+import { endpointOfMember, isPresent, type Member, type Seed } from './member.js';
 import type { MemberList } from './memberList.js';
 import type { PushPull } from './pushPull.js';
 
@@ -68,21 +68,36 @@ export class Joiner {
   /** The seeds, and the node found at each. */
   seeds(): Seed[] {
     return this.#deps.discovery.seeds().map(({ address, endpoints }) => {
-      const self = this.#isOwn(endpoints);
-      const id = self ? this.#deps.memberList.self.id : this.#idAt(endpoints);
+      const self = this.#isAdvertised(address) || this.#isOwn(endpoints);
+      const id = self ? this.#deps.memberList.self.id : this.#idAt([address, ...endpoints]);
       return { address, id, endpoints, self };
     });
   }
 
+  /** Where to send to an address. Of several endpoints, one with a live member is preferred. */
+  endpointAt(address: string): string | undefined {
+    const { discovery, memberList } = this.#deps;
+    const endpoints = discovery.seeds().find((seed) => seed.address === address)?.endpoints ?? [];
+    const isLive = (endpoint: string): boolean => {
+      const member = memberList.get(this.#idAt([endpoint]) ?? '');
+      return member !== undefined && isPresent(member);
+    };
+    return [address, ...endpoints].find(isLive) ?? discovery.endpointAt(address);
+  }
+
+  #isAdvertised(address: string): boolean {
+    return address === endpointOfMember(this.#deps.memberList.self);
+  }
+
   /**
-   * Whether all reachable endpoints are this node. A host may have IPv4 and IPv6 addresses, but
-   * gossips on only one family.
+   * Whether all endpoints of one IP family are this node. A host may have IPv4 and IPv6 addresses,
+   * but listen on only one family.
    */
   #isOwn(endpoints: readonly string[]): boolean {
-    const isV6 = (endpoint: string): boolean => endpoint.startsWith('[');
-    const family = isV6(endpointOfMember(this.#deps.memberList.self));
-    const reachable = endpoints.filter((endpoint) => isV6(endpoint) === family);
-    return reachable.length > 0 && reachable.every((endpoint) => this.#own.has(endpoint));
+    return [false, true].some((isV6) => {
+      const family = endpoints.filter((endpoint) => endpoint.startsWith('[') === isV6);
+      return family.length > 0 && family.every((endpoint) => this.#own.has(endpoint));
+    });
   }
 
   #idAt(endpoints: readonly string[]): string | undefined {
@@ -99,17 +114,21 @@ export class Joiner {
 
   #round(): void {
     this.#pingDeadMember();
-    for (const { endpoints } of this.#deps.discovery.seeds()) {
+    for (const { address, endpoints } of this.#deps.discovery.seeds()) {
+      // The endpoints of an advertised name need no contact while its member is alive.
+      const isKnown = this.#isAdvertised(address) || this.#memberAt(address) !== undefined;
+      if (isKnown && !endpoints.includes(address)) continue;
       for (const endpoint of endpoints) this.#joinIfDue(endpoint);
     }
   }
 
   #joinIfDue(endpoint: string): void {
-    if (this.#own.has(endpoint)) return;
+    if (this.#isAdvertised(endpoint)) return;
     const attempt = this.#attempts.get(endpoint) ?? { rounds: 0, inFlight: false, id: undefined };
     this.#attempts.set(endpoint, attempt);
     const member = this.#memberAt(endpoint);
     if (member !== undefined) {
+      this.#own.delete(endpoint);
       attempt.rounds = 0;
       attempt.id = member.id;
       return;
@@ -117,6 +136,8 @@ export class Joiner {
     attempt.rounds++;
     const due = attempt.rounds <= FAST_RETRY_ROUNDS || attempt.rounds % SLOW_RETRY_ROUNDS === 0;
     if (!due || attempt.inFlight) return;
+    // Checked each time, because the advertised name may have pointed to an earlier address.
+    this.#own.delete(endpoint);
     if (this.#deps.isOwn(endpoint)) this.#own.add(endpoint);
     else this.#join(endpoint, attempt);
   }

@@ -25,11 +25,11 @@ export interface NodeInfo {
   readonly id: string;
   /** Random for each process start: 16 hex digits. */
   readonly bootId: string;
-  /** The advertised IP address, without brackets. */
+  /** The advertised DNS name or IP address, without brackets. */
   readonly host: string;
-  /** TCP port for clients. */
+  /** The advertised TCP port. */
   readonly port: number;
-  /** UDP port for gossip. */
+  /** The advertised UDP port for gossip. */
   readonly gossipPort: number;
   /** Failure domain; may be empty. */
   readonly zone: string;

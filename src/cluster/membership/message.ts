@@ -126,7 +126,7 @@ export type Message =
   | ResponseFragment
   | FragmentAck;
 
-const ENDPOINT_SHAPE = /^([0-9.]{7,15}|\[[0-9A-Fa-f.:]{2,45}\]):\d{1,5}$/;
+const ENDPOINT_SHAPE = /^([\w.-]{1,249}|\[[0-9A-Fa-f.:]{2,45}\]):\d{1,5}$/;
 
 function writePayload(to: FieldWriter, message: Message): void {
   switch (message.kind) {

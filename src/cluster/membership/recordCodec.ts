@@ -19,7 +19,7 @@ export const WEIGHT_MAX = 1000;
 /** Maximum incarnation, chosen so that incrementing it still fits in a u32. */
 export const INCARNATION_MAX = 2 ** 32 - 2;
 
-const HOST_PATTERN = /^[0-9A-Fa-f.:]{2,45}$/;
+const HOST_PATTERN = /^([0-9A-Fa-f.:]{2,45}|[\w.-]{1,249})$/;
 const VERSION_PATTERN = /^[\x21-\x7e]{0,32}$/;
 const SUSPECTED_BY_PATTERN = /^[A-Za-z0-9._-]{0,64}$/;
 

@@ -62,6 +62,9 @@ export function bootstrapFor(
 
 /** The seed list entry that identifies this node, if known. */
 export function findOwnSeed(seedList: readonly string[], gossip: Gossip): string | undefined {
+  // The name that a node advertises stands for that node alone.
+  const advertised = `@${endpointOfMember(gossip.self)}`;
+  if (seedList.includes(advertised)) return advertised;
   if (isSingleDnsName(seedList)) return undefined;
   const entries = gossip.seeds().filter(({ self }) => self);
   return entries.map(({ address }) => `@${address}`).find((entry) => seedList.includes(entry));

@@ -23,6 +23,8 @@ import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './
 
 export interface ControllerDeps {
   readonly gossip: Gossip;
+  /** `HOST:PORT` for clients, if it differs from the address in gossip. */
+  readonly clientAddress?: string | undefined;
   readonly bootstrap: Bootstrap;
   readonly store: HardStateStore;
   readonly clock: Clock;
@@ -69,9 +71,10 @@ function encodeAnnouncement(topology: Topology): Uint8Array {
   return writer.toBytes();
 }
 
-function selfOf(gossip: Gossip): Member {
+function selfOf({ gossip, clientAddress }: ControllerDeps): Member {
   const { id, bootId, host, port, gossipPort, zone, weight } = gossip.self;
-  return { id, instanceId: bootId, host, port, gossipPort, zone, weight, demoted: false };
+  const member = { id, instanceId: bootId, host, port, gossipPort, zone, weight, demoted: false };
+  return clientAddress === undefined ? member : { ...member, clientAddress };
 }
 
 /** Ids of live peers, followed by the seed addresses. */
@@ -123,7 +126,7 @@ class GossipController implements Controller {
     const wiring = { rpc, topic, peers, onTopology, onRejected, onFailure };
     this.metadata = new MetadataService(
       { store, timers, random, ...wiring },
-      selfOf(gossip),
+      selfOf(deps),
       bootstrap,
     );
     gossip.onAppState(topic, (version, bytes, from) => {
@@ -204,7 +207,7 @@ class GossipController implements Controller {
   #updateOwnEntry({ target }: Topology): void {
     const { self } = this.metadata;
     const known = memberOf(target, self.id);
-    const keys = ['host', 'port', 'gossipPort', 'zone'] as const;
+    const keys = ['host', 'port', 'gossipPort', 'clientAddress', 'zone'] as const;
     if (known === undefined || keys.every((key) => known[key] === self[key])) return;
     this.metadata.propose({ kind: 'admit', member: self });
   }

@@ -11,6 +11,7 @@ import { systemTimers } from '../../base/timers.js';
 import type { Config } from '../../config/config.js';
 import { encryptedDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
+import { advertisedClientAddress } from '../discovery/advertisedAddress.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import type { Bootstrap } from '../topology/bootstrap.js';
@@ -116,6 +117,7 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
   return withStateErrors(() =>
     startController({
       gossip,
+      clientAddress: advertisedClientAddress(config.cluster, gossip.self),
       clock: systemClock,
       timers: systemTimers,
       random: systemRandom,

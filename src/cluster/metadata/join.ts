@@ -5,9 +5,9 @@
  * been admitted there without knowing it yet.
  */
 
-import { endpointOf, isIp } from '../../base/hosts.js';
+import { endpointOf, parseHostPort } from '../../base/hosts.js';
 import { isMemberId } from '../../base/memberId.js';
-import { type Discovery, normalizeAddress, splitAddress } from '../discovery/discovery.js';
+import { type Discovery, normalizeAddress } from '../discovery/discovery.js';
 import type { ClusterView } from '../topology/view.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
 import { MAX_JOIN_TARGETS } from './hardState.js';
@@ -22,13 +22,9 @@ export interface JoinServiceDeps {
   readonly ownAddress: string;
 }
 
-/** Maximum length of an IP address in text form. */
-const MAX_IP_LENGTH = 45;
-
 function isValidTarget(name: string): boolean {
   if (!name.startsWith('@')) return isMemberId(name);
-  const host = splitAddress(name.slice(1))?.host;
-  return host !== undefined && host.length <= MAX_IP_LENGTH && isIp(host);
+  return parseHostPort(name.slice(1))?.port !== undefined;
 }
 
 function parseTargets(request: unknown): string[] {

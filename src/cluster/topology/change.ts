@@ -2,6 +2,7 @@
  * Topology changes. A change is plain data, so it can be reapplied if a
  * concurrent change was committed first.
  */
+import { tryDecode } from '../../base/fields.js';
 import { isValidHost } from '../../base/hosts.js';
 import { rangeOf } from './partition.js';
 import { hasPrimaries } from './roles.js';
@@ -15,7 +16,7 @@ import {
   type Topology,
   validateTopology,
 } from './topology.js';
-import { topologyDigest } from './topologyCodec.js';
+import { encodeTopology, topologyDigest } from './topologyCodec.js';
 
 /** A proposed topology change. */
 export type Change =
@@ -42,7 +43,7 @@ export class ChangeError extends Error {
 }
 
 function sameMember(a: Member, b: Member): boolean {
-  const keys = Object.keys(a) as (keyof Member)[];
+  const keys = Object.keys({ ...a, ...b }) as (keyof Member)[];
   return keys.every((key) => a[key] === b[key]);
 }
 
@@ -166,6 +167,12 @@ function commitMigration(before: Topology, version: number): Topology {
   return { ...head, version: next, previousDigest: topologyDigest(before), epoch };
 }
 
+/** Long DNS names can fill the encoding before the member limit, and a migration doubles it. */
+function requireRoomToMigrate(topology: Topology): void {
+  if (tryDecode(() => encodeTopology({ ...topology, previous: topology.target }))) return;
+  throw new ChangeError('the topology would be too large: use shorter names and addresses');
+}
+
 /** Handles demotion of a member that exists only in the previous layout. */
 function demoteInPrevious(
   before: Topology,
@@ -194,6 +201,7 @@ export function applyChange(before: Topology, change: Change): Topology {
   const after = nextTopology(before, layout);
   const problem = validateTopology(after);
   if (problem !== undefined) throw new ChangeError(problem);
+  if ('member' in change) requireRoomToMigrate(after);
   return after;
 }
 

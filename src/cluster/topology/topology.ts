@@ -9,6 +9,7 @@
  */
 
 import { isAscii, isHex64 } from '../../base/fields.js';
+import { endpointOf, parseHostPort } from '../../base/hosts.js';
 import { isMemberId } from '../../base/memberId.js';
 import type { Partitioner, Strategy } from '../../config/config.js';
 
@@ -23,11 +24,13 @@ export interface Member {
    * disk. A node that returns with a different instance id has lost its promises and cannot vote.
    */
   readonly instanceId: string;
-  /** The IP address or host name that clients and peers connect to. */
+  /** The IP address or host name that peers connect to, and clients by default. */
   readonly host: string;
   readonly port: number;
   /** UDP port for gossip. */
   readonly gossipPort: number;
+  /** `HOST:PORT` for clients, if they do not use `host` and `port`. */
+  readonly clientAddress?: string;
   /** Failure domain; empty if not configured. */
   readonly zone: string;
   /** Relative share of the partitions. A member with weight 0 is a standby and owns none. */
@@ -103,6 +106,11 @@ export function membersOf(topology: Topology | undefined): Member[] {
   return [...members.values()];
 }
 
+/** `HOST:PORT` at which clients reach a member. */
+export function clientAddressOf({ host, port, clientAddress }: Member): string {
+  return clientAddress ?? endpointOf(host, port);
+}
+
 function isIntegerIn(value: number, min: number, max: number): boolean {
   return Number.isInteger(value) && value >= min && value <= max;
 }
@@ -118,6 +126,9 @@ function validateMember(member: Member): string | undefined {
     return `host of ${id} must be 1 to ${MAX_HOST_CHARS} ASCII characters`;
   }
   if (!isPort(port) || !isPort(gossipPort)) return `ports of ${id} must be 1 to 65535`;
+  if (member.clientAddress !== undefined && !parseHostPort(member.clientAddress)?.port) {
+    return `client address of ${id} must be HOST:PORT`;
+  }
   if (!isName(zone)) return `zone of ${id} must be at most ${MAX_NAME_CHARS} ASCII characters`;
   return isIntegerIn(weight, 0, MAX_WEIGHT)
     ? undefined

@@ -24,7 +24,8 @@
  *   | u64  | u16    | u16    | u16  | u16         |    |      |      |   | u32| u8, B |
  *   +------+--------+--------+------+-------------+- - +- - - +- - - +   +----+- - - -+
  *
- * Bit 0 of a member's flags is set if it is demoted. The boot field is its instance id.
+ * Bit 0 of a member's flags is set if it is demoted, and bit 1 if a string with its client address
+ * follows the zone. The boot field is its instance id.
  */
 import { FieldReader, FieldWriter, FormatError } from '../../base/fields.js';
 import { digestOf } from './murmur.js';
@@ -53,17 +54,20 @@ export const MAX_TOPOLOGY_BYTES = 120 * 1024;
 const STRATEGIES: readonly Strategy[] = ['multi-master', 'primary-replica', 'chain'];
 const PARTITIONERS: readonly Partitioner[] = ['hash', 'range'];
 const DEMOTED = 1 << 0;
+const HAS_CLIENT_ADDRESS = 1 << 1;
 
 /** Writes a member in the encoding shared by topologies and metadata messages. */
 export function writeMember(writer: FieldWriter, member: Member): void {
   writer.hex64(member.instanceId);
   writer.u16(member.weight);
-  writer.u16(member.demoted ? DEMOTED : 0);
+  const { clientAddress } = member;
+  writer.u16((member.demoted ? DEMOTED : 0) | (clientAddress === undefined ? 0 : HAS_CLIENT_ADDRESS));
   writer.u16(member.port);
   writer.u16(member.gossipPort);
   writer.text(member.id);
   writer.text(member.host);
   writer.text(member.zone);
+  if (clientAddress !== undefined) writer.text(clientAddress);
 }
 
 /** Reads a member without validating its fields; `validateTopology` does that. */
@@ -71,10 +75,12 @@ export function readMember(reader: FieldReader): Member {
   const instanceId = reader.hex64();
   const weight = reader.u16();
   const flags = reader.u16();
-  if ((flags & ~DEMOTED) !== 0) throw new FormatError('member has unknown flags');
+  if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS)) !== 0) throw new FormatError('member has unknown flags');
   const [port, gossipPort] = [reader.u16(), reader.u16()];
   const [id, host, zone] = [reader.text(), reader.text(), reader.text()];
-  return { id, instanceId, host, port, gossipPort, zone, weight, demoted: flags === DEMOTED };
+  const demoted = (flags & DEMOTED) !== 0;
+  const member = { id, instanceId, host, port, gossipPort, zone, weight, demoted };
+  return (flags & HAS_CLIENT_ADDRESS) === 0 ? member : { ...member, clientAddress: reader.text() };
 }
 
 function writeLayout(writer: FieldWriter, layout: Layout): void {

@@ -18,6 +18,10 @@
  * addressed to an earlier boot of the receiver, triggers a new handshake. A replayed handshake only
  * causes one response, whose challenge the attacker cannot meet.
  *
+ * A host with several addresses may respond from another one than it was sent to. The cookie tells
+ * which endpoint such a response is for. Likewise, a node that gets a body for another boot id
+ * names that id in place of a proof, so that the sender forgets it for all endpoints.
+ *
  * The nonce is the 48-bit counter. It never repeats under a sender's key, which is derived anew for
  * each boot (`GossipKeyring`).
  */
@@ -212,7 +216,8 @@ export class EncryptedChannel implements Channel {
     const session = this.#sessions.get(from);
     if (session === undefined || to !== this.#deps.bootId) {
       // The sender is untrusted, or addressed an earlier boot of this node.
-      this.#sendHandshake(endpoint, from, NO_COOKIE, from);
+      const staleBootId = to === this.#deps.bootId ? UNKNOWN_BOOT_ID : to;
+      this.#sendHandshake(endpoint, from, staleBootId + UNKNOWN_BOOT_ID, from);
       return;
     }
     if (!session.admit(counter)) {
@@ -233,14 +238,29 @@ export class EncryptedChannel implements Channel {
     }
     const proof = body.toString('hex', 0, COOKIE_BYTES);
     const challenge = body.toString('hex', COOKIE_BYTES);
-    const proved = isForSelf && proof !== NO_COOKIE && this.#cookies.redeem(proof, from, endpoint);
-    if (proved) this.#trust(endpoint, from, counter);
+    const proved = isForSelf ? this.#checkProof(endpoint, from, proof) : [];
+    for (const address of proved) this.#trust(address, from, counter);
     // Send the proof before the queued bodies, or the peer would drop them.
     if (challenge !== NO_COOKIE) {
       const known = this.#sessions.has(from);
       this.#sendHandshake(endpoint, from, challenge, known ? undefined : from);
     }
-    if (proved) this.#sendWaiting(endpoint);
+    for (const address of proved) this.#sendWaiting(address);
+  }
+
+  /** Returns the endpoints at which `proof` shows boot id `from` to be alive. */
+  #checkProof(endpoint: string, from: string, proof: string): string[] {
+    if (proof.endsWith(UNKNOWN_BOOT_ID)) {
+      const staleBootId = proof.slice(0, UNKNOWN_BOOT_ID.length);
+      for (const [address, bootId] of this.#bootIds) {
+        if (bootId === staleBootId && address !== endpoint) this.#bootIds.delete(address);
+      }
+      return [];
+    }
+    const isEndpoint = (recipient: string): boolean => recipient.includes(':');
+    const recipient = this.#cookies.redeem(proof, (one) => one === from || isEndpoint(one));
+    if (recipient === undefined) return [];
+    return recipient === from || recipient === endpoint ? [endpoint] : [endpoint, recipient];
   }
 
   #trust(endpoint: string, bootId: string, counter: number): void {
