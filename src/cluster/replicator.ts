@@ -36,6 +36,8 @@ export interface ReplicatorDeps
   readonly forwarder: () => Forwarder | undefined;
   /** Sends a request to the local store. */
   readonly sendLocal: (request: Uint8Array, callback: ResponseCallback) => void;
+  /** The hints' share of the process budget. */
+  readonly hintMemoryBytes?: number;
   /** State that survives a restart. All three are absent without a data directory. */
   readonly hints?: HintLocation | undefined;
   readonly lastContact?: LastContactStore | undefined;
@@ -84,7 +86,7 @@ export class Replicator {
       senders: () => this.#senders(),
     });
     this.#hintStore = new HintStore({
-      limits: HINT_LIMITS,
+      limits: { ...HINT_LIMITS, memoryBytes: deps.hintMemoryBytes },
       location: deps.hints,
       clock,
       random,

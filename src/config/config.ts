@@ -1,4 +1,5 @@
 /** The validated configuration of a node, and the allowed values of its enumerated settings. */
+import { maxFrameBytes } from '../base/frameLimit.js';
 import type { HostPort } from '../base/hosts.js';
 
 /** Eviction policies. */
@@ -83,6 +84,23 @@ export interface ClusterConfig {
   readonly keyFile?: string;
 }
 
+/** The memory of the whole process, and the node's limits for each kind of queue. */
+export interface ProcessBudget {
+  /** The container's limit, or else the machine's memory. */
+  readonly limitBytes: number;
+  /** The lowest limit that the settings fit in. */
+  readonly requiredBytes: number;
+  /** Queued requests, and held or unread responses, of all client connections. */
+  readonly connectionBytes: number;
+  /** Client requests that wait for other nodes. */
+  readonly waitingBytes: number;
+  /** Forwarded requests that are not sent yet. */
+  readonly forwardingBytes: number;
+  /** Replicated writes that are not acknowledged yet, for all peers. */
+  readonly replicationBytes: number;
+  readonly hintBytes: number;
+}
+
 /** The complete, validated configuration of a node. */
 export interface Config {
   /** Listen address. Anything but loopback requires `authToken`. */
@@ -93,6 +111,7 @@ export interface Config {
   readonly threads: number;
   /** Memory for items and the hash table. */
   readonly memoryBytes: number;
+  readonly budget: ProcessBudget;
   /** Number of arenas; 0 uses as few as possible. */
   readonly arenas: number;
   readonly policy: Policy;
@@ -136,4 +155,12 @@ export function feedBytes(maxValueBytes: number): number {
   // The largest record must fit in half the ring, whose size is a power of two.
   const bytes = Math.max(MIN_FEED_BYTES, 2 * (maxValueBytes + FEED_MARGIN_BYTES));
   return 2 ** Math.ceil(Math.log2(bytes));
+}
+
+/** Size of one thread's inbox, outbox and feed, rounded up. */
+export function laneBytes(maxValueBytes: number, hasFeed: boolean): number {
+  const [batchBytes, pageBytes] = [1024 * 1024, 65_536];
+  const inboxBytes = batchBytes + maxFrameBytes(maxValueBytes) + pageBytes;
+  const outboxBytes = batchBytes + maxValueBytes + 4 * pageBytes;
+  return inboxBytes + outboxBytes + (hasFeed ? feedBytes(maxValueBytes) : 0);
 }

@@ -7,14 +7,14 @@ import { z } from 'zod';
 import { formatDuration, parseDuration, parseDurationWithUnit } from '../base/durations.js';
 import { messageOf } from '../base/errors.js';
 import { formatSize, parseSize } from '../base/sizes.js';
-import type { Machine } from './machine.js';
+import type { MemoryPlan } from './processBudget.js';
 
 /** One row of the settings table. */
 export interface Setting<Value> {
   /** Parses and validates the raw value. */
   readonly schema: z.ZodType<Value>;
-  /** The default. `maxValueBytes` is resolved before all other settings. */
-  readonly defaultValue: (machine: Machine, maxValueBytes: number) => Value;
+  /** The default, which may follow from the machine and the settings that take memory. */
+  readonly defaultValue: (plan: MemoryPlan) => Value;
   /** Formats a value the way a user would write it. */
   readonly format: (value: Value) => string;
   /** The argument name shown in the help. */

@@ -18,6 +18,7 @@ import {
   type RawSetting,
 } from './layers.js';
 import { detectMachine, type Machine } from './machine.js';
+import { type MemoryPlan, planMemory } from './processBudget.js';
 import { readSecretFile, readTokenFile } from './readFile.js';
 import { getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
 import { advertisedGossipPort, mayGossip, validateSettings } from './validation.js';
@@ -87,18 +88,29 @@ function findRaw(name: string, layers: readonly Layer[]): RawSetting | undefined
   return layers.find((layer) => layer.has(name))?.get(name);
 }
 
+function planMemoryFor(layers: readonly Layer[], machine: Machine): MemoryPlan {
+  const given = (name: 'memory' | 'max-value' | 'threads'): number | undefined => {
+    const raw = findRaw(name, layers);
+    return raw && Number(validate(name, raw).value);
+  };
+  return planMemory(machine, {
+    memoryBytes: given('memory'),
+    maxValueBytes: given('max-value'),
+    threads: given('threads'),
+    hasDataLog: findRaw('data-dir', layers) !== undefined,
+  });
+}
+
 function resolveSettings(
   layers: readonly Layer[],
-  machine: Machine,
+  plan: MemoryPlan,
 ): Map<SettingName, EffectiveSetting> {
-  const resolveOne = (name: SettingName, maxValueBytes: number): EffectiveSetting => {
+  const resolveOne = (name: SettingName): EffectiveSetting => {
     const raw = findRaw(name, layers);
     if (raw !== undefined) return validate(name, raw);
-    const value = getSetting(name).defaultValue(machine, maxValueBytes);
-    return { name, value, origin: DEFAULT_ORIGIN };
+    return { name, value: getSetting(name).defaultValue(plan), origin: DEFAULT_ORIGIN };
   };
-  const maxValueBytes = Number(resolveOne('max-value', 0).value);
-  return new Map(SETTING_NAMES.map((name) => [name, resolveOne(name, maxValueBytes)]));
+  return new Map(SETTING_NAMES.map((name) => [name, resolveOne(name)]));
 }
 
 /**
@@ -169,13 +181,14 @@ function toClusterConfig(values: Values): ClusterConfig {
   };
 }
 
-function toConfig(values: Values): Config {
+function toConfig(values: Values, { budget }: MemoryPlan): Config {
   const keyFile = values['data-key-file'];
   return {
     host: values.host,
     port: values.port,
     threads: values.threads,
     memoryBytes: values.memory,
+    budget,
     arenas: values.arenas,
     policy: values.policy,
     promotion: values.promotion,
@@ -200,7 +213,9 @@ function toConfig(values: Values): Config {
 
 /** Loads and validates the configuration. Throws `InputError`. */
 export function loadConfig(sources: ConfigSources): LoadedConfig {
-  const resolved = resolveSettings(readLayers(sources), sources.machine ?? detectMachine());
+  const layers = readLayers(sources);
+  const plan = planMemoryFor(layers, sources.machine ?? detectMachine());
+  const resolved = resolveSettings(layers, plan);
   resolveSecret(resolved, 'auth-token', readTokenFile);
   resolveSecret(resolved, 'cluster-key', readSecretFile);
   const settings = [...resolved.values()];
@@ -208,7 +223,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   // Every setting is present and has passed the schema that `Values` is derived from.
   const complete = values as unknown as Values;
   validateSettings(complete);
-  return { config: toConfig(complete), settings };
+  return { config: toConfig(complete, plan), settings };
 }
 
 /**

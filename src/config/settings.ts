@@ -4,7 +4,6 @@
  * key `max-value`.
  */
 import { formatDurationExactly } from '../base/durations.js';
-import { DEFAULT_MAX_VALUE_BYTES } from '../base/frameLimit.js';
 import { formatSizeExactly } from '../base/sizes.js';
 import { clusterSettings } from './clusterSettings.js';
 import {
@@ -51,7 +50,7 @@ const network = {
   } satisfies Setting<number>,
   threads: {
     schema: integerField(0, 63),
-    defaultValue: (machine) => Math.min(63, Math.max(1, machine.cores - 1)),
+    defaultValue: (plan) => plan.threads,
     format: String,
     placeholder: 'number',
     help: 'I/O threads; 0 serves on the main thread',
@@ -68,7 +67,7 @@ const network = {
 const store = {
   memory: {
     schema: sizeField(MIB, 512 * GIB),
-    defaultValue: (machine) => Math.min(GIB, Math.floor(machine.memoryBytes / 4 / MIB) * MIB),
+    defaultValue: (plan) => plan.memoryBytes,
     format: formatSizeExactly,
     placeholder: 'size',
     help: 'memory for items; by default a quarter of the available memory, at most 1gb',
@@ -96,7 +95,7 @@ const store = {
   } satisfies Setting<number>,
   'max-value': {
     schema: sizeField(1024, 512 * MIB),
-    defaultValue: () => DEFAULT_MAX_VALUE_BYTES,
+    defaultValue: (plan) => plan.maxValueBytes,
     format: formatSizeExactly,
     placeholder: 'size',
     help: 'maximum value size',
@@ -169,14 +168,14 @@ const limits = {
   } satisfies Setting<number>,
   'max-pipelined': {
     schema: sizeField(MIB, 4 * GIB),
-    defaultValue: (_, maxValueBytes) => Math.max(32 * MIB, 2 * maxValueBytes),
+    defaultValue: (plan) => plan.maxPipelinedBytes,
     format: formatSizeExactly,
     placeholder: 'size',
     help: "maximum size of a connection's queued requests",
   } satisfies Setting<number>,
   'max-backpressure': {
     schema: sizeField(MIB, 4 * GIB),
-    defaultValue: (_, maxValueBytes) => Math.max(32 * MIB, 2 * maxValueBytes),
+    defaultValue: (plan) => plan.maxBackpressureBytes,
     format: formatSizeExactly,
     placeholder: 'size',
     help: "maximum size of a connection's unread responses before it is paused",

@@ -4,7 +4,7 @@ import { maxFrameBytes } from '../base/frameLimit.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
-import { ARENAS_MAX, feedBytes } from './config.js';
+import { ARENAS_MAX, laneBytes } from './config.js';
 import type { Values } from './settings.js';
 
 const MIB = 1024 * 1024;
@@ -13,13 +13,6 @@ const PAGE_BYTES = 65_536;
  * The largest WebAssembly memory minus its last page, which stays unused so pointers never wrap.
  */
 const ARENA_BYTES = 65_535 * PAGE_BYTES;
-
-/** Size of one thread's inbox, outbox and feed. */
-function laneBytes(maxValueBytes: number, hasDataLog: boolean): number {
-  const inboxBytes = MIB + maxFrameBytes(maxValueBytes) + PAGE_BYTES;
-  const outboxBytes = MIB + maxValueBytes + 4 * PAGE_BYTES;
-  return inboxBytes + outboxBytes + (hasDataLog ? feedBytes(maxValueBytes) : 0);
-}
 
 /** The most item memory in one arena, rounded down to whole MiB. */
 function arenaCapacity(threads: number, maxValueBytes: number, hasDataLog: boolean): number {
@@ -90,7 +83,14 @@ export function mayGossip(values: Values): boolean {
 }
 
 /** Settings that require gossip. */
-const CLUSTER_ONLY = ['join', 'join-file', 'gossip-port', 'advertise', 'advertise-gossip-port', 'advertise-client'] as const;
+const CLUSTER_ONLY = [
+  'join',
+  'join-file',
+  'gossip-port',
+  'advertise',
+  'advertise-gossip-port',
+  'advertise-client',
+] as const;
 
 function checkGossip(values: Values): void {
   const { port } = values;

@@ -19,6 +19,7 @@ import { resolveHost } from '../cluster/discovery/dns.js';
 import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
 import { hintLocationOf } from '../cluster/replication/hints/hintedHandoff.js';
+import { sharedOutboxLimits } from '../cluster/replication/peerState.js';
 import { Replicator } from '../cluster/replicator.js';
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
 import { ClusterView } from '../cluster/topology/view.js';
@@ -360,6 +361,8 @@ class RunningNode implements Node {
       topologyVersion: () => this.#sharedState.minTopologyVersion,
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
+      limits: sharedOutboxLimits(this.#config.budget.replicationBytes, this.#view),
+      hintMemoryBytes: this.#config.budget.hintBytes,
       hints: hintLocationOf(this.#config),
       lastContact: lastContactStoreOf(this.#config),
       shutdownMarker: shutdownMarkerOf(this.#config),

@@ -1,15 +1,16 @@
 import type { Logger } from '../base/logger.js';
 import type { Config } from '../config/config.js';
-import { detectMachine } from '../config/machine.js';
+import { budgetWarning } from '../config/processBudget.js';
 import type { Limits } from '../pipeline/limits.js';
 
 /** Warns at startup about limits that exceed the machine's and would only fail under load. */
 export function checkResourceLimits(config: Config, { maxConnections }: Limits, log: Logger): void {
   const { memoryBytes } = config;
-  const machineBytes = detectMachine().memoryBytes;
+  const { limitBytes: machineBytes, requiredBytes } = config.budget;
+  const warning = budgetWarning(config);
   if (memoryBytes > machineBytes) {
     log.warn({ memoryBytes, machineBytes }, 'configured memory exceeds the memory of this machine');
-  }
+  } else if (warning !== undefined) log.warn({ requiredBytes, machineBytes }, warning);
   if (maxConnections < config.maxConnections) {
     const wanted = config.maxConnections;
     log.warn(

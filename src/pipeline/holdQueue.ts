@@ -45,6 +45,7 @@ export class HoldQueue<T extends Held> {
     this.#entries.push(entry);
     this.#counts.set(session, (this.#counts.get(session) ?? 0) + 1);
     session.heldBytes += sizeOf(entry);
+    session.memory?.onBuffered(sizeOf(entry));
   }
 
   /**

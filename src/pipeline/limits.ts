@@ -4,6 +4,13 @@
  */
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { Config } from '../config/config.js';
+import type { SessionMemoryLimits } from './sessionMemory.js';
+
+/** One thread's share of the process budget. */
+export interface ThreadBudget extends SessionMemoryLimits {
+  /** Forwarded requests that are not sent yet. */
+  readonly forwardingBytes: number;
+}
 
 export interface Limits {
   readonly maxValueBytes: number;
@@ -18,6 +25,8 @@ export interface Limits {
   readonly maxBackpressureBytes: number;
   /** The time allowed for a partial frame to complete, and for a new connection's HELLO. */
   readonly frameTimeoutMs: number;
+  /** Without it, only the limits per connection and per peer apply. */
+  readonly budget?: ThreadBudget;
 }
 
 /** Unread response bytes allowed before the handshake, when all responses are short. */
@@ -50,6 +59,17 @@ function socketBudget({ tierBytes }: Config, threads: number, openFiles: number)
   return Math.max(MIN_SOCKETS, openFiles - NODE_FILES - (threads + 1) * threadFiles);
 }
 
+/** Each share holds at least two of the largest frames, or no client could use `max-value`. */
+function threadBudget({ budget, maxValueBytes }: Config, threads: number): ThreadBudget {
+  const share = (bytes: number): number =>
+    Math.max(2 * maxFrameBytes(maxValueBytes), Math.floor(bytes / Math.max(1, threads)));
+  return {
+    connectionBytes: share(budget.connectionBytes),
+    waitingBytes: share(budget.waitingBytes),
+    forwardingBytes: share(budget.forwardingBytes),
+  };
+}
+
 /**
  * Socket limits stay below `openFiles`, because a process that runs out of file descriptors can
  * neither respond nor report why.
@@ -64,5 +84,6 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     maxPipelinedBytes: config.maxPipelinedBytes,
     maxBackpressureBytes: config.maxBackpressureBytes,
     frameTimeoutMs: config.frameTimeoutMs,
+    budget: threadBudget(config, threads),
   };
 }

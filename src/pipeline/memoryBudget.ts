@@ -21,7 +21,7 @@ export class MemoryReservation {
     this.#maxBytes = maxBytes;
   }
 
-  /** Returns `undefined` if the session's budget is exhausted. */
+  /** Returns `undefined` if the budget of the session or of its thread is exhausted. */
   static open(
     session: Session,
     request: Uint8Array,
@@ -36,6 +36,7 @@ export class MemoryReservation {
     const extra = REQUEST_OVERHEAD_BYTES + bytes - this.#bytes;
     if (extra <= 0 || this.#isClosed) return true;
     if (this.#session.forwardedBytes + extra > this.#maxBytes) return false;
+    if (this.#session.memory?.tryReserve(extra) === false) return false;
     this.#session.forwardedBytes += extra;
     this.#bytes += extra;
     return true;
@@ -43,7 +44,9 @@ export class MemoryReservation {
 
   /** Returns the reservation to the budget. Idempotent. */
   close(): void {
-    if (!this.#isClosed) this.#session.forwardedBytes -= this.#bytes;
+    if (this.#isClosed) return;
+    this.#session.forwardedBytes -= this.#bytes;
+    this.#session.memory?.release(this.#bytes);
     this.#isClosed = true;
   }
 }

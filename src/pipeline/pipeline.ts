@@ -15,15 +15,20 @@ import { authorize } from './authorization.js';
 import { Executor, type ExecutorDeps } from './executor.js';
 import { LocalClient, type ResponseCallback, SingleCall } from './localClient.js';
 import type { Session } from './session.js';
+import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
 import type { Deliver, Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
-export type PipelineDeps = Omit<ExecutorDeps, 'deliver' | 'onExecuted'>;
+export interface PipelineDeps extends Omit<ExecutorDeps, 'deliver' | 'onExecuted'> {
+  /** The limits on all sessions together. */
+  readonly budget?: SessionMemoryLimits | undefined;
+}
 
 const toSession: Deliver = (session, responses, closeCode) => session.deliver(responses, closeCode);
 
 export class Pipeline {
   readonly #executor: Executor;
+  readonly #memory: SessionMemory | undefined;
   readonly #stages: Stage[] = [];
   readonly #requestStages: Stage[] = [];
   /** The response stages in order, followed by the session. */
@@ -31,6 +36,7 @@ export class Pipeline {
   #localClient: LocalClient | undefined;
 
   constructor(deps: PipelineDeps) {
+    this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
     this.#executor = new Executor({
       ...deps,
       deliver: this.#responsePathFrom(0),
@@ -80,6 +86,7 @@ export class Pipeline {
   }
 
   open(session: Session): void {
+    session.memory = this.#memory;
     this.#executor.open(session);
   }
 

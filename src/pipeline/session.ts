@@ -5,6 +5,7 @@
  */
 import type { Principal } from '../security/principal.js';
 import { FrameQueue } from './frameQueue.js';
+import type { SessionMemory } from './sessionMemory.js';
 import type { TokenState } from './tokenState.js';
 
 export abstract class Session {
@@ -16,6 +17,8 @@ export abstract class Session {
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */
   forwardedBytes = 0;
+  /** The limit that it shares with the thread's other sessions. Set when it is opened. */
+  memory: SessionMemory | undefined;
 
   /** Index in the executor's table, which tags the session's frames in the lane; -1 if closed. */
   slot = -1;
@@ -39,6 +42,16 @@ export abstract class Session {
   /** Whether the output buffer is too full for the session to be resumed. */
   get isBackpressured(): boolean {
     return false;
+  }
+
+  /** The buffered bytes that `evict` would free. */
+  get memoryBytes(): number {
+    return 0;
+  }
+
+  /** Ends the session because the thread's sessions buffer too much together. */
+  evict(): void {
+    this.overflow();
   }
 
   /** Stops executing the session's requests; further frames are queued. */

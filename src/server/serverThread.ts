@@ -106,6 +106,7 @@ export class ServerThread implements ExchangeHost {
         clock,
         timers,
         random: deps.random,
+        maxBufferedBytes: limits.budget?.forwardingBytes,
       });
     this.pipeline = this.#createPipeline();
     this.#connectionDeps = this.#createConnectionDeps();
@@ -184,9 +185,9 @@ export class ServerThread implements ExchangeHost {
     const { store, lane, clock, timers, limits, log } = this.#deps;
     const { counters } = this;
     const latency = new LatencySampler(commandTotals(store, lane), counters, clock);
-    const { maxPipelinedBytes } = limits;
+    const { maxPipelinedBytes, budget } = limits;
     const onFailure = (error: unknown): void => this.fail(error);
-    const shared = { lane, clock, timers, counters, latency, maxPipelinedBytes };
+    const shared = { lane, clock, timers, counters, latency, maxPipelinedBytes, budget };
     const tier = this.#createTierLink();
     const { clusterState, cluster: view, random } = this.#deps;
     const { forwarder } = this;

@@ -52,6 +52,7 @@ interface Status {
     readonly id: string;
     readonly host: string;
     readonly port: number;
+    readonly client_address?: string;
     readonly status: string;
     readonly role: string;
     readonly memory_usage: number | null;

@@ -1,7 +1,8 @@
 /** `orlop config`: prints the effective configuration, or only validates it. */
 import type { Command } from 'commander';
 import { formatSettings } from '../../config/load.js';
-import { type Context, print } from '../context.js';
+import { budgetWarning } from '../../config/processBudget.js';
+import { type Context, print, warn } from '../context.js';
 import { jsonText } from '../formatValue.js';
 import { addSettingFlags, loadCliConfig, type SettingFlags } from '../settingFlags.js';
 import { formatTable } from '../table.js';
@@ -18,7 +19,8 @@ Precedence: flags, then environment variables (ORLOP_MAX_VALUE), then the file, 
 type ConfigFlags = SettingFlags & { readonly json?: boolean; readonly check?: boolean };
 
 function check(flags: ConfigFlags, context: Context): void {
-  loadCliConfig(flags, context);
+  const warning = budgetWarning(loadCliConfig(flags, context).config);
+  if (warning !== undefined) warn(context, warning);
   print(context, flags.json ? jsonText({ valid: true }) : 'the configuration is valid');
 }
 

@@ -18,7 +18,8 @@ export function resolveAt(server: string): Resolve {
   resolver.setServers([server]);
   return (name, callback) => {
     // A node may listen on only one of the families that its name has.
-    const sorted = (found: Promise<string[]>) => found.then((hosts) => hosts.sort()).catch(() => []);
+    const sorted = (found: Promise<string[]>) =>
+      found.then((hosts) => hosts.sort()).catch(() => []);
     const lookups = [resolver.resolve4(name), resolver.resolve6(name)].map(sorted);
     void Promise.all(lookups).then((hosts) => callback(hosts.flat()));
   };

@@ -54,7 +54,9 @@ export class ResolvingChannel implements Channel {
   /** Also true for the addresses of the advertised name, which may belong to a forwarder. */
   isOwn(endpoint: string): boolean {
     const { channel, ownAddress } = this.#deps;
-    return channel.isOwn(endpoint) || (this.#lookUp(ownAddress)?.endpoints ?? []).includes(endpoint);
+    return (
+      channel.isOwn(endpoint) || (this.#lookUp(ownAddress)?.endpoints ?? []).includes(endpoint)
+    );
   }
 
   send(address: string, body: Uint8Array): void {

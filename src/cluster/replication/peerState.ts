@@ -49,6 +49,22 @@ export interface PeerStateDeps {
 
 /** Maximum bytes in flight and queued per peer. */
 const LIMITS = { window: 4 * 1024 * 1024, capacity: 32 * 1024 * 1024 };
+/** Leaves room for a batch of hints and a few frames, however many peers there are. */
+const MIN_CAPACITY_BYTES = 512 * 1024;
+
+/** Limits that divide `totalBytes` among the peers of the current topology. */
+export function sharedOutboxLimits(totalBytes: number, view: ClusterView): OutboxLimits {
+  return {
+    get capacity() {
+      const peers = Math.max(1, (view.topology?.target.members.length ?? 0) - 1);
+      return Math.min(LIMITS.capacity, Math.max(MIN_CAPACITY_BYTES, totalBytes / peers));
+    },
+    get window() {
+      return Math.min(LIMITS.window, this.capacity / 2);
+    },
+  };
+}
+
 /** With a data directory, writes queued for a peer that is down this long become hints. */
 const HINT_AFTER_MS = 1_000;
 /** Reconnect if a peer acknowledges nothing for this long, even if the link looks healthy. */

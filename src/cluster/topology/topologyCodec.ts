@@ -61,7 +61,9 @@ export function writeMember(writer: FieldWriter, member: Member): void {
   writer.hex64(member.instanceId);
   writer.u16(member.weight);
   const { clientAddress } = member;
-  writer.u16((member.demoted ? DEMOTED : 0) | (clientAddress === undefined ? 0 : HAS_CLIENT_ADDRESS));
+  writer.u16(
+    (member.demoted ? DEMOTED : 0) | (clientAddress === undefined ? 0 : HAS_CLIENT_ADDRESS),
+  );
   writer.u16(member.port);
   writer.u16(member.gossipPort);
   writer.text(member.id);
@@ -75,7 +77,8 @@ export function readMember(reader: FieldReader): Member {
   const instanceId = reader.hex64();
   const weight = reader.u16();
   const flags = reader.u16();
-  if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS)) !== 0) throw new FormatError('member has unknown flags');
+  if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS)) !== 0)
+    throw new FormatError('member has unknown flags');
   const [port, gossipPort] = [reader.u16(), reader.u16()];
   const [id, host, zone] = [reader.text(), reader.text(), reader.text()];
   const demoted = (flags & DEMOTED) !== 0;

@@ -23,6 +23,8 @@ export interface ForwarderDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
+  /** The limit on unsent bytes, which is divided among the peers. */
+  readonly maxBufferedBytes?: number | undefined;
   /** Defaults to WebSocket links. */
   readonly makeLink?: LinkFactory;
 }
@@ -91,8 +93,11 @@ export class Forwarder {
     const { frame } = peer;
     if (frame.at + request.length > FRAME_BYTES) this.#finishFrame(peer);
     const heldBytes = peer.waitingBytes + frame.at;
-    const rejection = rejectionFor(peer, request);
-    if (rejection !== undefined || (heldBytes > 0 && heldBytes + request.length > WAITING_MAX)) {
+    const shareBytes = (this.#deps.maxBufferedBytes ?? Number.POSITIVE_INFINITY) / this.#peers.size;
+    const maxBytes = Math.min(UNSENT_MAX, Math.max(2 * FRAME_BYTES, shareBytes));
+    const rejection = rejectionFor(peer, request, maxBytes);
+    const isFull = heldBytes > 0 && heldBytes + request.length > Math.min(WAITING_MAX, maxBytes);
+    if (rejection !== undefined || isFull) {
       this.#deps.timers.soon(() => callback(rejection));
       return;
     }
@@ -238,9 +243,10 @@ export class Forwarder {
 function rejectionFor(
   { maxFrameBytes, link }: PeerConnection,
   request: Uint8Array,
+  maxUnsentBytes: number,
 ): ResponseReader | undefined {
   if (request.length > maxFrameBytes) return responseTo(request, STATUS.TOO_LARGE);
-  return (link.unsentBytes ?? 0) > UNSENT_MAX ? responseTo(request, STATUS.BUSY) : undefined;
+  return (link.unsentBytes ?? 0) > maxUnsentBytes ? responseTo(request, STATUS.BUSY) : undefined;
 }
 
 function responseTo(request: Uint8Array, status: number): ResponseReader {

@@ -96,6 +96,7 @@ export class Connection extends Session {
     else if (!this.isAuthenticated) this.#authenticate(frame);
     else if (frame.length === 0) this.#reject(CLOSE_MALFORMED);
     else this.#deps.pipeline.submit(this, frame);
+    if (this.held || this.tokenState?.waiting !== undefined) this.memory?.onBuffered(length);
   }
 
   /** Returns the plaintext frame, `NO_FRAME` for a control message, or undefined if invalid. */
@@ -158,6 +159,7 @@ export class Connection extends Session {
     increment(counters, COUNTER.messagesOut);
     increment(counters, COUNTER.bytesOut, message.length);
     if (sent === SENT) return false;
+    this.memory?.onBuffered(message.length);
     // The listener's limit is far above ours. A dropped message leaves a gap in the responses.
     if (sent === DROPPED) this.end(CLOSE_SLOW_READER);
     return sent !== DROPPED && socket.getBufferedAmount() >= limits.maxBackpressureBytes;
@@ -176,6 +178,19 @@ export class Connection extends Session {
 
   override overflow(): void {
     this.end(CLOSE_TOO_MUCH_PIPELINED);
+  }
+
+  /** A peer is not counted: closing it would stop replication, and its send window bounds it. */
+  override get memoryBytes(): number {
+    if (this.isPeer) return 0;
+    const requestBytes = this.queue.bytes + (this.tokenState?.waitingBytes ?? 0);
+    return requestBytes + this.heldBytes + (this.#socket?.getBufferedAmount() ?? 0);
+  }
+
+  /** A close frame would wait behind the unread responses, and keep them in memory. */
+  override evict(): void {
+    if ((this.#socket?.getBufferedAmount() ?? 0) === 0) this.overflow();
+    else this.#detach(CLOSE_SLOW_READER)?.close();
   }
 
   /** Called when the output buffer has shrunk. */

@@ -1,14 +1,16 @@
 /** Renders the table in `docs/guides/configuration.md` from the settings in `src/config`. */
 import { markdownTable } from '../../../bench/tables/page.js';
+import { planMemory } from '../../../src/config/processBudget.js';
 import { getSetting, SETTING_NAMES, type SettingName } from '../../../src/config/settings.js';
 
 const MIB = 1024 * 1024;
 
-const BUFFER_DEFAULT = '`32mb` or twice `max-value`, whichever is larger';
+const BUFFER_DEFAULT = '`32mb`, or less if memory is short; at least twice `max-value`';
 
 /** Defaults that depend on the machine or on `max-value`, and so have no single value to print. */
 const COMPUTED_DEFAULTS: Partial<Record<SettingName, string>> = {
-  threads: 'CPUs − 1, at least 1',
+  threads: 'CPUs − 1, as far as memory allows; at least 1',
+  'max-value': '`16mb`, or less below 2gb of memory',
   memory: 'depends on the machine',
   'max-pipelined': BUFFER_DEFAULT,
   'max-backpressure': BUFFER_DEFAULT,
@@ -17,8 +19,8 @@ const COMPUTED_DEFAULTS: Partial<Record<SettingName, string>> = {
 /** Evaluates the default on two fictitious machines, so the page is the same on every real one. */
 function describeDefault(name: SettingName): string {
   const { defaultValue, format } = getSetting(name);
-  const small = defaultValue({ cores: 1, memoryBytes: 512 * MIB }, MIB);
-  const large = defaultValue({ cores: 32, memoryBytes: 65_536 * MIB }, 512 * MIB);
+  const small = defaultValue(planMemory({ cores: 1, memoryBytes: 256 * MIB }));
+  const large = defaultValue(planMemory({ cores: 32, memoryBytes: 65_536 * MIB }));
   if (small === large) return small === undefined || small === '' ? '–' : `\`${format(small)}\``;
   const description = COMPUTED_DEFAULTS[name];
   if (description !== undefined) return description;

@@ -9,7 +9,12 @@ import { entryBytesOf, type Hint } from './hintEntry.js';
 export interface HintLimits {
   readonly bytes: number;
   readonly ageMs: number;
+  /** The limit on the memory that the hints take, which for small ones is far above their size. */
+  readonly memoryBytes?: number | undefined;
 }
+
+/** Memory per hint beyond its entry: its objects, its typed array and its place in the map. */
+const HINT_OVERHEAD_BYTES = 512;
 
 export interface StoredHint extends Hint {
   /** When the hint was stored, on the monotonic clock. */
@@ -62,6 +67,7 @@ export class HintBuffer {
   readonly #needsRepair = new Set<string>();
   #bytes = 0;
   #entryBytes = 0;
+  #count = 0;
   readonly #journal: HintJournal | undefined;
 
   constructor(limits: HintLimits, journal?: HintJournal | undefined) {
@@ -140,6 +146,7 @@ export class HintBuffer {
     if (existing !== undefined && existing.version >= hint.version) return false;
     this.#remove(id, queue, hint.key);
     queue.set(hint.key, hint);
+    this.#count++;
     this.#bytes += hint.record.length;
     this.#entryBytes += entryBytesOf(id, hint);
     this.#evict(nowMs);
@@ -150,18 +157,20 @@ export class HintBuffer {
     const existing = queue.get(key);
     if (existing === undefined) return;
     queue.delete(key);
+    this.#count--;
     this.#bytes -= existing.record.length;
     this.#entryBytes -= entryBytesOf(id, existing);
   }
 
   /** Evicts the oldest hints until the size and age limits are met. */
   #evict(nowMs: number): void {
-    const { ageMs, bytes } = this.#limits;
+    const { ageMs, bytes, memoryBytes = Number.POSITIVE_INFINITY } = this.#limits;
     for (;;) {
       const first = this.#findOldest();
       if (first === undefined) return;
       const { id, queue, oldest } = first;
-      if (this.#bytes <= bytes && nowMs - oldest.sinceMs < ageMs) return;
+      const fits = this.#entryBytes + this.#count * HINT_OVERHEAD_BYTES <= memoryBytes;
+      if (fits && this.#bytes <= bytes && nowMs - oldest.sinceMs < ageMs) return;
       this.#journal?.remove(id, oldest);
       this.#remove(id, queue, oldest.key);
       this.#needsRepair.add(id);

@@ -1,0 +1,132 @@
+/**
+ * Divides the memory of the container, or else of the machine, among all parts of a node. The
+ * defaults of the settings that take memory, and the limits of all queues, come from here.
+ *
+ *   limit = items + runtime + lanes + queues
+ *
+ * Items, runtime and lanes have fixed sizes. The queues share the rest, and each kind has its own
+ * response to being full. docs/guides/scaling.md lists them.
+ */
+import { DEFAULT_MAX_VALUE_BYTES, maxFrameBytes } from '../base/frameLimit.js';
+import { formatSize } from '../base/sizes.js';
+import { feedBytes, laneBytes, type ProcessBudget } from './config.js';
+import type { Machine } from './machine.js';
+
+const MIB = 1024 * 1024;
+const GIB = 1024 * MIB;
+
+/** Node itself and the main thread's heap, with the buffers of gossip, repair and migration. */
+const MAIN_THREAD_BYTES = 64 * MIB;
+/** An I/O thread's heap and compiled code. */
+const IO_THREAD_BYTES = 24 * MIB;
+/** The threads that write and compact the data log, with their heaps and file buffers. */
+const DATA_LOG_BYTES = 40 * MIB;
+/** Leaves a quarter of an arena for items. */
+const MAX_LANES_BYTES = 3 * GIB;
+
+/** The shares of the queues. The other half is for buffers that await garbage collection. */
+const SHARES = {
+  connections: 0.2,
+  waiting: 0.08,
+  forwarding: 0.04,
+  replication: 0.09,
+  hints: 0.09,
+};
+
+/** The settings that determine the budget. An absent one gets the default that fits. */
+export interface BudgetSettings {
+  readonly memoryBytes?: number | undefined;
+  readonly maxValueBytes?: number | undefined;
+  readonly threads?: number | undefined;
+  readonly hasDataLog?: boolean;
+}
+
+/** A budget, and the values of the settings that follow from it. */
+export interface MemoryPlan {
+  readonly memoryBytes: number;
+  readonly maxValueBytes: number;
+  readonly threads: number;
+  readonly maxPipelinedBytes: number;
+  readonly maxBackpressureBytes: number;
+  readonly budget: ProcessBudget;
+}
+
+const clamp = (value: number, min: number, max: number): number =>
+  Math.max(min, Math.min(max, value));
+const floorToMib = (bytes: number): number => Math.floor(bytes / MIB) * MIB;
+
+/** A lane takes six times the largest value, so a small container needs a lower maximum. */
+function defaultMaxValueBytes(limitBytes: number): number {
+  return clamp(2 ** Math.floor(Math.log2(limitBytes / 128)), MIB, DEFAULT_MAX_VALUE_BYTES);
+}
+
+/** Plans the memory of a node. Settings that do not fit are kept: see `budgetWarning`. */
+export function planMemory(machine: Machine, settings: BudgetSettings = {}): MemoryPlan {
+  const limitBytes = machine.memoryBytes;
+  const {
+    memoryBytes = Math.min(GIB, floorToMib(limitBytes / 4)),
+    maxValueBytes = defaultMaxValueBytes(limitBytes),
+  } = settings;
+  const lane = laneBytes(maxValueBytes, true);
+  // The lane of the log's jobs publishes no writes.
+  const dataLogBytes = settings.hasDataLog ? DATA_LOG_BYTES + lane - feedBytes(maxValueBytes) : 0;
+  const minQueueBytes = Math.min(limitBytes / 8, GIB / 2);
+  const baseBytes = memoryBytes + MAIN_THREAD_BYTES + lane + dataLogBytes;
+  const threadBytes = IO_THREAD_BYTES + lane;
+  const fitting = Math.min(
+    (limitBytes - baseBytes - 1.5 * minQueueBytes) / threadBytes,
+    MAX_LANES_BYTES / lane - 2,
+  );
+  const threads =
+    settings.threads ?? clamp(Math.floor(Math.min(machine.cores - 1, fitting)), 1, 63);
+  const fixedBytes = baseBytes + threads * threadBytes;
+  const queueBytes = Math.max(minQueueBytes, limitBytes - fixedBytes);
+  const share = (name: keyof typeof SHARES): number => Math.floor(queueBytes * SHARES[name]);
+  const perThread = share('connections') / Math.max(1, threads);
+  const twoValues = Math.max(2 * maxValueBytes, maxFrameBytes(maxValueBytes));
+  return {
+    memoryBytes,
+    maxValueBytes,
+    threads,
+    // The bundled client keeps up to 8 MiB in flight.
+    maxPipelinedBytes: Math.max(twoValues, clamp(floorToMib(perThread), 12 * MIB, 32 * MIB)),
+    maxBackpressureBytes: Math.max(twoValues, clamp(floorToMib(perThread / 4), 2 * MIB, 32 * MIB)),
+    budget: {
+      limitBytes,
+      requiredBytes: Math.ceil(fixedBytes + minQueueBytes),
+      connectionBytes: share('connections'),
+      waitingBytes: share('waiting'),
+      forwardingBytes: share('forwarding'),
+      replicationBytes: share('replication'),
+      hintBytes: share('hints'),
+    },
+  };
+}
+
+interface BudgetedConfig {
+  readonly budget: ProcessBudget;
+  readonly threads: number;
+  readonly maxPipelinedBytes: number;
+  readonly maxBackpressureBytes: number;
+}
+
+/**
+ * Says why the settings may exceed the limit, or returns undefined if they fit. It is no error,
+ * because memory is only taken when it is used.
+ */
+export function budgetWarning(config: BudgetedConfig): string | undefined {
+  const { limitBytes, requiredBytes } = config.budget;
+  const limit = `the memory limit is ${formatSize(floorToMib(limitBytes))}`;
+  if (requiredBytes > limitBytes) {
+    return (
+      `the node may need ${formatSize(floorToMib(requiredBytes) + MIB)} under load, but ${limit}: ` +
+      'lower memory, max-value or threads, or raise the limit'
+    );
+  }
+  const connectionBytes = config.maxPipelinedBytes + config.maxBackpressureBytes;
+  if (connectionBytes <= limitBytes - requiredBytes + limitBytes / 8) return undefined;
+  return (
+    `one connection may buffer ${formatSize(connectionBytes)}, which does not fit because ` +
+    `${limit}: lower max-pipelined or max-backpressure`
+  );
+}

@@ -1,0 +1,79 @@
+/**
+ * Bounds the memory of all sessions of a thread together; the limits per connection alone would
+ * grow with the number of clients. As with `maxmemory-clients` in Redis, the connections that
+ * buffer the most are closed. Requests that would wait for other nodes are refused instead.
+ */
+import type { Timers } from '../base/timers.js';
+
+/** One thread's share of the process budget. */
+export interface SessionMemoryLimits {
+  /** Queued requests, and held or unread responses. */
+  readonly connectionBytes: number;
+  /** Requests that wait for other nodes. */
+  readonly waitingBytes: number;
+}
+
+/** A session, as far as its memory is concerned. */
+export interface Evictable {
+  readonly memoryBytes: number;
+  evict(): void;
+}
+
+/** Sessions are measured whenever this share of the limit has been added to their buffers. */
+const CHECK_SHARE = 1 / 8;
+
+export class SessionMemory {
+  readonly #limits: SessionMemoryLimits;
+  readonly #timers: Timers;
+  readonly #sessions: () => readonly (Evictable | undefined)[];
+  #addedBytes = 0;
+  #reservedBytes = 0;
+  #isScheduled = false;
+
+  constructor(
+    limits: SessionMemoryLimits,
+    timers: Timers,
+    sessions: () => readonly (Evictable | undefined)[],
+  ) {
+    this.#limits = limits;
+    this.#timers = timers;
+    this.#sessions = sessions;
+  }
+
+  /** Reserves memory for a request that waits for other nodes, if there is enough. */
+  tryReserve(bytes: number): boolean {
+    if (this.#reservedBytes + bytes > this.#limits.waitingBytes) return false;
+    this.#reservedBytes += bytes;
+    return true;
+  }
+
+  release(bytes: number): void {
+    this.#reservedBytes -= bytes;
+  }
+
+  /** Notes that a session has buffered `bytes` more. Never closes a session during the call. */
+  onBuffered(bytes: number): void {
+    this.#addedBytes += bytes;
+    if (this.#isScheduled || this.#addedBytes < CHECK_SHARE * this.#limits.connectionBytes) return;
+    this.#isScheduled = true;
+    this.#timers.soon(() => this.#evictLargest());
+  }
+
+  #evictLargest(): void {
+    this.#isScheduled = false;
+    this.#addedBytes = 0;
+    const users = this.#sessions().flatMap((session) => {
+      const bytes = session?.memoryBytes ?? 0;
+      return session === undefined || bytes === 0 ? [] : [{ session, bytes }];
+    });
+    let totalBytes = users.reduce((sum, { bytes }) => sum + bytes, 0);
+    if (totalBytes <= this.#limits.connectionBytes) return;
+    users.sort((a, b) => b.bytes - a.bytes);
+    // One session always stays: its own limits bound it, and may be set above the thread's.
+    for (const { session, bytes } of users.slice(0, -1)) {
+      if (totalBytes <= this.#limits.connectionBytes) return;
+      session.evict();
+      totalBytes -= bytes;
+    }
+  }
+}
