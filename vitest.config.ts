@@ -54,6 +54,7 @@ const SMOKE = filesIn(
 /** The part of test/e2e/durable that `npm run test:ci` runs beside the smoke tests. */
 const DURABLE_IN_CI = filesIn(
   'test/e2e',
+  'durable/addresses',
   'durable/client-cluster',
   'durable/hinted-handoff',
   'durable/log-compaction',

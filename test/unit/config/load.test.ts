@@ -248,8 +248,42 @@ describe('tokens', () => {
   });
 });
 
-describe('a Kubernetes service called orlop', () => {
-  it('does not configure the node by accident', () => {
+describe('the variables of Kubernetes services and Docker links', () => {
+  const ip = '10.0.0.7';
+
+  it.each(['ORLOP', 'ORLOP_CLIENT', 'ORLOP_0', 'ORLOP_GOSSIP', 'ORLOP_PORT', 'ORLOP_SERVICE'])(
+    'are ignored for the name %s',
+    (name) => {
+      const variables = {
+        SERVICE_HOST: ip,
+        SERVICE_PORT: '7700',
+        SERVICE_PORT_UDP_GOSSIP: '7701',
+        PORT: `udp://${ip}:7701`,
+        PORT_7700_TCP: `tcp://${ip}:7700`,
+        PORT_7700_TCP_ADDR: ip,
+        PORT_7700_TCP_PORT: '7700',
+        PORT_7701_UDP_PROTO: 'udp',
+        PORT_7700_TCP_START: `tcp://${ip}:7700`,
+        PORT_7700_TCP_PORT_END: '7710',
+        NAME: '/web/orlop',
+        ENV_ORLOP_MEMORY: '1gb',
+      };
+      const environment = Object.fromEntries(
+        Object.entries(variables).map(([suffix, value]) => [`${name}_${suffix}`, value]),
+      );
+      expect(loadConfig({ machine, environment })).toEqual(loadConfig({ machine }));
+    },
+  );
+
+  it.each(['ORLOP_GOSIP_PORT', 'ORLOP_CLUSTER_NAME', 'ORLOP_SERVICE_MEMORY', 'ORLOP_PORT_7700'])(
+    'do not hide the misspelling %s',
+    (name) => {
+      const environment = { [name]: '7701' };
+      expect(() => loadConfig({ machine, environment })).toThrow(`environment variable ${name}`);
+    },
+  );
+
+  it('do not configure the node by accident', () => {
     const environment = {
       ORLOP_PORT: 'tcp://10.0.0.7:7700',
       ORLOP_PORT_7700_TCP_ADDR: '10.0.0.7',
@@ -329,7 +363,13 @@ describe('cluster settings', () => {
     ['name', 'a b'],
     ['name', '-a'],
     ['cluster', ''],
-    ['advertise', 'node-1'],
+    ['advertise', 'node 1'],
+    ['advertise', '0.0.0.0'],
+    ['advertise', '[::]:7700'],
+    ['advertise', 'node-1:0'],
+    ['advertise', 'node-1:65536'],
+    ['advertise-client', 'ws://node-1'],
+    ['advertise-gossip-port', '0'],
     ['advertise', '127.0.0.300'],
     ['advertise', '1:2'],
     ['weight', '1001'],
@@ -343,6 +383,23 @@ describe('cluster settings', () => {
     ['cluster-key', 'secret'],
   ])('reject %s %s', (name, value) => {
     expect(() => configured({ [name]: value })).toThrow(new RegExp(`^${name}: `));
+  });
+
+  it.each([
+    [{ advertise: 'Node-1.example' }, { advertise: { host: 'node-1.example' } }],
+    [{ advertise: 'FD00:0::1' }, { advertise: { host: 'fd00::1' } }],
+    [{ advertise: '[::ffff:10.0.0.1]' }, { advertise: { host: '10.0.0.1' } }],
+    [{ advertise: 'a:9000' }, { advertise: { host: 'a', port: 9000 }, advertiseGossipPort: 9001 }],
+    [{ advertise: 'a:9000', advertiseGossipPort: 80 }, { advertiseGossipPort: 80 }],
+    [{ advertiseClient: '[fd00::1]:443' }, { advertiseClient: { host: 'fd00::1', port: 443 } }],
+  ])('parse %o', (flags, expected) => {
+    expect(configured({ ...flags, authToken: 'x', clusterKey: key })).toMatchObject(expected);
+  });
+
+  it('require the secrets when only an advertised address is exposed', () => {
+    expect(() => configured({ advertise: 'a', authToken: 'x' })).toThrow(/without a cluster key/);
+    expect(() => configured({ advertise: 'a', clusterKey: key })).toThrow(/without an auth token/);
+    expect(() => configured({ advertiseClient: 'a' })).toThrow(/without an auth token/);
   });
 
   it('never echo an invalid key', () => {

@@ -46,7 +46,7 @@ function setRequest(bytes: number): Uint8Array {
 }
 
 /** A forwarder whose link connects on demand. `sent` records the frame lengths. */
-function connecting(maxFrameBytes = 64 * MIB) {
+function connecting(maxFrameBytes = 64 * MIB, maxBufferedBytes?: number) {
   const sent: number[] = [];
   const timers = new ManualTimers();
   let connect = (): void => {};
@@ -56,6 +56,7 @@ function connecting(maxFrameBytes = 64 * MIB) {
     clock: timers,
     timers,
     random: seededRandom(1),
+    maxBufferedBytes,
     makeLink: ({ onUp }) => {
       const link = { up: false, failed: false, unsentBytes: 0, start() {}, drop() {}, stop() {} };
       const send = ({ length }: Uint8Array): void => {

@@ -15,6 +15,12 @@ const hint = (key: string, version: number, length = 10): Hint => ({
 describe('HintBuffer', () => {
   const limits = { bytes: 100, ageMs: 1000 };
 
+  test('counts the overhead of small hints towards its memory limit', () => {
+    const hints = new HintBuffer({ bytes: 100_000, memoryBytes: 10_000, ageMs: 1000 });
+    for (let n = 0; n < 100; n++) hints.add('a', hint(`k${n}`, 1), 0);
+    expect([hints.countFor('a'), hints.needsRepair('a')]).toEqual([18, true]);
+  });
+
   test('keeps the newest write per key until it is delivered', () => {
     const hints = new HintBuffer(limits);
     hints.add('a', hint('k', 2), 0);

@@ -1,0 +1,76 @@
+/** A node with default settings stays within the memory limit of its container. */
+import { readFileSync } from 'node:fs';
+import { afterEach, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect } from '../../../src/client/index.js';
+import { SOCKET_PATH, SUBPROTOCOL } from '../../../src/protocol/wire.js';
+import { fetchNodes, freePorts } from '../support/cluster.js';
+import { hasMountNamespaces, withMemoryLimit } from '../support/mountNamespace.js';
+import { frameOf, get, hello } from '../support/rawSocket.js';
+import { startServer, type TestServer } from '../support/server.js';
+
+const MIB = 1024 * 1024;
+const LIMIT_MIB = 256;
+const POLL = { timeout: 90_000, interval: 100 };
+
+const running: TestServer[] = [];
+afterEach(async () => {
+  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
+});
+
+/** The test defaults of 64mb and one thread are also those of a node in this container. */
+async function start(...flags: string[]): Promise<TestServer> {
+  const wrapper = withMemoryLimit(LIMIT_MIB * MIB);
+  const server = await startServer({ flags, wrapper, skipReadiness: true });
+  running.push(server);
+  return server;
+}
+
+/** Memory that the kernel cannot reclaim, unlike the pages of the executable. */
+function anonymousMib({ pid }: TestServer): number {
+  return Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024;
+}
+
+test.runIf(hasMountNamespaces).each([
+  { valueBytes: 2000, writes: 150_000 },
+  { valueBytes: 50, writes: 600_000 },
+])('while a peer misses $writes values of $valueBytes bytes', async ({ valueBytes, writes }) => {
+  const ports = await freePorts(3);
+  const join = ports.map((port) => `127.0.0.1:${port}`).join();
+  const startAt = (port: number) => start('--gossip-port', `${port}`, '--join', join);
+  const [a, b, c] = (await Promise.all(ports.map(startAt))) as [TestServer, TestServer, TestServer];
+  await expect.poll(async () => (await fetchNodes(a)).topology?.members.length, POLL).toBe(3);
+  await c.stop('SIGKILL');
+  const cache = connect(a.url, { timeoutMs: 60_000, retryWrites: true });
+  const value = Buffer.alloc(valueBytes, 1);
+  let peakMib = 0;
+  for (let done = 0; done < writes; done += 1000) {
+    await Promise.all(Array.from({ length: 1000 }, (_, n) => cache.set(`k${done + n}`, value)));
+    peakMib = Math.max(peakMib, anonymousMib(a), anonymousMib(b));
+  }
+  await cache.close();
+  console.log('PEAK', valueBytes, peakMib);
+  expect(peakMib).toBeLessThan(LIMIT_MIB);
+});
+
+test.runIf(hasMountNamespaces)('while many clients do not read their responses', async () => {
+  const server = await start();
+  const cache = connect(server.url, { timeoutMs: 60_000 });
+  await cache.set('k', Buffer.alloc(100_000));
+  const requests = frameOf(hello(), ...Array.from({ length: 200 }, (_, id) => get(id + 1, 'k')));
+  const sockets: WebSocket[] = [];
+  let peakMib = 0;
+  for (let n = 0; n < 100; n++) {
+    const socket = new WebSocket(`${server.url}${SOCKET_PATH}`, SUBPROTOCOL).on('error', () => {});
+    sockets.push(socket);
+    await new Promise((resolve) => socket.once('open', resolve));
+    socket.pause();
+    socket.send(requests);
+    expect(await cache.get('k')).toHaveLength(100_000);
+    peakMib = Math.max(peakMib, anonymousMib(server));
+  }
+  for (const socket of sockets) socket.terminate();
+  await cache.close();
+  console.log('PEAK slow', peakMib);
+  expect(peakMib).toBeLessThan(LIMIT_MIB);
+});

@@ -1,0 +1,59 @@
+/** Forwards ports as Docker's userland proxy does: the target sees the forwarder as the source. */
+import { createSocket, type Socket as UdpSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
+
+export interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+}
+
+const udpSocketFor = (host: string): UdpSocket =>
+  createSocket(host.includes(':') ? 'udp6' : 'udp4').on('error', () => {});
+
+export class PortForwarder {
+  /** TCP connections accepted so far. */
+  connections = 0;
+  readonly #closers: (() => void)[] = [];
+
+  /** Returns the port that it listens on; `from.port` may be 0. */
+  async forwardTcp(from: Endpoint, to: Endpoint): Promise<number> {
+    const server = createServer((client) => {
+      this.connections++;
+      const target = connect(to);
+      const close = (): void => {
+        client.destroy();
+        target.destroy();
+      };
+      for (const socket of [client, target]) socket.on('error', close).on('close', close);
+      client.pipe(target).pipe(client);
+      this.#closers.push(close);
+    });
+    this.#closers.push(() => server.close());
+    await once(server.listen(from), 'listening');
+    return (server.address() as AddressInfo).port;
+  }
+
+  /** Returns the port that it listens on; `from.port` may be 0. */
+  async forwardUdp(from: Endpoint, to: Endpoint): Promise<number> {
+    const front = udpSocketFor(from.host);
+    const backs = new Map<string, UdpSocket>();
+    front.on('message', (datagram, { address, port }) => {
+      const source = `${address} ${port}`;
+      const back =
+        backs.get(source) ??
+        udpSocketFor(to.host).on('message', (response) => front.send(response, port, address));
+      backs.set(source, back);
+      back.send(datagram, to.port, to.host);
+    });
+    this.#closers.push(() => {
+      for (const socket of [front, ...backs.values()]) socket.close();
+    });
+    await once(front.bind(from.port, from.host), 'listening');
+    return front.address().port;
+  }
+
+  close(): void {
+    for (const close of this.#closers.splice(0)) close();
+  }
+}

@@ -1,0 +1,49 @@
+import { expect, test } from 'vitest';
+import type { Flags } from '../../../src/config/layers.js';
+import { loadConfig } from '../../../src/config/load.js';
+import { budgetWarning } from '../../../src/config/processBudget.js';
+import { computeGeometry } from '../../../src/store/geometry.js';
+
+const MIB = 1024 * 1024;
+
+function configIn(limitMib: number, flags: Flags = {}, cores = 64) {
+  return loadConfig({ machine: { cores, memoryBytes: limitMib * MIB }, flags }).config;
+}
+
+test.each([256, 300, 512, 1024, 2048, 16_384, 262_144])('the defaults fit in %i MiB', (limit) => {
+  for (const flags of [{}, { dataDir: '/data' }]) {
+    const config = configIn(limit, flags);
+    expect(budgetWarning(config)).toBeUndefined();
+    const { limitBytes, requiredBytes, ...queues } = config.budget;
+    const queueBytes = Object.values(queues).reduce((sum, bytes) => sum + bytes);
+    const arena = { ...config, lanes: config.threads + 1, feedBytes: 4 * config.maxValueBytes };
+    const arenaBytes = computeGeometry(arena).pages * 65_536;
+    const heapBytes = (config.threads + 1) * 24 * MIB;
+    expect(arenaBytes + heapBytes + 2 * queueBytes).toBeLessThan(limit * MIB);
+  }
+});
+
+test('a small container on a large host gets one thread and smaller values', () => {
+  expect(configIn(256)).toMatchObject({ threads: 1, maxValueBytes: 2 * MIB });
+  expect(configIn(2048, {}, 4)).toMatchObject({ threads: 3, maxValueBytes: 16 * MIB });
+});
+
+test('more memory for items leaves less for threads and queues', () => {
+  const [usual, large] = [configIn(1024), configIn(1024, { memory: '640mb' })];
+  expect(large.threads).toBeLessThan(usual.threads);
+  const [one, other] = ['256mb', '512mb'].map((memory) => configIn(1024, { memory, threads: 1 }));
+  expect(other?.budget.hintBytes).toBeLessThan(one?.budget.hintBytes ?? 0);
+});
+
+test.each<Flags>([{ memory: '200mb' }, { threads: 8 }, { maxValue: '16mb' }])(
+  'a setting that cannot fit is kept, with a warning: %o',
+  (flags) => {
+    expect(budgetWarning(configIn(256, flags))).toMatch(
+      /^the node may need \d+mb under load, but the memory limit is 256mb: lower memory/,
+    );
+  },
+);
+
+test('connection limits that cannot fit get a warning', () => {
+  expect(budgetWarning(configIn(256, { maxPipelined: '200mb' }))).toMatch(/lower max-pipelined/);
+});
