@@ -8,6 +8,7 @@ import { InputError } from '../base/errors.js';
 import { endpointOf } from '../base/hosts.js';
 import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
+import type { Runtime } from '../base/runtime.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { bindHost, isLoopback } from '../config/bindAddress.js';
@@ -31,7 +32,7 @@ import type { Controller } from './metadata/controller.js';
 import { savedNodeName, setUpController } from './metadata/controllerSetup.js';
 import { Decommission } from './metadata/decommission.js';
 import { JoinService } from './metadata/join.js';
-import type { MetadataService } from './metadata/metadataService.js';
+import type { HardStateStore, MetadataService } from './metadata/metadataService.js';
 import { Failover } from './rebalance/failover.js';
 import { startRangeServices } from './rebalance/rangeSetup.js';
 import type { RangeSplitter } from './rebalance/rangeSplitter.js';
@@ -165,6 +166,9 @@ function openChannel({ config, socket, bootId, log, rekey }: ChannelDeps): OpenC
 
 export interface ClusterOptions {
   readonly config: Config;
+  readonly runtime: Runtime;
+  /** Replaces the state file in the data directory. */
+  readonly hardStateStore?: HardStateStore | undefined;
   /** The client port. */
   readonly port: number;
   readonly log: Logger;
@@ -206,8 +210,8 @@ function createRebalancer(
     view,
     stream,
     minThreadVersion,
-    clock: systemClock,
-    timers: systemTimers,
+    clock: options.runtime.clock,
+    timers: options.runtime.timers,
     rpc: gossip.rpc,
     bootId: gossip.self.bootId,
     topic: RPC_TOPICS.rebalance,
@@ -230,7 +234,7 @@ function createFailover(gossip: Gossip, controller: Controller, options: Cluster
     minThreadVersion,
     hasDelivered,
     mayBeMissingWritesFrom: (id) => recoveryGate.needsRepairFrom(id),
-    timers: systemTimers,
+    timers: options.runtime.timers,
     rpc: gossip.rpc,
     topic: RPC_TOPICS.failover,
     isMember: () => controller.metadata.isMember,
@@ -248,12 +252,14 @@ function createDecommission(
   const { view, minThreadVersion } = options;
   const hasDelivered = (id: string, version: number): boolean =>
     minThreadVersion() >= version && options.hasDelivered(id, version);
-  const decommission = new Decommission({ view, controller, hasDelivered, timers: systemTimers });
+  const { timers } = options.runtime;
+  const decommission = new Decommission({ view, controller, hasDelivered, timers });
   rpc.serve('leave', () => ({ refusal: decommission.start() ?? '' }));
   return decommission;
 }
 
-interface Network extends Pick<OpenChannel, 'channel'> {
+/** A node's gossip, not yet started, on an open channel. */
+export interface Network extends Pick<OpenChannel, 'channel'> {
   readonly gossip: Gossip;
   readonly discovery: Discovery;
   /** The bound UDP port. */
@@ -310,6 +316,8 @@ function createController(
   return setUpController({
     gossip,
     config,
+    runtime: options.runtime,
+    hardStateStore: options.hardStateStore,
     joinFileSeeds,
     log,
     view,
@@ -321,19 +329,23 @@ function createController(
 
 /** Starts gossip and the other cluster services. Throws `InputError`. */
 export async function startCluster(options: ClusterOptions): Promise<ClusterNode> {
-  const { log, view } = options;
-  const config = options.config.cluster;
   const network = await openNetwork(options);
-  const { gossip, channel, discovery } = network;
-  let controller: Controller;
-  let failover: Failover | undefined;
-  const hasCaughtUp = (id: string): boolean => failover?.hasCaughtUp(id) ?? false;
   try {
-    controller = createController(gossip, hasCaughtUp, options);
+    return startServices(network, options);
   } catch (error) {
     await network.close();
     throw error;
   }
+}
+
+/** Starts the cluster services on a real or simulated network. Throws `InputError`. */
+export function startServices(network: Network, options: ClusterOptions): ClusterNode {
+  const { log, view } = options;
+  const config = options.config.cluster;
+  const { gossip, channel, discovery } = network;
+  let failover: Failover | undefined;
+  const hasCaughtUp = (id: string): boolean => failover?.hasCaughtUp(id) ?? false;
+  const controller = createController(gossip, hasCaughtUp, options);
   const { metadata } = controller;
   view.identify(gossip.self.id, metadata.self.instanceId);
   const rpc = new AdminRpc(gossip.rpc);
@@ -342,7 +354,7 @@ export async function startCluster(options: ClusterOptions): Promise<ClusterNode
     onFatal: options.failed,
     gossip,
     adminRpc: rpc,
-    clock: systemClock,
+    clock: options.runtime.clock,
   });
   const own = endpointOfMember(gossip.self);
   const joinService = new JoinService({ rpc, view, metadata, discovery, ownAddress: own });

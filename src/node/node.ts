@@ -12,6 +12,7 @@ import { type Clock, systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
+import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers, type Timers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, startCluster } from '../cluster/clusterNode.js';
@@ -321,6 +322,7 @@ class RunningNode implements Node {
     const view = this.#view;
     return startCluster({
       config: this.#config,
+      runtime: systemRuntime,
       port: this.port,
       log: this.#log,
       view,

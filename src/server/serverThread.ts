@@ -12,6 +12,7 @@ import type { ClusterView } from '../cluster/topology/view.js';
 import { Forwarder } from '../cluster/transport/forwarder.js';
 import { ResponderCipher } from '../cluster/transport/linkCipher.js';
 import { PeerAuthenticator } from '../cluster/transport/peerCredentials.js';
+import type { LinkFactory } from '../cluster/transport/peerLink.js';
 import { systemAsyncDevice } from '../persistence/disk/asyncDevice.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { RecordReader } from '../persistence/tier/recordReader.js';
@@ -61,6 +62,8 @@ export interface ServerThreadDeps {
   readonly log: LogLink | undefined;
   /** Absent on a standalone node. */
   readonly clusterState: SharedClusterState | undefined;
+  /** Replaces the WebSocket links to peers. */
+  readonly makeLink?: LinkFactory;
   /** Called once, after an error that leaves this thread unable to serve. */
   readonly onFailure: (error: unknown) => void;
 }
@@ -107,6 +110,7 @@ export class ServerThread implements ExchangeHost {
         timers,
         random: deps.random,
         maxBufferedBytes: limits.budget?.forwardingBytes,
+        ...(deps.makeLink && { makeLink: deps.makeLink }),
       });
     this.pipeline = this.#createPipeline();
     this.#connectionDeps = this.#createConnectionDeps();

@@ -12,8 +12,16 @@ import { freeWorlds } from './world.js';
 
 const RERUN_EVERY = 100;
 const MINUTE_MS = 60_000;
-/** Shares out of twenty seeds. The first two scenarios are fast and use about half the time. */
-const SHARES = { membership: 8, consensus: 8, rebalance: 1, replication: 1, failover: 1, stale: 1 };
+/** Relative numbers of seeds. The first two scenarios are fast. */
+const SHARES = {
+  membership: 8,
+  consensus: 8,
+  rebalance: 1,
+  replication: 1,
+  failover: 1,
+  stale: 1,
+  combined: 2,
+};
 const WEIGHTED_SCENARIOS = Object.entries(SHARES).flatMap(([name, share]) =>
   Array<string>(share).fill(name),
 );

@@ -38,10 +38,10 @@ const SWEEP_EVERY_MS = 5_000;
 export const INSTANCE_ID = '0'.repeat(16);
 /** Small, so that a slow peer's backlog turns into hints in many seeds. */
 const LIMITS = { window: 8 * KIB, capacity: 32 * KIB };
-const SILENT_LOG = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
+export const SILENT_LOG = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
 
 /** A session that passes its responses to a callback. */
-class CallbackSession extends Session {
+export class CallbackSession extends Session {
   readonly #onResponses: (responses: Uint8Array) => void;
 
   constructor(principal: Principal, onResponses: (responses: Uint8Array) => void) {
@@ -69,6 +69,20 @@ export interface KeyState {
   readonly version: bigint;
   /** Decoded as Latin-1. */
   readonly value: string;
+}
+
+/** Reads the state of a key without side effects, on a lane that no pipeline uses. */
+export function peekKey(store: Store, lane: StoreLane, nowMs: number, key: string): KeyState {
+  const frame = requestFrame({ id: 0, opcode: OP_GET, flags: FLAG_PEEK | FLAG_WITH_META, key });
+  const permissions = store.constant('PERMISSIONS_ALL');
+  if (!lane.push(1, permissions, nowMs, frame)) throw new Error('the inbox is full');
+  lane.execute(nowMs);
+  if (!lane.next()) throw new Error('the core returned no response');
+  const reader = new ResponseReader();
+  reader.reset(lane.memory, lane.messageAt, lane.messageLength);
+  reader.next();
+  const value = Buffer.from(reader.body()).toString('latin1');
+  return { status: reader.status, version: reader.version() ?? 0n, value };
 }
 
 function fail(error: unknown): never {
@@ -204,18 +218,7 @@ export class DataNode implements Process {
 
   /** Reads the local state of a key without side effects and without advancing virtual time. */
   peek(key: string): KeyState {
-    const frame = requestFrame({ id: 0, opcode: OP_GET, flags: FLAG_PEEK | FLAG_WITH_META, key });
-    const lane = this.#observer;
-    const nowMs = this.#host.clock.nowMs();
-    const permissions = this.store.constant('PERMISSIONS_ALL');
-    if (!lane.push(1, permissions, nowMs, frame)) throw new Error('the inbox is full');
-    lane.execute(nowMs);
-    if (!lane.next()) throw new Error('the core returned no response');
-    const reader = new ResponseReader();
-    reader.reset(lane.memory, lane.messageAt, lane.messageLength);
-    reader.next();
-    const value = Buffer.from(reader.body()).toString('latin1');
-    return { status: reader.status, version: reader.version() ?? 0n, value };
+    return peekKey(this.store, this.#observer, this.#host.clock.nowMs(), key);
   }
 
   /** Creates the rebalancer that migrates partitions to this node and reports their progress. */

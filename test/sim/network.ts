@@ -81,6 +81,11 @@ export class Network {
     this.#cuts.add(`${from}>${to}`);
   }
 
+  /** Whether a direction is blocked. */
+  isCut(from: string, to: string): boolean {
+    return this.#cuts.size > 0 && this.#cuts.has(`${from}>${to}`);
+  }
+
   /** Removes all partitions. */
   heal(): void {
     this.#cuts.clear();
@@ -91,7 +96,7 @@ export class Network {
     const { stats, conditions } = this;
     const random = this.#random;
     stats.sent++;
-    if (this.#cuts.size > 0 && this.#cuts.has(`${from}>${to}`)) {
+    if (this.isCut(from, to)) {
       stats.cut++;
       return;
     }

@@ -1,3 +1,4 @@
+import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
 import { runFailover } from './failoverScenario.js';
 import { runMembership } from './membershipScenario.js';
@@ -13,6 +14,7 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   replication: runReplication,
   failover: runFailover,
   stale: runStale,
+  combined: runCombined,
 };
 
 /** Looks up a scenario. Throws a `RangeError` for an unknown name. */

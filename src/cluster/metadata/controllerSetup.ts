@@ -2,12 +2,11 @@
  * Sets up the controller of a real node: bootstrap settings from the configuration, hard state from
  * the data directory, logging, and updates of the cluster view that the rest of the node reads.
  */
-import { systemClock } from '../../base/clock.js';
 import { InputError } from '../../base/errors.js';
 import { FormatError } from '../../base/fields.js';
 import type { Logger } from '../../base/logger.js';
 import { systemRandom } from '../../base/random.js';
-import { systemTimers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import type { Config } from '../../config/config.js';
 import { encryptedDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
@@ -26,6 +25,9 @@ import { StateFileCorruptError, stateFile, volatileStore } from './stateFile.js'
 export interface ControllerSetupDeps {
   readonly gossip: Gossip;
   readonly config: Config;
+  readonly runtime: Runtime;
+  /** Replaces the state file in the data directory. */
+  readonly hardStateStore?: HardStateStore | undefined;
   /** The addresses in the join file. */
   readonly joinFileSeeds: readonly string[];
   readonly log: Logger;
@@ -39,11 +41,12 @@ export interface ControllerSetupDeps {
 }
 
 /** The configured seeds or, without any, this node alone. */
-function configuredBootstrap({ gossip, joinFileSeeds, config }: ControllerSetupDeps): Bootstrap {
+function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
+  const { gossip, joinFileSeeds, config, runtime } = deps;
   const { cluster: name, join, joinFile, strategy, partitioner, replicas } = config.cluster;
   const others = [...join, ...joinFileSeeds];
   const isAlone = others.length === 0 && joinFile === undefined;
-  const id = Buffer.from(systemRandom.bytes(8)).toString('hex');
+  const id = Buffer.from(runtime.random.bytes(8)).toString('hex');
   const settings = { name, strategy, partitioner, replicas };
   return bootstrapFor(gossip, isAlone ? undefined : others, id, settings);
 }
@@ -118,11 +121,9 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
     startController({
       gossip,
       clientAddress: advertisedClientAddress(config.cluster, gossip.self),
-      clock: systemClock,
-      timers: systemTimers,
-      random: systemRandom,
+      ...deps.runtime,
       bootstrap: configuredBootstrap(deps),
-      store: storeFor(config),
+      store: deps.hardStateStore ?? storeFor(config),
       policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp },
       onEmptyState: deps.onEmptyState,
       onTopology: (topology) => {

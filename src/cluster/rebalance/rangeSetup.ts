@@ -1,8 +1,6 @@
 /** Sets up range load reporting and automatic splitting on a real node. */
-import { systemClock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
-import { systemRandom } from '../../base/random.js';
-import { systemTimers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import type { Config } from '../../config/config.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import type { Controller } from '../metadata/controller.js';
@@ -16,6 +14,7 @@ export interface RangeSetupDeps {
   readonly rpc: AdminRpc;
   readonly controller: Controller;
   readonly config: Config;
+  readonly runtime: Runtime;
   readonly log: Logger;
   readonly view: ClusterView;
   /** The shared buffer of sampled client requests. */
@@ -44,9 +43,10 @@ export function startRangeServices(deps: RangeSetupDeps): RangeServices {
     sampleBuffer = createSampleBuffer(1),
   } = deps;
   const { splitBytes, splitRequestsPerSecond, rebalancePercent } = config.cluster;
-  const shared = { view, clock: systemClock, timers: systemTimers };
+  const { clock, timers, random } = deps.runtime;
+  const shared = { view, clock, timers };
   const sources = {
-    random: systemRandom,
+    random,
     requestSamples: new RequestSampleReader(sampleBuffer),
     requestLocal,
     items,

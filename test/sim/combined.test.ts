@@ -1,0 +1,5 @@
+/** All cluster modules together in virtual time, under a link cut, clock skew and a kill at once. */
+import { describe } from 'vitest';
+import { testAllSeeds } from './seeds.js';
+
+describe('under combined faults', () => testAllSeeds('combined'));

@@ -1,0 +1,252 @@
+/**
+ * The `combined` scenario. Three or four complete nodes (`fullNode.ts`) bootstrap a cluster and
+ * serve `quorum` requests. In each round the clocks are skewed within `max-skew`, one link is cut,
+ * and a node is killed; then the link heals and the node restarts, sometimes without its disk. In
+ * some seeds another node joins meanwhile. The seed selects the replication strategy.
+ *
+ * - The recorded history keeps the guarantees of `quorum` (`history.ts`).
+ * - Every command succeeds during the faults, and every running node responds to every request.
+ * - After healing, the owners of each key agree, every node reads it, and the status is healthy.
+ */
+import { type Random, seededRandom } from '../../src/base/random.js';
+import type { Strategy } from '../../src/cluster/topology/topology.js';
+import type { Config } from '../../src/config/config.js';
+import { configFromFlags } from '../../src/config/load.js';
+import { statusName } from '../../src/protocol/status.js';
+import { FullNode, Volume } from './fullNode.js';
+import { ANOMALIES, checkHistory } from './history.js';
+import type { Host } from './host.js';
+import { addressOf } from './memberNode.js';
+import { QuorumWorkload, type RecordedOperation } from './quorumWorkload.js';
+import type { Report } from './report.js';
+import { TcpNetwork } from './tcpLinks.js';
+import { World } from './world.js';
+
+/** By seed modulo 4. Multi-master, the default, has the most ways to go wrong. */
+const STRATEGIES: readonly Strategy[] = [
+  'chain',
+  'multi-master',
+  'primary-replica',
+  'multi-master',
+];
+const ROUNDS = 2;
+const STEP_MS = 20;
+/** The offset of one clock. Two differ by less than the default `max-skew` of 500 ms. */
+const SKEW_MAX_MS = 225;
+const SETTLE_MAX_MS = 60_000;
+/** Time for requests to complete or time out, and for hints and repair to finish. */
+const QUIET_MS = 4_000;
+/** Time without faults before, between and after the rounds. */
+const CALM_MS = 2_000;
+/** Of each command, this many must succeed while a fault is active. */
+const PROGRESS_MIN = 3;
+
+function describe(operation: RecordedOperation): string {
+  const { command, key, node, startMs, status, found } = operation;
+  const value = found?.kind === 'value' ? found.value : found?.kind;
+  const result = status === undefined ? 'no response' : statusName(status);
+  const suffix = value === undefined ? '' : `, found ${value}`;
+  return `${command} ${key} through ${node} at ${startMs.toFixed(1)} ms: ${result}${suffix}`;
+}
+
+class CombinedScenario {
+  readonly #seed: number;
+  readonly #world: World;
+  /** Separate from the world's, so that a seed keeps its faults when the traffic changes. */
+  readonly #random: Random;
+  readonly #network: TcpNetwork;
+  readonly #workload: QuorumWorkload;
+  readonly #config: Config;
+  readonly #nodes = new Map<Host, FullNode>();
+  readonly #volumes = new Map<Host, Volume>();
+  readonly #violations = new Set<string>();
+  readonly #faults: Record<string, number> = { cut: 0, skew: 0, kill: 0 };
+  readonly #sentDuringFaults: RecordedOperation[] = [];
+  readonly #killedMs = new Map<string, number>();
+  #isWorking = true;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    this.#world = new World(seed);
+    this.#random = seededRandom(seed ^ 0x2545f491);
+    this.#network = new TcpNetwork(this.#world);
+    this.#workload = new QuorumWorkload(this.#world);
+    const length = this.#random.below(3) === 0 ? 4 : 3;
+    const join = Array.from({ length }, () => addressOf(this.#world.addHost())).join(',');
+    const strategy = STRATEGIES[seed % STRATEGIES.length];
+    this.#config = configFromFlags({ cluster: 'sim', join, strategy, replicas: 3 });
+  }
+
+  #start(host: Host): void {
+    host.start(() => {
+      const volume = this.#volumes.get(host) ?? new Volume(host);
+      this.#volumes.set(host, volume);
+      const node = new FullNode({ host, volume, config: this.#config, network: this.#network });
+      this.#nodes.set(host, node);
+      return node;
+    });
+  }
+
+  #count(fault: string): void {
+    this.#faults[fault] = (this.#faults[fault] ?? 0) + 1;
+  }
+
+  #kill(host: Host, wipe: boolean): void {
+    host.crash(wipe);
+    this.#nodes.delete(host);
+    this.#killedMs.set(host.id, this.#world.nowMs);
+    if (wipe) this.#volumes.delete(host);
+    this.#count('kill');
+    if (wipe) this.#count('wipe');
+  }
+
+  #work(): void {
+    const { random, scheduler, nowMs } = this.#world;
+    if (!this.#isWorking) return;
+    const nodes = [...this.#nodes.values()];
+    this.#workload.sendRandom(nodes[random.below(nodes.length)] as FullNode);
+    scheduler.at(nowMs + 2 * STEP_MS * random.fraction(), () => this.#work());
+  }
+
+  /** Cuts a link between skewed nodes, kills a node, and undoes both in a random order. */
+  #runRound(withJoin: boolean): void {
+    const [world, random] = [this.#world, this.#random];
+    const { network, scheduler, nowMs } = world;
+    const hosts = [...this.#nodes.keys()];
+    const take = (): Host => hosts.splice(random.below(hosts.length), 1)[0] as Host;
+    const [a, b, bystander] = [take(), take(), take()];
+    const first = this.#workload.history.length;
+    for (const host of this.#nodes.keys())
+      host.skewMs = random.below(2 * SKEW_MAX_MS) - SKEW_MAX_MS;
+    // The ends of the cut do not see each other's versions, so their skew matters most.
+    a.skewMs = random.below(2) === 0 ? SKEW_MAX_MS : -SKEW_MAX_MS;
+    this.#count('skew');
+    network.cut(addressOf(a), addressOf(b));
+    network.cut(addressOf(b), addressOf(a));
+    this.#count('cut');
+    const victim = random.below(4) === 0 ? bystander : a;
+    const wipe = random.below(4) === 0;
+    const killMs = 500 + random.below(8_000);
+    const [restartMs, healMs] = [killMs + random.below(10_000), killMs + random.below(10_000)];
+    scheduler.at(nowMs + killMs, () => this.#kill(victim, wipe));
+    scheduler.at(nowMs + restartMs, () => this.#start(victim));
+    scheduler.at(nowMs + healMs, () => network.heal());
+    if (withJoin) {
+      scheduler.at(nowMs + random.below(restartMs), () => this.#start(world.addHost()));
+      this.#count('join');
+    }
+    world.run(Math.max(restartMs, healMs));
+    this.#sentDuringFaults.push(...this.#workload.history.slice(first));
+  }
+
+  #issues(): string[] {
+    return [...this.#nodes].flatMap(([{ id }, node]) => [
+      ...node.healthIssues().map((issue) => `${id} reports: ${issue}`),
+      ...(node.isRecovering ? [`${id} is recovering`] : []),
+      ...(node.view.topology?.target.members.length === this.#nodes.size
+        ? []
+        : [`${id} does not have all nodes as members`]),
+    ]);
+  }
+
+  /** Runs until every node reports a healthy cluster. */
+  #settle(): void {
+    const untilMs = this.#world.nowMs + SETTLE_MAX_MS;
+    do this.#world.run(1_000);
+    while (this.#issues().length > 0 && this.#world.nowMs < untilMs);
+    for (const issue of this.#issues()) this.#violations.add(`not healthy after healing: ${issue}`);
+  }
+
+  #checkConvergence(): void {
+    const nodes = [...this.#nodes.values()];
+    const diverged = this.#workload.keys.find((key) => {
+      const owners = nodes.filter(({ view }) => view.holds(Buffer.from(key)));
+      const states = owners.map((owner) => owner.peek(key));
+      const distinct = new Set(states.map(({ status, value }) => `${status} ${value}`));
+      return owners.length !== 3 || distinct.size > 1;
+    });
+    if (diverged !== undefined) this.#violations.add(`the owners of ${diverged} did not converge`);
+  }
+
+  #readAllKeys(): void {
+    const { history, keys } = this.#workload;
+    const first = history.length;
+    for (const node of this.#nodes.values()) for (const key of keys) this.#workload.read(node, key);
+    this.#world.run(1_000);
+    const failed = history.slice(first).find(({ outcome }) => outcome !== 'ok');
+    if (failed !== undefined) this.#violations.add(`failed after healing: ${describe(failed)}`);
+  }
+
+  #checkHistory(): void {
+    const { history } = this.#workload;
+    const anomalies = checkHistory(history);
+    for (const [kind, message] of Object.entries(ANOMALIES)) {
+      const found = anomalies.filter((anomaly) => anomaly.kind === kind);
+      const first = history.find((operation) => operation === found[0]?.operation);
+      if (first === undefined) continue;
+      this.#violations.add(`${message} (${found.length} times); first: ${describe(first)}`);
+    }
+    const unanswered = history.find(({ status, node, startMs }) => {
+      return status === undefined && startMs > (this.#killedMs.get(node) ?? 0);
+    });
+    if (unanswered !== undefined) this.#violations.add(describe(unanswered));
+  }
+
+  #checkProgress(): void {
+    const succeeded = this.#sentDuringFaults.filter(({ outcome }) => outcome === 'ok');
+    for (const command of new Set(this.#workload.history.map(({ command }) => command))) {
+      const { length } = succeeded.filter((operation) => operation.command === command);
+      if (length < PROGRESS_MIN)
+        this.#violations.add(`${command} succeeded only ${length} times during the faults`);
+    }
+  }
+
+  run(): CombinedRun {
+    const [world, random] = [this.#world, this.#random];
+    for (const host of world.hosts.values()) this.#start(host);
+    this.#settle();
+    this.#work();
+    const joinRound = random.below(3 * ROUNDS);
+    for (let round = 0; round < ROUNDS; round++) {
+      world.run(CALM_MS);
+      this.#runRound(round === joinRound);
+      this.#settle();
+    }
+    world.run(CALM_MS);
+    this.#isWorking = false;
+    world.run(QUIET_MS);
+    this.#settle();
+    // Before the reads, which would repair the keys.
+    this.#checkConvergence();
+    this.#readAllKeys();
+    this.#checkHistory();
+    this.#checkProgress();
+    for (const host of world.hosts.values()) host.crash(false);
+    const { history } = this.#workload;
+    const report = {
+      seed: this.#seed,
+      nodes: world.hosts.size,
+      acked: history.filter(({ outcome }) => outcome === 'ok').length,
+      faultsFired: this.#faults,
+      simulatedMs: world.nowMs,
+      events: world.scheduler.count,
+      hash: world.trace.hash,
+      violations: [...this.#violations],
+    };
+    return { report, history };
+  }
+}
+
+export interface CombinedRun {
+  readonly report: Report;
+  readonly history: readonly RecordedOperation[];
+}
+
+/** Runs a seed and also returns its requests, for diagnosis. */
+export function recordCombined(seed: number): CombinedRun {
+  return new CombinedScenario(seed).run();
+}
+
+export function runCombined(seed: number): Report {
+  return recordCombined(seed).report;
+}

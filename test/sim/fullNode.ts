@@ -1,0 +1,202 @@
+/**
+ * A simulated node with all cluster modules: the production server thread, replicator and cluster
+ * services over the release core, composed as in `src/node/node.ts` without I/O threads.
+ */
+import { statusDocument } from '../../src/admin/status.js';
+import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
+import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
+import { Replicator } from '../../src/cluster/replicator.js';
+import {
+  createClusterState,
+  type SharedClusterState,
+} from '../../src/cluster/sharedClusterState.js';
+import { ClusterView } from '../../src/cluster/topology/view.js';
+import type { LinkFactory } from '../../src/cluster/transport/peerLink.js';
+import type { Config } from '../../src/config/config.js';
+import { SharedState } from '../../src/pipeline/counters.js';
+import { limitsOf } from '../../src/pipeline/limits.js';
+import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
+import { ServerThread } from '../../src/server/serverThread.js';
+import type { StoreLane } from '../../src/store/lane.js';
+import type { Store } from '../../src/store/store.js';
+import { CallbackSession, type KeyState, peekKey, SILENT_LOG } from './dataNode.js';
+import type { Host, Process } from './host.js';
+import { createMemberNode } from './memberNode.js';
+import { hardStateStoreOf } from './metadataNode.js';
+import { createStore } from './store.js';
+import type { AcceptedConnection, TcpNetwork } from './tcpLinks.js';
+
+const OPEN_FILES = 1_024;
+const CLIENT_PORT = 7700;
+
+/** Stands in for the data directory of a node that syncs every write. A crash keeps it. */
+export class Volume implements ShutdownMarker {
+  readonly store: Store;
+  readonly acksBeforeSync = false;
+  #isUnclean = false;
+
+  constructor(host: Host) {
+    this.store = createStore(host, 2);
+  }
+
+  load(): boolean {
+    return this.#isUnclean;
+  }
+
+  save(isUnclean: boolean): void {
+    this.#isUnclean = isUnclean;
+  }
+}
+
+export interface FullNodeDeps {
+  readonly host: Host;
+  readonly config: Config;
+  readonly network: TcpNetwork;
+  readonly volume: Volume;
+}
+
+function fail(error: unknown): never {
+  throw error;
+}
+
+export class FullNode implements Process {
+  readonly view = new ClusterView();
+  readonly #deps: FullNodeDeps;
+  readonly #sharedState = SharedState.create(1);
+  readonly #clusterState: SharedClusterState;
+  readonly #thread: ServerThread;
+  readonly #observer: StoreLane;
+  readonly #replicator: Replicator;
+  readonly #cluster: ClusterNode;
+  #isRunning = true;
+
+  constructor(deps: FullNodeDeps) {
+    this.#deps = deps;
+    const { host, config, network, volume } = deps;
+    const { store } = volume;
+    const { clock, timers, random, runId } = host;
+    const { lanes, arenas } = store;
+    const clusterState = createClusterState(config, { runId, lanes, arenas });
+    this.#clusterState = clusterState ?? fail(new Error('gossip is disabled'));
+    const makeLink: LinkFactory = (linkDeps) => network.link(host, linkDeps);
+    const shared = { store, clock, timers, random, makeLink };
+    this.#observer = store.openLane(1);
+    this.#thread = new ServerThread({
+      ...shared,
+      lane: store.openLane(0),
+      sharedState: this.#sharedState,
+      limits: limitsOf(config, 0, OPEN_FILES),
+      tokenDigest: undefined,
+      clusterState,
+      handleAdmin: () => fail(new Error('a simulated node has no HTTP API')),
+      cluster: this.view,
+      log: undefined,
+      onFailure: fail,
+    });
+    this.#replicator = new Replicator({
+      ...shared,
+      ...this.#clusterState,
+      view: this.view,
+      log: SILENT_LOG,
+      topologyVersion: () => this.#sharedState.minTopologyVersion,
+      forwarder: () => this.#thread.forwarder,
+      sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
+      shutdownMarker: volume,
+    });
+    this.#cluster = this.#startCluster();
+    this.#replicator.repairs.serve(this.#cluster.gossip.rpc);
+    const { instanceId } = this.#cluster.metadata.self;
+    network.listen({ host, instanceId, accept: (respond) => this.#accept(PEER, respond) });
+  }
+
+  #startCluster(): ClusterNode {
+    const { host, config, volume } = this.#deps;
+    const { clock, timers, random } = host;
+    const { repairs, failover } = this.#replicator;
+    const member = createMemberNode(host, { join: config.cluster.join });
+    this.view.identify(host.id);
+    const network = { ...member, close: () => Promise.resolve() };
+    return startServices(network, {
+      config,
+      runtime: { clock, timers, random },
+      hardStateStore: hardStateStoreOf(host),
+      port: CLIENT_PORT,
+      log: SILENT_LOG,
+      view: this.view,
+      stream: (order) => repairs.stream(order),
+      rollBack: (order) => repairs.rollBack(order),
+      failed: fail,
+      progress: this.#clusterState.progress,
+      sampleBuffer: this.#clusterState.load,
+      requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
+      items: () => volume.store.stats().items,
+      minThreadVersion: () => this.#sharedState.minTopologyVersion,
+      onEmptyState: () => repairs.recoveryGate.beginRecovery(),
+      rekey: () => undefined,
+      hasDelivered: (id, version) => failover.hasDelivered(id, version),
+      recoveryGate: repairs.recoveryGate,
+    });
+  }
+
+  get isRunning(): boolean {
+    return this.#isRunning;
+  }
+
+  /** Whether the node lost its data and does not count toward quorums yet. */
+  get isRecovering(): boolean {
+    return this.#clusterState.progress.replicaState.isRecovering;
+  }
+
+  /** Opens a client connection. */
+  connect(respond: (responses: Uint8Array) => void): AcceptedConnection {
+    return this.#accept(CLIENT, respond);
+  }
+
+  #accept(principal: Principal, respond: (responses: Uint8Array) => void): AcceptedConnection {
+    const { pipeline } = this.#thread;
+    const session = new CallbackSession(principal, (responses) => {
+      if (this.#isRunning) respond(responses);
+    });
+    pipeline.open(session);
+    return {
+      receive: (frame) => {
+        if (this.#isRunning) pipeline.submit(session, frame);
+      },
+      close: () => {
+        if (this.#isRunning) pipeline.close(session);
+      },
+    };
+  }
+
+  /** Reads the local state of a key without side effects. */
+  peek(key: string): KeyState {
+    const { volume, host } = this.#deps;
+    return peekKey(volume.store, this.#observer, host.clock.nowMs(), key);
+  }
+
+  /** The issues in this node's cluster status; none if it is healthy. */
+  healthIssues(): readonly string[] {
+    const { gossip, cluster } = this.#cluster;
+    const { topology, placement } = this.view;
+    return statusDocument({
+      cluster,
+      members: gossip.members().map((member) => ({ ...member, stateAgeMs: 0 })),
+      topology,
+      placement,
+      stats: new Map(),
+      migrated: topology?.previous === undefined ? undefined : 0,
+      thresholdPercent: this.#deps.config.cluster.rebalancePercent,
+      lagMs: 0,
+    }).health.issues;
+  }
+
+  stop(): void {
+    this.#isRunning = false;
+    // The next process uses the same lane, and must not find this one's requests in it.
+    this.#thread.pipeline.flush();
+    this.#deps.network.reset(this.#deps.host);
+    this.#replicator.stop();
+    void this.#cluster.close();
+    this.#thread.stop();
+  }
+}

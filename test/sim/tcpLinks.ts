@@ -1,0 +1,214 @@
+/**
+ * Simulated peer links that behave like the WebSockets of a real node. Unlike those of `links.ts`,
+ * a connection delivers its messages in order and without gaps. A cut delays them until it heals or
+ * the connection times out, and the connections of a killed process are reset.
+ */
+import type { Timer } from '../../src/base/timers.js';
+import type { Link, PeerLinkDeps } from '../../src/cluster/transport/peerLink.js';
+import { ResponseReader } from '../../src/protocol/responseReader.js';
+import type { Host } from './host.js';
+import { addressOf } from './memberNode.js';
+import type { World } from './world.js';
+
+const RETRANSMIT_MS = 200;
+const RECONNECT_MS = { min: 50, max: 1_000 };
+/** A connection that is cut for this long is reset, as by the keepalive of `PeerLink`. */
+const TIMEOUT_MS = 5_000;
+
+/** The accepting side of a connection. */
+export interface AcceptedConnection {
+  receive(frame: Uint8Array): void;
+  close(): void;
+}
+
+/** A running node, as its peers see it. */
+export interface PeerListener {
+  readonly host: Host;
+  readonly instanceId: string;
+  accept(respond: (responses: Uint8Array) => void): AcceptedConnection;
+}
+
+/** One direction of a connection: runs tasks on the receiver, in order and after a delay. */
+class Pipe {
+  readonly #world: World;
+  readonly #isCut: () => boolean;
+  readonly #queue: { readonly dueMs: number; readonly arrive: () => void }[] = [];
+
+  constructor(world: World, isCut: () => boolean) {
+    this.#world = world;
+    this.#isCut = isCut;
+  }
+
+  send(arrive: () => void): void {
+    const { network, random, scheduler, nowMs } = this.#world;
+    const { delayMs, jitterMs } = network.conditions;
+    const dueMs = nowMs + delayMs - jitterMs * Math.log(1 - random.fraction());
+    if (this.#queue.push({ dueMs, arrive }) === 1) scheduler.at(dueMs, this.#deliver);
+  }
+
+  /** Drops the messages in transit. */
+  clear(): void {
+    this.#queue.length = 0;
+  }
+
+  readonly #deliver = (): void => {
+    const { scheduler, nowMs } = this.#world;
+    if (this.#queue.length > 0 && this.#isCut()) {
+      scheduler.at(nowMs + RETRANSMIT_MS, this.#deliver);
+      return;
+    }
+    const first = this.#queue.shift();
+    const [next] = this.#queue;
+    if (next !== undefined) scheduler.at(next.dueMs, this.#deliver);
+    first?.arrive();
+  };
+}
+
+interface Connection {
+  readonly listener: PeerListener;
+  readonly accepted: AcceptedConnection;
+  readonly requests: Pipe;
+  readonly responses: Pipe;
+}
+
+/** The listeners and links of all hosts. */
+export class TcpNetwork {
+  readonly world: World;
+  readonly #listeners = new Map<string, PeerListener>();
+  readonly #links = new Set<TcpLink>();
+
+  constructor(world: World) {
+    this.world = world;
+  }
+
+  listen(listener: PeerListener): void {
+    this.#listeners.set(listener.host.address, listener);
+  }
+
+  listenerAt(address: string): PeerListener | undefined {
+    return this.#listeners.get(address);
+  }
+
+  /** Connections need both directions. Cuts are named after the gossip addresses. */
+  isCut(a: Host, b: Host): boolean {
+    const { network } = this.world;
+    return network.isCut(addressOf(a), addressOf(b)) || network.isCut(addressOf(b), addressOf(a));
+  }
+
+  link(host: Host, deps: PeerLinkDeps): Link {
+    const link = new TcpLink(this, host, deps);
+    this.#links.add(link);
+    return link;
+  }
+
+  /** Resets the connections from and to a host whose process has died. */
+  reset(host: Host): void {
+    this.#listeners.delete(host.address);
+    for (const link of this.#links) {
+      if (link.host !== host) link.onDeathOf(host);
+      else {
+        link.stop();
+        this.#links.delete(link);
+      }
+    }
+  }
+}
+
+class TcpLink implements Link {
+  readonly host: Host;
+  up = false;
+  failed = false;
+  readonly #network: TcpNetwork;
+  readonly #deps: PeerLinkDeps;
+  #connection: Connection | undefined;
+  #backoffMs = RECONNECT_MS.min;
+  #timer: Timer | undefined;
+  #stopped = false;
+
+  constructor(network: TcpNetwork, host: Host, deps: PeerLinkDeps) {
+    this.#network = network;
+    this.host = host;
+    this.#deps = deps;
+  }
+
+  start(): void {
+    const network = this.#network;
+    const listener = network.listenerAt(this.#deps.host);
+    const { id, instanceId } = this.#deps.expected() ?? {};
+    const isExpected = listener?.host.id === id && listener?.instanceId === instanceId;
+    if (listener === undefined || !isExpected || network.isCut(this.host, listener.host)) {
+      this.host.timers.soon(() => this.#onClosed());
+      return;
+    }
+    const isCut = (): boolean => network.isCut(this.host, listener.host);
+    const [requests, responses] = [new Pipe(network.world, isCut), new Pipe(network.world, isCut)];
+    const accepted = listener.accept((bytes) =>
+      responses.send(() => this.#receive(connection, bytes)),
+    );
+    const connection = { listener, accepted, requests, responses };
+    this.#connection = connection;
+    const { runId } = listener.host;
+    requests.send(() => responses.send(() => this.#onUp(connection, runId)));
+    let cutMs = 0;
+    this.#timer = this.host.timers.every(RECONNECT_MS.max, () => {
+      cutMs = isCut() ? cutMs + RECONNECT_MS.max : 0;
+      if (cutMs > TIMEOUT_MS) this.drop();
+    });
+  }
+
+  #onUp(connection: Connection, runId: string): void {
+    if (connection !== this.#connection) return;
+    this.up = true;
+    this.failed = false;
+    this.#backoffMs = RECONNECT_MS.min;
+    this.#deps.onUp((frame) => {
+      if (connection !== this.#connection) return;
+      const bytes = Uint8Array.from(frame);
+      this.#network.world.trace.bytes(bytes);
+      connection.requests.send(() => connection.accepted.receive(bytes));
+    }, runId);
+  }
+
+  #receive(connection: Connection, bytes: Uint8Array): void {
+    if (connection !== this.#connection) return;
+    const reader = new ResponseReader();
+    reader.reset(bytes);
+    this.#deps.onResponses(reader);
+  }
+
+  /** The reset arrives behind the responses that the dead process had sent. */
+  onDeathOf(host: Host): void {
+    const connection = this.#connection;
+    if (connection?.listener.host !== host) return;
+    connection.responses.send(() => {
+      if (connection === this.#connection) this.drop();
+    });
+  }
+
+  drop(): void {
+    const connection = this.#connection;
+    if (connection === undefined) return;
+    this.#connection = undefined;
+    this.#timer?.cancel();
+    connection.requests.clear();
+    connection.responses.clear();
+    connection.accepted.close();
+    this.host.timers.soon(() => this.#onClosed());
+  }
+
+  #onClosed(): void {
+    this.up = false;
+    this.failed = true;
+    this.#deps.onDown();
+    if (this.#stopped) return;
+    const waitMs = this.#backoffMs * (0.5 + this.#deps.random.fraction());
+    this.#backoffMs = Math.min(RECONNECT_MS.max, 2 * this.#backoffMs);
+    this.#timer = this.host.timers.after(waitMs, () => this.start());
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    this.drop();
+  }
+}
