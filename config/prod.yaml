@@ -37,7 +37,7 @@ policy: s3fifo
 # Reads after which s3fifo promotes an item to its main pool: 1 to 3.
 # promotion: 1
 
-# Maximum value size. Each thread reserves buffers for two such values.
+# Maximum value size. Each thread reserves buffers for about six such values.
 max-value: 16mb
 
 # ---- Persistence --------------------------------------------------------------------------------
@@ -68,7 +68,11 @@ fsync: everysec
 # The name must be unique and stable across restarts. Default: host name and port.
 # name: node-1
 # gossip-port: 7701
+
+# Where other nodes and clients reach this node, if not where it listens: HOST or HOST:PORT.
 # advertise: 10.0.0.1
+# advertise-gossip-port: 7701
+# advertise-client: cache-1.example.com:7700
 
 # Failure domain, and relative share of the data (0 stores none).
 # zone: rack-1
@@ -107,8 +111,8 @@ fsync: everysec
 # Further connections are rejected. Each needs a file descriptor: see `ulimit -n`.
 max-connections: 16384
 
-# Per-connection limits on queued requests and unread responses. Default: 32mb or twice max-value,
-# whichever is larger.
+# Per-connection limits on queued requests and unread responses. Default: 32mb, or less if memory is
+# short; at least twice max-value.
 # max-pipelined: 32mb
 # max-backpressure: 32mb
 

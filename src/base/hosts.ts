@@ -52,7 +52,8 @@ const MAX_HOST_CHARS = 249;
  * `[fd00::1]:7700`. Returns undefined for anything else, including the wildcard addresses.
  */
 export function parseHostPort(text: string): HostPort | undefined {
-  const match = HOST_PORT.exec(isIp(text) && text.includes(':') ? `[${text}]` : text);
+  // An IPv6 address has at least two colons; `db:7700` is a name with a port.
+  const match = HOST_PORT.exec(/^[^[]*:.*:/.test(text) ? `[${text}]` : text);
   const given = match?.[1] ?? match?.[2];
   if (given === undefined || given.length > MAX_HOST_CHARS || !isValidHost(given)) return undefined;
   const host = canonicalHost(given);

@@ -20,7 +20,7 @@ const MAIN_THREAD_BYTES = 64 * MIB;
 /** An I/O thread's heap and compiled code. */
 const IO_THREAD_BYTES = 24 * MIB;
 /** The threads that write and compact the data log, with their heaps and file buffers. */
-const DATA_LOG_BYTES = 40 * MIB;
+const DATA_LOG_BYTES = 32 * MIB;
 /** Leaves a quarter of an arena for items. */
 const MAX_LANES_BYTES = 3 * GIB;
 

@@ -109,6 +109,14 @@ describe('a forwarded request', () => {
     expect([sent.length, results]).toEqual([5, [STATUS.BUSY]]);
   });
 
+  test('gets BUSY earlier if the memory budget is small', () => {
+    const { connect, ask: request, sent, settled: results } = connecting(64 * MIB, 2 * MIB);
+    request(1);
+    connect();
+    for (let n = 0; n < 3; n++) request(MIB);
+    expect([sent.length, results]).toEqual([3, [STATUS.BUSY]]);
+  });
+
   test("gets TOO_LARGE if it exceeds the peer's frame limit", () => {
     const { connect, ask: request, sent, settled: results } = connecting(MIB);
     request(1);
