@@ -23,7 +23,7 @@ const context: Context = {
   environment: process.env,
   // Imported lazily, because client commands do not need the server.
   startNode: async (config) => {
-    setV8Flags();
+    setV8Flags(config.budget.limitBytes - config.budget.requiredBytes);
     return (await import('./node/node.js')).startNode(config, { notifySystemd: true });
   },
   exit: (code) => process.exit(code),

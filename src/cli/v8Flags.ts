@@ -16,7 +16,11 @@ const SWEEPING = '--no-concurrent-array-buffer-sweeping';
  */
 const GROWTH = '--heap-growing-percent=200';
 
+/** With less memory to spare than this, garbage is collected early at the cost of CPU time. */
+const GROWTH_BYTES = 128 * 1024 * 1024;
+
 /** Applies to all threads; call it before starting any. */
-export function setV8Flags(): void {
-  for (const flag of [SWEEPING, GROWTH]) setFlagsFromString(flag);
+export function setV8Flags(spareBytes = Number.POSITIVE_INFINITY): void {
+  setFlagsFromString(SWEEPING);
+  if (spareBytes >= GROWTH_BYTES) setFlagsFromString(GROWTH);
 }

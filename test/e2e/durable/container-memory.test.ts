@@ -49,7 +49,6 @@ test.runIf(hasMountNamespaces).each([
     peakMib = Math.max(peakMib, anonymousMib(a), anonymousMib(b));
   }
   await cache.close();
-  console.log('PEAK', valueBytes, peakMib);
   expect(peakMib).toBeLessThan(LIMIT_MIB);
 });
 
@@ -71,6 +70,5 @@ test.runIf(hasMountNamespaces)('while many clients do not read their responses',
   }
   for (const socket of sockets) socket.terminate();
   await cache.close();
-  console.log('PEAK slow', peakMib);
   expect(peakMib).toBeLessThan(LIMIT_MIB);
 });
