@@ -262,8 +262,8 @@ function createDecommission(
 export interface Network extends Pick<OpenChannel, 'channel'> {
   readonly gossip: Gossip;
   readonly discovery: Discovery;
-  /** The bound UDP port. */
-  readonly gossipPort: number;
+  /** The bound UDP port, if it may differ from the advertised one. */
+  readonly gossipPort?: number;
   close(): Promise<void>;
 }
 
@@ -389,7 +389,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     gossip,
     cluster: config.cluster,
     channel,
-    gossipPort: network.gossipPort,
+    gossipPort: network.gossipPort ?? gossipPort,
     view,
     metadata,
     waitReason: () => controller.waitReason,

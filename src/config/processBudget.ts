@@ -118,8 +118,9 @@ export function budgetWarning(config: BudgetedConfig): string | undefined {
   const { limitBytes, requiredBytes } = config.budget;
   const limit = `the memory limit is ${formatSize(floorToMib(limitBytes))}`;
   if (requiredBytes > limitBytes) {
+    const required = formatSize(floorToMib(requiredBytes) + MIB);
     return (
-      `the node may need ${formatSize(floorToMib(requiredBytes) + MIB)} under load, but ${limit}: ` +
+      `the node may need ${required} under load, but ${limit}: ` +
       'lower memory, max-value or threads, or raise the limit'
     );
   }
