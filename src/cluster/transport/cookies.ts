@@ -39,15 +39,14 @@ export class Cookies {
     return hex;
   }
 
-  /** Consumes a valid cookie and returns its recipient, if `accepts` that recipient. */
-  redeem(hex: string, accepts: (recipient: string) => boolean): string | undefined {
+  /** Consumes the cookie if it is valid for one of the recipients, and returns whether it was. */
+  redeem(hex: string, ...recipients: string[]): boolean {
     const nowMs = this.#clock.monotonicMs();
-    for (const [recipient, cookie] of this.#outstanding) {
-      if (cookie.hex !== hex || nowMs >= cookie.expiresMs || !accepts(recipient)) continue;
-      this.#outstanding.delete(recipient);
-      return recipient;
-    }
-    return undefined;
+    const owner = recipients.find((name) => {
+      const cookie = this.#outstanding.get(name);
+      return cookie !== undefined && cookie.hex === hex && nowMs < cookie.expiresMs;
+    });
+    return owner !== undefined && this.#outstanding.delete(owner);
   }
 
   #expire(nowMs: number): void {

@@ -18,9 +18,10 @@
  * addressed to an earlier boot of the receiver, triggers a new handshake. A replayed handshake only
  * causes one response, whose challenge the attacker cannot meet.
  *
- * A host with several addresses may respond from another one than it was sent to. The cookie tells
- * which endpoint such a response is for. Likewise, a node that gets a body for another boot id
- * names that id in place of a proof, so that the sender forgets it for all endpoints.
+ * A host with several addresses may respond from another one than it was sent to. So the first
+ * handshake ends with its destination, which the response repeats if it is the responder's own. The
+ * proof alone would not do: an attacker can deliver the challenge to another node. A node that gets
+ * a body for another boot id names that id in place of a proof, so that the sender forgets it.
  *
  * The nonce is the 48-bit counter. It never repeats under a sender's key, which is derived anew for
  * each boot (`GossipKeyring`).
@@ -53,7 +54,7 @@ const CIPHER = 'aes-256-gcm';
 const NONCE_BYTES = 12;
 const UNKNOWN_BOOT_ID = '0'.repeat(16);
 const NO_COOKIE = '0'.repeat(2 * COOKIE_BYTES);
-/** A handshake body is a proof and a challenge, each a cookie or zeros. */
+/** A handshake body is a proof and a challenge, each a cookie or zeros, then a destination. */
 export const HANDSHAKE_BYTES = 2 * COOKIE_BYTES;
 /** Maximum trusted boot ids. The least recently seen must repeat the handshake. */
 const SESSIONS_MAX = 4_096;
@@ -134,7 +135,7 @@ export class EncryptedChannel implements Channel {
     waiting.bodies.push({ body: Uint8Array.from(body), sinceMs: nowMs });
     if (nowMs - waiting.handshakeMs < HANDSHAKE_RETRY_MS) return;
     waiting.handshakeMs = nowMs;
-    this.#sendHandshake(endpoint, UNKNOWN_BOOT_ID, NO_COOKIE, endpoint);
+    this.#sendHandshake(endpoint, UNKNOWN_BOOT_ID, NO_COOKIE, endpoint, endpoint);
   }
 
   #expire(nowMs: number): void {
@@ -149,6 +150,7 @@ export class EncryptedChannel implements Channel {
     to: string,
     proof: string,
     challengeFor: string | undefined,
+    destination = '',
   ): void {
     const challenge = challengeFor === undefined ? NO_COOKIE : this.#cookies.issue(challengeFor);
     if (challenge === undefined) return;
@@ -157,7 +159,7 @@ export class EncryptedChannel implements Channel {
       endpoint,
       PACKET_TYPES.handshake,
       to,
-      Buffer.from(proof + challenge, 'hex'),
+      Buffer.concat([Buffer.from(proof + challenge, 'hex'), Buffer.from(destination, 'latin1')]),
     );
   }
 
@@ -232,24 +234,26 @@ export class EncryptedChannel implements Channel {
 
   #onHandshake(endpoint: string, { from, to, counter, body }: Decrypted): void {
     const isForSelf = to === this.#deps.bootId;
-    if (body.length !== HANDSHAKE_BYTES || (!isForSelf && to !== UNKNOWN_BOOT_ID)) {
+    if (body.length < HANDSHAKE_BYTES || (!isForSelf && to !== UNKNOWN_BOOT_ID)) {
       this.stats.malformed++;
       return;
     }
     const proof = body.toString('hex', 0, COOKIE_BYTES);
-    const challenge = body.toString('hex', COOKIE_BYTES);
-    const proved = isForSelf ? this.#checkProof(endpoint, from, proof) : [];
+    const challenge = body.toString('hex', COOKIE_BYTES, HANDSHAKE_BYTES);
+    const destination = body.toString('latin1', HANDSHAKE_BYTES);
+    const proved = isForSelf ? this.#checkProof(endpoint, from, proof, destination) : [];
     for (const address of proved) this.#trust(address, from, counter);
     // Send the proof before the queued bodies, or the peer would drop them.
     if (challenge !== NO_COOKIE) {
       const known = this.#sessions.has(from);
-      this.#sendHandshake(endpoint, from, challenge, known ? undefined : from);
+      const own = !isForSelf && this.isOwn(destination) ? destination : '';
+      this.#sendHandshake(endpoint, from, challenge, known ? undefined : from, own);
     }
     for (const address of proved) this.#sendWaiting(address);
   }
 
   /** Returns the endpoints at which `proof` shows boot id `from` to be alive. */
-  #checkProof(endpoint: string, from: string, proof: string): string[] {
+  #checkProof(endpoint: string, from: string, proof: string, destination: string): string[] {
     if (proof.endsWith(UNKNOWN_BOOT_ID)) {
       const staleBootId = proof.slice(0, UNKNOWN_BOOT_ID.length);
       for (const [address, bootId] of this.#bootIds) {
@@ -257,10 +261,8 @@ export class EncryptedChannel implements Channel {
       }
       return [];
     }
-    const isEndpoint = (recipient: string): boolean => recipient.includes(':');
-    const recipient = this.#cookies.redeem(proof, (one) => one === from || isEndpoint(one));
-    if (recipient === undefined) return [];
-    return recipient === from || recipient === endpoint ? [endpoint] : [endpoint, recipient];
+    if (this.#cookies.redeem(proof, from, endpoint)) return [endpoint];
+    return this.#cookies.redeem(proof, destination) ? [endpoint, destination] : [];
   }
 
   #trust(endpoint: string, bootId: string, counter: number): void {
