@@ -40,6 +40,8 @@ export interface ReplicatorDeps
   /** Sends a request to the local store. */
   readonly sendLocal: (request: Uint8Array, callback: ResponseCallback) => void;
   readonly callLocalFrame: CallLocalFrame;
+  /** The hints' share of the process budget. */
+  readonly hintMemoryBytes?: number;
   /** State that survives a restart. All are absent without a data directory. */
   readonly hints?: HintLocation | undefined;
   readonly clearBaseline?: ClearBaselineStore | undefined;
@@ -99,7 +101,7 @@ export class Replicator {
       senders: () => this.#senders(),
     });
     this.#hintStore = new HintStore({
-      limits: HINT_LIMITS,
+      limits: { ...HINT_LIMITS, memoryBytes: deps.hintMemoryBytes },
       location: deps.hints,
       clock,
       random,

@@ -16,10 +16,12 @@ import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers, type Timers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, startCluster } from '../cluster/clusterNode.js';
+import { resolveHost } from '../cluster/discovery/dns.js';
 import { clearBaselineStoreOf } from '../cluster/repair/clearBaselineFile.js';
 import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
 import { hintLocationOf } from '../cluster/replication/hints/hintedHandoff.js';
+import { sharedOutboxLimits } from '../cluster/replication/peerState.js';
 import { Replicator } from '../cluster/replicator.js';
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
 import { ClusterView } from '../cluster/topology/view.js';
@@ -97,7 +99,9 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
       ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
       : undefined;
   try {
-    return await loadAndListen(config, log, notifier);
+    // A name may have several addresses, and TCP and UDP must use the same one.
+    const host = await resolveHost(bindHost(config));
+    return await loadAndListen({ ...config, host }, log, notifier);
   } catch (error) {
     await notifier?.close();
     throw error;
@@ -363,6 +367,8 @@ class RunningNode implements Node {
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
+      limits: sharedOutboxLimits(this.#config.budget.replicationBytes, this.#view),
+      hintMemoryBytes: this.#config.budget.hintBytes,
       hints: hintLocationOf(this.#config),
       clearBaseline: clearBaselineStoreOf(this.#config),
       lastContact: lastContactStoreOf(this.#config),

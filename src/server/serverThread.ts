@@ -109,6 +109,7 @@ export class ServerThread implements ExchangeHost {
         clock,
         timers,
         random: deps.random,
+        maxBufferedBytes: limits.budget?.forwardingBytes,
         ...(deps.makeLink && { makeLink: deps.makeLink }),
       });
     this.pipeline = this.#createPipeline();
@@ -188,9 +189,9 @@ export class ServerThread implements ExchangeHost {
     const { store, lane, clock, timers, limits, log } = this.#deps;
     const { counters } = this;
     const latency = new LatencySampler(commandTotals(store, lane), counters, clock);
-    const { maxPipelinedBytes } = limits;
+    const { maxPipelinedBytes, budget } = limits;
     const onFailure = (error: unknown): void => this.fail(error);
-    const shared = { lane, clock, timers, counters, latency, maxPipelinedBytes };
+    const shared = { lane, clock, timers, counters, latency, maxPipelinedBytes, budget };
     const tier = this.#createTierLink();
     const { clusterState, cluster: view, random } = this.#deps;
     const { forwarder } = this;

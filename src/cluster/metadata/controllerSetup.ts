@@ -10,6 +10,7 @@ import type { Runtime } from '../../base/runtime.js';
 import type { Config } from '../../config/config.js';
 import { encryptedDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
+import { advertisedClientAddress } from '../discovery/advertisedAddress.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import type { Bootstrap } from '../topology/bootstrap.js';
@@ -119,6 +120,7 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
   return withStateErrors(() =>
     startController({
       gossip,
+      clientAddress: advertisedClientAddress(config.cluster, gossip.self),
       ...deps.runtime,
       bootstrap: configuredBootstrap(deps),
       store: deps.hardStateStore ?? storeFor(config),

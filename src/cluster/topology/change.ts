@@ -2,6 +2,7 @@
  * Topology changes. A change is plain data, so it can be reapplied if a
  * concurrent change was committed first.
  */
+import { tryDecode } from '../../base/fields.js';
 import { isValidHost } from '../../base/hosts.js';
 import { rangeOf } from './partition.js';
 import { hasPrimaries } from './roles.js';
@@ -14,7 +15,7 @@ import {
   type Topology,
   validateTopology,
 } from './topology.js';
-import { topologyDigest } from './topologyCodec.js';
+import { encodeTopology, topologyDigest } from './topologyCodec.js';
 
 /** A proposed topology change. */
 export type Change =
@@ -41,7 +42,7 @@ export class ChangeError extends Error {
 }
 
 function sameMember(a: Member, b: Member): boolean {
-  const keys = Object.keys(a) as (keyof Member)[];
+  const keys = Object.keys({ ...a, ...b }) as (keyof Member)[];
   return keys.every((key) => a[key] === b[key]);
 }
 
@@ -174,6 +175,12 @@ function commitMigration(before: Topology, version: number): Topology {
   return { ...head, version: next, previousDigest: topologyDigest(before), epoch };
 }
 
+/** Long DNS names can fill the encoding before the member limit, and a migration doubles it. */
+function requireRoomToMigrate(topology: Topology): void {
+  if (tryDecode(() => encodeTopology({ ...topology, previous: topology.target }))) return;
+  throw new ChangeError('the topology would be too large: use shorter names and addresses');
+}
+
 /** Handles demotion of a member that exists only in the previous layout. */
 function demoteInPrevious(
   before: Topology,
@@ -199,7 +206,9 @@ export function applyChange(before: Topology, change: Change): Topology {
   if (withDemotion !== undefined) return withDemotion;
   const layout = changeLayout(before, change);
   if (layout === before.target) return before;
-  return requireValid(nextTopology(before, layout));
+  const after = requireValid(nextTopology(before, layout));
+  if ('member' in change) requireRoomToMigrate(after);
+  return after;
 }
 
 function requireValid(topology: Topology): Topology {

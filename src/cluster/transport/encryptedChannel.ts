@@ -18,6 +18,11 @@
  * addressed to an earlier boot of the receiver, triggers a new handshake. A replayed handshake only
  * causes one response, whose challenge the attacker cannot meet.
  *
+ * A host with several addresses may respond from another one than it was sent to. So the first
+ * handshake ends with its destination, which the response repeats if it is the responder's own. The
+ * proof alone would not do: an attacker can deliver the challenge to another node. A node that gets
+ * a body for another boot id names that id in place of a proof, so that the sender forgets it.
+ *
  * The nonce is the 48-bit counter. It never repeats under a sender's key, which is derived anew for
  * each boot (`GossipKeyring`).
  */
@@ -49,7 +54,7 @@ const CIPHER = 'aes-256-gcm';
 const NONCE_BYTES = 12;
 const UNKNOWN_BOOT_ID = '0'.repeat(16);
 const NO_COOKIE = '0'.repeat(2 * COOKIE_BYTES);
-/** A handshake body is a proof and a challenge, each a cookie or zeros. */
+/** A handshake body is a proof and a challenge, each a cookie or zeros, then a destination. */
 export const HANDSHAKE_BYTES = 2 * COOKIE_BYTES;
 /** Maximum trusted boot ids. The least recently seen must repeat the handshake. */
 const SESSIONS_MAX = 4_096;
@@ -133,7 +138,7 @@ export class EncryptedChannel implements Channel {
     waiting.bodies.push({ body: Uint8Array.from(body), sinceMs: nowMs });
     if (nowMs - waiting.handshakeMs < HANDSHAKE_RETRY_MS) return;
     waiting.handshakeMs = nowMs;
-    this.#sendHandshake(endpoint, UNKNOWN_BOOT_ID, NO_COOKIE, endpoint);
+    this.#sendHandshake(endpoint, UNKNOWN_BOOT_ID, NO_COOKIE, endpoint, endpoint);
   }
 
   /** Sends `proof`, and a challenge if `challengeFor` is set. */
@@ -142,6 +147,7 @@ export class EncryptedChannel implements Channel {
     to: string,
     proof: string,
     challengeFor: string | undefined,
+    destination = '',
   ): void {
     const challenge = challengeFor === undefined ? NO_COOKIE : this.#cookies.issue(challengeFor);
     if (challenge === undefined) return;
@@ -150,7 +156,7 @@ export class EncryptedChannel implements Channel {
       endpoint,
       PACKET_TYPES.handshake,
       to,
-      Buffer.from(proof + challenge, 'hex'),
+      Buffer.concat([Buffer.from(proof + challenge, 'hex'), Buffer.from(destination, 'latin1')]),
     );
   }
 
@@ -209,7 +215,8 @@ export class EncryptedChannel implements Channel {
     const session = this.#sessions.get(from);
     if (session === undefined || to !== this.#deps.bootId) {
       // The sender is untrusted, or addressed an earlier boot of this node.
-      this.#sendHandshake(endpoint, from, NO_COOKIE, from);
+      const staleBootId = to === this.#deps.bootId ? UNKNOWN_BOOT_ID : to;
+      this.#sendHandshake(endpoint, from, staleBootId + UNKNOWN_BOOT_ID, from);
       return;
     }
     if (!session.admit(counter)) {
@@ -224,20 +231,35 @@ export class EncryptedChannel implements Channel {
 
   #onHandshake(endpoint: string, { from, to, counter, body }: Decrypted): void {
     const isForSelf = to === this.#deps.bootId;
-    if (body.length !== HANDSHAKE_BYTES || (!isForSelf && to !== UNKNOWN_BOOT_ID)) {
+    if (body.length < HANDSHAKE_BYTES || (!isForSelf && to !== UNKNOWN_BOOT_ID)) {
       this.stats.malformed++;
       return;
     }
     const proof = body.toString('hex', 0, COOKIE_BYTES);
-    const challenge = body.toString('hex', COOKIE_BYTES);
-    const proved = isForSelf && proof !== NO_COOKIE && this.#cookies.redeem(proof, from, endpoint);
-    if (proved) this.#trust(endpoint, from, counter);
+    const challenge = body.toString('hex', COOKIE_BYTES, HANDSHAKE_BYTES);
+    const destination = body.toString('latin1', HANDSHAKE_BYTES);
+    const proved = isForSelf ? this.#checkProof(endpoint, from, proof, destination) : [];
+    for (const address of proved) this.#trust(address, from, counter);
     // Send the proof before the queued bodies, or the peer would drop them.
     if (challenge !== NO_COOKIE) {
       const known = this.#sessions.has(from);
-      this.#sendHandshake(endpoint, from, challenge, known ? undefined : from);
+      const own = !isForSelf && this.isOwn(destination) ? destination : '';
+      this.#sendHandshake(endpoint, from, challenge, known ? undefined : from, own);
     }
-    if (proved) this.#sendWaiting(endpoint);
+    for (const address of proved) this.#sendWaiting(address);
+  }
+
+  /** Returns the endpoints at which `proof` shows boot id `from` to be alive. */
+  #checkProof(endpoint: string, from: string, proof: string, destination: string): string[] {
+    if (proof.endsWith(UNKNOWN_BOOT_ID)) {
+      const staleBootId = proof.slice(0, UNKNOWN_BOOT_ID.length);
+      for (const [address, bootId] of this.#bootIds) {
+        if (bootId === staleBootId && address !== endpoint) this.#bootIds.delete(address);
+      }
+      return [];
+    }
+    if (this.#cookies.redeem(proof, from, endpoint)) return [endpoint];
+    return this.#cookies.redeem(proof, destination) ? [endpoint, destination] : [];
   }
 
   #trust(endpoint: string, bootId: string, counter: number): void {

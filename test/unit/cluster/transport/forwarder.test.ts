@@ -46,7 +46,7 @@ function setRequest(bytes: number): Uint8Array {
 }
 
 /** A forwarder whose link connects on demand. `sent` records the frame lengths. */
-function connecting(maxFrameBytes = 64 * MIB) {
+function connecting(maxFrameBytes = 64 * MIB, maxBufferedBytes?: number) {
   const sent: number[] = [];
   const timers = new ManualTimers();
   let connect = (): void => {};
@@ -56,6 +56,7 @@ function connecting(maxFrameBytes = 64 * MIB) {
     clock: timers,
     timers,
     random: seededRandom(1),
+    maxBufferedBytes,
     makeLink: ({ onUp }) => {
       const link = { up: false, failed: false, unsentBytes: 0, start() {}, drop() {}, stop() {} };
       const send = ({ length }: Uint8Array): void => {
@@ -106,6 +107,14 @@ describe('a forwarded request', () => {
     connect();
     for (let n = 0; n < 5; n++) request(16 * MIB);
     expect([sent.length, results]).toEqual([5, [STATUS.BUSY]]);
+  });
+
+  test('gets BUSY earlier if the memory budget is small', () => {
+    const { connect, ask: request, sent, settled: results } = connecting(64 * MIB, 2 * MIB);
+    request(1);
+    connect();
+    for (let n = 0; n < 3; n++) request(MIB);
+    expect([sent.length, results]).toEqual([3, [STATUS.BUSY]]);
   });
 
   test("gets TOO_LARGE if it exceeds the peer's frame limit", () => {
