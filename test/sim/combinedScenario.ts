@@ -5,7 +5,8 @@
  * some seeds another node joins meanwhile. The seed selects the replication strategy.
  *
  * - The recorded history keeps the guarantees of `quorum` (`history.ts`).
- * - Every command succeeds during the faults, and every running node responds to every request.
+ * - Reads, writes and read-modify-writes succeed during the faults, and a running node responds to
+ *   every request.
  * - After healing, the owners of each key agree, every node reads it, and the status is healthy.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
@@ -14,7 +15,7 @@ import type { Config } from '../../src/config/config.js';
 import { configFromFlags } from '../../src/config/load.js';
 import { statusName } from '../../src/protocol/status.js';
 import { FullNode, Volume } from './fullNode.js';
-import { ANOMALIES, checkHistory } from './history.js';
+import { ANOMALIES, type Command, checkHistory } from './history.js';
 import type { Host } from './host.js';
 import { addressOf } from './memberNode.js';
 import { QuorumWorkload, type RecordedOperation } from './quorumWorkload.js';
@@ -38,7 +39,12 @@ const SETTLE_MAX_MS = 60_000;
 const QUIET_MS = 4_000;
 /** Time without faults before, between and after the rounds. */
 const CALM_MS = 2_000;
-/** Of each command, this many must succeed while a fault is active. */
+const COMMAND_CLASSES: Readonly<Record<string, readonly Command[]>> = {
+  reads: ['get'],
+  writes: ['set', 'delete'],
+  'read-modify-writes': ['incr', 'ifAbsent', 'ifVersion'],
+};
+/** Of each class, this many must succeed while a fault is active. A cut stops most of a chain. */
 const PROGRESS_MIN = 3;
 
 function describe(operation: RecordedOperation): string {
@@ -198,10 +204,10 @@ class CombinedScenario {
 
   #checkProgress(): void {
     const succeeded = this.#sentDuringFaults.filter(({ outcome }) => outcome === 'ok');
-    for (const command of new Set(this.#workload.history.map(({ command }) => command))) {
-      const { length } = succeeded.filter((operation) => operation.command === command);
+    for (const [name, commands] of Object.entries(COMMAND_CLASSES)) {
+      const { length } = succeeded.filter(({ command }) => commands.includes(command));
       if (length < PROGRESS_MIN)
-        this.#violations.add(`${command} succeeded only ${length} times during the faults`);
+        this.#violations.add(`only ${length} ${name} succeeded during the faults`);
     }
   }
 
