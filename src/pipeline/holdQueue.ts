@@ -36,6 +36,12 @@ export class HoldQueue<T extends Held> {
     return session.heldBytes > 0 && (this.#counts.get(session) ?? 0) > 0;
   }
 
+  /** The newest of a session's entries that matches. */
+  findLast(session: Session, matches: (entry: T) => boolean): T | undefined {
+    if (!this.holds(session)) return undefined;
+    return this.#entries.findLast((entry) => entry.session === session && matches(entry));
+  }
+
   isOverLimit(session: Session): boolean {
     return session.heldBytes > this.#maxHeldBytes;
   }

@@ -40,7 +40,7 @@ import type { DirectRetry, WriteAcks } from './writeAcks.js';
 export interface DispatcherDeps extends ReplicaAccess, Pick<PeekBatcherDeps, 'callLocalFrame'> {
   /** The limit on one session's waiting request bytes. */
   readonly maxWaitingBytes: number;
-  readonly acks: Pick<WriteAcks, 'expect' | 'cancel'>;
+  readonly acks: Pick<WriteAcks, 'expect' | 'cancel' | 'whenAcknowledged'>;
   readonly readYourWrites: ReadYourWrites;
   /** Executes a frame on this node, bypassing the request stages. */
   readonly submit: (session: Session, frame: Uint8Array) => void;
@@ -215,9 +215,10 @@ export class Dispatcher {
     if (route.kind === 'chain') return this.#awaitAcks(request, 'all', route.owners);
     const targets = route.kind === 'forward' ? this.#reachable(route.targets) : [];
     if (targets.length === 0) return this.#reject(request, STATUS.UNAVAILABLE);
-    const usesLocalCopy = !request.isRead && this.#deps.view.holds(request.key);
-    if (!this.#beginWait(request) || (usesLocalCopy && this.#awaitLocalRequests(request)))
+    const hasLocalCopy = this.#deps.view.holds(request.key);
+    if (!this.#beginWait(request) || (hasLocalCopy && this.#awaitLocalRequests(request)))
       return false;
+    if (this.#awaitEarlierWrites(request)) return false;
     this.#forwarding.start(request, targets);
     return false;
   }
@@ -231,6 +232,15 @@ export class Dispatcher {
     request.followsLocalRequests = true;
     this.#deps.whenExecuted(request.session, () => this.#resume(request));
     return true;
+  }
+
+  /**
+   * Other nodes may lack a write that this node has executed for the session, until they have
+   * acknowledged it. Returns true if the request now waits for that.
+   */
+  #awaitEarlierWrites(request: KeyRequest): boolean {
+    const { session, keyHash } = request;
+    return this.#deps.acks.whenAcknowledged(session, keyHash, () => this.#resume(request));
   }
 
   /** Involves as many owners as the level requires, for a request that this node coordinates. */
@@ -249,6 +259,7 @@ export class Dispatcher {
       return this.#reject(request, STATUS.UNAVAILABLE);
     // This node may have executed the session's earlier write at level `one`.
     const counts = view.holds(request.key) && view.isInSync(view.self) && progress.countsForQuorum;
+    if (!counts && this.#awaitEarlierWrites(request)) return false;
     this.#readFromOwners(request, { groups, required: new Set(counts ? [view.self] : []) });
     return false;
   }
@@ -364,13 +375,13 @@ export class Dispatcher {
 
   /** Makes the response to a write that is executed now wait until enough owners have it. */
   #awaitAcks(
-    { session, id, deadlineMs }: KeyRequest,
+    { session, id, deadlineMs, keyHash }: KeyRequest,
     level: ConsistencyLevel,
     owners: () => OwnerGroups,
     retry?: DirectRetry,
   ): true {
     const { generations } = this.#streams;
-    this.#deps.acks.expect(session, id, { owners, level, deadlineMs, generations, retry });
+    this.#deps.acks.expect(session, id, { owners, level, deadlineMs, generations, retry, keyHash });
     return true;
   }
 }

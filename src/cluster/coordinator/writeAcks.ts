@@ -43,6 +43,8 @@ export interface PendingWrite {
   readonly deadlineMs: number;
   /** Each peer's stream generation before the write was executed. */
   readonly generations: ReadonlyMap<string, number>;
+  /** See `keyOrder.ts`. */
+  readonly keyHash?: number;
   /** Multi-master only. */
   readonly retry?: DirectRetry | undefined;
   /** Set by `WriteAcks` when the write falls back to `retry`. */
@@ -75,6 +77,8 @@ interface HeldForAcks extends Held {
   readonly ids: readonly number[];
   readonly heads: readonly number[];
   readonly deadlineMs: number;
+  /** Called after the responses have been released. */
+  waiters?: (() => void)[];
 }
 
 /** `lost`: too few owners can still acknowledge the write through the stream. */
@@ -110,6 +114,20 @@ export class WriteAcks implements Stage {
 
   cancel(session: Session, id: number): void {
     this.#expected.get(session)?.delete(id);
+  }
+
+  /**
+   * Calls back once the session's executed writes of a key are acknowledged or have timed out.
+   * Returns false, and never calls back, if no such write waits.
+   */
+  whenAcknowledged(session: Session, keyHash: number, callback: () => void): boolean {
+    const entry = this.#held.findLast(session, ({ writes }) =>
+      writes.some((write) => write.keyHash === keyHash),
+    );
+    if (entry === undefined) return false;
+    entry.waiters ??= [];
+    entry.waiters.push(callback);
+    return true;
   }
 
   /** One wake-up covers all writes of a call of the core. */
@@ -148,9 +166,10 @@ export class WriteAcks implements Stage {
     const nowMs = this.#deps.clock.monotonicMs();
     this.#held.release((entry) => {
       const unmet = this.#unmetOf(entry);
-      if (unmet.length === 0) return entry.responses;
-      return nowMs < entry.deadlineMs
-        ? undefined
+      if (unmet.length > 0 && nowMs < entry.deadlineMs) return undefined;
+      if (entry.waiters) for (const waiter of entry.waiters) this.#deps.timers.soon(waiter);
+      return unmet.length === 0
+        ? entry.responses
         : withStatus(entry.responses, unmet, STATUS.OUTCOME_UNKNOWN);
     });
   }

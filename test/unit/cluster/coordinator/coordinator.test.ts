@@ -88,6 +88,10 @@ class ExpectedWrites {
   cancel(_session: Session, id: number): void {
     this.ids.delete(id);
   }
+
+  whenAcknowledged(): boolean {
+    return false;
+  }
 }
 
 /** The dependencies that stand for the local store, for tests that must not read it. */
