@@ -59,8 +59,8 @@ export class ProtocolError extends OrlopError {
 }
 
 /**
- * `BAD_VALUE`: a stored value cannot be decoded with its declared encoding. If that is the old value
- * of a write that was applied, the outcome is `unknown`.
+ * `BAD_VALUE`: a stored value cannot be decoded with its declared encoding. If that is the old
+ * value of a write that was applied, the outcome is `unknown`.
  */
 export class ValueError extends OrlopError {
   override readonly name = 'ValueError';

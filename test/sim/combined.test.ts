@@ -1,4 +1,4 @@
-/** All cluster modules together in virtual time, under a link cut, clock skew and a kill at once. */
+/** All cluster modules in virtual time, under a link cut, clock skew and a kill at once. */
 import { describe } from 'vitest';
 import { testAllSeeds } from './seeds.js';
 

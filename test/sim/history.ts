@@ -9,7 +9,7 @@
  * Neither clocks nor the order of versions play a part.
  */
 
-/** What a request found in its key. */
+/** The state in which a request found its key. */
 export type Observation =
   | { readonly kind: 'absent' | 'present' }
   | { readonly kind: 'value'; readonly value: number }

@@ -70,7 +70,7 @@ function requestOf(id: number, { command, key, writes, expected }: RecordedOpera
   }
 }
 
-/** What a response without an error says that the request found and wrote. */
+/** Derives the observation and the written value from a response without an error. */
 function resultOf(
   { command, writes, expected }: RecordedOperation,
   response: ResponseReader,
