@@ -24,7 +24,7 @@ export class MemoryReservation {
   /** Returns `undefined` if the session's budget is exhausted. */
   static open(
     session: Session,
-    request: Uint8Array,
+    request: { readonly length: number },
     maxWaitingBytes: number,
   ): MemoryReservation | undefined {
     const reservation = new MemoryReservation(session, BUDGET_FACTOR * maxWaitingBytes);

@@ -39,7 +39,7 @@ import { applyClockChecks } from './clockChecks.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { detectTimeJumps, isLocalFrame } from './fastPath.js';
 import { FenceCheck, isFenced } from './fenceCheck.js';
-import { KeyRequest } from './keyRequest.js';
+import { FrameCopier, KeyRequest } from './keyRequest.js';
 import { isCurrentPeekFrame } from './peekFrame.js';
 import { ReadYourWrites, type ReadYourWritesDeps } from './readYourWrites.js';
 
@@ -135,6 +135,7 @@ export class Coordinator implements Stage {
   #routeEach(session: Session, frame: Uint8Array, fenced = false): Uint8Array | undefined {
     const reader = new RequestReader(frame);
     const local: Uint8Array[] = [];
+    const copier = new FrameCopier(frame);
     const nowMs = this.#deps.clock.monotonicMs();
     if (this.#dispatcher.holdsKeys(session)) detectTimeJumps(this.#deps);
     while (reader.next()) {
@@ -145,7 +146,7 @@ export class Coordinator implements Stage {
       }
       const isLocal =
         isRouted(opcode) && !fenced
-          ? this.#routeKeyed(session, frame, reader, nowMs)
+          ? this.#routeKeyed(session, copier, reader, nowMs)
           : this.#routeOther(session, frame, reader, fenced);
       if (isLocal) local.push(frame.subarray(at, end));
     }
@@ -170,13 +171,18 @@ export class Coordinator implements Stage {
   }
 
   /** Routes a request for a key. Returns true to execute it locally. */
-  #routeKeyed(session: Session, frame: Uint8Array, reader: RequestReader, nowMs: number): boolean {
+  #routeKeyed(
+    session: Session,
+    copier: FrameCopier,
+    reader: RequestReader,
+    nowMs: number,
+  ): boolean {
     const level = CONSISTENCY_LEVELS[reader.level];
     // The core rejects invalid requests, and peeks from clients.
     if (level === undefined || reader.valueAt === reader.keyAt) return true;
     if ((reader.flags & FLAG_PEEK) !== 0)
       return !session.isPeer || this.#checkPeek(session, reader);
-    return this.#dispatcher.accept(new KeyRequest(session, frame, reader, level, nowMs));
+    return this.#dispatcher.accept(new KeyRequest(session, copier, reader, level, nowMs));
   }
 
   /** Rejects a peek whose response would count towards a quorum although it may be stale. */

@@ -13,6 +13,7 @@
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
+import { isReadModifyWrite } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -33,7 +34,13 @@ import {
 } from './quorumRead.js';
 import { ReadComparison } from './readBatch.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
-import { countedOwners, type Route, routeMultiMaster, routePrimary } from './routing.js';
+import {
+  countedOwners,
+  LOCAL_WITH_LEVEL,
+  type Route,
+  routeMultiMaster,
+  routePrimary,
+} from './routing.js';
 import { VersionCheck } from './versionCheck.js';
 import type { DirectRetry, WriteAcks } from './writeAcks.js';
 
@@ -132,8 +139,8 @@ export class Dispatcher {
 
   /** Reserves memory for a request that has to wait, or responds BUSY. */
   #reserve(request: KeyRequest): boolean {
-    const { session, bytes } = request;
-    request.reservation = MemoryReservation.open(session, bytes, this.#deps.maxWaitingBytes);
+    const { session } = request;
+    request.reservation = MemoryReservation.open(session, request, this.#deps.maxWaitingBytes);
     if (request.reservation === undefined) return this.#reject(request, STATUS.BUSY);
     this.#unfinished++;
     return true;
@@ -202,9 +209,13 @@ export class Dispatcher {
 
   #routeOf(request: KeyRequest): Route {
     const { view, progress } = this.#deps;
-    return view.hasPrimaries
-      ? routePrimary(view, progress, request)
-      : routeMultiMaster({ view, progress, reachable: this.#reachable }, request);
+    if (view.hasPrimaries) return routePrimary(view, progress, request);
+    // The common case of `routeMultiMaster`, without hashing the key again after each wait.
+    const { level, isRead, opcode, flags } = request;
+    const isPlain = isRead || !(isReadModifyWrite(opcode, flags) || progress.isSkewExceeded);
+    if (level !== 'one' && isPlain && this.#ownerSets.ofRequest(request).isHeld)
+      return LOCAL_WITH_LEVEL;
+    return routeMultiMaster({ view, progress, reachable: this.#reachable }, request);
   }
 
   #dispatch(request: KeyRequest): boolean {
@@ -293,9 +304,9 @@ export class Dispatcher {
 
   #write(request: KeyRequest): boolean {
     const { view } = this.#deps;
-    const { level, bytes, keyAt, keyEnd } = request;
+    const { level } = request;
     if (level === 'one') return !this.#awaitClock(request);
-    const owners = this.#ownerSets.of(bytes, keyAt, keyEnd);
+    const owners = this.#ownerSets.ofRequest(request);
     if (!this.#isWritable(owners, level)) return this.#reject(request, STATUS.UNAVAILABLE);
     if (request.versionCheck === 'due') {
       if (this.#beginWait(request)) this.#versionCheck.start(request);

@@ -5,9 +5,39 @@ import { isRead } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { hashKey, type OrderedRequest } from './keyOrder.js';
+import type { OwnerSet } from './ownerSets.js';
 
 /** Applies to requests without a deadline. */
 const DEFAULT_TIMEOUT_MS = 5000;
+
+/** Node serves buffers up to this size from its pool. */
+const PIECE_BYTES = 4095;
+
+/**
+ * Copies the requests of one frame in pieces that several of them share, because a buffer per
+ * request costs more than routing it. One waiting request must not retain a large frame.
+ */
+export class FrameCopier {
+  /** The offset in the frame of the latest piece. */
+  offset = 0;
+  readonly #frame: Uint8Array;
+  #piece: Uint8Array | undefined;
+
+  constructor(frame: Uint8Array) {
+    this.#frame = frame;
+  }
+
+  /** Returns a piece that includes `frame[at, end)`. Calls must be in ascending order. */
+  copy(at: number, end: number): Uint8Array {
+    if (this.#piece !== undefined && end <= this.offset + this.#piece.length) return this.#piece;
+    const frame = this.#frame;
+    const length = Math.min(frame.length - at, Math.max(end - at, PIECE_BYTES));
+    this.offset = at;
+    this.#piece = Buffer.allocUnsafe(length);
+    this.#piece.set(length === frame.length ? frame : frame.subarray(at, at + length));
+    return this.#piece;
+  }
+}
 
 export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly session: Session;
@@ -16,8 +46,11 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly flags: number;
   readonly level: ConsistencyLevel;
   readonly isRead: boolean;
-  /** A copy of the whole request, and the position of the key in it. */
-  readonly bytes: Uint8Array;
+  /** The size of the request in bytes. */
+  readonly length: number;
+  /** A copy of the request among others, and the position of the key in it. */
+  readonly buffer: Uint8Array;
+  readonly #at: number;
   readonly keyAt: number;
   readonly keyEnd: number;
   readonly keyHash: number;
@@ -30,6 +63,8 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   next: KeyRequest | undefined;
   /** Set unless the state is `new`. */
   reservation: MemoryReservation | undefined;
+  /** Cached; valid while its topology is the current one. */
+  owners: OwnerSet | undefined;
   /** The session's earlier local requests have been executed. */
   followsLocalRequests = false;
   /** A batch could not resolve it, so it reads the owners on its own. */
@@ -42,7 +77,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   /** Copies the reader's current request. `nowMs` is on the monotonic clock. */
   constructor(
     session: Session,
-    frame: Uint8Array,
+    copier: FrameCopier,
     reader: RequestReader,
     level: ConsistencyLevel,
     nowMs: number,
@@ -54,20 +89,26 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
     this.flags = reader.flags;
     this.level = level;
     this.isRead = isRead(reader.opcode);
-    // Node's pool serves small buffers; an ArrayBuffer each would cost more than all the routing.
-    this.bytes = Buffer.allocUnsafe(end - at);
-    this.bytes.set(end - at === frame.length ? frame : frame.subarray(at, end));
-    this.keyAt = reader.keyAt - at;
-    this.keyEnd = reader.valueAt - at;
-    this.keyHash = hashKey(frame, reader.keyAt, reader.valueAt);
+    this.buffer = copier.copy(at, end);
+    this.#at = at - copier.offset;
+    this.length = end - at;
+    this.keyAt = reader.keyAt - copier.offset;
+    this.keyEnd = reader.valueAt - copier.offset;
+    this.keyHash = hashKey(this.buffer, this.keyAt, this.keyEnd);
     this.timeoutMs = reader.deadlineMs || DEFAULT_TIMEOUT_MS;
     this.deadlineMs = nowMs + this.timeoutMs;
   }
 
   #key: Uint8Array | undefined;
 
+  /** A view of the whole request. */
+  get bytes(): Uint8Array {
+    const { buffer, length } = this;
+    return length === buffer.length ? buffer : buffer.subarray(this.#at, this.#at + length);
+  }
+
   get key(): Uint8Array {
-    this.#key ??= this.bytes.subarray(this.keyAt, this.keyEnd);
+    this.#key ??= this.buffer.subarray(this.keyAt, this.keyEnd);
     return this.#key;
   }
 }

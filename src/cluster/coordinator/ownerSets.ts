@@ -21,6 +21,13 @@ export interface OwnerSet {
   readonly isHeld: boolean;
 }
 
+interface OwnedRequest {
+  readonly buffer: Uint8Array;
+  readonly keyAt: number;
+  readonly keyEnd: number;
+  owners: OwnerSet | undefined;
+}
+
 /** How long a peer is chosen last after it was slow or rejected a request. */
 const AVOID_MS = 5000;
 
@@ -46,6 +53,14 @@ export class OwnerSets {
     const partition = view.partitionOf(bytes, at, end);
     this.#byPartition[partition] ??= this.#intern(bytes.subarray(at, end));
     return this.#byPartition[partition];
+  }
+
+  /** Like `of`, but looks a request's key up only once per topology. */
+  ofRequest(request: OwnedRequest): OwnerSet {
+    const { owners, buffer, keyAt, keyEnd } = request;
+    if (owners !== undefined && owners.topology === this.#deps.view.topology) return owners;
+    request.owners = this.of(buffer, keyAt, keyEnd);
+    return request.owners;
   }
 
   #reset(): void {

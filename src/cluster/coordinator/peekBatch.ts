@@ -72,7 +72,7 @@ export class PeekBatcher {
 
   /** Later, the request is either resolved by its comparison or passed to `fallBack`. */
   add(request: KeyRequest): void {
-    const owners = this.#deps.ownerSets.of(request.bytes, request.keyAt, request.keyEnd);
+    const owners = this.#deps.ownerSets.ofRequest(request);
     this.#batchFor(owners, request.level, waitMsFor(request.timeoutMs)).add(request);
   }
 
@@ -134,8 +134,8 @@ class PeekBatch {
   }
 
   add(request: KeyRequest): void {
-    const { bytes, keyAt, keyEnd } = request;
-    appendPeek(this.#peeks, this.#header, this.#requests.length, bytes, keyAt, keyEnd);
+    const { buffer, keyAt, keyEnd } = request;
+    appendPeek(this.#peeks, this.#header, this.#requests.length, buffer, keyAt, keyEnd);
     this.#requests.push(request);
   }
 

@@ -39,7 +39,7 @@ export interface MultiMasterDeps {
   readonly reachable: (owners: readonly Member[]) => Member[];
 }
 
-const LOCAL_WITH_LEVEL: Route = { kind: 'localWithLevel' };
+export const LOCAL_WITH_LEVEL: Route = { kind: 'localWithLevel' };
 const UNAVAILABLE: Route = { kind: 'unavailable' };
 
 export function routeMultiMaster(

@@ -104,8 +104,9 @@ export class WriteAcks implements Stage {
 
   /** Makes the response to the request `id` wait for acknowledgements. */
   expect(session: Session, id: number, write: PendingWrite): void {
-    const writes = this.#expected.get(session) ?? new Map<number, PendingWrite>();
-    this.#expected.set(session, writes.set(id, write));
+    const writes = this.#expected.get(session);
+    if (writes === undefined) this.#expected.set(session, new Map([[id, write]]));
+    else writes.set(id, write);
   }
 
   cancel(session: Session, id: number): void {
@@ -121,6 +122,8 @@ export class WriteAcks implements Stage {
     const expected = this.#expected.get(session);
     if (expected === undefined) return this.#deps.deliver(session, responses, closeCode);
     const { writes, ids, hasOthers } = takeWrites(expected, responses);
+    // A long-lived Map retains its deleted entries (docs/internals/performance.md).
+    if (writes.length > 0 && expected.size === 0) this.#expected.set(session, new Map());
     // A message that closes the connection waits behind all held responses.
     const isLast = closeCode !== 0 && this.#held.holds(session);
     if (writes.length === 0 && !isLast) return this.#deps.deliver(session, responses, closeCode);
