@@ -93,6 +93,7 @@ export class Executor {
   /** Unpaused sessions with queued frames, in FIFO order. */
   #backlog: Session[] = [];
   #waiters: ExecutionWaiter[] = [];
+  #inbox = { isExecuted: false };
   #arrivalMs = 0;
   #nowMs = 0;
   #scheduled = false;
@@ -184,6 +185,7 @@ export class Executor {
   }
 
   #push(session: Session, arrivalMs: number, bytes: Uint8Array): boolean {
+    session.inbox = this.#inbox;
     return this.#lane.push(session.slot, session.principal.permissions, arrivalMs, bytes);
   }
 
@@ -270,6 +272,8 @@ export class Executor {
     for (let round = 0; round < ROUNDS_PER_TICK; round++) {
       this.#nowMs = clock.nowMs();
       const result = this.#lane.execute(this.#nowMs);
+      // Before the delivery, which may submit further frames.
+      if (result === DONE) this.#markInboxExecuted();
       this.#logWaker?.wakeIfNeeded();
       const stalled = this.#tier?.collect(this.#lane.arenaLanes) ?? false;
       const backpressured = this.#deliver() || stalled;
@@ -287,6 +291,11 @@ export class Executor {
     }
     latency.stop();
     this.#requeueUnexecuted();
+  }
+
+  #markInboxExecuted(): void {
+    this.#inbox.isExecuted = true;
+    this.#inbox = { isExecuted: false };
   }
 
   /** Delivers the outbox. Returns true if a session was paused. */

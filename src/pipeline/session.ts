@@ -23,6 +23,8 @@ export abstract class Session {
   readonly queue = new FrameQueue();
   /** The total size of the frames that the executor has been given. */
   submittedBytes = 0;
+  /** Shared by the sessions whose latest frames were in the inbox together. */
+  inbox: { readonly isExecuted: boolean } | undefined;
   /** New frames must go to `queue` to stay in order: the session is paused or has frames there. */
   held = false;
   /** None of the session's requests may run until the executor resumes it. */
@@ -36,6 +38,11 @@ export abstract class Session {
 
   get isPeer(): boolean {
     return this.principal.kind === 'peer';
+  }
+
+  /** False only if the executor has run all frames that it was given. */
+  get hasUnexecutedFrames(): boolean {
+    return this.held || this.inbox?.isExecuted === false;
   }
 
   /** Whether the output buffer is too full for the session to be resumed. */

@@ -146,7 +146,7 @@ export class Coordinator implements Stage {
       }
       const isLocal =
         isRouted(opcode) && !fenced
-          ? this.#routeKeyed(session, copier, reader, nowMs)
+          ? this.#routeKeyed(session, copier, reader, nowMs, local.length > 0)
           : this.#routeOther(session, frame, reader, fenced);
       if (isLocal) local.push(frame.subarray(at, end));
     }
@@ -176,13 +176,16 @@ export class Coordinator implements Stage {
     copier: FrameCopier,
     reader: RequestReader,
     nowMs: number,
+    hasLocalBefore: boolean,
   ): boolean {
     const level = CONSISTENCY_LEVELS[reader.level];
     // The core rejects invalid requests, and peeks from clients.
     if (level === undefined || reader.valueAt === reader.keyAt) return true;
     if ((reader.flags & FLAG_PEEK) !== 0)
       return !session.isPeer || this.#checkPeek(session, reader);
-    return this.#dispatcher.accept(new KeyRequest(session, copier, reader, level, nowMs));
+    const request = new KeyRequest(session, copier, reader, level, nowMs);
+    request.followsLocalRequests = !hasLocalBefore && !session.hasUnexecutedFrames;
+    return this.#dispatcher.accept(request);
   }
 
   /** Rejects a peek whose response would count towards a quorum although it may be stale. */

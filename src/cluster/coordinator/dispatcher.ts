@@ -93,7 +93,8 @@ export class Dispatcher {
       ownerSets,
       // These peeks count as accesses, so that the peers do not evict keys that are being read.
       peerFlags: FLAG_NO_VALUE,
-      createComparison: (requests) => new ReadComparison({ ...deps, finish }, requests),
+      createComparison: (requests) =>
+        new ReadComparison({ deliver: deps.deliver, finish }, requests),
       fallBack: (request) => {
         request.hasLeftBatch = true;
         this.#resume(request);
@@ -129,6 +130,8 @@ export class Dispatcher {
     if (!order?.mustWait(request.keyHash, request.isRead)) return this.#dispatch(request);
     if (!this.#reserve(request)) return false;
     request.state = 'queued';
+    // The requests ahead of it are yet to be submitted.
+    request.followsLocalRequests = false;
     order.enqueue(request);
     // Without this head start, each pipelined write of one key would cost a round trip.
     const needsCheck = !request.isRead && request.level !== 'one';
