@@ -112,7 +112,8 @@ class PeekBatch {
   readonly #header: PeekHeader;
   readonly #peeks = new FrameWriter(INITIAL_BYTES);
   readonly #requests: BatchRequests = [];
-  #awaitedPeers: Iterable<Member> = [];
+  /** The peers yet to respond, for each set that was asked and has not failed. */
+  readonly #attempts = new Set<Set<Member>>();
   #timer: Timer | undefined;
   #endLocalCall: (() => void) | undefined;
   #isFinished = false;
@@ -145,7 +146,7 @@ class PeekBatch {
     this.#timer = timers.after(hedgeMs, () => {
       this.#timer = timers.after(this.waitMs - hedgeMs, () => this.#finish());
       if (!this.#isAwaitingPeers) return;
-      for (const peer of this.#awaitedPeers) ownerSets.avoid(peer);
+      for (const awaited of this.#attempts) for (const peer of awaited) ownerSets.avoid(peer);
       this.#requestVersions();
     });
     this.#requestVersions();
@@ -172,14 +173,18 @@ class PeekBatch {
     }
     const comparison = createComparison(this.#requests);
     const awaited = new Set(peers);
-    this.#awaitedPeers = awaited;
+    this.#attempts.add(awaited);
     for (const peer of peers) {
       this.#sendPeeks(peer, comparison, (isServed) => {
         awaited.delete(peer);
-        if (!isServed) ownerSets.avoid(peer);
+        if (!isServed) {
+          ownerSets.avoid(peer);
+          this.#attempts.delete(awaited);
+        }
         if (!this.#isAwaitingPeers) return;
-        if (!isServed) this.#finish();
-        else if (awaited.size === 0) this.#compareLocally(comparison);
+        if (this.#attempts.size === 0) this.#finish();
+        else if (awaited.size === 0 && this.#attempts.has(awaited))
+          this.#compareLocally(comparison);
       });
     }
     if (peers.length === 0) this.#compareLocally(comparison);

@@ -67,8 +67,12 @@ export class VersionCheck {
   }
 
   #checkAlone(request: KeyRequest): void {
-    const { view } = this.#deps;
+    const { view, ownerSets } = this.#deps;
     const { key, level, deadlineMs } = request;
+    if (ownerSets.choosePeers(ownerSets.ofRequest(request), level) === undefined) {
+      this.#end(request, 'failed');
+      return;
+    }
     const sync = { request, level, deadlineMs, groups: view.groupsOf(key), target: view.self };
     syncKey(this.#deps, sync, (result) => {
       if (result === 'outdated') this.#checkAlone(request);

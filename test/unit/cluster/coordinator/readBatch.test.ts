@@ -229,7 +229,7 @@ describe('a slow peer', () => {
     expect([takeResults(rig.client), rig.fallbacks]).toEqual([[], ['k']]);
     rig.run(21);
     expect([takeResults(rig.client), rig.client.forwardedBytes]).toEqual([[STATUS.UNAVAILABLE], 0]);
-    rig.run(5020 - expectedMs);
+    rig.run(5300 - expectedMs);
     expect(rig.node('a').pipeline.done).toBe(true);
   });
 
@@ -243,6 +243,19 @@ describe('a slow peer', () => {
     expect(takeResults(rig.client)).toEqual([STATUS.UNAVAILABLE]);
     expect([rig.read(['k']), rig.read(['k']), rig.fallbacks]).toEqual([['v'], ['v'], []]);
   });
+});
+
+test('a peer that fails after the hedge does not end the batch', () => {
+  const rig = new Rig();
+  rig.put('abc', 'k', OLD, 'v');
+  rig.stall('bc');
+  rig.read(['k']);
+  const [first, second] = rig.framesTo('b')[0] === 1 ? ['b', 'c'] : ['c', 'b'];
+  rig.run(250);
+  for (const disconnect of rig.node(first).disconnects) disconnect();
+  rig.node(second).resume();
+  rig.run();
+  expect([takeResults(rig.client), rig.fallbacks]).toEqual([['v'], []]);
 });
 
 describe('an owner does not count', () => {
