@@ -346,7 +346,7 @@ export class Dispatcher {
     return true;
   }
 
-  /** An earlier sample is safe: a generation that has changed since only leads to a direct retry. */
+  /** An earlier sample is safe: a generation that has changed since only causes a direct retry. */
   get #streams(): StreamSample {
     if (this.#streamSample === undefined) {
       this.#streamSample = {

@@ -25,7 +25,7 @@ export interface KeySync {
   readonly deadlineMs: number;
 }
 
-/** The owners' responses, or the reason for a failure. After `outdated`, the owners have changed. */
+/** The owners' responses, or the cause of a failure. After `outdated`, the owners have changed. */
 export type SyncResult = readonly ReplicaResponse[] | 'failed' | 'outdated';
 
 /** Calls `done` once, asynchronously. */
