@@ -5,9 +5,9 @@
  * one, because replication is asynchronous. So a forwarded write takes up to four steps:
  *
  * 1. If this node is an owner too, it gives the counter leader its copy of the key.
- * 2. With a read-your-writes token, it waits until the target's clock has passed the token's
- * writes. 3. It forwards the write. 4. If this node is an owner too, it fetches the result, which
- * the client's next read finds here.
+ * 2. With a read-your-writes token, it waits until the target's clock is past the token's writes.
+ * 3. It forwards the write.
+ * 4. If this node is an owner too, it fetches the result, which the client's next read finds here.
  */
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { responseWithId } from '../../pipeline/responses.js';
