@@ -41,7 +41,7 @@ class StaleScenario {
   readonly #violations = new Set<string>();
   /** The highest acknowledged version of each key. */
   readonly #acked = new Map<string, bigint>();
-  readonly #faults = { cut: 0, committed: 0, unknownOutcomes: 0, failedReads: 0 };
+  readonly #faults = { cut: 0, committed: 0, failedWrites: 0, failedReads: 0 };
   #newest: Topology;
   #count = 0;
 
@@ -115,7 +115,7 @@ class StaleScenario {
       const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value: 'v' };
       node.send({ ...request, level: LEVEL_QUORUM, deadlineMs: DEADLINE_MS }, (response) => {
         const isStale = this.#faults.committed > 0 && node.view.self === this.#stale.id;
-        if (isStale && response.status === STATUS.OUTCOME_UNKNOWN) this.#faults.unknownOutcomes++;
+        if (isStale && response.status !== STATUS.OK) this.#faults.failedWrites++;
         if (response.status !== STATUS.OK) return;
         this.#count++;
         const version = response.version() ?? 0n;
