@@ -76,7 +76,11 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
         spec,
       );
       const documented = [...(row?.[1] ?? 'missing').matchAll(/`(\w+)`/g)].map((match) => match[1]);
-      const known = flags.filter(([, mask]) => command.flags & mask).map(([name]) => name);
+      // These two share a bit.
+      const otherName = command.name === 'get' ? 'KEEP_TTL' : 'WITH_EXPIRY';
+      const known = flags
+        .filter(([name, mask]) => command.flags & mask && name !== otherName)
+        .map(([name]) => name);
       expect([command.name, documented.sort()]).toEqual([command.name, known.sort()]);
     }
     expect(commandOf(0x20)).toBeUndefined();
