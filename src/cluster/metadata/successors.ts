@@ -46,8 +46,10 @@ export class Successors {
     this.#topology = topology;
     const isSameCluster = before?.cluster === topology.cluster;
     this.#joinedMs = isSameCluster ? this.#recentJoins(nowMs) : [];
-    if (!isSameCluster) return;
-    const growth = ownersOf(topology.target).length - ownersOf(before.target).length;
+    // A new node's first topology shows its own join only as a migration.
+    const { target, previous = target } = topology;
+    const from = isSameCluster ? before.target : previous;
+    const growth = ownersOf(target).length - ownersOf(from).length;
     for (let n = 0; n < growth; n++) this.#joinedMs.push(nowMs);
     if (growth < 0 && this.#joinedMs.splice(growth).length > 0) this.#pairedMs = nowMs;
   }

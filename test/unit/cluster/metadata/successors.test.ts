@@ -56,3 +56,23 @@ test.each([
 test('keeps a member that has the only copy of its keys', () => {
   expect(removedAfter('abc', '-a +d', 1)).toBe('');
 });
+
+test('a new node counts its own join, because it may be the only one left that has seen it', () => {
+  const successors = new Successors(WINDOW_MS);
+  let topology = firstTopology([member('a'), member('b')], 2);
+  const apply = (change: Change): void => {
+    topology = applyChange(topology, change);
+    successors.onTopology(topology, 0);
+  };
+  apply({ kind: 'admit', member: member('c') });
+  apply({ kind: 'commit', version: topology.version });
+  apply({ kind: 'admit', member: member('d') });
+  apply({ kind: 'remove', id: 'a' });
+  apply({ kind: 'commit', version: topology.version });
+  const liveness = new Map<string, Liveness>([
+    ['b', { state: 'left', sinceMs: 1_000 }],
+    ['c', { state: 'alive', sinceMs: 0 }],
+    ['d', { state: 'alive', sinceMs: 0 }],
+  ]);
+  expect(successors.removals(liveness, 1_000)).toEqual([{ kind: 'remove', id: 'b' }]);
+});
