@@ -2,18 +2,25 @@
  * Whether a node's keys can stand for its share of the cluster's data. Whatever lists or copies all
  * of them must ask, because it cannot tell a missing key from one that does not exist.
  */
-import { memberOf } from '../topology/topology.js';
+import { type Layout, memberOf } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
 import type { ReplicaState } from './replicaState.js';
 
 export const NO_MAJORITY_REASON = 'this node cannot reach a majority of the members';
 export const RECEIVING_REASON = 'this node is still receiving its partitions';
 
+function isOwnerIn(layout: Layout | undefined, id: string): boolean {
+  return layout !== undefined && (memberOf(layout, id)?.weight ?? 0) > 0;
+}
+
+/** During a migration, the previous owners hold the partitions. */
+function holdsPartitions({ topology, self }: ClusterView): boolean {
+  return isOwnerIn(topology?.previous ?? topology?.target, self);
+}
+
 /** Whether this node has become an owner, and holds no partition until the migration commits. */
-export function isReceiving({ topology, self }: ClusterView): boolean {
-  if (topology?.previous === undefined) return false;
-  const [before, after] = [memberOf(topology.previous, self), memberOf(topology.target, self)];
-  return (before?.weight ?? 0) === 0 && (after?.weight ?? 0) > 0;
+export function isReceiving(view: ClusterView): boolean {
+  return isOwnerIn(view.topology?.target, view.self) && !holdsPartitions(view);
 }
 
 /** Whether this node has yet to repair the writes that it lost, or missed while it was down. */
@@ -39,5 +46,6 @@ export function incompleteReason(
   if (reason !== undefined) return reason;
   if (view.memberOf(view.self) === undefined) return 'this node is not a member of its cluster';
   if (view.isDemoted) return 'this node is demoted until it has caught up';
-  return isReceiving(view) ? RECEIVING_REASON : undefined;
+  if (isReceiving(view)) return RECEIVING_REASON;
+  return holdsPartitions(view) ? undefined : 'this node is a standby and owns no keys';
 }
