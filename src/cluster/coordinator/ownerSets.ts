@@ -36,6 +36,8 @@ export class OwnerSets {
   #topology: Topology | undefined;
   #self = '';
   #byPartition: (OwnerSet | undefined)[] = [];
+  /** Every owner has every key, so there is no need to hash it. */
+  #isFullyReplicated = false;
   readonly #byIds = new Map<string, OwnerSet>();
   readonly #avoidedUntilMs = new Map<string, number>();
   readonly #rotations = new WeakMap<OwnerSet, number>();
@@ -50,7 +52,7 @@ export class OwnerSets {
     if (view.topology !== this.#topology || view.self !== this.#self) this.#reset();
     // The two layouts of a migration may have different partitions.
     if (view.previousPlacement !== undefined) return this.#intern(bytes.subarray(at, end));
-    const partition = view.partitionOf(bytes, at, end);
+    const partition = this.#isFullyReplicated ? 0 : view.partitionOf(bytes, at, end);
     this.#byPartition[partition] ??= this.#intern(bytes.subarray(at, end));
     return this.#byPartition[partition];
   }
@@ -68,6 +70,8 @@ export class OwnerSets {
     this.#topology = view.topology;
     this.#self = view.self;
     this.#byPartition = new Array(view.placement?.partitions ?? 0).fill(undefined);
+    const owners = view.placement?.members.filter(({ weight }) => weight > 0);
+    this.#isFullyReplicated = owners !== undefined && view.placement?.copies === owners.length;
     this.#byIds.clear();
     this.#avoidedUntilMs.clear();
   }

@@ -77,6 +77,8 @@ interface HeldForAcks extends Held {
   readonly ids: readonly number[];
   readonly heads: readonly number[];
   readonly deadlineMs: number;
+  /** All its writes had the same condition when they were executed, so one stands for all. */
+  readonly isUniform: boolean;
   /** Called after the responses have been released. */
   waiters?: (() => void)[];
 }
@@ -155,6 +157,7 @@ export class WriteAcks implements Stage {
       closeCode,
       writes,
       ids,
+      isUniform: writes.every((write) => hasSameCondition(write, writes[0] ?? write)),
       heads: this.#deps.heads(),
       deadlineMs: writes.reduce((latest, { deadlineMs }) => Math.max(latest, deadlineMs), 0),
     });
@@ -168,6 +171,11 @@ export class WriteAcks implements Stage {
   #release(): void {
     const nowMs = this.#deps.clock.monotonicMs();
     this.#held.release((entry) => {
+      const [first] = entry.writes;
+      const isEarly =
+        first !== undefined && first.retryState === undefined && nowMs < entry.deadlineMs;
+      if (isEarly && entry.isUniform && this.#verdictOf(first, entry.heads) === 'pending')
+        return undefined;
       const unmet = this.#unmetOf(entry);
       if (unmet.length > 0 && nowMs < entry.deadlineMs) return undefined;
       if (entry.waiters) for (const waiter of entry.waiters) this.#deps.timers.soon(waiter);
