@@ -223,7 +223,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     file: 'src/cluster/coordinator/dispatcher.js',
     find: 'if (!this.#isWritable(owners, level))',
     replace:
-      'if (!this.#isWritable(owners, level)) this.#deps.submit(request.session, bytes);' +
+      'if (!this.#isWritable(owners, level)) this.#deps.submit(request.session, request.bytes);' +
       'if (!this.#isWritable(owners, level))',
     description: 'a write is reported as rejected but still applied',
   },
@@ -256,12 +256,11 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     description: 'conflicts are resolved by arrival order instead of version',
   },
   'streamed-too-early': {
-    scenario: 'rebalance',
+    scenario: 'stale',
     file: 'src/cluster/rebalance/rebalancer.js',
     find: '?.recovering === false',
     replace: '?.recovering !== true',
     description: 'a node streams from a source that has not learned the new topology',
-    from: 160,
   },
   'lower-epoch-accepted': {
     scenario: 'failover',

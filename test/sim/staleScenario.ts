@@ -30,6 +30,11 @@ const KEYS = 200;
 const DEADLINE_MS = 1_000;
 /** Long enough for a write to outlast the migration. */
 const WRITE_DEADLINE_MS = 8_000;
+const SILENCE_MS = 4_500;
+/** The old owners learn of the change this much later than the new node, and write meanwhile. */
+const LAG_MS = 4_500;
+
+const endpointOf = ({ address }: Host): string => `${address}:${GOSSIP_PORT}`;
 
 class StaleScenario {
   readonly #seed: number;
@@ -46,6 +51,7 @@ class StaleScenario {
   readonly #faults = { cut: 0, committed: 0, failedWrites: 0, failedReads: 0 };
   #newest: Topology;
   #count = 0;
+  #uniqueKeys = 0;
 
   constructor(seed: number) {
     this.#seed = seed;
@@ -80,15 +86,14 @@ class StaleScenario {
     });
   }
 
-  /** Gives a topology to every node but the stale one, each after a random delay. */
-  #publishTopology(topology: Topology): void {
+  /** Gives a topology to every node but the stale one; `lagMs` earlier to the new node. */
+  #publishTopology(topology: Topology, lagMs = 0): void {
     const { scheduler, random, nowMs } = this.#world;
     this.#newest = topology;
     for (const { id } of this.#hosts) {
       if (id === this.#stale.id) continue;
-      scheduler.at(nowMs + random.below(300), () =>
-        this.#nodes.get(id)?.view.setTopology(topology),
-      );
+      const delayMs = random.below(300) + (id === this.#joiner.id ? 0 : lagMs);
+      scheduler.at(nowMs + delayMs, () => this.#nodes.get(id)?.view.setTopology(topology));
     }
   }
 
@@ -109,10 +114,11 @@ class StaleScenario {
     this.#violations.add('a majority of the new owners lacks an acknowledged write');
   }
 
-  #write(): void {
+  #write(nodes: Iterable<DataNode> = this.#nodes.values()): void {
     const { random } = this.#world;
-    for (const node of this.#nodes.values()) {
-      const key = `k${random.below(KEYS)}`;
+    for (const node of nodes) {
+      // A later write of the same key would hide the loss of an earlier one.
+      const key = random.below(2) === 0 ? `k${random.below(KEYS)}` : `once ${this.#uniqueKeys++}`;
       if (!node.view.holds(Buffer.from(key))) continue;
       const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value: 'v' };
       node.send({ ...request, level: LEVEL_QUORUM, deadlineMs: WRITE_DEADLINE_MS }, (response) => {
@@ -150,17 +156,35 @@ class StaleScenario {
   }
 
   /** Partitions the stale node from the new node and, in most seeds, from one more. */
-  #cut(): void {
-    const { network, random } = this.#world;
+  #chooseCut(): Host[] {
     const others = this.#hosts.filter((host) => host !== this.#stale && host !== this.#joiner);
-    const extra = others[random.below(others.length + 1)];
-    const own = `${this.#stale.address}:${GOSSIP_PORT}`;
-    for (const host of [this.#joiner, ...(extra === undefined ? [] : [extra])]) {
-      network.cut(own, `${host.address}:${GOSSIP_PORT}`);
-      network.cut(`${host.address}:${GOSSIP_PORT}`, own);
+    const extra = others[this.#world.random.below(others.length + 1)];
+    return [this.#joiner, ...(extra === undefined ? [] : [extra])];
+  }
+
+  #cut(hosts: readonly Host[]): void {
+    for (const host of hosts) {
+      this.#world.network.cut(endpointOf(this.#stale), endpointOf(host));
+      this.#world.network.cut(endpointOf(host), endpointOf(this.#stale));
       this.#nodes.get(host.id)?.view.setDown([this.#stale.id]);
     }
     this.#faults.cut++;
+  }
+
+  /**
+   * Silences the stale node between the two phases of many writes. The other owners have confirmed
+   * its topology in the first phase, but receive the writes only after the migration.
+   */
+  #delayReplication(delayMs: number, cut: readonly Host[]): void {
+    const { network, scheduler } = this.#world;
+    const node = this.#nodes.get(this.#stale.id) as DataNode;
+    this.#write(Array.from({ length: KEYS }, () => node));
+    this.#world.run(1.5 * delayMs);
+    for (const host of this.#hosts) network.cut(endpointOf(this.#stale), endpointOf(host));
+    scheduler.at(this.#world.nowMs + SILENCE_MS, () => {
+      network.heal();
+      this.#cut(cut);
+    });
   }
 
   run(): Report {
@@ -170,11 +194,17 @@ class StaleScenario {
     Object.assign(world.network.conditions, { delayMs, jitterMs: 0 });
     this.#work(14_000);
     world.run(3_000);
-    this.#cut();
+    const cut = this.#chooseCut();
+    this.#cut(cut);
     world.run(1_000);
+    const isSilenced = this.#seed % 2 === 0;
+    if (isSilenced) this.#delayReplication(delayMs, cut);
     const [member] = topologyOf([this.#joiner], 1).target.members;
     if (member !== undefined)
-      this.#publishTopology(applyChange(this.#newest, { kind: 'admit', member }));
+      this.#publishTopology(
+        applyChange(this.#newest, { kind: 'admit', member }),
+        isSilenced ? 0 : LAG_MS,
+      );
     world.run(12_000);
     for (const rebalancer of this.#rebalancers.values()) rebalancer.stop();
     for (const node of this.#nodes.values()) node.stop();
