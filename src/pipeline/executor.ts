@@ -25,7 +25,7 @@
  */
 
 import type { Clock } from '../base/clock.js';
-import type { Timers } from '../base/timers.js';
+import type { Timer, Timers } from '../base/timers.js';
 import type { FsyncPolicy } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
@@ -41,6 +41,8 @@ import { TierReads } from './tierReads.js';
 
 /** Calls of the core per tick, after which sockets are read again. */
 const ROUNDS_PER_TICK = 4;
+/** How often the deadlines of waiters are checked while nothing is executed. */
+const WAITER_CHECK_MS = 100;
 
 /** The parts of the data log that a server thread needs. */
 export interface LogLink {
@@ -77,6 +79,8 @@ export interface ExecutorDeps {
 /** A callback that waits until a session's frames have been executed. */
 interface ExecutionWaiter {
   readonly session: Session;
+  /** On the monotonic clock. */
+  readonly deadlineMs: number;
   readonly callback: () => void;
   /** The session's `submittedBytes` at the end of the tick in which the wait began. */
   untilBytes: number | undefined;
@@ -93,6 +97,7 @@ export class Executor {
   /** Unpaused sessions with queued frames, in FIFO order. */
   #backlog: Session[] = [];
   #waiters: ExecutionWaiter[] = [];
+  #waiterTimer: Timer | undefined;
   #inbox = { isExecuted: false };
   #arrivalMs = 0;
   #scheduled = false;
@@ -157,10 +162,11 @@ export class Executor {
 
   /**
    * Calls back, never synchronously, once the frames that the session submits up to the end of this
-   * tick have been executed or the session has closed.
+   * tick have been executed or the session has closed. A paused session can take any time, so it
+   * also calls back after `deadlineMs` on the monotonic clock.
    */
-  whenExecuted(session: Session, callback: () => void): void {
-    this.#waiters.push({ session, callback, untilBytes: undefined, isDue: false });
+  whenExecuted(session: Session, deadlineMs: number, callback: () => void): void {
+    this.#waiters.push({ session, deadlineMs, callback, untilBytes: undefined, isDue: false });
     this.#schedule();
   }
 
@@ -173,8 +179,17 @@ export class Executor {
   }
 
   #callDueWaiters(): void {
+    const { clock, timers } = this.#deps;
     const waiters = this.#waiters;
+    const nowMs = clock.monotonicMs();
+    for (const waiter of waiters) waiter.isDue ||= nowMs >= waiter.deadlineMs;
     this.#waiters = waiters.filter(({ isDue }) => !isDue);
+    if (this.#waiters.length > 0) {
+      this.#waiterTimer ??= timers.after(WAITER_CHECK_MS, () => {
+        this.#waiterTimer = undefined;
+        this.#schedule();
+      });
+    }
     for (const { isDue, callback } of waiters) if (isDue) callback();
   }
 

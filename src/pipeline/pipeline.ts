@@ -109,8 +109,8 @@ export class Pipeline {
   }
 
   /** See `Executor.whenExecuted`. */
-  whenExecuted(session: Session, callback: () => void): void {
-    this.#executor.whenExecuted(session, callback);
+  whenExecuted(session: Session, deadlineMs: number, callback: () => void): void {
+    this.#executor.whenExecuted(session, deadlineMs, callback);
   }
 
   #runRequestStages(session: Session, frame: Uint8Array): Uint8Array | undefined {
@@ -183,10 +183,12 @@ export class Pipeline {
   reroute(): void {
     for (const session of [...this.sessions]) {
       if (session === undefined || !session.paused || session.principal.kind === 'node') continue;
+      session.isReroutingEarlierFrames = session.forwardedBytes > 0;
       for (const { bytes, arrivalMs } of session.queue.takeAll()) {
         const local = this.#runRequestStages(session, bytes);
         if (local !== undefined && session.slot >= 0) session.queue.push(local, arrivalMs);
       }
+      session.isReroutingEarlierFrames = false;
     }
   }
 

@@ -17,6 +17,10 @@ export abstract class Session {
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */
   forwardedBytes = 0;
+  /** Bytes of frames that wait behind a scan or clear in the coordinator. */
+  blockedBytes = 0;
+  /** The frames being routed arrived before requests that wait; see `Pipeline.reroute`. */
+  isReroutingEarlierFrames = false;
   /** The limit that it shares with the thread's other sessions. Set when it is opened. */
   memory: SessionMemory | undefined;
 

@@ -58,7 +58,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         acks,
         maxWaitingBytes: maxHeldBytes,
         submit: (session, frame) => pipeline.submitLocal(session, frame),
-        whenExecuted: (session, callback) => pipeline.whenExecuted(session, callback),
+        whenExecuted: pipeline.whenExecuted.bind(pipeline),
         clearVersion: () =>
           lane.arenaLanes.map((arena) => arena.clearVersion()).reduce((a, b) => (a > b ? a : b)),
         deliver: (session, responses) => pipeline.respond(session, responses),

@@ -122,7 +122,7 @@ export class Coordinator implements Stage {
 
   #routeFrame(session: Session, frame: Uint8Array): Uint8Array | undefined {
     if (this.#dispatcher.holdsKeys(session)) {
-      return this.#blocked.has(session)
+      return this.#blocked.has(session) && !session.isReroutingEarlierFrames
         ? this.#block(session, frame)
         : this.#routeEach(session, frame);
     }
@@ -140,7 +140,12 @@ export class Coordinator implements Stage {
     if (this.#dispatcher.holdsKeys(session)) detectTimeJumps(this.#deps);
     while (reader.next()) {
       const { opcode, at, end } = reader;
-      if ((opcode === OP_SCAN || opcode === OP_CLEAR) && this.#dispatcher.holdsKeys(session)) {
+      const isForAllKeys = opcode === OP_SCAN || opcode === OP_CLEAR;
+      if (
+        isForAllKeys &&
+        this.#dispatcher.holdsKeys(session) &&
+        !session.isReroutingEarlierFrames
+      ) {
         this.#block(session, frame.subarray(at));
         break;
       }
@@ -184,6 +189,8 @@ export class Coordinator implements Stage {
     if ((reader.flags & FLAG_PEEK) !== 0)
       return !session.isPeer || this.#checkPeek(session, reader);
     const request = new KeyRequest(session, copier, reader, level, nowMs);
+    // It has been through the dispatcher, which would now queue it behind later requests.
+    if (session.isReroutingEarlierFrames && this.#dispatcher.isRoutedHere(request)) return true;
     request.followsLocalRequests = !hasLocalBefore && !session.hasUnexecutedFrames;
     return this.#dispatcher.accept(request);
   }
@@ -207,6 +214,8 @@ export class Coordinator implements Stage {
     const queue = this.#blocked.get(session) ?? new FrameQueue();
     this.#blocked.set(session, queue);
     queue.push(Uint8Array.from(frame), 0);
+    session.blockedBytes = queue.bytes;
+    session.memory?.onBuffered(frame.length);
     if (queue.bytes > this.#deps.maxWaitingBytes) session.overflow();
     return undefined;
   }
@@ -215,6 +224,7 @@ export class Coordinator implements Stage {
     const queue = this.#blocked.get(session);
     if (queue === undefined) return;
     this.#blocked.delete(session);
+    session.blockedBytes = 0;
     for (const { bytes } of queue.takeAll()) if (session.slot >= 0) this.#resume(session, bytes);
   }
 

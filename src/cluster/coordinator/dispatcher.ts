@@ -51,8 +51,8 @@ export interface DispatcherDeps extends ReplicaAccess, Pick<PeekBatcherDeps, 'ca
   readonly readYourWrites: ReadYourWrites;
   /** Executes a frame on this node, bypassing the request stages. */
   readonly submit: (session: Session, frame: Uint8Array) => void;
-  /** Calls back once the frames that the session has submitted have been executed. */
-  readonly whenExecuted: (session: Session, callback: () => void) => void;
+  /** Calls back once the session's submitted frames have been executed, or at the deadline. */
+  readonly whenExecuted: (session: Session, deadlineMs: number, callback: () => void) => void;
   readonly deliver: (session: Session, responses: Uint8Array) => void;
   /** The last of a session's requests that held a key has finished. */
   readonly onSessionIdle: (session: Session) => void;
@@ -138,6 +138,12 @@ export class Dispatcher {
     if (needsCheck && this.#routeOf(request).kind === 'localWithLevel')
       this.#versionCheck.start(request);
     return false;
+  }
+
+  /** Whether this node would execute the request itself. */
+  isRoutedHere(request: KeyRequest): boolean {
+    const { kind } = this.#routeOf(request);
+    return kind !== 'forward' && kind !== 'unavailable';
   }
 
   /** Reserves memory for a request that has to wait, or responds BUSY. */
@@ -244,7 +250,7 @@ export class Dispatcher {
   #awaitLocalRequests(request: KeyRequest): boolean {
     if (request.followsLocalRequests) return false;
     request.followsLocalRequests = true;
-    this.#deps.whenExecuted(request.session, () => this.#resume(request));
+    this.#deps.whenExecuted(request.session, request.deadlineMs, () => this.#resume(request));
     return true;
   }
 

@@ -99,7 +99,7 @@ function withoutStore(timers: ManualTimers) {
   return {
     callLocal: () => expect.fail('unexpected local read'),
     callLocalFrame: () => expect.fail('unexpected local read'),
-    whenExecuted: (_: Session, callback: () => void) => timers.soon(callback),
+    whenExecuted: (_: Session, _deadlineMs: number, callback: () => void) => timers.soon(callback),
     clearVersion: () => 0n,
   };
 }
