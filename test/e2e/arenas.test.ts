@@ -192,7 +192,8 @@ describe.each([1, 3])('a node with %i arenas', (arenas) => {
 });
 
 test('a 9gb node uses three arenas and only touches the memory it needs', async () => {
-  const server = await startServer({ flags: ['--memory', '9gb', '--threads', '1'] });
+  const flags = ['--memory', '9gb', '--threads', '1', '--max-value', '16mb'];
+  const server = await startServer({ flags });
   const cache = connect(server.url, LONG_TIMEOUT);
   const keys = Array.from({ length: 3000 }, (_, n) => `key ${n}`);
   const homes = keys.map((key) => slotOf(new TextEncoder().encode(key)) % 3);

@@ -68,7 +68,8 @@ test('a 1gb node is ready within a second and starts with a small RSS', async ()
 
 test(`stays within its memory limit during ${SECONDS} s of churn`, async () => {
   const memoryBytes = 256 * MIB;
-  server = await startServer({ flags: ['--memory', '256mb', '--threads', '2'] });
+  const flags = ['--memory', '256mb', '--threads', '2', '--max-value', '16mb'];
+  server = await startServer({ flags });
   const client = connect(server.url);
   const next = random(SEED);
   const blob = new Uint8Array(2 * MIB).fill(7);

@@ -95,7 +95,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
   });
 
   it('accepts a large frame that arrives slowly within the timeout', async () => {
-    const { url } = await start(['--frame-timeout', '5s']);
+    const { url } = await start(['--frame-timeout', '5s', '--max-value', '16mb']);
     const socket = await RawSocket.connect(url);
     const frame = Buffer.from(frameOf(set(1, 'slow', Buffer.alloc(5 * MIB, 5))));
     socket.stream.write(webSocketHeader(frame.length));
@@ -267,7 +267,8 @@ describe.concurrent('an HTTP connection', () => {
   it.each(SLOW_SUITE_LISTENERS)(
     'is closed if the client never reads the response ($name)',
     async ({ flags }) => {
-      const server = await startServer({ flags: [...flags, '--memory', '192mb'] });
+      const sizes = ['--memory', '192mb', '--max-value', '16mb'];
+      const server = await startServer({ flags: [...flags, ...sizes] });
       const url = `${server.httpUrl}/v1/keys/big`;
       await fetch(url, { method: 'PUT', body: Buffer.alloc(15 * MIB) });
       const stalled = connect(server.port, '127.0.0.1').pause();

@@ -12,8 +12,8 @@
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Strategy } from '../../src/cluster/topology/topology.js';
 import type { Config } from '../../src/config/config.js';
-import { configFromFlags } from '../../src/config/load.js';
 import { statusName } from '../../src/protocol/status.js';
+import { simulatedConfig } from './config.js';
 import { FullNode, Volume } from './fullNode.js';
 import { ANOMALIES, type Command, checkHistory } from './history.js';
 import type { Host } from './host.js';
@@ -80,7 +80,7 @@ class CombinedScenario {
     const length = this.#random.below(3) === 0 ? 4 : 3;
     const join = Array.from({ length }, () => addressOf(this.#world.addHost())).join(',');
     const strategy = STRATEGIES[seed % STRATEGIES.length];
-    this.#config = configFromFlags({ cluster: 'sim', join, strategy, replicas: 3 });
+    this.#config = simulatedConfig({ cluster: 'sim', join, strategy, replicas: 3 });
   }
 
   #start(host: Host): void {

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
+import { hasIpv6 } from '../../support/ipv6.js';
 import { tier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { freePorts, type NodesJson } from '../support/cluster.js';
@@ -69,7 +70,7 @@ async function expectOwnSeeds(servers: readonly TestServer[]): Promise<void> {
   }
 }
 
-test('a cluster forms over mapped ports and both IP families, with a client address', async () => {
+test.runIf(hasIpv6)('a cluster forms over mapped ports and both IP families', async () => {
   const [gossipA = 0, gossipB = 0, gossipC = 0] = await freePorts(3);
   const inner = { host: '127.0.0.1', port: await freePort() };
   const outer = { host: '::1', port: 0 };
@@ -117,7 +118,7 @@ test('a cluster forms over mapped ports and both IP families, with a client addr
   expect(clientForwarder.connections).toBeGreaterThan(before + 1);
 });
 
-test.runIf(tier === 'nightly' && hasMountNamespaces)(
+test.runIf(tier === 'nightly' && hasMountNamespaces && hasIpv6)(
   'nodes advertise DNS names, and follow a name to its new address',
   async () => {
     const hostsFile = join(folder, 'hosts');

@@ -95,7 +95,7 @@ function fetchHello({ url }: TestServer): Promise<HelloResponse> {
 
 describe('read-your-writes', () => {
   it('a session sees its writes while other reads may be stale', async () => {
-    const [a, b, c] = await startCluster(['--replicas', '3']);
+    const [a, b, c] = await startCluster(['--replicas', '3', '--max-value', '16mb']);
     let stale = 0;
     for (let round = 0; round < 100 && (round < 10 || stale === 0); round++) {
       const long = put(a, 'long', LONG);

@@ -10,6 +10,7 @@ import { ResolvingChannel } from '../../../../src/cluster/discovery/resolvingCha
 import { EncryptedChannel } from '../../../../src/cluster/transport/encryptedChannel.js';
 import { GossipKeyring } from '../../../../src/cluster/transport/gossipKeyring.js';
 import { openUdp, type UdpSocket } from '../../../../src/cluster/transport/udp.js';
+import { hasIpv6 } from '../../../support/ipv6.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 
 const KEY = randomBytes(32);
@@ -59,7 +60,7 @@ function boot(datagrams: UdpSocket, names: Record<string, string[]> = {}) {
   return { id, clock, channel, reach };
 }
 
-test.each([
+test.runIf(hasIpv6).each([
   ['127.0.0.1', '::1', '::1'],
   ['::1', '127.0.0.1', '127.0.0.1'],
   ['::', '127.0.0.1', '127.0.0.1'],
@@ -88,7 +89,7 @@ test('a name is followed to its new address, and kept while it does not resolve'
   }
 });
 
-test('a name with both IP families reaches a node that listens on one', async () => {
+test.runIf(hasIpv6)('a name with both IP families reaches a node that listens on one', async () => {
   const sender = boot(await open('127.0.0.1'), { b: ['127.0.0.9', '::1'] });
   const socket = await open('::1');
   await sender.reach(`b:${socket.port}`, boot(socket));
