@@ -17,6 +17,8 @@ export abstract class Session {
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */
   forwardedBytes = 0;
+  /** Bytes of frames that the coordinator holds until those requests have finished. */
+  blockedBytes = 0;
   /** The limit that it shares with the thread's other sessions. Set when it is opened. */
   memory: SessionMemory | undefined;
 

@@ -1,7 +1,8 @@
 /**
  * Bounds the memory of all sessions of a thread together; the limits per connection alone would
  * grow with the number of clients. As with `maxmemory-clients` in Redis, the connections that
- * buffer the most are closed. Requests that would wait for other nodes are refused instead.
+ * buffer the most are closed. Requests that would wait for other nodes are delayed instead, and
+ * refused only if that is not enough.
  */
 import type { Timers } from '../base/timers.js';
 
@@ -21,6 +22,10 @@ export interface Evictable {
 
 /** Sessions are measured whenever this share of the limit has been added to their buffers. */
 const CHECK_SHARE = 1 / 8;
+/** Above this share of the limit, clients are delayed. The rest is for peers and for values. */
+const DELAY_SHARE = 1 / 2;
+/** A session with less than this is never delayed, so that a busy one cannot starve it. */
+const MIN_SESSION_BYTES = 32 * 1024;
 
 export class SessionMemory {
   readonly #limits: SessionMemoryLimits;
@@ -45,6 +50,12 @@ export class SessionMemory {
     if (this.#reservedBytes + bytes > this.#limits.waitingBytes) return false;
     this.#reservedBytes += bytes;
     return true;
+  }
+
+  /** Whether a session that has reserved `sessionBytes` should wait with its next `bytes`. */
+  shouldDelay(sessionBytes: number, bytes: number): boolean {
+    if (sessionBytes < MIN_SESSION_BYTES) return false;
+    return this.#reservedBytes + bytes > DELAY_SHARE * this.#limits.waitingBytes;
   }
 
   release(bytes: number): void {

@@ -8,7 +8,8 @@
  *            all local? (`fastPath.ts`) ──yes──▶ executor
  *              │ no: per request
  *              ├─ local ─▶ executor
- *              ├─ a scan or clear behind requests that wait ─▶ hold the rest of the session
+ *              ├─ behind requests that wait: a scan or clear, or any request if memory is short
+ *              │     ─▶ hold the rest of the session
  *              └─ any other request for a key ─▶ `dispatcher.ts`
  *
  * A peer's request is never forwarded again: the peer has already chosen this node, and two nodes
@@ -55,7 +56,7 @@ export class Coordinator implements Stage {
   readonly readYourWrites: ReadYourWrites;
   readonly #fenceCheck: FenceCheck;
   readonly #dispatcher: Dispatcher;
-  /** The frames from a scan or clear on, of sessions whose earlier requests still wait. */
+  /** The frames that are held until the earlier requests of their session have finished. */
   readonly #blocked = new Map<Session, FrameQueue>();
   readonly #unsubscribe: () => void;
   #hasTopology = false;
@@ -140,7 +141,7 @@ export class Coordinator implements Stage {
     if (this.#dispatcher.holdsKeys(session)) detectTimeJumps(this.#deps);
     while (reader.next()) {
       const { opcode, at, end } = reader;
-      if ((opcode === OP_SCAN || opcode === OP_CLEAR) && this.#dispatcher.holdsKeys(session)) {
+      if (mustFollow(session, reader) && this.#dispatcher.holdsKeys(session)) {
         this.#block(session, frame.subarray(at));
         break;
       }
@@ -207,6 +208,8 @@ export class Coordinator implements Stage {
     const queue = this.#blocked.get(session) ?? new FrameQueue();
     this.#blocked.set(session, queue);
     queue.push(Uint8Array.from(frame), 0);
+    session.blockedBytes = queue.bytes;
+    session.memory?.onBuffered(frame.length);
     if (queue.bytes > this.#deps.maxWaitingBytes) session.overflow();
     return undefined;
   }
@@ -215,6 +218,7 @@ export class Coordinator implements Stage {
     const queue = this.#blocked.get(session);
     if (queue === undefined) return;
     this.#blocked.delete(session);
+    session.blockedBytes = 0;
     for (const { bytes } of queue.takeAll()) if (session.slot >= 0) this.#resume(session, bytes);
   }
 
@@ -228,6 +232,13 @@ export class Coordinator implements Stage {
     this.readYourWrites.stop();
     this.#deps.forwarder.stop();
   }
+}
+
+/** Whether a request must not start while earlier ones of its session wait for other nodes. */
+function mustFollow({ memory, forwardedBytes }: Session, reader: RequestReader): boolean {
+  const { opcode, at, end } = reader;
+  if (opcode === OP_SCAN || opcode === OP_CLEAR) return true;
+  return memory?.shouldDelay(forwardedBytes, end - at) ?? false;
 }
 
 /**

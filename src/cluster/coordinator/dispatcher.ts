@@ -69,6 +69,11 @@ interface StreamSample {
 
 /** Any other flag makes a read invalid or a peek, which a batch does not handle. */
 const BATCHED_READ_FLAGS = FLAG_WITH_META | FLAG_NO_VALUE;
+/**
+ * A write of this size keeps its memory reservation until it is acknowledged. Its value stays in
+ * memory for that long, and too many at once would overflow the replication queues.
+ */
+const LARGE_WRITE_BYTES = 4096;
 
 export class Dispatcher {
   readonly #deps: DispatcherDeps;
@@ -180,7 +185,26 @@ export class Dispatcher {
 
   #execute(request: KeyRequest): void {
     this.#deps.submit(request.session, request.bytes);
+    if (request.level !== 'one' && request.length >= LARGE_WRITE_BYTES)
+      this.#reserveUntilAcknowledged(request);
     this.#finish(request);
+  }
+
+  /** Takes over the reservation of a submitted write. Its key is released as usual. */
+  #reserveUntilAcknowledged(request: KeyRequest): void {
+    const { session, reservation, keyHash } = request;
+    const order = this.#orders.get(session);
+    request.reservation = undefined;
+    if (order !== undefined) order.unacknowledged++;
+    const release = (): void => {
+      reservation?.close();
+      if (order === undefined) return;
+      order.unacknowledged--;
+      this.#removeIfIdle(session, order);
+    };
+    this.#deps.whenExecuted(session, () => {
+      if (!this.#deps.acks.whenAcknowledged(session, keyHash, release)) release();
+    });
   }
 
   #respond(request: KeyRequest, response: Uint8Array): void {
@@ -203,9 +227,14 @@ export class Dispatcher {
     request.reservation?.close();
     this.#unfinished--;
     const order = this.#orders.get(session);
-    order?.release(request);
+    if (order === undefined) return;
+    order.release(request);
+    this.#removeIfIdle(session, order);
+  }
+
+  #removeIfIdle(session: Session, order: KeyOrder<KeyRequest>): void {
     // Releasing can finish further requests, and one of those may have removed the order.
-    if (!order?.idle || this.#orders.get(session) !== order) return;
+    if (!order.idle || this.#orders.get(session) !== order) return;
     this.#orders.delete(session);
     this.#deps.onSessionIdle(session);
   }

@@ -38,6 +38,8 @@ function isCompatible(lock: KeyLock<unknown>, isRead: boolean): boolean {
 }
 
 export class KeyOrder<T extends OrderedRequest<T>> {
+  /** Writes that have released their key, but that the session may still have to wait for. */
+  unacknowledged = 0;
   readonly #locks = new Map<number, KeyLock<T>>();
   readonly #start: (request: T) => void;
 
@@ -46,9 +48,9 @@ export class KeyOrder<T extends OrderedRequest<T>> {
     this.#start = start;
   }
 
-  /** True when no request holds a key or waits for one. */
+  /** True when no request holds a key, waits for one or is counted as unacknowledged. */
   get idle(): boolean {
-    return this.#locks.size === 0;
+    return this.#locks.size === 0 && this.unacknowledged === 0;
   }
 
   /** Whether a new request has to wait for earlier ones. */

@@ -183,7 +183,8 @@ export class Connection extends Session {
   /** A peer is not counted: closing it would stop replication, and its send window bounds it. */
   override get memoryBytes(): number {
     if (this.isPeer) return 0;
-    const requestBytes = this.queue.bytes + (this.tokenState?.waitingBytes ?? 0);
+    const requestBytes =
+      this.queue.bytes + this.blockedBytes + (this.tokenState?.waitingBytes ?? 0);
     return requestBytes + this.heldBytes + (this.#socket?.getBufferedAmount() ?? 0);
   }
 

@@ -11,6 +11,7 @@ import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { commandTotals, LatencySampler } from '../../../../src/pipeline/latency.js';
 import { FrameCall } from '../../../../src/pipeline/localClient.js';
 import type { Pipeline } from '../../../../src/pipeline/pipeline.js';
+import type { SessionMemoryLimits } from '../../../../src/pipeline/sessionMemory.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import { buildPipeline } from '../../../../src/server/stages.js';
@@ -23,6 +24,7 @@ const MIB = 1024 * 1024;
 export interface NodeOptions {
   readonly arenas?: number;
   readonly maxPipelinedBytes?: number;
+  readonly budget?: SessionMemoryLimits;
   /** Enables the disk tier. */
   readonly reader?: TierLink['reader'];
 }
@@ -40,7 +42,7 @@ export class LinkedNode {
   readonly disconnects: (() => void)[] = [];
 
   constructor(cluster: LinkedPipelines, id: string, options: NodeOptions) {
-    const { arenas = 1, maxPipelinedBytes = 64 * MIB, reader } = options;
+    const { arenas = 1, maxPipelinedBytes = 64 * MIB, budget, reader } = options;
     const { timers } = cluster;
     const { view, progress } = this;
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
@@ -63,6 +65,7 @@ export class LinkedNode {
       lane,
       counters,
       maxPipelinedBytes,
+      budget,
       log: undefined,
       tier: reader && { reader },
       latency: new LatencySampler(commandTotals(store, lane), counters, timers),
