@@ -3,9 +3,11 @@
 import { codeOf, messageOf } from './base/errors.js';
 import type { Context } from './cli/context.js';
 import { EXIT } from './cli/exitCodes.js';
+import { releaseLargeBuffers } from './cli/mallocOptions.js';
 import { run } from './cli/run.js';
 import { detachClosedTerminals } from './cli/shutdown.js';
 import { setV8Flags } from './cli/v8Flags.js';
+import { isMemoryShort } from './config/processBudget.js';
 
 // A closed pipe (`orlop scan | head -1`) is not an error. Others, like a full disk, are.
 process.stdout.on('error', (error) => {
@@ -23,7 +25,9 @@ const context: Context = {
   environment: process.env,
   // Imported lazily, because client commands do not need the server.
   startNode: async (config) => {
-    setV8Flags(config.budget.limitBytes - config.budget.requiredBytes);
+    const isShort = isMemoryShort(config.budget);
+    setV8Flags(isShort);
+    if (isShort) releaseLargeBuffers();
     return (await import('./node/node.js')).startNode(config, { notifySystemd: true });
   },
   exit: (code) => process.exit(code),

@@ -16,11 +16,8 @@ const SWEEPING = '--no-concurrent-array-buffer-sweeping';
  */
 const GROWTH = '--heap-growing-percent=200';
 
-/** With less memory to spare than this, garbage is collected early at the cost of CPU time. */
-const GROWTH_BYTES = 128 * 1024 * 1024;
-
 /** Applies to all threads; call it before starting any. */
-export function setV8Flags(spareBytes = Number.POSITIVE_INFINITY): void {
+export function setV8Flags(isMemoryShort = false): void {
   setFlagsFromString(SWEEPING);
-  if (spareBytes >= GROWTH_BYTES) setFlagsFromString(GROWTH);
+  if (!isMemoryShort) setFlagsFromString(GROWTH);
 }

@@ -103,6 +103,11 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
   };
 }
 
+/** Whether so little memory is spare that garbage should be freed early, at a cost in CPU time. */
+export function isMemoryShort({ limitBytes, requiredBytes }: ProcessBudget): boolean {
+  return limitBytes - requiredBytes < 128 * MIB;
+}
+
 interface BudgetedConfig {
   readonly budget: ProcessBudget;
   readonly threads: number;

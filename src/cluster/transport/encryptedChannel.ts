@@ -22,6 +22,7 @@
  * handshake ends with its destination, which the response repeats if it is the responder's own. The
  * proof alone would not do: an attacker can deliver the challenge to another node. A node that gets
  * a body for another boot id names that id in place of a proof, so that the sender forgets it.
+ * A replay of that notice costs one more handshake, and never makes a boot id trusted.
  *
  * The nonce is the 48-bit counter. It never repeats under a sender's key, which is derived anew for
  * each boot (`GossipKeyring`).
