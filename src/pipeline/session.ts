@@ -17,7 +17,7 @@ export abstract class Session {
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */
   forwardedBytes = 0;
-  /** Bytes of frames that wait behind a scan or clear in the coordinator. */
+  /** Bytes of frames that the coordinator holds until those requests have finished. */
   blockedBytes = 0;
   /** The frames being routed arrived before requests that wait; see `Pipeline.reroute`. */
   isReroutingEarlierFrames = false;
