@@ -272,7 +272,7 @@ function announceShutdown(
   const hasSeeds =
     joinFile !== undefined || join.some((address) => !own.includes(normalizeAddress(address)));
   if (config.dataDir !== undefined || !hasSeeds) gossip.leave(done);
-  else resign({ view, controller, timers }, () => gossip.leave(done));
+  else resign({ gossip, view, controller, timers }, () => gossip.leave(done));
 }
 
 /** A node's gossip, not yet started, on an open channel. */

@@ -36,7 +36,7 @@ class Fleet {
   readonly #network: TcpNetwork;
   readonly #volumes = new Map<string, Volume>();
   readonly #digests = new Map<string, string>();
-  readonly #keys: string[] = [];
+  #keys: string[] = [];
 
   constructor(ids: string, options: FleetOptions = {}) {
     this.#options = options;
@@ -146,6 +146,15 @@ class Fleet {
     );
   }
 
+  storedOn(id: string): string[] {
+    return this.#keys.filter((key) => this.node(id).peek(key).value === key);
+  }
+
+  /** For keys that are lost because all their owners stopped at once. */
+  forgetKeysExcept(kept: ReadonlySet<string>): void {
+    this.#keys = this.#keys.filter((key) => kept.has(key));
+  }
+
   /** Continues with `id` alone. */
   recover(id: string, lost: string): void {
     const { view, cluster } = this.node(id);
@@ -200,6 +209,17 @@ describe.each(SEEDS)('with seed %i', (seed) => {
     for (const id of 'ab') fleet.start(id, 'abc');
     fleet.expectHealthy('abcd');
     expect(fleet.node('a').view.topology?.cluster).toBe(cluster);
+  });
+
+  it('all seeds restart together and do not stay apart from the other members', () => {
+    const fleet = new Fleet('abc', { seed });
+    for (const id of 'de') fleet.start(id, 'abc');
+    fleet.expectHealthy('abcde');
+    const kept = new Set([...'de'].flatMap((id) => fleet.storedOn(id)));
+    fleet.stop('abc');
+    for (const id of 'abc') fleet.start(id, 'abc');
+    fleet.forgetKeysExcept(kept);
+    fleet.expectHealthy('abcde');
   });
 });
 
