@@ -258,8 +258,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'streamed-too-early': {
     scenario: 'stale',
     file: 'src/cluster/rebalance/rebalancer.js',
-    find: '?.recovering === false',
-    replace: '?.recovering !== true',
+    find: 'report?.version === topology?.version',
+    replace: 'true',
     description: 'a node streams from a source that has not learned the new topology',
   },
   'lower-epoch-accepted': {

@@ -1,7 +1,9 @@
 /**
  * The `stale` scenario: 4 to 6 nodes with three owners per key. A new node takes over keys in a
  * topology change that one old owner never learns of. The new node cannot reach that owner and
- * considers it down, while some other nodes still receive its writes.
+ * considers it down, while some other nodes still receive its writes. In even seeds, some of those
+ * writes arrive only after the migration. In odd seeds, the other old owners learn of the change
+ * late.
  *
  * - Once the migration commits, every majority of a key's new owners includes one that has each
  *   write acknowledged at `quorum`, by any node, before or after the commit.
@@ -26,10 +28,12 @@ import { topologyOf } from './topology.js';
 import { World } from './world.js';
 
 const STEP_MS = 10;
+const WORK_MS = 14_000;
 const KEYS = 200;
 const DEADLINE_MS = 1_000;
 /** Long enough for a write to outlast the migration. */
 const WRITE_DEADLINE_MS = 8_000;
+/** Long enough for the migration to commit. */
 const SILENCE_MS = 4_500;
 /** The old owners learn of the change this much later than the new node, and write meanwhile. */
 const LAG_MS = 4_500;
@@ -93,7 +97,11 @@ class StaleScenario {
     for (const { id } of this.#hosts) {
       if (id === this.#stale.id) continue;
       const delayMs = random.below(300) + (id === this.#joiner.id ? 0 : lagMs);
-      scheduler.at(nowMs + delayMs, () => this.#nodes.get(id)?.view.setTopology(topology));
+      scheduler.at(nowMs + delayMs, () => {
+        const { view } = this.#nodes.get(id) as DataNode;
+        // A commit that comes too early overtakes the delayed change.
+        if (topology.version > (view.topology?.version ?? 0)) view.setTopology(topology);
+      });
     }
   }
 
@@ -117,7 +125,7 @@ class StaleScenario {
   #write(nodes: Iterable<DataNode> = this.#nodes.values()): void {
     const { random } = this.#world;
     for (const node of nodes) {
-      // A later write of the same key would hide the loss of an earlier one.
+      // A later write or read repair of the same key would hide the loss of a write.
       const key = random.below(2) === 0 ? `k${random.below(KEYS)}` : `once ${this.#uniqueKeys++}`;
       if (!node.view.holds(Buffer.from(key))) continue;
       const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value: 'v' };
@@ -155,11 +163,13 @@ class StaleScenario {
     if (nowMs + STEP_MS < untilMs) scheduler.at(nowMs + STEP_MS, () => this.#work(untilMs));
   }
 
-  /** Partitions the stale node from the new node and, in most seeds, from one more. */
+  /**
+   * The nodes to partition the stale node from: the new node and one old owner. A write that
+   * reached all three old owners would be on a majority of the new ones, even without the new node.
+   */
   #chooseCut(): Host[] {
     const others = this.#hosts.filter((host) => host !== this.#stale && host !== this.#joiner);
-    const extra = others[this.#world.random.below(others.length + 1)];
-    return [this.#joiner, ...(extra === undefined ? [] : [extra])];
+    return [this.#joiner, others[this.#world.random.below(others.length)] as Host];
   }
 
   #cut(hosts: readonly Host[]): void {
@@ -192,11 +202,12 @@ class StaleScenario {
     // No jitter, because a real link preserves order.
     const delayMs = 0.2 + 5 * world.random.fraction();
     Object.assign(world.network.conditions, { delayMs, jitterMs: 0 });
-    this.#work(14_000);
-    world.run(3_000);
+    this.#work(WORK_MS);
+    world.run(2_000);
     const cut = this.#chooseCut();
     this.#cut(cut);
-    world.run(1_000);
+    // The cut links must time out first, or the stale node would send version checks over them.
+    world.run(2_000);
     const isSilenced = this.#seed % 2 === 0;
     if (isSilenced) this.#delayReplication(delayMs, cut);
     const [member] = topologyOf([this.#joiner], 1).target.members;
@@ -205,7 +216,8 @@ class StaleScenario {
         applyChange(this.#newest, { kind: 'admit', member }),
         isSilenced ? 0 : LAG_MS,
       );
-    world.run(12_000);
+    // The stale node's writes wait for the newer topology, and fail only at their deadline.
+    world.run(WORK_MS + WRITE_DEADLINE_MS - world.nowMs);
     for (const rebalancer of this.#rebalancers.values()) rebalancer.stop();
     for (const node of this.#nodes.values()) node.stop();
     return {
