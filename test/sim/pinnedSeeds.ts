@@ -1,48 +1,23 @@
 /**
- * For each planted bug, one seed that finds it. A change to the cluster or to a scenario can make a
- * seed miss its bug. Then search for another one, and put the last seed that this prints here:
+ * The planted bugs that `npm run test:ci` runs, each with a seed that finds it. The nightly tier
+ * searches for all of them. A change to the cluster or to a scenario can make a seed miss its bug.
+ * Then search for another one, and put the last seed that this prints here:
  *
  *   npm run sim -- --planted NAME --seeds 300 --once
  */
 export const PINNED_SEEDS: Readonly<Record<string, number>> = {
   'no-refutation': 1,
-  'old-incarnation-accepted': 1,
   'no-rejoin': 26,
-  'join-once': 3,
-  'left-is-dead': 1,
-  'refutation-too-low': 1,
-  'suspect-forever': 1,
   'no-replay-window': 1,
-  'wrong-receiver-accepted': 1,
   'unverified-peer-accepted': 1,
-  'request-handled-twice': 1,
-  'fragments-unordered': 4,
   'migration-committed-early': 1,
-  'new-owners-only': 5,
-  'streamed-from-one': 1,
   'ring-from-gossip': 2,
   'acknowledged-early': 1,
   'minority-quorum': 1,
-  'first-response-wins': 1,
   'no-tombstone': 1,
   'wall-clock-version': 1,
-  'no-resend': 1,
-  'progress-advanced-early': 1,
   'lost-hint': 1,
-  'old-hint': 1,
-  'partial-fan-out': 1,
   'token-ignored': 1,
-  'generation-ignored': 1,
-  'recovery-skipped': 2,
-  'recovered-from-one': 2,
-  'rejected-write-applied': 1,
-  'future-write-accepted': 15,
-  'watermark-confirmed-early': 1,
-  'merge-by-arrival': 3,
-  'streamed-too-early': 1,
   'lower-epoch-accepted': 1,
-  'stale-write-counted': 2,
   'stale-reads': 1,
-  'removed-before-handoff': 1,
-  'chain-acknowledged-early': 2,
 };

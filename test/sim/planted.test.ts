@@ -10,17 +10,17 @@ import { PLANTED } from './planted.js';
 const MAIN = packageFile('dist', 'test', 'sim', 'main.js');
 const MIB = 1024 * 1024;
 const WITHIN = 300;
+const NAMES = byTier({ ci: Object.keys(PINNED_SEEDS), nightly: Object.keys(PLANTED) });
 const WHERE = byTier({ ci: 'by its pinned seed', nightly: `within ${WITHIN} seeds` });
 
 /** The nightly tier searches; otherwise only the seed that is known to find the bug is run. */
 function seedFlags(name: string): string[] {
-  expect(PINNED_SEEDS, 'see test/sim/pinnedSeeds.ts').toHaveProperty([name]);
   const pinned = ['--seed', String(PINNED_SEEDS[name])];
   return byTier({ ci: pinned, nightly: ['--seeds', String(WITHIN)] });
 }
 
 describe('a planted bug', () => {
-  it.each(Object.keys(PLANTED))(`%s is found ${WHERE}`, { timeout: 600_000 }, async (name) => {
+  it.each(NAMES)(`%s is found ${WHERE}`, { timeout: 600_000 }, async (name) => {
     const args = [MAIN, '--planted', name, ...seedFlags(name), '--once', '--json'];
     const run = promisify(execFile)(process.execPath, args, { maxBuffer: 64 * MIB });
     // A bug that cannot be planted also exits with 1, but reports no problem.
