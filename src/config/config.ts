@@ -101,12 +101,27 @@ export interface ProcessBudget {
   readonly hintBytes: number;
 }
 
+/** Whether clients are asked for a certificate, and whether they must have one. */
+export const CLIENT_AUTH_MODES = ['none', 'optional', 'required'] as const;
+export type ClientAuthMode = (typeof CLIENT_AUTH_MODES)[number];
+
+/** Paths of PEM files, which are reloaded when they change. */
+export interface TlsConfig {
+  readonly certFile: string;
+  readonly keyFile: string;
+  /** The authorities that issue client certificates. */
+  readonly caFile?: string;
+  readonly clientAuth: ClientAuthMode;
+}
+
 /** The complete, validated configuration of a node. */
 export interface Config {
   /** Listen address. Anything but loopback requires `authToken`. */
   readonly host: string;
   /** Listen port; 0 picks a free one. */
   readonly port: number;
+  /** Without it, the port serves plain text. */
+  readonly tls?: TlsConfig;
   /** Number of I/O threads; 0 serves on the main thread. */
   readonly threads: number;
   /** Memory for items and the hash table. */

@@ -1,3 +1,5 @@
+import type { RemoteEndpoint } from '../../security/remoteEndpoint.js';
+
 /** The request headers that the server uses. An absent header is the empty string. */
 export interface RequestHeaders {
   readonly accept: string;
@@ -51,15 +53,21 @@ export interface ExchangeHost {
   readonly pendingReplies: Set<HttpExchange>;
 }
 
+/** What a WebSocket upgrade and an ordinary request have in common. */
+export interface RequestHead {
+  readonly headers: RequestHeaders;
+  /** Must be called before the request handler returns. */
+  remoteEndpoint(): RemoteEndpoint;
+}
+
 /** One HTTP request and its reply. */
-export interface HttpExchange {
+export interface HttpExchange extends RequestHead {
   /** Upper case. */
   readonly method: string;
   /** Still percent-encoded, without the query. */
   readonly path: string;
   /** Still percent-encoded, without the question mark. */
   readonly query: string;
-  readonly headers: RequestHeaders;
   /**
    * Buffers the body and passes it to `done`. If it exceeds `limitBytes`, passes undefined and
    * discards the rest. `done` is not called if the client disconnects. Must be called before the

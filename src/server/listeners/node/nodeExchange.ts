@@ -1,5 +1,6 @@
 /** `HttpExchange` on top of node:http. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import type {
   ExchangeHost,
   FlowControl,
@@ -11,7 +12,7 @@ import type {
 import { copyReply } from '../../http/replies.js';
 import { RequestBody } from '../../http/requestBody.js';
 
-function headersOf(request: IncomingMessage): RequestHeaders {
+export function headersOf(request: IncomingMessage): RequestHeaders {
   const { headers } = request;
   return {
     accept: headers.accept ?? '',
@@ -25,6 +26,14 @@ function headersOf(request: IncomingMessage): RequestHeaders {
     origin: headers.origin ?? '',
     fetchSite: String(headers['sec-fetch-site'] ?? ''),
     host: headers.host ?? '',
+  };
+}
+
+export function remoteEndpointOf({ socket, headers }: IncomingMessage): RemoteEndpoint {
+  return {
+    address: socket.remoteAddress ?? '',
+    certificate: '',
+    forwardedFor: () => String(headers['x-forwarded-for'] ?? ''),
   };
 }
 
@@ -63,6 +72,10 @@ export class NodeExchange implements HttpExchange {
     request.on('data', (chunk: Buffer) => host.guard(() => this.#body.push(chunk, false)));
     request.on('end', () => host.guard(() => this.#body.push(EMPTY, true)));
     response.on('close', () => host.guard(() => this.#onClose()));
+  }
+
+  remoteEndpoint(): RemoteEndpoint {
+    return remoteEndpointOf(this.#request);
   }
 
   #onClose(): void {

@@ -15,6 +15,8 @@ export interface UwsSocket extends Socket {
 /** Valid only until the request handler returns. */
 export interface UwsRequest {
   getHeader(name: string): string;
+  /** Visits all headers in order. Names are in lower case. */
+  forEach(visit: (name: string, value: string) => void): void;
   getMethod(): string;
   getCaseSensitiveMethod(): string;
   getUrl(): string;
@@ -23,6 +25,7 @@ export interface UwsRequest {
 
 /** Valid until the response has ended or the request is aborted. */
 export interface UwsResponse {
+  getRemoteAddressAsText(): ArrayBuffer;
   writeStatus(status: string): UwsResponse;
   writeHeader(name: string, value: string): UwsResponse;
   end(body?: string | Uint8Array, closeConnection?: boolean): UwsResponse;

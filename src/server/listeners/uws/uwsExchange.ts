@@ -1,5 +1,6 @@
 /** `HttpExchange` on top of uWebSockets.js. */
 
+import type { RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import type {
   ExchangeHost,
   FlowControl,
@@ -12,7 +13,7 @@ import { copyReply, statusLine } from '../../http/replies.js';
 import { RequestBody } from '../../http/requestBody.js';
 import type { UwsRequest, UwsResponse } from './binding.js';
 
-function headersOf(request: UwsRequest): RequestHeaders {
+export function headersOf(request: UwsRequest): RequestHeaders {
   return {
     accept: request.getHeader('accept'),
     authorization: request.getHeader('authorization'),
@@ -28,6 +29,23 @@ function headersOf(request: UwsRequest): RequestHeaders {
   };
 }
 
+/** `getHeader` returns only the first of several headers, which is the one that a client chose. */
+function forwardedForOf(request: UwsRequest): string {
+  const values: string[] = [];
+  request.forEach((name, value) => {
+    if (name === 'x-forwarded-for') values.push(value);
+  });
+  return values.join(',');
+}
+
+export function remoteEndpointOf(response: UwsResponse, request: UwsRequest): RemoteEndpoint {
+  return {
+    address: Buffer.from(response.getRemoteAddressAsText()).toString(),
+    certificate: '',
+    forwardedFor: () => forwardedForOf(request),
+  };
+}
+
 function hasBody(request: UwsRequest): boolean {
   const length = request.getHeader('content-length');
   return (length !== '' && length !== '0') || request.getHeader('transfer-encoding') !== '';
@@ -39,6 +57,7 @@ export class UwsExchange implements HttpExchange {
   readonly query: string;
   readonly headers: RequestHeaders;
   readonly #response: UwsResponse;
+  readonly #request: UwsRequest;
   readonly #body: RequestBody;
   #abortCallbacks: (() => void)[] = [];
   #ended = false;
@@ -52,6 +71,7 @@ export class UwsExchange implements HttpExchange {
     this.query = request.getQuery() ?? '';
     this.headers = headersOf(request);
     this.#response = response;
+    this.#request = request;
     this.#host = host;
     const expected = hasBody(request);
     this.#body = new RequestBody(expected);
@@ -61,6 +81,10 @@ export class UwsExchange implements HttpExchange {
         host.guard(() => this.#body.push(new Uint8Array(data), isLast));
       });
     }
+  }
+
+  remoteEndpoint(): RemoteEndpoint {
+    return remoteEndpointOf(this.#response, this.#request);
   }
 
   #aborted(): void {

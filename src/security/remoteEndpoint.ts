@@ -1,0 +1,15 @@
+/** What the transport knows about the other side of a socket. */
+export interface RemoteEndpoint {
+  /** Its IP address in any standard notation; empty if the socket has already closed. */
+  readonly address: string;
+  /** Its certificate in PEM, only if that was verified against `tls-ca`; otherwise empty. */
+  readonly certificate: string;
+  /** The `x-forwarded-for` headers of its request, joined by commas. */
+  forwardedFor(): string;
+}
+
+/**
+ * A node sends this header when it connects to a peer. The firewall and `tls-client-auth` then do
+ * not apply, but the connection is accepted only if it authenticates as a node.
+ */
+export const PEER_LINK_HEADER = 'orlop-peer';
