@@ -2,6 +2,7 @@
 import { InputError, messageOf } from '../base/errors.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { DisconnectedError, errorOfStatus, OrlopError, TimeoutError } from '../protocol/errors.js';
+import { parsePasswordToken } from '../protocol/hello.js';
 import { STATUS, type StatusName } from '../protocol/status.js';
 import { type ConnectionFlags, resolveConnection } from './connectionFlags.js';
 import type { Context } from './context.js';
@@ -97,11 +98,17 @@ function toRequestError(error: unknown, url: string): Error {
   return new DisconnectedError(`cannot reach ${url}: ${messageOf(cause)}`, { cause: error });
 }
 
+function authorizationOf(token: string): string {
+  const login = parsePasswordToken(token);
+  if (login === undefined) return `Bearer ${token}`;
+  return `Basic ${Buffer.from(`${login.username}:${login.password}`).toString('base64')}`;
+}
+
 function toRequestInit(
   { method = 'GET', body }: NodeRequest,
   token: string | undefined,
 ): RequestInit {
-  const headers: Record<string, string> = token ? { authorization: `Bearer ${token}` } : {};
+  const headers: Record<string, string> = token ? { authorization: authorizationOf(token) } : {};
   if (body instanceof Uint8Array) return { method, headers, body: body as Uint8Array<ArrayBuffer> };
   if (method === 'POST') headers['content-type'] = 'application/json';
   return { method, headers, ...(body && { body: JSON.stringify(body) }) };

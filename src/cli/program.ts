@@ -77,6 +77,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: () => import('./commands/cluster.js'),
   },
   {
+    name: 'user',
+    summary: 'manage the users file',
+    load: () => import('./commands/user.js'),
+  },
+  {
     name: 'dev',
     summary: 'run a cluster on this machine',
     load: () => import('./commands/dev.js'),

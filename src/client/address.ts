@@ -1,5 +1,6 @@
 /** Parses node URLs. */
 import { InvalidArgumentError } from '../protocol/errors.js';
+import { passwordToken } from '../protocol/hello.js';
 import { DEFAULT_PORT, SOCKET_PATH } from '../protocol/wire.js';
 
 /** A node's address, and the token if the URL contained one. */
@@ -32,14 +33,15 @@ function throwInvalidUrl(text: string): never {
 /** Parses as http(s), because runtimes differ in how `URL` treats non-standard schemes. */
 function parse(scheme: string, rest: string): { url: URL; token: string | undefined } {
   const url = new URL(`${scheme === 'ws:' ? 'http:' : 'https:'}${rest}`);
-  const credential = url.password || url.username;
-  return { url, token: credential === '' ? undefined : decodeURIComponent(credential) };
+  const [username, password] = [decodeURIComponent(url.username), decodeURIComponent(url.password)];
+  const token = username && password ? passwordToken(username, password) : username || password;
+  return { url, token: token === '' ? undefined : token };
 }
 
 /**
  * Parses a `ws(s)://`, `http(s)://` or `orlop(s)://` URL. The `orlop` schemes default to port 7700.
- * The path defaults to `/v1`, and the token may be given as the password or user name. Throws
- * `InvalidArgumentError`.
+ * The path defaults to `/v1`, and credentials may be given as `TOKEN@`, `:TOKEN@` or
+ * `USER:PASSWORD@`. Throws `InvalidArgumentError`.
  */
 export function parseAddress(text: string): Address {
   const [, given = '', rest = ''] = /^([a-z]+:)(\/\/[^/].*)$/i.exec(text.trim()) ?? [];

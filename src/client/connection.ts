@@ -9,7 +9,7 @@
  * request. HELLO carries the token, so a client that has one first checks with IDENTIFY.
  *
  * Any state moves to `ended` on `stop`, or when the only known node rejects the token or protocol
- * version at all of its addresses. A cluster node that does so is retried after a delay, since it
+ * version at all of its addresses, unless a function supplies the credentials. A cluster node that does so is retried after a delay, since it
  * may not yet have a token that the others accept. An abandoned attempt can still emit events (a
  * browser cannot drop a socket immediately), so only those of the current attempt are handled.
  */
@@ -17,8 +17,14 @@
 import { messageOf } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { Timer } from '../base/timers.js';
-import { DisconnectedError, OrlopError, ProtocolError } from '../protocol/errors.js';
-import type { HelloResponse, NodeIdentity } from '../protocol/hello.js';
+import {
+  DisconnectedError,
+  OrlopError,
+  ProtocolError,
+  RateLimitedError,
+  UnauthenticatedError,
+} from '../protocol/errors.js';
+import { type HelloResponse, type NodeIdentity, parsePasswordToken } from '../protocol/hello.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { CLOSE_NORMAL, CLOSE_TOO_MANY } from '../protocol/wire.js';
 import { type EventListener, safeListener } from './events.js';
@@ -31,7 +37,7 @@ import {
   readIdentity,
 } from './handshake.js';
 import { checkIdentity, type ExpectedIdentity } from './nodeIdentity.js';
-import type { Settings } from './options.js';
+import { type CredentialsProvider, credentialsToken, type Settings } from './options.js';
 import type { Runtime } from './runtime.js';
 import type { Socket, SocketEvents } from './socket.js';
 
@@ -157,11 +163,15 @@ export class Connection {
         this.#isCurrent(events) && this.#onClose(code, reason, cause),
     };
     this.#events = events;
-    const hedgeMs = this.#attemptTimeoutMs;
-    this.#timer = this.#runtime.timers.after(hedgeMs, () =>
-      this.drop(new DisconnectedError(`${this.#url} did not respond within ${hedgeMs} ms`)),
-    );
+    this.#limitAttempt(this.#attemptTimeoutMs);
     this.#openSocket(events);
+  }
+
+  #limitAttempt(timeoutMs: number): void {
+    this.#timer?.cancel();
+    this.#timer = this.#runtime.timers.after(timeoutMs, () =>
+      this.drop(new DisconnectedError(`${this.#url} did not respond within ${timeoutMs} ms`)),
+    );
   }
 
   /** The number of complete passes over the URLs that have failed. */
@@ -198,8 +208,24 @@ export class Connection {
   }
 
   #sendHello(): void {
+    const { name, token } = this.#settings;
     this.#state = 'handshake';
-    this.#socket?.send(helloFrame(this.#settings.name, this.#settings.token));
+    if (typeof token === 'string') this.#socket?.send(helloFrame(name, token));
+    else void this.#sendHelloWith(token);
+    // A node that has accepted the socket is up, but credentials can take longer than `hedgeMs`.
+    if (typeof token !== 'string' || parsePasswordToken(token) !== undefined)
+      this.#limitAttempt(this.#settings.connectTimeoutMs);
+  }
+
+  async #sendHelloWith(provide: CredentialsProvider): Promise<void> {
+    const socket = this.#socket;
+    try {
+      const frame = helloFrame(this.#settings.name, credentialsToken(await provide()));
+      if (socket === this.#socket) socket?.send(frame);
+    } catch (cause) {
+      const message = `the credentials function failed: ${messageOf(cause)}`;
+      if (socket === this.#socket) this.drop(new DisconnectedError(message, { cause }));
+    }
   }
 
   #onMessage(message: Uint8Array): void {
@@ -265,7 +291,9 @@ export class Connection {
     if (this.#state === 'ended' || this.#state === 'idle') return;
     this.#rejections = isFatal(error) ? this.#rejections + 1 : 0;
     const isRejected = this.#rejections >= this.#urls.length;
-    if (isRejected && this.#owner.isOnlyNode) {
+    const mayChange =
+      typeof this.#settings.token !== 'string' && error instanceof UnauthenticatedError;
+    if (isRejected && this.#owner.isOnlyNode && !mayChange) {
       this.#end(error);
       return;
     }
@@ -275,7 +303,9 @@ export class Connection {
     this.#abandon();
     this.#state = 'idle';
     const { backoffMinMs, backoffMaxMs } = this.#settings;
-    const isFull = error instanceof DisconnectedError && error.closeCode === CLOSE_TOO_MANY;
+    const isFull =
+      error instanceof RateLimitedError ||
+      (error instanceof DisconnectedError && error.closeCode === CLOSE_TOO_MANY);
     const [minMs, maxMs] =
       isRejected || isFull
         ? [REJECTED_BACKOFF_MS, REJECTED_BACKOFF_MS]

@@ -2,6 +2,7 @@
 import { checkOptions } from '../protocol/arguments.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
+import { passwordToken } from '../protocol/hello.js';
 import { requireWellFormed, textBytes } from '../protocol/text.js';
 import { MAX_CLIENT_NAME_BYTES } from '../protocol/wire.js';
 import type { EventListener } from './events.js';
@@ -18,10 +19,31 @@ export function levelNumber(level: ConsistencyLevel): number {
   throw new InvalidArgumentError('level must be "one", "quorum" or "all"');
 }
 
+/** A token (the auth token, an API key or a JWT), or a user name and a password. */
+export type Credentials = string | { readonly username: string; readonly password: string };
+
+export type CredentialsProvider = () => Credentials | Promise<Credentials>;
+
+/** The token that HELLO carries for credentials. Throws `InvalidArgumentError`. */
+export function credentialsToken(credentials: Credentials): string {
+  if (typeof credentials !== 'object' || credentials === null) {
+    requireText('credentials', credentials);
+    return credentials;
+  }
+  requireText('credentials.username', credentials.username);
+  requireText('credentials.password', credentials.password);
+  return passwordToken(credentials.username, credentials.password);
+}
+
 /** Options of `connect`. Numbers must be greater than 0 and at most 2^31 - 1. */
 export interface ClientOptions {
   /** The authentication token. Takes precedence over a token in the URL. */
   readonly token?: string | undefined;
+  /**
+   * In place of `token`. A function is called before each login, so it can return a rotated key or
+   * a fresh JWT. If the node refuses its result, the client tries again later instead of failing.
+   */
+  readonly credentials?: Credentials | CredentialsProvider | undefined;
   /** The client's name in the node's log, 1 to 255 bytes. Default: `'orlop-js'`. */
   readonly name?: string | undefined;
   /**
@@ -95,11 +117,11 @@ export interface CallOptions {
   readonly retryWrites?: boolean | undefined;
 }
 
-type Defaulted = Omit<ClientOptions, 'token' | 'onEvent'>;
+type Defaulted = Omit<ClientOptions, 'token' | 'credentials' | 'onEvent'>;
 
 /** Client options with defaults applied. */
 export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defaulted[Name]> } & {
-  readonly token: string;
+  readonly token: string | CredentialsProvider;
   readonly onEvent: EventListener | undefined;
 };
 
@@ -129,7 +151,12 @@ const NUMERIC_OPTIONS = Object.entries(DEFAULTS)
   .filter(([, value]) => typeof value === 'number')
   .map(([name]) => name as keyof typeof DEFAULTS);
 
-const OPTION_NAMES: ReadonlySet<string> = new Set([...Object.keys(DEFAULTS), 'token', 'onEvent']);
+const OPTION_NAMES: ReadonlySet<string> = new Set([
+  ...Object.keys(DEFAULTS),
+  'token',
+  'credentials',
+  'onEvent',
+]);
 
 /** Checks that a number is positive and fits a timer. Throws `InvalidArgumentError`. */
 export function checkPositive(name: string, value: number): number {
@@ -155,10 +182,19 @@ function requireText(name: string, text: unknown): void {
   requireWellFormed(text);
 }
 
+function resolveToken({ token, credentials }: ClientOptions, urlToken = ''): Settings['token'] {
+  if (credentials === undefined) {
+    requireText('token', token ?? urlToken);
+    return token ?? urlToken;
+  }
+  if (token !== undefined) throw new InvalidArgumentError('set token or credentials, not both');
+  return typeof credentials === 'function' ? credentials : credentialsToken(credentials);
+}
+
 /** Applies defaults and validates. Throws `InvalidArgumentError` for unknown or invalid options. */
 export function resolveOptions(options: ClientOptions, urlToken: string | undefined): Settings {
   checkOptions(options, OPTION_NAMES);
-  const token = options.token ?? urlToken ?? '';
+  const token = resolveToken(options, urlToken);
   const settings = {
     ...DEFAULTS,
     ...withoutUndefined(options),
@@ -170,7 +206,6 @@ export function resolveOptions(options: ClientOptions, urlToken: string | undefi
   if (!['boolean', 'string'].includes(typeof settings.session)) {
     throw new InvalidArgumentError('session must be true, false or a session token');
   }
-  requireText('token', token);
   requireText('cluster', settings.cluster);
   requireText('zone', settings.zone);
   requireText('name', settings.name);

@@ -1,6 +1,6 @@
 /**
  * Listen addresses: loopback detection, and protected mode (as in Redis), which refuses to listen
- * on any other address without an auth token.
+ * on any other address without authentication.
  */
 
 import { InputError } from '../base/errors.js';
@@ -24,13 +24,15 @@ export function bindHost({ host }: Pick<Config, 'host'>): string {
 interface ListenOptions {
   readonly host: string;
   readonly authToken?: string | undefined;
+  readonly usersFile?: string | undefined;
+  readonly jwt?: object | undefined;
 }
 
 /** Throws `InputError` if other machines could connect without authentication. */
-export function checkProtectedMode({ host, authToken }: ListenOptions): void {
-  if (authToken !== undefined || isLoopback(host)) return;
+export function checkProtectedMode({ host, authToken, usersFile, jwt }: ListenOptions): void {
+  if ((authToken ?? usersFile ?? jwt) !== undefined || isLoopback(host)) return;
   throw new InputError(
     `refusing to listen on ${host} without an auth token: other machines could read and ` +
-      'modify all data. Set ORLOP_AUTH_TOKEN or auth-token-file, or listen on 127.0.0.1.',
+      'modify all data. Set ORLOP_AUTH_TOKEN, auth-token-file or users-file, or listen on 127.0.0.1.',
   );
 }

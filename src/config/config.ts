@@ -114,9 +114,19 @@ export interface TlsConfig {
   readonly clientAuth: ClientAuthMode;
 }
 
+/** Which JSON Web Tokens are accepted. Exactly one of `keyFile` and `jwksUrl` is set. */
+export interface JwtConfig {
+  readonly issuer: string;
+  readonly audience: string;
+  readonly algorithms: readonly string[];
+  readonly keyFile: string | undefined;
+  readonly jwksUrl: string | undefined;
+  readonly rolesClaim: string;
+}
+
 /** The complete, validated configuration of a node. */
 export interface Config {
-  /** Listen address. Anything but loopback requires `authToken`. */
+  /** Listen address. Anything but loopback requires authentication. */
   readonly host: string;
   /** Listen port; 0 picks a free one. */
   readonly port: number;
@@ -143,8 +153,11 @@ export interface Config {
   readonly dataKeys?: readonly Uint8Array[];
   /** Disk tier: evicted values stay readable while the data log is within this size. */
   readonly tierBytes?: number;
-  /** Token that clients must present. Without it, all loopback clients are accepted. */
+  /** The token of one administrator. Without it, users and JWTs, every client is one. */
   readonly authToken?: string;
+  readonly usersFile?: string;
+  readonly jwt?: JwtConfig;
+  readonly firewallFile?: string;
   /** Further connections are rejected once this many are open. */
   readonly maxConnections: number;
   /** Limit on a connection's requests awaiting execution. */

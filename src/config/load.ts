@@ -20,6 +20,7 @@ import {
 import { detectMachine, type Machine } from './machine.js';
 import { type MemoryPlan, planMemory } from './processBudget.js';
 import { readSecretFile, readTokenFile } from './readFile.js';
+import { toJwtConfig } from './securitySettings.js';
 import { getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
 import { advertisedGossipPort, mayGossip, validateSettings } from './validation.js';
 
@@ -199,6 +200,9 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     ...(keyFile === undefined ? {} : { dataKeys: readKeyFile(keyFile) }),
     ...optional('tierBytes', values.tier),
     ...optional('authToken', values['auth-token']),
+    ...optional('usersFile', values['users-file']),
+    ...optional('jwt', toJwtConfig(values)),
+    ...optional('firewallFile', values['firewall-file']),
     maxConnections: values['max-connections'],
     maxPipelinedBytes: values['max-pipelined'],
     maxBackpressureBytes: values['max-backpressure'],

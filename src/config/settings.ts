@@ -23,6 +23,7 @@ import {
   textField,
   tierField,
 } from './fields.js';
+import { securitySettings } from './securitySettings.js';
 
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;
@@ -146,7 +147,7 @@ const access = {
     defaultValue: () => undefined,
     format: showText,
     placeholder: 'token',
-    help: 'token that clients must present; prefer ORLOP_AUTH_TOKEN',
+    help: 'token of an administrator; prefer ORLOP_AUTH_TOKEN',
     secret: true,
   } satisfies Setting<Optional>,
   'auth-token-file': {
@@ -219,6 +220,7 @@ const SETTINGS = {
   ...store,
   ...data,
   ...access,
+  ...securitySettings,
   ...clusterSettings,
   ...limits,
   ...log,

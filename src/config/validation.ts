@@ -5,6 +5,7 @@ import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
 import { ARENAS_MAX, laneBytes } from './config.js';
+import { toJwtConfig } from './securitySettings.js';
 import type { Values } from './settings.js';
 
 const MIB = 1024 * 1024;
@@ -70,16 +71,24 @@ function checkAdvertised(values: Values): void {
   }
   // A forwarder exposes a node that listens on loopback.
   const name = (['advertise', 'advertise-client'] as const).find((one) => isExposed(values[one]));
-  if (name === undefined || values['auth-token'] !== undefined) return;
+  if (name === undefined || values['auth-token'] !== undefined || hasUsers(values)) return;
   throw new InputError(
     `refusing to advertise ${values[name]} without an auth token: other machines could read and ` +
       `modify all data. Set ORLOP_AUTH_TOKEN or auth-token-file, or omit ${name}.`,
   );
 }
 
-/** Gossip that other machines can reach requires a cluster key. */
+function hasUsers(values: Values): boolean {
+  return (values['users-file'] ?? values['jwt-issuer']) !== undefined;
+}
+
+/**
+ * Gossip that other machines can reach requires a cluster key. So does a node with users, unless it
+ * can derive a key from its auth token: any local process could otherwise connect as a node.
+ */
 export function mayGossip(values: Values): boolean {
-  return !isGossipExposed(values) || values['cluster-key'] !== undefined;
+  if (values['cluster-key'] !== undefined) return true;
+  return !isGossipExposed(values) && (!hasUsers(values) || values['auth-token'] !== undefined);
 }
 
 /** Settings that require gossip. */
@@ -99,6 +108,13 @@ function checkGossip(values: Values): void {
   }
   const clusterSetting = CLUSTER_ONLY.find((name) => values[name] !== undefined);
   if (mayGossip(values) || clusterSetting === undefined) return;
+  if (!isGossipExposed(values)) {
+    throw new InputError(
+      'a cluster that authenticates its clients needs a cluster key, or any local process could ' +
+        'connect as a node. Set ORLOP_CLUSTER_KEY or cluster-key-file (generate a key with ' +
+        `openssl rand -base64 32), or omit ${clusterSetting}.`,
+    );
+  }
   const where = isLoopback(values.host) ? values.advertise : values.host;
   throw new InputError(
     `refusing to gossip on ${where} without a cluster key: other machines could change the ` +
@@ -144,7 +160,8 @@ function checkTier(values: Values): void {
 }
 
 export function validateSettings(values: Values): void {
-  checkProtectedMode({ host: values.host, authToken: values['auth-token'] });
+  const { host, 'auth-token': authToken, 'users-file': usersFile } = values;
+  checkProtectedMode({ host, authToken, usersFile, jwt: toJwtConfig(values) });
   checkGossip(values);
   checkAdvertised(values);
   checkMemory(values);

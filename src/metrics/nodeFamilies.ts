@@ -12,6 +12,7 @@ import {
   type ThreadCounters,
   TIER_HISTOGRAM_AT,
 } from '../pipeline/counters.js';
+import { RULES } from '../security/audit.js';
 import { COMMANDS } from '../store/stats.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { type Family, histogram, labelled, type Sample, scalar } from './family.js';
@@ -124,6 +125,13 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
         ['pipelined', sums.closedPipelined],
         ['slow_reader', sums.closedSlow],
       ],
+    ),
+    labelled(
+      'counter',
+      'orlop_refusals_total',
+      'Logins, connections and requests refused by access control, by rule',
+      'rule',
+      RULES.map((rule) => [rule, sums[`refused_${rule}`]]),
     ),
     counter('orlop_frames_received_total', 'WebSocket messages received', sums.framesIn),
     counter('orlop_messages_sent_total', 'WebSocket messages sent', sums.messagesOut),

@@ -56,6 +56,7 @@ export class IoThread {
       timers: systemTimers,
       random: systemRandom,
       handleAdmin: (request) => this.#forwardAdmin(request),
+      writeAudit: (event) => this.#post({ kind: 'audit', event }),
       cluster: this.#cluster,
       clusterState: data.clusterState && deserializeClusterState(data.clusterState),
       log: data.log && { ...data.log, walState: new WalState(data.log.walState) },
@@ -98,6 +99,7 @@ export class IoThread {
     else if (message.kind === 'adminError')
       this.#takePending(message.id)?.reject(new Error(message.reason));
     else if (message.kind === 'cluster') applyViewUpdate(this.#cluster, message.update);
+    else if (message.kind === 'policy') this.#thread.setPolicy(message.policy);
     else if (message.kind === 'keys') this.#thread.replaceKeys(message.keys);
     else if (message.kind === 'drain') void this.#drain(message.drainMs, message.scope);
     else if (message.kind === 'close') void this.#close();

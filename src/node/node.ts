@@ -6,11 +6,11 @@
  *   I/O threads   sockets from the listener ─ server thread on lanes 1 … N
  */
 
+import type { Logger } from 'pino';
 import { ClusterAdmin } from '../admin/admin.js';
 import { recoveryReason } from '../admin/readiness.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
-import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
 import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers, type Timers } from '../base/timers.js';
@@ -33,7 +33,7 @@ import { DRAINING, SERVING, SharedState } from '../pipeline/counters.js';
 import { limitsOf } from '../pipeline/limits.js';
 import { Sweeper } from '../pipeline/sweeper.js';
 import { DiskFailedError } from '../protocol/errors.js';
-import { Authenticator } from '../security/authenticator.js';
+import { loadPolicy } from '../security/policy.js';
 import {
   chooseListener,
   type ListenerChoice,
@@ -48,6 +48,7 @@ import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { createLogger } from './logger.js';
+import { NodeSecurity } from './nodeSecurity.js';
 import type { NodeStatus, ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
@@ -92,6 +93,8 @@ export interface StartOptions {
 /** Starts a node. Throws `InputError` for problems that the user must fix. */
 export async function startNode(config: Config, options: StartOptions = {}): Promise<Node> {
   checkProtectedMode(config);
+  // A broken file must stop the start now, and not after the data log has been replayed.
+  loadPolicy(config);
   const terminal = process.stdout.isTTY === true;
   const log = await createLogger({ level: config.logLevel, format: config.logFormat, terminal });
   const notifier =
@@ -148,7 +151,7 @@ class RunningNode implements Node {
   #replicator: Replicator | undefined;
   readonly #sweeper: Sweeper;
   readonly #adminService: AdminService;
-  readonly #tokenDigest: Uint8Array | undefined;
+  readonly #security: NodeSecurity;
   #resolveFailure: (error: Error) => void = () => {};
   #resolveDecommissioned: () => void = () => {};
   #listener: Listener | undefined;
@@ -179,9 +182,10 @@ class RunningNode implements Node {
     this.#loadingServer = loadingServer;
     this.#sharedState = SharedState.create(this.threads + 1);
     this.#lane = this.#store.openLane(0);
-    this.#tokenDigest = Authenticator.digest(config.authToken);
+    this.#security = new NodeSecurity(config, log, systemRuntime);
     this.#clusterState = createClusterState(config, store);
     this.#thread = this.#createThread();
+    this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const onFailure = (error: unknown): void => this.#thread.fail(error);
     this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
     this.#adminService = this.#createAdminService();
@@ -217,7 +221,8 @@ class RunningNode implements Node {
       lane: this.#lane,
       sharedState: this.#sharedState,
       limits,
-      tokenDigest: this.#tokenDigest,
+      security: this.#security.state,
+      writeAudit: (event) => this.#security.writeAudit(event),
       clock: this.#clock,
       timers: this.#timers,
       random: systemRandom,
@@ -395,7 +400,7 @@ class RunningNode implements Node {
       clusterState: this.#clusterState,
       sharedState: this.#sharedState,
       limits: this.#thread.limits,
-      tokenDigest: this.#tokenDigest,
+      security: this.#security,
       handleAdmin: (request) => this.#adminService.handle(request),
       timers: this.#timers,
       log: this.#log,
@@ -433,6 +438,7 @@ class RunningNode implements Node {
   async destroy(): Promise<void> {
     process.off('SIGUSR2', this.#injectFailure);
     this.#sweeper.stop();
+    this.#security.stop();
     this.#replicator?.stop();
     await this.#loadingServer?.close();
     this.#listener?.stop();

@@ -22,6 +22,7 @@ import type { AdminHandler, AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, Listener, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { StoreHandle } from '../store/store.js';
+import type { NodeSecurity } from './nodeSecurity.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { createViewUpdate } from './threadMessages.js';
 
@@ -29,7 +30,7 @@ export interface SupervisorDeps {
   readonly store: StoreHandle;
   readonly sharedState: SharedState;
   readonly limits: Limits;
-  readonly tokenDigest: Uint8Array | undefined;
+  readonly security: NodeSecurity;
   readonly listenerName: ListenerName;
   readonly listener: Pick<Listener, 'attach' | 'detach'>;
   /** Absent on a standalone node. */
@@ -76,6 +77,7 @@ export class Supervisor {
     const { cluster, clusterState } = deps;
     const keys = clusterState?.credentials.keys;
     keys?.onChange(() => this.#broadcast({ kind: 'keys', keys: keys.all }));
+    deps.security.onChange((policy) => this.#broadcast({ kind: 'policy', policy }));
     cluster.onTopology(() =>
       this.#broadcast({ kind: 'cluster', update: createViewUpdate(cluster, true) }),
     );
@@ -103,7 +105,7 @@ export class Supervisor {
   }
 
   #spawn(lane: number): void {
-    const { store, sharedState, limits, tokenDigest, dataLog, clusterState } = this.#deps;
+    const { store, sharedState, limits, security, dataLog, clusterState } = this.#deps;
     const log = dataLog && {
       walState: dataLog.walState.buffer,
       fsync: dataLog.fsync,
@@ -116,7 +118,7 @@ export class Supervisor {
       listener: this.#deps.listenerName,
       sharedState: sharedState.buffer,
       limits,
-      tokenDigest,
+      security: security.state,
       log,
       clusterState: clusterState && serializeClusterState(clusterState),
     };
@@ -139,6 +141,7 @@ export class Supervisor {
     else if (message.kind === 'adminRequest')
       void this.#handleAdmin(thread, message.id, message.request);
     else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
+    else if (message.kind === 'audit') this.#deps.security.writeAudit(message.event);
     else if (message.kind === 'drained') thread.drained = true;
     else void thread.worker.terminate();
     this.#notify();

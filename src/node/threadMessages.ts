@@ -7,6 +7,9 @@ import type { ClusterView } from '../cluster/topology/view.js';
 import type { FsyncPolicy } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { Limits } from '../pipeline/limits.js';
+import type { SecurityState } from '../security/accessControl.js';
+import type { AuditEvent } from '../security/audit.js';
+import type { SecurityPolicy } from '../security/policy.js';
 import type { AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
@@ -19,7 +22,7 @@ export interface IoThreadData {
   readonly listener: ListenerName;
   readonly sharedState: SharedArrayBuffer;
   readonly limits: Limits;
-  readonly tokenDigest: Uint8Array | undefined;
+  readonly security: SecurityState | undefined;
   /** Absent on a standalone node. */
   readonly clusterState: SerializedClusterState | undefined;
   /** The data log, if persistence is on. */
@@ -50,6 +53,7 @@ export type FromIoThread =
   /** Sockets can now be handed to this thread. */
   | { readonly kind: 'ready'; readonly target: HandOffTarget }
   | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }
+  | { readonly kind: 'audit'; readonly event: AuditEvent }
   /** The thread has stopped serving and waits for `close`. */
   | { readonly kind: 'failed'; readonly reason: string; readonly stack: string | undefined }
   /** The connections in the drain's scope are closed. */
@@ -63,6 +67,7 @@ export type ToIoThread =
   | { readonly kind: 'adminError'; readonly id: number; readonly reason: string }
   | { readonly kind: 'drain'; readonly drainMs: number; readonly scope: DrainScope }
   | { readonly kind: 'cluster'; readonly update: ViewUpdate }
+  | { readonly kind: 'policy'; readonly policy: SecurityPolicy }
   /** The cluster keys were rotated. */
   | { readonly kind: 'keys'; readonly keys: readonly Uint8Array[] }
   /** No more sockets will be handed over; the thread must close those it has. */

@@ -1,38 +1,132 @@
 /**
- * Authorization, the first stage of the pipeline. It has to run before routing, because the owner
- * of a key executes a forwarded request with the permissions of the forwarding node. The core
- * checks the same mask again for the requests that it executes.
+ * Authorization, the first stage of the pipeline: roles, denied commands, size limits and rate
+ * limits. It has to run before routing, because the owner of a key executes a forwarded request
+ * with the permissions of the forwarding node. The core checks the permission mask again for the
+ * requests that it executes.
  */
-import { requiredPermissions } from '../protocol/commands.js';
+import { commandOf, requiredPermissions } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
+import { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
+import { OP_SCAN, SIZE_AT } from '../protocol/wire.js';
+import { STATUS_BY_RULE } from '../security/accessControl.js';
+import { ClientPrincipal } from '../security/clientPrincipal.js';
 import { CLIENT } from '../security/principal.js';
+import type { KeyScope } from '../security/roles.js';
 import type { Session } from './session.js';
 
 /** Rejects the requests that the session's principal may not make, and returns the others. */
 export function authorize(session: Session, frame: Uint8Array): Uint8Array | undefined {
-  const { permissions } = session.principal;
+  const { principal } = session;
+  if (principal instanceof ClientPrincipal) {
+    const count = principal.privileges.countPermitted(frame);
+    if (count < 0) return checkEach(session, frame, principal);
+    const allowed = principal.takeRequests(count);
+    return allowed === count ? frame : rejectAfter(session, frame, principal, allowed);
+  }
   // The only requests that a full client lacks permission for are those between nodes. They are
   // never forwarded, so the local core rejects them and the frame need not be parsed here.
-  if ((CLIENT.permissions & ~permissions) === 0) return frame;
+  if ((CLIENT.permissions & ~principal.permissions) === 0) return frame;
+  return checkMask(session, frame);
+}
+
+function checkMask(session: Session, frame: Uint8Array): Uint8Array | undefined {
+  const { permissions } = session.principal;
+  return filter(session, frame, ({ opcode, flags }) =>
+    (requiredPermissions(opcode, flags) & ~permissions) === 0 ? STATUS.OK : STATUS.FORBIDDEN,
+  );
+}
+
+function rejectAfter(
+  session: Session,
+  frame: Uint8Array,
+  principal: ClientPrincipal,
+  allowed: number,
+): Uint8Array | undefined {
+  let seen = 0;
+  return filter(session, frame, ({ opcode }) => {
+    if (seen++ < allowed) return STATUS.OK;
+    principal.recordRefusal(principal.exceededRate, commandOf(opcode)?.name);
+    return STATUS.RATE_LIMITED;
+  });
+}
+
+function checkEach(
+  session: Session,
+  frame: Uint8Array,
+  principal: ClientPrincipal,
+): Uint8Array | undefined {
+  const { privileges } = principal;
+  return filter(session, frame, (request) => {
+    const command = commandOf(request.opcode);
+    // A client cannot route or keep its consistency guarantees without the services.
+    const isWithinRate = command?.handler === 'service' || principal.takeRequests(1) === 1;
+    const rule = isWithinRate ? privileges.checkRequest(frame, request) : principal.exceededRate;
+    if (rule !== undefined) {
+      principal.recordRefusal(rule, command?.name);
+      return STATUS[STATUS_BY_RULE[rule]];
+    }
+    // Logged now, because a client that disconnects gets no response although its request runs.
+    if (command?.category === 'admin')
+      principal.record({ event: 'admin', outcome: 'allowed', action: command.name });
+    if (request.opcode === OP_SCAN)
+      session.scanScope = privileges.readable.hasAllKeys ? undefined : privileges.readable;
+    return STATUS.OK;
+  });
+}
+
+/** Responds to the requests for which `check` returns an error status, and returns the others. */
+function filter(
+  session: Session,
+  frame: Uint8Array,
+  check: (request: RequestReader) => number,
+): Uint8Array | undefined {
   const reader = new RequestReader(frame);
   const allowed: Uint8Array[] = [];
-  let isRejected = false;
+  const responses: Uint8Array[] = [];
+  let from = 0;
   while (reader.next()) {
-    const { id, opcode, flags } = reader;
-    if ((requiredPermissions(opcode, flags) & ~permissions) === 0) {
-      allowed.push(frame.subarray(reader.at, reader.end));
-      continue;
-    }
-    isRejected = true;
+    const refusal = check(reader);
+    if (refusal === STATUS.OK) continue;
+    const { id, opcode, at, end } = reader;
+    if (at > from) allowed.push(frame.subarray(from, at));
+    from = end;
     // Like the core, report an invalid request before a missing permission.
-    const status = reader.validate() || STATUS.FORBIDDEN;
-    session.send(responseMessage({ id, opcode, status }));
+    responses.push(responseMessage({ id, opcode, status: reader.validate() || refusal }));
+    if (responses.length === RESPONSES_PER_MESSAGE)
+      session.send(Buffer.concat(responses.splice(0)));
     if (session.slot < 0) return undefined;
   }
-  if (!isRejected) return frame;
-  // The core reports a malformed remainder and closes the connection.
-  if (reader.malformed) allowed.push(frame.subarray(reader.at));
-  return allowed.length === 0 ? undefined : Buffer.concat(allowed);
+  if (from === 0) return frame;
+  if (responses.length > 0) session.send(Buffer.concat(responses));
+  // This includes a malformed remainder, which the core reports before it closes the connection.
+  if (from < frame.length) allowed.push(frame.subarray(from));
+  return allowed.length === 0 || session.slot < 0 ? undefined : Buffer.concat(allowed);
+}
+
+const RESPONSES_PER_MESSAGE = 1024;
+const KEY_LENGTH_BYTES = 2;
+
+/** Removes the keys outside `scope` from the scan responses of a message. */
+export function filterScans(responses: Uint8Array, scope: KeyScope): Uint8Array {
+  const reader = new ResponseReader();
+  reader.reset(responses);
+  const parts: Uint8Array[] = [];
+  let from = 0;
+  while (reader.next()) {
+    if (reader.opcode !== OP_SCAN || reader.status !== STATUS.OK) continue;
+    const page = [responses.subarray(reader.at, reader.bodyAt)];
+    for (let at = reader.bodyAt; at < reader.bodyEnd; ) {
+      const keyAt = at + KEY_LENGTH_BYTES;
+      const end = keyAt + ((responses[at] as number) | ((responses[at + 1] as number) << 8));
+      if (scope.includes(responses, keyAt, end)) page.push(responses.subarray(at, end));
+      at = end;
+    }
+    const response = Buffer.concat(page);
+    response.writeUInt32LE(response.length, SIZE_AT);
+    parts.push(responses.subarray(from, reader.at), response);
+    from = reader.bodyEnd;
+  }
+  return from === 0 ? responses : Buffer.concat([...parts, responses.subarray(from)]);
 }

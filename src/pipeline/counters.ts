@@ -11,6 +11,7 @@
  * Each block has a single writer and needs no atomics. A reader on another thread may see two
  * counters from different moments, but never a torn value (they are aligned 8-byte words).
  */
+import { RULES } from '../security/audit.js';
 import { COMMANDS } from '../store/stats.js';
 
 export const STARTING = 0;
@@ -52,6 +53,7 @@ export const COUNTER_NAMES = [
   'tierFailed',
   'tierReads',
   'topologyVersion',
+  ...RULES.map((rule) => `refused_${rule}` as const),
 ] as const;
 
 export type CounterName = (typeof COUNTER_NAMES)[number];

@@ -11,7 +11,7 @@
  * stage diverts allocates nothing here.
  */
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
-import { authorize } from './authorization.js';
+import { authorize, filterScans } from './authorization.js';
 import { Executor, type ExecutorDeps } from './executor.js';
 import {
   FrameCall,
@@ -30,7 +30,10 @@ export interface PipelineDeps extends Omit<ExecutorDeps, 'deliver' | 'onExecuted
   readonly budget?: SessionMemoryLimits | undefined;
 }
 
-const toSession: Deliver = (session, responses, closeCode) => session.deliver(responses, closeCode);
+const toSession: Deliver = (session, responses, closeCode) => {
+  const { scanScope } = session;
+  return session.deliver(scanScope ? filterScans(responses, scanScope) : responses, closeCode);
+};
 
 export class Pipeline {
   readonly #executor: Executor;
@@ -99,7 +102,7 @@ export class Pipeline {
 
   /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
   submit(session: Session, frame: Uint8Array): void {
-    const local = this.#runRequestStages(session, frame);
+    const local = this.#runRequestStages(session, authorize(session, frame));
     if (local !== undefined) this.#executor.submit(session, local);
   }
 
@@ -113,8 +116,8 @@ export class Pipeline {
     this.#executor.whenExecuted(session, deadlineMs, callback);
   }
 
-  #runRequestStages(session: Session, frame: Uint8Array): Uint8Array | undefined {
-    let rest = authorize(session, frame);
+  #runRequestStages(session: Session, authorized: Uint8Array | undefined): Uint8Array | undefined {
+    let rest = authorized;
     const stages = this.#requestStages;
     for (let n = 0; n < stages.length && rest !== undefined; n++) {
       rest = (stages[n] as Stage).request?.(session, rest);

@@ -4,6 +4,7 @@
  * `Pipeline.submit`. Stages keep their own per-session state, keyed by the session.
  */
 import type { Principal } from '../security/principal.js';
+import type { KeyScope } from '../security/roles.js';
 import { FrameQueue } from './frameQueue.js';
 import type { SessionMemory } from './sessionMemory.js';
 import type { TokenState } from './tokenState.js';
@@ -11,6 +12,8 @@ import type { TokenState } from './tokenState.js';
 export abstract class Session {
   /** Replaced when a connection authenticates. */
   principal: Principal;
+  /** Set by a scan of a principal that may read only these keys. */
+  scanScope: KeyScope | undefined;
   /** Set when the client has asked for read-your-writes consistency. */
   tokenState: TokenState | undefined;
   /** Bytes of responses that wait for replica acknowledgements or for an fsync. */

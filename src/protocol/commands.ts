@@ -49,6 +49,10 @@ export const PERMISSION = {
   ping: 1 << 8,
 } as const;
 
+/** What a role grants: reading keys, writing keys, administration, and metrics and status. */
+export const CATEGORIES = ['read', 'write', 'admin', 'monitor'] as const;
+export type Category = (typeof CATEGORIES)[number];
+
 export interface Command {
   readonly opcode: number;
   /** Lower case, as in documents, metrics and messages. */
@@ -59,6 +63,8 @@ export interface Command {
   readonly access: 'none' | 'read' | 'write' | 'read-modify-write';
   /** Whether the coordinator sends it to the owners of its key. */
   readonly routed: boolean;
+  /** What a role must grant for it; undefined if any authenticated client may send it. */
+  readonly category: Category | undefined;
   /** The `PERMISSION` bit that it needs, or 0. */
   readonly permission: number;
   /** The flags that it accepts; any other makes it a bad request. */
@@ -80,6 +86,7 @@ function command(opcode: number, name: string, traits: Traits): Command {
     handler: traits.handler ?? 'core',
     access: traits.access ?? 'none',
     routed: traits.routed ?? false,
+    category: traits.category,
     permission: traits.permission ?? 0,
     flags: traits.flags ?? 0,
     key: traits.key ?? (traits.routed ? 'required' : 'none'),
@@ -94,12 +101,14 @@ export const COMMANDS: readonly Command[] = [
   command(OP_GET, 'get', {
     access: 'read',
     routed: true,
+    category: 'read',
     permission: PERMISSION.get,
     flags: FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION,
   }),
   command(OP_SET, 'set', {
     access: 'write',
     routed: true,
+    category: 'write',
     permission: PERMISSION.set,
     flags: EXPIRY_FLAGS | CONDITION_FLAGS | FLAG_RETURN_OLD | FLAG_WITH_META,
     value: true,
@@ -107,23 +116,27 @@ export const COMMANDS: readonly Command[] = [
   command(OP_DELETE, 'delete', {
     access: 'write',
     routed: true,
+    category: 'write',
     permission: PERMISSION.delete,
     flags: FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK,
   }),
   command(OP_TOUCH, 'touch', {
     access: 'read-modify-write',
     routed: true,
+    category: 'write',
     permission: PERMISSION.touch,
     flags: EXPIRY_FLAGS | FLAG_VERSION | FLAG_WITH_META,
   }),
   command(OP_INCR, 'incr', {
     access: 'read-modify-write',
     routed: true,
+    category: 'write',
     permission: PERMISSION.incr,
     flags: EXPIRY_FLAGS | FLAG_DELTA | FLAG_INITIAL | FLAG_IF_PRESENT | FLAG_WITH_META,
   }),
   command(OP_MERGE, 'merge', {
     access: 'write',
+    category: 'admin',
     permission: PERMISSION.merge,
     flags: FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE,
     key: 'required',
@@ -131,12 +144,14 @@ export const COMMANDS: readonly Command[] = [
   }),
   command(OP_SCAN, 'scan', {
     access: 'read',
+    category: 'read',
     permission: PERMISSION.scan,
     flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK,
     key: 'optional',
   }),
   command(OP_CLEAR, 'clear', {
     access: 'write',
+    category: 'admin',
     permission: PERMISSION.clear,
     flags: FLAG_VERSION,
   }),

@@ -156,7 +156,7 @@ export class TooLargeError extends StatusError {
   override readonly name = 'TooLargeError';
 }
 
-/** `UNAUTHENTICATED`: the token is missing or invalid. */
+/** `UNAUTHENTICATED`: the credentials are missing or invalid. */
 export class UnauthenticatedError extends StatusError {
   override readonly name = 'UnauthenticatedError';
 }
@@ -227,6 +227,11 @@ export class FutureTimestampError extends StatusError {
   override readonly name = 'FutureTimestampError';
 }
 
+/** `RATE_LIMITED`: the node's firewall refused the request or the login; try again later. */
+export class RateLimitedError extends StatusError {
+  override readonly name = 'RateLimitedError';
+}
+
 /** Statuses after which the request may or may not have been applied. */
 const UNKNOWN_OUTCOMES: readonly StatusName[] = [
   'INTERNAL',
@@ -260,6 +265,7 @@ const ERROR_CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
   UNAVAILABLE: UnavailableError,
   OUTCOME_UNKNOWN: OutcomeUnknownError,
   FUTURE_TIMESTAMP: FutureTimestampError,
+  RATE_LIMITED: RateLimitedError,
 };
 
 /** Creates the error for a status. An unknown status yields a `StatusError`, outcome `unknown`. */

@@ -39,6 +39,20 @@ export function tokenOf(value: Uint8Array): Uint8Array {
   return value.subarray(TOKEN_AT);
 }
 
+/** A user name and a password as one token, in the format of SASL PLAIN (RFC 4616). */
+export function passwordToken(username: string, password: string): string {
+  return `\0${username}\0${password}`;
+}
+
+/** Undefined if the token is of another kind. */
+export function parsePasswordToken(
+  token: string,
+): { username: string; password: string } | undefined {
+  const separator = token.startsWith('\0') ? token.indexOf('\0', 1) : -1;
+  if (separator < 0) return undefined;
+  return { username: token.slice(1, separator), password: token.slice(separator + 1) };
+}
+
 /** The body of an IDENTIFY response, and a part of the HELLO response. */
 export interface NodeIdentity {
   /** The node's name, if it has one. */

@@ -71,6 +71,12 @@ export const STATUSES = [
     message: 'the timestamp of the write exceeds the maximum clock skew',
     http: 503,
   },
+  {
+    code: 33,
+    name: 'RATE_LIMITED',
+    message: 'too many requests, connections or failed logins; try again later',
+    http: 429,
+  },
 ] as const satisfies readonly StatusRow[];
 
 /** The stable name of a status, such as `NOT_FOUND`. */

@@ -1,33 +1,188 @@
-/** Authenticates clients by the shared bearer token. */
-import { createHash, timingSafeEqual } from 'node:crypto';
+/**
+ * Finds out who a credential belongs to. Every protocol passes it as one token: the auth token, an
+ * API key, a JWT, or a user name and password (see `passwordToken`).
+ *
+ * Passwords and JWTs are slow to verify, so they are verified asynchronously and the result is
+ * cached. The cache needs no invalidation: `rolesOf` checks an identity against the current policy.
+ */
+import { createHmac } from 'node:crypto';
+import type { Clock } from '../base/clock.js';
+import { messageOf } from '../base/errors.js';
+import { parsePasswordToken } from '../protocol/hello.js';
+import { JwtVerifier } from './jwt.js';
+import type { SecurityPolicy } from './policy.js';
+import { hashApiKey, NO_PASSWORD, verifyPassword } from './secrets.js';
+import { TokenVerifier } from './tokenVerifier.js';
 
-function digestOf(token: string | Uint8Array): Uint8Array {
-  return createHash('sha256').update(token).digest();
+/** A verified credential. `user` of a built-in or JWT identity cannot be a name in the file. */
+export type Identity = { readonly user: string } & (
+  | { readonly method: 'anonymous' | 'auth-token' | 'certificate' }
+  | { readonly method: 'api-key' | 'password'; readonly hash: string }
+  | {
+      readonly method: 'jwt';
+      readonly subject: string;
+      readonly roles: readonly string[];
+      readonly expiresMs: number;
+      readonly verifier: JwtVerifier;
+    }
+);
+
+export interface LoginFailure {
+  readonly reason: string;
+  /** Only if the users file has this name, or a valid signature vouches for it. */
+  readonly user?: string | undefined;
+  /** The credential was not checked, so the client should try again. */
+  readonly isTemporary?: boolean;
 }
 
-/**
- * Compares SHA-256 digests in constant time, so timing reveals neither the token nor its length.
- * Threads are given the digest, never the token.
- */
+export type Verification = Identity | LoginFailure;
+
+const ANONYMOUS: Identity = { method: 'anonymous', user: '(anonymous)' };
+const TOKEN_HOLDER: Identity = { method: 'auth-token', user: '(auth-token)' };
+const BACKING_OFF: LoginFailure = { reason: 'back-off' };
+const ADMINISTRATOR = ['admin'];
+
+const MAX_TOKEN_LENGTH = 12 * 1024;
+const MAX_CACHED = 10_000;
+/** Per thread. Passwords are checked one at a time, to leave the thread pool to disk reads. */
+const MAX_PENDING = { password: 32, jwt: 256 };
+const JWT_SHAPE = /^[\w-]+\.[\w-]+\.[\w-]+$/;
+
 export class Authenticator {
-  readonly #digest: Uint8Array | undefined;
+  readonly isRequired: boolean;
+  readonly #clock: Clock;
+  readonly #cacheKey: Uint8Array;
+  readonly #authToken: TokenVerifier;
+  readonly #cache = new Map<string, Identity>();
+  readonly #pending = {
+    password: new Map<string, Promise<Verification>>(),
+    jwt: new Map<string, Promise<Verification>>(),
+  };
+  #policy: SecurityPolicy = {};
+  #usersByKey = new Map<string, string>();
+  #jwt: JwtVerifier | undefined;
+  #lastPasswordCheck: Promise<unknown> = Promise.resolve();
 
-  /** Without a digest, authentication is disabled and every token is accepted. */
-  constructor(digest: Uint8Array | undefined) {
-    this.#digest = digest;
+  /** `cacheKey` is secret, so that the cache holds no plain hashes of passwords. */
+  constructor(policy: SecurityPolicy, clock: Clock, cacheKey: Uint8Array) {
+    this.isRequired = (policy.tokenDigest ?? policy.users ?? policy.jwt) !== undefined;
+    this.#clock = clock;
+    this.#cacheKey = cacheKey;
+    this.#authToken = new TokenVerifier(policy.tokenDigest);
+    this.update(policy);
   }
 
-  /** The digest to pass to the constructor, on any thread. */
-  static digest(token: string | undefined): Uint8Array | undefined {
-    return token === undefined ? undefined : digestOf(token);
+  update(policy: SecurityPolicy): void {
+    const { jwt, jwtKeys, users } = policy;
+    if (jwt !== undefined && (this.#jwt === undefined || jwtKeys !== this.#policy.jwtKeys))
+      this.#jwt = new JwtVerifier(jwt, jwtKeys, this.#clock);
+    this.#policy = policy;
+    this.#usersByKey = new Map(
+      [...(users?.users ?? [])].flatMap(([name, { keys }]) => keys.map((key) => [key, name])),
+    );
   }
 
-  get requiresToken(): boolean {
-    return this.#digest !== undefined;
+  /** The current roles of an identity, or undefined if it has expired or has been revoked. */
+  rolesOf(identity: Identity): readonly string[] | undefined {
+    if (identity.method === 'anonymous' || identity.method === 'auth-token') return ADMINISTRATOR;
+    const name = identity.method === 'jwt' ? identity.subject : identity.user;
+    const user = this.#policy.users?.users.get(name);
+    if (user?.disabled) return undefined;
+    if (identity.method === 'jwt') {
+      const isValid = identity.verifier === this.#jwt && this.#clock.nowMs() < identity.expiresMs;
+      return isValid ? identity.roles : undefined;
+    }
+    if (identity.method === 'api-key' && !user?.keys.includes(identity.hash)) return undefined;
+    if (identity.method === 'password' && user?.password !== identity.hash) return undefined;
+    return user?.roles;
   }
 
-  accepts(token: string | Uint8Array): boolean {
-    if (this.#digest === undefined) return true;
-    return timingSafeEqual(this.#digest, digestOf(token));
+  /**
+   * Never rejects. `certificateName` is used if `token` is empty. `mayCheckPassword` is asked when
+   * a password's turn comes, so that guesses sent in parallel cannot outrun the back-off.
+   */
+  verify(
+    token: string,
+    certificateName: string | undefined,
+    mayCheckPassword: () => boolean,
+  ): Verification | Promise<Verification> {
+    if (!this.isRequired) return ANONYMOUS;
+    if (token === '') return this.#verifyCertificate(certificateName);
+    if (token.length > MAX_TOKEN_LENGTH) return { reason: 'the token is too long' };
+    const login = parsePasswordToken(token);
+    // Clients that only know user and password may give an API key as the password.
+    const secret = login?.password ?? token;
+    if (this.#authToken.requiresToken && this.#authToken.accepts(secret)) return TOKEN_HOLDER;
+    const hash = hashApiKey(secret);
+    const user = this.#usersByKey.get(hash);
+    if (user !== undefined) return { method: 'api-key', user, hash };
+    const jwt = this.#jwt;
+    if (login === undefined && jwt !== undefined && JWT_SHAPE.test(token))
+      return this.#verifyOnce('jwt', token, () => verifyJwt(jwt, token));
+    if (login === undefined || this.#policy.users === undefined) return { reason: 'unknown token' };
+    // Before the cache, whose quick response would confirm a guess.
+    if (!mayCheckPassword()) return BACKING_OFF;
+    return this.#verifyOnce('password', token, () => {
+      const check = this.#lastPasswordCheck.then(() =>
+        mayCheckPassword() ? this.#verifyPassword(login.username, secret) : BACKING_OFF,
+      );
+      this.#lastPasswordCheck = check.catch(() => {});
+      return check;
+    });
   }
+
+  #cacheKeyOf(token: string): string {
+    return createHmac('sha256', this.#cacheKey).update(token).digest('base64');
+  }
+
+  #verifyCertificate(name: string | undefined): Verification {
+    if (name === undefined) return { reason: 'no credentials' };
+    const isUser = this.#policy.users?.users.has(name) === true;
+    return isUser ? { method: 'certificate', user: name } : { reason: 'unknown certificate name' };
+  }
+
+  async #verifyPassword(name: string, password: string): Promise<Verification> {
+    const user = this.#policy.users?.users.get(name);
+    const hash = user?.password ?? NO_PASSWORD;
+    if (await verifyPassword(password, hash)) return { method: 'password', user: name, hash };
+    return user === undefined
+      ? { reason: 'unknown user' }
+      : { reason: 'wrong password', user: name };
+  }
+
+  #verifyOnce(
+    kind: keyof typeof MAX_PENDING,
+    token: string,
+    verify: () => Promise<Verification>,
+  ): Verification | Promise<Verification> {
+    const key = this.#cacheKeyOf(token);
+    const cached = this.#cache.get(key);
+    if (cached !== undefined && this.rolesOf(cached) !== undefined) return cached;
+    const pending = this.#pending[kind];
+    const running = pending.get(key);
+    if (running !== undefined) return running;
+    if (pending.size >= MAX_PENDING[kind])
+      return { reason: 'too many logins in progress', isTemporary: true };
+    const result = verify()
+      .catch((error): Verification => ({ reason: messageOf(error), isTemporary: true }))
+      .then((verification) => {
+        pending.delete(key);
+        if ('method' in verification) this.#remember(key, verification);
+        return verification;
+      });
+    pending.set(key, result);
+    return result;
+  }
+
+  #remember(key: string, identity: Identity): void {
+    this.#cache.delete(key);
+    this.#cache.set(key, identity);
+    if (this.#cache.size > MAX_CACHED) this.#cache.delete(this.#cache.keys().next().value ?? '');
+  }
+}
+
+async function verifyJwt(verifier: JwtVerifier, token: string): Promise<Verification> {
+  const claims = await verifier.verify(token);
+  if (typeof claims === 'string') return { reason: `JWT: ${claims}` };
+  return { method: 'jwt', user: `jwt:${claims.subject}`, verifier, ...claims };
 }

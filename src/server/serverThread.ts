@@ -30,16 +30,21 @@ import type { Limits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
 import type { Session } from '../pipeline/session.js';
 import { CLOSE_GOING_AWAY, CLOSE_TOO_MANY } from '../protocol/wire.js';
-import { Authenticator } from '../security/authenticator.js';
+import { AccessControl, Refusal, type SecurityState } from '../security/accessControl.js';
+import type { AuditEvent, Rule } from '../security/audit.js';
+import { ClientPrincipal } from '../security/clientPrincipal.js';
+import type { SecurityPolicy } from '../security/policy.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
-import type { ExchangeHost, HttpExchange } from './http/exchange.js';
-import { isLocalOrigin } from './http/origin.js';
+import type { ExchangeHost, HttpExchange, Reply, RequestHead } from './http/exchange.js';
+import { admitRequest, refusalReply } from './http/login.js';
+import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
 import { type AdminHandler, HttpRouter } from './http/router.js';
 import { buildPipeline } from './stages.js';
 import { CLOSE_OUTCOME_UNKNOWN, closeReason } from './websocket/closeCodes.js';
 import { Connection, type ConnectionDeps } from './websocket/connection.js';
-import { Handshake } from './websocket/handshake.js';
+import { Handshake, type Origin } from './websocket/handshake.js';
+import { closeRevoked } from './websocket/revocation.js';
 import type { Socket } from './websocket/socket.js';
 import { Timeouts, tickMs } from './websocket/timeouts.js';
 
@@ -51,8 +56,9 @@ export interface ServerThreadDeps {
   readonly lane: StoreLane;
   readonly sharedState: SharedState;
   readonly limits: Limits;
-  /** Digest of the auth token, if one is set. */
-  readonly tokenDigest: Uint8Array | undefined;
+  /** Absent if every client may do everything. */
+  readonly security: SecurityState | undefined;
+  readonly writeAudit: (event: AuditEvent) => void;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
@@ -88,7 +94,7 @@ export class ServerThread implements ExchangeHost {
   readonly pipeline: Pipeline;
   readonly #connectionDeps: ConnectionDeps;
   readonly #timeouts: Timeouts;
-  readonly #authenticator: Authenticator;
+  readonly #access: AccessControl | undefined;
   readonly #timeoutTimer: Timer;
   #failed = false;
 
@@ -100,7 +106,7 @@ export class ServerThread implements ExchangeHost {
     this.clock = clock;
     this.timers = timers;
     this.counters = sharedState.counters(lane.index);
-    this.#authenticator = new Authenticator(deps.tokenDigest);
+    this.#access = this.#createAccessControl();
     this.forwarder =
       clusterState &&
       new Forwarder({
@@ -122,21 +128,24 @@ export class ServerThread implements ExchangeHost {
     cluster.onTopology(() => this.#onTopologyChange());
   }
 
+  #createAccessControl(): AccessControl | undefined {
+    const { security, lane, clock, timers, writeAudit } = this.#deps;
+    if (security === undefined) return undefined;
+    const countRefusal = (rule: Rule): void => this.#count(`refused_${rule}`);
+    const deps = { lane: lane.index, clock, timers, writeAudit, countRefusal };
+    return new AccessControl({ ...security, ...deps });
+  }
+
   #createConnectionDeps(): ConnectionDeps {
     const { store, limits, cluster, clusterState, random } = this.#deps;
     const peerAuthenticator = new PeerAuthenticator(clusterState?.credentials);
     const keys = clusterState?.credentials.keys;
     return {
       pipeline: this.pipeline,
-      handshake: new Handshake(
-        this.#authenticator,
-        peerAuthenticator,
-        limits,
-        cluster,
-        store.runId,
-      ),
+      handshake: new Handshake(this.#access, peerAuthenticator, limits, cluster, store.runId),
       limits,
       counters: this.counters,
+      guard: (work) => this.guard(work),
       createCipher: keys && ((send) => new ResponderCipher({ keys, random, send })),
     };
   }
@@ -155,7 +164,7 @@ export class ServerThread implements ExchangeHost {
       runId: this.#deps.store.runId,
       progress: clusterState?.progress,
       cluster,
-      authenticator: this.#authenticator,
+      access: this.#access,
     });
   }
 
@@ -183,7 +192,31 @@ export class ServerThread implements ExchangeHost {
     this.counters[COUNTER.topologyVersion] = this.#deps.cluster.topology?.version ?? 0;
   }
 
-  readonly #tick = (): void => this.#timeouts.tick(this.pipeline.sessions);
+  /** Applies reloaded users, keys or firewall rules, also to open connections. */
+  setPolicy(policy: SecurityPolicy): void {
+    this.#access?.update(policy);
+    this.#refreshPrincipals(Number.POSITIVE_INFINITY);
+  }
+
+  /** Checks again the connections whose credentials expire by `untilMs`, a Unix time. */
+  #refreshPrincipals(untilMs: number): void {
+    const access = this.#access;
+    if (access === undefined) return;
+    this.router.checkTransfers();
+    for (const session of this.pipeline.sessions) {
+      if (!(session instanceof Connection) || session.isRevoked) continue;
+      const { principal } = session;
+      if (!(principal instanceof ClientPrincipal) || principal.expiresMs > untilMs) continue;
+      const current = access.refresh(principal);
+      if (current === undefined) closeRevoked(session, this.clock, this.timers);
+      else session.principal = current;
+    }
+  }
+
+  readonly #tick = (): void => {
+    this.#timeouts.tick(this.pipeline.sessions);
+    this.#refreshPrincipals(this.clock.nowMs());
+  };
 
   #createPipeline(): Pipeline {
     const { store, lane, clock, timers, limits, log } = this.#deps;
@@ -219,13 +252,28 @@ export class ServerThread implements ExchangeHost {
     return { reader };
   }
 
-  /** With an auth token any origin may connect, because the handshake checks the token. */
-  allowsOrigin(origin: string): boolean {
-    return this.#authenticator.requiresToken || isLocalOrigin(origin);
+  /**
+   * Decides on a WebSocket upgrade: returns the reply that refuses it, or the argument for `open`.
+   * With authentication any web page may connect, because the handshake checks its credentials.
+   */
+  admit(request: RequestHead, claimsToBePeer: boolean): { origin: Origin } | { reply: Reply } {
+    const access = this.#access;
+    if (!access?.requiresCredentials && !isLocalOrigin(request.headers.origin))
+      return { reply: BAD_ORIGIN };
+    if (access === undefined) return { origin: '' };
+    if (claimsToBePeer && this.#deps.clusterState !== undefined) {
+      const endpoint = request.remoteEndpoint();
+      const refusal = access.admitPeer(endpoint);
+      return refusal ? { reply: refusalReply(refusal) } : { origin: endpoint.address };
+    }
+    const caller = admitRequest(access, request);
+    if (caller instanceof Refusal) return { reply: refusalReply(caller) };
+    const refusal = access.checkConnectionCap(caller);
+    return refusal ? { reply: refusalReply(refusal) } : { origin: caller };
   }
 
-  /** Accepts a socket, or closes it if the node is draining or at its connection limit. */
-  open(socket: Socket): Connection | undefined {
+  /** Accepts a socket, or closes it if the node is draining or at a connection limit. */
+  open(socket: Socket, origin: Origin = ''): Connection | undefined {
     const { sharedState, limits, clock } = this.#deps;
     if (sharedState.state === DRAINING || this.#failed) {
       socket.end(CLOSE_GOING_AWAY, closeReason(CLOSE_GOING_AWAY));
@@ -236,8 +284,15 @@ export class ServerThread implements ExchangeHost {
       socket.end(CLOSE_TOO_MANY, closeReason(CLOSE_TOO_MANY));
       return undefined;
     }
+    const release = typeof origin === 'string' ? undefined : this.#access?.openConnection(origin);
+    if (release instanceof Refusal) {
+      sharedState.removeConnections(1);
+      socket.end(CLOSE_TOO_MANY, closeReason(CLOSE_TOO_MANY));
+      return undefined;
+    }
     this.#count('opened');
-    const connection = new Connection(this.#connectionDeps, socket, clock.monotonicMs());
+    const connection = new Connection(this.#connectionDeps, socket, clock.monotonicMs(), origin);
+    if (release !== undefined) connection.onRelease(release);
     this.pipeline.open(connection);
     return connection;
   }

@@ -2,7 +2,6 @@
 import { ClusterView } from '../../src/cluster/topology/view.js';
 import { PeerAuthenticator } from '../../src/cluster/transport/peerCredentials.js';
 import type { Limits } from '../../src/pipeline/limits.js';
-import { Authenticator } from '../../src/security/authenticator.js';
 import { Connection } from '../../src/server/websocket/connection.js';
 import { Handshake } from '../../src/server/websocket/handshake.js';
 import type { Socket } from '../../src/server/websocket/socket.js';
@@ -64,14 +63,15 @@ export class ConnectionHarness {
   constructor(authenticated = true) {
     const { pipeline, counters, timers } = this.loop;
     const view = new ClusterView();
-    const handshake = new Handshake(
-      new Authenticator(undefined),
-      new PeerAuthenticator(),
-      LIMITS,
-      view,
-    );
-    const deps = { pipeline, handshake, limits: LIMITS, counters };
-    this.connection = new Connection(deps, this.socket, timers.monotonicMs());
+    const handshake = new Handshake(undefined, new PeerAuthenticator(), LIMITS, view);
+    const deps = {
+      pipeline,
+      handshake,
+      limits: LIMITS,
+      counters,
+      guard: (work: () => void) => work(),
+    };
+    this.connection = new Connection(deps, this.socket, timers.monotonicMs(), '');
     pipeline.open(this.connection);
     const timeouts = new Timeouts(timers, TIMEOUT_MS);
     timers.every(tickMs(TIMEOUT_MS), () => timeouts.tick(pipeline.sessions));

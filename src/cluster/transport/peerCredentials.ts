@@ -4,7 +4,7 @@
  * token derived from the cluster name and, if one is given, the client auth token.
  */
 import { hkdfSync } from 'node:crypto';
-import { Authenticator } from '../../security/authenticator.js';
+import { TokenVerifier } from '../../security/tokenVerifier.js';
 import { LinkKeyring } from './linkKeyring.js';
 
 /** The settings that credentials are derived from. */
@@ -66,18 +66,18 @@ export function deserializeCredentials({
 
 /** Checks peer tokens in constant time. */
 export class PeerAuthenticator {
-  /** Undefined if no token is valid, since an authenticator without a digest accepts all. */
-  readonly #authenticator: Authenticator | undefined;
+  /** Undefined if no token is valid, since a verifier without a digest accepts all. */
+  readonly #verifier: TokenVerifier | undefined;
 
   /** Rejects every token if the credentials are empty or links are encrypted. */
   constructor(credentials: PeerCredentials = NO_CREDENTIALS) {
     const { token, keys } = credentials;
     const isToken = keys === undefined && token !== '';
-    this.#authenticator = isToken ? new Authenticator(Authenticator.digest(token)) : undefined;
+    this.#verifier = isToken ? new TokenVerifier(TokenVerifier.digest(token)) : undefined;
   }
 
   /** Whether `token` is the peer token. */
   accepts(token: Uint8Array): boolean {
-    return this.#authenticator?.accepts(token) === true;
+    return this.#verifier?.accepts(token) === true;
   }
 }

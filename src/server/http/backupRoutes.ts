@@ -1,6 +1,6 @@
 /**
  * Routes for `/cache/backup` and `/cache/restore`. Each thread runs at most one backup and one
- * restore at a time. Any authenticated client may use them.
+ * restore at a time.
  */
 
 import { backupSourceDocument } from '../../admin/backupSource.js';
@@ -16,13 +16,13 @@ import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { LogLink } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import type { HttpRoute } from '../../protocol/httpRoutes.js';
+import type { Principal } from '../../security/principal.js';
 import { Backup } from './backup.js';
 import type { HttpExchange, Reply, ReplyStream } from './exchange.js';
-import { jsonReply, methodNotAllowed, statusReply } from './replies.js';
+import { jsonReply, statusReply } from './replies.js';
 import { Restore } from './restore.js';
 import { RestoreBuffers } from './restoreBuffers.js';
-
-export const CACHE_PATH = '/cache/';
 
 const QUERIES = { backup: ['plain', 'keys', 'incomplete'], restore: ['merge'] };
 
@@ -45,13 +45,19 @@ export interface BackupRoutesDeps {
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   /** Counts a streamed reply in the metrics. */
-  readonly count: (status: number) => void;
+  readonly count: (exchange: HttpExchange, status: number) => void;
+}
+
+/** A running backup or restore. */
+interface Transfer {
+  readonly principal: Principal;
+  abort(): void;
 }
 
 export class BackupRoutes {
   readonly #deps: BackupRoutesDeps;
   /** The operations in progress on this thread. */
-  readonly #inProgress = new Set<string>();
+  readonly #inProgress = new Map<string, Transfer>();
   readonly #keys: DataKeys;
   readonly #buffers = new RestoreBuffers();
 
@@ -60,32 +66,37 @@ export class BackupRoutes {
     this.#keys = new DataKeys(deps.log?.secrets ?? []);
   }
 
-  /** Returns false if the path is not one of these routes. */
-  handle(exchange: HttpExchange): boolean {
-    const { path, method, query } = exchange;
-    const name = path.slice(CACHE_PATH.length);
-    if (name === 'backup/source') {
-      this.#deps.reply(exchange, this.#describeSource(method));
-      return true;
+  handle(exchange: HttpExchange, { name }: HttpRoute, principal: Principal): void {
+    const { query } = exchange;
+    if (name !== 'backup' && name !== 'restore') {
+      this.#deps.reply(exchange, this.#describeSource());
+      return;
     }
-    if (name !== 'backup' && name !== 'restore') return false;
     const options = query === '' ? [] : query.split('&');
     const refusal = name === 'backup' ? this.#backupRefusal(options) : undefined;
-    if (method !== 'POST') this.#deps.reply(exchange, methodNotAllowed('POST'));
-    else if (options.some((option) => !QUERIES[name].includes(option))) {
+    if (options.some((option) => !QUERIES[name].includes(option))) {
       const hint = `unknown query parameter; expected ${QUERIES[name].join(' or ')}`;
       this.#deps.reply(exchange, statusReply('BAD_REQUEST', hint));
     } else if (this.#inProgress.has(name)) {
       this.#deps.reply(exchange, statusReply('BUSY', `a ${name} is already in progress`));
     } else if (refusal !== undefined) this.#deps.reply(exchange, refusal);
     else {
-      this.#inProgress.add(name);
+      const transfer = { principal, abort: () => {} };
+      this.#inProgress.set(name, transfer);
       const keysOnly = options.includes('keys');
       const keys = keysOnly || options.includes('plain') ? NO_KEYS : this.#keys;
-      if (name === 'backup') this.#backup(exchange, keys, keysOnly);
-      else this.#restore(exchange, options.includes('merge'));
+      if (name === 'backup') this.#backup(exchange, transfer, keys, keysOnly);
+      else this.#restore(exchange, transfer, options.includes('merge'));
     }
-    return true;
+  }
+
+  /** Ends the backup and the restore of a principal that may no longer run them. */
+  abortUnless(isAllowed: (principal: Principal, name: string) => boolean): void {
+    for (const [name, { principal, abort }] of this.#inProgress) {
+      if (isAllowed(principal, name)) continue;
+      this.#inProgress.delete(name);
+      abort();
+    }
   }
 
   /** A cluster backup, which asks for `keys`, decides by itself which nodes it can rely on. */
@@ -97,17 +108,17 @@ export class BackupRoutes {
     return statusReply('UNAVAILABLE', `${reason}, so its backup may lack keys: ${hint}`);
   }
 
-  #describeSource(method: string): Reply {
-    if (method !== 'GET' && method !== 'HEAD') return methodNotAllowed('GET, HEAD');
+  #describeSource(): Reply {
     const isEncrypted = this.#keys.secrets.length > 0;
     return jsonReply(200, backupSourceDocument({ ...this.#deps, isEncrypted }));
   }
 
-  #backup(exchange: HttpExchange, keys: DataKeys, keysOnly: boolean): void {
+  #backup(exchange: HttpExchange, transfer: Transfer, keys: DataKeys, keysOnly: boolean): void {
     const { count } = this.#deps;
     let backup: Backup | undefined;
+    const isCurrent = (): boolean => this.#inProgress.get('backup') === transfer;
     exchange.onAborted(() => {
-      this.#inProgress.delete('backup');
+      if (isCurrent()) this.#inProgress.delete('backup');
       backup?.stop();
     });
     const headers = [['content-type', 'application/octet-stream']] as const;
@@ -115,7 +126,12 @@ export class BackupRoutes {
       { status: 200, headers },
       () => backup?.onDrain(),
       (stream) => {
-        count(200);
+        transfer.abort = () => {
+          backup?.stop();
+          stream.abort();
+        };
+        if (!isCurrent()) return transfer.abort();
+        count(exchange, 200);
         backup = this.#createBackup(stream, keys, keysOnly);
         backup.start();
       },
@@ -132,7 +148,7 @@ export class BackupRoutes {
     return new Backup({ pipeline, clock, timers, salt, keys, keysOnly, stream, done });
   }
 
-  #restore(exchange: HttpExchange, merge: boolean): void {
+  #restore(exchange: HttpExchange, transfer: Transfer, merge: boolean): void {
     const { pipeline, limits, clock, timers, reply } = this.#deps;
     const { progress, cluster } = this.#deps;
     const restore = new Restore({
@@ -152,6 +168,7 @@ export class BackupRoutes {
       },
     });
     exchange.onAborted(() => restore.stop());
+    transfer.abort = () => restore.stop({ status: 'UNAUTHENTICATED', message: 'access has ended' });
     const flow = exchange.receive((chunk, isLast) => restore.push(chunk, isLast));
     restore.start(flow);
   }

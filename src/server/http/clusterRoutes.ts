@@ -5,28 +5,12 @@
  */
 
 import type { ClusterRequest } from '../../admin/messages.js';
+import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
-import { methodNotAllowed, statusReply } from './replies.js';
+import { statusReply } from './replies.js';
 
-interface Route {
-  readonly path: string;
-  readonly resource: string;
-  readonly methods: readonly string[];
-}
-
-const ROUTES: readonly Route[] = [
-  { path: '/cache/cluster/status', resource: 'status', methods: ['GET'] },
-  { path: '/cache/cluster/nodes', resource: 'nodes', methods: ['GET', 'POST'] },
-  { path: '/cache/cluster/rebalance', resource: 'rebalance', methods: ['POST'] },
-  { path: '/cache/cluster/recover', resource: 'recover', methods: ['POST'] },
-  { path: '/cache/partitioning', resource: 'partitioning', methods: ['GET', 'POST'] },
-  { path: '/cache/replication', resource: 'replication', methods: ['GET'] },
-];
 const NODE_PATH = '/cache/cluster/nodes/';
-const NODE_ROUTE: Route = { path: NODE_PATH, resource: 'nodes', methods: ['DELETE'] };
-/** Listed in the 404 reply to an unknown path. */
-export const CLUSTER_PATHS = [...ROUTES.map(({ path }) => path), `${NODE_PATH}{id}`];
 
 const BODY_MAX_BYTES = 16 * 1024;
 const JSON_TYPE = /^application\/json\b/i;
@@ -55,26 +39,12 @@ export class ClusterRoutes {
     this.#deps = deps;
   }
 
-  /** Returns false if the path is not one of these routes. */
-  handle(exchange: HttpExchange): boolean {
-    const { path, method } = exchange;
-    const isNode = path.startsWith(NODE_PATH) && path.length > NODE_PATH.length;
-    const route = isNode ? NODE_ROUTE : ROUTES.find((candidate) => candidate.path === path);
-    if (route === undefined) return false;
-    const { resource, methods } = route;
-    const effectiveMethod = method === 'HEAD' ? 'GET' : method;
-    if (!methods.includes(effectiveMethod)) {
-      const allowed = methods.includes('GET') ? ['GET', 'HEAD', ...methods.slice(1)] : methods;
-      this.#deps.reply(exchange, methodNotAllowed(allowed.join(', ')));
-    } else if (effectiveMethod === 'POST') this.#post(exchange, resource);
-    else
-      this.#forward(
-        exchange,
-        effectiveMethod,
-        resource,
-        isNode ? path.slice(NODE_PATH.length) : undefined,
-      );
-    return true;
+  /** `route` is the request's route, whose last segment names the resource. */
+  handle(exchange: HttpExchange, { method, path }: HttpRoute): void {
+    const resource = path.slice(path.lastIndexOf('/') + 1);
+    if (method === 'POST') this.#post(exchange, resource);
+    else if (method === 'GET') this.#forward(exchange, method, resource, undefined);
+    else this.#forward(exchange, method, 'nodes', exchange.path.slice(NODE_PATH.length));
   }
 
   #forward(

@@ -68,6 +68,13 @@ export interface HttpExchange extends RequestHead {
   readonly path: string;
   /** Still percent-encoded, without the question mark. */
   readonly query: string;
+  /** Whether the headers announce a body. */
+  readonly hasBody: boolean;
+  /**
+   * Postpones the handling of the request, and stops reading its body. The returned function runs
+   * `handler` as the request handler, unless the client has disconnected.
+   */
+  suspend(): (handler: () => void) => void;
   /**
    * Buffers the body and passes it to `done`. If it exceeds `limitBytes`, passes undefined and
    * discards the rest. `done` is not called if the client disconnects. Must be called before the

@@ -27,17 +27,16 @@ import {
   OP_GET,
   OP_SET,
 } from '../../protocol/wire.js';
-import { CLIENT } from '../../security/principal.js';
+import type { Principal } from '../../security/principal.js';
 import { representationOf, storedValueOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { parseCondition, type Rejection } from './preconditions.js';
-import { codeReply, errorReply, methodNotAllowed, statusReply } from './replies.js';
+import { codeReply, errorReply, statusReply } from './replies.js';
 
-export const KEYS_PATH = '/v1/keys/';
+const KEYS_PATH = '/v1/keys/';
 
-const METHODS = 'GET, HEAD, PUT, DELETE';
 /** The frame writer shrinks back to this size after a larger request. */
 const KEEP_BYTES = 64 * 1024;
 /** Memory budget for the bodies being read on one thread, in multiples of the frame limit. */
@@ -58,6 +57,7 @@ export interface KeyRoutesDeps {
 
 interface KeyRequest {
   readonly exchange: HttpExchange;
+  readonly principal: Principal;
   readonly key: Uint8Array;
   readonly level: number;
   readonly tokenState: TokenState | undefined;
@@ -72,31 +72,29 @@ export class KeyRoutes {
     this.#deps = deps;
   }
 
-  /** The path must start with `KEYS_PATH`. */
-  handle(exchange: HttpExchange): void {
+  /** The request must match a `keys` route. */
+  handle(exchange: HttpExchange, principal: Principal): void {
     const key = percentDecode(exchange.path.slice(KEYS_PATH.length));
     if (key === undefined)
       this.#reject(exchange, badRequest('the key is not percent-encoded UTF-8'));
     else if (key.length === 0) this.#reject(exchange, badRequest('the key is missing'));
     else if (key.length > MAX_KEY_BYTES) this.#reject(exchange, badRequest('the key is too long'));
-    else this.#dispatch(exchange, key);
+    else this.#dispatch(exchange, principal, key);
   }
 
-  #dispatch(exchange: HttpExchange, key: Uint8Array): void {
+  #dispatch(exchange: HttpExchange, principal: Principal, key: Uint8Array): void {
     const level = parseLevel(exchange);
     const tokenState = parseToken(exchange);
     if (level === undefined) this.#reject(exchange, BAD_LEVEL);
     else if (tokenState === null) this.#reject(exchange, BAD_TOKEN);
-    else this.#routeMethod({ exchange, key, level, tokenState });
+    else this.#routeMethod({ exchange, principal, key, level, tokenState });
   }
 
   #routeMethod(call: KeyRequest): void {
-    const { exchange } = call;
-    const { method } = exchange;
+    const { method } = call.exchange;
     if (method === 'GET' || method === 'HEAD') this.#get(call);
     else if (method === 'PUT') this.#put(call);
-    else if (method === 'DELETE') this.#delete(call);
-    else this.#deps.reply(exchange, methodNotAllowed(METHODS));
+    else this.#delete(call);
   }
 
   #get(call: KeyRequest): void {
@@ -196,7 +194,7 @@ export class KeyRoutes {
     const respond = (response: ResponseReader): void =>
       reply(exchange, withToken(translate(response), tokenState));
     encodeRequest(this.#writer, { ...request, level });
-    const cancel = pipeline.call(CLIENT, this.#writer.frame(), respond, tokenState);
+    const cancel = pipeline.call(call.principal, this.#writer.frame(), respond, tokenState);
     this.#writer.clear(KEEP_BYTES);
     exchange.onAborted(cancel);
     // Executed at once, so that the reply leaves in the same event loop iteration.

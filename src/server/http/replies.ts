@@ -30,7 +30,7 @@ export function codeReply(code: number, message?: string): Reply {
   const headers: Reply['headers'] =
     row.http === 401
       ? [['www-authenticate', 'Bearer realm="orlop"']]
-      : row.http === 503
+      : row.http === 503 || row.http === 429
         ? [['retry-after', '1']]
         : [];
   return errorReply(row.http, row.name, message ?? row.message, headers);
@@ -61,6 +61,7 @@ const REASON_PHRASES: Readonly<Record<number, string>> = {
   412: 'Precondition Failed',
   413: 'Content Too Large',
   426: 'Upgrade Required',
+  429: 'Too Many Requests',
   500: 'Internal Server Error',
   501: 'Not Implemented',
   503: 'Service Unavailable',

@@ -129,8 +129,8 @@ export class Restore extends Session {
   }
 
   /** Aborts after the client disconnects. Items already restored are kept. */
-  stop(): void {
-    this.#end({ status: 'BAD_REQUEST', message: 'the client disconnected' });
+  stop(failure: RestoreFailure = { status: 'BAD_REQUEST', message: 'the client disconnected' }): void {
+    this.#end(failure);
   }
 
   #end(result: RestoreSummary | RestoreFailure): void {

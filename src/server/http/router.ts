@@ -1,8 +1,7 @@
 /**
- * Routes and authenticates the HTTP requests of one thread. The health endpoints are public,
- * because probes carry no token. `/metrics`, `/v1` and `/cache` require the auth token as a bearer
- * token. On a node without a token, they reject cross-site browser requests instead (see
- * `origin.ts`).
+ * Routes, authenticates and authorizes the HTTP requests of one thread, by the table in
+ * `httpRoutes.ts`. The health endpoints are public, because probes carry no credentials. On a node
+ * without authentication, the others reject cross-site browser requests instead (see `origin.ts`).
  */
 
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
@@ -26,12 +25,16 @@ import {
 import type { LogLink } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import { HTTP_ROUTES, type HttpRoute, routesAt } from '../../protocol/httpRoutes.js';
 import { SOCKET_PATH } from '../../protocol/wire.js';
-import type { Authenticator } from '../../security/authenticator.js';
-import { BackupRoutes, CACHE_PATH } from './backupRoutes.js';
-import { CLUSTER_PATHS, ClusterRoutes } from './clusterRoutes.js';
+import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principal.js';
+import { BackupRoutes } from './backupRoutes.js';
+import { ClusterRoutes } from './clusterRoutes.js';
 import type { HttpExchange, Reply } from './exchange.js';
-import { KEYS_PATH, KeyRoutes } from './keyRoutes.js';
+import { KeyRoutes } from './keyRoutes.js';
+import { admitRequest, PendingLogins, refusalReply, tokenIn } from './login.js';
 import { checkOrigin } from './origin.js';
 import { errorReply, jsonReply, methodNotAllowed, statusReply, statusText } from './replies.js';
 
@@ -55,7 +58,8 @@ export interface HttpRouterDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
-  readonly authenticator: Authenticator;
+  /** Absent if every client may do everything. */
+  readonly access: AccessControl | undefined;
   readonly sharedState: SharedState;
   readonly counters: ThreadCounters;
   readonly handleAdmin: AdminHandler;
@@ -63,25 +67,16 @@ export interface HttpRouterDeps {
   readonly log: LogLink | undefined;
 }
 
-const READ_ONLY = 'GET, HEAD';
-const BEARER = /^Bearer +([\x21-\x7e]+)$/i;
-const HEALTH_PATHS = ['/livez', '/readyz'];
-const PATHS: readonly string[] = [
-  ...HEALTH_PATHS,
-  '/metrics',
-  '/v1/stats',
-  '/v1/keys/{key}',
-  '/cache/backup',
-  '/cache/backup/source',
-  '/cache/restore',
-  ...CLUSTER_PATHS,
-];
+const PATHS = [...new Set(HTTP_ROUTES.map(({ path }) => path))];
 
 export class HttpRouter {
   readonly #deps: HttpRouterDeps;
   readonly #keyRoutes: KeyRoutes;
   readonly #backupRoutes: BackupRoutes;
   readonly #clusterRoutes: ClusterRoutes;
+  readonly #pendingLogins = new PendingLogins();
+  /** Writes the audit line of an administrative request, given the status of its reply. */
+  readonly #audits = new WeakMap<HttpExchange, (status: number | undefined) => void>();
 
   constructor(deps: HttpRouterDeps) {
     this.#deps = deps;
@@ -90,7 +85,7 @@ export class HttpRouter {
     this.#backupRoutes = new BackupRoutes({
       ...deps,
       reply,
-      count: (status) => this.#count(status),
+      count: (exchange, status) => this.#count(exchange, status),
     });
     const forward = (exchange: HttpExchange, request: ClusterRequest): void =>
       this.#admin(exchange, { name: 'cluster', request });
@@ -98,26 +93,82 @@ export class HttpRouter {
   }
 
   handle(exchange: HttpExchange): void {
-    const { path, headers } = exchange;
-    const rejection = this.#deps.authenticator.requiresToken ? undefined : checkOrigin(headers);
-    if (HEALTH_PATHS.includes(path)) this.#health(exchange);
+    const { access } = this.#deps;
+    const routes = routesAt(exchange.path);
+    const caller = access && admitRequest(access, exchange);
+    const rejection = access?.requiresCredentials ? undefined : checkOrigin(exchange.headers);
+    if (caller instanceof Refusal) this.#reply(exchange, refusalReply(caller));
+    else if (routes[0]?.handler === 'health') this.#route(exchange, routes, UNAUTHENTICATED);
     else if (rejection !== undefined) this.#reply(exchange, rejection);
-    else if (!this.#isAuthenticated(exchange))
-      this.#reply(exchange, statusReply('UNAUTHENTICATED'));
-    else if (path.startsWith(KEYS_PATH))
-      this.#unlessDraining(exchange, () => this.#keyRoutes.handle(exchange));
-    else if (path === '/metrics') this.#metricsOrStats(exchange, 'metrics');
-    else if (path === '/v1/stats') this.#metricsOrStats(exchange, 'stats');
-    else if (path.startsWith(CACHE_PATH))
-      this.#unlessDraining(exchange, () => this.#routeCachePath(exchange));
-    else this.#reply(exchange, unknownPath(path));
+    else if (access === undefined || caller === undefined) this.#route(exchange, routes, CLIENT);
+    else {
+      const login = access.login(caller, tokenIn(exchange.headers.authorization));
+      if (!(login instanceof Promise)) this.#onLogin(exchange, routes, login);
+      else this.#pendingLogins.wait(exchange, login, (it) => this.#onLogin(exchange, routes, it));
+    }
+  }
+
+  /** Ends the backups and restores whose credentials or permissions are gone. */
+  checkTransfers(): void {
+    this.#backupRoutes.abortUnless((principal, name) => {
+      if (!(principal instanceof ClientPrincipal)) return true;
+      const privileges = this.#deps.access?.refresh(principal)?.privileges;
+      return privileges !== undefined && !privileges.checkOperation({ name, category: 'admin' });
+    });
+  }
+
+  #onLogin(exchange: HttpExchange, routes: readonly HttpRoute[], login: Login): void {
+    if (login instanceof Refusal) this.#reply(exchange, refusalReply(login));
+    else this.#route(exchange, routes, login);
+  }
+
+  #route(exchange: HttpExchange, routes: readonly HttpRoute[], principal: Principal): void {
+    const method = exchange.method === 'HEAD' ? 'GET' : exchange.method;
+    const route = routes.find((candidate) => candidate.method === method);
+    const rejection = route
+      ? this.#authorize(exchange, route, principal)
+      : noRoute(exchange.path, routes);
+    if (rejection !== undefined) this.#reply(exchange, rejection);
+    else if (route !== undefined) this.#dispatch(exchange, route, principal);
+  }
+
+  /** Returns the reply if the request is refused. */
+  #authorize(exchange: HttpExchange, route: HttpRoute, principal: Principal): Reply | undefined {
+    if (!(principal instanceof ClientPrincipal) || route.handler === 'keys') return undefined;
+    const rule = principal.authorize(route);
+    if (rule !== undefined) return refusalReply(new Refusal(rule));
+    if (route.category === 'admin') this.#auditWhenReplied(exchange, route, principal);
+    return undefined;
+  }
+
+  #auditWhenReplied(exchange: HttpExchange, route: HttpRoute, principal: ClientPrincipal): void {
+    const audit = (status: number | undefined): void => {
+      if (!this.#audits.delete(exchange)) return;
+      const outcome = status === undefined ? 'aborted' : status < 400 ? 'succeeded' : 'failed';
+      principal.record({
+        event: 'admin',
+        outcome,
+        action: route.name,
+        path: exchange.path,
+        status,
+      });
+    };
+    this.#audits.set(exchange, audit);
+    exchange.onAborted(() => audit(undefined));
+  }
+
+  #dispatch(exchange: HttpExchange, route: HttpRoute, principal: Principal): void {
+    const { handler } = route;
+    if (handler === 'health') this.#health(exchange);
+    else if (handler === 'metrics' || handler === 'stats') this.#metricsOrStats(exchange, handler);
+    else if (this.#deps.sharedState.state === DRAINING)
+      this.#reply(exchange, statusReply('SHUTTING_DOWN'));
+    else if (handler === 'keys') this.#keyRoutes.handle(exchange, principal);
+    else if (handler === 'backup') this.#backupRoutes.handle(exchange, route, principal);
+    else this.#clusterRoutes.handle(exchange, route);
   }
 
   #health(exchange: HttpExchange): void {
-    if (!isRead(exchange)) {
-      this.#reply(exchange, methodNotAllowed(READ_ONLY));
-      return;
-    }
     const notReady = exchange.path === '/livez' ? undefined : this.#checkReadiness(exchange);
     this.#reply(exchange, notReady ?? jsonReply(200, { status: 'ok' }));
   }
@@ -141,28 +192,9 @@ export class HttpRouter {
     return reason === undefined ? undefined : errorReply(503, 'RECOVERING', reason);
   }
 
-  #isAuthenticated(exchange: HttpExchange): boolean {
-    const { authenticator } = this.#deps;
-    if (!authenticator.requiresToken) return true;
-    const token = BEARER.exec(exchange.headers.authorization)?.[1];
-    return token !== undefined && authenticator.accepts(token);
-  }
-
-  #unlessDraining(exchange: HttpExchange, handler: () => void): void {
-    if (this.#deps.sharedState.state === DRAINING) {
-      this.#reply(exchange, statusReply('SHUTTING_DOWN'));
-    } else handler();
-  }
-
-  #routeCachePath(exchange: HttpExchange): void {
-    if (this.#clusterRoutes.handle(exchange) || this.#backupRoutes.handle(exchange)) return;
-    this.#reply(exchange, unknownPath(exchange.path));
-  }
-
   #metricsOrStats(exchange: HttpExchange, name: 'metrics' | 'stats'): void {
     const scope = new URLSearchParams(exchange.query).get('scope') ?? 'node';
-    if (!isRead(exchange)) this.#reply(exchange, methodNotAllowed(READ_ONLY));
-    else if (scope === 'cluster' && name === 'metrics') this.#admin(exchange, { name, scope });
+    if (scope === 'cluster' && name === 'metrics') this.#admin(exchange, { name, scope });
     else if (scope === 'node') this.#admin(exchange, { name });
     else
       this.#reply(
@@ -188,19 +220,20 @@ export class HttpRouter {
   }
 
   #reply(exchange: HttpExchange, reply: Reply): void {
-    this.#count(reply.status);
+    this.#count(exchange, reply.status);
     exchange.respond(reply);
   }
 
-  #count(status: number): void {
+  #count(exchange: HttpExchange, status: number): void {
+    this.#audits.get(exchange)?.(status);
     const counter = COUNTER.http2xx + Math.min(3, Math.max(0, Math.floor(status / 100) - 2));
     increment(this.#deps.counters, counter);
   }
 }
 
-const isRead = ({ method }: HttpExchange): boolean => method === 'GET' || method === 'HEAD';
-
-function unknownPath(path: string): Reply {
+function noRoute(path: string, routes: readonly HttpRoute[]): Reply {
+  const methods = routes.map(({ method }) => (method === 'GET' ? 'GET, HEAD' : method));
+  if (methods.length > 0) return methodNotAllowed(methods.join(', '));
   if (path === SOCKET_PATH) {
     return errorReply(426, 'UPGRADE_REQUIRED', 'this path requires a WebSocket upgrade', [
       ['upgrade', 'websocket'],

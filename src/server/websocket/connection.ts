@@ -27,9 +27,9 @@ import {
   CLOSE_TOO_MUCH_PIPELINED,
   CLOSE_UNAUTHENTICATED,
 } from '../../protocol/wire.js';
-import { CLIENT, PEER, UNAUTHENTICATED } from '../../security/principal.js';
+import { UNAUTHENTICATED } from '../../security/principal.js';
 import { closeCounter, closeReason } from './closeCodes.js';
-import type { Handshake } from './handshake.js';
+import type { Handshake, HandshakeResult, Origin } from './handshake.js';
 import type { Socket } from './socket.js';
 
 /** Shared by all connections of a thread. */
@@ -38,6 +38,8 @@ export interface ConnectionDeps {
   readonly handshake: Handshake;
   readonly limits: Limits;
   readonly counters: ThreadCounters;
+  /** Runs work that is not part of a socket event. An exception fails the thread. */
+  readonly guard: (work: () => void) => void;
   /** Creates the cipher for a connection from a peer. Absent without cluster keys. */
   readonly createCipher?: ((send: (message: Uint8Array) => void) => ResponderCipher) | undefined;
 }
@@ -45,6 +47,8 @@ export interface ConnectionDeps {
 /** Results of `Socket.send`. */
 const DROPPED = 2;
 const SENT = 1;
+/** The memory of a kept frame besides its bytes. */
+const EARLY_FRAME_OVERHEAD_BYTES = 256;
 
 export class Connection extends Session {
   /** Monotonic time of the accept, or of the last timeout check that found activity. */
@@ -55,13 +59,21 @@ export class Connection extends Session {
   pingPending = false;
   /** Size of the output buffer at the last timeout check. */
   bufferedBytes = 0;
+  /** Its access has ended: new frames are dropped until it is closed. */
+  isRevoked = false;
   readonly #deps: ConnectionDeps;
+  readonly #origin: Origin;
+  /** Undo what the firewall has counted for this connection. */
+  readonly #releases: (() => void)[] = [];
+  /** The frames that arrived while a HELLO is being verified. */
+  #early: { frames: Uint8Array[]; bytes: number } | undefined;
   #socket: Socket | undefined;
   /** Set if the other side is a peer that uses encryption. */
   #cipher: ResponderCipher | undefined;
 
-  constructor(deps: ConnectionDeps, socket: Socket, nowMs: number) {
+  constructor(deps: ConnectionDeps, socket: Socket, nowMs: number, origin: Origin) {
     super(UNAUTHENTICATED);
+    this.#origin = origin;
     this.#deps = deps;
     this.#socket = socket;
     this.lastActiveMs = nowMs;
@@ -72,6 +84,11 @@ export class Connection extends Session {
     return this.#socket;
   }
 
+  /** A HELLO has arrived, and its credential is being verified. */
+  get isLoggingIn(): boolean {
+    return this.#early !== undefined;
+  }
+
   /** True after a successful HELLO. */
   get isAuthenticated(): boolean {
     return this.principal !== UNAUTHENTICATED;
@@ -80,7 +97,11 @@ export class Connection extends Session {
   /** Handles a binary message. `bytes` is not retained. */
   receive(bytes: Uint8Array): void {
     const { counters, limits } = this.#deps;
-    if (this.#socket === undefined) return;
+    if (this.#socket === undefined || this.isRevoked) return;
+    if (this.#early !== undefined) {
+      this.#keepEarly(bytes, this.#early);
+      return;
+    }
     const length = bytes.length;
     this.active = true;
     increment(counters, COUNTER.framesIn);
@@ -127,9 +148,31 @@ export class Connection extends Session {
   }
 
   #authenticate(bytes: Uint8Array): void {
-    const { handshake } = this.#deps;
-    const result = handshake.process(bytes, this.#cipher !== undefined);
-    const { responses, rest, isPeer, closeCode, reason } = result;
+    const result = this.#deps.handshake.process(bytes, this.#origin, this.#cipher !== undefined);
+    if (result.pending === undefined) {
+      this.#applyHandshake(result);
+      return;
+    }
+    this.#early = { frames: [], bytes: bytes.length };
+    void result.pending.then((finish) => this.#deps.guard(() => this.#onVerified(finish)));
+  }
+
+  #keepEarly(bytes: Uint8Array, early: { frames: Uint8Array[]; bytes: number }): void {
+    early.bytes += bytes.length + EARLY_FRAME_OVERHEAD_BYTES;
+    if (early.bytes > this.#deps.limits.maxFrameBytes) this.end(CLOSE_TOO_MUCH_PIPELINED);
+    else early.frames.push(bytes.slice());
+  }
+
+  #onVerified(finish: () => HandshakeResult): void {
+    const frames = this.#early?.frames ?? [];
+    this.#early = undefined;
+    if (this.#socket === undefined) return;
+    this.#applyHandshake(finish());
+    for (const frame of frames) this.receive(frame);
+  }
+
+  #applyHandshake({ responses, accepted, closeCode, reason }: HandshakeResult): void {
+    if (accepted?.release !== undefined) this.onRelease(accepted.release);
     const bufferedBytes = this.#socket?.getBufferedAmount() ?? 0;
     if (bufferedBytes + responses.length > MAX_HANDSHAKE_UNREAD_BYTES) {
       this.end(CLOSE_SLOW_READER);
@@ -140,9 +183,14 @@ export class Connection extends Session {
       this.end(closeCode, reason);
       return;
     }
-    if (rest === undefined) return;
-    this.principal = isPeer ? PEER : CLIENT;
-    if (rest.length > 0) this.#deps.pipeline.submit(this, rest);
+    if (accepted === undefined) return;
+    this.principal = accepted.principal;
+    if (accepted.rest.length > 0) this.#deps.pipeline.submit(this, accepted.rest);
+  }
+
+  /** Calls back when the socket has closed. */
+  onRelease(release: () => void): void {
+    this.#releases.push(release);
   }
 
   /** Returns true if the output buffer is full and the session must be paused. */
@@ -233,6 +281,7 @@ export class Connection extends Session {
 
   /** Called when the socket has closed, from either side. */
   onClose(): void {
+    for (const release of this.#releases.splice(0)) release();
     this.#socket = undefined;
     this.#deps.pipeline.close(this);
   }

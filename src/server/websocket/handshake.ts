@@ -21,6 +21,7 @@ import { encodeResponse } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   CLOSE_MALFORMED,
+  CLOSE_TOO_MANY,
   CLOSE_UNAUTHENTICATED,
   ENCODING_MASK,
   ENCODING_UTF8,
@@ -33,16 +34,30 @@ import {
   REQUEST_OPCODE_AT,
   RESPONSE_HAS_VALUE,
 } from '../../protocol/wire.js';
-import type { Authenticator } from '../../security/authenticator.js';
+import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
+import { type Caller, ClientPrincipal } from '../../security/clientPrincipal.js';
+import { CLIENT, PEER, type Principal } from '../../security/principal.js';
+
+/** An admitted client, or the address of a connection that claims to be a node. */
+export type Origin = Caller | string;
+
+export interface Accepted {
+  readonly principal: Principal;
+  /** The rest of the frame, possibly empty. */
+  readonly rest: Uint8Array;
+  /** Must be called when the connection closes. */
+  readonly release: (() => void) | undefined;
+}
 
 /** The result of processing one frame from an unauthenticated connection. */
 export interface HandshakeResult {
   /** Responses to send first. May be empty. */
   readonly responses: Uint8Array;
-  /** Set if a HELLO succeeded: the rest of the frame, possibly empty. */
-  readonly rest?: Uint8Array;
-  /** Whether the HELLO came from another node of the cluster. */
-  readonly isPeer?: boolean;
+  /** Set if a HELLO succeeded. */
+  readonly accepted?: Accepted;
+  /** Set if a HELLO is still being verified. The next frames must wait for its result, which an
+   * open connection gets by calling the function. */
+  readonly pending?: Promise<() => HandshakeResult>;
   /** The code to close with after sending the responses, or 0 to stay open. */
   readonly closeCode: number;
   /** Overrides the default reason for `closeCode`. */
@@ -50,22 +65,22 @@ export interface HandshakeResult {
 }
 
 export class Handshake {
-  readonly #clients: Authenticator;
+  readonly #access: AccessControl | undefined;
   readonly #peers: PeerAuthenticator;
   readonly #limits: Limits;
   readonly #cluster: ClusterView;
   readonly #runId: string | undefined;
 
-  /** `runId` is the run id of the node's store. */
+  /** Without `access`, every client is accepted. `runId` is the run id of the node's store. */
   constructor(
-    clients: Authenticator,
+    access: AccessControl | undefined,
     peers: PeerAuthenticator,
     limits: Limits,
     cluster: ClusterView,
     runId?: string | undefined,
   ) {
     this.#runId = runId;
-    this.#clients = clients;
+    this.#access = access;
     this.#peers = peers;
     this.#limits = limits;
     this.#cluster = cluster;
@@ -100,92 +115,106 @@ export class Handshake {
    * encrypted connection has proved that it holds a cluster key, so it is a peer and needs no
    * token.
    */
-  process(frame: Uint8Array, isEncrypted = false): HandshakeResult {
+  process(frame: Uint8Array, origin: Origin, isEncrypted = false): HandshakeResult {
     const writer = new FrameWriter(256);
     const reader = new RequestReader(frame);
     // The connection is closed beyond this limit, so further responses would be wasted.
     while (writer.at <= MAX_HANDSHAKE_UNREAD_BYTES && reader.next()) {
-      const { status, isPeer } = this.#respond(reader, frame, writer, isEncrypted);
-      if (reader.opcode !== OP_HELLO) continue;
-      if (status === STATUS.OK) {
-        const rest = frame.subarray(reader.end);
-        return { responses: writer.frame(), rest, isPeer, closeCode: 0 };
-      }
-      const end = closeAfter(status);
-      if (end !== undefined) return { responses: writer.frame(), ...end };
+      const isAdmitted = this.#access === undefined || typeof origin !== 'string' || isEncrypted;
+      const status = validate(reader, frame, isAdmitted);
+      if (reader.opcode === OP_HELLO && status === STATUS.OK)
+        return this.#hello(reader, frame, writer, origin, isEncrypted);
+      this.#respond(reader, frame, writer, status);
+      if (reader.opcode !== OP_HELLO || status !== STATUS.UNSUPPORTED_VERSION) continue;
+      const reason = `only protocol version ${PROTOCOL_VERSION} is supported`;
+      return { responses: writer.frame(), closeCode: CLOSE_MALFORMED, reason };
     }
     const malformed = reader.malformed || frame.length === 0;
     if (malformed && reader.hasId) rejectMalformed(reader, frame, writer);
     return { responses: writer.frame(), closeCode: malformed ? CLOSE_MALFORMED : 0 };
   }
 
-  #respond(
+  #hello(
     reader: RequestReader,
     frame: Uint8Array,
     writer: FrameWriter,
+    origin: Origin,
     isEncrypted: boolean,
-  ): Outcome {
+  ): HandshakeResult {
+    const { id, valueAt, end } = reader;
+    const token = tokenOf(frame.subarray(valueAt, end));
+    const login = isEncrypted || this.#peers.accepts(token) ? PEER : this.#login(token, origin);
+    if (!(login instanceof Promise)) return this.#finish(id, login, frame.subarray(end), writer);
+    const rest = frame.slice(end);
+    const pending = login.then((result) => () => this.#finish(id, result, rest, writer));
+    return { responses: NO_RESPONSES, closeCode: 0, pending };
+  }
+
+  #login(token: Uint8Array, origin: Origin): Principal | Login | Promise<Login> {
+    const access = this.#access;
+    if (access === undefined) return CLIENT;
+    if (typeof origin === 'string') return access.refusePeer(origin);
+    return access.login(origin, new TextDecoder().decode(token.subarray(0, MAX_DECODED_BYTES)));
+  }
+
+  #finish(
+    id: number,
+    login: Principal | Refusal,
+    rest: Uint8Array,
+    writer: FrameWriter,
+  ): HandshakeResult {
+    if (login instanceof Refusal) {
+      encodeResponse(writer, { id, opcode: OP_HELLO, status: STATUS[login.status] });
+      const isTemporary = login.status !== 'UNAUTHENTICATED';
+      const closeCode = isTemporary ? CLOSE_TOO_MANY : CLOSE_UNAUTHENTICATED;
+      return { responses: writer.frame(), closeCode };
+    }
+    const isUser = login instanceof ClientPrincipal;
+    const release = isUser ? this.#access?.openConnection(login) : undefined;
+    if (release instanceof Refusal) return this.#finish(id, release, rest, writer);
+    encodeText(writer, id, OP_HELLO, this.#helloBody);
+    return {
+      responses: writer.frame(),
+      accepted: { principal: login, rest, release },
+      closeCode: 0,
+    };
+  }
+
+  #respond(reader: RequestReader, frame: Uint8Array, writer: FrameWriter, status: number): void {
     const { id, opcode } = reader;
-    const outcome = this.#evaluate(reader, frame, isEncrypted);
-    const { status } = outcome;
-    const response = { id, opcode, status };
-    if (status !== STATUS.OK) encodeResponse(writer, response);
-    else if (opcode === OP_PING) {
+    if (status !== STATUS.OK) encodeResponse(writer, { id, opcode, status });
+    else if (opcode === OP_IDENTIFY) encodeText(writer, id, opcode, JSON.stringify(this.#identity));
+    else {
       const encoding = reader.encoding & ENCODING_MASK;
       const body = frame.subarray(reader.valueAt, reader.end);
-      encodeResponse(writer, { ...response, flags: RESPONSE_HAS_VALUE, encoding, body });
-    } else {
-      const encoding = ENCODING_UTF8;
-      encodeResponse(writer, {
-        ...response,
-        flags: RESPONSE_HAS_VALUE,
-        encoding,
-        body: opcode === OP_IDENTIFY ? JSON.stringify(this.#identity) : this.#helloBody,
-      });
+      encodeResponse(writer, { id, opcode, status, flags: RESPONSE_HAS_VALUE, encoding, body });
     }
-    return outcome;
-  }
-
-  #evaluate(reader: RequestReader, frame: Uint8Array, isEncrypted: boolean): Outcome {
-    const { opcode } = reader;
-    if (opcode === OP_IDENTIFY) return unauthenticated(reader.validate(commandOf(opcode)));
-    if (opcode !== OP_HELLO && opcode !== OP_PING) return unauthenticated(STATUS.UNAUTHENTICATED);
-    const validation = reader.validate();
-    if (validation !== STATUS.OK || opcode === OP_PING) return unauthenticated(validation);
-    const value = frame.subarray(reader.valueAt, reader.end);
-    const hasValidName = isClientName(frame.subarray(reader.keyAt, reader.valueAt));
-    const status = hasValidName ? validateHello(value) : STATUS.BAD_REQUEST;
-    return status === STATUS.OK
-      ? this.#authenticate(tokenOf(value), isEncrypted)
-      : unauthenticated(status);
-  }
-
-  #authenticate(token: Uint8Array, isEncrypted: boolean): Outcome {
-    const isPeer = isEncrypted || this.#peers.accepts(token);
-    const isAccepted = isPeer || this.#clients.accepts(token);
-    return { status: isAccepted ? STATUS.OK : STATUS.UNAUTHENTICATED, isPeer };
   }
 }
 
-interface Outcome {
-  readonly status: number;
-  readonly isPeer: boolean;
+const NO_RESPONSES = new Uint8Array(0);
+/** Longer than any valid token. */
+const MAX_DECODED_BYTES = 64 * 1024;
+
+function encodeText(writer: FrameWriter, id: number, opcode: number, body: string): void {
+  const flags = RESPONSE_HAS_VALUE;
+  encodeResponse(writer, { id, opcode, status: STATUS.OK, flags, encoding: ENCODING_UTF8, body });
 }
 
-function unauthenticated(status: number): Outcome {
-  return { status, isPeer: false };
+/** The status of a request, apart from the token. A connection that is not admitted gets no PING. */
+function validate(reader: RequestReader, frame: Uint8Array, isAdmitted: boolean): number {
+  const { opcode } = reader;
+  if (opcode === OP_IDENTIFY && isAdmitted) return reader.validate(commandOf(opcode));
+  if (opcode === OP_PING && isAdmitted) return reader.validate();
+  if (opcode !== OP_HELLO) return STATUS.UNAUTHENTICATED;
+  const validation = reader.validate();
+  if (validation !== STATUS.OK) return validation;
+  if (!isClientName(frame.subarray(reader.keyAt, reader.valueAt))) return STATUS.BAD_REQUEST;
+  return validateHello(frame.subarray(reader.valueAt, reader.end));
 }
 
 function isClientName(name: Uint8Array): boolean {
   return name.length <= MAX_CLIENT_NAME_BYTES && isUtf8(name);
-}
-
-/** Returns how to close after a HELLO failed with `status`, or undefined if it may be retried. */
-function closeAfter(status: number): Pick<HandshakeResult, 'closeCode' | 'reason'> | undefined {
-  if (status === STATUS.UNAUTHENTICATED) return { closeCode: CLOSE_UNAUTHENTICATED };
-  if (status !== STATUS.UNSUPPORTED_VERSION) return undefined;
-  const reason = `only protocol version ${PROTOCOL_VERSION} is supported`;
-  return { closeCode: CLOSE_MALFORMED, reason };
 }
 
 /** Responds with BAD_REQUEST to the request at which the frame is malformed. */

@@ -71,8 +71,9 @@ export class Timeouts {
     const timeoutMs = isCrowded ? Math.min(CROWDED_HELLO_MS, this.#timeoutMs) : this.#timeoutMs;
     for (const connection of connections) {
       const bufferedBytes = connection.socket?.getBufferedAmount() ?? 0;
+      const limitMs = connection.isLoggingIn ? this.#timeoutMs : timeoutMs;
       if (bufferedBytes > MAX_HANDSHAKE_UNREAD_BYTES) connection.expire(true);
-      else if (nowMs - connection.lastActiveMs >= timeoutMs) connection.expire(false);
+      else if (nowMs - connection.lastActiveMs >= limitMs) connection.expire(false);
     }
   }
 

@@ -51,6 +51,7 @@ export class NodeExchange implements HttpExchange {
   readonly path: string;
   readonly query: string;
   readonly headers: RequestHeaders;
+  readonly hasBody: boolean;
   readonly #body: RequestBody;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
@@ -65,7 +66,8 @@ export class NodeExchange implements HttpExchange {
     this.path = queryAt < 0 ? url : url.slice(0, queryAt);
     this.query = queryAt < 0 ? '' : url.slice(queryAt + 1);
     this.headers = headersOf(request);
-    this.#body = new RequestBody(hasBody(request));
+    this.hasBody = hasBody(request);
+    this.#body = new RequestBody(this.hasBody);
     this.#request = request;
     this.#response = response;
     this.#host = host;
@@ -87,6 +89,16 @@ export class NodeExchange implements HttpExchange {
 
   onAborted(callback: () => void): void {
     this.#abortCallbacks.push(callback);
+  }
+
+  suspend(): (handler: () => void) => void {
+    this.#body.suspend();
+    this.#request.pause();
+    return (handler) => {
+      if (this.#ended) return;
+      this.#request.resume();
+      this.#host.guard(() => this.#body.resume(handler));
+    };
   }
 
   collect(limitBytes: number, done: (body: Uint8Array | undefined) => void): void {

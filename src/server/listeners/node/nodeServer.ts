@@ -10,15 +10,16 @@ import { WebSocket, WebSocketServer } from 'ws';
 import { AUTH_TAG_BYTES } from '../../../cluster/transport/handshakeCodec.js';
 import { maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
+import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
 import type { Reply } from '../../http/exchange.js';
-import { BAD_ORIGIN } from '../../http/origin.js';
 import { statusLine } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import type { Connection } from '../../websocket/connection.js';
+import type { Origin } from '../../websocket/handshake.js';
 import { DirectSocket } from '../directSocket.js';
 import { FrameFastPath } from './frameFastPath.js';
-import { hasBody, NodeExchange } from './nodeExchange.js';
+import { hasBody, headersOf, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
 import { NodeSocket } from './nodeSocket.js';
 
 const MAX_HEADER_BYTES = 16 * 1024;
@@ -111,13 +112,19 @@ export class NodeServer {
     const { headers } = request;
     if (!isWebSocketUpgrade(request)) {
       this.#ignoreUpgrade(request, stream, head);
-    } else if (!this.#thread.allowsOrigin(headers.origin ?? '')) {
-      rejectUpgrade(stream, BAD_ORIGIN);
+      return;
+    }
+    const admission = this.#thread.admit(
+      { headers: headersOf(request), remoteEndpoint: () => remoteEndpointOf(request) },
+      PEER_LINK_HEADER in headers,
+    );
+    if ('reply' in admission) {
+      rejectUpgrade(stream, admission.reply);
     } else if (!offersSubprotocol(headers['sec-websocket-protocol'] ?? '')) {
       rejectUpgrade(stream, NO_SUBPROTOCOL);
     } else {
       this.#sockets.handleUpgrade(request, stream as Socket, head, (socket) => {
-        this.#guard(() => this.#onOpen(socket, stream as Socket));
+        this.#guard(() => this.#onOpen(socket, stream as Socket, admission.origin));
       });
     }
   }
@@ -138,14 +145,14 @@ export class NodeServer {
     this.#server.emit('connection', stream);
   }
 
-  #onOpen(socket: WebSocket, stream: Socket): void {
+  #onOpen(socket: WebSocket, stream: Socket, origin: Origin): void {
     const guard = this.#guard;
     const thread = this.#thread;
     // The 'close' event follows any error, but an 'error' without a listener would be thrown.
     socket.on('error', () => {});
     const maxBuffered = maxUnreadBytes(thread.limits);
     const adapter = new NodeSocket(socket, stream, thread.timers, maxBuffered);
-    const connection = thread.open(adapter);
+    const connection = thread.open(adapter, origin);
     if (connection === undefined) return;
     stream.on('drain', () => guard(() => connection.onDrain()));
     socket.on('pong', () => {

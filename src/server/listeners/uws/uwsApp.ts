@@ -6,7 +6,7 @@
 
 import { type Limits, maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
-import { BAD_ORIGIN } from '../../http/origin.js';
+import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import type {
@@ -17,7 +17,7 @@ import type {
   UwsResponse,
   UwsSocket,
 } from './binding.js';
-import { UwsExchange } from './uwsExchange.js';
+import { headersOf, remoteEndpointOf, UwsExchange } from './uwsExchange.js';
 
 /**
  * uWebSockets.js drops a connection without a close code if a message exceeds its limit. Its limit
@@ -35,8 +35,13 @@ function upgrade(
   request: UwsRequest,
   context: unknown,
 ): void {
-  if (!thread.allowsOrigin(request.getHeader('origin'))) {
-    new UwsExchange(response, request, thread).respond(BAD_ORIGIN);
+  const head = {
+    headers: headersOf(request),
+    remoteEndpoint: () => remoteEndpointOf(response, request),
+  };
+  const admission = thread.admit(head, request.getHeader(PEER_LINK_HEADER) !== '');
+  if ('reply' in admission) {
+    new UwsExchange(response, request, thread).respond(admission.reply);
     return;
   }
   if (!offersSubprotocol(request.getHeader('sec-websocket-protocol'))) {
@@ -44,7 +49,13 @@ function upgrade(
     return;
   }
   const key = request.getHeader('sec-websocket-key');
-  response.upgrade({ connection: undefined }, key, SUBPROTOCOL, '', context);
+  response.upgrade(
+    { connection: undefined, origin: admission.origin },
+    key,
+    SUBPROTOCOL,
+    '',
+    context,
+  );
 }
 
 /**
@@ -75,7 +86,7 @@ function createBehavior(
       thread.guard(() => upgrade(thread, response, request, context)),
     open: (socket) =>
       thread.guard(() => {
-        socket.connection = thread.open(socket);
+        socket.connection = thread.open(socket, socket.origin);
       }),
     message: (socket, message, isBinary) => receive(thread, socket, message, isBinary),
     drain: (socket) => thread.guard(() => socket.connection?.onDrain()),

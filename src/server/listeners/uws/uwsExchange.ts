@@ -56,6 +56,7 @@ export class UwsExchange implements HttpExchange {
   readonly path: string;
   readonly query: string;
   readonly headers: RequestHeaders;
+  readonly hasBody: boolean;
   readonly #response: UwsResponse;
   readonly #request: UwsRequest;
   readonly #body: RequestBody;
@@ -73,10 +74,10 @@ export class UwsExchange implements HttpExchange {
     this.#response = response;
     this.#request = request;
     this.#host = host;
-    const expected = hasBody(request);
-    this.#body = new RequestBody(expected);
+    this.hasBody = hasBody(request);
+    this.#body = new RequestBody(this.hasBody);
     response.onAborted(() => this.#aborted());
-    if (expected) {
+    if (this.hasBody) {
       response.onData((data, isLast) => {
         host.guard(() => this.#body.push(new Uint8Array(data), isLast));
       });
@@ -95,6 +96,16 @@ export class UwsExchange implements HttpExchange {
 
   onAborted(callback: () => void): void {
     this.#abortCallbacks.push(callback);
+  }
+
+  suspend(): (handler: () => void) => void {
+    this.#body.suspend();
+    if (this.hasBody) this.#setPaused(true);
+    return (handler) => {
+      if (this.#ended) return;
+      this.#setPaused(false);
+      this.#host.guard(() => this.#body.resume(handler));
+    };
   }
 
   collect(limitBytes: number, done: (body: Uint8Array | undefined) => void): void {

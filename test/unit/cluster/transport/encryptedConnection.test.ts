@@ -16,11 +16,11 @@ import type { Limits } from '../../../../src/pipeline/limits.js';
 import { encodeHello } from '../../../../src/protocol/hello.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { FLAG_VERSION, OP_HELLO, OP_MERGE } from '../../../../src/protocol/wire.js';
-import { Authenticator } from '../../../../src/security/authenticator.js';
 import { Connection } from '../../../../src/server/websocket/connection.js';
 import { Handshake } from '../../../../src/server/websocket/handshake.js';
 import type { Socket } from '../../../../src/server/websocket/socket.js';
 import { decodeResponses, frameOf, get, hello, set } from '../../../e2e/support/rawSocket.js';
+import { accessWithToken, localCaller } from '../../../support/accessHarness.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 
 const [KEY, OTHER] = [1, 2].map((seed) => seededRandom(seed).bytes(32)) as [Uint8Array, Uint8Array];
@@ -55,8 +55,8 @@ class TestConnection {
     const credentials = createCredentials({ cluster: 'c', keys: nodeKeys, authToken: TOKEN });
     this.keys = credentials.keys as LinkKeyring;
     const view = new ClusterView();
-    const authenticator = new Authenticator(Authenticator.digest(TOKEN));
-    const deps = { pipeline, limits: LIMITS, counters };
+    const access = accessWithToken(TOKEN);
+    const deps = { pipeline, limits: LIMITS, counters, guard: (work: () => void) => work() };
     const socket: Socket = {
       send: (bytes) => this.sent.push(Uint8Array.from(bytes)) && 1,
       getBufferedAmount: () => 0,
@@ -72,11 +72,12 @@ class TestConnection {
     this.connection = new Connection(
       {
         ...deps,
-        handshake: new Handshake(authenticator, new PeerAuthenticator(credentials), LIMITS, view),
+        handshake: new Handshake(access, new PeerAuthenticator(credentials), LIMITS, view),
         createCipher: (send) => new ResponderCipher({ keys: this.keys, random, send }),
       },
       socket,
       timers.monotonicMs(),
+      localCaller(),
     );
     pipeline.open(this.connection);
   }

@@ -6,9 +6,9 @@ import { MAX_HANDSHAKE_UNREAD_BYTES } from '../../../../src/pipeline/limits.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_GET, OP_IDENTIFY, OP_PING } from '../../../../src/protocol/wire.js';
-import { Authenticator } from '../../../../src/security/authenticator.js';
 import { Handshake } from '../../../../src/server/websocket/handshake.js';
 import { frameOf, hello } from '../../../e2e/support/rawSocket.js';
+import { accessWithToken, localCaller } from '../../../support/accessHarness.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
 
 const LIMITS = {
@@ -22,10 +22,10 @@ const LIMITS = {
 };
 
 test('a standalone node includes its run id in HELLO, for use by SCAN', () => {
-  const authenticators = [new Authenticator(undefined), new PeerAuthenticator()] as const;
+  const authenticators = [undefined, new PeerAuthenticator()] as const;
   const handshake = new Handshake(...authenticators, LIMITS, new ClusterView(), '00c0ffee00c0ffee');
   const reader = new ResponseReader();
-  reader.reset(handshake.process(frameOf(hello())).responses);
+  reader.reset(handshake.process(frameOf(hello()), '').responses);
   expect(reader.next()).toBe(true);
   const { node, session, run } = readHelloResponse(reader);
   expect({ node, session, run }).toEqual({ run: '00c0ffee00c0ffee' });
@@ -36,17 +36,12 @@ test('IDENTIFY needs no token, reveals only the identity, and does not authentic
   const topology = firstTopology([member('a')], 1);
   view.identify('a', '00c0ffee00c0ffee');
   view.setTopology(topology);
-  const handshake = new Handshake(
-    new Authenticator(Authenticator.digest('secret')),
-    new PeerAuthenticator(),
-    LIMITS,
-    view,
-  );
+  const handshake = new Handshake(accessWithToken('secret'), new PeerAuthenticator(), LIMITS, view);
   const identify = { id: 1, opcode: OP_IDENTIFY };
   const key = Buffer.from('k');
   const frame = frameOf(identify, { ...identify, key }, { id: 2, opcode: OP_GET, key });
-  const { responses, rest, closeCode } = handshake.process(frame);
-  expect({ rest, closeCode }).toEqual({ closeCode: 0 });
+  const { responses, accepted, closeCode } = handshake.process(frame, localCaller());
+  expect({ accepted, closeCode }).toEqual({ closeCode: 0 });
   const reader = new ResponseReader();
   reader.reset(responses);
   reader.next();
@@ -58,14 +53,9 @@ test('IDENTIFY needs no token, reveals only the identity, and does not authentic
 });
 
 test('responses before authentication stop at the unread limit', () => {
-  const handshake = new Handshake(
-    new Authenticator(undefined),
-    new PeerAuthenticator(),
-    LIMITS,
-    new ClusterView(),
-  );
+  const handshake = new Handshake(undefined, new PeerAuthenticator(), LIMITS, new ClusterView());
   const pings = Array.from({ length: 20_000 }, (_, id) => ({ id, opcode: OP_PING }));
-  const { responses, closeCode } = handshake.process(frameOf(...pings));
+  const { responses, closeCode } = handshake.process(frameOf(...pings), '');
   expect(responses.length).toBeGreaterThan(MAX_HANDSHAKE_UNREAD_BYTES);
   expect(responses.length).toBeLessThan(MAX_HANDSHAKE_UNREAD_BYTES + 100);
   expect(closeCode).toBe(0);

@@ -16,7 +16,7 @@ test('a message that the pipeline keeps with `slice` does not retain the whole r
     limits: { maxFrameBytes: 1024, maxSockets: 1, maxBackpressureBytes: 1024 },
     timers: systemTimers,
     guard: (work: () => void) => work(),
-    allowsOrigin: () => true,
+    admit: () => ({ origin: '' }),
     open: () => ({ receive }),
     close: () => {},
   } as unknown as ServerThread);

@@ -1,0 +1,176 @@
+/** `orlop user`: manages the users file. It needs no running node. */
+import { createInterface } from 'node:readline';
+import { Writable } from 'node:stream';
+import type { Command } from 'commander';
+import type { Document } from 'yaml';
+import { InputError } from '../../base/errors.js';
+import { systemRandom } from '../../base/random.js';
+import { didYouMean } from '../../base/suggestion.js';
+import { readFile } from '../../config/readFile.js';
+import { BUILT_IN_ROLES } from '../../security/roles.js';
+import { createApiKey, hashApiKey, hashPassword } from '../../security/secrets.js';
+import { MAX_KEYS, parseUsersFile, type User } from '../../security/usersFile.js';
+import { NAME, NAME_RULE } from '../../security/yamlFile.js';
+import { type Context, print, warn } from '../context.js';
+import { jsonText } from '../formatValue.js';
+import { formatTable } from '../table.js';
+import { editUsersFile } from '../usersFileEditor.js';
+
+interface UserFlags {
+  readonly usersFile?: string;
+  readonly role?: string[];
+  readonly retireOld?: boolean;
+  readonly json?: boolean;
+}
+
+const EXAMPLES = `
+Examples:
+  orlop user add shop --role writer --users-file users.yaml > shop.key
+  orlop user rotate shop --users-file users.yaml > shop.key    both keys are valid now
+  orlop user rotate shop --retire-old --users-file users.yaml  only the new one is
+  orlop user passwd alice --users-file users.yaml
+
+Running nodes apply the change within two seconds. Each node reads its own copy of the file.`;
+
+const MIN_PASSWORD_LENGTH = 8;
+const MAX_PASSWORD_LENGTH = 1024;
+
+function fileOf(flags: UserFlags, { environment }: Context): string {
+  const file = flags.usersFile ?? environment.ORLOP_USERS_FILE;
+  if (file) return file;
+  throw new InputError('name the users file with --users-file or ORLOP_USERS_FILE');
+}
+
+function editUser(
+  name: string,
+  file: string,
+  edit: (document: Document, user: User) => void,
+): void {
+  editUsersFile(file, (document, { users }) => {
+    const user = users.get(name);
+    if (user === undefined)
+      throw new InputError(`${file} has no user "${name}"${didYouMean(name, [...users.keys()])}`);
+    edit(document, user);
+  });
+}
+
+function add(name: string, flags: UserFlags, context: Context): void {
+  if (!NAME.test(name)) throw new InputError(`invalid user name: ${NAME_RULE}`);
+  const roles = (flags.role ?? []).flatMap((list) => list.split(','));
+  const key = createApiKey(systemRandom);
+  editUsersFile(fileOf(flags, context), (document, current) => {
+    if (current.users.has(name))
+      throw new InputError(
+        `the user ${name} exists; for a new key, use: orlop user rotate ${name}`,
+      );
+    const known = [...BUILT_IN_ROLES.keys(), ...current.roles.keys()];
+    const unknown = roles.find((role) => !known.includes(role));
+    if (unknown !== undefined)
+      throw new InputError(`unknown role "${unknown}"; expected one of ${known.join(', ')}`);
+    const user = { roles: document.createNode(roles, { flow: true }), keys: [hashApiKey(key)] };
+    document.setIn(['users', name], document.createNode(user));
+  });
+  print(context, key);
+}
+
+function rotate(name: string, flags: UserFlags, context: Context): void {
+  const key = flags.retireOld ? undefined : createApiKey(systemRandom);
+  let hasRevoked = false;
+  editUser(name, fileOf(flags, context), (document, { keys }) => {
+    const kept = keys.slice(0, 1);
+    hasRevoked = key !== undefined && keys.length === MAX_KEYS;
+    const next = key === undefined ? kept : [hashApiKey(key), ...kept];
+    document.setIn(['users', name, 'keys'], document.createNode(next));
+  });
+  if (hasRevoked) warn(context, `${name} had ${MAX_KEYS} keys; the older one is now revoked`);
+  if (key !== undefined) print(context, key);
+}
+
+/** Asks twice on a terminal, without echo. Otherwise reads the first line. */
+async function readPassword({ stdin, stderr }: Context): Promise<string> {
+  const terminal = stdin.isTTY === true;
+  const output = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const reader = createInterface({ input: stdin, output, terminal });
+  const lines = reader[Symbol.asyncIterator]();
+  const ask = async (prompt: string): Promise<string> => {
+    if (terminal) stderr.write(prompt);
+    const { value = '' } = await lines.next();
+    if (terminal) stderr.write('\n');
+    return value;
+  };
+  try {
+    const password = await ask('New password: ');
+    if (!terminal || password === (await ask('Repeat it: '))) return password;
+    throw new InputError('the passwords differ');
+  } finally {
+    reader.close();
+  }
+}
+
+async function passwd(name: string, flags: UserFlags, context: Context): Promise<void> {
+  const file = fileOf(flags, context);
+  const password = await readPassword(context);
+  if (password.length < MIN_PASSWORD_LENGTH || password.length > MAX_PASSWORD_LENGTH) {
+    throw new InputError(
+      `a password has ${MIN_PASSWORD_LENGTH} to ${MAX_PASSWORD_LENGTH} characters`,
+    );
+  }
+  const hash = await hashPassword(password, systemRandom);
+  editUser(name, file, (document) => document.setIn(['users', name, 'password'], hash));
+}
+
+function list(flags: UserFlags, context: Context): void {
+  const file = fileOf(flags, context);
+  const { users } = parseUsersFile(readFile(file, 'users file'), file);
+  const rows = [...users].map(([name, { roles, keys, password, disabled }]) => {
+    return { name, roles, keys: keys.length, password: password !== undefined, disabled };
+  });
+  const cells = rows.map(({ name, roles, keys, password, disabled }) => {
+    return [
+      name,
+      roles.join(','),
+      `${keys}`,
+      password ? 'yes' : 'no',
+      disabled ? 'disabled' : 'active',
+    ];
+  });
+  const heading = ['NAME', 'ROLES', 'KEYS', 'PASSWORD', 'STATE'];
+  print(context, flags.json ? jsonText(rows) : formatTable([heading, ...cells]));
+}
+
+export function define(command: Command, context: Context): void {
+  command.description('Manages the users of a users file.').addHelpText('after', EXAMPLES);
+  const subcommand = (usage: string, description: string): Command =>
+    command
+      .command(usage)
+      .description(description)
+      .option('--users-file <file>', 'the users file; by default ORLOP_USERS_FILE');
+  const change = (edit: (document: Document, path: string[]) => void) => {
+    return (name: string, flags: UserFlags): void =>
+      editUser(name, fileOf(flags, context), (document) => edit(document, ['users', name]));
+  };
+  subcommand('add <name>', 'add a user and print its API key, which is shown only once')
+    .requiredOption('--role <role>', 'a role; may be repeated', (role, all: string[] = []) => [
+      ...all,
+      role,
+    ])
+    .action((name: string, flags: UserFlags) => add(name, flags, context));
+  subcommand('list', 'list the users')
+    .option('--json', 'print JSON')
+    .action((flags: UserFlags) => list(flags, context));
+  subcommand('passwd <name>', 'set a password, read from the terminal or standard input').action(
+    (name: string, flags: UserFlags) => passwd(name, flags, context),
+  );
+  subcommand('rotate <name>', 'print a new API key; the previous one stays valid')
+    .option('--retire-old', 'create no key, but revoke the previous one')
+    .action((name: string, flags: UserFlags) => rotate(name, flags, context));
+  subcommand('disable <name>', 'refuse all credentials of a user and close its connections').action(
+    change((document, path) => document.setIn([...path, 'disabled'], 'true')),
+  );
+  subcommand('enable <name>', 'undo disable').action(
+    change((document, path) => document.deleteIn([...path, 'disabled'])),
+  );
+  subcommand('remove <name>', 'remove a user').action(
+    change((document, path) => document.deleteIn(path)),
+  );
+}

@@ -1,0 +1,74 @@
+/** The settings for users, JWTs and the firewall. */
+import { InputError } from '../base/errors.js';
+import { isLoopback } from './bindAddress.js';
+import type { JwtConfig } from './config.js';
+import { type Setting, textField } from './fields.js';
+
+type Optional = string | undefined;
+
+function optionalText(placeholder: string, help: string): Setting<Optional> {
+  const schema = textField(/\S/, 'must not be empty');
+  return { schema, defaultValue: () => undefined, format: (text) => text ?? '', placeholder, help };
+}
+
+const ALGORITHM = '(?:[RPEH]S(?:256|384|512)|EdDSA|Ed25519)';
+const ALGORITHMS = new RegExp(`^${ALGORITHM}(?:, *${ALGORITHM})*$`);
+
+export const securitySettings = {
+  'users-file': optionalText('file', 'YAML file of users and roles; reloaded when it changes'),
+  'firewall-file': optionalText('file', 'YAML file of firewall rules; reloaded when it changes'),
+  'jwt-issuer': optionalText('text', 'accept JWTs whose iss claim is this'),
+  'jwt-audience': optionalText('text', 'value that the aud claim of a JWT must contain'),
+  'jwt-key-file': optionalText('file', 'public key, JWK Set or HMAC secret for verifying JWTs'),
+  'jwt-jwks-url': optionalText('url', 'URL of the JWK Set for verifying JWTs'),
+  'jwt-algorithms': {
+    schema: textField(ALGORITHMS, 'must be signature algorithms such as RS256,ES256 or HS256'),
+    defaultValue: () => 'RS256,ES256,EdDSA',
+    format: String,
+    placeholder: 'list',
+    help: 'signature algorithms that a JWT may use',
+  } satisfies Setting<string>,
+  'jwt-roles-claim': {
+    schema: textField(/\S/, 'must be the name of a claim'),
+    defaultValue: () => 'roles',
+    format: String,
+    placeholder: 'name',
+    help: 'claim that lists the roles of a JWT; dots select a nested claim',
+  } satisfies Setting<string>,
+};
+
+type SecurityValues = {
+  readonly [Name in keyof typeof securitySettings]: ReturnType<
+    (typeof securitySettings)[Name]['defaultValue']
+  >;
+};
+
+function checkJwksUrl(text: string): void {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  const isSecure =
+    url?.protocol === 'https:' || (url?.protocol === 'http:' && isLoopback(url.hostname));
+  if (isSecure && url.username === '' && url.password === '') return;
+  throw new InputError('jwt-jwks-url must be an https:// URL without credentials');
+}
+
+/** Undefined if JWTs are not accepted. Throws `InputError`. */
+export function toJwtConfig(values: SecurityValues): JwtConfig | undefined {
+  const { 'jwt-issuer': issuer, 'jwt-audience': audience } = values;
+  const { 'jwt-key-file': keyFile, 'jwt-jwks-url': jwksUrl } = values;
+  if ((issuer ?? audience ?? keyFile ?? jwksUrl) === undefined) return undefined;
+  if (!issuer || !audience || (keyFile === undefined) === (jwksUrl === undefined)) {
+    throw new InputError(
+      'to accept JWTs, set jwt-issuer, jwt-audience, and either jwt-key-file or jwt-jwks-url',
+    );
+  }
+  if (jwksUrl !== undefined) checkJwksUrl(jwksUrl);
+  const algorithms = values['jwt-algorithms'].split(/, */);
+  const hmacs = algorithms.filter((name) => name.startsWith('HS'));
+  if (hmacs.length > 0 && (hmacs.length < algorithms.length || jwksUrl !== undefined)) {
+    throw new InputError(
+      `jwt-algorithms: ${hmacs[0]} needs a secret in jwt-key-file, and cannot be combined with ` +
+        'public key algorithms',
+    );
+  }
+  return { issuer, audience, algorithms, keyFile, jwksUrl, rolesClaim: values['jwt-roles-claim'] };
+}

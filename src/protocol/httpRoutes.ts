@@ -1,0 +1,62 @@
+/** The table of HTTP routes. A request that matches no row is never handled. */
+import type { Category } from './commands.js';
+
+export interface HttpRoute {
+  /** A route for GET serves HEAD too. */
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  /** A parameter in braces matches the rest of the path. */
+  readonly path: string;
+  /** As in the firewall file and the audit log. */
+  readonly name: string;
+  /** The permission that it needs; undefined if it needs no credentials. */
+  readonly category: Category | undefined;
+  /** `keys` routes become commands, which the request pipeline authorizes. */
+  readonly handler: 'health' | 'keys' | 'metrics' | 'stats' | 'backup' | 'cluster';
+}
+
+type Row = readonly [
+  HttpRoute['method'],
+  string,
+  string,
+  HttpRoute['category'],
+  HttpRoute['handler'],
+];
+
+const ROWS: readonly Row[] = [
+  ['GET', '/v1/keys/{key}', 'get', 'read', 'keys'],
+  ['PUT', '/v1/keys/{key}', 'set', 'write', 'keys'],
+  ['DELETE', '/v1/keys/{key}', 'delete', 'write', 'keys'],
+  ['GET', '/livez', 'livez', undefined, 'health'],
+  ['GET', '/readyz', 'readyz', undefined, 'health'],
+  ['GET', '/metrics', 'metrics', 'monitor', 'metrics'],
+  ['GET', '/v1/stats', 'stats', 'monitor', 'stats'],
+  ['POST', '/cache/backup', 'backup', 'admin', 'backup'],
+  ['GET', '/cache/backup/source', 'backup_source', 'monitor', 'backup'],
+  ['POST', '/cache/restore', 'restore', 'admin', 'backup'],
+  ['GET', '/cache/cluster/status', 'cluster_status', 'monitor', 'cluster'],
+  ['GET', '/cache/cluster/nodes', 'list_nodes', 'monitor', 'cluster'],
+  ['POST', '/cache/cluster/nodes', 'change_node', 'admin', 'cluster'],
+  ['DELETE', '/cache/cluster/nodes/{id}', 'remove_node', 'admin', 'cluster'],
+  ['POST', '/cache/cluster/rebalance', 'rebalance', 'admin', 'cluster'],
+  ['POST', '/cache/cluster/recover', 'recover', 'admin', 'cluster'],
+  ['GET', '/cache/partitioning', 'partitioning', 'monitor', 'cluster'],
+  ['POST', '/cache/partitioning', 'change_partitioning', 'admin', 'cluster'],
+  ['GET', '/cache/replication', 'replication', 'monitor', 'cluster'],
+];
+
+export const HTTP_ROUTES: readonly HttpRoute[] = ROWS.map(
+  ([method, path, name, category, handler]) => ({ method, path, name, category, handler }),
+);
+
+const BY_PATH = [...new Set(HTTP_ROUTES.map(({ path }) => path))].map((path) => ({
+  path,
+  prefix: path.includes('{') ? path.slice(0, path.indexOf('{')) : undefined,
+  routes: HTTP_ROUTES.filter((route) => route.path === path),
+}));
+
+/** The routes of a request's path, one for each method; empty if the path is unknown. */
+export function routesAt(path: string): readonly HttpRoute[] {
+  const matches = ({ prefix, path: exact }: (typeof BY_PATH)[number]): boolean =>
+    prefix === undefined ? path === exact : path.startsWith(prefix);
+  return BY_PATH.find(matches)?.routes ?? [];
+}

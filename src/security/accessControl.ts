@@ -1,0 +1,273 @@
+/**
+ * The entry point of a protocol into security, one per thread:
+ *
+ *   admit (address, certificate) ─▶ login (credential) ─▶ principal ─▶ request pipeline
+ *
+ * A protocol with connections also calls `openConnection`, and `refresh` when the policy changes or
+ * `ClientPrincipal.expiresMs` has passed. Every refusal is counted and audited here.
+ */
+import { X509Certificate } from 'node:crypto';
+import type { Clock } from '../base/clock.js';
+import type { Timers } from '../base/timers.js';
+import { parsePasswordToken } from '../protocol/hello.js';
+import type { StatusName } from '../protocol/status.js';
+import { type AuditEvent, AuditLog, type Rule, UNKNOWN_USER } from './audit.js';
+import { Authenticator, type Identity, type Verification } from './authenticator.js';
+import {
+  type Caller,
+  type ClientCertificate,
+  ClientPrincipal,
+  type ClientPrincipalDeps,
+} from './clientPrincipal.js';
+import { type Allowance, Firewall, FirewallTables } from './firewall.js';
+import { defaultFirewallRules } from './firewallFile.js';
+import type { SecurityPolicy } from './policy.js';
+import { Privileges } from './privileges.js';
+import type { RemoteEndpoint } from './remoteEndpoint.js';
+import type { SharedTables } from './sharedTables.js';
+import { NO_USERS } from './usersFile.js';
+
+/** The response to a refused client, which is the same for every invalid credential. */
+export class Refusal {
+  readonly status: StatusName;
+  readonly retryAfterMs: number | undefined;
+
+  constructor(rule: Rule, retryAfterMs?: number) {
+    this.status = STATUS_BY_RULE[rule];
+    this.retryAfterMs = retryAfterMs;
+  }
+}
+
+export const STATUS_BY_RULE: Readonly<Record<Rule, StatusName>> = {
+  authentication: 'UNAUTHENTICATED',
+  client_certificate: 'UNAUTHENTICATED',
+  login_backoff: 'RATE_LIMITED',
+  login_unavailable: 'BUSY',
+  role: 'FORBIDDEN',
+  denied_address: 'FORBIDDEN',
+  unlisted_address: 'FORBIDDEN',
+  address_connections: 'RATE_LIMITED',
+  user_connections: 'RATE_LIMITED',
+  address_rate: 'RATE_LIMITED',
+  user_rate: 'RATE_LIMITED',
+  denied_command: 'FORBIDDEN',
+  size: 'TOO_LARGE',
+};
+
+export type Login = ClientPrincipal | Refusal;
+
+/** What a thread needs from the main thread; all of it can be posted. */
+export interface SecurityState {
+  readonly policy: SecurityPolicy;
+  readonly tables: SharedTables;
+}
+
+export interface AccessControlDeps extends SecurityState {
+  readonly lane: number;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly writeAudit: (event: AuditEvent) => void;
+  readonly countRefusal: (rule: Rule) => void;
+}
+
+const MAX_CACHED = 1024;
+
+/** Whether a node with this policy needs an `AccessControl`. */
+export function restrictsAccess(policy: SecurityPolicy): boolean {
+  const { tokenDigest, users, jwt, firewall, requiresCertificate } = policy;
+  return (tokenDigest ?? users ?? jwt ?? firewall) !== undefined || requiresCertificate === true;
+}
+
+export class AccessControl {
+  readonly #deps: AccessControlDeps;
+  readonly #audit: AuditLog;
+  readonly #authenticator: Authenticator;
+  readonly #tables: FirewallTables;
+  readonly #privileges = new Map<string, Privileges>();
+  readonly #certificates = new Map<string, ClientCertificate>();
+  #policy: SecurityPolicy;
+  #principalDeps: ClientPrincipalDeps;
+
+  constructor(deps: AccessControlDeps) {
+    const { policy, tables, lane, clock, timers, writeAudit } = deps;
+    this.#deps = deps;
+    this.#audit = new AuditLog({ clock, timers, write: writeAudit });
+    this.#authenticator = new Authenticator(policy, clock, tables.hashKey);
+    this.#tables = new FirewallTables(tables, lane, clock);
+    this.#policy = policy;
+    this.#principalDeps = this.#createPrincipalDeps();
+  }
+
+  #createPrincipalDeps(): ClientPrincipalDeps {
+    const firewall = new Firewall(this.#policy.firewall ?? defaultFirewallRules(), this.#tables);
+    return { firewall, audit: this.#audit, countRefusal: this.#deps.countRefusal };
+  }
+
+  get #firewall(): Firewall {
+    return this.#principalDeps.firewall;
+  }
+
+  get requiresCredentials(): boolean {
+    return this.#authenticator.isRequired;
+  }
+
+  update(policy: SecurityPolicy): void {
+    this.#policy = policy;
+    this.#authenticator.update(policy);
+    this.#principalDeps = this.#createPrincipalDeps();
+    this.#privileges.clear();
+  }
+
+  /**
+   * Checks the address and the certificate. A browser presents its certificate on behalf of any
+   * page, so with `isCrossOrigin` the certificate does not identify the user.
+   */
+  admit(endpoint: RemoteEndpoint, isCrossOrigin: boolean): Caller | Refusal {
+    const address = this.#firewall.addressOf(endpoint);
+    if (address === undefined) return this.#refuse('unlisted_address', endpoint.address);
+    const rule = this.#firewall.checkAddress(address);
+    if (rule !== undefined) return this.#refuse(rule, address);
+    const certificate = this.#validCertificate(endpoint.certificate);
+    if (certificate === undefined && this.#policy.requiresCertificate)
+      return this.#refuse('client_certificate', address);
+    const isAnonymous = certificate !== undefined && isCrossOrigin;
+    return {
+      address,
+      certificate: isAnonymous ? { ...certificate, name: undefined } : certificate,
+    };
+  }
+
+  /** A connection or a resumed TLS session can outlast its certificate. */
+  #validCertificate(pem: string): ClientCertificate | undefined {
+    if (pem === '') return undefined;
+    const certificate = cached(this.#certificates, pem, () => {
+      const { subject, valid_to: validTo } = new X509Certificate(pem).toLegacyObject();
+      // Several common names come as an array.
+      const name: unknown = subject?.CN;
+      return { name: typeof name === 'string' ? name : undefined, expiresMs: Date.parse(validTo) };
+    });
+    return this.#deps.clock.nowMs() < certificate.expiresMs ? certificate : undefined;
+  }
+
+  /**
+   * Never rejects. The result is a promise only for a password or a JWT that is not cached.
+   *
+   * During a back-off, passwords and the auth token are not accepted, because they could be guesses.
+   * Valid keys are, so that one misconfigured client does not lock out the others at its address.
+   */
+  login(caller: Caller, token: string): Login | Promise<Login> {
+    const isPassword = parsePasswordToken(token) !== undefined;
+    const hasBackoff = token !== '' && (isPassword || this.#policy.firewall !== undefined);
+    const backoffMs = (): number => (hasBackoff ? this.#firewall.backoffMs(caller.address) : 0);
+    const name = caller.certificate?.name;
+    const wasDelayedMs = backoffMs();
+    const mayCheckPassword = (): boolean => backoffMs() === 0;
+    const finish = (verification: Verification): Login => {
+      const method = 'method' in verification ? verification.method : undefined;
+      const isGuessable = method === undefined || method === 'password' || method === 'auth-token';
+      const delayMs = isGuessable ? wasDelayedMs || backoffMs() : 0;
+      if (delayMs > 0) return this.#refuse('login_backoff', caller.address, delayMs);
+      const login = this.#finishLogin(caller, verification);
+      // A password that found the queue full was still compared with the cache.
+      const isFailure = login instanceof Refusal && (isPassword || login.status !== 'BUSY');
+      if (hasBackoff && isFailure) this.#firewall.recordFailedLogin(caller.address);
+      return login;
+    };
+    const result = this.#authenticator.verify(token, name, mayCheckPassword);
+    return result instanceof Promise ? result.then(finish) : finish(result);
+  }
+
+  #finishLogin(caller: Caller, verification: Verification): Login {
+    const isVerified = 'method' in verification;
+    const principal = isVerified ? this.#principalOf(caller, verification) : undefined;
+    if (principal !== undefined) return principal;
+    const isTemporary = !isVerified && verification.isTemporary === true;
+    const rule = isTemporary ? 'login_unavailable' : 'authentication';
+    this.#deps.countRefusal(rule);
+    this.#audit.record({
+      event: 'login',
+      outcome: 'failed',
+      rule,
+      reason: isVerified ? 'expired or disabled' : verification.reason,
+      user: verification.user ?? UNKNOWN_USER,
+      address: caller.address.toString(),
+    });
+    return new Refusal(rule);
+  }
+
+  #principalOf(caller: Caller, identity: Identity): ClientPrincipal | undefined {
+    const roles = this.#authenticator.rolesOf(identity);
+    if (roles === undefined || this.#firewall.checkAddress(caller.address) !== undefined)
+      return undefined;
+    const defined = (this.#policy.users ?? NO_USERS).roles;
+    const create = (): Privileges => new Privileges(roles, defined, this.#firewall.rules);
+    const privileges = cached(this.#privileges, JSON.stringify(roles), create);
+    const principal = new ClientPrincipal(this.#principalDeps, caller, identity, privileges);
+    return this.#deps.clock.nowMs() < principal.expiresMs ? principal : undefined;
+  }
+
+  /** The same client under the current policy. Undefined, and audited, if it has lost access. */
+  refresh(principal: ClientPrincipal): ClientPrincipal | undefined {
+    const current = this.#principalOf(principal.caller, principal.identity);
+    if (current === undefined) principal.record({ event: 'revocation', outcome: 'closed' });
+    return current;
+  }
+
+  /** Refuses early what `openConnection` would refuse, while an HTTP reply is still possible. */
+  checkConnectionCap({ address }: Caller): Refusal | undefined {
+    const { key, maxConnections } = this.#firewall.forAddress(address);
+    if (maxConnections === undefined || this.#tables.connections.count(key) < maxConnections)
+      return undefined;
+    return this.#refuse('address_connections', address);
+  }
+
+  /**
+   * Counts a connection against the cap of its address or, given a principal, of its user. Returns
+   * a function that must be called once when it closes.
+   */
+  openConnection(client: Caller | ClientPrincipal): (() => void) | Refusal {
+    if (this.#policy.firewall === undefined) return () => {};
+    if (!(client instanceof ClientPrincipal)) {
+      const release = this.#count(this.#firewall.forAddress(client.address));
+      return release ?? this.#refuse('address_connections', client.address);
+    }
+    const release = this.#count(this.#firewall.forUser(client.identity.user));
+    if (release === undefined) client.recordRefusal('user_connections', undefined);
+    return release ?? new Refusal('user_connections');
+  }
+
+  #count({ key, maxConnections }: Allowance): (() => void) | undefined {
+    const { connections } = this.#tables;
+    const entry = connections.tryAdd(key, maxConnections);
+    return entry < 0 ? undefined : () => connections.remove(entry);
+  }
+
+  /**
+   * For a connection that claims to be a node. Only the deny list applies: it will have to prove
+   * that it has the cluster key, and a rule meant for clients must not partition the cluster.
+   */
+  admitPeer(endpoint: RemoteEndpoint): Refusal | undefined {
+    const address = this.#firewall.addressOf(endpoint);
+    const isDenied = address && this.#firewall.checkAddress(address) === 'denied_address';
+    return isDenied ? this.#refuse('denied_address', address) : undefined;
+  }
+
+  /** For a connection that claimed to be a node and could not prove it. */
+  refusePeer(address: string): Refusal {
+    return this.#refuse('authentication', address);
+  }
+
+  #refuse(rule: Rule, address: Caller['address'] | string, retryAfterMs?: number): Refusal {
+    this.#deps.countRefusal(rule);
+    const origin = { user: UNKNOWN_USER, address: address.toString() };
+    this.#audit.record({ event: 'refusal', outcome: 'refused', rule, ...origin });
+    return new Refusal(rule, retryAfterMs);
+  }
+}
+
+function cached<Value>(cache: Map<string, Value>, key: string, create: () => Value): Value {
+  const value = cache.get(key) ?? create();
+  if (cache.size >= MAX_CACHED) cache.clear();
+  cache.set(key, value);
+  return value;
+}

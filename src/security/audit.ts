@@ -1,0 +1,92 @@
+/** The audit log. Its events never contain a credential, a key or a value. */
+import type { Clock } from '../base/clock.js';
+import type { Timers } from '../base/timers.js';
+
+/** The reasons for a refusal, as in the audit log and in `orlop_refusals_total`. */
+export const RULES = [
+  'authentication',
+  'client_certificate',
+  'login_backoff',
+  'login_unavailable',
+  'role',
+  'denied_address',
+  'unlisted_address',
+  'address_connections',
+  'user_connections',
+  'address_rate',
+  'user_rate',
+  'denied_command',
+  'size',
+] as const;
+export type Rule = (typeof RULES)[number];
+
+export interface AuditEvent {
+  readonly event: 'login' | 'refusal' | 'revocation' | 'admin';
+  readonly outcome: 'failed' | 'refused' | 'closed' | 'allowed' | 'succeeded' | 'aborted';
+  /** `-` if unknown. A name that is not in the users file is not logged: it may be a password. */
+  readonly user: string;
+  readonly address: string;
+  /** The name of a command or a route. */
+  readonly action?: string | undefined;
+  readonly rule?: Rule;
+  /** Why a login failed. The client is not told. */
+  readonly reason?: string;
+  /** The path of an administrative HTTP request, and the status of its reply. */
+  readonly path?: string;
+  readonly status?: number | undefined;
+  /** How many events this line stands for, if more than one. */
+  readonly count?: number;
+}
+
+export const UNKNOWN_USER = '-';
+
+/** Lines per second and thread. An attacker must not be able to fill the disk. */
+const LINES_PER_SECOND = { login: 100, refusal: 10, revocation: 100 } as const;
+const WINDOW_MS = 1000;
+
+export interface AuditLogDeps {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly write: (event: AuditEvent) => void;
+}
+
+interface Window {
+  readonly endMs: number;
+  lines: number;
+  omitted: number;
+}
+
+/** Writes every administrative action. Other events beyond the limit become one summary line. */
+export class AuditLog {
+  readonly #deps: AuditLogDeps;
+  /** By event and rule, so that a flood of one kind cannot hide another. */
+  readonly #windows = new Map<string, Window>();
+
+  constructor(deps: AuditLogDeps) {
+    this.#deps = deps;
+  }
+
+  record(event: AuditEvent): void {
+    if (event.event === 'admin' || this.#admits(event, LINES_PER_SECOND[event.event]))
+      this.#deps.write(event);
+  }
+
+  #admits({ event, outcome, rule }: AuditEvent, maxLines: number): boolean {
+    const { clock, timers, write } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    const kind = rule ?? event;
+    const previous = this.#windows.get(kind);
+    const isCurrent = previous !== undefined && nowMs < previous.endMs;
+    const window = isCurrent ? previous : { endMs: nowMs + WINDOW_MS, lines: 0, omitted: 0 };
+    this.#windows.set(kind, window);
+    if (window.lines++ < maxLines) return true;
+    if (window.omitted++ > 0) return false;
+    const summary = { event, outcome, user: UNKNOWN_USER, address: '-', ...(rule && { rule }) };
+    const summarize = (): void => {
+      if (this.#windows.get(kind) === window) this.#windows.delete(kind);
+      write({ ...summary, count: window.omitted });
+    };
+    timers.after(window.endMs - nowMs, summarize).unref();
+    return false;
+  }
+}

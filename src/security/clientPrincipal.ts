@@ -1,0 +1,91 @@
+import type { IpAddress } from './addresses.js';
+import type { AuditEvent, AuditLog, Rule } from './audit.js';
+import type { Identity } from './authenticator.js';
+import type { Allowance, Firewall } from './firewall.js';
+import type { Principal } from './principal.js';
+import type { Operation, Privileges } from './privileges.js';
+
+/** A client that the firewall has admitted, before or after its login. */
+export interface Caller {
+  readonly address: IpAddress;
+  readonly certificate: ClientCertificate | undefined;
+}
+
+export interface ClientCertificate {
+  /** The common name, if it may identify the user. */
+  readonly name: string | undefined;
+  /** Unix time. */
+  readonly expiresMs: number;
+}
+
+export interface ClientPrincipalDeps {
+  readonly firewall: Firewall;
+  readonly audit: AuditLog;
+  readonly countRefusal: (rule: Rule) => void;
+}
+
+/** An authenticated client under one version of the policy. A reload replaces it. */
+export class ClientPrincipal implements Principal {
+  readonly kind = 'client';
+  readonly permissions: number;
+  readonly caller: Caller;
+  readonly identity: Identity;
+  readonly privileges: Privileges;
+  /** The Unix time at which its JWT or its certificate expires. */
+  readonly expiresMs: number;
+  /** The limit that the last call of `takeRequests` exceeded, if it did. */
+  exceededRate: Rule = 'address_rate';
+  readonly #deps: ClientPrincipalDeps;
+  readonly #addressAllowance: Allowance;
+  readonly #userAllowance: Allowance;
+  readonly #hasRateLimit: boolean;
+
+  constructor(
+    deps: ClientPrincipalDeps,
+    caller: Caller,
+    identity: Identity,
+    privileges: Privileges,
+  ) {
+    this.#deps = deps;
+    this.permissions = privileges.permissions;
+    this.caller = caller;
+    this.identity = identity;
+    this.privileges = privileges;
+    this.expiresMs = Math.min(
+      identity.method === 'jwt' ? identity.expiresMs : Number.POSITIVE_INFINITY,
+      caller.certificate?.expiresMs ?? Number.POSITIVE_INFINITY,
+    );
+    this.#addressAllowance = deps.firewall.forAddress(caller.address);
+    this.#userAllowance = deps.firewall.forUser(identity.user);
+    this.#hasRateLimit = (this.#addressAllowance.rate ?? this.#userAllowance.rate) !== undefined;
+  }
+
+  /** Returns how many of `count` requests the rate limits allow. */
+  takeRequests(count: number): number {
+    if (!this.#hasRateLimit) return count;
+    const { firewall } = this.#deps;
+    const byAddress = firewall.take(this.#addressAllowance, count);
+    const allowed = firewall.take(this.#userAllowance, byAddress);
+    this.exceededRate = allowed < byAddress ? 'user_rate' : 'address_rate';
+    return allowed;
+  }
+
+  /** For an operation that is not a pipeline request. Returns the rule that refused it, if any. */
+  authorize(operation: Operation): Rule | undefined {
+    const isWithinRate = this.takeRequests(1) === 1;
+    const rule = isWithinRate ? this.privileges.checkOperation(operation) : this.exceededRate;
+    if (rule !== undefined) this.recordRefusal(rule, operation.name);
+    return rule;
+  }
+
+  recordRefusal(rule: Rule, action: string | undefined): void {
+    this.#deps.countRefusal(rule);
+    this.record({ event: 'refusal', outcome: 'refused', rule, action });
+  }
+
+  /** Writes to the audit log. */
+  record(event: Omit<AuditEvent, 'user' | 'address'>): void {
+    const { identity, caller } = this;
+    this.#deps.audit.record({ ...event, user: identity.user, address: caller.address.toString() });
+  }
+}

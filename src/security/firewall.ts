@@ -1,0 +1,120 @@
+/** Applies the firewall's rules about addresses, connection caps, rates and failed logins. */
+import { createHmac } from 'node:crypto';
+import type { Clock } from '../base/clock.js';
+import { AddressRanges, clientBehind, type IpAddress, networkOf, parseIp } from './addresses.js';
+import type { Rule } from './audit.js';
+import type { FirewallRules, Quota } from './firewallFile.js';
+import type { RemoteEndpoint } from './remoteEndpoint.js';
+import {
+  type BackoffRule,
+  ConnectionTable,
+  LoginBackoff,
+  type Rate,
+  RateLimiter,
+  type SharedTables,
+} from './sharedTables.js';
+
+/** The limits of one address or one user, with its key in the shared tables. */
+export interface Allowance {
+  readonly key: number;
+  readonly maxConnections: number | undefined;
+  readonly rate: Rate | undefined;
+}
+
+const MAX_CACHED = 4096;
+
+/** One thread's view of one version of the rules. */
+export class Firewall {
+  readonly rules: FirewallRules;
+  readonly #tables: FirewallTables;
+  readonly #allowed: AddressRanges | undefined;
+  readonly #denied: AddressRanges;
+  readonly #proxies: AddressRanges;
+  readonly #backoff: BackoffRule;
+  readonly #allowances = new Map<string, Allowance>();
+
+  constructor(rules: FirewallRules, tables: FirewallTables) {
+    this.rules = rules;
+    this.#tables = tables;
+    this.#allowed = rules.allow && new AddressRanges(rules.allow);
+    this.#denied = new AddressRanges(rules.deny);
+    this.#proxies = new AddressRanges(rules['trusted-proxies']);
+    const { failures, 'max-delay': maxDelayMs } = rules['login-backoff'];
+    this.#backoff = { failures, maxDelayMs };
+  }
+
+  /** The client's address. Undefined if the socket has closed, or a proxy did not give one. */
+  addressOf({ address, forwardedFor }: RemoteEndpoint): IpAddress | undefined {
+    const peer = parseIp(address);
+    return peer && clientBehind(peer, forwardedFor, this.#proxies);
+  }
+
+  /** The rule that refuses an address, if any. */
+  checkAddress(address: IpAddress): Rule | undefined {
+    if (this.#denied.includes(address)) return 'denied_address';
+    return this.#allowed?.includes(address) === false ? 'unlisted_address' : undefined;
+  }
+
+  forAddress(address: IpAddress): Allowance {
+    return this.#allowance(`address ${networkOf(address)}`, this.rules['per-address']);
+  }
+
+  forUser(user: string): Allowance {
+    const { users, 'per-user': perUser } = this.rules;
+    return this.#allowance(`user ${user}`, perUser, users.get(user));
+  }
+
+  #allowance(name: string, defaults: Quota, own?: Quota): Allowance {
+    const cached = this.#allowances.get(name);
+    if (cached !== undefined) return cached;
+    const quota = { ...defaults, ...own };
+    const perSecond = quota['requests-per-second'];
+    const burst = own?.burst ?? own?.['requests-per-second'] ?? quota.burst;
+    const allowance = {
+      key: this.#tables.keyOf(name),
+      maxConnections: quota.connections,
+      rate: perSecond === undefined ? undefined : { perSecond, burst: burst ?? perSecond },
+    };
+    if (this.#allowances.size >= MAX_CACHED) this.#allowances.clear();
+    this.#allowances.set(name, allowance);
+    return allowance;
+  }
+
+  /** Milliseconds until an address may try to log in again; 0 if it may now. */
+  backoffMs(address: IpAddress): number {
+    const { logins, clock } = this.#tables;
+    return logins.remainingMs(this.forAddress(address).key, this.#backoff, clock.nowMs());
+  }
+
+  recordFailedLogin(address: IpAddress): void {
+    const { logins, clock } = this.#tables;
+    logins.recordFailure(this.forAddress(address).key, this.#backoff, clock.nowMs());
+  }
+
+  /** Returns how many of `count` requests the allowance has room for. */
+  take({ key, rate }: Allowance, count: number): number {
+    const { rates, clock } = this.#tables;
+    return rate === undefined || count === 0 ? count : rates.take(key, rate, count, clock.nowMs());
+  }
+}
+
+/** One thread's access to the state that outlasts a reload of the rules. */
+export class FirewallTables {
+  readonly clock: Clock;
+  readonly rates: RateLimiter;
+  readonly logins: LoginBackoff;
+  readonly connections: ConnectionTable;
+  readonly #hashKey: Uint8Array;
+
+  constructor(shared: SharedTables, lane: number, clock: Clock) {
+    this.clock = clock;
+    this.rates = new RateLimiter(shared.rates);
+    this.logins = new LoginBackoff(shared.logins);
+    this.connections = new ConnectionTable(shared.connections, lane);
+    this.#hashKey = shared.hashKey;
+  }
+
+  keyOf(name: string): number {
+    return createHmac('sha256', this.#hashKey).update(name).digest().readInt32LE() || 1;
+  }
+}

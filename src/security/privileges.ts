@@ -1,0 +1,130 @@
+/** What a set of roles may do, under the firewall's denied commands and size limits. */
+import { u32At } from '../protocol/bytes.js';
+import {
+  type Category,
+  COMMANDS,
+  type Command,
+  commandOf,
+  PERMISSION,
+  requiredPermissions,
+} from '../protocol/commands.js';
+import type { RequestReader } from '../protocol/requestReader.js';
+import {
+  FIELD_BYTES,
+  FLAG_PEEK,
+  FLAG_RETURN_OLD,
+  fieldsIn,
+  OP_INCR,
+  OP_SET,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_KEY_LENGTH_AT,
+  REQUEST_OPCODE_AT,
+  SIZE_AT,
+} from '../protocol/wire.js';
+import type { Rule } from './audit.js';
+import type { FirewallRules } from './firewallFile.js';
+import { type KeyScope, type Roles, scopeOf } from './roles.js';
+
+/** A command or an HTTP route. Without a category, any authenticated client may use it. */
+export interface Operation {
+  readonly name: string;
+  readonly category: Category | undefined;
+}
+
+/** Requests with these flags need more than their command does. */
+const SPECIAL_FLAGS = FLAG_PEEK | FLAG_RETURN_OLD;
+/** Above every size on the wire, and still a small integer for V8. */
+const NO_LIMIT = 2 ** 30;
+
+export class Privileges {
+  /** The mask of `PERMISSION` bits, which the core checks again. */
+  readonly permissions: number;
+  readonly readable: KeyScope;
+  readonly #scopes: Readonly<Record<Category, KeyScope>>;
+  readonly #readableAndWritable: KeyScope;
+  readonly #deniedCommands: readonly string[];
+  /** By opcode, the keys for the commands on one key that are not denied. */
+  readonly #keyScopes = new Array<KeyScope | undefined>(256).fill(undefined);
+  readonly #maxKeyBytes: number;
+  readonly #maxValueBytes: number;
+
+  constructor(names: readonly string[], defined: Roles, firewall: FirewallRules) {
+    const scope = (category: Category): KeyScope => scopeOf(names, defined, category);
+    const [read, write] = [scope('read'), scope('write')];
+    this.#scopes = { read, write, admin: scope('admin'), monitor: scope('monitor') };
+    this.readable = read;
+    this.#readableAndWritable = read.intersect(write);
+    this.#deniedCommands = firewall['denied-commands'];
+    const lowest = (limit: 'max-key' | 'max-value'): number =>
+      Math.min(NO_LIMIT, ...names.map((name) => firewall.roles.get(name)?.[limit] ?? NO_LIMIT));
+    this.#maxKeyBytes = lowest('max-key');
+    this.#maxValueBytes = lowest('max-value');
+    const allowed = COMMANDS.filter((command) => this.checkOperation(command) === undefined);
+    // A merge chooses the version of its item, so no client may send one.
+    this.permissions =
+      allowed.reduce((mask, { permission }) => mask | permission, 0) & ~PERMISSION.merge;
+    for (const command of allowed) {
+      if (command.routed) this.#keyScopes[command.opcode] = this.#scopeFor(command, 0);
+    }
+  }
+
+  /** A write that returns the stored value is a read too. */
+  #scopeFor({ opcode, category = 'admin' }: Command, flags: number): KeyScope {
+    const returnsValue = opcode === OP_INCR || (flags & FLAG_RETURN_OLD) !== 0;
+    return category === 'write' && returnsValue
+      ? this.#readableAndWritable
+      : this.#scopes[category];
+  }
+
+  /** The rule that refuses an operation whatever its key, if any. */
+  checkOperation({ name, category }: Operation): Rule | undefined {
+    if (category === undefined) return undefined;
+    if (this.#scopes[category].isEmpty) return 'role';
+    return this.#deniedCommands.includes(name) ? 'denied_command' : undefined;
+  }
+
+  /** The rule that refuses the reader's current request, if any. */
+  checkRequest(frame: Uint8Array, request: RequestReader): Rule | undefined {
+    const { opcode, flags, keyAt, valueAt, end } = request;
+    const command = commandOf(opcode);
+    if (command === undefined) return 'role';
+    const rule = this.checkOperation(command);
+    if (rule !== undefined) return rule;
+    if ((requiredPermissions(opcode, flags) & ~this.permissions) !== 0) return 'role';
+    if (!command.routed) return undefined;
+    if (!this.#scopeFor(command, flags).includes(frame, keyAt, valueAt)) return 'role';
+    const isTooLarge =
+      valueAt - keyAt > this.#maxKeyBytes ||
+      (opcode === OP_SET && end - valueAt > this.#maxValueBytes);
+    return isTooLarge ? 'size' : undefined;
+  }
+
+  /**
+   * The fast path, which allocates nothing. Returns the number of requests if all are ordinary,
+   * permitted commands on one key, and otherwise -1: then each needs `checkRequest`.
+   */
+  countPermitted(frame: Uint8Array): number {
+    const scopes = this.#keyScopes;
+    const { length } = frame;
+    let count = 0;
+    let at = 0;
+    for (; at + REQUEST_HEADER_BYTES <= length; count++) {
+      const scope = scopes[frame[at + REQUEST_OPCODE_AT] as number];
+      const flags = u16At(frame, at + REQUEST_FLAGS_AT);
+      if (scope === undefined || (flags & SPECIAL_FLAGS) !== 0) return -1;
+      const keyBytes = u16At(frame, at + REQUEST_KEY_LENGTH_AT);
+      const keyAt = at + REQUEST_HEADER_BYTES + (flags === 0 ? 0 : FIELD_BYTES * fieldsIn(flags));
+      const keyEnd = keyAt + keyBytes;
+      at += u32At(frame, at + SIZE_AT);
+      if (keyEnd > at || keyBytes > this.#maxKeyBytes || at - keyEnd > this.#maxValueBytes)
+        return -1;
+      if (!scope.includes(frame, keyAt, keyEnd)) return -1;
+    }
+    return at === length ? count : -1;
+  }
+}
+
+function u16At(bytes: Uint8Array, at: number): number {
+  return (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
+}
