@@ -129,7 +129,9 @@ export class Restore extends Session {
   }
 
   /** Aborts after the client disconnects. Items already restored are kept. */
-  stop(failure: RestoreFailure = { status: 'BAD_REQUEST', message: 'the client disconnected' }): void {
+  stop(
+    failure: RestoreFailure = { status: 'BAD_REQUEST', message: 'the client disconnected' },
+  ): void {
     this.#end(failure);
   }
 

@@ -1,0 +1,213 @@
+/**
+ * Every command and route for every role, on three nodes with two copies of each key. Each request
+ * goes to all three, so its key is local on two of them and forwarded by the third.
+ */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connect } from '../../src/client/index.js';
+import { COMMANDS, commandOf } from '../../src/protocol/commands.js';
+import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
+import type { Request } from '../../src/protocol/request.js';
+import { STATUS, statusName } from '../../src/protocol/status.js';
+import * as wire from '../../src/protocol/wire.js';
+import { freePorts, startMember } from './support/cluster.js';
+import { RawSocket } from './support/rawSocket.js';
+import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
+import type { TestServer } from './support/server.js';
+
+const ROLES = {
+  shop: [{ allow: ['read', 'write'], prefixes: ['shop:'] }],
+  feeder: [
+    { allow: ['write'], prefixes: ['shop:', 'other:'] },
+    { allow: ['read'], prefixes: ['other:'] },
+  ],
+  nobody: [],
+};
+const KEYS = ['shop:1', 'other:1'] as const;
+
+/** What each role may do with each of `KEYS`. The server's tables are deliberately not used. */
+const GRANTED: Readonly<Record<string, readonly [string, string]>> = {
+  reader: ['read', 'read'],
+  writer: ['read write', 'read write'],
+  monitor: ['monitor', 'monitor'],
+  admin: ['read write admin monitor', 'read write admin monitor'],
+  shop: ['read write', ''],
+  feeder: ['write', 'read write'],
+  nobody: ['', ''],
+};
+
+interface Case {
+  /** `node` is a permission that no role has. */
+  readonly needs: string;
+  readonly request?: Partial<Request>;
+}
+
+const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
+  hello: [{ needs: '', request: { value: Uint8Array.of(1, 0, 0, 0) } }],
+  ping: [{ needs: '' }],
+  identify: [{ needs: '' }],
+  get: [{ needs: 'read' }, { needs: 'node', request: { flags: wire.FLAG_PEEK } }],
+  set: [
+    { needs: 'write', request: { value: '1' } },
+    { needs: 'write', request: { value: '1', flags: wire.FLAG_TTL, ttlMs: 60_000 } },
+    { needs: 'read write', request: { value: '1', flags: wire.FLAG_RETURN_OLD } },
+  ],
+  delete: [{ needs: 'write' }, { needs: 'read write', request: { flags: wire.FLAG_RETURN_OLD } }],
+  touch: [{ needs: 'write' }],
+  incr: [{ needs: 'read write' }],
+  merge: [{ needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } }],
+  scan: [{ needs: 'read-any' }, { needs: 'node', request: { flags: wire.FLAG_PEEK } }],
+  clear: [
+    { needs: 'admin' },
+    { needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } },
+  ],
+  topology: [{ needs: '' }],
+  watch_topology: [{ needs: '' }],
+  session: [{ needs: '' }],
+};
+
+const ROUTE_NEEDS: Readonly<Record<string, string>> = {
+  'GET /v1/keys/{key}': 'read',
+  'PUT /v1/keys/{key}': 'write',
+  'DELETE /v1/keys/{key}': 'write',
+  'GET /livez': '',
+  'GET /readyz': '',
+  'GET /metrics': 'monitor',
+  'GET /v1/stats': 'monitor',
+  'POST /cache/backup': 'admin',
+  'GET /cache/backup/source': 'monitor',
+  'POST /cache/restore': 'admin',
+  'GET /cache/cluster/status': 'monitor',
+  'GET /cache/cluster/nodes': 'monitor',
+  'POST /cache/cluster/nodes': 'admin',
+  'DELETE /cache/cluster/nodes/{id}': 'admin',
+  'POST /cache/cluster/rebalance': 'admin',
+  'POST /cache/cluster/recover': 'admin',
+  'GET /cache/partitioning': 'monitor',
+  'POST /cache/partitioning': 'admin',
+  'GET /cache/replication': 'monitor',
+};
+
+function isGranted(role: string, key: number, needs: string): boolean {
+  const granted = GRANTED[role] ?? [];
+  if (needs === 'read-any') return granted.join().includes('read');
+  return needs.split(' ').every((category) => granted[key]?.includes(category));
+}
+
+const folder = new SecretFolder();
+const servers: TestServer[] = [];
+
+beforeAll(async () => {
+  const users = Object.fromEntries(Object.keys(GRANTED).map((role) => [role, [role]]));
+  const flags = [
+    ...['--users-file', folder.write('users.yaml', usersFile(users, ROLES))],
+    ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
+  ];
+  const ports = await freePorts(3);
+  const start = async (port: number, n: number): Promise<void> => {
+    servers[n] = await startMember(`n${n}`, port, ports, flags);
+  };
+  await Promise.all(ports.map(start));
+  for (const server of servers) {
+    const state = async (): Promise<string> => {
+      const { topology } = JSON.parse(
+        (await request(server, keyOf('admin'), '/cache/cluster/nodes')).text,
+      );
+      const { status } = await request(server, '', '/readyz');
+      return `${topology?.members.length} ${topology?.migrating} ${status}`;
+    };
+    await expect.poll(state, POLL).toBe('3 false 200');
+  }
+});
+
+afterAll(async () => {
+  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
+  folder.remove();
+});
+
+it('has an entry for every command and route', () => {
+  expect(Object.keys(COMMAND_CASES)).toEqual(COMMANDS.map(({ name }) => name));
+  expect(Object.keys(ROUTE_NEEDS)).toEqual(HTTP_ROUTES.map((one) => `${one.method} ${one.path}`));
+});
+
+function* commandCases(role: string): Generator<[string, Request, boolean]> {
+  let id = 1;
+  for (const { opcode, name, key: keyRule } of COMMANDS) {
+    for (const { needs, request } of COMMAND_CASES[name] ?? []) {
+      for (const [n, key] of KEYS.entries()) {
+        for (const level of [wire.LEVEL_ONE, wire.LEVEL_QUORUM]) {
+          const full = { id: id++, opcode, level, ...(keyRule !== 'none' && { key }), ...request };
+          yield [`${name} ${key} level ${level} needs ${needs}`, full, isGranted(role, n, needs)];
+        }
+      }
+    }
+  }
+}
+
+describe.each(Object.keys(GRANTED))('the role %s', (role) => {
+  it('may send exactly its commands', async () => {
+    for (const server of servers) {
+      const socket = await RawSocket.connect(server.url, keyOf(role));
+      for (const [label, request, isAllowed] of commandCases(role)) {
+        const status = statusName((await socket.request(request)).status);
+        const runs = commandOf(request.opcode)?.routed ? /^(OK|NOT_FOUND)$/ : /^(?!FORB|UNAUTH)/;
+        expect(status, label).toMatch(isAllowed ? runs : /^FORBIDDEN$/);
+      }
+      await socket.close();
+    }
+  });
+
+  it('may not send the commands of nodes', async () => {
+    const socket = await RawSocket.connect((servers[0] as TestServer).url, keyOf(role));
+    const opcodes = Array.from({ length: 256 }, (_, n) => n).filter((n) => !commandOf(n));
+    socket.send(...opcodes.map((opcode) => ({ id: opcode, opcode, key: KEYS[0] })));
+    const statuses = (await socket.take(opcodes.length)).map(({ status }) => status);
+    expect(new Set(statuses)).toEqual(new Set([STATUS.UNSUPPORTED]));
+    await socket.close();
+  });
+
+  it.each(HTTP_ROUTES)('is decided on $method $path', async ({ method, path, handler }) => {
+    const needs = ROUTE_NEEDS[`${method} ${path}`] ?? 'node';
+    const isKeyed = handler === 'keys';
+    // No POST is valid, so an allowed one changes nothing.
+    const body = method === 'GET' || method === 'DELETE' ? {} : { body: '1' };
+    for (const server of servers) {
+      for (const [n, key] of isKeyed ? KEYS.entries() : [[0, ''] as const]) {
+        for (const level of isKeyed ? ['one', 'quorum'] : ['one']) {
+          const target = path.replace('{key}', key).replace('{id}', 'absent');
+          const init = { method, headers: { 'orlop-level': level }, ...body };
+          const { status } = await request(server, keyOf(role), target, init);
+          const expected = isGranted(role, n, needs) ? [200, 204, 400, 404] : [403];
+          expect(expected, `${key} ${level}`).toContain(status);
+        }
+      }
+    }
+  });
+});
+
+it.each(HTTP_ROUTES)('$method $path needs credentials unless it is public', async (route) => {
+  const { method, path } = route;
+  const { status } = await request(servers[0] as TestServer, '', path.replace(/\{.*/, 'x'), {
+    method,
+  });
+  expect(status).toBe(ROUTE_NEEDS[`${method} ${path}`] === '' ? 200 : 401);
+});
+
+it('a refused write changes nothing, and a scan lists only readable keys', async () => {
+  const urls = servers.map(({ url }) => url);
+  const clientOf = (role: string) => connect(urls, { token: keyOf(role), level: 'all' });
+  const [admin, shop] = [clientOf('admin'), clientOf('shop')];
+  const keys = ['shop', 'shop:', 'shoq:', 'x:shop:'].flatMap((prefix) =>
+    Array.from({ length: 60 }, (_, n) => `${prefix}scan${n}`),
+  );
+  await Promise.all(keys.map((key) => admin.set(key, 'kept')));
+  const writes = await Promise.allSettled(keys.map((key) => shop.set(key, 'changed')));
+  const isOwn = (key: string): boolean => key.startsWith('shop:');
+  expect(writes.map(({ status }) => status === 'fulfilled')).toEqual(keys.map(isOwn));
+  const values = await Promise.all(keys.map((key) => admin.get(key)));
+  expect(values).toEqual(keys.map((key) => (isOwn(key) ? 'changed' : 'kept')));
+  const listed = new Set<string>();
+  for await (const key of shop.scan()) listed.add(key);
+  listed.delete(KEYS[0]);
+  expect(listed).toEqual(new Set(keys.filter(isOwn)));
+  await Promise.all([admin.close(), shop.close()]);
+});

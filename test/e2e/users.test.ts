@@ -1,0 +1,272 @@
+/** Users, the firewall and the audit log on a real node, with both listeners. */
+import { readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client/index.js';
+import { passwordToken } from '../../src/protocol/hello.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { CLOSE_GOING_AWAY, OP_CLEAR, OP_PING, SUBPROTOCOL } from '../../src/protocol/wire.js';
+import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
+import { orlop } from './support/cli.js';
+import { LISTENER_NAMES } from './support/listeners.js';
+import { get, hello, RawSocket, set } from './support/rawSocket.js';
+import {
+  auditLines,
+  keyOf,
+  POLL,
+  request,
+  SecretFolder,
+  untilLogged,
+  usersFile,
+} from './support/security.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const PASSWORD = 'correct hörse:battery';
+const basic = (pair: string) => ({
+  authorization: `Basic ${Buffer.from(pair).toString('base64')}`,
+});
+const folder = new SecretFolder();
+afterAll(() => folder.remove());
+
+async function user(file: string, args: string, input?: string): Promise<string> {
+  const result = await orlop(
+    ['user', ...args.split(' '), '--users-file', file],
+    input === undefined ? {} : { stdin: input },
+  );
+  expect(result.code, result.stderr).toBe(0);
+  return result.stdout;
+}
+
+async function refusedUpgrade(url: string, headers: object): Promise<string> {
+  const { socket } = new RawSocket(url, SUBPROTOCOL, headers);
+  return new Promise((resolve) => socket.on('error', ({ message }) => resolve(message)));
+}
+
+const FIREWALL = `
+trusted-proxies: [127.0.0.1]
+deny: [192.0.2.0/24]
+allow: [127.0.0.0/8, 192.0.0.0/8, "2001:db8::/32"]
+per-address: {connections: 12}
+users:
+  slow: {requests-per-second: 1, burst: 100}
+  single: {connections: 1}
+denied-commands: [restore, touch]
+roles:
+  small: {max-value: 10b, max-key: 5b}
+login-backoff: {failures: 3, max-delay: 1h}
+`;
+
+describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
+  const users = {
+    root: ['admin'],
+    slow: ['writer'],
+    single: ['reader'],
+    small: ['small'],
+    ann: ['writer'],
+  };
+  const text = usersFile(users, { small: [{ allow: ['write'] }] });
+  const file = folder.write(`${listener}.yaml`, text);
+  let server: TestServer;
+  const from = (address: string) => ({ 'x-forwarded-for': address });
+  const read = async (token: string, headers = {}): Promise<number> =>
+    (await request(server, token, '/v1/keys/absent', { headers })).status;
+  const refusals = async (rule: string): Promise<number> => {
+    const metrics = (await request(server, keyOf('root'), '/metrics')).text;
+    return Number(new RegExp(`orlop_refusals_total\\{rule="${rule}"\\} (\\d+)`).exec(metrics)?.[1]);
+  };
+
+  beforeAll(async () => {
+    await user(file, 'passwd ann', `${PASSWORD}\n`);
+    const flags = [
+      '--users-file',
+      file,
+      '--firewall-file',
+      folder.write('firewall.yaml', FIREWALL),
+    ];
+    const more = ['--listener', listener, '--threads', '2', '--cluster-key', 'ab'.repeat(32)];
+    server = await startServer({ flags: [...flags, ...more] });
+  });
+  afterAll(() => server.stop());
+
+  it('keeps the body and the frames that arrive while a password is verified', async () => {
+    const body = 'x'.repeat(3_000_000);
+    const init = { method: 'PUT', body, headers: basic(`ann:${PASSWORD}`) };
+    expect((await request(server, '', '/v1/keys/big', init)).status).toBe(204);
+    expect((await request(server, keyOf('root'), '/v1/keys/big')).text.length).toBe(body.length);
+    const socket = await RawSocket.open(server.url);
+    // Decomposed, so that it is the same password but not in the cache.
+    socket.send(hello(0, passwordToken('ann', PASSWORD.normalize('NFD'))), set(1, 'a', 'one'));
+    socket.send(get(2, 'a'));
+    const responses = await socket.take(3);
+    expect(responses.map(({ status }) => status)).toEqual([0, 0, 0]);
+    expect(Buffer.from(responses[2]?.body ?? []).toString()).toBe('one');
+    await socket.close();
+    const url = server.url.replace('//', `//ann:${encodeURIComponent(PASSWORD)}@`);
+    expect(String((await orlop(['get', 'a', '--url', url])).stdout)).toBe('one');
+  });
+
+  it('checks addresses, and believes only what trusted proxies forward', async () => {
+    const root = keyOf('root');
+    expect(await read(root, from('192.0.3.1'))).toBe(404);
+    expect(await read(root, from('[2001:db8::1]:443'))).toBe(404);
+    expect(await read(root, from('192.0.3.1, 192.0.2.7'))).toBe(403);
+    expect(await read(root, from('::ffff:192.0.2.7, 127.0.0.1'))).toBe(403);
+    expect(await read(root, from('198.51.100.1'))).toBe(403);
+    expect(await refusedUpgrade(server.url, from('192.0.2.7'))).toContain('403');
+    expect([await refusals('denied_address'), await refusals('unlisted_address')]).toEqual([3, 1]);
+  });
+
+  it('accepts no client on a connection that claims to be a node', async () => {
+    const socket = new RawSocket(server.url, SUBPROTOCOL, { [PEER_LINK_HEADER]: '1' });
+    await new Promise((resolve) => socket.socket.on('open', resolve));
+    socket.send({ id: 1, opcode: OP_PING }, hello(2, keyOf('root')));
+    expect((await socket.take(2)).map(({ status }) => status)).toEqual([19, 19]);
+  });
+
+  it('caps connections across threads', async () => {
+    const first = await RawSocket.connect(server.url, keyOf('single'));
+    const login = async (): Promise<number> => {
+      const socket = await RawSocket.open(server.url);
+      const { status } = await socket.request(hello(0, keyOf('single')));
+      await socket.close();
+      return status;
+    };
+    expect([await login(), await login()]).toEqual([STATUS.RATE_LIMITED, STATUS.RATE_LIMITED]);
+    await first.close();
+    await expect.poll(login, POLL).toBe(STATUS.OK);
+    const sockets: RawSocket[] = [];
+    for (let n = 0; n < 12; n++) {
+      const socket = new RawSocket(server.url, SUBPROTOCOL, from('192.0.9.9'));
+      await new Promise((resolve) => socket.socket.on('open', resolve));
+      await socket.request(hello(0, keyOf('root')));
+      sockets.push(socket);
+    }
+    expect(await refusedUpgrade(server.url, from('192.0.9.9'))).toContain('429');
+    await Promise.all(sockets.map((socket) => socket.close()));
+  });
+
+  it('limits the rate of a user across connections and protocols', async () => {
+    const socket = await RawSocket.connect(server.url, keyOf('slow'));
+    socket.send(...Array.from({ length: 150 }, (_, id) => get(id, 'absent')));
+    const limited = (await socket.take(150)).filter(({ status }) => status === STATUS.RATE_LIMITED);
+    expect(limited.map(({ id }) => id)).toEqual(Array.from({ length: 50 }, (_, n) => 100 + n));
+    const replies = await Promise.all(
+      Array.from({ length: 30 }, () => request(server, keyOf('slow'), '/v1/keys/a')),
+    );
+    expect(replies.find(({ status }) => status === 429)?.headers.get('retry-after')).toBe('1');
+    expect(await read(keyOf('root'))).toBe(404);
+    await socket.close();
+  });
+
+  it('applies denied commands and the size limits of a role', async () => {
+    const put = async (key: string, body: string): Promise<number> =>
+      (await request(server, keyOf('small'), `/v1/keys/${key}`, { method: 'PUT', body })).status;
+    expect([
+      await put('12345', '0123456789'),
+      await put('123456', ''),
+      await put('k', '0123456789a'),
+    ]).toEqual([204, 413, 413]);
+    expect(
+      (await request(server, keyOf('root'), '/cache/restore', { method: 'POST' })).status,
+    ).toBe(403);
+    const client = connect(server.url, { credentials: keyOf('root') });
+    await expect(client.touch('a', 1000)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    await client.close();
+    expect([await refusals('size'), await refusals('denied_command')]).toEqual([2, 2]);
+  });
+
+  it('backs off an address after failed logins, except for valid keys', async () => {
+    const attacker = from('192.0.8.8');
+    await expect.poll(() => read('wrong', attacker), POLL).toBe(429);
+    expect(await read(keyOf('root'), attacker)).toBe(404);
+    expect(await read('wrong', from('192.0.8.9'))).toBe(401);
+  });
+
+  it('audits administrative actions, and logs no secret, key or value', async () => {
+    await request(server, keyOf('root'), '/cache/backup', { method: 'POST' });
+    await read('', basic('secret-typed-as-name:secret-password'));
+    await request(server, keyOf('single'), '/v1/keys/secret-key', {
+      method: 'PUT',
+      body: 'secret-value',
+    });
+    const socket = await RawSocket.connect(server.url, keyOf('root'));
+    await socket.request({ id: 1, opcode: OP_CLEAR });
+    await socket.close();
+    const lines = [
+      { event: 'admin', action: 'backup', user: 'root', outcome: 'succeeded', status: 200 },
+      { event: 'admin', action: 'clear', user: 'root', outcome: 'allowed' },
+      { event: 'login', user: '-', outcome: 'failed', reason: 'unknown user' },
+      { event: 'refusal', action: 'set', user: 'single', rule: 'role' },
+    ].map((line) => expect.objectContaining({ ...line, address: '127.0.0.1' }));
+    await expect.poll(() => auditLines(server), POLL).toEqual(expect.arrayContaining(lines));
+    expect(server.output()).not.toMatch(/secret-|test-key-of|battery/);
+  });
+
+  it('keeps the users of a broken file, and applies a repaired one to open connections', async () => {
+    const [ann, small] = [
+      await RawSocket.connect(server.url, keyOf('ann')),
+      await RawSocket.connect(server.url, keyOf('small')),
+    ];
+    await untilLogged(server, `${file}, line 2`, () =>
+      folder.write(`${listener}.yaml`, 'users:\n  ann: {role: []}'),
+    );
+    expect((await ann.request(set(1, 'a', 'b'))).status).toBe(STATUS.OK);
+    folder.write(`${listener}.yaml`, usersFile({ ann: ['reader'] }));
+    expect((await small.closed).code).toBe(CLOSE_GOING_AWAY);
+    await expect
+      .poll(async () => (await ann.request(set(1, 'a', 'b'))).status, POLL)
+      .toBe(STATUS.FORBIDDEN);
+    expect(await read('', { ...basic(`ann:${PASSWORD}`), ...from('192.0.7.7') })).toBe(401);
+    await ann.close();
+  });
+});
+
+it('a key is rotated under load without a failed or repeated call', async () => {
+  const file = join(folder.path, 'rotation.yaml');
+  const first = await user(file, 'add app --role writer');
+  expect(first).toMatch(/^orlop_[\w-]{43}\n$/);
+  expect(readFileSync(file, 'utf8')).not.toContain(first.trim());
+  expect(statSync(file).mode & 0o777).toBe(0o600);
+  const server = await startServer({ flags: ['--users-file', file] });
+  onTestFinished(async () => void (await server.stop()));
+  let [key, logins, count, isRunning] = [first.trim(), 0, 0, true];
+  const credentials = (): string => {
+    logins++;
+    return key;
+  };
+  const client = connect(server.url, { credentials, timeoutMs: 60_000 });
+  onTestFinished(() => client.close());
+  const work = async (): Promise<void> => {
+    for (; isRunning; count++) await client.incr('count');
+  };
+  const load = Promise.all(Array.from({ length: 32 }, work));
+  let second = '';
+  await untilLogged(server, 'users file reloaded', async () => {
+    second = (await user(file, 'rotate app')).trim();
+  });
+  key = second;
+  await user(file, 'rotate app --retire-old');
+  await expect.poll(() => logins, POLL).toBe(2);
+  isRunning = false;
+  await load;
+  expect(await client.incr('count', 0)).toBe(count);
+  expect((await request(server, first.trim(), '/v1/keys/count')).status).toBe(401);
+  await user(file, 'disable app');
+  await expect
+    .poll(async () => (await request(server, key, '/v1/keys/count')).status, POLL)
+    .toBe(401);
+  expect(JSON.parse(await user(file, 'list --json'))).toEqual([
+    { name: 'app', roles: ['writer'], keys: 1, password: false, disabled: true },
+  ]);
+  await user(file, 'remove app');
+  expect(await user(file, 'list --json')).toBe('[]\n');
+});
+
+it('a broken file stops the start', async () => {
+  const file = folder.write('broken.yaml', 'deny:\n  - 10.0.0.0/8\n  - 10.0.0.0/33\n');
+  const { code, stderr } = await orlop(['serve', '--port', '0', '--firewall-file', file]);
+  expect([code, stderr]).toEqual([
+    2,
+    expect.stringContaining(`${file}, line 3: deny: must be an address`),
+  ]);
+});
