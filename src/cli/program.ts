@@ -76,6 +76,7 @@ const COMMANDS: readonly CommandEntry[] = [
     summary: 'inspect and change a cluster',
     load: () => import('./commands/cluster.js'),
   },
+  { name: 'cert', summary: 'make TLS certificates', load: () => import('./commands/cert.js') },
   {
     name: 'dev',
     summary: 'run a cluster on this machine',

@@ -25,7 +25,9 @@ function settingHelp(name: SettingName, defaults: ReadonlyMap<string, string>): 
 
 export function addSettingFlags(command: Command): Command {
   for (const name of SETTING_NAMES) {
-    command.addOption(new Option(`--${name} <${getSetting(name).placeholder}>`));
+    const { placeholder, isSwitch } = getSetting(name);
+    const option = new Option(`--${name} ${isSwitch ? `[${placeholder}]` : `<${placeholder}>`}`);
+    command.addOption(isSwitch ? option.preset('true') : option);
   }
   // Computed lazily, because only the help needs them.
   let defaults: ReadonlyMap<string, string> | undefined;

@@ -122,6 +122,8 @@ export interface Config {
   readonly port: number;
   /** Without it, the port serves plain text. */
   readonly tls?: TlsConfig;
+  /** Whether the node may listen beyond loopback without `tls`. Default: false. */
+  readonly allowPlaintext?: boolean;
   /** Number of I/O threads; 0 serves on the main thread. */
   readonly threads: number;
   /** Memory for items and the hash table. */

@@ -22,6 +22,8 @@ export interface Setting<Value> {
   readonly help: string;
   /** The value is masked in all output. */
   readonly secret?: true;
+  /** The flag may be given without a value, which means `true`. */
+  readonly isSwitch?: true;
 }
 
 type Format = (value: number) => string;
@@ -73,6 +75,11 @@ export function durationField(minMs: number, maxMs: number) {
 
 export function integerField(min: number, max: number) {
   return rangeField(parseInteger, String, min, max);
+}
+
+export function booleanField() {
+  const values = z.literal([true, false, 'true', 'false'], { error: 'must be true or false' });
+  return values.transform((value) => String(value) === 'true');
 }
 
 export function choiceField<const Words extends readonly [string, ...string[]]>(words: Words) {

@@ -40,7 +40,7 @@ type CamelCase<Name extends string> = Name extends `${infer First}-${infer Rest}
 export type Flags = {
   readonly [Name in SettingName as Name | CamelCase<Name>]?:
     | string
-    | Extract<Values[Name], number>
+    | Extract<Values[Name], number | boolean>
     | undefined;
 };
 
@@ -72,7 +72,7 @@ const PREFIX = 'ORLOP_';
 
 /** `ORLOP_` variables that are not node settings. */
 const NON_SETTINGS = new Set(['ORLOP_URL', 'ORLOP_CONFIG', 'ORLOP_FAULT_INJECTION']);
-const NON_SETTING_PREFIXES = ['ORLOP_TEST_', 'ORLOP_BENCH_'];
+const NON_SETTING_PREFIXES = ['ORLOP_TEST_', 'ORLOP_BENCH_', 'ORLOP_CLIENT_TLS_'];
 
 /**
  * Kubernetes describes each service of a namespace, and Docker each linked container, in variables

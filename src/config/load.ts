@@ -21,6 +21,7 @@ import { detectMachine, type Machine } from './machine.js';
 import { type MemoryPlan, planMemory } from './processBudget.js';
 import { readSecretFile, readTokenFile } from './readFile.js';
 import { getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
+import { checkPlaintext, toTlsConfig } from './tlsSettings.js';
 import { advertisedGossipPort, mayGossip, validateSettings } from './validation.js';
 
 /** An effective setting formatted for display, with secrets masked. */
@@ -186,6 +187,8 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
   return {
     host: values.host,
     port: values.port,
+    ...optional('tls', toTlsConfig(values)),
+    allowPlaintext: values['allow-plaintext'],
     threads: values.threads,
     memoryBytes: values.memory,
     budget,
@@ -223,7 +226,9 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   // Every setting is present and has passed the schema that `Values` is derived from.
   const complete = values as unknown as Values;
   validateSettings(complete);
-  return { config: toConfig(complete, plan), settings };
+  const config = toConfig(complete, plan);
+  checkPlaintext(config);
+  return { config, settings };
 }
 
 /**

@@ -23,6 +23,7 @@ import {
   textField,
   tierField,
 } from './fields.js';
+import { tlsSettings } from './tlsSettings.js';
 
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;
@@ -218,6 +219,7 @@ const SETTINGS = {
   ...network,
   ...store,
   ...data,
+  ...tlsSettings,
   ...access,
   ...clusterSettings,
   ...limits,

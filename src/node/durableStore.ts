@@ -15,6 +15,7 @@ import { encryptedDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { TIER_MIN_VALUE_BYTES, TIER_VALUES_SHARE } from '../persistence/format/location.js';
 import { openJobs } from '../persistence/jobs.js';
+import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type LoadingServer, openLoadingServer } from '../server/listeners/loadingServer.js';
 import type { TierOptions } from '../store/arena.js';
 import { Store } from '../store/store.js';
@@ -53,6 +54,7 @@ export async function openStore(
   config: Config,
   threads: number,
   log: Logger,
+  tls?: TlsCredentials,
 ): Promise<DurableStore> {
   const folder = config.dataDir;
   if (folder === undefined) {
@@ -74,7 +76,7 @@ export async function openStore(
     logger: log,
   });
   try {
-    return await load(config, threads, dataLog, keys);
+    return await load(config, threads, dataLog, keys, tls);
   } catch (error) {
     await dataLog.close();
     throw error;
@@ -87,6 +89,7 @@ async function load(
   threads: number,
   log: DataLog,
   { secrets }: DataKeys,
+  tls: TlsCredentials | undefined,
 ): Promise<DurableStore> {
   const lanes = laneCount(threads, true);
   const tier = tierOptions(config);
@@ -99,6 +102,7 @@ async function load(
     bindHost(config),
     config.port,
     () => log.loadedShare,
+    tls,
   );
   try {
     const { cores } = detectMachine();

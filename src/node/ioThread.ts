@@ -17,6 +17,7 @@ import { deserializeClusterState } from '../cluster/sharedClusterState.js';
 import { ClusterView } from '../cluster/topology/view.js';
 import { WalState } from '../persistence/wal/walState.js';
 import { SharedState } from '../pipeline/counters.js';
+import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminRequest } from '../server/http/router.js';
 import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';
 import type { ThreadListener } from '../server/listeners/listener.js';
@@ -61,7 +62,7 @@ export class IoThread {
       log: data.log && { ...data.log, walState: new WalState(data.log.walState) },
       onFailure: (error) => this.#onFailure(error),
     });
-    this.#listener = factory.forIoThread(this.#thread);
+    this.#listener = factory.forIoThread(this.#thread, data.tls);
     new EventLoopDelayMonitor(this.#thread.counters, systemClock, systemTimers);
     port.on('message', (message: ToIoThread) => {
       this.#thread.guard(() => this.#receive(message));
@@ -100,8 +101,14 @@ export class IoThread {
     else if (message.kind === 'cluster') applyViewUpdate(this.#cluster, message.update);
     else if (message.kind === 'keys') this.#thread.replaceKeys(message.keys);
     else if (message.kind === 'drain') void this.#drain(message.drainMs, message.scope);
+    else if (message.kind === 'tls') this.#replaceTls(message.tls);
     else if (message.kind === 'close') void this.#close();
     else throw new Error('injected failure');
+  }
+
+  #replaceTls(tls: TlsCredentials): void {
+    const target = this.#listener.replaceTls(tls);
+    if (target !== undefined) this.#post({ kind: 'retarget', target });
   }
 
   #takePending(id: number): PendingRequest | undefined {

@@ -28,12 +28,14 @@ import { ClusterView } from '../cluster/topology/view.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
+import { checkPlaintext } from '../config/tlsSettings.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { DRAINING, SERVING, SharedState } from '../pipeline/counters.js';
 import { limitsOf } from '../pipeline/limits.js';
 import { Sweeper } from '../pipeline/sweeper.js';
 import { DiskFailedError } from '../protocol/errors.js';
 import { Authenticator } from '../security/authenticator.js';
+import { TlsReloader } from '../security/tlsReloader.js';
 import {
   chooseListener,
   type ListenerChoice,
@@ -92,17 +94,21 @@ export interface StartOptions {
 /** Starts a node. Throws `InputError` for problems that the user must fix. */
 export async function startNode(config: Config, options: StartOptions = {}): Promise<Node> {
   checkProtectedMode(config);
+  checkPlaintext(config);
   const terminal = process.stdout.isTTY === true;
   const log = await createLogger({ level: config.logLevel, format: config.logFormat, terminal });
   const notifier =
     options.notifySystemd && process.env.NOTIFY_SOCKET
       ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
       : undefined;
+  let tls: TlsReloader | undefined;
   try {
+    tls = config.tls && new TlsReloader(config.tls, { ...systemRuntime, log });
     // A name may have several addresses, and TCP and UDP must use the same one.
     const host = await resolveHost(bindHost(config));
-    return await loadAndListen({ ...config, host }, log, notifier);
+    return await loadAndListen({ ...config, host }, log, notifier, tls);
   } catch (error) {
+    tls?.stop();
     await notifier?.close();
     throw error;
   }
@@ -112,10 +118,11 @@ async function loadAndListen(
   config: Config,
   log: Logger,
   notifier: ServiceNotifier | undefined,
+  tls: TlsReloader | undefined,
 ): Promise<Node> {
   const choice = await chooseListener(config, log);
-  const durable = await openStore(config, choice.threads, log);
-  const node = new RunningNode(config, choice, log, durable, notifier);
+  const durable = await openStore(config, choice.threads, log, tls?.current);
+  const node = new RunningNode(config, choice, log, durable, notifier, tls);
   try {
     await node.start();
   } catch (error) {
@@ -134,6 +141,7 @@ class RunningNode implements Node {
   readonly #listenerFactory: ListenerFactory;
   readonly #log: Logger;
   readonly #notifier: ServiceNotifier | undefined;
+  readonly #tls: TlsReloader | undefined;
   readonly #clock: Clock = systemClock;
   readonly #timers: Timers = systemTimers;
   readonly #store: Store;
@@ -162,11 +170,13 @@ class RunningNode implements Node {
     log: Logger,
     { store, log: dataLog, loadingServer }: DurableStore,
     notifier: ServiceNotifier | undefined,
+    tls: TlsReloader | undefined,
   ) {
     this.#config = config;
     this.#listenerFactory = factory;
     this.#log = log;
     this.#notifier = notifier;
+    this.#tls = tls;
     this.threads = threads;
     this.failure = new Promise((resolve) => {
       this.#resolveFailure = resolve;
@@ -379,8 +389,13 @@ class RunningNode implements Node {
   async #listen(): Promise<void> {
     // With port 0, keep the port that the loading server was given.
     const { port } = this.#loadingServer ?? this.#config;
-    const listener = this.#listenerFactory.forMainThread(this.#thread);
+    const listener = this.#listenerFactory.forMainThread(this.#thread, this.#tls?.current);
     this.#listener = listener;
+    this.#tls?.onChange((tls) => {
+      // The main thread goes first: if the listener refuses the credentials, nothing has changed.
+      listener.replaceTls(tls);
+      this.#supervisor?.replaceTls(tls);
+    });
     // Start the threads first, or early sockets would stay on the main thread permanently.
     await this.#startThreads(listener);
     await this.#loadingServer?.close();
@@ -391,6 +406,7 @@ class RunningNode implements Node {
     this.#supervisor = new Supervisor({
       listener,
       listenerName: this.#listenerFactory.name,
+      tls: this.#tls,
       store: this.#store.handle,
       clusterState: this.#clusterState,
       sharedState: this.#sharedState,
@@ -432,6 +448,7 @@ class RunningNode implements Node {
   /** Frees all resources without draining. */
   async destroy(): Promise<void> {
     process.off('SIGUSR2', this.#injectFailure);
+    this.#tls?.stop();
     this.#sweeper.stop();
     this.#replicator?.stop();
     await this.#loadingServer?.close();

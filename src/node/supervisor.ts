@@ -18,6 +18,7 @@ import type { ClusterView } from '../cluster/topology/view.js';
 import { COUNTER, type SharedState } from '../pipeline/counters.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
+import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminHandler, AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, Listener, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
@@ -32,6 +33,8 @@ export interface SupervisorDeps {
   readonly tokenDigest: Uint8Array | undefined;
   readonly listenerName: ListenerName;
   readonly listener: Pick<Listener, 'attach' | 'detach'>;
+  /** Absent without TLS. A thread starts with the credentials that are current at that time. */
+  readonly tls?: { readonly current: TlsCredentials } | undefined;
   /** Absent on a standalone node. */
   readonly clusterState: SharedClusterState | undefined;
   readonly handleAdmin: AdminHandler;
@@ -114,6 +117,7 @@ export class Supervisor {
       store,
       lane,
       listener: this.#deps.listenerName,
+      tls: this.#deps.tls?.current,
       sharedState: sharedState.buffer,
       limits,
       tokenDigest,
@@ -136,6 +140,7 @@ export class Supervisor {
 
   #receive(thread: Thread, message: FromIoThread): void {
     if (message.kind === 'ready') this.#onReady(thread, message.target);
+    else if (message.kind === 'retarget') this.#retarget(thread, message.target);
     else if (message.kind === 'adminRequest')
       void this.#handleAdmin(thread, message.id, message.request);
     else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
@@ -150,6 +155,19 @@ export class Supervisor {
     this.#backoffMs = MIN_BACKOFF_MS;
     if (!this.#stopping) this.#deps.listener.attach(target);
     this.#deps.log.debug({ lane: thread.lane }, 'I/O thread ready');
+  }
+
+  /** Makes all threads use `tls` for new connections. */
+  replaceTls(tls: TlsCredentials): void {
+    this.#broadcast({ kind: 'tls', tls });
+  }
+
+  #retarget(thread: Thread, target: HandOffTarget): void {
+    // A thread that has failed or is closing must get no more sockets.
+    if (thread.target === undefined || this.#stopping) return;
+    this.#detach(thread);
+    thread.target = target;
+    this.#deps.listener.attach(target);
   }
 
   async #handleAdmin(thread: Thread, id: number, request: AdminRequest): Promise<void> {

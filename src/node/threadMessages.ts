@@ -7,6 +7,7 @@ import type { ClusterView } from '../cluster/topology/view.js';
 import type { FsyncPolicy } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { Limits } from '../pipeline/limits.js';
+import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
@@ -17,6 +18,7 @@ export interface IoThreadData {
   readonly store: StoreHandle;
   readonly lane: number;
   readonly listener: ListenerName;
+  readonly tls: TlsCredentials | undefined;
   readonly sharedState: SharedArrayBuffer;
   readonly limits: Limits;
   readonly tokenDigest: Uint8Array | undefined;
@@ -49,6 +51,8 @@ export interface ViewUpdate {
 export type FromIoThread =
   /** Sockets can now be handed to this thread. */
   | { readonly kind: 'ready'; readonly target: HandOffTarget }
+  /** After a `tls` message: new sockets must be handed to this target instead. */
+  | { readonly kind: 'retarget'; readonly target: HandOffTarget }
   | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }
   /** The thread has stopped serving and waits for `close`. */
   | { readonly kind: 'failed'; readonly reason: string; readonly stack: string | undefined }
@@ -65,6 +69,8 @@ export type ToIoThread =
   | { readonly kind: 'cluster'; readonly update: ViewUpdate }
   /** The cluster keys were rotated. */
   | { readonly kind: 'keys'; readonly keys: readonly Uint8Array[] }
+  /** The TLS files were reloaded. */
+  | { readonly kind: 'tls'; readonly tls: TlsCredentials }
   /** No more sockets will be handed over; the thread must close those it has. */
   | { readonly kind: 'close' }
   /** Sent only by tests. */

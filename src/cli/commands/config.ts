@@ -1,7 +1,9 @@
 /** `orlop config`: prints the effective configuration, or only validates it. */
 import type { Command } from 'commander';
+import { systemClock } from '../../base/clock.js';
 import { formatSettings } from '../../config/load.js';
 import { budgetWarning } from '../../config/processBudget.js';
+import { loadTlsFiles } from '../../security/tlsFiles.js';
 import { type Context, print, warn } from '../context.js';
 import { jsonText } from '../formatValue.js';
 import { addSettingFlags, loadCliConfig, type SettingFlags } from '../settingFlags.js';
@@ -19,7 +21,9 @@ Precedence: flags, then environment variables (ORLOP_MAX_VALUE), then the file, 
 type ConfigFlags = SettingFlags & { readonly json?: boolean; readonly check?: boolean };
 
 function check(flags: ConfigFlags, context: Context): void {
-  const warning = budgetWarning(loadCliConfig(flags, context).config);
+  const { config } = loadCliConfig(flags, context);
+  if (config.tls !== undefined) loadTlsFiles(config.tls, systemClock.nowMs());
+  const warning = budgetWarning(config);
   if (warning !== undefined) warn(context, warning);
   print(context, flags.json ? jsonText({ valid: true }) : 'the configuration is valid');
 }

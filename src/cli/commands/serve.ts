@@ -24,7 +24,7 @@ Examples:
   orlop serve                                 on 127.0.0.1:7700
   orlop serve --memory 512mb --threads 2
   orlop serve --config config/prod.yaml --port 7701
-  ORLOP_AUTH_TOKEN=… orlop serve --host 0.0.0.0
+  ORLOP_AUTH_TOKEN=… orlop serve --host 0.0.0.0 --tls-cert cert.pem --tls-key key.pem
   orlop serve --nodes 3                       a cluster of three on this machine, see orlop dev
 
 SIGTERM, SIGINT and SIGHUP drain in-flight requests and exit with 0. A further SIGTERM or SIGINT
@@ -33,7 +33,7 @@ exits immediately.
 
 function nodeUrl(config: Config, port: number): string {
   const host = config.host.includes(':') ? `[${config.host.replace(/[[\]]/g, '')}]` : config.host;
-  return `ws://${host}:${port}`;
+  return `${config.tls === undefined ? 'ws' : 'wss'}://${host}:${port}`;
 }
 
 function isTextLog(config: Config, context: Context): boolean {

@@ -2,19 +2,20 @@
 import { InputError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Config } from '../../config/config.js';
+import type { TlsCredentials } from '../../security/tlsFiles.js';
 import type { ServerThread } from '../serverThread.js';
 import type { Listener, ListenerName, ThreadListener } from './listener.js';
 import { canHandOffSockets } from './socketHandOff.js';
 import { isBinding, loadBinding, type UwsBinding } from './uws/binding.js';
-import { createApp } from './uws/uwsApp.js';
+import { ThreadApps } from './uws/uwsApp.js';
 import { UwsListener } from './uws/uwsListener.js';
 
 /** Creates both sides of one kind of listener. */
 export interface ListenerFactory {
   readonly name: ListenerName;
   /** `thread` serves the sockets accepted while no I/O thread is attached. */
-  forMainThread(thread: ServerThread): Listener;
-  forIoThread(thread: ServerThread): ThreadListener;
+  forMainThread(thread: ServerThread, tls?: TlsCredentials): Listener;
+  forIoThread(thread: ServerThread, tls?: TlsCredentials): ThreadListener;
 }
 
 export interface ListenerChoice {
@@ -26,10 +27,14 @@ export interface ListenerChoice {
 function nativeFactory(binding: UwsBinding): ListenerFactory {
   return {
     name: 'native',
-    forMainThread: (thread) => new UwsListener(binding, thread),
-    forIoThread(thread) {
-      const app = createApp(binding, thread);
-      return { target: app.getDescriptor(), close: () => app.close() };
+    forMainThread: (thread, tls) => new UwsListener(binding, thread, tls),
+    forIoThread(thread, tls) {
+      const apps = new ThreadApps(binding, thread);
+      return {
+        target: apps.create(tls).getDescriptor(),
+        replaceTls: (next) => apps.create(next).getDescriptor(),
+        close: () => apps.close(),
+      };
     },
   };
 }
@@ -38,7 +43,8 @@ function nativeFactory(binding: UwsBinding): ListenerFactory {
 export async function loadListener(name: ListenerName): Promise<ListenerFactory> {
   if (name === 'portable') {
     const { NodeListener, serveHandedSockets } = await import('./node/nodeListener.js');
-    const forMainThread = (thread: ServerThread): Listener => new NodeListener(thread);
+    const forMainThread = (thread: ServerThread, tls?: TlsCredentials): Listener =>
+      new NodeListener(thread, tls);
     return { name, forMainThread, forIoThread: serveHandedSockets };
   }
   const loaded = await loadBinding();

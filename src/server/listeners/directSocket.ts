@@ -11,6 +11,8 @@ const READ_VIEW = new Uint8Array(READ_BUFFER);
 
 /** The socket's file descriptor, or -1 if it is closed or has none, as on Windows. */
 export function descriptorOf(socket: Socket): number {
+  // A TLS socket reports the descriptor beneath it, and writing there would bypass the encryption.
+  if ('encrypted' in socket) return -1;
   const { _handle } = socket as Socket & { readonly _handle?: { readonly fd?: number } | null };
   return _handle?.fd ?? -1;
 }

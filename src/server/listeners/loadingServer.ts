@@ -3,13 +3,17 @@
  * every other request gets a 503 with `retry-after`.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer as createTcpServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { systemTimers } from '../../base/timers.js';
+import type { TlsCredentials } from '../../security/tlsFiles.js';
 import type { Reply } from '../http/exchange.js';
 import { errorReply, jsonReply, statusLine } from '../http/replies.js';
 import { listenOn } from './listenOn.js';
+import { TlsAcceptor } from './tlsAcceptor.js';
 
 const IDLE_TIMEOUT_MS = 1000;
+const HANDSHAKE_TIMEOUT_MS = 3000;
 
 export interface LoadingServer {
   readonly port: number;
@@ -22,6 +26,7 @@ export async function openLoadingServer(
   host: string,
   port: number,
   progress: () => number,
+  tls?: TlsCredentials,
 ): Promise<LoadingServer> {
   const server = createServer((request, response) => respond(request, response, progress()));
   server.setTimeout(IDLE_TIMEOUT_MS);
@@ -29,13 +34,20 @@ export async function openLoadingServer(
     stream.on('error', () => stream.destroy());
     stream.end(`HTTP/1.1 ${statusLine(503)}\r\nretry-after: 1\r\ncontent-length: 0\r\n\r\n`);
   });
-  const actual = await listenOn(server, { host, port, inUseMessage: 'the port is in use' });
+  const listener = tls === undefined ? server : withTls(server, tls);
+  const actual = await listenOn(listener, { host, port, inUseMessage: 'the port is in use' });
   const close = async (): Promise<void> => {
     // Let the event loop accept the backlog first; closing would reset those connections.
     await new Promise<void>((resolve) => systemTimers.soon(resolve));
-    server.close();
+    listener.close();
   };
   return { port: actual, close };
+}
+
+function withTls(server: Server, tls: TlsCredentials): Server {
+  const serve = (socket: Socket): void => void server.emit('connection', socket);
+  const acceptor = new TlsAcceptor(tls, HANDSHAKE_TIMEOUT_MS, serve);
+  return createTcpServer((socket) => acceptor.accept(socket));
 }
 
 function respond(

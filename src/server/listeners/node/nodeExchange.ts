@@ -11,6 +11,7 @@ import type {
 } from '../../http/exchange.js';
 import { copyReply } from '../../http/replies.js';
 import { RequestBody } from '../../http/requestBody.js';
+import { clientCertificateOf } from '../tlsAcceptor.js';
 
 export function headersOf(request: IncomingMessage): RequestHeaders {
   const { headers } = request;
@@ -32,7 +33,7 @@ export function headersOf(request: IncomingMessage): RequestHeaders {
 export function remoteEndpointOf({ socket, headers }: IncomingMessage): RemoteEndpoint {
   return {
     address: socket.remoteAddress ?? '',
-    certificate: '',
+    certificate: clientCertificateOf(socket),
     forwardedFor: () => String(headers['x-forwarded-for'] ?? ''),
   };
 }

@@ -1,5 +1,6 @@
 /** The portable listener, for platforms without a uWebSockets.js binary. */
 import type { MessagePort } from 'node:worker_threads';
+import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import type { ServerThread } from '../../serverThread.js';
 import type { HandOffTarget, Listener, ThreadListener } from '../listener.js';
 import { receiveSockets, SocketDistributor } from '../socketHandOff.js';
@@ -12,8 +13,8 @@ export class NodeListener implements Listener {
   #port = 0;
 
   /** `thread` serves the sockets accepted while no I/O thread is attached. */
-  constructor(thread: ServerThread) {
-    this.#server = new NodeServer(thread);
+  constructor(thread: ServerThread, tls?: TlsCredentials) {
+    this.#server = new NodeServer(thread, tls);
   }
 
   get port(): number {
@@ -32,6 +33,10 @@ export class NodeListener implements Listener {
     this.#distributor.detach(target as MessagePort);
   }
 
+  replaceTls(tls: TlsCredentials): void {
+    this.#server.replaceTls(tls);
+  }
+
   stop(): void {
     this.#distributor.stop();
   }
@@ -43,12 +48,13 @@ export class NodeListener implements Listener {
 }
 
 /** Serves the sockets that a `NodeListener` hands to this I/O thread. */
-export function serveHandedSockets(thread: ServerThread): ThreadListener {
-  const server = new NodeServer(thread);
+export function serveHandedSockets(thread: ServerThread, tls?: TlsCredentials): ThreadListener {
+  const server = new NodeServer(thread, tls);
   const receiver = receiveSockets((socket) => server.serve(socket));
   const close = (): void => {
     receiver.close();
     server.close();
   };
-  return { target: receiver.target, close };
+  const replaceTls = (next: TlsCredentials): undefined => void server.replaceTls(next);
+  return { target: receiver.target, replaceTls, close };
 }

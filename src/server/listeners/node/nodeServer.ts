@@ -10,6 +10,7 @@ import { WebSocket, WebSocketServer } from 'ws';
 import { AUTH_TAG_BYTES } from '../../../cluster/transport/handshakeCodec.js';
 import { maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
+import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import type { Reply } from '../../http/exchange.js';
 import { BAD_ORIGIN } from '../../http/origin.js';
 import { statusLine } from '../../http/replies.js';
@@ -17,6 +18,7 @@ import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import type { Connection } from '../../websocket/connection.js';
 import { DirectSocket } from '../directSocket.js';
+import { TlsAcceptor } from '../tlsAcceptor.js';
 import { FrameFastPath } from './frameFastPath.js';
 import { hasBody, NodeExchange } from './nodeExchange.js';
 import { NodeSocket } from './nodeSocket.js';
@@ -43,8 +45,10 @@ export class NodeServer {
   readonly #open = new Set<Socket>();
   /** Per connection, the responses that are not yet fully sent, in request order. */
   readonly #pending = new WeakMap<Socket, ServerResponse[]>();
+  #tls: TlsAcceptor | undefined;
 
-  constructor(thread: ServerThread) {
+  constructor(thread: ServerThread, tls?: TlsCredentials) {
+    if (tls !== undefined) this.replaceTls(tls);
     this.#thread = thread;
     this.#guard = (work) => thread.guard(work);
     this.#maxPayloadBytes = thread.limits.maxFrameBytes + AUTH_TAG_BYTES;
@@ -79,7 +83,14 @@ export class NodeServer {
     }
     this.#open.add(socket);
     socket.once('close', () => this.#open.delete(socket));
-    this.#server.emit('connection', socket);
+    if (this.#tls === undefined) this.#server.emit('connection', socket);
+    else this.#tls.accept(socket);
+  }
+
+  /** Uses `tls` for new connections. */
+  replaceTls(tls: TlsCredentials): void {
+    const serve = (socket: Socket): void => void this.#server.emit('connection', socket);
+    this.#tls = new TlsAcceptor(tls, HEADERS_TIMEOUT_MS, serve);
   }
 
   /**

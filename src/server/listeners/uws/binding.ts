@@ -26,6 +26,8 @@ export interface UwsRequest {
 /** Valid until the response has ended or the request is aborted. */
 export interface UwsResponse {
   getRemoteAddressAsText(): ArrayBuffer;
+  /** Exists only with TLS. The client's certificate in PEM, or the empty string. */
+  getX509Certificate?(): string;
   writeStatus(status: string): UwsResponse;
   writeHeader(name: string, value: string): UwsResponse;
   end(body?: string | Uint8Array, closeConnection?: boolean): UwsResponse;
@@ -93,8 +95,17 @@ export interface UwsApp {
   close(): UwsApp;
 }
 
+/** Paths of PEM files, which are read once. */
+export interface SslOptions {
+  readonly cert_file_name: string;
+  readonly key_file_name: string;
+  /** Asks clients for a certificate. An invalid one fails the handshake; a missing one does not. */
+  readonly ca_file_name?: string;
+}
+
 export interface UwsBinding {
   App(): UwsApp;
+  SSLApp(options: SslOptions): UwsApp;
   us_listen_socket_close(listenSocket: object): void;
   us_socket_local_port(listenSocket: object): number;
   readonly DISABLED: number;

@@ -6,6 +6,7 @@
 
 import { type Limits, maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
+import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import { BAD_ORIGIN } from '../../http/origin.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
@@ -17,6 +18,7 @@ import type {
   UwsResponse,
   UwsSocket,
 } from './binding.js';
+import { createSslApp } from './sslApp.js';
 import { UwsExchange } from './uwsExchange.js';
 
 /**
@@ -113,18 +115,42 @@ function onSocketClose(thread: ServerThread, socket: UwsSocket): void {
   thread.close(connection);
 }
 
-export function createApp(binding: UwsBinding, thread: ServerThread): UwsApp {
-  let sockets = 0;
-  const behavior = createBehavior(binding, thread, () => sockets--);
-  const count = (response: UwsResponse, change: number): void => {
-    sockets += change;
-    if (change > 0 && sockets > thread.limits.maxSockets) response.close();
-  };
-  return binding
-    .App()
-    .filter(count)
-    .ws(SOCKET_PATH, behavior)
-    .any('/*', (response, request) => {
-      thread.guard(() => thread.router.handle(new UwsExchange(response, request, thread)));
-    });
+/**
+ * The apps of one thread, which share its socket limit. An app cannot change its certificate, so
+ * each reload adds one, and the earlier ones keep serving their open sockets.
+ */
+export class ThreadApps {
+  readonly #binding: UwsBinding;
+  readonly #thread: ServerThread;
+  /** uWebSockets.js frees an app only with its thread, so there is no gain in closing one early. */
+  readonly #apps: UwsApp[] = [];
+  #sockets = 0;
+
+  constructor(binding: UwsBinding, thread: ServerThread) {
+    this.#binding = binding;
+    this.#thread = thread;
+  }
+
+  /** Throws `InputError` if `tls` cannot be used. */
+  create(tls: TlsCredentials | undefined): UwsApp {
+    const [binding, thread] = [this.#binding, this.#thread];
+    const app = tls === undefined ? binding.App() : createSslApp(binding, tls);
+    this.#apps.push(app);
+    const behavior = createBehavior(binding, thread, () => this.#sockets--);
+    const count = (response: UwsResponse, change: number): void => {
+      this.#sockets += change;
+      if (change > 0 && this.#sockets > thread.limits.maxSockets) response.close();
+    };
+    return app
+      .filter(count)
+      .ws(SOCKET_PATH, behavior)
+      .any('/*', (response, request) => {
+        thread.guard(() => thread.router.handle(new UwsExchange(response, request, thread)));
+      });
+  }
+
+  /** Closes all their sockets. */
+  close(): void {
+    for (const app of this.#apps) app.close();
+  }
 }

@@ -41,7 +41,7 @@ function forwardedForOf(request: UwsRequest): string {
 export function remoteEndpointOf(response: UwsResponse, request: UwsRequest): RemoteEndpoint {
   return {
     address: Buffer.from(response.getRemoteAddressAsText()).toString(),
-    certificate: '',
+    certificate: response.getX509Certificate?.() ?? '',
     forwardedFor: () => forwardedForOf(request),
   };
 }
