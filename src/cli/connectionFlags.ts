@@ -1,16 +1,20 @@
-/** Flags shared by all commands that connect to a node: address, token, timeout and consistency. */
+/** Flags shared by all commands that connect to a node: address, token, TLS, timeout and level. */
 import { type Command, Option } from 'commander';
 import { parseDurationWithUnit } from '../base/durations.js';
 import { InputError } from '../base/errors.js';
-import { readTokenFile } from '../config/readFile.js';
+import type { TlsOptions } from '../client/options.js';
+import { readFile, readTokenFile } from '../config/readFile.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import type { Context } from './context.js';
-import { DEFAULT_URL } from './nodeAddress.js';
+import { DEFAULT_TLS_URL, DEFAULT_URL, withTls } from './nodeAddress.js';
 
 export interface ConnectionFlags {
   readonly url?: string;
   readonly authToken?: string;
   readonly authTokenFile?: string;
+  readonly tlsCa?: string | undefined;
+  readonly tlsCert?: string | undefined;
+  readonly tlsKey?: string | undefined;
   readonly timeout: string;
   readonly json?: boolean;
   /** Set only on commands that use `addConsistencyFlags`. */
@@ -25,6 +29,8 @@ export interface ConnectionOptions {
   /** All addresses; never empty. */
   readonly urls: readonly string[];
   readonly token: string | undefined;
+  /** Undefined unless a TLS flag or variable is set. All addresses then use TLS. */
+  readonly tls: TlsOptions | undefined;
   /** Timeout per request. */
   readonly timeoutMs: number;
 }
@@ -37,6 +43,9 @@ export function addConnectionFlags(command: Command): Command {
     )
     .option('--auth-token <token>', 'auth token; prefer ORLOP_AUTH_TOKEN')
     .option('--auth-token-file <file>', 'file containing the auth token')
+    .option('--tls-ca <file>', "PEM file with the nodes' authorities [ORLOP_CLIENT_TLS_CA]")
+    .option('--tls-cert <file>', 'PEM file with a client certificate [ORLOP_CLIENT_TLS_CERT]')
+    .option('--tls-key <file>', 'PEM file with its private key [ORLOP_CLIENT_TLS_KEY]')
     .option('--timeout <time>', 'how long to wait for a response', '5s')
     .option('--json', 'print JSON');
 }
@@ -73,16 +82,33 @@ function resolveToken(flags: ConnectionFlags, context: Context): string | undefi
   return undefined;
 }
 
+function resolveTls(flags: ConnectionFlags, context: Context): TlsOptions | undefined {
+  const read = (flag: string | undefined, name: string): string | undefined => {
+    const path = flag ?? variable(context, `ORLOP_CLIENT_TLS_${name.toUpperCase()}`);
+    return path === undefined ? undefined : readFile(path, `--tls-${name} file`);
+  };
+  const ca = read(flags.tlsCa, 'ca');
+  const cert = read(flags.tlsCert, 'cert');
+  const key = read(flags.tlsKey, 'key');
+  if ((cert === undefined) !== (key === undefined)) {
+    throw new InputError('a client certificate needs both --tls-cert and --tls-key');
+  }
+  return (ca ?? cert) === undefined ? undefined : { ca, cert, key };
+}
+
 /** Resolves connection options from flags and the environment. Throws `InputError`. */
 export function resolveConnection(flags: ConnectionFlags, context: Context): ConnectionOptions {
   const timeoutMs = parseDurationWithUnit(flags.timeout);
   if (timeoutMs < 1) throw new InputError('--timeout must be at least 1ms');
-  const addresses = flags.url ?? variable(context, 'ORLOP_URL') ?? DEFAULT_URL;
-  const urls = addresses.split(',').map((url) => url.trim());
+  const tls = resolveTls(flags, context);
+  const addresses =
+    flags.url ?? variable(context, 'ORLOP_URL') ?? (tls ? DEFAULT_TLS_URL : DEFAULT_URL);
+  const urls = addresses.split(',').map((url) => (tls ? withTls(url.trim()) : url.trim()));
   return {
     url: urls[0] ?? addresses,
     urls,
     token: resolveToken(flags, context),
+    tls,
     timeoutMs,
   };
 }

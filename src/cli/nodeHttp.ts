@@ -1,6 +1,11 @@
 /** HTTP client for a node's API. Failures are thrown as `OrlopError`s. */
+
+import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { json } from 'node:stream/consumers';
 import { InputError, messageOf } from '../base/errors.js';
 import { systemTimers, type Timer } from '../base/timers.js';
+import { toConnectionOptions } from '../client/nodeTls.js';
 import { DisconnectedError, errorOfStatus, OrlopError, TimeoutError } from '../protocol/errors.js';
 import { STATUS, type StatusName } from '../protocol/status.js';
 import { type ConnectionFlags, resolveConnection } from './connectionFlags.js';
@@ -67,7 +72,7 @@ async function* withIdleTimeout(
       timeout.restart();
     }
   } catch (error) {
-    throw toRequestError(error, url);
+    throw toRequestError(error, url, timeout);
   } finally {
     timeout.stop();
   }
@@ -78,33 +83,42 @@ function isStatusName(name: unknown): name is StatusName {
 }
 
 /** Builds an error from the name and message in an error response's body. */
-async function errorFromResponse(response: Response): Promise<OrlopError> {
-  const body: unknown = await response.json().catch(() => ({}));
+async function errorFromResponse(response: IncomingMessage): Promise<OrlopError> {
+  const body: unknown = await json(response).catch(() => ({}));
   const { error, message } = (body ?? {}) as { error?: unknown; message?: unknown };
   if (typeof error !== 'string' || typeof message !== 'string') {
-    const text = `the node responded with ${response.status}: ${response.statusText}`;
-    return new OrlopError(`HTTP_${response.status}`, text);
+    const text = `the node responded with ${response.statusCode}: ${response.statusMessage}`;
+    return new OrlopError(`HTTP_${response.statusCode}`, text);
   }
   return isStatusName(error)
     ? errorOfStatus(STATUS[error], message)
     : new OrlopError(error, message);
 }
 
-/** `fetch` reports the underlying error as the `cause`. */
-function toRequestError(error: unknown, url: string): Error {
+function toRequestError(error: unknown, url: string, { signal }: IdleTimeout): Error {
   if (error instanceof OrlopError) return error;
-  const cause = error instanceof Error ? (error.cause ?? error) : error;
+  if (signal.reason instanceof TimeoutError) return signal.reason;
+  // A name with several addresses fails with one error for each.
+  const cause: unknown = error instanceof AggregateError ? error.errors[0] : error;
   return new DisconnectedError(`cannot reach ${url}: ${messageOf(cause)}`, { cause: error });
 }
 
-function toRequestInit(
+/** Resolves when the head of the response arrives. `fetch` is not used, because it takes no CA. */
+function send(
+  url: string,
   { method = 'GET', body }: NodeRequest,
   token: string | undefined,
-): RequestInit {
+  options: RequestOptions,
+): Promise<IncomingMessage> {
   const headers: Record<string, string> = token ? { authorization: `Bearer ${token}` } : {};
-  if (body instanceof Uint8Array) return { method, headers, body: body as Uint8Array<ArrayBuffer> };
-  if (method === 'POST') headers['content-type'] = 'application/json';
-  return { method, headers, ...(body && { body: JSON.stringify(body) }) };
+  const isBytes = body instanceof Uint8Array;
+  if (method === 'POST' && !isBytes) headers['content-type'] = 'application/json';
+  const request = url.startsWith('https:') ? httpsRequest : httpRequest;
+  return new Promise((resolve, reject) => {
+    request(url, { ...options, method, headers }, resolve)
+      .on('error', reject)
+      .end(isBytes ? body : body && JSON.stringify(body));
+  });
 }
 
 /** Streams a response body. Fails if no data arrives for `--timeout`. */
@@ -114,17 +128,19 @@ export async function streamFromNode(
   context: Context,
   nodeRequest: NodeRequest = {},
 ): Promise<Chunks> {
-  const { url: address, token, timeoutMs } = resolveConnection(flags, context);
+  const { url: address, token, tls, timeoutMs } = resolveConnection(flags, context);
   const url = httpUrl(address, path);
-  const request = toRequestInit(nodeRequest, token ?? tokenFromAddress(address));
+  const tlsOptions = tls && toConnectionOptions(tls);
   const timeout = new IdleTimeout(timeoutMs);
+  // No agent: its idle connections would be shared between different TLS options.
+  const options = { ...tlsOptions, agent: false, signal: timeout.signal };
   try {
-    const response = await fetch(url, { ...request, signal: timeout.signal });
-    if (!response.ok || response.body === null) throw await errorFromResponse(response);
-    return withIdleTimeout(response.body as unknown as AsyncIterable<Uint8Array>, timeout, url);
+    const response = await send(url, nodeRequest, token ?? tokenFromAddress(address), options);
+    if ((response.statusCode ?? 0) >= 300) throw await errorFromResponse(response);
+    return withIdleTimeout(response, timeout, url);
   } catch (error) {
     timeout.stop();
-    throw toRequestError(error, url);
+    throw toRequestError(error, url, timeout);
   }
 }
 

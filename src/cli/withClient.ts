@@ -47,7 +47,7 @@ export async function withClient(
   shell: Shell,
   work: (client: Client) => Promise<ExitCode>,
 ): Promise<void> {
-  const { urls, token, timeoutMs } = resolveConnection(flags, shell);
+  const { urls, token, tls, timeoutMs } = resolveConnection(flags, shell);
   let fail: (error: Error) => void = () => undefined;
   const failed = new Promise<never>((_, reject) => {
     fail = reject;
@@ -55,6 +55,7 @@ export async function withClient(
   failed.catch(() => undefined);
   const client = connect(urls.map(withScheme), {
     token,
+    tls,
     timeoutMs,
     connectTimeoutMs: timeoutMs,
     level: flags.level,

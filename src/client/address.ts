@@ -36,6 +36,12 @@ function parse(scheme: string, rest: string): { url: URL; token: string | undefi
   return { url, token: credential === '' ? undefined : decodeURIComponent(credential) };
 }
 
+/** Throws `InvalidArgumentError` for a plain-text URL, which would ignore TLS options. */
+export function requireTls({ url }: Address): void {
+  if (url.startsWith('wss:')) return;
+  throw new InvalidArgumentError(`TLS options are set, but ${url} is not encrypted: use wss://`);
+}
+
 /**
  * Parses a `ws(s)://`, `http(s)://` or `orlop(s)://` URL. The `orlop` schemes default to port 7700.
  * The path defaults to `/v1`, and the token may be given as the password or user name. Throws

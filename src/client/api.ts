@@ -5,6 +5,6 @@ export type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 export * from '../protocol/errors.js';
 export { Client, type CloseOptions } from './client.js';
 export type { ClientEvent, EventListener } from './events.js';
-export type { CallOptions, ClientOptions } from './options.js';
+export type { CallOptions, ClientOptions, TlsOptions } from './options.js';
 export type { GetOrSetOptions } from './readThrough.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';

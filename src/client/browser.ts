@@ -2,6 +2,7 @@
 import { clockOf } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
 import { systemTimers } from '../base/timers.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
 import { browserSocket } from './browserSocket.js';
 import { type Client, createClient } from './client.js';
 import type { ClientOptions } from './options.js';
@@ -23,5 +24,10 @@ const runtime = {
  * right away. Throws only `InvalidArgumentError`, for an invalid URL or option.
  */
 export function connect(urls: string | readonly string[], options?: ClientOptions): Client {
+  if (options?.tls !== undefined) {
+    throw new InvalidArgumentError(
+      'the tls option needs Node.js: a browser uses its own certificates, so omit it',
+    );
+  }
   return createClient(runtime, urls, options);
 }

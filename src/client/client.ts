@@ -54,7 +54,7 @@ import {
 } from '../protocol/results.js';
 import { readText } from '../protocol/text.js';
 import { LEVEL_ONE } from '../protocol/wire.js';
-import { parseAddress } from './address.js';
+import { parseAddress, requireTls } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
 import type { CallPolicy } from './call.js';
@@ -123,6 +123,7 @@ export class Client {
     const addresses = urls.map((url) => parseAddress(url));
     const token = addresses.find((address) => address.token !== undefined)?.token;
     this.#settings = resolveOptions(options, token);
+    if (options.tls !== undefined) addresses.forEach(requireTls);
     this.#clock = runtime.clock;
     const seeds = addresses.map(({ url }) => url);
     const session = sessionOf(this.#settings);

@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { clockOf } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
 import { type Client, createClient } from './client.js';
-import { nodeSocket } from './nodeSocket.js';
+import { nodeSockets } from './nodeSocket.js';
 import { nodeTimers } from './nodeTimers.js';
 import type { ClientOptions } from './options.js';
 
@@ -14,7 +14,6 @@ const runtime = {
   clock: clockOf(performance),
   timers: nodeTimers,
   random: systemRandom,
-  openSocket: nodeSocket,
 };
 
 /**
@@ -26,5 +25,5 @@ const runtime = {
  * right away. Throws only `InvalidArgumentError`, for an invalid URL or option.
  */
 export function connect(urls: string | readonly string[], options?: ClientOptions): Client {
-  return createClient(runtime, urls, options);
+  return createClient({ ...runtime, openSocket: nodeSockets(options?.tls) }, urls, options);
 }

@@ -18,10 +18,24 @@ export function levelNumber(level: ConsistencyLevel): number {
   throw new InvalidArgumentError('level must be "one", "quorum" or "all"');
 }
 
+/** TLS options. Certificates and keys are the contents of PEM files, not their paths. */
+export interface TlsOptions {
+  /** The authorities that issue the nodes' certificates. Default: those that Node.js trusts. */
+  readonly ca?: string | Uint8Array | undefined;
+  /** The client's certificate, followed by any intermediate ones. Requires `key`. */
+  readonly cert?: string | Uint8Array | undefined;
+  /** The private key of `cert`, without a passphrase. */
+  readonly key?: string | Uint8Array | undefined;
+  /** The DNS name that every node's certificate must have. Default: the host connected to. */
+  readonly servername?: string | undefined;
+}
+
 /** Options of `connect`. Numbers must be greater than 0 and at most 2^31 - 1. */
 export interface ClientOptions {
   /** The authentication token. Takes precedence over a token in the URL. */
   readonly token?: string | undefined;
+  /** Only in Node.js, and only with `wss://`, `https://` or `orlops://` URLs. */
+  readonly tls?: TlsOptions | undefined;
   /** The client's name in the node's log, 1 to 255 bytes. Default: `'orlop-js'`. */
   readonly name?: string | undefined;
   /**
@@ -95,7 +109,7 @@ export interface CallOptions {
   readonly retryWrites?: boolean | undefined;
 }
 
-type Defaulted = Omit<ClientOptions, 'token' | 'onEvent'>;
+type Defaulted = Omit<ClientOptions, 'tls' | 'token' | 'onEvent'>;
 
 /** Client options with defaults applied. */
 export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defaulted[Name]> } & {
@@ -129,7 +143,12 @@ const NUMERIC_OPTIONS = Object.entries(DEFAULTS)
   .filter(([, value]) => typeof value === 'number')
   .map(([name]) => name as keyof typeof DEFAULTS);
 
-const OPTION_NAMES: ReadonlySet<string> = new Set([...Object.keys(DEFAULTS), 'token', 'onEvent']);
+const OPTION_NAMES: ReadonlySet<string> = new Set([
+  ...Object.keys(DEFAULTS),
+  'tls',
+  'token',
+  'onEvent',
+]);
 
 /** Checks that a number is positive and fits a timer. Throws `InvalidArgumentError`. */
 export function checkPositive(name: string, value: number): number {

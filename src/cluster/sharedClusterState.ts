@@ -26,6 +26,7 @@ export interface SerializedClusterState {
   readonly progress: SharedArrayBuffer;
   readonly load: SharedArrayBuffer;
   readonly credentials: SerializedCredentials;
+  readonly hasTls: boolean;
 }
 
 /** The store properties that size and identify the shared state. */
@@ -37,14 +38,17 @@ export interface StoreInfo {
 
 /** Returns undefined for a standalone node. */
 export function createClusterState(
-  { cluster, authToken }: Config,
+  { cluster, authToken, tls }: Config,
   { runId, lanes, arenas }: StoreInfo,
 ): SharedClusterState | undefined {
   if (!cluster.gossipEnabled) return undefined;
   return {
     progress: ReplicationProgress.create(lanes * arenas.length, runId, cluster.maxSkewMs),
     load: createSampleBuffer(lanes),
-    credentials: createCredentials({ cluster: cluster.cluster, keys: cluster.keys, authToken }),
+    credentials: {
+      ...createCredentials({ cluster: cluster.cluster, keys: cluster.keys, authToken }),
+      hasTls: tls !== undefined,
+    },
   };
 }
 
@@ -53,17 +57,23 @@ export function serializeClusterState({
   load,
   credentials,
 }: SharedClusterState): SerializedClusterState {
-  return { progress: progress.buffer, load, credentials: serializeCredentials(credentials) };
+  return {
+    progress: progress.buffer,
+    load,
+    credentials: serializeCredentials(credentials),
+    hasTls: credentials.hasTls === true,
+  };
 }
 
 export function deserializeClusterState({
   progress,
   load,
   credentials,
+  hasTls,
 }: SerializedClusterState): SharedClusterState {
   return {
     progress: new ReplicationProgress(progress),
     load,
-    credentials: deserializeCredentials(credentials),
+    credentials: { ...deserializeCredentials(credentials), hasTls },
   };
 }

@@ -56,11 +56,18 @@ function* batchesOf(keys: Iterable<Uint8Array>): Generator<Uint8Array[]> {
   yield batch;
 }
 
-/** The owners at their client addresses, with the scheme and token of the seed node. */
+/** The owners at their client addresses, with the scheme and credentials of the seed node. */
 function sourcesOf(topology: Topology, seed: ConnectionFlags, context: Context): Source[] {
   const { url, token = tokenFromAddress(url) } = resolveConnection(seed, context);
   const { protocol } = new URL(httpUrl(url, '/'));
-  const shared = { timeout: seed.timeout, ...(token === undefined ? {} : { authToken: token }) };
+  const { timeout, tlsCa, tlsCert, tlsKey } = seed;
+  const shared = {
+    timeout,
+    tlsCa,
+    tlsCert,
+    tlsKey,
+    ...(token === undefined ? {} : { authToken: token }),
+  };
   return ownersIn(topology).map((member) => {
     return { id: member.id, flags: { ...shared, url: `${protocol}//${clientAddressOf(member)}` } };
   });

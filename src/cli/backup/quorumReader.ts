@@ -3,7 +3,7 @@ import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
 import { systemTimers } from '../../base/timers.js';
 import { parseAddress } from '../../client/address.js';
-import { nodeSocket } from '../../client/nodeSocket.js';
+import { nodeSockets } from '../../client/nodeSocket.js';
 import { levelNumber, resolveOptions } from '../../client/options.js';
 import { Router } from '../../client/routing/router.js';
 import { type ReadResult, SingleCall } from '../../client/singleCall.js';
@@ -40,7 +40,7 @@ export class QuorumReader {
   readonly #router: Router;
   readonly #timeoutMs: number;
 
-  constructor({ url, token, timeoutMs }: ConnectionOptions) {
+  constructor({ url, token, tls, timeoutMs }: ConnectionOptions) {
     const address = parseAddress(withScheme(url));
     const options = { token, timeoutMs, connectTimeoutMs: timeoutMs, name: 'orlop-cli' };
     this.#timeoutMs = timeoutMs;
@@ -48,7 +48,7 @@ export class QuorumReader {
       clock: systemClock,
       timers: systemTimers,
       random: systemRandom,
-      openSocket: nodeSocket,
+      openSocket: nodeSockets(tls),
     });
   }
 

@@ -20,6 +20,8 @@ export interface PeerCredentials {
   readonly token: string;
   /** The keys that encrypt links. */
   readonly keys: LinkKeyring | undefined;
+  /** Whether this node's port speaks TLS, so that its peers' ports probably do. */
+  readonly hasTls?: boolean;
 }
 
 /** Empty credentials, for simulated nodes. */

@@ -27,7 +27,9 @@ import {
   SOCKET_PATH,
   SUBPROTOCOL,
 } from '../../protocol/wire.js';
+import { PEER_LINK_HEADER } from '../../security/remoteEndpoint.js';
 import { InitiatorCipher, NO_FRAME } from './linkCipher.js';
+import { LinkTransport } from './linkTransport.js';
 import type { PeerCredentials } from './peerCredentials.js';
 
 /** A reconnecting link to a peer. */
@@ -94,8 +96,9 @@ export class PeerLink implements Link {
   readonly #deps: PeerLinkDeps;
   readonly #reader = new ResponseReader();
   readonly #unsubscribe: (() => void) | undefined;
+  readonly #transport: LinkTransport;
   #socket: WebSocket | undefined;
-  /** The underlying TCP socket, once connected. */
+  /** The stream beneath the WebSocket, once it is upgraded. */
   #stream: Socket | undefined;
   #cipher: InitiatorCipher | undefined;
   #keyRejected = false;
@@ -107,6 +110,7 @@ export class PeerLink implements Link {
 
   constructor(deps: PeerLinkDeps) {
     this.#deps = deps;
+    this.#transport = new LinkTransport(deps.credentials);
     this.#unsubscribe = deps.credentials.keys?.onChange(() => this.#rekey());
   }
 
@@ -139,6 +143,9 @@ export class PeerLink implements Link {
       perMessageDeflate: false,
       maxPayload: MAX_MESSAGE_BYTES,
       handshakeTimeout: CONNECT_TIMEOUT_MS,
+      headers: { [PEER_LINK_HEADER]: '1' },
+      // Without an agent, node:http leaves it to this function to start the timeout.
+      createConnection: () => this.#transport.connect(host, port).setTimeout(CONNECT_TIMEOUT_MS),
       // Masking protects proxies from chosen bytes (RFC 6455, 10.3), which encryption already does
       // beyond loopback. With a zero mask, `ws` skips copying and masking the frame.
       generateMask: (mask) => void mask.fill(0),
@@ -153,8 +160,12 @@ export class PeerLink implements Link {
       if (!(data instanceof Uint8Array)) socket.terminate();
       else this.#onMessage(socket, new Uint8Array(data.buffer, data.byteOffset, data.length));
     });
-    socket.on('error', () => socket.terminate());
-    socket.on('close', (code) => this.#onClose(socket, code));
+    let openError: unknown;
+    socket.on('error', (error) => {
+      if (this.#stream === undefined) openError ??= error;
+      socket.terminate();
+    });
+    socket.on('close', (code) => this.#onClose(socket, code, openError));
   }
 
   /** Pings an idle connection and resets a silent one. */
@@ -165,8 +176,7 @@ export class PeerLink implements Link {
     const timer = this.#deps.timers.every(KEEPALIVE_INTERVAL_MS, () => {
       silentMs = stream.bytesRead > receivedBytes ? 0 : silentMs + KEEPALIVE_INTERVAL_MS;
       receivedBytes = stream.bytesRead;
-      if (silentMs > IDLE_TIMEOUT_MS + socket.bufferedAmount / SENT_PER_MS)
-        stream.resetAndDestroy();
+      if (silentMs > IDLE_TIMEOUT_MS + socket.bufferedAmount / SENT_PER_MS) this.#transport.reset();
       else if (silentMs > 0) socket.ping();
     });
     timer.unref();
@@ -237,7 +247,7 @@ export class PeerLink implements Link {
     this.#deps.onUp((bytes) => this.#send(socket, bytes), run, maxFrame);
   }
 
-  #onClose(socket: WebSocket, code: number): void {
+  #onClose(socket: WebSocket, code: number, openError: unknown): void {
     if (socket !== this.#socket) return;
     this.#socket = undefined;
     this.#reportKeyRejection(code);
@@ -246,10 +256,15 @@ export class PeerLink implements Link {
     this.#up = false;
     this.#deps.onDown();
     if (this.#stopped) return;
-    const waitMs = this.#backoffMs * (0.5 + this.#deps.random.fraction());
-    this.#backoffMs = Math.min(MAX_BACKOFF_MS, this.#backoffMs * 2);
+    const waitMs = this.#transport.onClose(openError) ? 0 : this.#nextBackoffMs();
     this.#timer = this.#deps.timers.after(waitMs, () => this.start());
     this.#timer.unref();
+  }
+
+  #nextBackoffMs(): number {
+    const waitMs = this.#backoffMs * (0.5 + this.#deps.random.fraction());
+    this.#backoffMs = Math.min(MAX_BACKOFF_MS, this.#backoffMs * 2);
+    return waitMs;
   }
 
   #reportKeyRejection(code: number): void {
@@ -261,7 +276,7 @@ export class PeerLink implements Link {
 
   /** Resets the current connection, then reconnects. */
   drop(): void {
-    this.#stream?.resetAndDestroy();
+    if (this.#stream !== undefined) this.#transport.reset();
   }
 
   /** Closes the link permanently. */

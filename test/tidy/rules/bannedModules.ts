@@ -16,7 +16,7 @@ const FS_ALLOWED = new RegExp(
     'base/packageRoot',
     'config/readFile',
     'persistence/disk/(device|asyncDevice|\\w*[lL]ock)',
-    'server/listeners/(directSocket|socketHandOff)',
+    'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
     '(store|metrics|cli|cli/commands)/\\w+',
   ].join('|')})\\.ts$`,
 );
@@ -24,7 +24,8 @@ const FS_ALLOWED = new RegExp(
 const BANS: readonly Ban[] = [
   {
     modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^ws$|^uWebSockets\.js$|^uws-pack$/,
-    allowedIn: /^src\/(server|client|cluster\/(transport|discovery))\/|^workers\//,
+    allowedIn:
+      /^src\/(server|client|cluster\/(transport|discovery))\/|^src\/(cli\/nodeHttp|security\/tlsFiles)\.ts$|^workers\//,
     instead: 'sockets belong in src/server, src/client and src/cluster/{transport,discovery}',
   },
   {

@@ -1,0 +1,46 @@
+/** Validates the client's `tls` option and translates it for node:tls. */
+import { type ConnectionOptions, createSecureContext } from 'node:tls';
+import { messageOf } from '../base/errors.js';
+import { isIp } from '../base/hosts.js';
+import { checkOptions, optionNames } from '../protocol/arguments.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import type { TlsOptions } from './options.js';
+
+const NAMES = optionNames<TlsOptions>({ ca: true, cert: true, key: true, servername: true });
+
+/** node:tls ignores a `ca` that is not PEM, such as a path, and then trusts no server. */
+function pemOf(tls: TlsOptions, name: 'ca' | 'cert' | 'key'): string | undefined {
+  const value = tls[name];
+  if (value === undefined) return undefined;
+  const text = value instanceof Uint8Array ? Buffer.from(value).toString() : value;
+  const label = name === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE';
+  if (typeof text === 'string' && text.includes(`${label}-----`)) return text;
+  throw new InvalidArgumentError(
+    `tls.${name} must be the contents of a PEM file with a ${label.toLowerCase()}`,
+  );
+}
+
+function checkServerName(name: unknown): void {
+  if (name === undefined || (typeof name === 'string' && name !== '' && !isIp(name))) return;
+  throw new InvalidArgumentError('tls.servername must be a DNS name');
+}
+
+/** Parses the PEM texts once, for all connections. Throws `InvalidArgumentError`. */
+export function toConnectionOptions(tls: TlsOptions): ConnectionOptions {
+  if (typeof tls !== 'object' || tls === null) {
+    throw new InvalidArgumentError('tls must be an object, such as { ca }');
+  }
+  checkOptions(tls, NAMES);
+  const { servername } = tls;
+  checkServerName(servername);
+  const [ca, cert, key] = [pemOf(tls, 'ca'), pemOf(tls, 'cert'), pemOf(tls, 'key')];
+  if ((cert === undefined) !== (key === undefined)) {
+    throw new InvalidArgumentError('a client certificate needs both tls.cert and tls.key');
+  }
+  try {
+    const secureContext = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.2' });
+    return { secureContext, rejectUnauthorized: true, ...(servername && { servername }) };
+  } catch (error) {
+    throw new InvalidArgumentError(`tls.cert and tls.key cannot be used: ${messageOf(error)}`);
+  }
+}
