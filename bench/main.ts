@@ -41,6 +41,7 @@ const BENCHES = [
   'floor',
   'portable',
   'values',
+  'tls',
 ] as const;
 type Bench = (typeof BENCHES)[number];
 const DEFAULT_BENCHES: readonly Bench[] = ['micro', 'scale', 'load', 'http'];
@@ -104,6 +105,7 @@ Examples:
   npm run bench -- peers --baseline DIR also compare with the Orlop build in DIR
   npm run bench -- portable --node BIN  the portable listener on that Node, against Redis
   npm run bench -- values               4 KiB and 64 KiB values, against Redis
+  npm run bench -- tls --rounds 5       the CPU cost of TLS, against its cost in Redis
   npm run bench -- load --json >rows.json`,
     );
 }
@@ -134,6 +136,7 @@ async function runOne(bench: Bench, settings: Settings, target?: Target): Promis
   if (bench === 'floor') return benchFloor(settings);
   if (bench === 'portable') return benchPortable(settings);
   if (bench === 'values') return benchValues(settings);
+  if (bench === 'tls') return (await import('./server/tls.js')).benchTls(settings);
   if (target === undefined) throw new Error(`${bench} needs a running node`);
   if (bench === 'load') return benchLoad(target, settings);
   return (await import('./server/http.js')).benchHttp(target, settings);

@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Program, System } from './driver/messages.js';
+import type { TlsFiles } from './servers.js';
 
 /** A server program. */
 export interface Binary<P extends Program = System> {
@@ -18,6 +19,8 @@ export interface Binary<P extends Program = System> {
   readonly system: P;
   /** The executable, or the entry script of another Orlop build. Undefined for this checkout. */
   readonly path?: string;
+  /** Runs it with TLS. */
+  readonly tls?: TlsFiles;
 }
 
 /** The Orlop build of this checkout. */

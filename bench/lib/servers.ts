@@ -21,6 +21,12 @@ export interface DataOptions {
   readonly kind?: 'log' | 'snapshot';
 }
 
+/** The PEM files of a server that speaks only TLS. */
+export interface TlsFiles {
+  readonly certFile: string;
+  readonly keyFile: string;
+}
+
 /** Server settings. */
 export interface ServerOptions {
   /** The path of a `Binary`. Defaults to this checkout for Orlop and to PATH for its peers. */
@@ -35,6 +41,8 @@ export interface ServerOptions {
   readonly hashPower?: number | undefined;
   /** Enables persistence. */
   readonly data?: DataOptions | undefined;
+  /** Orlop and Redis only. */
+  readonly tls?: TlsFiles | undefined;
   /** Extra flags for Orlop. */
   readonly flags?: readonly string[];
   /** Extra environment variables. */
@@ -51,10 +59,16 @@ function redisData({ directory, fsync, kind = 'log' }: DataOptions): string[] {
   return ['--save', '', '--dir', directory, '--dbfilename', 'dump.rdb', ...log];
 }
 
+function redisPort(port: number, tls: TlsFiles | undefined): string[] {
+  if (tls === undefined) return ['--port', String(port)];
+  const files = ['--tls-cert-file', tls.certFile, '--tls-key-file', tls.keyFile];
+  return ['--port', '0', '--tls-port', String(port), '--tls-auth-clients', 'no', ...files];
+}
+
 type CommandLine = readonly [program: string, ...args: string[]];
 
 function commandLine(system: Program, port: number, options: ServerOptions): CommandLine {
-  const { path, data, memoryMb = MEMORY_MB, hashPower = HASH_POWER } = options;
+  const { path, data, tls, memoryMb = MEMORY_MB, hashPower = HASH_POWER } = options;
   const threads = String(options.threads);
   if (system === 'noop') {
     return [
@@ -65,7 +79,7 @@ function commandLine(system: Program, port: number, options: ServerOptions): Com
   }
   if (system === 'redis') {
     const persistence = data ? redisData(data) : ['--save', '', '--appendonly', 'no'];
-    const address = ['--port', String(port), '--bind', '127.0.0.1'];
+    const address = [...redisPort(port, tls), '--bind', '127.0.0.1'];
     return [path ?? 'redis-server', ...address, '--io-threads', threads, ...persistence];
   }
   if (system === 'memcached') {
@@ -83,6 +97,7 @@ function commandLine(system: Program, port: number, options: ServerOptions): Com
     'serve',
     ...flags,
     ...log,
+    ...(tls ? ['--tls-cert', tls.certFile, '--tls-key', tls.keyFile] : []),
     ...(options.flags ?? []),
   ];
 }
@@ -120,7 +135,9 @@ function respondsToPing(port: number): Promise<boolean> {
   });
 }
 
-async function isReady(system: Program, port: number): Promise<boolean> {
+async function isReady(system: Program, port: number, hasTls: boolean): Promise<boolean> {
+  // These have no data to load, so they serve as soon as they listen.
+  if (hasTls) return accepts(port);
   if (system === 'redis') return respondsToPing(port);
   if (system !== 'orlop') return accepts(port);
   try {
@@ -164,7 +181,10 @@ export class Server<P extends Program = System> {
       }),
     );
     process.once('exit', server.#kill);
-    await server.#waitUntilReady(options.startTimeoutMs ?? START_TIMEOUT_MS);
+    await server.#waitUntilReady(
+      options.startTimeoutMs ?? START_TIMEOUT_MS,
+      options.tls !== undefined,
+    );
     return server;
   }
 
@@ -194,9 +214,9 @@ export class Server<P extends Program = System> {
     return pid === undefined || exitCode !== null || signalCode !== null;
   }
 
-  async #waitUntilReady(startTimeoutMs: number): Promise<void> {
+  async #waitUntilReady(startTimeoutMs: number, hasTls: boolean): Promise<void> {
     const deadlineMs = performance.now() + startTimeoutMs;
-    while (!(await isReady(this.system, this.port))) {
+    while (!(await isReady(this.system, this.port, hasTls))) {
       if (this.#hasExited() || performance.now() > deadlineMs) {
         this.#kill();
         throw new Error(`${this.system} did not start:\n${this.#output}`);

@@ -37,15 +37,23 @@ export const driverCpuOf = (round: RunResult): number => round.driverCpuSeconds 
 const WARM_MS = 400;
 
 async function openTarget(binary: Binary<Program>, settings: Settings): Promise<Target> {
-  const { system, name, path } = binary;
+  const { system, name, path, tls } = binary;
   const { threads, node, listener, connections, valueBytes } = settings;
   const flags = ['--listener', listener];
-  const server = await Server.start(system, { path, threads, node, flags });
+  const server = await Server.start(system, { path, threads, node, flags, tls });
   try {
     const { port, pid } = server;
-    const driver = await DriverProcess.open({ system, port, pid, connections, valueBytes });
+    const driver = await DriverProcess.open({
+      system,
+      port,
+      pid,
+      connections,
+      valueBytes,
+      tls: tls !== undefined,
+    });
     if (system === 'noop') return { binary, server, driver };
-    if (system === 'orlop') settings.print(`${name}: ${await describeNode(port)}`);
+    if (system === 'orlop' && tls === undefined)
+      settings.print(`${name}: ${await describeNode(port)}`);
     settings.print(`${name}: storing ${settings.keys} keys and reading them back`);
     await driver.preload(settings.keys);
     return { binary, server, driver };

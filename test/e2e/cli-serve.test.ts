@@ -176,7 +176,8 @@ describe('orlop serve', () => {
 
   it('reports why it cannot listen', async () => {
     // A documentation address (RFC 5737), which no machine has.
-    const run = await orlop(['serve', '--host', '192.0.2.1', '--auth-token', 'x', '--port', '0']);
+    const exposed = ['--host', '192.0.2.1', '--auth-token', 'x', '--allow-plaintext'];
+    const run = await orlop(['serve', ...exposed, '--port', '0']);
     expect(run).toMatchObject({ code: 2, stderr: expect.stringContaining('EADDRNOTAVAIL') });
   });
 

@@ -8,6 +8,7 @@
  */
 import { writeSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import { codeOf } from '../../../src/base/errors.js';
 import { descriptorOf } from '../../../src/server/listeners/directSocket.js';
 import { checkValue } from '../workload.js';
@@ -51,7 +52,7 @@ export class Connection {
   #carried = 0;
   #unchecked = 0;
 
-  private constructor(port: number) {
+  private constructor(port: number, tls: boolean) {
     this.port = port;
     const callback = (length: number): boolean => {
       try {
@@ -62,17 +63,18 @@ export class Connection {
       return true;
     };
     const onread = { buffer: shared, callback };
-    this.#socket = connect({ host: '127.0.0.1', port, noDelay: true, onread });
+    const options = { host: '127.0.0.1', port, onread, rejectUnauthorized: false };
+    this.#socket = (tls ? connectTls(options) : connect(options)).setNoDelay();
     this.#socket.on('error', (error) => this.#fail(error));
     this.#socket.on('close', () => this.#fail(new Error('the server closed a connection')));
   }
 
   /** Connects to `port` on localhost. */
-  static open(port: number): Promise<Connection> {
-    const connection = new Connection(port);
+  static open(port: number, tls = false): Promise<Connection> {
+    const connection = new Connection(port, tls);
     return new Promise((resolve, reject) => {
       connection.#fail = reject;
-      connection.#socket.once('connect', () => {
+      connection.#socket.once(tls ? 'secureConnect' : 'connect', () => {
         connection.#descriptor = descriptorOf(connection.#socket);
         resolve(connection);
       });

@@ -64,10 +64,16 @@ export class Engine {
   }
 
   /** Opens `count` connections to `port`. `pid` is the process whose CPU time is measured. */
-  static async open(protocol: Protocol, port: number, pid: number, count: number): Promise<Engine> {
+  static async open(
+    protocol: Protocol,
+    port: number,
+    pid: number,
+    count: number,
+    tls = false,
+  ): Promise<Engine> {
     const connections: Connection[] = [];
     for (let i = 0; i < count; i++) {
-      const connection = await Connection.open(port);
+      const connection = await Connection.open(port, tls);
       await protocol.open(connection);
       connections.push(connection);
     }

@@ -43,7 +43,7 @@ const pools = new Map<string, Pool>();
 
 async function open(command: OpenCommand): Promise<void> {
   protocol = PROTOCOLS[command.system](command.valueBytes ?? VALUE_BYTES);
-  engine = await Engine.open(protocol, command.port, command.pid, command.connections);
+  engine = await Engine.open(protocol, command.port, command.pid, command.connections, command.tls);
 }
 
 function requireEngine(): Engine {

@@ -13,6 +13,7 @@ export interface OpenCommand {
   readonly port: number;
   readonly pid: number;
   readonly connections: number;
+  readonly tls?: boolean;
   /** The size of every value, from 100 bytes (the default) to 256 KiB. */
   readonly valueBytes?: number | undefined;
 }

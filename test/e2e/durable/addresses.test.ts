@@ -36,7 +36,7 @@ type Flags = Readonly<Record<string, string | number>>;
 async function start(flags: Flags, options: ServerOptions = {}): Promise<TestServer> {
   const server = await startServer({
     flags: Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)]),
-    environment: SECRETS,
+    environment: { ...SECRETS, ORLOP_ALLOW_PLAINTEXT: 'true' },
     skipReadiness: true,
     ...options,
   });

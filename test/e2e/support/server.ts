@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import type { ClientTls } from './certificates.js';
 
 export interface Exit {
   readonly code: number | null;
@@ -98,11 +99,17 @@ function checkThreads(child: ChildProcess, command: readonly string[], output: s
   throw new Error(`--threads ${wanted} is not in effect:\n${output}`);
 }
 
-async function isHealthy(httpUrl: string, path: string, toleratedError?: string): Promise<boolean> {
+async function get(url: string, tls?: ClientTls): Promise<{ status: number; body: string }> {
+  // Imported lazily, because it loads a certificate library.
+  if (tls !== undefined) return (await import('./certificates.js')).fetchTls(url, tls);
+  const reply = await fetch(url);
+  return { status: reply.status, body: await reply.text() };
+}
+
+async function isHealthy(url: string, { tls, toleratedError }: ServerOptions): Promise<boolean> {
   try {
-    const reply = await fetch(`${httpUrl}${path}`);
-    const text = await reply.text();
-    return reply.status === 200 || (toleratedError !== undefined && text.includes(toleratedError));
+    const { status, body } = await get(url, tls);
+    return status === 200 || (toleratedError !== undefined && body.includes(toleratedError));
   } catch {
     return false;
   }
@@ -140,6 +147,8 @@ export interface ServerOptions {
   readonly wrapper?: readonly string[];
   /** The address to connect to. Defaults to 127.0.0.1. */
   readonly host?: string;
+  /** How to connect if `flags` turn TLS on. The URLs are then `wss://` and `https://`. */
+  readonly tls?: ClientTls | undefined;
 }
 
 /** `exec` keeps the pid, so that signals reach the node and not the shell. */
@@ -150,7 +159,7 @@ function withOpenFiles(limit: number | undefined, command: readonly string[]): s
 
 /** Starts a node and waits until it is ready. */
 export async function startServer(options: ServerOptions = {}): Promise<TestServer> {
-  const { flags = [], environment = {}, toleratedError } = options;
+  const { flags = [], environment = {}, tls } = options;
   const node = process.execPath;
   const defaults = [
     '--port',
@@ -181,13 +190,9 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const port = await until(child, output, () => parsePort(text));
   if (process.env.TEST_THREADS !== undefined) checkThreads(child, command, text);
   const host = options.host ?? '127.0.0.1';
-  const httpUrl = `http://${host}:${port}`;
+  const httpUrl = `${tls ? 'https' : 'http'}://${host}:${port}`;
   const path = options.skipReadiness === true ? '/livez' : '/readyz';
-  await until(
-    child,
-    output,
-    async () => (await isHealthy(httpUrl, path, toleratedError)) || undefined,
-  );
+  await until(child, output, async () => (await isHealthy(httpUrl + path, options)) || undefined);
   const stop = (signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> => {
     child.kill(signal);
     return exited;
@@ -197,7 +202,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
     child.kill('SIGSTOP');
     await until(child, output, () => isStopped(pid) || undefined);
   };
-  const url = `ws://${host}:${port}`;
+  const url = `${tls ? 'wss' : 'ws'}://${host}:${port}`;
   return { url, httpUrl, port, pid, process: child, output, exited, stop, freeze };
 }
 

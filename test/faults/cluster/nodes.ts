@@ -102,6 +102,7 @@ export class Nodes {
     const server = await startServer({
       flags: [
         ...['--host', host, '--port', String(PORT), '--name', nameOf(n), '--join', join],
+        '--allow-plaintext',
         ...['--memory', '32mb', ...(persistent ? ['--data-dir', folder] : []), ...flags],
       ],
       environment: {

@@ -178,7 +178,7 @@ describe('validation errors', () => {
     expect(loadError({ flags: { host: '0.0.0.0' } })).toMatch(
       /refusing to listen on 0\.0\.0\.0 without an auth token.*ORLOP_AUTH_TOKEN.*127\.0\.0\.1/,
     );
-    const token = { host: '0.0.0.0', 'auth-token': 'open-sesame' };
+    const token = { host: '0.0.0.0', 'auth-token': 'open-sesame', 'allow-plaintext': true };
     expect(loadConfig({ machine, flags: token }).config.authToken).toBe('open-sesame');
   });
 
@@ -407,7 +407,7 @@ describe('cluster settings', () => {
   });
 
   it('require a cluster key when gossip is exposed', () => {
-    const open = { host: '0.0.0.0', 'auth-token': 'x' };
+    const open = { host: '0.0.0.0', 'auth-token': 'x', 'allow-plaintext': 'true' };
     for (const [name, value] of [
       ['join', 'a:1'],
       ['join-file', '/x'],
@@ -424,7 +424,8 @@ describe('cluster settings', () => {
   });
 
   it('disable gossip on an exposed node without a key', () => {
-    const { gossipEnabled, keys } = configured({ host: '0.0.0.0', 'auth-token': 'x' });
+    const open = { host: '0.0.0.0', 'auth-token': 'x', 'allow-plaintext': 'true' };
+    const { gossipEnabled, keys } = configured(open);
     expect([gossipEnabled, keys]).toEqual([false, undefined]);
   });
 

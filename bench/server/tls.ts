@@ -1,0 +1,72 @@
+/**
+ * The cost of TLS: server CPU per operation with TLS, divided by that without, for Orlop and for
+ * Redis. All four servers run at once, and alternate within each round.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { systemClock } from '../../src/base/clock.js';
+import { issueCertificate } from '../../src/security/certificateAuthority.js';
+import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
+import { verdict } from '../lib/goals.js';
+import { median, medianRatio, type Row, table, usText } from '../lib/report.js';
+import type { TlsFiles } from '../lib/servers.js';
+import type { Settings } from '../lib/settings.js';
+import { cpuUsOf, type LoadResult, loadTable, measure, rowOf, withTargets } from './loadTest.js';
+import { DEPTH_1, DEPTH_64 } from './scenarios.js';
+
+const SCENARIOS = [DEPTH_1, DEPTH_64];
+const DAY_MS = 86_400_000;
+
+async function writeCertificate(directory: string): Promise<TlsFiles> {
+  const nowMs = systemClock.nowMs();
+  const validity = { notBeforeMs: nowMs, notAfterMs: nowMs + DAY_MS };
+  const { cert, key } = await issueCertificate({
+    commonName: 'bench',
+    usage: 'server',
+    ...validity,
+  });
+  const files = { certFile: join(directory, 'cert.pem'), keyFile: join(directory, 'key.pem') };
+  writeFileSync(files.certFile, cert);
+  writeFileSync(files.keyFile, key);
+  return files;
+}
+
+function ratioTable(results: readonly LoadResult[], binaries: readonly Binary[]): string {
+  const lines = SCENARIOS.flatMap((scenario) => {
+    const costs = binaries.map(({ id, name }) => {
+      const [plain = [], tls = []] = results
+        .filter((result) => result.scenario === scenario && result.binary.id === id)
+        .map(({ rounds }) => rounds.map(cpuUsOf));
+      return { id, name, addedUs: median(tls) - median(plain), ratio: medianRatio(tls, plain) };
+    });
+    const max = costs.find(({ id }) => id === 'redis')?.ratio;
+    return costs.map(({ id, name, addedUs, ratio }) => {
+      const hasGoal = id === 'orlop' && max !== undefined;
+      const goal = hasGoal ? verdict(ratio <= max, `≤ ${max.toFixed(2)}`) : '–';
+      return [name, scenario.name, usText(addedUs), ratio.toFixed(2), goal];
+    });
+  });
+  return table(['server', 'scenario', 'added µs per op', 'TLS / plain', 'goal'], lines);
+}
+
+/** Redis must have been built with TLS. */
+export async function benchTls(settings: Settings): Promise<Row[]> {
+  const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-tls-'));
+  try {
+    const tls = await writeCertificate(directory);
+    const plain = [ORLOP, ...findPeers(settings, settings.print, ['redis'])];
+    const binaries = plain.flatMap((one) => [one, { ...one, name: `${one.name} with TLS`, tls }]);
+    const results = await withTargets(binaries, settings, (targets) => {
+      const order = SCENARIOS.flatMap((one) => targets.map((target) => [target, one] as const));
+      return measure(targets, settings, order);
+    });
+    settings.print(`${loadTable(results)}\n\n${ratioTable(results, plain)}`);
+    return results.map((result) => {
+      const transport = result.binary.tls === undefined ? 'plain' : 'encrypted';
+      return { ...rowOf(result), scenario: `tls ${transport} ${result.scenario.name}` };
+    });
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
