@@ -35,6 +35,18 @@ export function credentialsToken(credentials: Credentials): string {
   return passwordToken(credentials.username, credentials.password);
 }
 
+/** TLS options. Certificates and keys are the contents of PEM files, not their paths. */
+export interface TlsOptions {
+  /** The authorities that issue the nodes' certificates. Default: those that Node.js trusts. */
+  readonly ca?: string | Uint8Array | undefined;
+  /** The client's certificate, followed by any intermediate ones. Requires `key`. */
+  readonly cert?: string | Uint8Array | undefined;
+  /** The private key of `cert`, without a passphrase. */
+  readonly key?: string | Uint8Array | undefined;
+  /** The DNS name that every node's certificate must have. Default: the host connected to. */
+  readonly servername?: string | undefined;
+}
+
 /** Options of `connect`. Numbers must be greater than 0 and at most 2^31 - 1. */
 export interface ClientOptions {
   /** The authentication token. Takes precedence over a token in the URL. */
@@ -44,6 +56,8 @@ export interface ClientOptions {
    * a fresh JWT. If the node refuses its result, the client tries again later instead of failing.
    */
   readonly credentials?: Credentials | CredentialsProvider | undefined;
+  /** Only in Node.js, and only with `wss://`, `https://` or `orlops://` URLs. */
+  readonly tls?: TlsOptions | undefined;
   /** The client's name in the node's log, 1 to 255 bytes. Default: `'orlop-js'`. */
   readonly name?: string | undefined;
   /**
@@ -117,7 +131,7 @@ export interface CallOptions {
   readonly retryWrites?: boolean | undefined;
 }
 
-type Defaulted = Omit<ClientOptions, 'token' | 'credentials' | 'onEvent'>;
+type Defaulted = Omit<ClientOptions, 'tls' | 'token' | 'credentials' | 'onEvent'>;
 
 /** Client options with defaults applied. */
 export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defaulted[Name]> } & {
@@ -155,6 +169,7 @@ const OPTION_NAMES: ReadonlySet<string> = new Set([
   ...Object.keys(DEFAULTS),
   'token',
   'credentials',
+  'tls',
   'onEvent',
 ]);
 

@@ -24,6 +24,7 @@ import {
   tierField,
 } from './fields.js';
 import { securitySettings } from './securitySettings.js';
+import { tlsSettings } from './tlsSettings.js';
 
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;
@@ -219,6 +220,7 @@ const SETTINGS = {
   ...network,
   ...store,
   ...data,
+  ...tlsSettings,
   ...access,
   ...securitySettings,
   ...clusterSettings,

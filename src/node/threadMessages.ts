@@ -10,6 +10,7 @@ import type { Limits } from '../pipeline/limits.js';
 import type { SecurityState } from '../security/accessControl.js';
 import type { AuditEvent } from '../security/audit.js';
 import type { SecurityPolicy } from '../security/policy.js';
+import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
@@ -20,6 +21,7 @@ export interface IoThreadData {
   readonly store: StoreHandle;
   readonly lane: number;
   readonly listener: ListenerName;
+  readonly tls: TlsCredentials | undefined;
   readonly sharedState: SharedArrayBuffer;
   readonly limits: Limits;
   readonly security: SecurityState | undefined;
@@ -52,6 +54,8 @@ export interface ViewUpdate {
 export type FromIoThread =
   /** Sockets can now be handed to this thread. */
   | { readonly kind: 'ready'; readonly target: HandOffTarget }
+  /** After a `tls` message: new sockets must be handed to this target instead. */
+  | { readonly kind: 'retarget'; readonly target: HandOffTarget }
   | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
   /** The thread has stopped serving and waits for `close`. */
@@ -70,6 +74,8 @@ export type ToIoThread =
   | { readonly kind: 'policy'; readonly policy: SecurityPolicy }
   /** The cluster keys were rotated. */
   | { readonly kind: 'keys'; readonly keys: readonly Uint8Array[] }
+  /** The TLS files were reloaded. */
+  | { readonly kind: 'tls'; readonly tls: TlsCredentials }
   /** No more sockets will be handed over; the thread must close those it has. */
   | { readonly kind: 'close' }
   /** Sent only by tests. */

@@ -7,6 +7,13 @@ import { passwordToken } from '../../src/protocol/hello.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, OP_CLEAR, OP_PING, SUBPROTOCOL } from '../../src/protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
+import {
+  type ClientTls,
+  fetchTls,
+  makeAuthority,
+  makeCertificate,
+  writeCertificate,
+} from './support/certificates.js';
 import { orlop } from './support/cli.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 import { get, hello, RawSocket, set } from './support/rawSocket.js';
@@ -270,3 +277,49 @@ it('a broken file stops the start', async () => {
     expect.stringContaining(`${file}, line 3: deny: must be an address`),
   ]);
 });
+
+it.each(LISTENER_NAMES)(
+  'a client certificate names a user, and can be required: %s',
+  async (listener) => {
+    const issuer = await makeAuthority();
+    const own = writeCertificate(folder.path, 'server', await makeCertificate({ issuer }));
+    const tlsOf = async (name: string) => {
+      const { cert, key } = await makeCertificate({ issuer, name });
+      return { ca: issuer.cert, cert, key };
+    };
+    const [ann, stranger, none] = [
+      await tlsOf('ann'),
+      await tlsOf('stranger'),
+      { ca: issuer.cert },
+    ];
+    const flags = [
+      ...['--tls-cert', own.certFile, '--tls-key', own.keyFile, '--tls-client-auth', 'required'],
+      ...['--tls-ca', folder.write('ca.pem', issuer.cert), '--listener', listener],
+      ...[
+        '--users-file',
+        folder.write('certified.yaml', usersFile({ ann: ['reader'], root: ['admin'] })),
+      ],
+    ];
+    const server = await startServer({ flags, tls: stranger });
+    onTestFinished(async () => void (await server.stop()));
+    const status = async (tls: ClientTls, path: string, headers = {}): Promise<number> =>
+      (await fetchTls(server.httpUrl + path, tls, { headers })).status;
+    const root = { authorization: `Bearer ${keyOf('root')}` };
+    expect([await status(ann, '/v1/keys/k'), await status(ann, '/metrics')]).toEqual([404, 403]);
+    expect(await status(ann, '/v1/keys/k', { origin: 'https://other.example' })).toBe(401);
+    expect([await status(stranger, '/metrics'), await status(stranger, '/metrics', root)]).toEqual([
+      401, 200,
+    ]);
+    expect([await status(none, '/metrics', root), await status(none, '/livez')]).toEqual([
+      401, 401,
+    ]);
+    const [named, missing] = [
+      connect(server.url, { tls: ann }),
+      connect(server.url, { tls: none, token: keyOf('root'), timeoutMs: 500 }),
+    ];
+    expect(await named.get('k')).toBeUndefined();
+    await expect(named.set('k', 'v')).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    await expect(missing.get('k')).rejects.toThrow();
+    await Promise.all([named.close(), missing.close()]);
+  },
+);

@@ -11,6 +11,7 @@ import { AUTH_TAG_BYTES } from '../../../cluster/transport/handshakeCodec.js';
 import { maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
+import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import type { Reply } from '../../http/exchange.js';
 import { statusLine } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
@@ -18,6 +19,7 @@ import type { ServerThread } from '../../serverThread.js';
 import type { Connection } from '../../websocket/connection.js';
 import type { Origin } from '../../websocket/handshake.js';
 import { DirectSocket } from '../directSocket.js';
+import { TlsAcceptor } from '../tlsAcceptor.js';
 import { FrameFastPath } from './frameFastPath.js';
 import { hasBody, headersOf, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
 import { NodeSocket } from './nodeSocket.js';
@@ -44,8 +46,10 @@ export class NodeServer {
   readonly #open = new Set<Socket>();
   /** Per connection, the responses that are not yet fully sent, in request order. */
   readonly #pending = new WeakMap<Socket, ServerResponse[]>();
+  #tls: TlsAcceptor | undefined;
 
-  constructor(thread: ServerThread) {
+  constructor(thread: ServerThread, tls?: TlsCredentials) {
+    if (tls !== undefined) this.replaceTls(tls);
     this.#thread = thread;
     this.#guard = (work) => thread.guard(work);
     this.#maxPayloadBytes = thread.limits.maxFrameBytes + AUTH_TAG_BYTES;
@@ -80,7 +84,14 @@ export class NodeServer {
     }
     this.#open.add(socket);
     socket.once('close', () => this.#open.delete(socket));
-    this.#server.emit('connection', socket);
+    if (this.#tls === undefined) this.#server.emit('connection', socket);
+    else this.#tls.accept(socket);
+  }
+
+  /** Uses `tls` for new connections. */
+  replaceTls(tls: TlsCredentials): void {
+    const serve = (socket: Socket): void => void this.#server.emit('connection', socket);
+    this.#tls = new TlsAcceptor(tls, HEADERS_TIMEOUT_MS, serve);
   }
 
   /**
