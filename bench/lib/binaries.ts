@@ -21,6 +21,8 @@ export interface Binary<P extends Program = System> {
   readonly path?: string;
   /** Runs it with TLS. */
   readonly tls?: TlsFiles;
+  /** Orlop only. It must have a user with `API_KEY`. */
+  readonly usersFile?: string;
 }
 
 /** The Orlop build of this checkout. */

@@ -3,6 +3,9 @@
  * key, so that any response can be verified from the key alone.
  */
 
+/** The drivers always log in with it. A node without users accepts any token. */
+export const API_KEY = 'orlop-bench-key-that-protects-nothing';
+
 /** Key size. */
 export const KEY_BYTES = 16;
 /** Value size, unless a benchmark chooses another. */

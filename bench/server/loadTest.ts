@@ -37,9 +37,9 @@ export const driverCpuOf = (round: RunResult): number => round.driverCpuSeconds 
 const WARM_MS = 400;
 
 async function openTarget(binary: Binary<Program>, settings: Settings): Promise<Target> {
-  const { system, name, path, tls } = binary;
+  const { system, name, path, tls, usersFile } = binary;
   const { threads, node, listener, connections, valueBytes } = settings;
-  const flags = ['--listener', listener];
+  const flags = ['--listener', listener, ...(usersFile ? ['--users-file', usersFile] : [])];
   const server = await Server.start(system, { path, threads, node, flags, tls });
   try {
     const { port, pid } = server;
@@ -52,7 +52,7 @@ async function openTarget(binary: Binary<Program>, settings: Settings): Promise<
       tls: tls !== undefined,
     });
     if (system === 'noop') return { binary, server, driver };
-    if (system === 'orlop' && tls === undefined)
+    if (system === 'orlop' && (tls ?? usersFile) === undefined)
       settings.print(`${name}: ${await describeNode(port)}`);
     settings.print(`${name}: storing ${settings.keys} keys and reading them back`);
     await driver.preload(settings.keys);

@@ -2,7 +2,7 @@
  * Every command and route for every role, on three nodes with two copies of each key. Each request
  * goes to all three, so its key is local on two of them and forwarded by the third.
  */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { COMMANDS, commandOf } from '../../src/protocol/commands.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
@@ -115,7 +115,7 @@ beforeAll(async () => {
       const { status } = await request(server, '', '/readyz');
       return `${topology?.members.length} ${topology?.migrating} ${status}`;
     };
-    await expect.poll(state, POLL).toBe('3 false 200');
+    await vi.waitFor(async () => expect(await state()).toBe('3 false 200'), POLL);
   }
 });
 

@@ -293,7 +293,7 @@ it.each(LISTENER_NAMES)(
       { ca: issuer.cert },
     ];
     const flags = [
-      ...['--tls-cert', own.certFile, '--tls-key', own.keyFile, '--tls-client-auth', 'required'],
+      ...[...own, '--tls-client-auth', 'required'],
       ...['--tls-ca', folder.write('ca.pem', issuer.cert), '--listener', listener],
       ...[
         '--users-file',

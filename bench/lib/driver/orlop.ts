@@ -4,18 +4,18 @@
  */
 
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
+import { encodeHello } from '../../../src/protocol/hello.js';
 import { encodeRequest } from '../../../src/protocol/request.js';
 import {
   ID_AT,
   OP_HELLO,
-  PROTOCOL_VERSION,
   RESPONSE_HEADER_BYTES,
   RESPONSE_STATUS_AT,
   SOCKET_PATH,
   SUBPROTOCOL,
 } from '../../../src/protocol/wire.js';
 import { HIT_WORD, orlopEncoderFor, STORED_BYTES, STORED_WORD } from '../orlopRequests.js';
-import { VALUE_BYTES } from '../workload.js';
+import { API_KEY, VALUE_BYTES } from '../workload.js';
 import type { Connection } from './connection.js';
 import { type Protocol, throwUnexpected } from './protocol.js';
 import {
@@ -33,8 +33,7 @@ import {
 
 function hello(): Buffer {
   const writer = new FrameWriter();
-  const value = new Uint8Array(4);
-  value[0] = PROTOCOL_VERSION;
+  const value = encodeHello(API_KEY);
   encodeRequest(writer, { id: 0, opcode: OP_HELLO, key: 'orlop-bench', value });
   return maskedMessage(writer.frame());
 }
