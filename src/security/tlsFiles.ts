@@ -16,6 +16,11 @@ export interface TlsCredentials {
   readonly ca?: string;
 }
 
+/** The TLS 1.2 suites: only those with forward secrecy and authenticated encryption. */
+export const TLS_CIPHERS = 'ECDHE+AESGCM:ECDHE+CHACHA20';
+
+/** The key types and curves that both listeners support. */
+const KEY_TYPES = ['rsa', 'prime256v1', 'secp384r1', 'secp521r1', 'ed25519'];
 /** A certificate that was issued a moment ago may come from a clock that is ahead. */
 const CLOCK_SKEW_MS = 5 * 60_000;
 /** Also matches a block without an end line, so that a truncated file is reported. */
@@ -102,6 +107,8 @@ export function loadTlsFiles(config: TlsConfig, nowMs: number): TlsCredentials {
         "was issued for, and put the node's certificate before those of its issuers.",
     );
   }
+  const keyType = key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? 'unknown';
+  if (!KEY_TYPES.includes(keyType)) throw unusableCertificate(leaf.where, `${keyType} key`);
   // Clients may have another path than through an expired issuer, so only the leaf is checked.
   const problem = validityProblem(leaf, nowMs);
   if (problem !== undefined) throw new InputError(problem);

@@ -119,6 +119,9 @@ describe('a peer link', () => {
     const transport = new LinkTransport({ ...NO_CREDENTIALS, hasTls: true });
     const socket = transport.connect(HOST, await listen(server));
     const [accepted] = await once(server, 'secureConnection');
+    // The server may still be writing session tickets, and a failed write would hide the reset.
+    accepted.write('x');
+    await once(socket, 'data');
     const ended = Promise.all([once(accepted.resume(), 'error'), once(socket, 'close')]);
     transport.reset();
     expect((await ended)[0]).toMatchObject([{ code: 'ECONNRESET' }]);

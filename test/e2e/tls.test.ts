@@ -127,13 +127,15 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     },
   );
 
-  it('speaks TLS 1.2 and 1.3, but not TLS 1.1 or plain text', async () => {
+  it('speaks TLS 1.2 and 1.3, but not TLS 1.1, CBC or plain text', async () => {
     const only = (version: 'TLSv1.1' | 'TLSv1.2' | 'TLSv1.3') => {
       const ciphers = 'DEFAULT@SECLEVEL=0';
       return servedSerial(server.port, { minVersion: version, maxVersion: version, ciphers });
     };
     expect(await only('TLSv1.2')).toBe(await only('TLSv1.3'));
     await expect(only('TLSv1.1')).rejects.toThrow(/alert protocol version|disconnected|ECONNRESET/);
+    const cbc = { maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES128-SHA' } as const;
+    await expect(servedSerial(server.port, cbc)).rejects.toThrow();
     await expect(fetch(`http://127.0.0.1:${server.port}/livez`)).rejects.toThrow();
   });
 
@@ -173,7 +175,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
 });
 
 const RELOAD_CASES = LISTENER_NAMES.flatMap((listener) =>
-  byTier({ ci: listener === 'native' ? [0, 2] : [2], nightly: [0, 2] }).map((threads) => {
+  byTier({ ci: listener === 'native' ? [0, 1] : [1], nightly: [0, 2] }).map((threads) => {
     return { listener, threads };
   }),
 );

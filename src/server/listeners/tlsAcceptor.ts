@@ -2,7 +2,7 @@
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
-import type { TlsCredentials } from '../../security/tlsFiles.js';
+import { TLS_CIPHERS, type TlsCredentials } from '../../security/tlsFiles.js';
 
 const verifiedCertificates = new WeakMap<Socket, string>();
 
@@ -22,6 +22,7 @@ export class TlsAcceptor {
     this.#server = createServer({
       ...credentials,
       minVersion: 'TLSv1.2',
+      ciphers: TLS_CIPHERS,
       // A renegotiation could replace the certificate that was verified.
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
       handshakeTimeout: timeoutMs,

@@ -95,8 +95,9 @@ export interface UwsApp {
   close(): UwsApp;
 }
 
-/** Paths of PEM files, which are read once. */
+/** The files are PEM, and are read once. */
 export interface SslOptions {
+  readonly ssl_ciphers: string;
   readonly cert_file_name: string;
   readonly key_file_name: string;
   /** Asks clients for a certificate. An invalid one fails the handshake; a missing one does not. */

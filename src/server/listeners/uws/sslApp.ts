@@ -7,7 +7,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { InputError, messageOf } from '../../../base/errors.js';
-import { type TlsCredentials, unusableCertificate } from '../../../security/tlsFiles.js';
+import {
+  TLS_CIPHERS,
+  type TlsCredentials,
+  unusableCertificate,
+} from '../../../security/tlsFiles.js';
 import type { SslOptions, UwsApp, UwsBinding } from './binding.js';
 
 /** Keeps the key off the disk, and is writable in a container with a read-only root. */
@@ -46,6 +50,7 @@ export function createSslApp(binding: UwsBinding, { cert, key, ca }: TlsCredenti
   };
   try {
     return construct(binding, {
+      ssl_ciphers: TLS_CIPHERS,
       cert_file_name: copy('cert.pem', cert),
       key_file_name: copy('key.pem', key),
       ...(ca !== undefined && { ca_file_name: copy('ca.pem', ca) }),
