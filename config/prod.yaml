@@ -1,5 +1,7 @@
-# Production settings.
+# Production settings. To try them in a clone:
 #
+#   npx orlop cert dev --dir secrets
+#   npx orlop user add app --role writer --users-file secrets/users.yaml > secrets/app.key
 #   npx orlop serve --config config/prod.yaml
 #
 # npx does not forward SIGTERM, so a supervisor should run node_modules/.bin/orlop directly.
@@ -9,10 +11,7 @@
 # effective values and their origins. Unknown keys are rejected.
 
 # ---- Network ------------------------------------------------------------------------------------
-# 0.0.0.0 accepts connections from other machines and requires an auth token. Pass the token in
-# ORLOP_AUTH_TOKEN or in a file that only the node can read, never in this file:
-#   ORLOP_AUTH_TOKEN="$(cat /run/secrets/orlop)" npx orlop serve --config config/prod.yaml
-# auth-token-file: /run/secrets/orlop
+# 0.0.0.0 accepts connections from other machines, and requires authentication and TLS.
 host: 127.0.0.1
 port: 7700
 
@@ -21,6 +20,28 @@ port: 7700
 
 # auto uses uWebSockets.js if it loads and Node's sockets otherwise; native requires it.
 listener: auto
+
+# ---- Security (docs/security.md) ----------------------------------------------------------------
+# These files are reloaded when they change. Use certificates from your own CA.
+tls-cert: secrets/server.pem
+tls-key: secrets/server-key.pem
+tls-ca: secrets/ca.pem
+tls-client-auth: optional
+# allow-plaintext: false
+
+users-file: secrets/users.yaml
+firewall-file: config/firewall.yaml
+
+# Name your identity provider here, or delete these lines if you have none.
+jwt-issuer: https://login.invalid/
+jwt-audience: orlop
+jwt-jwks-url: https://login.invalid/.well-known/jwks.json
+jwt-algorithms: RS256
+jwt-roles-claim: roles
+# jwt-key-file: secrets/jwt.pem
+
+# One administrator, without a users file. Never put the token itself in this file.
+# auth-token-file: /run/secrets/orlop
 
 # ---- Memory -------------------------------------------------------------------------------------
 # Memory for items and the hash table, fixed at startup. Default: a quarter of the machine's memory
@@ -101,7 +122,7 @@ fsync: everysec
 # Maximum clock skew. A node whose clock differs more from the others rejects writes.
 # max-skew: 500ms
 
-# A cluster key is required unless the node listens on loopback. The file is reloaded when it
+# With users or beyond loopback, a cluster needs a key. The file is reloaded when it
 # changes and may hold two keys during rotation. Alternatively set ORLOP_CLUSTER_KEY; never put the
 # key in this file:
 #   openssl rand -base64 32 > /run/secrets/orlop-cluster

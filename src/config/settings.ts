@@ -41,7 +41,7 @@ const network = {
     defaultValue: () => '127.0.0.1',
     format: showText,
     placeholder: 'address',
-    help: 'address to listen on; anything but loopback requires an auth token',
+    help: 'address to listen on; anything but loopback requires authentication',
   } satisfies Setting<string>,
   port: {
     schema: integerField(0, 65_535),
