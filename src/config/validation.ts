@@ -83,12 +83,14 @@ function hasUsers(values: Values): boolean {
 }
 
 /**
- * Gossip that other machines can reach requires a cluster key. So does a node with users, unless it
- * can derive a key from its auth token: any local process could otherwise connect as a node.
+ * Gossip that other machines can reach requires a cluster key. So does a node that authenticates
+ * its clients, unless it can derive a key from its auth token: any local process could otherwise
+ * connect as a node.
  */
 export function mayGossip(values: Values): boolean {
   if (values['cluster-key'] !== undefined) return true;
-  return !isGossipExposed(values) && (!hasUsers(values) || values['auth-token'] !== undefined);
+  const authenticates = hasUsers(values) || values['tls-client-auth'] === 'required';
+  return !isGossipExposed(values) && (!authenticates || values['auth-token'] !== undefined);
 }
 
 /** Settings that require gossip. */

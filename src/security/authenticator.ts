@@ -39,7 +39,8 @@ export type Verification = Identity | LoginFailure;
 
 const ANONYMOUS: Identity = { method: 'anonymous', user: '(anonymous)' };
 const TOKEN_HOLDER: Identity = { method: 'auth-token', user: '(auth-token)' };
-const BACKING_OFF: LoginFailure = { reason: 'back-off' };
+/** Temporary, because logins from other addresses may be waiting for the same check. */
+const BACKING_OFF: LoginFailure = { reason: 'back-off', isTemporary: true };
 const ADMINISTRATOR = ['admin'];
 
 const MAX_TOKEN_LENGTH = 12 * 1024;

@@ -15,6 +15,7 @@ import {
   FLAG_RETURN_OLD,
   fieldsIn,
   OP_INCR,
+  OP_SCAN,
   OP_SET,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
@@ -92,6 +93,9 @@ export class Privileges {
     const rule = this.checkOperation(command);
     if (rule !== undefined) return rule;
     if ((requiredPermissions(opcode, flags) & ~this.permissions) !== 0) return 'role';
+    // Filtering the keys is not enough: the cursor reveals whether any key matched the prefix.
+    if (opcode === OP_SCAN && !this.readable.hasKeysUnder(frame.subarray(keyAt, valueAt)))
+      return 'role';
     if (!command.routed) return undefined;
     if (!this.#scopeFor(command, flags).includes(frame, keyAt, valueAt)) return 'role';
     const isTooLarge =

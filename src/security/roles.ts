@@ -45,6 +45,13 @@ export class KeyScope {
     return false;
   }
 
+  /** Whether it has any key that starts with `prefix`. */
+  hasKeysUnder(prefix: Uint8Array): boolean {
+    return this.#encoded.some((own) =>
+      own.every((byte, at) => at >= prefix.length || byte === prefix[at]),
+    );
+  }
+
   intersect(other: KeyScope): KeyScope {
     const within = (inner: readonly string[], outer: readonly string[]): string[] =>
       inner.filter((prefix) => outer.some((shorter) => prefix.startsWith(shorter)));

@@ -55,7 +55,7 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   touch: [{ needs: 'write' }],
   incr: [{ needs: 'read write' }],
   merge: [{ needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } }],
-  scan: [{ needs: 'read-any' }, { needs: 'node', request: { flags: wire.FLAG_PEEK } }],
+  scan: [{ needs: 'read' }, { needs: 'node', request: { flags: wire.FLAG_PEEK } }],
   clear: [
     { needs: 'admin' },
     { needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } },
@@ -89,7 +89,6 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
 
 function isGranted(role: string, key: number, needs: string): boolean {
   const granted = GRANTED[role] ?? [];
-  if (needs === 'read-any') return granted.join().includes('read');
   return needs.split(' ').every((category) => granted[key]?.includes(category));
 }
 

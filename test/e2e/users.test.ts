@@ -1,5 +1,7 @@
 /** Users, the firewall and the audit log on a real node, with both listeners. */
+import { once } from 'node:events';
 import { readFileSync, statSync } from 'node:fs';
+import { type ClientRequest, request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
@@ -7,6 +9,7 @@ import { passwordToken } from '../../src/protocol/hello.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, OP_CLEAR, OP_PING, SUBPROTOCOL } from '../../src/protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
+import { hashApiKey } from '../../src/security/secrets.js';
 import {
   type ClientTls,
   fetchTls,
@@ -47,6 +50,15 @@ async function user(file: string, args: string, input?: string): Promise<string>
 async function refusedUpgrade(url: string, headers: object): Promise<string> {
   const { socket } = new RawSocket(url, SUBPROTOCOL, headers);
   return new Promise((resolve) => socket.on('error', ({ message }) => resolve(message)));
+}
+
+/** Sends the headers and the first chunk of a PUT. The caller ends or destroys it. */
+async function startPut({ httpUrl }: TestServer, token: string): Promise<ClientRequest> {
+  const headers = { authorization: `Bearer ${token}` };
+  const put = httpRequest(`${httpUrl}/v1/keys/late`, { method: 'PUT', headers, agent: false });
+  put.on('error', () => {});
+  await new Promise((resolve) => put.write('x', resolve));
+  return put;
 }
 
 const FIREWALL = `
@@ -207,6 +219,33 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     ].map((line) => expect.objectContaining({ ...line, address: '127.0.0.1' }));
     await expect.poll(() => auditLines(server), POLL).toEqual(expect.arrayContaining(lines));
     expect(server.output()).not.toMatch(/secret-|test-key-of|battery/);
+  });
+
+  it('reserves no memory for the body of a user that may not write', async () => {
+    const puts: ClientRequest[] = [];
+    for (let n = 0; n < 20; n++) puts.push(await startPut(server, keyOf('single')));
+    const allowed = await startPut(server, keyOf('root'));
+    const [reply] = await once(allowed.end(), 'response');
+    for (const put of puts) put.destroy();
+    expect(reply.resume().statusCode).toBe(204);
+  });
+
+  it('refuses a PUT whose key is revoked before its body is complete', async () => {
+    const put = await startPut(server, keyOf('slow'));
+    // The native listener drops a request whose body is slow.
+    const feed = setInterval(() => put.write(Buffer.alloc(8192)), 100);
+    onTestFinished(() => clearInterval(feed));
+    const sockets = [
+      await RawSocket.connect(server.url, keyOf('slow')),
+      await RawSocket.connect(server.url, keyOf('slow')),
+    ];
+    const [revoked, next] = [hashApiKey(keyOf('slow')), hashApiKey(keyOf('next'))];
+    folder.write(`${listener}.yaml`, readFileSync(file, 'utf8').replace(revoked, next));
+    // One on each thread.
+    await Promise.all(sockets.map(({ closed }) => closed));
+    clearInterval(feed);
+    const [reply] = await once(put.end(), 'response');
+    expect(reply.resume().statusCode).toBe(401);
   });
 
   it('keeps the users of a broken file, and applies a repaired one to open connections', async () => {

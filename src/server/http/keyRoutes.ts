@@ -53,6 +53,8 @@ export interface KeyRoutesDeps {
   readonly limits: Limits;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
+  /** The same client under the current policy; undefined if it has lost access. */
+  readonly refresh: (principal: Principal) => Principal | undefined;
 }
 
 interface KeyRequest {
@@ -130,10 +132,15 @@ export class KeyRoutes {
     const flags = condition.flags | FLAG_WITH_META | (ttlMs === undefined ? 0 : FLAG_TTL);
     const base = { ...condition, id: 0, opcode: OP_SET, key, ...(ttlMs ? { ttlMs } : {}), flags };
     this.#collect(exchange, (body) => {
+      // A client can delay its body until its credential has expired or been revoked.
+      const principal = this.#deps.refresh(call.principal);
+      if (principal === undefined) return this.#reject(exchange, ACCESS_ENDED);
       const stored = storedValueOf(exchange.headers.contentType, body);
       if ('status' in stored) return this.#reject(exchange, stored);
       const request = { ...base, ...stored };
-      this.#execute(call, request, (response) => writeReply(response, condition.flags));
+      this.#execute({ ...call, principal }, request, (response) =>
+        writeReply(response, condition.flags),
+      );
     });
   }
 
@@ -221,6 +228,8 @@ const TOO_LARGE: Rejection = {
   status: 'TOO_LARGE',
   message: 'the value exceeds the maximum value size',
 };
+
+const ACCESS_ENDED: Rejection = { status: 'UNAUTHENTICATED', message: 'access has ended' };
 
 const badRequest = (message: string): Rejection => ({ status: 'BAD_REQUEST', message });
 

@@ -81,7 +81,7 @@ export class HttpRouter {
   constructor(deps: HttpRouterDeps) {
     this.#deps = deps;
     const reply = (exchange: HttpExchange, reply: Reply): void => this.#reply(exchange, reply);
-    this.#keyRoutes = new KeyRoutes({ ...deps, reply });
+    this.#keyRoutes = new KeyRoutes({ ...deps, reply, refresh: (it) => this.#refresh(it) });
     this.#backupRoutes = new BackupRoutes({
       ...deps,
       reply,
@@ -117,6 +117,10 @@ export class HttpRouter {
     });
   }
 
+  #refresh(principal: Principal): Principal | undefined {
+    return principal instanceof ClientPrincipal ? this.#deps.access?.refresh(principal) : principal;
+  }
+
   #onLogin(exchange: HttpExchange, routes: readonly HttpRoute[], login: Login): void {
     if (login instanceof Refusal) this.#reply(exchange, refusalReply(login));
     else this.#route(exchange, routes, login);
@@ -134,7 +138,9 @@ export class HttpRouter {
 
   /** Returns the reply if the request is refused. */
   #authorize(exchange: HttpExchange, route: HttpRoute, principal: Principal): Reply | undefined {
-    if (!(principal instanceof ClientPrincipal) || route.handler === 'keys') return undefined;
+    if (!(principal instanceof ClientPrincipal)) return undefined;
+    // The pipeline checks a key request, but only after memory was reserved for its body.
+    if (route.handler === 'keys' && !principal.privileges.checkOperation(route)) return undefined;
     const rule = principal.authorize(route);
     if (rule !== undefined) return refusalReply(new Refusal(rule));
     if (route.category === 'admin') this.#auditWhenReplied(exchange, route, principal);

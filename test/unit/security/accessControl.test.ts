@@ -4,6 +4,7 @@ import { configFromFlags } from '../../../src/config/load.js';
 import { COMMANDS } from '../../../src/protocol/commands.js';
 import { passwordToken } from '../../../src/protocol/hello.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
+import { OP_SCAN } from '../../../src/protocol/wire.js';
 import { Refusal } from '../../../src/security/accessControl.js';
 import { type AuditEvent, AuditLog } from '../../../src/security/audit.js';
 import { parseFirewallFile } from '../../../src/security/firewallFile.js';
@@ -85,6 +86,12 @@ it('a node with users joins no cluster without a key, because its peer token wou
   );
 });
 
+it('neither does a node that requires client certificates', () => {
+  const flags = { tlsCert: 'c', tlsKey: 'k', tlsCa: 'a', tlsClientAuth: 'required' };
+  expect(configFromFlags(flags).cluster.gossipEnabled).toBe(false);
+  expect(() => configFromFlags({ ...flags, join: '127.0.0.1:1' })).toThrow('needs a cluster key');
+});
+
 it.each([
   [{ jwtKeyFile: 'k', jwtAudience: undefined }, 'set jwt-issuer, jwt-audience'],
   [{ jwtKeyFile: 'k', jwtAlgorithms: 'none' }, 'must be signature algorithms'],
@@ -129,6 +136,18 @@ it('the fast path permits no frame that the check of each request refuses', () =
     expect([reader.malformed, rules], replay).toEqual([false, Array(count).fill(undefined)]);
   }
   expect(permitted, replay).toBeGreaterThan(100);
+});
+
+it('a scan is refused if no readable key has its prefix, because its cursor would find others', () => {
+  const roles = new Map([['r', [{ allow: ['read' as const], prefixes: ['shop:'] }]]]);
+  const privileges = new Privileges(['r'], roles, firewall('{}'));
+  const isAllowed = (key: string): boolean => {
+    const frame = frameOf({ id: 1, opcode: OP_SCAN, key });
+    const reader = new RequestReader(frame);
+    return reader.next() && privileges.checkRequest(frame, reader) === undefined;
+  };
+  const prefixes = ['', 'sh', 'shop:', 'shop:1', 'se', 'shopping', 'x'];
+  expect(prefixes.filter(isAllowed)).toEqual(['', 'sh', 'shop:', 'shop:1']);
 });
 
 it('a rate limit refills, is shared by threads, and survives a clock that is set back', () => {
@@ -179,6 +198,20 @@ it('during a back-off, not even a cached password or the auth token is accepted'
   expect(await harness.outcomeOf(right, '127.0.0.2')).toBe('ann');
   harness.nowMs += 1000;
   expect(await harness.outcomeOf(right)).toBe('ann');
+});
+
+it('the back-off of one address does not make the same password wrong for another', async () => {
+  const password = await hashPassword('right', seededRandom(1));
+  const users = parseUsersFile(`users: {ann: {roles: [], password: "${password}"}}`, 'f');
+  const harness = new AccessHarness({ users, firewall: firewall('login-backoff: {failures: 1}') });
+  const right = passwordToken('ann', 'right');
+  // The last login shares the check of the first, whose address backs off before it runs.
+  const outcomes = await Promise.all([
+    harness.outcomeOf(right),
+    harness.outcomeOf('wrong'),
+    harness.outcomeOf(right, '127.0.0.2'),
+  ]);
+  expect(outcomes).toEqual(['RATE_LIMITED', 'UNAUTHENTICATED', 'BUSY']);
 });
 
 it('a forwarded address counts only from a trusted proxy, and IPv6 limits count by /64', () => {
