@@ -19,7 +19,7 @@ import {
   ClientPrincipal,
   type ClientPrincipalDeps,
 } from './clientPrincipal.js';
-import { type Allowance, Firewall, FirewallTables } from './firewall.js';
+import { type ClientLimits, Firewall, FirewallTables } from './firewall.js';
 import { defaultFirewallRules } from './firewallFile.js';
 import type { SecurityPolicy } from './policy.js';
 import { Privileges } from './privileges.js';
@@ -236,7 +236,7 @@ export class AccessControl {
     return release ?? new Refusal('user_connections');
   }
 
-  #count({ key, maxConnections }: Allowance): (() => void) | undefined {
+  #count({ key, maxConnections }: ClientLimits): (() => void) | undefined {
     const { connections } = this.#tables;
     const entry = connections.tryAdd(key, maxConnections);
     return entry < 0 ? undefined : () => connections.remove(entry);

@@ -1,5 +1,5 @@
 /**
- * Finds out who a credential belongs to. Every protocol passes it as one token: the auth token, an
+ * Maps a credential to an identity. Every protocol passes it as one token: the auth token, an
  * API key, a JWT, or a user name and password (see `passwordToken`).
  *
  * Passwords and JWTs are slow to verify, so they are verified asynchronously and the result is

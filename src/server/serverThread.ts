@@ -43,7 +43,7 @@ import { type AdminHandler, HttpRouter } from './http/router.js';
 import { buildPipeline } from './stages.js';
 import { CLOSE_OUTCOME_UNKNOWN, closeReason } from './websocket/closeCodes.js';
 import { Connection, type ConnectionDeps } from './websocket/connection.js';
-import { Handshake, type Origin } from './websocket/handshake.js';
+import { Handshake, type Initiator } from './websocket/handshake.js';
 import { closeRevoked } from './websocket/revocation.js';
 import type { Socket } from './websocket/socket.js';
 import { Timeouts, tickMs } from './websocket/timeouts.js';
@@ -256,24 +256,27 @@ export class ServerThread implements ExchangeHost {
    * Decides on a WebSocket upgrade: returns the reply that refuses it, or the argument for `open`.
    * With authentication any web page may connect, because the handshake checks its credentials.
    */
-  admit(request: RequestHead, claimsToBePeer: boolean): { origin: Origin } | { reply: Reply } {
+  admit(
+    request: RequestHead,
+    claimsToBePeer: boolean,
+  ): { initiator: Initiator } | { reply: Reply } {
     const access = this.#access;
     if (!access?.requiresCredentials && !isLocalOrigin(request.headers.origin))
       return { reply: BAD_ORIGIN };
-    if (access === undefined) return { origin: '' };
+    if (access === undefined) return { initiator: '' };
     if (claimsToBePeer && this.#deps.clusterState !== undefined) {
       const endpoint = request.remoteEndpoint();
       const refusal = access.admitPeer(endpoint);
-      return refusal ? { reply: refusalReply(refusal) } : { origin: endpoint.address };
+      return refusal ? { reply: refusalReply(refusal) } : { initiator: endpoint.address };
     }
     const caller = admitRequest(access, request);
     if (caller instanceof Refusal) return { reply: refusalReply(caller) };
     const refusal = access.checkConnectionCap(caller);
-    return refusal ? { reply: refusalReply(refusal) } : { origin: caller };
+    return refusal ? { reply: refusalReply(refusal) } : { initiator: caller };
   }
 
   /** Accepts a socket, or closes it if the node is draining or at a connection limit. */
-  open(socket: Socket, origin: Origin = ''): Connection | undefined {
+  open(socket: Socket, initiator: Initiator = ''): Connection | undefined {
     const { sharedState, limits, clock } = this.#deps;
     if (sharedState.state === DRAINING || this.#failed) {
       socket.end(CLOSE_GOING_AWAY, closeReason(CLOSE_GOING_AWAY));
@@ -284,14 +287,15 @@ export class ServerThread implements ExchangeHost {
       socket.end(CLOSE_TOO_MANY, closeReason(CLOSE_TOO_MANY));
       return undefined;
     }
-    const release = typeof origin === 'string' ? undefined : this.#access?.openConnection(origin);
+    const release =
+      typeof initiator === 'string' ? undefined : this.#access?.openConnection(initiator);
     if (release instanceof Refusal) {
       sharedState.removeConnections(1);
       socket.end(CLOSE_TOO_MANY, closeReason(CLOSE_TOO_MANY));
       return undefined;
     }
     this.#count('opened');
-    const connection = new Connection(this.#connectionDeps, socket, clock.monotonicMs(), origin);
+    const connection = new Connection(this.#connectionDeps, socket, clock.monotonicMs(), initiator);
     if (release !== undefined) connection.onRelease(release);
     this.pipeline.open(connection);
     return connection;

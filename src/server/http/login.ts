@@ -1,4 +1,4 @@
-/** Translates between HTTP and access control: credentials, the caller's origin, and refusals. */
+/** Translates between HTTP and access control: credentials, admission and refusals. */
 import { passwordToken } from '../../protocol/hello.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import type { Caller } from '../../security/clientPrincipal.js';

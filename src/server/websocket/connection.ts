@@ -29,7 +29,7 @@ import {
 } from '../../protocol/wire.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { closeCounter, closeReason } from './closeCodes.js';
-import type { Handshake, HandshakeResult, Origin } from './handshake.js';
+import type { Handshake, HandshakeResult, Initiator } from './handshake.js';
 import type { Socket } from './socket.js';
 
 /** Shared by all connections of a thread. */
@@ -62,7 +62,7 @@ export class Connection extends Session {
   /** Its access has ended: new frames are dropped until it is closed. */
   isRevoked = false;
   readonly #deps: ConnectionDeps;
-  readonly #origin: Origin;
+  readonly #initiator: Initiator;
   /** Undo what the firewall has counted for this connection. */
   readonly #releases: (() => void)[] = [];
   /** The frames that arrived while a HELLO is being verified. */
@@ -71,9 +71,9 @@ export class Connection extends Session {
   /** Set if the other side is a peer that uses encryption. */
   #cipher: ResponderCipher | undefined;
 
-  constructor(deps: ConnectionDeps, socket: Socket, nowMs: number, origin: Origin) {
+  constructor(deps: ConnectionDeps, socket: Socket, nowMs: number, initiator: Initiator) {
     super(UNAUTHENTICATED);
-    this.#origin = origin;
+    this.#initiator = initiator;
     this.#deps = deps;
     this.#socket = socket;
     this.lastActiveMs = nowMs;
@@ -148,7 +148,7 @@ export class Connection extends Session {
   }
 
   #authenticate(bytes: Uint8Array): void {
-    const result = this.#deps.handshake.process(bytes, this.#origin, this.#cipher !== undefined);
+    const result = this.#deps.handshake.process(bytes, this.#initiator, this.#cipher !== undefined);
     if (result.pending === undefined) {
       this.#applyHandshake(result);
       return;

@@ -39,7 +39,7 @@ import { type Caller, ClientPrincipal } from '../../security/clientPrincipal.js'
 import { CLIENT, PEER, type Principal } from '../../security/principal.js';
 
 /** An admitted client, or the address of a connection that claims to be a node. */
-export type Origin = Caller | string;
+export type Initiator = Caller | string;
 
 export interface Accepted {
   readonly principal: Principal;
@@ -55,8 +55,10 @@ export interface HandshakeResult {
   readonly responses: Uint8Array;
   /** Set if a HELLO succeeded. */
   readonly accepted?: Accepted;
-  /** Set if a HELLO is still being verified. The next frames must wait for its result, which an
-   * open connection gets by calling the function. */
+  /**
+   * Set if a HELLO is still being verified; the next frames must wait for it. The function counts
+   * the connection against its user's cap, so it must be called only if the connection is open.
+   */
   readonly pending?: Promise<() => HandshakeResult>;
   /** The code to close with after sending the responses, or 0 to stay open. */
   readonly closeCode: number;
@@ -115,15 +117,15 @@ export class Handshake {
    * encrypted connection has proved that it holds a cluster key, so it is a peer and needs no
    * token.
    */
-  process(frame: Uint8Array, origin: Origin, isEncrypted = false): HandshakeResult {
+  process(frame: Uint8Array, initiator: Initiator, isEncrypted = false): HandshakeResult {
     const writer = new FrameWriter(256);
     const reader = new RequestReader(frame);
     // The connection is closed beyond this limit, so further responses would be wasted.
     while (writer.at <= MAX_HANDSHAKE_UNREAD_BYTES && reader.next()) {
-      const isAdmitted = this.#access === undefined || typeof origin !== 'string' || isEncrypted;
+      const isAdmitted = this.#access === undefined || typeof initiator !== 'string' || isEncrypted;
       const status = validate(reader, frame, isAdmitted);
       if (reader.opcode === OP_HELLO && status === STATUS.OK)
-        return this.#hello(reader, frame, writer, origin, isEncrypted);
+        return this.#hello(reader, frame, writer, initiator, isEncrypted);
       this.#respond(reader, frame, writer, status);
       if (reader.opcode !== OP_HELLO || status !== STATUS.UNSUPPORTED_VERSION) continue;
       const reason = `only protocol version ${PROTOCOL_VERSION} is supported`;
@@ -138,23 +140,23 @@ export class Handshake {
     reader: RequestReader,
     frame: Uint8Array,
     writer: FrameWriter,
-    origin: Origin,
+    initiator: Initiator,
     isEncrypted: boolean,
   ): HandshakeResult {
     const { id, valueAt, end } = reader;
     const token = tokenOf(frame.subarray(valueAt, end));
-    const login = isEncrypted || this.#peers.accepts(token) ? PEER : this.#login(token, origin);
+    const login = isEncrypted || this.#peers.accepts(token) ? PEER : this.#login(token, initiator);
     if (!(login instanceof Promise)) return this.#finish(id, login, frame.subarray(end), writer);
     const rest = frame.slice(end);
     const pending = login.then((result) => () => this.#finish(id, result, rest, writer));
     return { responses: NO_RESPONSES, closeCode: 0, pending };
   }
 
-  #login(token: Uint8Array, origin: Origin): Principal | Login | Promise<Login> {
+  #login(token: Uint8Array, initiator: Initiator): Principal | Login | Promise<Login> {
     const access = this.#access;
     if (access === undefined) return CLIENT;
-    if (typeof origin === 'string') return access.refusePeer(origin);
-    return access.login(origin, new TextDecoder().decode(token.subarray(0, MAX_DECODED_BYTES)));
+    if (typeof initiator === 'string') return access.refusePeer(initiator);
+    return access.login(initiator, new TextDecoder().decode(token.subarray(0, MAX_DECODED_BYTES)));
   }
 
   #finish(

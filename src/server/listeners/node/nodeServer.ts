@@ -17,7 +17,7 @@ import { statusLine } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import type { Connection } from '../../websocket/connection.js';
-import type { Origin } from '../../websocket/handshake.js';
+import type { Initiator } from '../../websocket/handshake.js';
 import { DirectSocket } from '../directSocket.js';
 import { TlsAcceptor } from '../tlsAcceptor.js';
 import { FrameFastPath } from './frameFastPath.js';
@@ -135,7 +135,7 @@ export class NodeServer {
       rejectUpgrade(stream, NO_SUBPROTOCOL);
     } else {
       this.#sockets.handleUpgrade(request, stream as Socket, head, (socket) => {
-        this.#guard(() => this.#onOpen(socket, stream as Socket, admission.origin));
+        this.#guard(() => this.#onOpen(socket, stream as Socket, admission.initiator));
       });
     }
   }
@@ -156,14 +156,14 @@ export class NodeServer {
     this.#server.emit('connection', stream);
   }
 
-  #onOpen(socket: WebSocket, stream: Socket, origin: Origin): void {
+  #onOpen(socket: WebSocket, stream: Socket, initiator: Initiator): void {
     const guard = this.#guard;
     const thread = this.#thread;
     // The 'close' event follows any error, but an 'error' without a listener would be thrown.
     socket.on('error', () => {});
     const maxBuffered = maxUnreadBytes(thread.limits);
     const adapter = new NodeSocket(socket, stream, thread.timers, maxBuffered);
-    const connection = thread.open(adapter, origin);
+    const connection = thread.open(adapter, initiator);
     if (connection === undefined) return;
     stream.on('drain', () => guard(() => connection.onDrain()));
     socket.on('pong', () => {

@@ -4,14 +4,14 @@
  */
 import { codeOf, messageOf } from '../../../base/errors.js';
 import type { Connection } from '../../websocket/connection.js';
-import type { Origin } from '../../websocket/handshake.js';
+import type { Initiator } from '../../websocket/handshake.js';
 import type { Socket } from '../../websocket/socket.js';
 
 /** A uWebSockets.js WebSocket. It satisfies `Socket` without a wrapper. */
 export interface UwsSocket extends Socket {
   /** Set when the socket opens; undefined if the connection was rejected. */
   connection: Connection | undefined;
-  readonly origin: Origin;
+  readonly initiator: Initiator;
 }
 
 /** Valid only until the request handler returns. */
@@ -52,7 +52,7 @@ export interface UwsResponse {
   resume(): void;
   close(): UwsResponse;
   upgrade(
-    userData: { connection: undefined; origin: Origin },
+    userData: { connection: undefined; initiator: Initiator },
     key: string,
     protocol: string,
     extensions: string,

@@ -52,7 +52,7 @@ function upgrade(
   }
   const key = request.getHeader('sec-websocket-key');
   response.upgrade(
-    { connection: undefined, origin: admission.origin },
+    { connection: undefined, initiator: admission.initiator },
     key,
     SUBPROTOCOL,
     '',
@@ -88,7 +88,7 @@ function createBehavior(
       thread.guard(() => upgrade(thread, response, request, context)),
     open: (socket) =>
       thread.guard(() => {
-        socket.connection = thread.open(socket, socket.origin);
+        socket.connection = thread.open(socket, socket.initiator);
       }),
     message: (socket, message, isBinary) => receive(thread, socket, message, isBinary),
     drain: (socket) => thread.guard(() => socket.connection?.onDrain()),
