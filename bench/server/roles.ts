@@ -1,4 +1,4 @@
-/** The cost of access control: server CPU per operation for a role with key prefixes, and without. */
+/** The cost of access control: server CPU per operation with and without key prefixes. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

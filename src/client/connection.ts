@@ -9,9 +9,10 @@
  * request. HELLO carries the token, so a client that has one first checks with IDENTIFY.
  *
  * Any state moves to `ended` on `stop`, or when the only known node rejects the token or protocol
- * version at all of its addresses, unless a function supplies the credentials. A cluster node that does so is retried after a delay, since it
- * may not yet have a token that the others accept. An abandoned attempt can still emit events (a
- * browser cannot drop a socket immediately), so only those of the current attempt are handled.
+ * version at all of its addresses, unless a function supplies the credentials. A cluster node that
+ * does so is retried after a delay, since it may not yet have a token that the others accept. An
+ * abandoned attempt can still emit events (a browser cannot drop a socket immediately), so only
+ * those of the current attempt are handled.
  */
 
 import { messageOf } from '../base/errors.js';

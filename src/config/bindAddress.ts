@@ -33,6 +33,7 @@ export function checkProtectedMode({ host, authToken, usersFile, jwt }: ListenOp
   if ((authToken ?? usersFile ?? jwt) !== undefined || isLoopback(host)) return;
   throw new InputError(
     `refusing to listen on ${host} without an auth token: other machines could read and ` +
-      'modify all data. Set ORLOP_AUTH_TOKEN, auth-token-file or users-file, or listen on 127.0.0.1.',
+      'modify all data. Set ORLOP_AUTH_TOKEN, auth-token-file or users-file, or listen on ' +
+      '127.0.0.1.',
   );
 }

@@ -1,4 +1,4 @@
-/** The main thread's part of security: it loads and reloads the policy, and writes the audit log. */
+/** The main thread's part of security: it reloads the policy and writes the audit log. */
 import type { Logger } from 'pino';
 import type { Runtime } from '../base/runtime.js';
 import type { Config } from '../config/config.js';

@@ -49,7 +49,7 @@ export const PERMISSION = {
   ping: 1 << 8,
 } as const;
 
-/** What a role grants: reading keys, writing keys, administration, and metrics and status. */
+/** The permissions of roles: reading keys, writing keys, administration, metrics and status. */
 export const CATEGORIES = ['read', 'write', 'admin', 'monitor'] as const;
 export type Category = (typeof CATEGORIES)[number];
 
@@ -63,7 +63,7 @@ export interface Command {
   readonly access: 'none' | 'read' | 'write' | 'read-modify-write';
   /** Whether the coordinator sends it to the owners of its key. */
   readonly routed: boolean;
-  /** What a role must grant for it; undefined if any authenticated client may send it. */
+  /** The permission that a role needs; undefined if any authenticated client may send it. */
   readonly category: Category | undefined;
   /** The `PERMISSION` bit that it needs, or 0. */
   readonly permission: number;

@@ -19,7 +19,7 @@ import {
   ClientPrincipal,
   type ClientPrincipalDeps,
 } from './clientPrincipal.js';
-import { type Allowance, Firewall, FirewallTables } from './firewall.js';
+import { type ClientLimits, Firewall, FirewallTables } from './firewall.js';
 import { defaultFirewallRules } from './firewallFile.js';
 import type { SecurityPolicy } from './policy.js';
 import { Privileges } from './privileges.js';
@@ -56,7 +56,7 @@ export const STATUS_BY_RULE: Readonly<Record<Rule, StatusName>> = {
 
 export type Login = ClientPrincipal | Refusal;
 
-/** What a thread needs from the main thread; all of it can be posted. */
+/** The state that the main thread posts to each thread. */
 export interface SecurityState {
   readonly policy: SecurityPolicy;
   readonly tables: SharedTables;
@@ -152,7 +152,7 @@ export class AccessControl {
   /**
    * Never rejects. The result is a promise only for a password or a JWT that is not cached.
    *
-   * During a back-off, passwords and the auth token are not accepted, because they could be guesses.
+   * During a back-off, passwords and the auth token are refused, because they could be guesses.
    * Valid keys are, so that one misconfigured client does not lock out the others at its address.
    */
   login(caller: Caller, token: string): Login | Promise<Login> {
@@ -236,7 +236,7 @@ export class AccessControl {
     return release ?? new Refusal('user_connections');
   }
 
-  #count({ key, maxConnections }: Allowance): (() => void) | undefined {
+  #count({ key, maxConnections }: ClientLimits): (() => void) | undefined {
     const { connections } = this.#tables;
     const entry = connections.tryAdd(key, maxConnections);
     return entry < 0 ? undefined : () => connections.remove(entry);

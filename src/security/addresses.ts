@@ -43,7 +43,7 @@ export class AddressRanges {
   }
 }
 
-/** What limits per address count by. An IPv6 host can use any address of its /64. */
+/** The key of limits per address. An IPv6 host can use any address of its /64. */
 export function networkOf(address: IpAddress): string {
   return address.toByteArray().slice(0, 8).join('.');
 }

@@ -1,7 +1,7 @@
 import type { IpAddress } from './addresses.js';
 import type { AuditEvent, AuditLog, Rule } from './audit.js';
 import type { Identity } from './authenticator.js';
-import type { Allowance, Firewall } from './firewall.js';
+import type { ClientLimits, Firewall } from './firewall.js';
 import type { Principal } from './principal.js';
 import type { Operation, Privileges } from './privileges.js';
 
@@ -36,8 +36,8 @@ export class ClientPrincipal implements Principal {
   /** The limit that the last call of `takeRequests` exceeded, if it did. */
   exceededRate: Rule = 'address_rate';
   readonly #deps: ClientPrincipalDeps;
-  readonly #addressAllowance: Allowance;
-  readonly #userAllowance: Allowance;
+  readonly #addressLimits: ClientLimits;
+  readonly #userLimits: ClientLimits;
   readonly #hasRateLimit: boolean;
 
   constructor(
@@ -55,17 +55,17 @@ export class ClientPrincipal implements Principal {
       identity.method === 'jwt' ? identity.expiresMs : Number.POSITIVE_INFINITY,
       caller.certificate?.expiresMs ?? Number.POSITIVE_INFINITY,
     );
-    this.#addressAllowance = deps.firewall.forAddress(caller.address);
-    this.#userAllowance = deps.firewall.forUser(identity.user);
-    this.#hasRateLimit = (this.#addressAllowance.rate ?? this.#userAllowance.rate) !== undefined;
+    this.#addressLimits = deps.firewall.forAddress(caller.address);
+    this.#userLimits = deps.firewall.forUser(identity.user);
+    this.#hasRateLimit = (this.#addressLimits.rate ?? this.#userLimits.rate) !== undefined;
   }
 
   /** Returns how many of `count` requests the rate limits allow. */
   takeRequests(count: number): number {
     if (!this.#hasRateLimit) return count;
     const { firewall } = this.#deps;
-    const byAddress = firewall.take(this.#addressAllowance, count);
-    const allowed = firewall.take(this.#userAllowance, byAddress);
+    const byAddress = firewall.take(this.#addressLimits, count);
+    const allowed = firewall.take(this.#userLimits, byAddress);
     this.exceededRate = allowed < byAddress ? 'user_rate' : 'address_rate';
     return allowed;
   }

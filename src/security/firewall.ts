@@ -15,7 +15,7 @@ import {
 } from './sharedTables.js';
 
 /** The limits of one address or one user, with its key in the shared tables. */
-export interface Allowance {
+export interface ClientLimits {
   readonly key: number;
   readonly maxConnections: number | undefined;
   readonly rate: Rate | undefined;
@@ -31,7 +31,7 @@ export class Firewall {
   readonly #denied: AddressRanges;
   readonly #proxies: AddressRanges;
   readonly #backoff: BackoffRule;
-  readonly #allowances = new Map<string, Allowance>();
+  readonly #limits = new Map<string, ClientLimits>();
 
   constructor(rules: FirewallRules, tables: FirewallTables) {
     this.rules = rules;
@@ -55,29 +55,29 @@ export class Firewall {
     return this.#allowed?.includes(address) === false ? 'unlisted_address' : undefined;
   }
 
-  forAddress(address: IpAddress): Allowance {
-    return this.#allowance(`address ${networkOf(address)}`, this.rules['per-address']);
+  forAddress(address: IpAddress): ClientLimits {
+    return this.#limitsOf(`address ${networkOf(address)}`, this.rules['per-address']);
   }
 
-  forUser(user: string): Allowance {
+  forUser(user: string): ClientLimits {
     const { users, 'per-user': perUser } = this.rules;
-    return this.#allowance(`user ${user}`, perUser, users.get(user));
+    return this.#limitsOf(`user ${user}`, perUser, users.get(user));
   }
 
-  #allowance(name: string, defaults: Quota, own?: Quota): Allowance {
-    const cached = this.#allowances.get(name);
+  #limitsOf(name: string, defaults: Quota, own?: Quota): ClientLimits {
+    const cached = this.#limits.get(name);
     if (cached !== undefined) return cached;
     const quota = { ...defaults, ...own };
     const perSecond = quota['requests-per-second'];
     const burst = own?.burst ?? own?.['requests-per-second'] ?? quota.burst;
-    const allowance = {
+    const limits = {
       key: this.#tables.keyOf(name),
       maxConnections: quota.connections,
       rate: perSecond === undefined ? undefined : { perSecond, burst: burst ?? perSecond },
     };
-    if (this.#allowances.size >= MAX_CACHED) this.#allowances.clear();
-    this.#allowances.set(name, allowance);
-    return allowance;
+    if (this.#limits.size >= MAX_CACHED) this.#limits.clear();
+    this.#limits.set(name, limits);
+    return limits;
   }
 
   /** Milliseconds until an address may try to log in again; 0 if it may now. */
@@ -91,8 +91,8 @@ export class Firewall {
     logins.recordFailure(this.forAddress(address).key, this.#backoff, clock.nowMs());
   }
 
-  /** Returns how many of `count` requests the allowance has room for. */
-  take({ key, rate }: Allowance, count: number): number {
+  /** Returns how many of `count` requests the rate limit allows. */
+  take({ key, rate }: ClientLimits, count: number): number {
     const { rates, clock } = this.#tables;
     return rate === undefined || count === 0 ? count : rates.take(key, rate, count, clock.nowMs());
   }

@@ -29,7 +29,7 @@ const isJwks = (text: string): boolean => text.startsWith('{');
 
 function checkSecret(text: string, file: string, { algorithms }: JwtConfig): void {
   const minBytes = Math.max(...algorithms.map((name) => Number(name.slice(2)) / 8));
-  // A public key as the secret would let anybody sign (RFC 8725, section 2.1).
+  // A public key as the secret would let an attacker sign (RFC 8725, section 2.1).
   if (Buffer.byteLength(text) >= minBytes && !isJwks(text) && !text.includes('-----BEGIN')) return;
   throw new InputError(
     `${file}, line 1: ${algorithms.join(', ')} needs a random secret of at least ${minBytes} ` +
@@ -59,7 +59,7 @@ export function readJwtKeyFile(file: string, config: JwtConfig): string {
   else if (!hasOnlyPublicKeys(text)) {
     throw new InputError(
       `${file}, line 1: expected one public key or certificate in PEM, or a JWK Set of public ` +
-        `keys; RSA keys need ${MIN_RSA_BITS} bits. For a shared secret, set jwt-algorithms to HS256.`,
+        `keys; RSA keys need ${MIN_RSA_BITS} bits. For a secret, set jwt-algorithms to HS256.`,
     );
   }
   return text;

@@ -1,4 +1,4 @@
-/** What a set of roles may do, under the firewall's denied commands and size limits. */
+/** The privileges of a set of roles, under the firewall's denied commands and size limits. */
 import { u32At } from '../protocol/bytes.js';
 import {
   type Category,

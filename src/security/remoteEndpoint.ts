@@ -1,4 +1,4 @@
-/** What the transport knows about the other side of a socket. */
+/** The other side of a socket, as the transport sees it. */
 export interface RemoteEndpoint {
   /** Its IP address in any standard notation; empty if the socket has already closed. */
   readonly address: string;

@@ -20,11 +20,11 @@ const ROLES = {
     { allow: ['write'], prefixes: ['shop:', 'other:'] },
     { allow: ['read'], prefixes: ['other:'] },
   ],
-  nobody: [],
+  empty: [],
 };
 const KEYS = ['shop:1', 'other:1'] as const;
 
-/** What each role may do with each of `KEYS`. The server's tables are deliberately not used. */
+/** Each role's permissions for each of `KEYS`. The server's tables are deliberately not used. */
 const GRANTED: Readonly<Record<string, readonly [string, string]>> = {
   reader: ['read', 'read'],
   writer: ['read write', 'read write'],
@@ -32,7 +32,7 @@ const GRANTED: Readonly<Record<string, readonly [string, string]>> = {
   admin: ['read write admin monitor', 'read write admin monitor'],
   shop: ['read write', ''],
   feeder: ['write', 'read write'],
-  nobody: ['', ''],
+  empty: ['', ''],
 };
 
 interface Case {

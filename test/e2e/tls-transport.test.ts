@@ -1,4 +1,4 @@
-/** What the TLS transports report and serve, tested below the level of a node. */
+/** The TLS transports, tested below the level of a node. */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';

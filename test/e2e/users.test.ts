@@ -209,7 +209,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     expect(server.output()).not.toMatch(/secret-|test-key-of|battery/);
   });
 
-  it('keeps the users of a broken file, and applies a repaired one to open connections', async () => {
+  it('ignores a broken file, and applies a repaired one to open connections', async () => {
     const [ann, small] = [
       await RawSocket.connect(server.url, keyOf('ann')),
       await RawSocket.connect(server.url, keyOf('small')),

@@ -53,7 +53,7 @@ export interface ExchangeHost {
   readonly pendingReplies: Set<HttpExchange>;
 }
 
-/** What a WebSocket upgrade and an ordinary request have in common. */
+/** The head of an ordinary request or of a WebSocket upgrade. */
 export interface RequestHead {
   readonly headers: RequestHeaders;
   /** Must be called before the request handler returns. */

@@ -201,7 +201,7 @@ function encodeText(writer: FrameWriter, id: number, opcode: number, body: strin
   encodeResponse(writer, { id, opcode, status: STATUS.OK, flags, encoding: ENCODING_UTF8, body });
 }
 
-/** The status of a request, apart from the token. A connection that is not admitted gets no PING. */
+/** The status of a request, apart from its token. Without `isAdmitted`, only HELLO is valid. */
 function validate(reader: RequestReader, frame: Uint8Array, isAdmitted: boolean): number {
   const { opcode } = reader;
   if (opcode === OP_IDENTIFY && isAdmitted) return reader.validate(commandOf(opcode));

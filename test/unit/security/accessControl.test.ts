@@ -78,7 +78,7 @@ describe('a broken file is reported with its line and without its values', () =>
   });
 });
 
-it('a node with users joins no cluster without a key, because its peer token would be public', () => {
+it('a node with users needs a cluster key, because its peer token would be public', () => {
   expect(configFromFlags({ usersFile: 'u' }).cluster.gossipEnabled).toBe(false);
   expect(() => configFromFlags({ usersFile: 'u', join: '127.0.0.1:1' })).toThrow(
     'needs a cluster key',
