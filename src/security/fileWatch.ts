@@ -1,8 +1,8 @@
 /** Reloads security files when their contents change. */
-import { readFileSync } from 'node:fs';
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { Timer, Timers } from '../base/timers.js';
+import { readFile } from '../config/readFile.js';
 
 /** Polling, unlike `fs.watch`, also sees a replaced symbolic link, as in a Kubernetes Secret. */
 const POLL_INTERVAL_MS = 500;
@@ -19,7 +19,7 @@ export interface FileWatchDeps {
 function contentsOf(files: readonly string[]): string {
   const read = (file: string): string => {
     try {
-      return readFileSync(file, 'latin1');
+      return readFile(file, 'file');
     } catch (error) {
       return messageOf(error);
     }
