@@ -1,4 +1,4 @@
-/** Issues the certificates of `orlop cert dev`. Node can parse certificates, but not create them. */
+/** Issues the certificates of `orlop cert dev`. Node can only parse certificates. */
 import { createPrivateKey, KeyObject, webcrypto } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 import { isIp } from '../base/hosts.js';

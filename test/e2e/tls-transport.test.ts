@@ -1,4 +1,4 @@
-/** What the TLS transports report and serve, tested below the level of a node. */
+/** Tests the TLS transports below the level of a node. */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
@@ -13,7 +13,7 @@ import { PeerLink } from '../../src/cluster/transport/peerLink.js';
 import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../src/security/tlsFiles.js';
 import { openLoadingServer } from '../../src/server/listeners/loadingServer.js';
-import { remoteEndpointOf as nodeEndpointOf } from '../../src/server/listeners/node/nodeExchange.js';
+import { remoteEndpointOf } from '../../src/server/listeners/node/nodeExchange.js';
 import { TlsAcceptor } from '../../src/server/listeners/tlsAcceptor.js';
 import { isBinding, loadBinding } from '../../src/server/listeners/uws/binding.js';
 import { createSslApp } from '../../src/server/listeners/uws/sslApp.js';
@@ -37,7 +37,7 @@ async function listen(server: ReturnType<typeof createServer>): Promise<number> 
 async function echoCertificate(listener: string, tls: TlsCredentials): Promise<number> {
   if (listener === 'portable') {
     const http = createHttpServer((request, reply) =>
-      reply.end(nodeEndpointOf(request).certificate),
+      reply.end(remoteEndpointOf(request).certificate),
     );
     const acceptor = new TlsAcceptor(tls, 60_000, (socket) => http.emit('connection', socket));
     return listen(createServer((socket) => acceptor.accept(socket)));

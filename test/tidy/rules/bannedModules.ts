@@ -16,16 +16,24 @@ const FS_ALLOWED = new RegExp(
     'base/packageRoot',
     'config/readFile',
     'persistence/disk/(device|asyncDevice|\\w*[lL]ock)',
+    'security/fileWatch',
     'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
     '(store|metrics|cli|cli/commands)/\\w+',
   ].join('|')})\\.ts$`,
 );
 
+const SOCKETS_ALLOWED = new RegExp(
+  [
+    '^src/(server|client|cluster/(transport|discovery))/',
+    '^src/(cli/nodeHttp|security/tlsFiles)\\.ts$',
+    '^workers/',
+  ].join('|'),
+);
+
 const BANS: readonly Ban[] = [
   {
     modules: /^(node:)?(net|tls|http|https|http2|dgram)$|^ws$|^uWebSockets\.js$|^uws-pack$/,
-    allowedIn:
-      /^src\/(server|client|cluster\/(transport|discovery))\/|^src\/(cli\/nodeHttp|security\/tlsFiles)\.ts$|^workers\//,
+    allowedIn: SOCKETS_ALLOWED,
     instead: 'sockets belong in src/server, src/client and src/cluster/{transport,discovery}',
   },
   {
