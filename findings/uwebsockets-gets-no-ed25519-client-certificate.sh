@@ -35,12 +35,15 @@ const uwsPort = await new Promise((resolve) =>
     .SSLApp({ cert_file_name: 'ca.pem', key_file_name: 'ca.key', ca_file_name: 'ca.pem' })
     .any('/*', (reply) => reply.end(word(reply.getX509Certificate())))
     .listen('127.0.0.1', 0, (socket) => resolve(uws.us_socket_local_port(socket))));
-const server = createServer({ cert: ca, key: read('ca.key'), ca, requestCert: true }, (request, reply) =>
+const options = { cert: ca, key: read('ca.key'), ca, requestCert: true };
+const server = createServer(options, (request, reply) =>
   reply.end(word(request.socket.getPeerX509Certificate())));
 await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
 for (const name of ['P-256', 'P-521', 'ed25519']) {
-  const client = { host: '127.0.0.1', servername: 'localhost', ca, cert: read(name + '.pem'), key: read(name + '.key') };
-  const ask = (port) => new Promise((resolve) => get({ ...client, port }, (reply) => resolve(text(reply))));
+  const identity = { cert: read(name + '.pem'), key: read(name + '.key') };
+  const client = { host: '127.0.0.1', servername: 'localhost', ca, ...identity };
+  const ask = (port) =>
+    new Promise((resolve) => get({ ...client, port }, (reply) => resolve(text(reply))));
   console.log(name + ': uws', (await ask(uwsPort)) + ', node', await ask(server.address().port));
 }
 process.exit(0);")
