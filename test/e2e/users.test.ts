@@ -248,7 +248,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     expect(reply.resume().statusCode).toBe(401);
   });
 
-  it('keeps the users of a broken file, and applies a repaired one to open connections', async () => {
+  it('ignores a broken file, and applies a repaired one to open connections', async () => {
     const [ann, small] = [
       await RawSocket.connect(server.url, keyOf('ann')),
       await RawSocket.connect(server.url, keyOf('small')),

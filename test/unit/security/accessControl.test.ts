@@ -79,7 +79,7 @@ describe('a broken file is reported with its line and without its values', () =>
   });
 });
 
-it('a node with users joins no cluster without a key, because its peer token would be public', () => {
+it('a node with users needs a cluster key, because its peer token would be public', () => {
   expect(configFromFlags({ usersFile: 'u' }).cluster.gossipEnabled).toBe(false);
   expect(() => configFromFlags({ usersFile: 'u', join: '127.0.0.1:1' })).toThrow(
     'needs a cluster key',
@@ -138,7 +138,7 @@ it('the fast path permits no frame that the check of each request refuses', () =
   expect(permitted, replay).toBeGreaterThan(100);
 });
 
-it('a scan is refused if no readable key has its prefix, because its cursor would find others', () => {
+it('a scan is refused if no readable key can have its prefix', () => {
   const roles = new Map([['r', [{ allow: ['read' as const], prefixes: ['shop:'] }]]]);
   const privileges = new Privileges(['r'], roles, firewall('{}'));
   const isAllowed = (key: string): boolean => {
