@@ -13,24 +13,43 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { stringify } from 'yaml';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { addressOf, CLIENT, check, type Host, type Result, run, SSH_KEY, WORK } from './hosts.js';
+import {
+  addressOf,
+  CLIENT,
+  check,
+  type Host,
+  OUTSIDER,
+  type Result,
+  run,
+  SSH_KEY,
+  WORK,
+} from './hosts.js';
 
 const newSecret = (): string => randomBytes(32).toString('base64');
 export const TOKEN = newSecret();
 export const NEXT_TOKEN = newSecret();
 export const CLUSTER_KEY = newSecret();
 export const NEXT_CLUSTER_KEY = newSecret();
-export const SECRETS = [TOKEN, NEXT_TOKEN, CLUSTER_KEY, NEXT_CLUSTER_KEY];
+export const MONITOR_KEY = newSecret();
+/** Grows with each generated secret that a test reads. */
+export const SECRETS = [TOKEN, NEXT_TOKEN, CLUSTER_KEY, NEXT_CLUSTER_KEY, MONITOR_KEY];
 
 export const NODEJS_ARCHIVE = join(WORK, 'nodejs.tar');
 const PACKAGE = join(WORK, readdirSync(WORK).find((name) => name.endsWith('.tgz')) ?? '');
 const INVENTORY = join(WORK, 'inventory');
 const GROUP_VARS = join(INVENTORY, 'group_vars', 'orlop');
 const VAULT_PASSWORD = join(WORK, 'vault-password');
+export const SECRETS_DIR = join(INVENTORY, '.secrets');
+const FIREWALL_FILE = join(WORK, 'firewall.yaml');
 /** The output of all playbooks. It outlives the run, for reading after a failure. */
 export const LOG = packageFile('reports', 'ansible.log');
 
 export type Variables = Readonly<Record<string, unknown>>;
+
+export const USERS = {
+  shop: { roles: ['shop'] },
+  prometheus: { roles: ['monitor'], api_keys: ['{{ vault_monitor_key }}'] },
+};
 
 const groupVariables: Record<string, unknown> = {
   ansible_ssh_private_key_file: SSH_KEY,
@@ -40,6 +59,12 @@ const groupVariables: Record<string, unknown> = {
   orlop_nodejs_archive: NODEJS_ARCHIVE,
   orlop_memory: '64mb',
   orlop_settings: { threads: 1, 'max-value': '1mb' },
+  // The strictest mode, so that every playbook is tested with it.
+  orlop_tls_client_auth: 'required',
+  orlop_tls_clients: ['tests'],
+  orlop_roles: { shop: [{ allow: ['read', 'write'], prefixes: ['shop:'] }] },
+  orlop_users: USERS,
+  orlop_firewall_file: FIREWALL_FILE,
   orlop_watchdog_seconds: 40,
   orlop_wait_seconds: 180,
   // The hosts cannot exceed this machine's hard limit.
@@ -73,16 +98,27 @@ export async function setUpControlMachine(): Promise<void> {
 
   cpSync(packageFile('ansible', 'inventory'), INVENTORY, { recursive: true });
   setVariables({});
+  writeFileSync(FIREWALL_FILE, stringify({ deny: [`${OUTSIDER}/32`] }));
   const vault = join(GROUP_VARS, 'vault.yml');
   const secrets = {
     vault_orlop_auth_token: TOKEN,
     vault_orlop_cluster_keys: [CLUSTER_KEY],
+    vault_monitor_key: MONITOR_KEY,
     vault_next_token: NEXT_TOKEN,
     vault_next_cluster_key: NEXT_CLUSTER_KEY,
   };
   writeFileSync(vault, stringify(secrets));
   writeFileSync(VAULT_PASSWORD, newSecret());
   await check('ansible-vault', 'encrypt', '--vault-password-file', VAULT_PASSWORD, vault);
+}
+
+/** Decrypts a generated secret as an operator would. Fails if the file is not encrypted. */
+export async function viewSecret(name: string): Promise<string> {
+  const flags = ['--vault-password-file', VAULT_PASSWORD];
+  const text = await check('ansible-vault', 'view', ...flags, join(SECRETS_DIR, name));
+  // The last line of a PEM key can be too short to search for.
+  SECRETS.push(...text.split('\n').filter((line) => line.length >= 32));
+  return text;
 }
 
 /** Copies the server tarball with one file edited, and returns the path of the copy. */

@@ -5,6 +5,7 @@ import type { StatusDocument } from '../../src/admin/status.js';
 import { type Client, connect } from '../../src/client/index.js';
 import { OrlopError } from '../../src/protocol/errors.js';
 import { addressOf, type Host } from './hosts.js';
+import { clientTls, request } from './https.js';
 
 const valueFor = (key: string): string => `value of ${key}`;
 
@@ -19,11 +20,9 @@ export class Application {
   }
 
   async status(host: Host): Promise<StatusDocument> {
-    const response = await fetch(`http://${addressOf(host)}:7700/cache/cluster/status`, {
-      headers: { authorization: `Bearer ${this.token}`, connection: 'close' },
-    });
+    const response = await request(host, '/cache/cluster/status', this.token);
     expect(response.status).toBe(200);
-    return (await response.json()) as StatusDocument;
+    return JSON.parse(response.body) as StatusDocument;
   }
 
   /** Writes new keys for as long as `action` runs. */
@@ -70,8 +69,9 @@ export class Application {
   }
 
   async #withClient<T>(use: (client: Client) => Promise<T>): Promise<T> {
-    const urls = (['cache-1', 'cache-3'] as const).map((host) => `ws://${addressOf(host)}:7700`);
-    const client = connect(urls, { token: this.token, level: 'quorum', timeoutMs: 30_000 });
+    const urls = (['cache-1', 'cache-3'] as const).map((host) => `wss://${addressOf(host)}:7700`);
+    const tls = await clientTls();
+    const client = connect(urls, { token: this.token, tls, level: 'quorum', timeoutMs: 30_000 });
     try {
       return await use(client);
     } finally {

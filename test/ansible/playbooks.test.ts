@@ -1,24 +1,29 @@
 /** The life of one cluster, from empty hosts on. Each test builds on those before it. */
-import { createHash } from 'node:crypto';
+import { createHash, type X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { createReadStream, readdirSync, readFileSync, statSync } from 'node:fs';
+import { createReadStream, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
 import {
   failingPlay,
   LOG,
+  MONITOR_KEY,
   NEXT_TOKEN,
   NODEJS_ARCHIVE,
   play,
   repack,
   SECRETS,
+  SECRETS_DIR,
   setHosts,
   setUpControlMachine,
   setVariables,
   TOKEN,
+  USERS,
+  viewSecret,
   watchProcesses,
 } from './control.js';
 import { Application } from './data.js';
@@ -37,11 +42,17 @@ import {
   ssh,
   WORK,
 } from './hosts.js';
+import { clientTls, request } from './https.js';
 
 const FIRST: readonly Host[] = ['cache-1', 'cache-2', 'cache-3'];
 const LAST: readonly Host[] = ['cache-1', 'cache-3', 'cache-4'];
 const FIRST_HOSTS = { 'cache-1': { disk_device: DEVICE }, 'cache-2': {}, 'cache-3': {} };
 const BACKUP = join(WORK, 'cluster.orlop.gz');
+const PLAINTEXT = {
+  orlop_tls_mode: 'plaintext',
+  orlop_tls_client_auth: 'none',
+  orlop_tls_clients: [],
+};
 
 const application = new Application(TOKEN);
 const processes = watchProcesses();
@@ -51,6 +62,11 @@ const onEach = (hosts: readonly Host[], script: string): Promise<string[]> =>
 const invocations = (hosts = FIRST): Promise<string[]> => Promise.all(hosts.map(invocationOf));
 const sha256 = async (path: string): Promise<string> =>
   (await check('sha256sum', path)).slice(0, 64);
+
+const shopKeys = async (): Promise<string[]> => (await viewSecret('api-keys/shop')).split('\n');
+/** The status with which each node responds to a read. 404 means that it was permitted. */
+const readStatuses = (apiKey: string | undefined, key = 'shop:1'): Promise<unknown[]> =>
+  Promise.all(FIRST.map(async (host) => (await request(host, `/cache/${key}`, apiKey)).status));
 
 async function expectHealthy(hosts: readonly Host[]): Promise<void> {
   // On a busy machine, gossip can briefly take a slow node for dead.
@@ -141,6 +157,113 @@ describe('site.yml', () => {
   });
 });
 
+describe('TLS', () => {
+  const served = async (): Promise<X509Certificate | undefined> =>
+    (await request('cache-1', '/livez')).certificate;
+
+  it('refuses plain text, and clients without a certificate', async () => {
+    await expect(fetch(`http://${addressOf('cache-1')}:7700/livez`)).rejects.toThrow();
+    const { ca } = await clientTls();
+    const refused = await request('cache-1', '/cache/cluster/status', TOKEN, { ca });
+    expect(refused.status).toBe(401);
+  });
+
+  it('installs a given certificate without a restart', async () => {
+    const [cert, key, caKey] = ['given.pem', 'given.key', 'ca.key'].map((name) => join(WORK, name));
+    const ca = join(SECRETS_DIR, 'ca.pem');
+    writeFileSync(`${caKey}`, await viewSecret('ca.key'));
+    const command = [
+      `openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=given -keyout ${key} -out ${cert}`,
+      `-CA ${ca} -CAkey ${caKey} -addext basicConstraints=CA:FALSE`,
+      `-addext subjectAltName=IP:${addressOf('cache-1')}`,
+    ];
+    await check(...command.join(' ').split(' '));
+    const given = {
+      orlop_tls_mode: 'given',
+      orlop_tls_clients: [],
+      orlop_tls_cert_file: cert,
+      orlop_tls_key_file: key,
+      orlop_tls_ca_file: ca,
+    };
+    await expectNoRestart(async () => {
+      const failure = await failingPlay('upgrade.yml --limit cache-2', given);
+      expect(failure).toContain(`lacks the subject alternative name ${addressOf('cache-2')}`);
+      await play('upgrade.yml --limit cache-1', given);
+      await expect.poll(async () => (await served())?.subject, POLLING).toBe('CN=given');
+    });
+  });
+
+  it('issues a certificate for a new name, and adds a user, without a restart', async () => {
+    const orlop_users = { ...USERS, late: { roles: ['reader'] } };
+    setVariables({ orlop_tls_names: ['cache.example.com'], orlop_users });
+    await expectNoRestart(() => play('upgrade.yml'));
+    const names = `IP Address:${addressOf('cache-1')}, DNS:cache.example.com`;
+    await expect.poll(async () => (await served())?.subjectAltName, POLLING).toBe(names);
+    const key = await viewSecret('api-keys/late');
+    await expect.poll(() => readStatuses(key), POLLING).toEqual([404, 404, 404]);
+  });
+});
+
+describe('users', () => {
+  it('have their roles, with generated and with given keys', async () => {
+    const [key] = await shopKeys();
+    expect(await readStatuses(key)).toEqual([404, 404, 404]);
+    expect(await readStatuses(key, 'other:1')).toEqual([403, 403, 403]);
+    expect((await request('cache-2', '/metrics', MONITOR_KEY)).status).toBe(200);
+    expect(await readStatuses(MONITOR_KEY)).toEqual([403, 403, 403]);
+  });
+});
+
+describe('rotate-keys.yml', () => {
+  const step = (name: string): string =>
+    `rotate-keys.yml -e orlop_rotate_user=shop -e orlop_rotate_step=${name}`;
+
+  /** Expects that every node accepts `key` for as long as `action` runs, and none restarts. */
+  async function expectAccepted(key: string | undefined, action: () => Promise<unknown>) {
+    const statuses = new Set<unknown>();
+    let isDone = false;
+    const read = async (): Promise<void> => {
+      for (; !isDone; await sleep(200)) {
+        for (const status of await readStatuses(key)) statuses.add(status);
+      }
+    };
+    const run = expectNoRestart(action).finally(() => {
+      isDone = true;
+    });
+    await Promise.all([run, read()]);
+    expect([...statuses]).toEqual([404]);
+  }
+
+  it('adds a second key, while the first keeps working', async () => {
+    await ssh('cache-3', 'cp -p /etc/orlop/users.yaml /root/users.yaml');
+    const [old] = await shopKeys();
+    await expectAccepted(old, () => play(step('add')));
+    const keys = await shopKeys();
+    expect(keys).toEqual([expect.any(String), old]);
+    expect(await readStatuses(keys[0])).toEqual([404, 404, 404]);
+  });
+
+  it('retires no key until an interrupted first step is completed', async () => {
+    await ssh('cache-3', 'mv /root/users.yaml /etc/orlop/users.yaml');
+    const keys = await shopKeys();
+    const status = async (): Promise<unknown> =>
+      (await request('cache-3', '/cache/shop:1', keys[0])).status;
+    await expect.poll(status, { ...POLLING, interval: 2_000 }).toBe(401);
+    await expectAccepted(keys[1], async () => {
+      expect(await failingPlay(step('retire'))).toContain('cache-3 does not accept the new key');
+      expect(await play(step('add'))).toEqual([0, 0, 1]);
+    });
+    expect(await shopKeys()).toEqual(keys);
+  });
+
+  it('retires the old key, while the new one keeps working', async () => {
+    const [key, old] = await shopKeys();
+    await expectAccepted(key, () => play(step('retire')));
+    expect(await readStatuses(old)).toEqual([401, 401, 401]);
+    expect(await shopKeys()).toEqual([key]);
+  });
+});
+
 describe('the unit', () => {
   it('has an exposure of at most 2.0', async ({ annotate }) => {
     const report = await ssh('cache-1', 'systemd-analyze security orlop');
@@ -205,6 +328,10 @@ describe('bad input stops the play, is named, and leaves the nodes running', () 
     ['a missing package', upgrade, { orlop_package: '/none' }, /orlop_package must be/],
     ['an invalid setting', upgrade, { orlop_settings: { fsync: 'often' } }, /fsync.*always/],
     ['an abrupt key change', upgrade, { orlop_cluster_keys: nextKey }, /Rotate in three/],
+    ['a change to plain text', upgrade, PLAINTEXT, /Stop all nodes first/],
+    ['lost secrets', upgrade, { orlop_secrets_dir: join(WORK, 'none') }, /Restore orlop_secrets/],
+    ['a short API key', upgrade, { orlop_users: { a: { roles: [], api_keys: ['b'] } } }, /32 to/],
+    ['an unknown role', upgrade, { orlop_users: { a: { roles: ['chief'] } } }, /validate.*chief/],
     ['an unknown node', 'remove-node.yml', { orlop_node: 'cache-9' }, /cache-9 is not a host/],
     ['too few nodes left', 'remove-node.yml', { orlop_node: 'cache-2' }, /too few nodes/],
     [
@@ -387,7 +514,17 @@ describe('restore.yml', () => {
 describe('the secrets', () => {
   const leaksIn = (text: string): string[] => SECRETS.filter((secret) => text.includes(secret));
 
-  it('are not in the output of any playbook', () => {
+  it('on the hosts include no API key and not the key of the CA', async () => {
+    const caKey = (await viewSecret('ca.key')).split('\n').slice(1, 2);
+    const files = await ssh('cache-1', 'cat /etc/orlop/* /etc/orlop-ca.pem');
+    expect(files.includes(createHash('sha256').update(MONITOR_KEY).digest('hex'))).toBe(true);
+    const kept = [MONITOR_KEY, ...(await shopKeys()), ...caKey];
+    expect(kept.filter((secret) => files.includes(secret))).toEqual([]);
+    expect(await ssh('cache-1', 'stat -c "%a %U:%G" /etc/orlop/tls.pem')).toBe('640 root:orlop');
+  });
+
+  it('are not in the output of any playbook', async () => {
+    await viewSecret('nodes/cache-1.key');
     const log = readFileSync(LOG, 'utf8');
     expect(log.includes('Write the secrets')).toBe(true);
     expect(leaksIn(log)).toEqual([]);
@@ -416,6 +553,15 @@ describe('the secrets', () => {
       '/etc/orlop/cluster-keys 640 root:orlop',
       '/run/orlop/auth-token 600 orlop:orlop',
     ]);
+  });
+});
+
+describe('orlop_tls_mode: plaintext', () => {
+  it('serves plain text once all nodes have been stopped', async () => {
+    await onEach(LAST, 'systemctl stop orlop');
+    await play('upgrade.yml', PLAINTEXT);
+    expect((await fetch(`http://${addressOf('cache-1')}:7700/readyz`)).status).toBe(200);
+    expect(await ssh('cache-1', 'orlop cluster status')).toContain('cluster orlop');
   });
 });
 

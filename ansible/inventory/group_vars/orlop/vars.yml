@@ -14,6 +14,14 @@ orlop_settings:
 firewall_client_networks:
   - 10.0.1.0/24
 
+# TLS is on, with certificates from a CA that the first run creates in inventory/.secrets.
+# Each user gets an API key in the same directory.
+orlop_users:
+  app:
+    roles: [writer]
+  prometheus:
+    roles: [monitor]
+
 # The two vault_ variables belong in vault.yml, beside this file. The guide shows how to create it.
 orlop_auth_token: "{{ vault_orlop_auth_token }}"
 orlop_cluster_keys: "{{ vault_orlop_cluster_keys }}"

@@ -9,6 +9,19 @@ orlop_memory: 1gb
 orlop_data_dir: /var/lib/orlop
 orlop_settings: {}
 
+# Hidden, or Ansible would read its files as part of an inventory directory.
+orlop_secrets_dir: "{{ inventory_dir }}/.secrets"
+orlop_tls_mode: generated
+orlop_tls_names: []
+orlop_tls_client_auth: none
+orlop_tls_clients: []
+orlop_tls_cert_file: ""
+orlop_tls_key_file: ""
+orlop_tls_ca_file: ""
+orlop_users: {}
+orlop_roles: {}
+orlop_firewall_file: ""
+
 orlop_nodejs_source: download
 orlop_nodejs_url: >-
   https://nodejs.org/dist/v22.22.0/node-v22.22.0-linux-{{ _orlop_nodejs_build.arch }}.tar.gz

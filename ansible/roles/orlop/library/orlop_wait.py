@@ -1,8 +1,10 @@
 """Waits until an Orlop cluster is ready and in sync."""
 
 import json
+import os
+import ssl
 import time
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
 
 from ansible.module_utils.basic import AnsibleModule
 
@@ -13,6 +15,7 @@ description:
   - Asks every member, because a node can be ready before its peers have noticed that it is back.
   - Reads the auth token on the host. The task therefore needs no C(no_log), and a failure can
     say what it was waiting for.
+  - Uses TLS if the host has a certificate, and presents it to nodes that ask for one.
 options:
   endpoint:
     description: Address and port of the node that names the members.
@@ -48,6 +51,8 @@ EXAMPLES = """
 
 # The token that the node started with; the one in /etc/orlop may be newer.
 TOKEN_FILE = "/run/orlop/auth-token"
+CA_FILE = "/etc/orlop-ca.pem"
+CERT_FILE = "/etc/orlop/tls.pem"
 STATUS_PATH = "/cache/cluster/status"
 MEMBER_ROLES = ("owner", "standby", "leaving")
 REQUEST_SECONDS = 15
@@ -65,8 +70,17 @@ class Unauthorized(NotYet):
     """The node has another auth token."""
 
 
+def connection_to(endpoint):
+    if not os.path.exists(CERT_FILE):
+        return HTTPConnection(endpoint, timeout=REQUEST_SECONDS)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(CA_FILE)
+    context.load_cert_chain(CERT_FILE)
+    return HTTPSConnection(endpoint, timeout=REQUEST_SECONDS, context=context)
+
+
 def get(endpoint, path, token=None):
-    connection = HTTPConnection(endpoint, timeout=REQUEST_SECONDS)
+    connection = connection_to(endpoint)
     try:
         headers = {"Authorization": f"Bearer {token}"} if token else {}
         connection.request("GET", path, headers=headers)

@@ -1,5 +1,5 @@
 ---
-# The secrets are checked in tasks/preflight.yml instead: a failed check here prints the value.
+# The secrets and orlop_users are checked by tasks instead: a failed check here prints the value.
 argument_specs:
   preflight:
     short_description: Checks the variables and the hosts, and changes nothing
@@ -13,6 +13,16 @@ argument_specs:
       orlop_memory: {type: str}
       orlop_data_dir: {type: str}
       orlop_settings: {type: dict}
+      orlop_secrets_dir: {type: str}
+      orlop_tls_mode: {type: str, choices: [generated, given, plaintext]}
+      orlop_tls_names: {type: list, elements: str}
+      orlop_tls_client_auth: {type: str, choices: [none, optional, required]}
+      orlop_tls_clients: {type: list, elements: str}
+      orlop_tls_cert_file: {type: str}
+      orlop_tls_key_file: {type: str}
+      orlop_tls_ca_file: {type: str}
+      orlop_roles: {type: dict}
+      orlop_firewall_file: {type: str}
       orlop_drain_seconds: {type: int}
       orlop_watchdog_seconds: {type: int}
       orlop_wait_seconds: {type: int}
@@ -42,3 +52,8 @@ argument_specs:
     options:
       orlop_backup_file: {type: str, required: true}
       orlop_restore_merge: {type: bool}
+  rotate:
+    short_description: Runs one step of the rotation of a user's API key
+    options:
+      orlop_rotate_user: {type: str, required: true}
+      orlop_rotate_step: {type: str, required: true, choices: [add, retire]}

@@ -12,3 +12,13 @@
     timeout: "{{ orlop_wait_seconds }}"
     migration_timeout: "{{ orlop_migration_seconds }}"
   when: inventory_hostname == groups.orlop | reject('eq', orlop_node) | first
+
+# The new host cannot tell whether orlop_secrets_dir has the CA and the keys that are in use.
+- name: Compare the certificates and the API keys with those of a running node
+  when: inventory_hostname == groups.orlop | reject('eq', orlop_node) | first
+  block:
+    - name: Check that the running node matches the variables
+      ansible.builtin.import_tasks: before_update.yml
+
+    - name: Prepare the certificates and the API keys
+      ansible.builtin.import_tasks: credentials.yml

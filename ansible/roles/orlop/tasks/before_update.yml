@@ -1,5 +1,5 @@
 ---
-- name: Read the cluster keys and the data directory in use
+- name: Read the cluster keys and the settings in use
   ansible.builtin.command: cat /etc/orlop/cluster-keys /etc/orlop/orlop.yaml
   register: _orlop_current
   changed_when: false
@@ -23,4 +23,12 @@
     that: ('data-dir:' ~ ' ' ~ orlop_data_dir) in _orlop_current.stdout_lines
     fail_msg: >-
       orlop_data_dir cannot change while the node runs. Stop it and move its data first.
+    quiet: true
+
+# Clients use one scheme for all nodes, so they could not follow a rolling change.
+- name: Check that the node keeps TLS or plain text
+  ansible.builtin.assert:
+    that: (_orlop_current.stdout_lines | select('match', 'tls-cert:') | length > 0) == _orlop_has_tls
+    fail_msg: >-
+      orlop_tls_mode cannot change to or from plaintext while the node runs. Stop all nodes first.
     quiet: true

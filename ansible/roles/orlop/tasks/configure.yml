@@ -13,6 +13,22 @@
   no_log: true
   diff: false
 
+- name: Set up TLS
+  ansible.builtin.import_tasks: tls.yml
+
+- name: Set up the users
+  ansible.builtin.import_tasks: users.yml
+
+- name: Write the firewall file, if the release accepts it
+  ansible.builtin.copy:
+    src: "{{ orlop_firewall_file }}"
+    dest: /etc/orlop/firewall.yaml
+    group: orlop
+    mode: "0640"
+    validate: >-
+      {{ _orlop_command }} config --check --users-file /etc/orlop/users.yaml --firewall-file %s
+  when: orlop_firewall_file != ''
+
 - name: Write the configuration, if the release accepts it
   ansible.builtin.template:
     src: orlop.yaml.j2

@@ -4,6 +4,9 @@
   ansible.builtin.import_tasks: before_update.yml
   when: _orlop_was_running
 
+- name: Prepare the certificates and the API keys
+  ansible.builtin.import_tasks: credentials.yml
+
 - name: Install Node.js and the release
   ansible.builtin.import_tasks: install.yml
 

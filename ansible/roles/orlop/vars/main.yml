@@ -26,6 +26,16 @@ _orlop_data_key_flags: >-
   {{ ['--data-key-file', orlop_settings['data-key-file']]
      if 'data-key-file' in orlop_settings else [] }}
 
+_orlop_has_tls: "{{ orlop_tls_mode != 'plaintext' }}"
+_orlop_ca_path: /etc/orlop-ca.pem
+_orlop_cert_path: /etc/orlop/tls.pem
+# Clients that follow the topology connect to advertise-client if it is set.
+_orlop_client_host: >-
+  {{ orlop_settings['advertise-client'] | default('') | string
+     | regex_replace('^\[(.*)\](:\d+)?$|^([^:]*):\d+$', '\1\3') }}
+_orlop_tls_names: "{{ ([orlop_address, _orlop_client_host] + orlop_tls_names) | select }}"
+
+# A setting whose value is empty is left out.
 _orlop_managed_settings:
   name: "{{ inventory_hostname }}"
   cluster: "{{ orlop_cluster_name }}"
@@ -41,3 +51,11 @@ _orlop_managed_settings:
   join-file: /etc/orlop/seeds
   auth-token-file: /etc/orlop/auth-token
   cluster-key-file: /etc/orlop/cluster-keys
+  # The node reloads these files. users-file is always set, so that the first user needs no restart.
+  users-file: /etc/orlop/users.yaml
+  firewall-file: "{{ '/etc/orlop/firewall.yaml' if orlop_firewall_file else '' }}"
+  tls-cert: "{{ _orlop_cert_path if _orlop_has_tls else '' }}"
+  tls-key: "{{ _orlop_cert_path if _orlop_has_tls else '' }}"
+  tls-ca: "{{ _orlop_ca_path if _orlop_has_tls else '' }}"
+  tls-client-auth: "{{ orlop_tls_client_auth if _orlop_has_tls else '' }}"
+  allow-plaintext: "{{ '' if _orlop_has_tls else true }}"
