@@ -76,6 +76,12 @@ const COMMANDS: readonly CommandEntry[] = [
     summary: 'inspect and change a cluster',
     load: () => import('./commands/cluster.js'),
   },
+  { name: 'cert', summary: 'make TLS certificates', load: () => import('./commands/cert.js') },
+  {
+    name: 'user',
+    summary: 'manage the users file',
+    load: () => import('./commands/user.js'),
+  },
   {
     name: 'dev',
     summary: 'run a cluster on this machine',

@@ -114,14 +114,26 @@ export interface TlsConfig {
   readonly clientAuth: ClientAuthMode;
 }
 
+/** Which JSON Web Tokens are accepted. Exactly one of `keyFile` and `jwksUrl` is set. */
+export interface JwtConfig {
+  readonly issuer: string;
+  readonly audience: string;
+  readonly algorithms: readonly string[];
+  readonly keyFile: string | undefined;
+  readonly jwksUrl: string | undefined;
+  readonly rolesClaim: string;
+}
+
 /** The complete, validated configuration of a node. */
 export interface Config {
-  /** Listen address. Anything but loopback requires `authToken`. */
+  /** Listen address. Anything but loopback requires authentication. */
   readonly host: string;
   /** Listen port; 0 picks a free one. */
   readonly port: number;
   /** Without it, the port serves plain text. */
   readonly tls?: TlsConfig;
+  /** Whether the node may listen beyond loopback without `tls`. Default: false. */
+  readonly allowPlaintext?: boolean;
   /** Number of I/O threads; 0 serves on the main thread. */
   readonly threads: number;
   /** Memory for items and the hash table. */
@@ -143,8 +155,11 @@ export interface Config {
   readonly dataKeys?: readonly Uint8Array[];
   /** Disk tier: evicted values stay readable while the data log is within this size. */
   readonly tierBytes?: number;
-  /** Token that clients must present. Without it, all loopback clients are accepted. */
+  /** The token of one administrator. Without it, users and JWTs, every client is one. */
   readonly authToken?: string;
+  readonly usersFile?: string;
+  readonly jwt?: JwtConfig;
+  readonly firewallFile?: string;
   /** Further connections are rejected once this many are open. */
   readonly maxConnections: number;
   /** Limit on a connection's requests awaiting execution. */

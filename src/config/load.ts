@@ -20,7 +20,9 @@ import {
 import { detectMachine, type Machine } from './machine.js';
 import { type MemoryPlan, planMemory } from './processBudget.js';
 import { readSecretFile, readTokenFile } from './readFile.js';
+import { toJwtConfig } from './securitySettings.js';
 import { getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
+import { checkPlaintext, toTlsConfig } from './tlsSettings.js';
 import { advertisedGossipPort, mayGossip, validateSettings } from './validation.js';
 
 /** An effective setting formatted for display, with secrets masked. */
@@ -186,6 +188,8 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
   return {
     host: values.host,
     port: values.port,
+    ...optional('tls', toTlsConfig(values)),
+    allowPlaintext: values['allow-plaintext'],
     threads: values.threads,
     memoryBytes: values.memory,
     budget,
@@ -199,6 +203,9 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     ...(keyFile === undefined ? {} : { dataKeys: readKeyFile(keyFile) }),
     ...optional('tierBytes', values.tier),
     ...optional('authToken', values['auth-token']),
+    ...optional('usersFile', values['users-file']),
+    ...optional('jwt', toJwtConfig(values)),
+    ...optional('firewallFile', values['firewall-file']),
     maxConnections: values['max-connections'],
     maxPipelinedBytes: values['max-pipelined'],
     maxBackpressureBytes: values['max-backpressure'],
@@ -223,7 +230,9 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   // Every setting is present and has passed the schema that `Values` is derived from.
   const complete = values as unknown as Values;
   validateSettings(complete);
-  return { config: toConfig(complete, plan), settings };
+  const config = toConfig(complete, plan);
+  checkPlaintext(config);
+  return { config, settings };
 }
 
 /**

@@ -6,11 +6,11 @@
  *   I/O threads   sockets from the listener ─ server thread on lanes 1 … N
  */
 
+import type { Logger } from 'pino';
 import { ClusterAdmin } from '../admin/admin.js';
 import { recoveryReason } from '../admin/readiness.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
-import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
 import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers, type Timers } from '../base/timers.js';
@@ -28,12 +28,14 @@ import { ClusterView } from '../cluster/topology/view.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
+import { checkPlaintext } from '../config/tlsSettings.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { DRAINING, SERVING, SharedState } from '../pipeline/counters.js';
 import { limitsOf } from '../pipeline/limits.js';
 import { Sweeper } from '../pipeline/sweeper.js';
 import { DiskFailedError } from '../protocol/errors.js';
-import { Authenticator } from '../security/authenticator.js';
+import { loadPolicy } from '../security/policy.js';
+import { TlsReloader } from '../security/tlsReloader.js';
 import {
   chooseListener,
   type ListenerChoice,
@@ -48,6 +50,7 @@ import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { createLogger } from './logger.js';
+import { NodeSecurity } from './nodeSecurity.js';
 import type { NodeStatus, ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
@@ -92,17 +95,23 @@ export interface StartOptions {
 /** Starts a node. Throws `InputError` for problems that the user must fix. */
 export async function startNode(config: Config, options: StartOptions = {}): Promise<Node> {
   checkProtectedMode(config);
+  // A broken file must stop the start now, and not after the data log has been replayed.
+  loadPolicy(config);
+  checkPlaintext(config);
   const terminal = process.stdout.isTTY === true;
   const log = await createLogger({ level: config.logLevel, format: config.logFormat, terminal });
   const notifier =
     options.notifySystemd && process.env.NOTIFY_SOCKET
       ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
       : undefined;
+  let tls: TlsReloader | undefined;
   try {
+    tls = config.tls && new TlsReloader(config.tls, { ...systemRuntime, log });
     // A name may have several addresses, and TCP and UDP must use the same one.
     const host = await resolveHost(bindHost(config));
-    return await loadAndListen({ ...config, host }, log, notifier);
+    return await loadAndListen({ ...config, host }, log, notifier, tls);
   } catch (error) {
+    tls?.stop();
     await notifier?.close();
     throw error;
   }
@@ -112,10 +121,11 @@ async function loadAndListen(
   config: Config,
   log: Logger,
   notifier: ServiceNotifier | undefined,
+  tls: TlsReloader | undefined,
 ): Promise<Node> {
   const choice = await chooseListener(config, log);
-  const durable = await openStore(config, choice.threads, log);
-  const node = new RunningNode(config, choice, log, durable, notifier);
+  const durable = await openStore(config, choice.threads, log, tls?.current);
+  const node = new RunningNode(config, choice, log, durable, notifier, tls);
   try {
     await node.start();
   } catch (error) {
@@ -134,6 +144,7 @@ class RunningNode implements Node {
   readonly #listenerFactory: ListenerFactory;
   readonly #log: Logger;
   readonly #notifier: ServiceNotifier | undefined;
+  readonly #tls: TlsReloader | undefined;
   readonly #clock: Clock = systemClock;
   readonly #timers: Timers = systemTimers;
   readonly #store: Store;
@@ -148,7 +159,7 @@ class RunningNode implements Node {
   #replicator: Replicator | undefined;
   readonly #sweeper: Sweeper;
   readonly #adminService: AdminService;
-  readonly #tokenDigest: Uint8Array | undefined;
+  readonly #security: NodeSecurity;
   #resolveFailure: (error: Error) => void = () => {};
   #resolveDecommissioned: () => void = () => {};
   #listener: Listener | undefined;
@@ -162,11 +173,13 @@ class RunningNode implements Node {
     log: Logger,
     { store, log: dataLog, loadingServer }: DurableStore,
     notifier: ServiceNotifier | undefined,
+    tls: TlsReloader | undefined,
   ) {
     this.#config = config;
     this.#listenerFactory = factory;
     this.#log = log;
     this.#notifier = notifier;
+    this.#tls = tls;
     this.threads = threads;
     this.failure = new Promise((resolve) => {
       this.#resolveFailure = resolve;
@@ -179,9 +192,10 @@ class RunningNode implements Node {
     this.#loadingServer = loadingServer;
     this.#sharedState = SharedState.create(this.threads + 1);
     this.#lane = this.#store.openLane(0);
-    this.#tokenDigest = Authenticator.digest(config.authToken);
+    this.#security = new NodeSecurity(config, log, systemRuntime);
     this.#clusterState = createClusterState(config, store);
     this.#thread = this.#createThread();
+    this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const onFailure = (error: unknown): void => this.#thread.fail(error);
     this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
     this.#adminService = this.#createAdminService();
@@ -217,7 +231,8 @@ class RunningNode implements Node {
       lane: this.#lane,
       sharedState: this.#sharedState,
       limits,
-      tokenDigest: this.#tokenDigest,
+      security: this.#security.state,
+      writeAudit: (event) => this.#security.writeAudit(event),
       clock: this.#clock,
       timers: this.#timers,
       random: systemRandom,
@@ -379,8 +394,13 @@ class RunningNode implements Node {
   async #listen(): Promise<void> {
     // With port 0, keep the port that the loading server was given.
     const { port } = this.#loadingServer ?? this.#config;
-    const listener = this.#listenerFactory.forMainThread(this.#thread);
+    const listener = this.#listenerFactory.forMainThread(this.#thread, this.#tls?.current);
     this.#listener = listener;
+    this.#tls?.onChange((tls) => {
+      // The main thread goes first: if the listener refuses the credentials, nothing has changed.
+      listener.replaceTls(tls);
+      this.#supervisor?.replaceTls(tls);
+    });
     // Start the threads first, or early sockets would stay on the main thread permanently.
     await this.#startThreads(listener);
     await this.#loadingServer?.close();
@@ -391,11 +411,12 @@ class RunningNode implements Node {
     this.#supervisor = new Supervisor({
       listener,
       listenerName: this.#listenerFactory.name,
+      tls: this.#tls,
       store: this.#store.handle,
       clusterState: this.#clusterState,
       sharedState: this.#sharedState,
       limits: this.#thread.limits,
-      tokenDigest: this.#tokenDigest,
+      security: this.#security,
       handleAdmin: (request) => this.#adminService.handle(request),
       timers: this.#timers,
       log: this.#log,
@@ -432,7 +453,9 @@ class RunningNode implements Node {
   /** Frees all resources without draining. */
   async destroy(): Promise<void> {
     process.off('SIGUSR2', this.#injectFailure);
+    this.#tls?.stop();
     this.#sweeper.stop();
+    this.#security.stop();
     this.#replicator?.stop();
     await this.#loadingServer?.close();
     this.#listener?.stop();

@@ -18,10 +18,12 @@ import type { ClusterView } from '../cluster/topology/view.js';
 import { COUNTER, type SharedState } from '../pipeline/counters.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
+import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminHandler, AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, Listener, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { StoreHandle } from '../store/store.js';
+import type { NodeSecurity } from './nodeSecurity.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { createViewUpdate } from './threadMessages.js';
 
@@ -29,9 +31,11 @@ export interface SupervisorDeps {
   readonly store: StoreHandle;
   readonly sharedState: SharedState;
   readonly limits: Limits;
-  readonly tokenDigest: Uint8Array | undefined;
+  readonly security: NodeSecurity;
   readonly listenerName: ListenerName;
   readonly listener: Pick<Listener, 'attach' | 'detach'>;
+  /** Absent without TLS. A thread starts with the credentials that are current at that time. */
+  readonly tls?: { readonly current: TlsCredentials } | undefined;
   /** Absent on a standalone node. */
   readonly clusterState: SharedClusterState | undefined;
   readonly handleAdmin: AdminHandler;
@@ -76,6 +80,7 @@ export class Supervisor {
     const { cluster, clusterState } = deps;
     const keys = clusterState?.credentials.keys;
     keys?.onChange(() => this.#broadcast({ kind: 'keys', keys: keys.all }));
+    deps.security.onChange((policy) => this.#broadcast({ kind: 'policy', policy }));
     cluster.onTopology(() =>
       this.#broadcast({ kind: 'cluster', update: createViewUpdate(cluster, true) }),
     );
@@ -103,7 +108,7 @@ export class Supervisor {
   }
 
   #spawn(lane: number): void {
-    const { store, sharedState, limits, tokenDigest, dataLog, clusterState } = this.#deps;
+    const { store, sharedState, limits, security, dataLog, clusterState } = this.#deps;
     const log = dataLog && {
       walState: dataLog.walState.buffer,
       fsync: dataLog.fsync,
@@ -114,9 +119,10 @@ export class Supervisor {
       store,
       lane,
       listener: this.#deps.listenerName,
+      tls: this.#deps.tls?.current,
       sharedState: sharedState.buffer,
       limits,
-      tokenDigest,
+      security: security.state,
       log,
       clusterState: clusterState && serializeClusterState(clusterState),
     };
@@ -136,9 +142,11 @@ export class Supervisor {
 
   #receive(thread: Thread, message: FromIoThread): void {
     if (message.kind === 'ready') this.#onReady(thread, message.target);
+    else if (message.kind === 'retarget') this.#retarget(thread, message.target);
     else if (message.kind === 'adminRequest')
       void this.#handleAdmin(thread, message.id, message.request);
     else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
+    else if (message.kind === 'audit') this.#deps.security.writeAudit(message.event);
     else if (message.kind === 'drained') thread.drained = true;
     else void thread.worker.terminate();
     this.#notify();
@@ -150,6 +158,19 @@ export class Supervisor {
     this.#backoffMs = MIN_BACKOFF_MS;
     if (!this.#stopping) this.#deps.listener.attach(target);
     this.#deps.log.debug({ lane: thread.lane }, 'I/O thread ready');
+  }
+
+  /** Makes all threads use `tls` for new connections. */
+  replaceTls(tls: TlsCredentials): void {
+    this.#broadcast({ kind: 'tls', tls });
+  }
+
+  #retarget(thread: Thread, target: HandOffTarget): void {
+    // A thread that has failed or is closing must get no more sockets.
+    if (thread.target === undefined || this.#stopping) return;
+    this.#detach(thread);
+    thread.target = target;
+    this.#deps.listener.attach(target);
   }
 
   async #handleAdmin(thread: Thread, id: number, request: AdminRequest): Promise<void> {
