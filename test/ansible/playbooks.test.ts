@@ -66,7 +66,7 @@ const sha256 = async (path: string): Promise<string> =>
 const shopKeys = async (): Promise<string[]> => (await viewSecret('api-keys/shop')).split('\n');
 /** The status with which each node responds to a read. 404 means that it was permitted. */
 const readStatuses = (apiKey: string | undefined, key = 'shop:1'): Promise<unknown[]> =>
-  Promise.all(FIRST.map(async (host) => (await request(host, `/cache/${key}`, apiKey)).status));
+  Promise.all(FIRST.map(async (host) => (await request(host, `/v1/keys/${key}`, apiKey)).status));
 
 async function expectHealthy(hosts: readonly Host[]): Promise<void> {
   // On a busy machine, gossip can briefly take a slow node for dead.
@@ -247,7 +247,7 @@ describe('rotate-keys.yml', () => {
     await ssh('cache-3', 'mv /root/users.yaml /etc/orlop/users.yaml');
     const keys = await shopKeys();
     const status = async (): Promise<unknown> =>
-      (await request('cache-3', '/cache/shop:1', keys[0])).status;
+      (await request('cache-3', '/v1/keys/shop:1', keys[0])).status;
     await expect.poll(status, { ...POLLING, interval: 2_000 }).toBe(401);
     await expectAccepted(keys[1], async () => {
       expect(await failingPlay(step('retire'))).toContain('cache-3 does not accept the new key');

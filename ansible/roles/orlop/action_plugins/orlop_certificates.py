@@ -153,7 +153,9 @@ class ActionModule(action_loader.get("orlop_secrets", class_only=True)):
                     raise ValueError(f"orlop_tls_clients: {client} is not a valid user name")
                 self.issue(f"clients/{client}", client, [], ca)
 
-        usages = [(SERVER, "serverAuth")] + ([(CLIENT, "clientAuth")] if args["client_auth"] else [])
+        usages = [(SERVER, "serverAuth")]
+        if args["client_auth"]:
+            usages.append((CLIENT, "clientAuth"))
         check(label, chain, key, authorities, names, usages)
         if installed and not is_trusted(chain, x509.load_pem_x509_certificates(installed.encode())):
             raise ValueError(

@@ -121,17 +121,21 @@ def check_view(endpoint, token, params):
     return status
 
 
-def check_cluster(token, params):
+def check_cluster(token, params, unauthorized):
+    """`unauthorized` collects the endpoints that have refused the token."""
     status = check_view(params["endpoint"], token, params)
     for node in members_of(status).values():
         host = f"[{node['host']}]" if ":" in node["host"] else node["host"]
         endpoint = f"{host}:{node['port']}"
         get(endpoint, "/readyz")
+        # Repeated failed logins would make the peer back off, and refuse the right token too.
+        if endpoint in unauthorized:
+            continue
         try:
             check_view(endpoint, token, params)
         except Unauthorized:
             # While a new token is rolled out, only the readiness of some peers can be read.
-            pass
+            unauthorized.add(endpoint)
     return status
 
 
@@ -155,10 +159,11 @@ def main():
         supports_check_mode=True,
     )
     remaining = {name: module.params[name] for name in ("timeout", "migration_timeout")}
+    unauthorized = set()
     while True:
         started = time.monotonic()
         try:
-            status = check_cluster(read_token(), module.params)
+            status = check_cluster(read_token(), module.params, unauthorized)
             break
         except NotYet as reason:
             time.sleep(1)

@@ -28,7 +28,7 @@
 # Clients use one scheme for all nodes, so they could not follow a rolling change.
 - name: Check that the node keeps TLS or plain text
   ansible.builtin.assert:
-    that: (_orlop_current.stdout_lines | select('match', 'tls-cert:') | length > 0) == _orlop_has_tls
+    that: (_orlop_current.stdout is search('(?m)^tls-cert:')) == _orlop_has_tls
     fail_msg: >-
       orlop_tls_mode cannot change to or from plaintext while the node runs. Stop all nodes first.
     quiet: true
