@@ -1,8 +1,10 @@
 """Waits until an Orlop cluster is ready and in sync."""
 
 import json
+import os
+import ssl
 import time
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
 
 from ansible.module_utils.basic import AnsibleModule
 
@@ -13,6 +15,7 @@ description:
   - Asks every member, because a node can be ready before its peers have noticed that it is back.
   - Reads the auth token on the host. The task therefore needs no C(no_log), and a failure can
     say what it was waiting for.
+  - Uses TLS if the host has a certificate, and presents it to nodes that ask for one.
 options:
   endpoint:
     description: Address and port of the node that names the members.
@@ -48,6 +51,8 @@ EXAMPLES = """
 
 # The token that the node started with; the one in /etc/orlop may be newer.
 TOKEN_FILE = "/run/orlop/auth-token"
+CA_FILE = "/etc/orlop-ca.pem"
+CERT_FILE = "/etc/orlop/tls.pem"
 STATUS_PATH = "/cache/cluster/status"
 MEMBER_ROLES = ("owner", "standby", "leaving")
 REQUEST_SECONDS = 15
@@ -65,8 +70,17 @@ class Unauthorized(NotYet):
     """The node has another auth token."""
 
 
+def connection_to(endpoint):
+    if not os.path.exists(CERT_FILE):
+        return HTTPConnection(endpoint, timeout=REQUEST_SECONDS)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(CA_FILE)
+    context.load_cert_chain(CERT_FILE)
+    return HTTPSConnection(endpoint, timeout=REQUEST_SECONDS, context=context)
+
+
 def get(endpoint, path, token=None):
-    connection = HTTPConnection(endpoint, timeout=REQUEST_SECONDS)
+    connection = connection_to(endpoint)
     try:
         headers = {"Authorization": f"Bearer {token}"} if token else {}
         connection.request("GET", path, headers=headers)
@@ -107,17 +121,21 @@ def check_view(endpoint, token, params):
     return status
 
 
-def check_cluster(token, params):
+def check_cluster(token, params, unauthorized):
+    """`unauthorized` collects the endpoints that have refused the token."""
     status = check_view(params["endpoint"], token, params)
     for node in members_of(status).values():
         host = f"[{node['host']}]" if ":" in node["host"] else node["host"]
         endpoint = f"{host}:{node['port']}"
         get(endpoint, "/readyz")
+        # Repeated failed logins would make the peer back off, and refuse the right token too.
+        if endpoint in unauthorized:
+            continue
         try:
             check_view(endpoint, token, params)
         except Unauthorized:
             # While a new token is rolled out, only the readiness of some peers can be read.
-            pass
+            unauthorized.add(endpoint)
     return status
 
 
@@ -141,10 +159,11 @@ def main():
         supports_check_mode=True,
     )
     remaining = {name: module.params[name] for name in ("timeout", "migration_timeout")}
+    unauthorized = set()
     while True:
         started = time.monotonic()
         try:
-            status = check_cluster(read_token(), module.params)
+            status = check_cluster(read_token(), module.params, unauthorized)
             break
         except NotYet as reason:
             time.sleep(1)
