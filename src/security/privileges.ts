@@ -1,5 +1,4 @@
 /** The privileges of a set of roles, under the firewall's denied commands and size limits. */
-import { u32At } from '../protocol/bytes.js';
 import {
   type Category,
   COMMANDS,
@@ -37,6 +36,16 @@ export interface Operation {
 const SPECIAL_FLAGS = FLAG_PEEK | FLAG_RETURN_OLD;
 /** Above every size on the wire, and still a small integer for V8. */
 const NO_LIMIT = 2 ** 30;
+
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const HEADER_BYTES = REQUEST_HEADER_BYTES;
+const LENGTH_AT = SIZE_AT;
+const OPCODE_AT = REQUEST_OPCODE_AT;
+const FLAGS_AT = REQUEST_FLAGS_AT;
+const KEY_LENGTH_AT = REQUEST_KEY_LENGTH_AT;
+
+const u16At = (bytes: Uint8Array, at: number): number =>
+  (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
 
 export class Privileges {
   /** The mask of `PERMISSION` bits, which the core checks again. */
@@ -110,25 +119,23 @@ export class Privileges {
    */
   countPermitted(frame: Uint8Array): number {
     const scopes = this.#keyScopes;
+    const maxKeyBytes = this.#maxKeyBytes;
+    const maxValueBytes = this.#maxValueBytes;
     const { length } = frame;
     let count = 0;
     let at = 0;
-    for (; at + REQUEST_HEADER_BYTES <= length; count++) {
-      const scope = scopes[frame[at + REQUEST_OPCODE_AT] as number];
-      const flags = u16At(frame, at + REQUEST_FLAGS_AT);
+    for (; at + HEADER_BYTES <= length; count++) {
+      const scope = scopes[frame[at + OPCODE_AT] as number];
+      const flags = u16At(frame, at + FLAGS_AT);
       if (scope === undefined || (flags & SPECIAL_FLAGS) !== 0) return -1;
-      const keyBytes = u16At(frame, at + REQUEST_KEY_LENGTH_AT);
-      const keyAt = at + REQUEST_HEADER_BYTES + (flags === 0 ? 0 : FIELD_BYTES * fieldsIn(flags));
+      const keyBytes = u16At(frame, at + KEY_LENGTH_AT);
+      const keyAt = at + HEADER_BYTES + (flags === 0 ? 0 : FIELD_BYTES * fieldsIn(flags));
       const keyEnd = keyAt + keyBytes;
-      at += u32At(frame, at + SIZE_AT);
-      if (keyEnd > at || keyBytes > this.#maxKeyBytes || at - keyEnd > this.#maxValueBytes)
-        return -1;
+      // Signed, to stay an integer. A size of 2 GiB or more is negative, and is rejected below.
+      at += u16At(frame, at + LENGTH_AT) | (u16At(frame, at + LENGTH_AT + 2) << 16);
+      if (keyEnd > at || keyBytes > maxKeyBytes || at - keyEnd > maxValueBytes) return -1;
       if (!scope.includes(frame, keyAt, keyEnd)) return -1;
     }
     return at === length ? count : -1;
   }
-}
-
-function u16At(bytes: Uint8Array, at: number): number {
-  return (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
 }

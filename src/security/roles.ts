@@ -21,24 +21,29 @@ export class KeyScope {
   readonly isEmpty: boolean;
   readonly hasAllKeys: boolean;
   readonly #prefixes: readonly string[];
-  readonly #encoded: readonly Uint8Array[];
+  /** The encoded prefixes by their first byte, so that a key is compared with few of them. */
+  readonly #byFirstByte: Uint8Array[][] = Array.from({ length: 256 }, () => []);
 
   constructor(prefixes: readonly string[]) {
     this.isEmpty = prefixes.length === 0;
     this.hasAllKeys = prefixes.includes('');
     this.#prefixes = prefixes;
-    this.#encoded = [...new Set(prefixes)].map((prefix) => new TextEncoder().encode(prefix));
+    for (const prefix of new Set(prefixes)) {
+      const bytes = new TextEncoder().encode(prefix);
+      if (bytes.length > 0) this.#byFirstByte[bytes[0] as number]?.push(bytes);
+    }
   }
 
   /** Whether it has the key from `at` to `end`. */
   includes(bytes: Uint8Array, at: number, end: number): boolean {
     if (this.hasAllKeys) return true;
-    const prefixes = this.#encoded;
+    if (at >= end) return false;
+    const prefixes = this.#byFirstByte[bytes[at] as number] as Uint8Array[];
     for (let n = 0; n < prefixes.length; n++) {
       const prefix = prefixes[n] as Uint8Array;
       const { length } = prefix;
       if (length > end - at) continue;
-      let matched = 0;
+      let matched = 1;
       while (matched < length && bytes[at + matched] === prefix[matched]) matched++;
       if (matched === length) return true;
     }
@@ -47,9 +52,9 @@ export class KeyScope {
 
   /** Whether it has any key that starts with `prefix`. */
   hasKeysUnder(prefix: Uint8Array): boolean {
-    return this.#encoded.some((own) =>
-      own.every((byte, at) => at >= prefix.length || byte === prefix[at]),
-    );
+    const overlaps = (own: Uint8Array): boolean =>
+      own.every((byte, at) => at >= prefix.length || byte === prefix[at]);
+    return this.hasAllKeys || this.#byFirstByte.flat().some(overlaps);
   }
 
   intersect(other: KeyScope): KeyScope {

@@ -112,7 +112,7 @@ export class Connection extends Session {
       return;
     }
     const frame = this.#decrypt(bytes);
-    if (frame === undefined) this.#reject(CLOSE_UNAUTHENTICATED);
+    if (frame === undefined) this.#rejectPeer();
     else if (frame === NO_FRAME) return;
     else if (!this.isAuthenticated) this.#authenticate(frame);
     else if (frame.length === 0) this.#reject(CLOSE_MALFORMED);
@@ -139,6 +139,11 @@ export class Connection extends Session {
 
   receiveText(): void {
     this.#reject(CLOSE_TEXT);
+  }
+
+  #rejectPeer(): void {
+    if (!this.isAuthenticated) this.#deps.handshake.onPeerFailed(this.#initiator);
+    this.#reject(CLOSE_UNAUTHENTICATED);
   }
 
   /** Closes because of an invalid message, after executing the requests that preceded it. */

@@ -136,6 +136,11 @@ export class Handshake {
     return { responses: writer.frame(), closeCode: malformed ? CLOSE_MALFORMED : 0 };
   }
 
+  /** Audits a key exchange that failed, as with a wrong cluster key. */
+  onPeerFailed(initiator: Initiator): void {
+    this.#access?.refusePeer(typeof initiator === 'string' ? initiator : `${initiator.address}`);
+  }
+
   #hello(
     reader: RequestReader,
     frame: Uint8Array,

@@ -16,7 +16,6 @@ const FS_ALLOWED = new RegExp(
     'base/packageRoot',
     'config/readFile',
     'persistence/disk/(device|asyncDevice|\\w*[lL]ock)',
-    'security/fileWatch',
     'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
     '(store|metrics|cli|cli/commands)/\\w+',
   ].join('|')})\\.ts$`,
