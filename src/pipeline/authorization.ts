@@ -13,7 +13,7 @@ import { OP_SCAN, SIZE_AT } from '../protocol/wire.js';
 import { STATUS_BY_RULE } from '../security/accessControl.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import { CLIENT } from '../security/principal.js';
-import type { KeyScope } from '../security/roles.js';
+import { type KeyScope, viewOf } from '../security/roles.js';
 import type { Session } from './session.js';
 
 /** Rejects the requests that the session's principal may not make, and returns the others. */
@@ -112,6 +112,7 @@ const KEY_LENGTH_BYTES = 2;
 export function filterScans(responses: Uint8Array, scope: KeyScope): Uint8Array {
   const reader = new ResponseReader();
   reader.reset(responses);
+  const view = viewOf(responses);
   const parts: Uint8Array[] = [];
   let from = 0;
   while (reader.next()) {
@@ -119,8 +120,8 @@ export function filterScans(responses: Uint8Array, scope: KeyScope): Uint8Array 
     const page = [responses.subarray(reader.at, reader.bodyAt)];
     for (let at = reader.bodyAt; at < reader.bodyEnd; ) {
       const keyAt = at + KEY_LENGTH_BYTES;
-      const end = keyAt + ((responses[at] as number) | ((responses[at + 1] as number) << 8));
-      if (scope.includes(responses, keyAt, end)) page.push(responses.subarray(at, end));
+      const end = keyAt + view.getUint16(at, true);
+      if (scope.includes(view, keyAt, end)) page.push(responses.subarray(at, end));
       at = end;
     }
     const response = Buffer.concat(page);

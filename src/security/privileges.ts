@@ -24,7 +24,7 @@ import {
 } from '../protocol/wire.js';
 import type { Rule } from './audit.js';
 import type { FirewallRules } from './firewallFile.js';
-import { type KeyScope, type Roles, scopeOf } from './roles.js';
+import { type KeyScope, type Roles, scopeOf, viewOf } from './roles.js';
 
 /** A command or an HTTP route. Without a category, any authenticated client may use it. */
 export interface Operation {
@@ -44,8 +44,15 @@ const OPCODE_AT = REQUEST_OPCODE_AT;
 const FLAGS_AT = REQUEST_FLAGS_AT;
 const KEY_LENGTH_AT = REQUEST_KEY_LENGTH_AT;
 
-const u16At = (bytes: Uint8Array, at: number): number =>
-  (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
+const SCRATCH = new Uint8Array(2048);
+const SCRATCH_VIEW = viewOf(SCRATCH);
+
+/** Valid until the next call. Copying a small frame takes less time than creating a view. */
+function temporaryViewOf(frame: Uint8Array): DataView {
+  if (frame.length > SCRATCH.length) return viewOf(frame);
+  SCRATCH.set(frame);
+  return SCRATCH_VIEW;
+}
 
 export class Privileges {
   /** The mask of `PERMISSION` bits, which the core checks again. */
@@ -106,7 +113,7 @@ export class Privileges {
     if (opcode === OP_SCAN && !this.readable.hasKeysUnder(frame.subarray(keyAt, valueAt)))
       return 'role';
     if (!command.routed) return undefined;
-    if (!this.#scopeFor(command, flags).includes(frame, keyAt, valueAt)) return 'role';
+    if (!this.#scopeFor(command, flags).includes(viewOf(frame), keyAt, valueAt)) return 'role';
     const isTooLarge =
       valueAt - keyAt > this.#maxKeyBytes ||
       (opcode === OP_SET && end - valueAt > this.#maxValueBytes);
@@ -114,7 +121,7 @@ export class Privileges {
   }
 
   /**
-   * The fast path, which allocates nothing. Returns the number of requests if all are ordinary,
+   * The fast path. Returns the number of requests if all are ordinary,
    * permitted commands on one key, and otherwise -1: then each needs `checkRequest`.
    */
   countPermitted(frame: Uint8Array): number {
@@ -122,19 +129,21 @@ export class Privileges {
     const maxKeyBytes = this.#maxKeyBytes;
     const maxValueBytes = this.#maxValueBytes;
     const { length } = frame;
+    const view = temporaryViewOf(frame);
     let count = 0;
     let at = 0;
     for (; at + HEADER_BYTES <= length; count++) {
-      const scope = scopes[frame[at + OPCODE_AT] as number];
-      const flags = u16At(frame, at + FLAGS_AT);
+      const scope = scopes[view.getUint8(at + OPCODE_AT)];
+      const flags = view.getUint16(at + FLAGS_AT, true);
       if (scope === undefined || (flags & SPECIAL_FLAGS) !== 0) return -1;
-      const keyBytes = u16At(frame, at + KEY_LENGTH_AT);
+      const keyBytes = view.getUint16(at + KEY_LENGTH_AT, true);
       const keyAt = at + HEADER_BYTES + (flags === 0 ? 0 : FIELD_BYTES * fieldsIn(flags));
       const keyEnd = keyAt + keyBytes;
       // Signed, to stay an integer. A size of 2 GiB or more is negative, and is rejected below.
-      at += u16At(frame, at + LENGTH_AT) | (u16At(frame, at + LENGTH_AT + 2) << 16);
-      if (keyEnd > at || keyBytes > maxKeyBytes || at - keyEnd > maxValueBytes) return -1;
-      if (!scope.includes(frame, keyAt, keyEnd)) return -1;
+      at += view.getInt32(at + LENGTH_AT, true);
+      if (keyEnd > at || at > length) return -1;
+      if (keyBytes > maxKeyBytes || at - keyEnd > maxValueBytes) return -1;
+      if (!scope.includes(view, keyAt, keyEnd)) return -1;
     }
     return at === length ? count : -1;
   }

@@ -16,44 +16,59 @@ export const BUILT_IN_ROLES: Roles = new Map<string, Grant[]>([
   ['admin', [{ allow: CATEGORIES }]],
 ]);
 
+interface EncodedPrefix {
+  readonly view: DataView;
+  readonly length: number;
+}
+
+export function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** Compares four bytes at a time, because every request of a restricted client comes here. */
+const startsWith = (bytes: DataView, at: number, prefix: DataView, length: number): boolean => {
+  let n = 0;
+  for (; n + 4 <= length; n += 4) {
+    if (bytes.getInt32(at + n, true) !== prefix.getInt32(n, true)) return false;
+  }
+  for (; n < length; n++) if (bytes.getUint8(at + n) !== prefix.getUint8(n)) return false;
+  return true;
+};
+
 /** The keys that start with one of some prefixes. */
 export class KeyScope {
   readonly isEmpty: boolean;
   readonly hasAllKeys: boolean;
   readonly #prefixes: readonly string[];
-  /** The encoded prefixes by their first byte, so that a key is compared with few of them. */
-  readonly #byFirstByte: Uint8Array[][] = Array.from({ length: 256 }, () => []);
+  /** Indexed by their first byte, so that a key is compared with few of them. */
+  readonly #byFirstByte: EncodedPrefix[][] = Array.from({ length: 256 }, () => []);
 
   constructor(prefixes: readonly string[]) {
     this.isEmpty = prefixes.length === 0;
     this.hasAllKeys = prefixes.includes('');
     this.#prefixes = prefixes;
-    for (const prefix of new Set(prefixes)) {
+    for (const prefix of this.hasAllKeys ? [] : new Set(prefixes)) {
       const bytes = new TextEncoder().encode(prefix);
-      if (bytes.length > 0) this.#byFirstByte[bytes[0] as number]?.push(bytes);
+      this.#byFirstByte[bytes[0] as number]?.push({ view: viewOf(bytes), length: bytes.length });
     }
   }
 
   /** Whether it has the key from `at` to `end`. */
-  includes(bytes: Uint8Array, at: number, end: number): boolean {
+  includes(bytes: DataView, at: number, end: number): boolean {
     if (this.hasAllKeys) return true;
     if (at >= end) return false;
-    const prefixes = this.#byFirstByte[bytes[at] as number] as Uint8Array[];
+    const prefixes = this.#byFirstByte[bytes.getUint8(at)] as EncodedPrefix[];
     for (let n = 0; n < prefixes.length; n++) {
-      const prefix = prefixes[n] as Uint8Array;
-      const { length } = prefix;
-      if (length > end - at) continue;
-      let matched = 1;
-      while (matched < length && bytes[at + matched] === prefix[matched]) matched++;
-      if (matched === length) return true;
+      const { view, length } = prefixes[n] as EncodedPrefix;
+      if (length <= end - at && startsWith(bytes, at, view, length)) return true;
     }
     return false;
   }
 
   /** Whether it has any key that starts with `prefix`. */
   hasKeysUnder(prefix: Uint8Array): boolean {
-    const overlaps = (own: Uint8Array): boolean =>
-      own.every((byte, at) => at >= prefix.length || byte === prefix[at]);
+    const overlaps = ({ view, length }: EncodedPrefix): boolean =>
+      startsWith(viewOf(prefix), 0, view, Math.min(length, prefix.length));
     return this.hasAllKeys || this.#byFirstByte.flat().some(overlaps);
   }
 

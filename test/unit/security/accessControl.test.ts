@@ -9,6 +9,7 @@ import { Refusal } from '../../../src/security/accessControl.js';
 import { type AuditEvent, AuditLog } from '../../../src/security/audit.js';
 import { parseFirewallFile } from '../../../src/security/firewallFile.js';
 import { Privileges } from '../../../src/security/privileges.js';
+import { KeyScope, viewOf } from '../../../src/security/roles.js';
 import { hashPassword } from '../../../src/security/secrets.js';
 import {
   ConnectionTable,
@@ -148,6 +149,19 @@ it('a scan is refused if no readable key can have its prefix', () => {
   };
   const prefixes = ['', 'sh', 'shop:', 'shop:1', 'se', 'shopping', 'x'];
   expect(prefixes.filter(isAllowed)).toEqual(['', 'sh', 'shop:', 'shop:1']);
+});
+
+it('a scope has exactly the keys that start with one of its prefixes', () => {
+  const random = seededRandom(seed);
+  const text = (min: number): string =>
+    Array.from({ length: min + random.below(11) }, () => (random.below(8) ? 'a' : 'é')).join('');
+  for (let n = 0; n < 500; n++) {
+    const [prefixes, key] = [[text(1), text(1)], text(0)];
+    const bytes = Buffer.from(`a${key}aaaaaaaa`);
+    const found = new KeyScope(prefixes).includes(viewOf(bytes), 1, bytes.length - 8);
+    const expected = prefixes.some((prefix) => key.startsWith(prefix));
+    expect(found, `seed ${seed}: ${key} in ${prefixes}`).toBe(expected);
+  }
 });
 
 it('a rate limit refills, is shared by threads, and survives a clock that is set back', () => {
