@@ -22,7 +22,12 @@ export const STATUSES = [
   { code: 16, name: 'BAD_REQUEST', message: 'the request is malformed', http: 400 },
   { code: 17, name: 'UNSUPPORTED', message: 'the node does not support this command', http: 501 },
   { code: 18, name: 'TOO_LARGE', message: 'the value exceeds the size limit', http: 413 },
-  { code: 19, name: 'UNAUTHENTICATED', message: 'valid credentials are required', http: 401 },
+  {
+    code: 19,
+    name: 'UNAUTHENTICATED',
+    message: 'a valid token or password is required',
+    http: 401,
+  },
   { code: 20, name: 'FORBIDDEN', message: 'permission denied for this command', http: 403 },
   {
     code: 21,
