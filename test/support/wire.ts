@@ -40,6 +40,7 @@ export const STATUS = {
   UNAVAILABLE: 30,
   OUTCOME_UNKNOWN: 31,
   FUTURE_TIMESTAMP: 32,
+  RATE_LIMITED: 33,
 } as const;
 
 export const FLAG = {
