@@ -19,13 +19,11 @@ import {
   ClientPrincipal,
   type ClientPrincipalDeps,
 } from './clientPrincipal.js';
-import { type ClientLimits, Firewall, FirewallTables } from './firewall.js';
-import { defaultFirewallRules } from './firewallFile.js';
+import { type ClientLimits, DEFAULT_RULES, Firewall, FirewallTables } from './firewall.js';
 import type { SecurityPolicy } from './policy.js';
 import { Privileges } from './privileges.js';
 import type { RemoteEndpoint } from './remoteEndpoint.js';
 import type { SharedTables } from './sharedTables.js';
-import { NO_USERS } from './usersFile.js';
 
 /** The response to a refused client, which is the same for every invalid credential. */
 export class Refusal {
@@ -99,7 +97,7 @@ export class AccessControl {
   }
 
   #createPrincipalDeps(): ClientPrincipalDeps {
-    const firewall = new Firewall(this.#policy.firewall ?? defaultFirewallRules(), this.#tables);
+    const firewall = new Firewall(this.#policy.firewall ?? DEFAULT_RULES, this.#tables);
     return { firewall, audit: this.#audit, countRefusal: this.#deps.countRefusal };
   }
 
@@ -199,7 +197,7 @@ export class AccessControl {
     const roles = this.#authenticator.rolesOf(identity);
     if (roles === undefined || this.#firewall.checkAddress(caller.address) !== undefined)
       return undefined;
-    const defined = (this.#policy.users ?? NO_USERS).roles;
+    const defined = this.#policy.users?.roles ?? new Map();
     const create = (): Privileges => new Privileges(roles, defined, this.#firewall.rules);
     const privileges = cached(this.#privileges, JSON.stringify(roles), create);
     const principal = new ClientPrincipal(this.#principalDeps, caller, identity, privileges);

@@ -21,6 +21,18 @@ export interface ClientLimits {
   readonly rate: Rate | undefined;
 }
 
+/** The rules of an empty file. They are spelled out, so that I/O threads need not load a parser. */
+export const DEFAULT_RULES: FirewallRules = {
+  deny: [],
+  'trusted-proxies': [],
+  'per-address': {},
+  'per-user': {},
+  users: new Map(),
+  'denied-commands': [],
+  roles: new Map(),
+  'login-backoff': { failures: 10, 'max-delay': 60_000 },
+};
+
 const MAX_CACHED = 4096;
 
 /** One thread's view of one version of the rules. */

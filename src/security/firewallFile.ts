@@ -51,11 +51,6 @@ const SCHEMA = mapping({
 export type FirewallRules = z.output<typeof SCHEMA>;
 export type Quota = z.output<typeof quota>;
 
-/** The rules of a node without a firewall file. */
-export function defaultFirewallRules(): FirewallRules {
-  return SCHEMA.parse({});
-}
-
 /** `file` is for messages. Throws `InputError`. */
 export function parseFirewallFile(text: string, file: string): FirewallRules {
   return parseYamlFile(text, file, SCHEMA);

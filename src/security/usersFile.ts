@@ -22,7 +22,6 @@ export interface UsersFile {
   readonly roles: Roles;
 }
 
-export const NO_USERS: UsersFile = { users: new Map(), roles: new Map() };
 /** The old and the new key of a rotation. */
 export const MAX_KEYS = 2;
 

@@ -7,6 +7,7 @@ import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { OP_SCAN } from '../../../src/protocol/wire.js';
 import { Refusal } from '../../../src/security/accessControl.js';
 import { type AuditEvent, AuditLog } from '../../../src/security/audit.js';
+import { DEFAULT_RULES } from '../../../src/security/firewall.js';
 import { parseFirewallFile } from '../../../src/security/firewallFile.js';
 import { Privileges } from '../../../src/security/privileges.js';
 import { KeyScope, viewOf } from '../../../src/security/roles.js';
@@ -162,6 +163,10 @@ it('a scope has exactly the keys that start with one of its prefixes', () => {
     const expected = prefixes.some((prefix) => key.startsWith(prefix));
     expect(found, `seed ${seed}: ${key} in ${prefixes}`).toBe(expected);
   }
+});
+
+it('a node without a firewall file has the rules of an empty one', () => {
+  expect(firewall('{}')).toEqual(DEFAULT_RULES);
 });
 
 it('a rate limit refills, is shared by threads, and survives a clock that is set back', () => {
