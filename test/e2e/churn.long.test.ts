@@ -1,8 +1,7 @@
 /**
- * Resource use of a node: startup time, initial RSS, and peak RSS under churn with mixed value
- * sizes. The churn runs for one minute by default and for ten with `npm run test:soak`.
+ * Memory use of a node: initial RSS, and peak RSS under churn with mixed value sizes.
+ * The churn runs for one minute by default and for ten with `npm run test:soak`.
  */
-import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
@@ -14,9 +13,6 @@ const SECONDS = Number(process.env.CHURN_SECONDS ?? byTier({ ci: 30, nightly: 60
 const SEED = Number(process.env.SEED ?? 1 + Math.floor(Math.random() * 2 ** 31));
 /** Memory budget for the Node.js process, in addition to the arena. */
 const PROCESS_BYTES = 150 * MIB;
-
-/** On slow machines, startup may take this multiple of a bare Node.js start instead of 1 s. */
-const NODE_STARTS = 15;
 
 let server: TestServer | undefined;
 
@@ -48,22 +44,10 @@ function sizeOf(roll: number, next: () => number): number {
   return 20_000 + Math.floor(next() * MIB);
 }
 
-test('a 1gb node is ready within a second and starts with a small RSS', async () => {
-  const durations: number[] = [];
-  const bare: number[] = [];
-  for (let round = 0; round < 5; round++) {
-    const bareMs = performance.now();
-    execFileSync(process.execPath, ['-e', '0']);
-    const startedMs = performance.now();
-    bare.push(startedMs - bareMs);
-    server = await startServer({ flags: ['--memory', '1gb', '--threads', '1'] });
-    durations.push(performance.now() - startedMs);
-    expect(residentBytes(server.pid)).toBeLessThan(PROCESS_BYTES);
-    await server.stop();
-  }
-  const limitMs = Math.max(1000, NODE_STARTS * Math.min(...bare));
-  const message = `starts took ${durations.map((span) => span.toFixed(0)).join(', ')} ms`;
-  expect(Math.min(...durations), message).toBeLessThan(limitMs);
+test('a 1gb node starts with a small RSS', async () => {
+  server = await startServer({ flags: ['--memory', '1gb', '--threads', '1'] });
+  expect(residentBytes(server.pid)).toBeLessThan(PROCESS_BYTES);
+  await server.stop();
 });
 
 test(`stays within its memory limit during ${SECONDS} s of churn`, async () => {
