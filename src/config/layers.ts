@@ -120,10 +120,10 @@ export function environmentLayer(environment: Environment): Layer {
 }
 
 /** Loaded lazily, because the package has about seventy modules. */
-const yaml = (): typeof Yaml => createRequire(import.meta.url)('yaml');
+export const yaml = (): typeof Yaml => createRequire(import.meta.url)('yaml');
 
 /** Parses every scalar except `null` as a string, so that the token 007 does not become 7. */
-const STRINGS_ONLY: Yaml.SchemaOptions = { schema: 'failsafe', customTags: ['null'] };
+export const STRINGS_ONLY: Yaml.SchemaOptions = { schema: 'failsafe', customTags: ['null'] };
 
 /** The parser's own message quotes the source, which may hold a secret. */
 function describeYamlError(error: unknown): string {

@@ -151,7 +151,7 @@ export class AccessControl {
    * Never rejects. The result is a promise only for a password or a JWT that is not cached.
    *
    * During a back-off, passwords and the auth token are refused, because they could be guesses.
-   * Valid keys are, so that one misconfigured client does not lock out the others at its address.
+   * Valid keys are accepted, so that one broken client cannot lock out others at its address.
    */
   login(caller: Caller, token: string): Login | Promise<Login> {
     const isPassword = parsePasswordToken(token) !== undefined;

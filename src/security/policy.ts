@@ -8,7 +8,7 @@ import { readFile } from '../config/readFile.js';
 import { watchFiles } from './fileWatch.js';
 import { type FirewallRules, parseFirewallFile } from './firewallFile.js';
 import { readJwtKeyFile } from './jwt.js';
-import { BUILT_IN_ROLES } from './roles.js';
+import { roleNames } from './roles.js';
 import { TokenVerifier } from './tokenVerifier.js';
 import { parseUsersFile, type UsersFile } from './usersFile.js';
 
@@ -40,7 +40,7 @@ function readUsers(file: string): UsersFile {
 function readFirewall(file: string, users: UsersFile | undefined): FirewallRules {
   const text = readFile(file, 'firewall file');
   const rules = parseFirewallFile(text, file);
-  const known = [...BUILT_IN_ROLES.keys(), ...(users?.roles.keys() ?? [])];
+  const known = roleNames(users?.roles);
   const role = [...rules.roles.keys()].find((name) => !known.includes(name));
   if (role === undefined) return rules;
   const line = text.split('\n').findLastIndex((one) => one.includes(role)) + 1;

@@ -16,6 +16,11 @@ export const BUILT_IN_ROLES: Roles = new Map<string, Grant[]>([
   ['admin', [{ allow: CATEGORIES }]],
 ]);
 
+/** The names of the built-in roles and of those that are `defined`. */
+export function roleNames(defined: Roles | undefined): string[] {
+  return [...BUILT_IN_ROLES.keys(), ...(defined?.keys() ?? [])];
+}
+
 interface EncodedPrefix {
   readonly view: DataView;
   readonly length: number;

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { didYouMean } from '../base/suggestion.js';
 import { choiceField, textField } from '../config/fields.js';
 import { CATEGORIES } from '../protocol/commands.js';
-import { BUILT_IN_ROLES, type Roles } from './roles.js';
+import { BUILT_IN_ROLES, type Roles, roleNames } from './roles.js';
 import { API_KEY_HASH, PASSWORD_HASH } from './secrets.js';
 import { byName, list, mapping, NAME, NAME_RULE, parseYamlFile } from './yamlFile.js';
 
@@ -54,7 +54,7 @@ function checkReferences({ users, roles }: UsersFile, context: z.RefinementCtx):
   for (const name of roles.keys()) {
     if (BUILT_IN_ROLES.has(name)) report(['roles', name], 'is built in; choose another name');
   }
-  const known = [...BUILT_IN_ROLES.keys(), ...roles.keys()];
+  const known = roleNames(roles);
   const owners = new Map<string, string>();
   for (const [name, { roles: assigned, keys }] of users) {
     assigned.forEach((role, index) => {

@@ -1,15 +1,9 @@
 /** Parses a YAML file against a schema, with errors that give the line but never quote a value. */
-import { createRequire } from 'node:module';
 import type * as Yaml from 'yaml';
 import { z } from 'zod';
 import { InputError } from '../base/errors.js';
 import { didYouMean } from '../base/suggestion.js';
-
-/** Loaded lazily, because the package has about seventy modules. */
-export const yaml = (): typeof Yaml => createRequire(import.meta.url)('yaml');
-
-/** Every scalar except `null` is text, so that the prefix 007 does not become 7. */
-const STRINGS_ONLY: Yaml.SchemaOptions = { schema: 'failsafe', customTags: ['null'] };
+import { STRINGS_ONLY, yaml } from '../config/layers.js';
 
 /** A mapping that rejects unknown keys, because a misspelled rule would silently not apply. */
 export function mapping<Shape extends z.ZodRawShape>(shape: Shape) {

@@ -7,7 +7,7 @@ import { InputError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { didYouMean } from '../../base/suggestion.js';
 import { readFile } from '../../config/readFile.js';
-import { BUILT_IN_ROLES } from '../../security/roles.js';
+import { roleNames } from '../../security/roles.js';
 import { createApiKey, hashApiKey, hashPassword } from '../../security/secrets.js';
 import { MAX_KEYS, parseUsersFile, type User } from '../../security/usersFile.js';
 import { NAME, NAME_RULE } from '../../security/yamlFile.js';
@@ -63,7 +63,7 @@ function add(name: string, flags: UserFlags, context: Context): void {
       throw new InputError(
         `the user ${name} exists; for a new key, use: orlop user rotate ${name}`,
       );
-    const known = [...BUILT_IN_ROLES.keys(), ...current.roles.keys()];
+    const known = roleNames(current.roles);
     const unknown = roles.find((role) => !known.includes(role));
     if (unknown !== undefined)
       throw new InputError(`unknown role "${unknown}"; expected one of ${known.join(', ')}`);

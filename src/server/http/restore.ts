@@ -128,7 +128,7 @@ export class Restore extends Session {
     if (!this.#ended) this.#updateFlow();
   }
 
-  /** Aborts after the client disconnects. Items already restored are kept. */
+  /** Aborts, by default because the client disconnected. Items already restored are kept. */
   stop(
     failure: RestoreFailure = { status: 'BAD_REQUEST', message: 'the client disconnected' },
   ): void {
