@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hashApiKey } from '../../src/security/secrets.js';
+import { hashApiKey } from '../../src/security/credentialHashing.js';
 import { ORLOP } from '../lib/binaries.js';
 import { verdict } from '../lib/goals.js';
 import { medianRatio, type Row } from '../lib/report.js';

@@ -34,7 +34,7 @@ import { DRAINING, SERVING, SharedState } from '../pipeline/counters.js';
 import { limitsOf } from '../pipeline/limits.js';
 import { Sweeper } from '../pipeline/sweeper.js';
 import { DiskFailedError } from '../protocol/errors.js';
-import { loadPolicy } from '../security/policy.js';
+import { loadPolicy } from '../security/securityPolicy.js';
 import { TlsReloader } from '../security/tlsReloader.js';
 import {
   chooseListener,

@@ -4,8 +4,8 @@ import type { Runtime } from '../base/runtime.js';
 import type { Config } from '../config/config.js';
 import { restrictsAccess, type SecurityState } from '../security/accessControl.js';
 import type { AuditEvent } from '../security/audit.js';
-import { PolicyWatcher } from '../security/policy.js';
-import { createSharedTables, type SharedTables } from '../security/sharedTables.js';
+import { createSharedTables, type SharedTables } from '../security/rateLimitTables.js';
+import { PolicyWatcher } from '../security/securityPolicy.js';
 
 const HASH_KEY_BYTES = 32;
 

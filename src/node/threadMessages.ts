@@ -9,7 +9,7 @@ import type { TierSource } from '../persistence/format/location.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { SecurityState } from '../security/accessControl.js';
 import type { AuditEvent } from '../security/audit.js';
-import type { SecurityPolicy } from '../security/policy.js';
+import type { SecurityPolicy } from '../security/securityPolicy.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';

@@ -20,10 +20,10 @@ import {
   type ClientPrincipalDeps,
 } from './clientPrincipal.js';
 import { type ClientLimits, DEFAULT_RULES, Firewall, FirewallTables } from './firewall.js';
-import type { SecurityPolicy } from './policy.js';
 import { Privileges } from './privileges.js';
+import type { SharedTables } from './rateLimitTables.js';
 import type { RemoteEndpoint } from './remoteEndpoint.js';
-import type { SharedTables } from './sharedTables.js';
+import type { SecurityPolicy } from './securityPolicy.js';
 
 /** The response to a refused client, which is the same for every invalid credential. */
 export class Refusal {

@@ -9,9 +9,9 @@ import { createHmac } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
 import { parsePasswordToken } from '../protocol/hello.js';
+import { hashApiKey, NO_PASSWORD, verifyPassword } from './credentialHashing.js';
 import { JwtVerifier } from './jwt.js';
-import type { SecurityPolicy } from './policy.js';
-import { hashApiKey, NO_PASSWORD, verifyPassword } from './secrets.js';
+import type { SecurityPolicy } from './securityPolicy.js';
 import { TokenVerifier } from './tokenVerifier.js';
 
 /** A verified credential. `user` of a built-in or JWT identity cannot be a name in the file. */

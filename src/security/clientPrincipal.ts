@@ -1,7 +1,7 @@
-import type { IpAddress } from './addresses.js';
 import type { AuditEvent, AuditLog, Rule } from './audit.js';
 import type { Identity } from './authenticator.js';
 import type { ClientLimits, Firewall } from './firewall.js';
+import type { IpAddress } from './ipAddresses.js';
 import type { Principal } from './principal.js';
 import type { Operation, Privileges } from './privileges.js';
 

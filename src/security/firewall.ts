@@ -1,10 +1,9 @@
 /** Applies the firewall's rules about addresses, connection caps, rates and failed logins. */
 import { createHmac } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
-import { AddressRanges, clientBehind, type IpAddress, networkOf, parseIp } from './addresses.js';
 import type { Rule } from './audit.js';
 import type { FirewallRules, Quota } from './firewallFile.js';
-import type { RemoteEndpoint } from './remoteEndpoint.js';
+import { AddressRanges, clientBehind, type IpAddress, networkOf, parseIp } from './ipAddresses.js';
 import {
   type BackoffRule,
   ConnectionTable,
@@ -12,7 +11,8 @@ import {
   type Rate,
   RateLimiter,
   type SharedTables,
-} from './sharedTables.js';
+} from './rateLimitTables.js';
+import type { RemoteEndpoint } from './remoteEndpoint.js';
 
 /** The limits of one address or one user, with its key in the shared tables. */
 export interface ClientLimits {

@@ -9,7 +9,7 @@ import {
 } from '../config/fields.js';
 import { COMMANDS } from '../protocol/commands.js';
 import { HTTP_ROUTES } from '../protocol/httpRoutes.js';
-import { parseRange } from './addresses.js';
+import { parseRange } from './ipAddresses.js';
 import { byName, list, mapping, parseYamlFile } from './yamlFile.js';
 
 const RANGE_RULE = 'must be an address or a CIDR range, such as 10.0.0.0/8 or fd00::/8';

@@ -3,8 +3,8 @@ import { z } from 'zod';
 import { didYouMean } from '../base/suggestion.js';
 import { choiceField, textField } from '../config/fields.js';
 import { CATEGORIES } from '../protocol/commands.js';
+import { API_KEY_HASH, PASSWORD_HASH } from './credentialHashing.js';
 import { BUILT_IN_ROLES, type Roles, roleNames } from './roles.js';
-import { API_KEY_HASH, PASSWORD_HASH } from './secrets.js';
 import { byName, list, mapping, NAME, NAME_RULE, parseYamlFile } from './yamlFile.js';
 
 export interface User {

@@ -8,8 +8,8 @@ import { connect } from '../../src/client/index.js';
 import { passwordToken } from '../../src/protocol/hello.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, OP_CLEAR, OP_PING, SUBPROTOCOL } from '../../src/protocol/wire.js';
+import { hashApiKey } from '../../src/security/credentialHashing.js';
 import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
-import { hashApiKey } from '../../src/security/secrets.js';
 import {
   type ClientTls,
   fetchTls,

@@ -1,11 +1,11 @@
 /** An `AccessControl` with a manual clock, which records what it audits and counts. */
 import { systemTimers } from '../../src/base/timers.js';
 import { AccessControl, type Login, Refusal } from '../../src/security/accessControl.js';
-import { type IpAddress, parseIp } from '../../src/security/addresses.js';
 import type { AuditEvent, Rule } from '../../src/security/audit.js';
 import type { Caller } from '../../src/security/clientPrincipal.js';
-import type { SecurityPolicy } from '../../src/security/policy.js';
-import { createSharedTables } from '../../src/security/sharedTables.js';
+import { type IpAddress, parseIp } from '../../src/security/ipAddresses.js';
+import { createSharedTables } from '../../src/security/rateLimitTables.js';
+import type { SecurityPolicy } from '../../src/security/securityPolicy.js';
 import { TokenVerifier } from '../../src/security/tokenVerifier.js';
 
 export function localCaller(address = '127.0.0.1'): Caller {

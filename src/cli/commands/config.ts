@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { formatSettings } from '../../config/load.js';
 import { budgetWarning } from '../../config/processBudget.js';
-import { loadPolicy } from '../../security/policy.js';
+import { loadPolicy } from '../../security/securityPolicy.js';
 import { loadTlsFiles } from '../../security/tlsFiles.js';
 import { type Context, print, warn } from '../context.js';
 import { jsonText } from '../formatValue.js';

@@ -30,11 +30,11 @@ import { SOCKET_PATH } from '../../protocol/wire.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principal.js';
+import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentication.js';
 import { BackupRoutes } from './backupRoutes.js';
 import { ClusterRoutes } from './clusterRoutes.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { KeyRoutes } from './keyRoutes.js';
-import { admitRequest, PendingLogins, refusalReply, tokenIn } from './login.js';
 import { checkOrigin } from './origin.js';
 import { errorReply, jsonReply, methodNotAllowed, statusReply, statusText } from './replies.js';
 

@@ -3,7 +3,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { hashApiKey } from '../../../src/security/secrets.js';
+import { hashApiKey } from '../../../src/security/credentialHashing.js';
 import type { TestServer } from './server.js';
 
 export const POLL = { timeout: 60_000, interval: 50 };

@@ -7,17 +7,17 @@ import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { OP_SCAN } from '../../../src/protocol/wire.js';
 import { Refusal } from '../../../src/security/accessControl.js';
 import { type AuditEvent, AuditLog } from '../../../src/security/audit.js';
+import { hashPassword } from '../../../src/security/credentialHashing.js';
 import { DEFAULT_RULES } from '../../../src/security/firewall.js';
 import { parseFirewallFile } from '../../../src/security/firewallFile.js';
 import { Privileges } from '../../../src/security/privileges.js';
-import { KeyScope, viewOf } from '../../../src/security/roles.js';
-import { hashPassword } from '../../../src/security/secrets.js';
 import {
   ConnectionTable,
   createSharedTables,
   LoginBackoff,
   RateLimiter,
-} from '../../../src/security/sharedTables.js';
+} from '../../../src/security/rateLimitTables.js';
+import { KeyScope, viewOf } from '../../../src/security/roles.js';
 import { TokenVerifier } from '../../../src/security/tokenVerifier.js';
 import { parseUsersFile } from '../../../src/security/usersFile.js';
 import { frameOf } from '../../e2e/support/rawSocket.js';
