@@ -79,6 +79,7 @@ export const STATUS_UNAVAILABLE: u32 = 30;
 export const STATUS_OUTCOME_UNKNOWN: u32 = 31;
 export const STATUS_FUTURE_TIMESTAMP: u32 = 32;
 export const STATUS_RATE_LIMITED: u32 = 33;
+export const STATUS_CROSS_SLOT: u32 = 34;
 
 /** The close code for a frame that cannot be split into requests. */
 export const CLOSE_MALFORMED: u32 = 4400;

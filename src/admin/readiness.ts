@@ -3,6 +3,8 @@ import { isReceiving, RECEIVING_REASON } from '../cluster/replication/completene
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { ClusterView } from '../cluster/topology/view.js';
 
+export const RAFT_CATCHING_UP_REASON = 'this node does not vote in all its Raft groups yet';
+
 /** Describes a clock skew above the limit. */
 export function clockSkewMessage({ skewMs, maxSkewMs }: ReplicationProgress): string {
   const direction = skewMs > 0 ? 'ahead of' : 'behind';

@@ -34,6 +34,7 @@ export function isAscii(text: string): boolean {
 }
 
 const INITIAL_CAPACITY = 256;
+const TWO_32 = 2 ** 32;
 
 /** Appends fields to a growing buffer. */
 export class FieldWriter {
@@ -71,7 +72,8 @@ export class FieldWriter {
   /** Writes a safe integer as u64. */
   count(value: number): void {
     const at = this.#reserve(8);
-    this.#view.setBigUint64(at, BigInt(value), true);
+    this.#view.setUint32(at, value % TWO_32, true);
+    this.#view.setUint32(at + 4, Math.floor(value / TWO_32), true);
   }
 
   /** Writes 16 hex digits as a little-endian u64. */
@@ -109,6 +111,13 @@ export class FieldWriter {
     const at = this.#reserve(2);
     write();
     this.#view.setUint16(at, this.#end - at - 2, true);
+  }
+
+  /** Like `sized`, with a u32 length. */
+  sized32(write: () => void): void {
+    const at = this.#reserve(4);
+    write();
+    this.#view.setUint32(at, this.#end - at - 4, true);
   }
 
   get length(): number {
@@ -165,7 +174,7 @@ export class FieldReader {
   }
 
   count(): number {
-    const value = Number(this.#view.getBigUint64(this.#take(8), true));
+    const value = this.u32() + this.u32() * TWO_32;
     if (!Number.isSafeInteger(value))
       throw new FormatError(`count ${value} exceeds the safe integer range`);
     return value;
@@ -185,6 +194,12 @@ export class FieldReader {
     const copy = new Uint8Array(bytes);
     copy.set(this.#bytes.subarray(at, at + bytes));
     return copy;
+  }
+
+  /** Like `raw`, without the copy. */
+  view(bytes: number): Uint8Array {
+    const at = this.#take(bytes);
+    return this.#bytes.subarray(at, at + bytes);
   }
 
   /** Reads length-prefixed text, which must match `pattern`. */

@@ -3,8 +3,16 @@
 export type * from '../protocol/apiTypes.js';
 export type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 export * from '../protocol/errors.js';
+export type {
+  Comparison,
+  OperationResult,
+  Transaction,
+  TransactionOperation,
+  TransactionResult,
+} from '../protocol/transactionBuilder.js';
 export { Client, type CloseOptions } from './client.js';
 export type { ClientEvent, EventListener } from './events.js';
+export type { Lock, LockOptions } from './lock.js';
 export type {
   CallOptions,
   ClientOptions,
@@ -14,3 +22,4 @@ export type {
 } from './options.js';
 export type { GetOrSetOptions } from './readThrough.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';
+export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';

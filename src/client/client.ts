@@ -58,6 +58,7 @@ import { parseAddress, requireTls } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
 import type { CallPolicy } from './call.js';
+import { acquireLock, type Lock, type LockDeps, type LockOptions } from './lock.js';
 import {
   type CallOptions,
   type ClientOptions,
@@ -74,6 +75,7 @@ import { Router } from './routing/router.js';
 import { scanCluster } from './routing/scan.js';
 import type { Runtime } from './runtime.js';
 import { SingleCall } from './singleCall.js';
+import { StrongClient } from './strong.js';
 
 /** Options of `close`. */
 export interface CloseOptions {
@@ -115,6 +117,15 @@ export class Client {
     },
     () => this.#clock.monotonicMs(),
   );
+  readonly #lockDeps: LockDeps;
+  /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
+  readonly strong = new StrongClient(
+    (request, read, options, isIdempotent) =>
+      new Promise((resolve, reject) => {
+        const policy = isIdempotent ? IDEMPOTENT : AT_MOST_ONCE;
+        this.#submit(request, read, options, policy, resolve, reject);
+      }),
+  );
   /** The read-your-writes session; undefined unless the `session` option is set. */
   readonly session: ReadYourWritesSession | undefined;
 
@@ -129,6 +140,8 @@ export class Client {
     const session = sessionOf(this.#settings);
     this.session = session;
     this.#router = new Router(seeds, this.#settings, runtime, session);
+    const { timeoutMs } = this.#settings;
+    this.#lockDeps = { ...runtime, strong: this.strong, timeoutMs, held: new Set() };
   }
 
   /** Whether any node is connected. There is no need to check this before a call. */
@@ -306,7 +319,16 @@ export class Client {
     });
   }
 
-  /** Deletes all keys. */
+  /**
+   * Acquires the lock `name`, which is a key of the strong keyspace, and renews its lease until it
+   * is released. Waiters poll, in no order. After `wait` it rejects with `LockTimeoutError`, or with
+   * the last error if the cluster was unavailable.
+   */
+  lock(name: Key, options?: LockOptions): Promise<Lock> {
+    return acquireLock(this.#lockDeps, name, options);
+  }
+
+  /** Deletes all keys of the cache. */
   clear(options?: CallOptions): Promise<void> {
     return this.#write(() => clearRequest(options), readOk, options);
   }
@@ -319,10 +341,11 @@ export class Client {
   }
 
   /**
-   * Stops accepting calls, waits up to `drainMs` for pending ones, and closes all connections.
-   * Calls still pending are rejected with `ClosedError`. Never rejects.
+   * Releases the client's locks, stops accepting calls, waits up to `drainMs` for pending ones, and
+   * closes all connections. Calls still pending are rejected with `ClosedError`. Never rejects.
    */
   close(options?: CloseOptions): Promise<void> {
+    for (const lock of this.#lockDeps.held) void lock.release();
     return this.#router.close(Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS));
   }
 

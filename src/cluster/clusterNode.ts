@@ -189,6 +189,8 @@ export interface ClusterOptions {
   readonly hasDelivered: (id: string, version: number) => boolean;
   /** Tracks the recovery of writes that this node may have lost. */
   readonly recoveryGate: Pick<RecoveryGate, 'needsRepairFrom' | 'onMigrationStreamed'>;
+  /** Whether a Raft group still counts on this node's vote. */
+  readonly isRaftVoter?: (() => boolean) | undefined;
   /** Called when the key file changes. */
   readonly rekey: (keys: readonly Uint8Array[]) => void;
   /** The shared buffer of sampled client requests. */
@@ -250,12 +252,19 @@ function createDecommission(
   controller: Controller,
   rpc: AdminRpc,
 ): Decommission {
-  const { view, minThreadVersion } = options;
+  const { view, minThreadVersion, isRaftVoter } = options;
   const hasDelivered = (id: string, version: number): boolean =>
     minThreadVersion() >= version && options.hasDelivered(id, version);
   const isRecovering = (id: string): boolean => options.progress.isPeerRecovering(id);
   const { timers } = options.runtime;
-  const decommission = new Decommission({ view, controller, hasDelivered, isRecovering, timers });
+  const decommission = new Decommission({
+    view,
+    controller,
+    hasDelivered,
+    isRecovering,
+    isRaftVoter,
+    timers,
+  });
   rpc.serve('leave', () => ({ refusal: decommission.start() ?? '' }));
   return decommission;
 }

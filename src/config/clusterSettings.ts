@@ -144,6 +144,13 @@ export const clusterSettings = {
     placeholder: 'name',
     help: `key partitioner, fixed at bootstrap: ${PARTITIONERS.join(', ')}`,
   } satisfies Setting<Partitioner>,
+  'strong-shards': {
+    schema: integerField(1, 64),
+    defaultValue: () => 8,
+    format: String,
+    placeholder: 'number',
+    help: 'number of Raft groups for strong keys; fixed at bootstrap',
+  } satisfies Setting<number>,
   'replace-after': {
     schema: durationField(1_000, 30 * DAY_MS),
     defaultValue: () => 600_000,

@@ -66,6 +66,8 @@ export interface ClusterConfig {
   readonly strategy: Strategy;
   /** Applies only if this node bootstraps the cluster. */
   readonly partitioner: Partitioner;
+  /** The number of Raft groups. Applies only if this node bootstraps the cluster. */
+  readonly strongShards: number;
   /** How long a node may be down before it is replaced. */
   readonly replaceAfterMs: number;
   /** Maximum clock skew between nodes. */
@@ -138,6 +140,8 @@ export interface Config {
   readonly threads: number;
   /** Memory for items and the hash table. */
   readonly memoryBytes: number;
+  /** The quota of the strong keyspace, for all shards together. */
+  readonly strongMemoryBytes: number;
   readonly budget: ProcessBudget;
   /** Number of arenas; 0 uses as few as possible. */
   readonly arenas: number;

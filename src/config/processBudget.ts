@@ -48,6 +48,7 @@ export interface MemoryPlan {
   readonly threads: number;
   readonly maxPipelinedBytes: number;
   readonly maxBackpressureBytes: number;
+  readonly strongMemoryBytes: number;
   readonly budget: ProcessBudget;
 }
 
@@ -91,6 +92,8 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
     // The bundled client keeps up to 8 MiB in flight.
     maxPipelinedBytes: Math.max(twoValues, clamp(floorToMib(perThread), 12 * MIB, 32 * MIB)),
     maxBackpressureBytes: Math.max(twoValues, clamp(floorToMib(perThread / 4), 2 * MIB, 32 * MIB)),
+    // Taken from the half of the queues' memory that has no share.
+    strongMemoryBytes: clamp(floorToMib(limitBytes / 32), 4 * MIB, 64 * MIB),
     budget: {
       limitBytes,
       requiredBytes: Math.ceil(fixedBytes + minQueueBytes),

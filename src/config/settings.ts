@@ -168,6 +168,13 @@ const limits = {
     placeholder: 'number',
     help: 'maximum number of open connections',
   } satisfies Setting<number>,
+  'strong-memory': {
+    schema: sizeField(MIB, GIB),
+    defaultValue: (plan) => plan.strongMemoryBytes,
+    format: formatSizeExactly,
+    placeholder: 'size',
+    help: 'memory for strong keys and locks, divided among the shards; besides --memory',
+  } satisfies Setting<number>,
   'max-pipelined': {
     schema: sizeField(MIB, 4 * GIB),
     defaultValue: (plan) => plan.maxPipelinedBytes,

@@ -6,7 +6,10 @@
 import { systemClock } from '../base/clock.js';
 import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
+import { systemRuntime } from '../base/runtime.js';
 import { systemTimers } from '../base/timers.js';
+import { openRaftStorage } from '../cluster/linearizable/dataDirectory.js';
+import type { FileStorage } from '../cluster/linearizable/storage.js';
 import { bindHost } from '../config/bindAddress.js';
 import { type Config, feedBytes } from '../config/config.js';
 import { detectMachine } from '../config/machine.js';
@@ -23,6 +26,8 @@ import { Store } from '../store/store.js';
 export interface DurableStore {
   readonly store: Store;
   readonly log: DataLog | undefined;
+  /** The state of the Raft groups, if there is a data directory. */
+  readonly raftStorage?: FileStorage | undefined;
   /** Still holds the port. The node must close it before listening. */
   readonly loadingServer: LoadingServer | undefined;
 }
@@ -76,7 +81,8 @@ export async function openStore(
     logger: log,
   });
   try {
-    return await load(config, threads, dataLog, keys, tls);
+    const raftStorage = openRaftStorage(config, systemRuntime, log);
+    return { ...(await load(config, threads, dataLog, keys, tls)), raftStorage };
   } catch (error) {
     await dataLog.close();
     throw error;

@@ -44,6 +44,7 @@ export class IoThread {
   readonly #cluster = new ClusterView();
   #nextRequestId = 1;
   #hasFailed = false;
+  #deliverStrong: ((responses: Uint8Array<ArrayBuffer>) => void) | undefined;
 
   private constructor(port: MessagePort, data: IoThreadData, factory: ListenerFactory) {
     this.#port = port;
@@ -58,6 +59,10 @@ export class IoThread {
       random: systemRandom,
       handleAdmin: (request) => this.#forwardAdmin(request),
       writeAudit: (event) => this.#post({ kind: 'audit', event }),
+      connectStrong: (deliver) => {
+        this.#deliverStrong = deliver;
+        return (bytes) => this.#post({ kind: 'strong', bytes });
+      },
       cluster: this.#cluster,
       clusterState: data.clusterState && deserializeClusterState(data.clusterState),
       log: data.log && { ...data.log, walState: new WalState(data.log.walState) },
@@ -96,7 +101,9 @@ export class IoThread {
   }
 
   #receive(message: ToIoThread): void {
-    if (message.kind === 'adminResponse') this.#takePending(message.id)?.resolve(message.response);
+    if (message.kind === 'strong') this.#deliverStrong?.(message.bytes);
+    else if (message.kind === 'adminResponse')
+      this.#takePending(message.id)?.resolve(message.response);
     else if (message.kind === 'adminError')
       this.#takePending(message.id)?.reject(new Error(message.reason));
     else if (message.kind === 'cluster') applyViewUpdate(this.#cluster, message.update);

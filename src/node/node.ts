@@ -17,6 +17,7 @@ import { sleep, systemTimers, type Timers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, startCluster } from '../cluster/clusterNode.js';
 import { resolveHost } from '../cluster/discovery/dns.js';
+import { StrongService } from '../cluster/linearizable/service.js';
 import { clearBaselineStoreOf } from '../cluster/repair/clearBaselineFile.js';
 import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
@@ -157,6 +158,7 @@ class RunningNode implements Node {
   readonly #thread: ServerThread;
   readonly #clusterState: SharedClusterState | undefined;
   #replicator: Replicator | undefined;
+  readonly #strong: StrongService;
   readonly #sweeper: Sweeper;
   readonly #adminService: AdminService;
   readonly #security: NodeSecurity;
@@ -171,7 +173,7 @@ class RunningNode implements Node {
     config: Config,
     { factory, threads }: ListenerChoice,
     log: Logger,
-    { store, log: dataLog, loadingServer }: DurableStore,
+    { store, log: dataLog, loadingServer, raftStorage }: DurableStore,
     notifier: ServiceNotifier | undefined,
     tls: TlsReloader | undefined,
   ) {
@@ -194,6 +196,17 @@ class RunningNode implements Node {
     this.#lane = this.#store.openLane(0);
     this.#security = new NodeSecurity(config, log, systemRuntime);
     this.#clusterState = createClusterState(config, store);
+    this.#strong = new StrongService({
+      ...systemRuntime,
+      config,
+      log,
+      storage: raftStorage,
+      view: this.#view,
+      forwarder: () => this.#thread.forwarder,
+      onCatchingUp: (isCatchingUp) => {
+        this.#sharedState.isRaftCatchingUp = isCatchingUp;
+      },
+    });
     this.#thread = this.#createThread();
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const onFailure = (error: unknown): void => this.#thread.fail(error);
@@ -220,7 +233,7 @@ class RunningNode implements Node {
     if (state === DRAINING) return 'draining';
     if (state !== SERVING || this.#view.isInMinority) return 'waiting for the cluster';
     const reason = recoveryReason(this.#clusterState?.progress, this.#view);
-    return reason === undefined ? 'serving' : 'recovering';
+    return reason === undefined && !this.#sharedState.isRaftCatchingUp ? 'serving' : 'recovering';
   }
 
   #createThread(): ServerThread {
@@ -238,6 +251,7 @@ class RunningNode implements Node {
       random: systemRandom,
       clusterState: this.#clusterState,
       handleAdmin: (request) => this.#adminService.handle(request),
+      connectStrong: this.#strong.connect,
       cluster: this.#view,
       log: this.#dataLog,
       onFailure: (error) => this.#onFailure(error),
@@ -273,6 +287,7 @@ class RunningNode implements Node {
   }
 
   async start(): Promise<void> {
+    await this.#strong.start();
     await this.#listen();
     this.#sweeper.start();
     await this.#join();
@@ -360,6 +375,7 @@ class RunningNode implements Node {
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),
       hasDelivered: (id, version) => replicator.failover.hasDelivered(id, version),
       recoveryGate: replicator.repairs.recoveryGate,
+      isRaftVoter: () => this.#strong.groups.isVoter,
     });
   }
 
@@ -418,6 +434,7 @@ class RunningNode implements Node {
       limits: this.#thread.limits,
       security: this.#security,
       handleAdmin: (request) => this.#adminService.handle(request),
+      connectStrong: this.#strong.connect,
       timers: this.#timers,
       log: this.#log,
       cluster: this.#view,
@@ -439,6 +456,7 @@ class RunningNode implements Node {
     this.#notifier?.stopping();
     this.#sharedState.state = DRAINING;
     this.#listener?.stop();
+    await this.#strong.handOver();
     const threads = [this.#thread, this.#supervisor];
     await drainNode({ clock: this.#clock, threads, replicator: this.#replicator }, drainMs);
     const cluster = this.#cluster;
@@ -457,6 +475,7 @@ class RunningNode implements Node {
     this.#sweeper.stop();
     this.#security.stop();
     this.#replicator?.stop();
+    await this.#strong.close();
     await this.#loadingServer?.close();
     this.#listener?.stop();
     await this.#cluster?.close();

@@ -13,6 +13,7 @@ import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { packageFile } from '../base/packageRoot.js';
 import type { Timers } from '../base/timers.js';
+import type { ConnectStrong, SubmitStrong } from '../cluster/linearizable/keyspace.js';
 import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
 import type { ClusterView } from '../cluster/topology/view.js';
 import { COUNTER, type SharedState } from '../pipeline/counters.js';
@@ -39,6 +40,7 @@ export interface SupervisorDeps {
   /** Absent on a standalone node. */
   readonly clusterState: SharedClusterState | undefined;
   readonly handleAdmin: AdminHandler;
+  readonly connectStrong: ConnectStrong;
   readonly timers: Timers;
   readonly log: Logger;
   /** Changes to this view are broadcast to the threads. */
@@ -62,6 +64,7 @@ const MAX_BACKOFF_MS = 5000;
 interface Thread {
   readonly lane: number;
   readonly worker: Worker;
+  readonly submitStrong: SubmitStrong;
   target: HandOffTarget | undefined;
   drained: boolean;
 }
@@ -133,7 +136,10 @@ export class Supervisor {
       execArgv: [],
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     });
-    const thread: Thread = { lane, worker, target: undefined, drained: false };
+    const submitStrong = this.#deps.connectStrong((bytes) =>
+      this.#post(thread, { kind: 'strong', bytes }),
+    );
+    const thread: Thread = { lane, worker, submitStrong, target: undefined, drained: false };
     this.#threads.set(lane, thread);
     worker.on('message', (message: FromIoThread) => this.#receive(thread, message));
     worker.on('error', (error) => this.#logFailure(thread, messageOf(error), error.stack));
@@ -141,7 +147,8 @@ export class Supervisor {
   }
 
   #receive(thread: Thread, message: FromIoThread): void {
-    if (message.kind === 'ready') this.#onReady(thread, message.target);
+    if (message.kind === 'strong') thread.submitStrong(message.bytes);
+    else if (message.kind === 'ready') this.#onReady(thread, message.target);
     else if (message.kind === 'retarget') this.#retarget(thread, message.target);
     else if (message.kind === 'adminRequest')
       void this.#handleAdmin(thread, message.id, message.request);

@@ -57,6 +57,8 @@ export type FromIoThread =
   /** After a `tls` message: new sockets must be handed to this target instead. */
   | { readonly kind: 'retarget'; readonly target: HandOffTarget }
   | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }
+  /** A frame of requests for the strong keyspace. */
+  | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
   /** The thread has stopped serving and waits for `close`. */
   | { readonly kind: 'failed'; readonly reason: string; readonly stack: string | undefined }
@@ -69,6 +71,8 @@ export type FromIoThread =
 export type ToIoThread =
   | { readonly kind: 'adminResponse'; readonly id: number; readonly response: AdminResponse }
   | { readonly kind: 'adminError'; readonly id: number; readonly reason: string }
+  /** Responses from the strong keyspace. */
+  | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
   | { readonly kind: 'drain'; readonly drainMs: number; readonly scope: DrainScope }
   | { readonly kind: 'cluster'; readonly update: ViewUpdate }
   | { readonly kind: 'policy'; readonly policy: SecurityPolicy }

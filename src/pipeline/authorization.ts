@@ -9,7 +9,8 @@ import { RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
-import { OP_SCAN, SIZE_AT } from '../protocol/wire.js';
+import { validateStrongRequest } from '../protocol/transaction.js';
+import { NAMESPACE_STRONG, OP_SCAN, SIZE_AT } from '../protocol/wire.js';
 import { STATUS_BY_RULE } from '../security/accessControl.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import { CLIENT } from '../security/principal.js';
@@ -93,7 +94,9 @@ function filter(
     if (at > from) allowed.push(frame.subarray(from, at));
     from = end;
     // Like the core, report an invalid request before a missing permission.
-    responses.push(responseMessage({ id, opcode, status: reader.validate() || refusal }));
+    const isStrong = reader.namespace === NAMESPACE_STRONG;
+    const invalid = isStrong ? validateStrongRequest(frame, reader) : reader.validate();
+    responses.push(responseMessage({ id, opcode, status: invalid || refusal }));
     if (responses.length === RESPONSES_PER_MESSAGE)
       session.send(Buffer.concat(responses.splice(0)));
     if (session.slot < 0) return undefined;

@@ -4,7 +4,7 @@
  *
  *    0            4              8          64
  *   +------------+--------------+----------+-------------------+-------------------+ …
- *   | state      | connections  | unused   | lane 0 counters   | lane 1 counters   |
+ *   | state      | connections  | flags    | lane 0 counters   | lane 1 counters   |
  *   | i32 atomic | i32 atomic   |          | f64 each          | f64 each          |
  *   +------------+--------------+----------+-------------------+-------------------+ …
  *
@@ -21,6 +21,7 @@ export const DRAINING = 2;
 
 const STATE = 0;
 const CONNECTIONS = 1;
+const RAFT_CATCHING_UP = 2;
 const HEADER_BYTES = 64;
 
 /** The per-thread counters and gauges, in storage order. */
@@ -132,6 +133,15 @@ export class SharedState {
 
   set state(state: number) {
     Atomics.store(this.#words, STATE, state);
+  }
+
+  /** Whether the node has yet to become a voter in some of its Raft groups. */
+  get isRaftCatchingUp(): boolean {
+    return Atomics.load(this.#words, RAFT_CATCHING_UP) === 1;
+  }
+
+  set isRaftCatchingUp(isCatchingUp: boolean) {
+    Atomics.store(this.#words, RAFT_CATCHING_UP, Number(isCatchingUp));
   }
 
   /** Open connections across all threads. */

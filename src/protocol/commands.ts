@@ -33,6 +33,7 @@ import {
   OP_SET,
   OP_TOPOLOGY,
   OP_TOUCH,
+  OP_TXN,
   OP_WATCH_TOPOLOGY,
 } from './wire.js';
 
@@ -58,7 +59,7 @@ export interface Command {
   /** Lower case, as in documents, metrics and messages. */
   readonly name: string;
   /** The part of a node that executes it. */
-  readonly handler: 'handshake' | 'core' | 'service';
+  readonly handler: 'handshake' | 'core' | 'service' | 'strong';
   /** Its effect on stored data. A write with a condition flag is a read-modify-write too. */
   readonly access: 'none' | 'read' | 'write' | 'read-modify-write';
   /** Whether the coordinator sends it to the owners of its key. */
@@ -158,6 +159,13 @@ export const COMMANDS: readonly Command[] = [
   command(OP_TOPOLOGY, 'topology', { handler: 'service', flags: FLAG_VERSION }),
   command(OP_WATCH_TOPOLOGY, 'watch_topology', { handler: 'service', flags: FLAG_VERSION }),
   command(OP_SESSION, 'session', { handler: 'service', value: true }),
+  command(OP_TXN, 'txn', {
+    handler: 'strong',
+    access: 'read-modify-write',
+    category: 'write',
+    key: 'required',
+    value: true,
+  }),
 ];
 
 const BY_OPCODE = Array.from({ length: 256 }, (_, opcode) =>

@@ -119,6 +119,22 @@ export class ClosedError extends OrlopError {
   }
 }
 
+/** `LOCK_TIMEOUT`: another owner held the lock for the whole `wait`. */
+export class LockTimeoutError extends OrlopError {
+  override readonly name = 'LockTimeoutError';
+  constructor(message: string) {
+    super('LOCK_TIMEOUT', message);
+  }
+}
+
+/** `LOCK_LOST`: the reason of a lock's aborted signal. The holder must stop its work. */
+export class LockLostError extends OrlopError {
+  override readonly name = 'LockLostError';
+  constructor(message: string, details?: ErrorDetails) {
+    super('LOCK_LOST', message, details);
+  }
+}
+
 /** The node responded with an error status; `code` is the status name. */
 export class StatusError extends OrlopError {
   override readonly name: string = 'StatusError';
@@ -232,6 +248,11 @@ export class RateLimitedError extends StatusError {
   override readonly name = 'RateLimitedError';
 }
 
+/** `CROSS_SLOT`: the keys of a transaction are in different slots; nothing was changed. */
+export class CrossSlotError extends StatusError {
+  override readonly name = 'CrossSlotError';
+}
+
 /** Statuses after which the request may or may not have been applied. */
 const UNKNOWN_OUTCOMES: readonly StatusName[] = [
   'INTERNAL',
@@ -266,6 +287,7 @@ const ERROR_CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
   OUTCOME_UNKNOWN: OutcomeUnknownError,
   FUTURE_TIMESTAMP: FutureTimestampError,
   RATE_LIMITED: RateLimitedError,
+  CROSS_SLOT: CrossSlotError,
 };
 
 /** Creates the error for a status. An unknown status yields a `StatusError`, outcome `unknown`. */

@@ -21,6 +21,8 @@ export interface Request {
   opcode: number;
   /** The consistency level, a `LEVEL_…` constant. Default: `LEVEL_ONE`. */
   level?: number;
+  /** `NAMESPACE_STRONG`, or by default the cache. */
+  namespace?: number;
   /** `FLAG_…` bits: the optional fields present, and modifiers. */
   flags?: number;
   /** Milliseconds after arrival at which the node gives up on it; 0 or undefined for no limit. */
@@ -58,7 +60,8 @@ function writeHeader(writer: FrameWriter, request: Request, flags: number): void
   const view = writer.view;
   const at = writer.at;
   view.setUint32(at + 4, request.id, true);
-  view.setUint32(at + 8, request.opcode | ((request.level ?? 0) << 8), true);
+  const { opcode, level = 0, namespace = 0 } = request;
+  view.setUint32(at + 8, opcode | (level << 8) | (namespace << 16), true);
   view.setUint32(at + 12, flags, true);
   view.setUint32(at + 16, (request.deadlineMs ?? 0) | ((request.encoding ?? 0) << 16), true);
   writer.at = at + REQUEST_HEADER_BYTES;

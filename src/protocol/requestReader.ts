@@ -188,11 +188,11 @@ export class RequestReader {
    * Returns `STATUS.OK` for a syntactically valid request, otherwise the error status. The checks
    * run in the same order as in the core. Those that need a clock or the hash table (an expiry too
    * far ahead, an unknown cursor) are left to the core. For a command that the core does not
-   * implement, pass its `syntax`.
+   * implement, pass its `syntax` and `namespace`.
    */
-  validate(syntax: RequestSyntax | undefined = defaultSyntax(this.opcode)): number {
+  validate(syntax: RequestSyntax | undefined = defaultSyntax(this.opcode), namespace = 0): number {
     if (syntax === undefined || this.level > LEVEL_ALL) return STATUS.UNSUPPORTED;
-    if (this.namespace !== 0) return STATUS.BAD_NAMESPACE;
+    if (this.namespace !== namespace) return STATUS.BAD_NAMESPACE;
     const valid =
       this.#isHeaderValid(syntax) &&
       this.#areKeyAndValueValid(syntax) &&
@@ -242,8 +242,9 @@ export class RequestReader {
   }
 }
 
-/** The core responds UNSUPPORTED to IDENTIFY and to services: both are handled before it. */
+/** The core responds UNSUPPORTED to IDENTIFY, TXN and services, which are handled before it. */
 function defaultSyntax(opcode: number): RequestSyntax | undefined {
   const command = commandOf(opcode);
-  return command?.handler === 'service' || opcode === OP_IDENTIFY ? undefined : command;
+  const isHandledBefore = command?.handler === 'service' || command?.handler === 'strong';
+  return isHandledBefore || opcode === OP_IDENTIFY ? undefined : command;
 }

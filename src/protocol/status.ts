@@ -82,6 +82,12 @@ export const STATUSES = [
     message: 'too many requests, connections or failed logins; try again later',
     http: 429,
   },
+  {
+    code: 34,
+    name: 'CROSS_SLOT',
+    message: 'the keys of a transaction must be in one slot; give them the same {tag}',
+    http: 400,
+  },
 ] as const satisfies readonly StatusRow[];
 
 /** The stable name of a status, such as `NOT_FOUND`. */

@@ -43,7 +43,7 @@ export const ID_AT = 4;
 export const REQUEST_OPCODE_AT = 8;
 /** Offset of a request's consistency level: u8, a `LEVEL_…` constant. */
 export const REQUEST_LEVEL_AT = 9;
-/** Offset of a request's namespace: u16, must be zero in this version. */
+/** Offset of a request's namespace: u16, 0 for the cache or `NAMESPACE_STRONG`. */
 export const REQUEST_NAMESPACE_AT = 10;
 /** Offset of a request's flags: u16. */
 export const REQUEST_FLAGS_AT = 12;
@@ -100,6 +100,18 @@ export const OP_CHECK_WATERMARK = 0x33;
 export const OP_CLOCK = 0x34;
 /** Node to node: stamps the rest of the frame with the sender and its epoch. */
 export const OP_FENCE = 0x35;
+/** Node to node, in the strong namespace: a batch of Raft messages. It has no response. */
+export const OP_RAFT = 0x36;
+/** For backups, in the strong namespace: returns all keys of one shard. */
+export const OP_DUMP_SHARD = 0x37;
+
+/** In the strong namespace: compares keys of one slot, then runs one of two lists of operations. */
+export const OP_TXN = 0x50;
+/** A comparison within a TXN. */
+export const OP_COMPARE = 0x51;
+
+/** The linearizable keyspace, which is replicated with Raft. */
+export const NAMESPACE_STRONG = 1;
 
 /** One owner of the key must respond. */
 export const LEVEL_ONE = 0;

@@ -7,15 +7,18 @@ import {
   PERMISSION,
   requiredPermissions,
 } from '../protocol/commands.js';
-import type { RequestReader } from '../protocol/requestReader.js';
+import { RequestReader } from '../protocol/requestReader.js';
 import {
   FIELD_BYTES,
   FLAG_PEEK,
   FLAG_RETURN_OLD,
   fieldsIn,
+  OP_COMPARE,
+  OP_GET,
   OP_INCR,
   OP_SCAN,
   OP_SET,
+  OP_TXN,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
@@ -104,7 +107,8 @@ export class Privileges {
   /** The rule that refuses the reader's current request, if any. */
   checkRequest(frame: Uint8Array, request: RequestReader): Rule | undefined {
     const { opcode, flags, keyAt, valueAt, end } = request;
-    const command = commandOf(opcode);
+    // A comparison reveals as much as a read.
+    const command = commandOf(opcode === OP_COMPARE ? OP_GET : opcode);
     if (command === undefined) return 'role';
     const rule = this.checkOperation(command);
     if (rule !== undefined) return rule;
@@ -112,12 +116,22 @@ export class Privileges {
     // Filtering the keys is not enough: the cursor reveals whether any key matched the prefix.
     if (opcode === OP_SCAN && !this.readable.hasKeysUnder(frame.subarray(keyAt, valueAt)))
       return 'role';
+    if (opcode === OP_TXN) return this.#checkSteps(frame.subarray(valueAt, end));
     if (!command.routed) return undefined;
     if (!this.#scopeFor(command, flags).includes(viewOf(frame), keyAt, valueAt)) return 'role';
     const isTooLarge =
       valueAt - keyAt > this.#maxKeyBytes ||
       (opcode === OP_SET && end - valueAt > this.#maxValueBytes);
     return isTooLarge ? 'size' : undefined;
+  }
+
+  /** Every step of a transaction must be permitted, whichever branch would run. */
+  #checkSteps(body: Uint8Array): Rule | undefined {
+    for (const step = new RequestReader(body); step.next(); ) {
+      const rule = step.opcode === OP_TXN ? 'role' : this.checkRequest(body, step);
+      if (rule !== undefined) return rule;
+    }
+    return undefined;
   }
 
   /**

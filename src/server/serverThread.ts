@@ -6,6 +6,7 @@
 import type { Clock } from '../base/clock.js';
 import { type Random, seededRandom } from '../base/random.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
+import type { ConnectStrong } from '../cluster/linearizable/keyspace.js';
 import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
 import type { SharedClusterState } from '../cluster/sharedClusterState.js';
 import type { ClusterView } from '../cluster/topology/view.js';
@@ -68,6 +69,8 @@ export interface ServerThreadDeps {
   readonly log: LogLink | undefined;
   /** Absent on a standalone node. */
   readonly clusterState: SharedClusterState | undefined;
+  /** The way to the strong keyspace, which is on the main thread. */
+  readonly connectStrong?: ConnectStrong | undefined;
   /** Replaces the WebSocket links to peers. */
   readonly makeLink?: LinkFactory;
   /** Called once, after an error that leaves this thread unable to serve. */
@@ -226,7 +229,7 @@ export class ServerThread implements ExchangeHost {
     const onFailure = (error: unknown): void => this.fail(error);
     const shared = { lane, clock, timers, counters, latency, maxPipelinedBytes, budget };
     const tier = this.#createTierLink();
-    const { clusterState, cluster: view, random } = this.#deps;
+    const { clusterState, cluster: view, random, connectStrong } = this.#deps;
     const { forwarder } = this;
     const cluster = clusterState &&
       forwarder && {
@@ -238,7 +241,7 @@ export class ServerThread implements ExchangeHost {
           seededRandom(random.below(2 ** 32)),
         ),
       };
-    return buildPipeline({ ...shared, log, tier, view, cluster, onFailure });
+    return buildPipeline({ ...shared, log, tier, view, cluster, connectStrong, onFailure });
   }
 
   /** Creates this thread's reader for values that are only on disk. */

@@ -4,6 +4,8 @@ import { rejectIncompleteScans } from '../cluster/coordinator/scanCheck.js';
 import { tokenService } from '../cluster/coordinator/tokenService.js';
 import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
+import type { ConnectStrong } from '../cluster/linearizable/keyspace.js';
+import { StrongStage } from '../cluster/linearizable/stage.js';
 import type { ClusterView } from '../cluster/topology/view.js';
 import { Durability } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
@@ -12,6 +14,8 @@ import { Services } from '../pipeline/services.js';
 
 export interface StagesDeps extends PipelineDeps {
   readonly view: ClusterView;
+  /** Without it, requests for the strong keyspace get BAD_NAMESPACE. */
+  readonly connectStrong?: ConnectStrong | undefined;
   /** Absent on a node that can never have peers. */
   readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
 }
@@ -23,6 +27,8 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
   const topology = new TopologyService(view);
   pipeline.use(() => new Services(cluster ? [topology, tokenService] : [topology]));
+  const { connectStrong: connect } = deps;
+  if (connect) pipeline.use(() => new StrongStage({ ...deps, connect }));
   const acks =
     cluster &&
     pipeline.use(

@@ -41,6 +41,7 @@ export const STATUS = {
   OUTCOME_UNKNOWN: 31,
   FUTURE_TIMESTAMP: 32,
   RATE_LIMITED: 33,
+  CROSS_SLOT: 34,
 } as const;
 
 export const FLAG = {

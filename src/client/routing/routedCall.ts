@@ -17,6 +17,7 @@ import {
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR } from '../../protocol/status.js';
+import { NAMESPACE_STRONG } from '../../protocol/wire.js';
 import type { Call, RequestSink } from '../call.js';
 import { hedgeDelayMs } from '../options.js';
 import type { SingleCall } from '../singleCall.js';
@@ -24,6 +25,9 @@ import type { CallRouter } from './callRouter.js';
 import { type Peer, RANK } from './peer.js';
 import { canFailOverOnError, canFailOverOnStatus, isTransient } from './retryPolicy.js';
 import type { ParkedCall } from './retryQueue.js';
+
+/** The share of its timeout that a strong call needs for another attempt. */
+const MIN_RETRY_SHARE = 0.3;
 
 /** One attempt at the request, on one node. */
 class Attempt implements Call {
@@ -128,8 +132,8 @@ export class RoutedCall implements ParkedCall {
   }
 
   #nextPeer(): Peer | undefined {
-    const { key, opcode } = this.request;
-    const intent = isRead(opcode) ? 'read' : 'write';
+    const { key, opcode, namespace } = this.request;
+    const intent = namespace === NAMESPACE_STRONG ? 'strong' : isRead(opcode) ? 'read' : 'write';
     const peer = this.#router.pick(key, intent, this.#tried);
     if (!this.call.failFast || peer === undefined) return peer;
     return peer.rank < RANK.reconnecting ? peer : undefined;
@@ -181,9 +185,16 @@ export class RoutedCall implements ParkedCall {
     if (canFailOverOnStatus(status, this.call.policy.idempotent)) {
       this.#lastError = errorOfStatus(status);
       this.#outcomeUnknown ||= this.#lastError.outcome === 'unknown';
-      this.dispatch(this.#router.nowMs());
+      if (this.#isTooLateToRetry) this.#reject(this.#lastError);
+      else this.dispatch(this.#router.nowMs());
     } else if (status >= FIRST_ERROR && this.#mayBeApplied) this.#reject(errorOfStatus(status));
     else this.call.settle(0, response);
+  }
+
+  /** A node waits for a leader before it refuses a strong request, so a late attempt times out. */
+  get #isTooLateToRetry(): boolean {
+    if (this.request.namespace !== NAMESPACE_STRONG || this.#attempts.size > 0) return false;
+    return this.call.deadlineMs - this.#router.nowMs() < this.call.timeoutMs * MIN_RETRY_SHARE;
   }
 
   /** Whether a write may have been applied by an earlier or concurrent attempt. */

@@ -160,7 +160,7 @@ export class Router implements CallRouter, PeerOwner {
       if (rank === RANK.connecting) {
         // A write waits until the attempt is overdue, so that a key's writes go to one owner. A
         // read waits only if it could overtake a queued write.
-        if (intent === 'write' || peer?.busy) return peer;
+        if (intent === 'write' || intent === 'strong' || peer?.busy) return peer;
         peer?.connect();
       }
       if (rank < bestRank) [best, bestRank] = [peer, rank];

@@ -10,6 +10,7 @@ import { slotOf } from '../../base/slot.js';
 import { partitionOf } from '../../cluster/topology/partition.js';
 import { ownersOf, type Placement, placementOf } from '../../cluster/topology/placement.js';
 import { hasPrimaries, inSyncOwners, ownersFor, type Role } from '../../cluster/topology/roles.js';
+import { wantedVoters } from '../../cluster/topology/shards.js';
 import {
   type Layout,
   type Member,
@@ -21,7 +22,8 @@ import type { Key } from '../../protocol/apiTypes.js';
 import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
 
 /** The purpose of a call, which selects owners by replication strategy; `list` is a scan. */
-export type Intent = Role | 'list';
+export type Intent = Role | 'list' | 'strong';
+type OwnerIntent = Exclude<Intent, 'strong'>;
 
 /** Size of the reusable buffer for encoding string keys, in bytes. */
 const SCRATCH_BYTES = 1024;
@@ -69,7 +71,9 @@ export class RoutingTable {
   #topology: Topology | undefined;
   #target: OwnerMap | undefined;
   #previous: OwnerMap | undefined;
-  #routes: Readonly<Record<Intent, Routes>> = { read: [], write: [], list: [] };
+  #routes: Readonly<Record<OwnerIntent, Routes>> = { read: [], write: [], list: [] };
+  /** By shard of the strong keyspace, computed on first use. */
+  #voters: readonly (readonly Member[])[] | undefined;
 
   /** `zone` is the client's zone, or empty for no preference. */
   constructor(zone = '') {
@@ -96,6 +100,7 @@ export class RoutingTable {
     this.#target = new OwnerMap(target, partitioner);
     this.#previous = previous === undefined ? undefined : new OwnerMap(previous, partitioner);
     this.#routes = { read: [], write: [], list: [] };
+    this.#voters = undefined;
     return true;
   }
 
@@ -106,6 +111,7 @@ export class RoutingTable {
   routeOf(key: Key, intent: Intent): readonly Member[] {
     const target = this.#target;
     if (target === undefined) return [];
+    if (intent === 'strong') return this.#votersOf(key);
     const partition = target.partitionOf(key);
     const routes = this.#routes[intent];
     const known = routes[partition];
@@ -123,11 +129,18 @@ export class RoutingTable {
     return route;
   }
 
+  /** The first voter usually leads, which saves a write the forwarding. */
+  #votersOf(key: Key): readonly Member[] {
+    this.#voters ??= wantedVoters(this.#topology as Topology);
+    const slot = slotOf(typeof key === 'string' ? textBytes(key) : key);
+    return this.#voters[slot % this.#voters.length] ?? [];
+  }
+
   #jointRoute(
     old: readonly Member[],
     target: OwnerMap,
     partition: number,
-    intent: Intent,
+    intent: OwnerIntent,
   ): readonly Member[] {
     // Primary and chain roles stay with the previous owners until the migration commits.
     if (old.length > 0 && hasPrimaries(this.#topology?.strategy)) return old;
@@ -138,7 +151,7 @@ export class RoutingTable {
   #owners(
     map: OwnerMap | undefined,
     partition: number | undefined,
-    intent: Intent,
+    intent: OwnerIntent,
   ): readonly Member[] {
     if (map === undefined || partition === undefined) return [];
     const { strategy = 'multi-master' } = this.#topology ?? {};

@@ -17,17 +17,22 @@ import { endpointOfMember, type Seed } from '../membership/member.js';
 import { type Bootstrap, type BootstrapSettings, createBootstrap } from '../topology/bootstrap.js';
 import type { Topology } from '../topology/topology.js';
 
-const BOOTSTRAP_SETTINGS = ['strategy', 'partitioner', 'replicas'] as const;
+const BOOTSTRAP_SETTINGS = ['strategy', 'partitioner', 'replicas', 'strong-shards'] as const;
 
 /**
  * Warnings for bootstrap settings that differ from the cluster's. They apply only when a cluster is
  * created; a node that joins one adopts its settings.
  */
 export function ignoredSettings(
-  requested: Omit<BootstrapSettings, 'name'>,
-  { strategy, partitioner, target }: Topology,
+  requested: Omit<BootstrapSettings, 'name'> & { readonly 'strong-shards'?: number },
+  { strategy, partitioner, target, shards }: Topology,
 ): string[] {
-  const actual = { strategy, partitioner, replicas: target.replicas };
+  const actual = {
+    strategy,
+    partitioner,
+    replicas: target.replicas,
+    'strong-shards': shards?.length,
+  };
   // A default value was not requested explicitly, so it needs no warning.
   const ignored = BOOTSTRAP_SETTINGS.filter((name) => {
     return (

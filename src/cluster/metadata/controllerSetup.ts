@@ -47,7 +47,8 @@ function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
   const others = [...join, ...joinFileSeeds];
   const isAlone = others.length === 0 && joinFile === undefined;
   const id = Buffer.from(runtime.random.bytes(8)).toString('hex');
-  const settings = { name, strategy, partitioner, replicas };
+  const shards = { count: config.cluster.strongShards, generation: runtime.clock.nowMs() };
+  const settings = { name, strategy, partitioner, replicas, shards };
   return bootstrapFor(gossip, isAlone ? undefined : others, id, settings);
 }
 
@@ -67,8 +68,9 @@ function logTopology(topology: Topology, self: string, log: Logger): void {
 /** Returns a topology listener that warns once about each ignored bootstrap setting. */
 function ignoredSettingsLogger({ cluster }: Config, log: Logger): (topology: Topology) => void {
   const logged = new Set<string>();
+  const requested = { ...cluster, 'strong-shards': cluster.strongShards };
   return (topology) => {
-    for (const line of ignoredSettings(cluster, topology)) {
+    for (const line of ignoredSettings(requested, topology)) {
       if (!logged.has(line)) log.warn({}, line);
       logged.add(line);
     }

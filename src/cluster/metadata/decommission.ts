@@ -28,6 +28,8 @@ export interface DecommissionDeps {
   readonly hasDelivered: (id: string, version: number) => boolean;
   /** Whether node `id` may have lost writes. Absent if nodes never lose data. */
   readonly isRecovering?: (id: string) => boolean;
+  /** Whether a Raft group still counts on this node's vote. */
+  readonly isRaftVoter?: (() => boolean) | undefined;
 }
 
 export class Decommission {
@@ -92,6 +94,7 @@ export class Decommission {
     if (member === undefined) return undefined;
     if (member.weight > 0)
       return this.#isNeededForRecovery(target) ? undefined : { kind: 'setWeight', id, weight: 0 };
+    if (this.#deps.isRaftVoter?.()) return undefined;
     return previous === undefined && this.#isReplicated(version)
       ? { kind: 'remove', id }
       : undefined;

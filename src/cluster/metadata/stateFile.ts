@@ -25,7 +25,7 @@ import { DiskFailedError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { type HardStateStore, StateStoreFullError } from './metadataService.js';
 
-const FILE_NAME = 'cluster.memory';
+export const STATE_FILE_NAME = 'cluster.memory';
 /** "ORLM", little-endian. */
 const MAGIC = 0x4d4c524f;
 
@@ -53,10 +53,10 @@ function decodeFile(file: Uint8Array, keys: DataKeys, path: string): Uint8Array 
  */
 export function stateFile(device: Device, folder: string, random: Random): HardStateStore {
   const { keys = NO_KEYS } = device;
-  const path = join(folder, FILE_NAME);
+  const path = join(folder, STATE_FILE_NAME);
   const write = (hardState: Uint8Array): Error | undefined => {
     try {
-      replaceFile(device, folder, FILE_NAME, encodeFile(hardState, keys, random));
+      replaceFile(device, folder, STATE_FILE_NAME, encodeFile(hardState, keys, random));
       return undefined;
     } catch (error) {
       const reason = messageOf(error);
@@ -69,7 +69,7 @@ export function stateFile(device: Device, folder: string, random: Random): HardS
   return {
     load() {
       device.makeFolder(folder);
-      if (!device.list(folder).includes(FILE_NAME)) return undefined;
+      if (!device.list(folder).includes(STATE_FILE_NAME)) return undefined;
       const file = readWholeFile(device, path);
       const hardState = decodeFile(file, keys, path);
       // Re-encrypt now so that the old key can be retired. An error will recur on the next save.

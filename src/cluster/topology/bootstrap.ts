@@ -21,6 +21,8 @@ export interface BootstrapSettings {
   readonly strategy: Strategy;
   readonly partitioner: Partitioner;
   readonly replicas: number;
+  /** The number of shards of the strong keyspace, and their first generation. */
+  readonly shards?: { readonly count: number; readonly generation: number };
 }
 
 /** One node's bootstrap parameters. */
@@ -74,6 +76,12 @@ export function initialTopology(
   const ranges = partitioner === 'range' ? [FULL_RANGE] : [];
   const start = { version: INITIAL_VERSION, previousDigest: NO_DIGEST, epoch: INITIAL_VERSION };
   const target = { members, replicas, ranges };
-  const first = { cluster, name, ...start, strategy, partitioner, target };
+  const owners = members.filter(({ weight }) => weight > 0);
+  const { count = 0, generation = 0 } = settings.shards ?? {};
+  const shards = Array.from({ length: count }, (_, shard) => {
+    return { generation, founder: owners[shard % owners.length]?.instanceId ?? '' };
+  });
+  const head = { cluster, name, ...start, strategy, partitioner, target };
+  const first = count === 0 ? head : { ...head, shards };
   return validateTopology(first) === undefined ? first : undefined;
 }

@@ -12,6 +12,7 @@ import {
   type Layout,
   type Member,
   memberOf,
+  type Shard,
   type Topology,
   validateTopology,
 } from './topology.js';
@@ -33,6 +34,8 @@ export type Change =
   | { readonly kind: 'setDemoted'; readonly id: string; readonly demoted: boolean }
   /** Splits the range containing `from` at that key. */
   | { readonly kind: 'split'; readonly from: Uint8Array }
+  /** Starts a shard anew, without keys. Ignored unless the generation is higher than its own. */
+  | ({ readonly kind: 'resetShard'; readonly shard: number } & Shard)
   /** Commits the migration of topology `version`. Ignored if the topology has changed since. */
   | { readonly kind: 'commit'; readonly version: number };
 
@@ -96,7 +99,10 @@ function admitMember({ target: layout, previous, strategy }: Topology, member: M
 }
 
 /** Returns the layout after a change, or the same object if the change is a no-op. */
-function changeLayout(before: Topology, change: Exclude<Change, { kind: 'commit' }>): Layout {
+function changeLayout(
+  before: Topology,
+  change: Exclude<Change, { kind: 'commit' | 'resetShard' }>,
+): Layout {
   const { target } = before;
   switch (change.kind) {
     case 'admit':
@@ -175,6 +181,18 @@ function commitMigration(before: Topology, version: number): Topology {
   return { ...head, version: next, previousDigest: topologyDigest(before), epoch };
 }
 
+function resetShard(before: Topology, change: Change & { kind: 'resetShard' }): Topology {
+  const { shard, generation, founder } = change;
+  const old = before.shards?.[shard];
+  if (old === undefined) throw new ChangeError(`there is no shard ${shard}`);
+  if (generation <= old.generation) return before;
+  const shards = (before.shards ?? []).map((it, at) =>
+    at === shard ? { generation, founder } : it,
+  );
+  const previousDigest = topologyDigest(before);
+  return requireValid({ ...before, version: before.version + 1, previousDigest, shards });
+}
+
 /** Long DNS names can fill the encoding before the member limit, and a migration doubles it. */
 function requireRoomToMigrate(topology: Topology): void {
   if (tryDecode(() => encodeTopology({ ...topology, previous: topology.target }))) return;
@@ -202,6 +220,7 @@ function demoteInPrevious(
  */
 export function applyChange(before: Topology, change: Change): Topology {
   if (change.kind === 'commit') return commitMigration(before, change.version);
+  if (change.kind === 'resetShard') return resetShard(before, change);
   const withDemotion = change.kind === 'setDemoted' ? demoteInPrevious(before, change) : undefined;
   if (withDemotion !== undefined) return withDemotion;
   const layout = changeLayout(before, change);

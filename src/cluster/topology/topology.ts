@@ -58,6 +58,14 @@ export interface Layout {
   readonly ranges: readonly KeyRange[];
 }
 
+/** One shard of the strong keyspace: the slots whose number modulo the shard count is its index. */
+export interface Shard {
+  /** The Unix millisecond at which it was created. A reset starts a higher, empty generation. */
+  readonly generation: number;
+  /** The instance id of the member that starts its Raft group, as the only voter. */
+  readonly founder: string;
+}
+
 /** One version of the cluster topology. */
 export interface Topology {
   /** Random cluster id chosen at bootstrap: 16 hex digits. */
@@ -80,6 +88,8 @@ export interface Topology {
    * none. It tells a cluster that has shrunk from one that never had `replicas` owners.
    */
   readonly lostCopies?: number;
+  /** Their number is fixed at bootstrap. Absent in a cluster without a strong keyspace. */
+  readonly shards?: readonly Shard[];
 }
 
 /** Maximum number of members. */
@@ -90,6 +100,10 @@ export const MAX_WEIGHT = 1000;
 export const MAX_TOTAL_WEIGHT = 4096;
 /** Maximum replication factor. */
 export const MAX_REPLICAS = 7;
+/** Maximum number of shards of the strong keyspace. */
+export const MAX_SHARDS = 64;
+/** A generation is the upper 42 bits of a version. */
+const MAX_GENERATION = 2 ** 42 - 2 ** 32;
 /** Maximum number of key ranges. */
 export const MAX_RANGES = 1024;
 /** Maximum length of a split point. A longer key can be truncated to a prefix. */
@@ -192,6 +206,14 @@ function validateLayout(layout: Layout, partitioner: Partitioner): string | unde
     : validateMembers(layout.members);
 }
 
+function validateShards(shards: readonly Shard[] | undefined): string | undefined {
+  if (shards === undefined) return undefined;
+  if (!isIntegerIn(shards.length, 1, MAX_SHARDS)) return `expected 1 to ${MAX_SHARDS} shards`;
+  const isValid = ({ generation, founder }: Shard): boolean =>
+    isIntegerIn(generation, 0, MAX_GENERATION) && isHex64(founder);
+  return shards.every(isValid) ? undefined : 'invalid generation or founder of a shard';
+}
+
 /** Returns the reason a topology is invalid, or undefined if it is valid. */
 export function validateTopology(topology: Topology): string | undefined {
   const { cluster, name, version, previousDigest, epoch, target, previous, partitioner } = topology;
@@ -201,7 +223,7 @@ export function validateTopology(topology: Topology): string | undefined {
   if (!isIntegerIn(version, 1, Number.MAX_SAFE_INTEGER)) return `invalid version ${version}`;
   if (!isIntegerIn(epoch, 1, version)) return `epoch must be 1 to ${version}`;
   if (!isIntegerIn(topology.lostCopies ?? 0, 0, MAX_REPLICAS - 1)) return 'too many lost copies';
-  const problem = validateLayout(target, partitioner);
+  const problem = validateShards(topology.shards) ?? validateLayout(target, partitioner);
   return problem ?? (previous === undefined ? undefined : validateLayout(previous, partitioner));
 }
 

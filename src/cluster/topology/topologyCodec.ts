@@ -4,12 +4,12 @@
  *
  *    0        2          3             4       5      6     8         16        24         32
  *   +--------+----------+-------------+-------+------+-----+---------+---------+----------+-------+
- *   | format | strategy | partitioner | joint | lost | 0   | cluster | version | previous | epoch |
- *   | u16    | u8       | u8          | 0, 1  | u8   | 2 B | u64     | u64     | digest   | u64   |
+ *   | format | strategy | partitioner | joint | lost | n   | cluster | version | previous | epoch |
+ *   | u16    | u8       | u8          | 0, 1  | u8   | u16 | u64     | u64     | digest   | u64   |
  *   +--------+----------+-------------+-------+------+-----+---------+---------+----------+-------+
  *
- * `lost` is the number of lost copies. The cluster name follows, then the target layout and, in a
- * joint topology, the previous one:
+ * `lost` is the number of lost copies. The cluster name follows, then the target layout, in a joint
+ * topology the previous one, and `n` shards, each a u64 generation and a u64 founder. A layout:
  *
  *    0          1    2         4        6
  *   +----------+----+---------+--------+- - - - -+- - - - +
@@ -38,6 +38,7 @@ import {
   MAX_SPLIT_BYTES,
   type Member,
   type Partitioner,
+  type Shard,
   type Strategy,
   type Topology,
   validateTopology,
@@ -122,14 +123,14 @@ function readLayout(reader: FieldReader): Layout {
 export function encodeTopology(topology: Topology): Uint8Array<ArrayBuffer> {
   const problem = validateTopology(topology);
   if (problem !== undefined) throw new FormatError(problem);
-  const { strategy, partitioner, previous } = topology;
+  const { strategy, partitioner, previous, shards = [] } = topology;
   const writer = new FieldWriter();
   writer.u16(FORMAT);
   writer.u8(STRATEGIES.indexOf(strategy));
   writer.u8(PARTITIONERS.indexOf(partitioner));
   writer.u8(previous === undefined ? 0 : 1);
   writer.u8(topology.lostCopies ?? 0);
-  writer.u16(0);
+  writer.u16(shards.length);
   writer.hex64(topology.cluster);
   writer.count(topology.version);
   writer.hex64(topology.previousDigest);
@@ -137,6 +138,10 @@ export function encodeTopology(topology: Topology): Uint8Array<ArrayBuffer> {
   writer.text(topology.name);
   writeLayout(writer, topology.target);
   if (previous !== undefined) writeLayout(writer, previous);
+  for (const { generation, founder } of shards) {
+    writer.count(generation);
+    writer.hex64(founder);
+  }
   const bytes = writer.toBytes();
   if (bytes.length > MAX_TOPOLOGY_BYTES) {
     throw new FormatError(`topology of ${bytes.length} bytes exceeds ${MAX_TOPOLOGY_BYTES}`);
@@ -157,12 +162,14 @@ function readTopology(reader: FieldReader): Topology {
   const partitioner = oneOf(PARTITIONERS, reader.u8(), 'partitioner');
   const isJoint = oneOf([false, true], reader.u8(), 'a layout');
   const lostCopies = reader.u8();
-  if (reader.u16() !== 0) throw new FormatError('reserved byte is not zero');
+  const shardCount = reader.u16();
   const [cluster, version] = [reader.hex64(), reader.count()];
   const [previousDigest, epoch] = [reader.hex64(), reader.count()];
   const name = reader.text();
   const target = readLayout(reader);
   const previous = isJoint ? readLayout(reader) : undefined;
+  const readShard = (): Shard => ({ generation: reader.count(), founder: reader.hex64() });
+  const shards = Array.from({ length: shardCount }, readShard);
   reader.end();
   const head = {
     cluster,
@@ -174,6 +181,7 @@ function readTopology(reader: FieldReader): Topology {
     partitioner,
     target,
     ...(lostCopies > 0 && { lostCopies }),
+    ...(shardCount > 0 && { shards }),
   };
   return previous === undefined ? head : { ...head, previous };
 }

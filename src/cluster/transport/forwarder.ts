@@ -112,6 +112,12 @@ export class Forwarder {
     peer.batches.push(new PendingBatch(batch, firstId, (peer.nextId - firstId) >>> 0));
   }
 
+  /** Sends a frame that has no response at once, or drops it if the link is down or backed up. */
+  sendOneWay(member: Member, frame: Uint8Array): void {
+    const { link, send } = this.#peerFor(member);
+    if ((link.unsentBytes ?? 0) <= WAITING_MAX) send?.(frame);
+  }
+
   /** Copies requests to the end of the current frame. If it cannot, calls `reject` later. */
   #append(peer: PeerConnection, requests: Uint8Array, reject: ResponseCallback): boolean {
     const { frame } = peer;

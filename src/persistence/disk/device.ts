@@ -91,7 +91,7 @@ class SystemFile implements DeviceFile {
 }
 
 /** The log contains user data, so only the owner may read it. */
-const FILE_MODE = 0o600;
+export const FILE_MODE = 0o600;
 const FOLDER_MODE = 0o700;
 
 /** Errors from file systems that cannot sync a folder, such as VM shared folders. */

@@ -90,6 +90,21 @@ function decodeBlock(
   return cipher.decrypt(file, offset, from, end, number, contents) ? [contents, end] : undefined;
 }
 
+/**
+ * Whether an intact block follows the invalid one at `offset`, which then is no torn last write.
+ * It looks where that block claims to end, and for a block that ends with the file.
+ */
+export function hasBlockAfter(file: Uint8Array, offset: number): boolean {
+  const view = viewOf(file);
+  const endOf = (at: number): number => at + view.getUint32(at + 4, true);
+  const isIntact = (at: number): boolean => decodeBlock(file, undefined, 0, at) !== undefined;
+  if (offset + BLOCK_HEADER_BYTES > file.length) return false;
+  if (endOf(offset) > offset && isIntact(endOf(offset))) return true;
+  for (let at = offset + 1; at + BLOCK_HEADER_BYTES <= file.length; at++)
+    if (endOf(at) === file.length && isIntact(at)) return true;
+  return false;
+}
+
 /** Returns 0 if the file header is invalid or has a different magic. */
 export function firstBlockOffset(magic: number, file: Uint8Array): number {
   if (file.length < BLOCK_FILE_HEADER_BYTES) return 0;

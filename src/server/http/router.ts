@@ -5,7 +5,11 @@
  */
 
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
-import { clockSkewMessage, recoveryReason } from '../../admin/readiness.js';
+import {
+  clockSkewMessage,
+  RAFT_CATCHING_UP_REASON,
+  recoveryReason,
+} from '../../admin/readiness.js';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
@@ -194,7 +198,8 @@ export class HttpRouter {
     if (progress?.isSkewExceeded) return errorReply(503, 'CLOCK_SKEW', clockSkewMessage(progress));
     if (cluster.isInMinority && excluded === null)
       return errorReply(503, 'NO_MAJORITY', NO_MAJORITY_REASON);
-    const reason = recoveryReason(progress, cluster);
+    const raftReason = sharedState.isRaftCatchingUp ? RAFT_CATCHING_UP_REASON : undefined;
+    const reason = recoveryReason(progress, cluster) ?? raftReason;
     return reason === undefined ? undefined : errorReply(503, 'RECOVERING', reason);
   }
 

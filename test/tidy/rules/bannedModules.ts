@@ -15,7 +15,7 @@ const FS_ALLOWED = new RegExp(
   `^src/(${[
     'base/packageRoot',
     'config/readFile',
-    'persistence/disk/(device|asyncDevice|\\w*[lL]ock)',
+    'persistence/disk/(device|asyncDevice|appendFile|\\w*[lL]ock)',
     'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
     '(store|metrics|cli|cli/commands)/\\w+',
   ].join('|')})\\.ts$`,

@@ -38,7 +38,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/cluster/membership'],
   ['src/cluster/consensus'],
   ['src/cluster/metadata'],
-  ['src/cluster/replication'],
+  ['src/cluster/linearizable', 'src/cluster/replication'],
   ['src/cluster/repair'],
   ['src/cluster/rebalance'],
   ['src/cluster/coordinator'],

@@ -1,0 +1,154 @@
+/** The client API of the strong keyspace, whose operations are linearizable. */
+import type {
+  Absent,
+  Counter,
+  DelOptions,
+  IncrOptions,
+  Key,
+  Meta,
+  SetResult,
+  SetWithMetaOptions,
+  TouchOptions,
+  Ttl,
+} from '../protocol/apiTypes.js';
+import { checkOptions, optionNames } from '../protocol/arguments.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import type { Request } from '../protocol/request.js';
+import {
+  delRequest,
+  getRequest,
+  incrRequest,
+  setRequest,
+  touchRequest,
+} from '../protocol/requestBuilders.js';
+import {
+  readApplied,
+  readBigCounter,
+  readCounter,
+  readGet,
+  readGetWithMeta,
+  readSetWithMeta,
+} from '../protocol/results.js';
+import {
+  readTransaction,
+  type Transaction,
+  type TransactionResult,
+  transactionRequest,
+} from '../protocol/transactionBuilder.js';
+import { FLAG_EXPIRY, NAMESPACE_STRONG } from '../protocol/wire.js';
+import type { CallOptions } from './options.js';
+import type { ReadResult } from './singleCall.js';
+
+/** Options of every strong call. There is no level, and a write is never sent twice. */
+export type StrongCallOptions = Pick<CallOptions, 'timeoutMs'>;
+export type StrongSetOptions = Omit<SetWithMetaOptions, 'expiresAt'> & StrongCallOptions;
+
+/** Submits a request. `isIdempotent` allows sending it again although it may have run. */
+export type SubmitCall = <T>(
+  request: Request,
+  read: ReadResult<T>,
+  options: StrongCallOptions | undefined,
+  isIdempotent: boolean,
+) => Promise<T>;
+
+const TXN_OPTIONS = optionNames<StrongCallOptions>({ timeoutMs: true });
+
+/**
+ * A second keyspace, separate from the cache and replicated with Raft. Its keys are never evicted.
+ * Every call takes effect at one instant between its start and its end, on whichever node it runs.
+ * Calls that overlap in time may take effect in any order, also within one client.
+ *
+ * The methods work like those of `Client`. A request has at most 256 KiB. Without a majority they
+ * reject with `UnavailableError` (not applied), or with an error whose `outcome` is `unknown`.
+ * Writes that would exceed `--strong-memory` reject with `NoSpaceError`.
+ */
+export class StrongClient {
+  readonly #submit: SubmitCall;
+
+  constructor(submit: SubmitCall) {
+    this.#submit = submit;
+  }
+
+  /** Resolves to the value of `key`, or undefined if it does not exist. */
+  get<T = unknown>(key: Key, options?: StrongCallOptions): Promise<T | undefined> {
+    const read = readGet as ReadResult<T | undefined>;
+    return this.#call(() => getRequest(key, false, options), read, options, true);
+  }
+
+  /** Resolves to `{ value, version, ttlMs }`, or undefined. `ttlMs` may be a second too high. */
+  getWithMeta<T = unknown>(key: Key, options?: StrongCallOptions): Promise<Meta<T> | undefined> {
+    const read = readGetWithMeta as ReadResult<Meta<T> | undefined>;
+    return this.#call(() => getRequest(key, true, options), read, options, true);
+  }
+
+  /** Resolves to false if `ifAbsent`, `ifPresent` or `ifVersion` was not met. */
+  set(key: Key, value: unknown, options?: Omit<StrongSetOptions, 'returnOld'>): Promise<boolean> {
+    return this.#call(() => setRequest(key, value, options, false), readApplied, options);
+  }
+
+  /** Like `set`, but resolves to `{ stored, reason, version, ttlMs, old }`. */
+  setWithMeta<T = unknown>(
+    key: Key,
+    value: unknown,
+    options?: StrongSetOptions,
+  ): Promise<SetResult<T>> {
+    const read = readSetWithMeta as ReadResult<SetResult<T>>;
+    return this.#call(() => setRequest(key, value, options, true), read, options);
+  }
+
+  /** Resolves to false if the key was absent or `ifVersion` did not match. */
+  del(key: Key, options?: DelOptions & StrongCallOptions): Promise<boolean> {
+    return this.#call(() => delRequest(key, options, false), readApplied, options);
+  }
+
+  /** Sets the TTL, or removes it with `'never'`. Resolves to false like `del`. */
+  touch(key: Key, ttl: Ttl, options?: TouchOptions & StrongCallOptions): Promise<boolean> {
+    return this.#call(() => touchRequest(key, ttl, options), readApplied, options);
+  }
+
+  /** Adds `delta` (default 1) to a 64-bit counter, and resolves to the new value. */
+  incr<D extends number | bigint = number, P extends boolean = false>(
+    key: Key,
+    delta?: D,
+    options?: Omit<IncrOptions<P>, 'expiresAt'> & StrongCallOptions,
+  ): Promise<Counter<D> | Absent<P>> {
+    const read = typeof delta === 'bigint' ? readBigCounter : readCounter;
+    const build = (): Request => incrRequest(key, delta ?? 1, options);
+    return this.#call(build, read as ReadResult<Counter<D> | Absent<P>>, options);
+  }
+
+  /**
+   * Atomically evaluates `compare`, and runs `onSuccess` if all comparisons hold, otherwise
+   * `onFailure`. All keys must be in one slot, as those with the same `{tag}` are, or it rejects with
+   * `CrossSlotError`. If an `incr` fails, the call rejects and nothing is changed.
+   */
+  txn(transaction: Transaction, options?: StrongCallOptions): Promise<TransactionResult> {
+    const build = (): Request => {
+      checkOptions(options, TXN_OPTIONS);
+      return transactionRequest(transaction);
+    };
+    return this.#call(build, readTransaction, options);
+  }
+
+  #call<T>(
+    build: () => Request,
+    read: ReadResult<T>,
+    options: StrongCallOptions | undefined,
+    isIdempotent = false,
+  ): Promise<T> {
+    try {
+      const request = build();
+      const { level, retryWrites } = (options ?? {}) as CallOptions;
+      if (level !== undefined || retryWrites !== undefined)
+        throw new InvalidArgumentError('level and retryWrites do not apply to strong keys');
+      if ((request.flags ?? 0) & FLAG_EXPIRY)
+        throw new InvalidArgumentError(
+          'strong keys do not depend on clocks: give a ttl, not a date',
+        );
+      request.namespace = NAMESPACE_STRONG;
+      return this.#submit(request, read, options, isIdempotent);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+}

@@ -1,0 +1,271 @@
+/**
+ * This node's replica of one shard: it drives a Raft server, applies its entries to the state
+ * machine, and responds to the requests that wait for them.
+ *
+ * Every node has a replica of every shard, which is empty until a leader adds it to the group. A
+ * replica that is removed keeps its state. Without it, it could vote twice in a term, or found its
+ * shard a second time.
+ */
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
+import { STATUS } from '../../protocol/status.js';
+import { OP_DUMP_SHARD, RESPONSE_CURSOR } from '../../protocol/wire.js';
+import { Raft } from '../consensus/raft/raft.js';
+import type { Entry, Envelope, ReadState } from '../consensus/raft/types.js';
+import type { StrongRequest } from './request.js';
+import { StateMachine, TIME_BYTES, timeOf } from './stateMachine.js';
+import type { RaftStorage, SavedReplica } from './storage.js';
+import type { RaftTransport } from './transport.js';
+
+export interface ReplicaDeps extends Runtime {
+  readonly shard: number;
+  readonly shardCount: number;
+  readonly quotaBytes: number;
+  readonly storage: RaftStorage;
+  readonly transport: RaftTransport;
+  /** See `RaftDeps`. */
+  readonly retainedBytes?: number | undefined;
+  /** Has `flush` called at the end of this tick. */
+  readonly scheduleFlush: (replica: Replica) => void;
+  /** Takes back a request that certainly has had no effect. */
+  readonly retry: (request: StrongRequest) => void;
+}
+
+interface Proposal {
+  readonly request: StrongRequest;
+  readonly term: number;
+  readonly growthBytes: number;
+}
+
+/** Reads that share one ReadIndex request. */
+interface ReadBatch {
+  readonly context: number;
+  requests: StrongRequest[];
+  /** The index to wait for; infinite until the leader has confirmed it. */
+  index: number;
+}
+
+/** While any key has a TTL, the time is logged this often, which bounds what an election loses. */
+const CLOCK_ENTRY_MS = 1_000;
+/** Commands are allocated from buffers of this size, in the order in which they are discarded. */
+const SLAB_BYTES = 16 * 1024;
+const NO_REQUEST = new Uint8Array(0);
+
+export class Replica {
+  readonly shard: number;
+  readonly generation: number;
+  readonly raft: Raft;
+  #machine: StateMachine;
+  readonly #deps: ReplicaDeps;
+  readonly #cluster: string;
+  /** By log index. */
+  readonly #proposals = new Map<number, Proposal>();
+  /** The growth of the proposals, which counts against the quota before they are applied. */
+  #reservedBytes = 0;
+  #newReads: StrongRequest[] = [];
+  #reads: ReadBatch[] = [];
+  #readContext: number;
+  #appliedIndex: number;
+  /** The cluster time minus the monotonic time, fixed for each term that this replica leads. */
+  #clock = { term: -1, offsetMs: 0 };
+  #clockEntry: { readonly timer: Timer; readonly dueMs: number } | undefined;
+  #slab = Buffer.alloc(0);
+  #isStopped = false;
+
+  constructor(deps: ReplicaDeps, { cluster, generation, id, state }: SavedReplica) {
+    const { shard, random, retainedBytes } = deps;
+    this.#deps = deps;
+    this.shard = shard;
+    this.generation = generation;
+    this.#cluster = cluster;
+    this.#machine = new StateMachine(generation, state.snapshot.data);
+    this.#appliedIndex = state.snapshot.index;
+    const serializeState = (): Uint8Array => this.#machine.serialize();
+    this.raft = new Raft({ id, random, retainedBytes, serializeState }, state);
+    // A response to the previous process must not confirm a read of this one.
+    this.#readContext = random.below(2 ** 32) * 2 ** 20;
+  }
+
+  get machine(): Pick<StateMachine, 'keys' | 'bytes'> {
+    return this.#machine;
+  }
+
+  readonly capture = (): SavedReplica => ({
+    cluster: this.#cluster,
+    generation: this.generation,
+    id: this.raft.id,
+    state: this.raft.persistentState(),
+  });
+
+  /** Proposes a write, or rejects it for the quota. Requires `raft.canPropose`. */
+  write(request: StrongRequest): void {
+    const growthBytes = this.#machine.growthOf(request.bytes);
+    const bytesAfter = this.#machine.bytes + this.#reservedBytes + growthBytes;
+    if (growthBytes > 0 && bytesAfter > this.#deps.quotaBytes) {
+      request.respondWithStatus(STATUS.NO_SPACE);
+      return;
+    }
+    const index = this.#propose(request.bytes);
+    // Another server may still have the entry that was proposed at this index in an earlier term.
+    this.#takeProposal(index)?.request.fail();
+    this.#proposals.set(index, { request, term: this.raft.term, growthBytes });
+    this.#reservedBytes += growthBytes;
+    request.mayBeApplied = true;
+  }
+
+  #propose(request: Uint8Array): number {
+    const size = TIME_BYTES + request.length;
+    if (size > this.#slab.length) this.#slab = Buffer.alloc(Math.max(size, SLAB_BYTES));
+    const command = this.#slab.subarray(0, size);
+    this.#slab = this.#slab.subarray(size);
+    command.writeDoubleLE(this.#deps.clock.monotonicMs() + this.#clockOffsetMs(), 0);
+    command.set(request, TIME_BYTES);
+    this.#deps.scheduleFlush(this);
+    return this.raft.propose(command);
+  }
+
+  /** A new leader continues from the time in its log, so the cluster time never runs fast. */
+  #clockOffsetMs(): number {
+    const { term, log } = this.raft;
+    if (this.#clock.term !== term) {
+      const unapplied = log.slice(Math.max(log.baseIndex, this.#appliedIndex) + 1);
+      const last = unapplied.filter(({ data }) => data.length > 0).at(-1);
+      const timeMs = last === undefined ? this.#machine.timeMs : timeOf(last.data);
+      this.#clock = { term, offsetMs: timeMs - this.#deps.clock.monotonicMs() };
+    }
+    return this.#clock.offsetMs;
+  }
+
+  #takeProposal(index: number): Proposal | undefined {
+    const proposal = this.#proposals.get(index);
+    if (proposal === undefined) return undefined;
+    this.#proposals.delete(index);
+    this.#reservedBytes -= proposal.growthBytes;
+    return proposal;
+  }
+
+  /** Responds to a read once the leader has confirmed that this replica is up to date. */
+  read(request: StrongRequest): void {
+    this.#newReads.push(request);
+    this.#deps.scheduleFlush(this);
+  }
+
+  tick(): void {
+    this.raft.tick();
+    for (const batch of this.#reads)
+      batch.requests = batch.requests.filter(({ isDone }) => !isDone);
+    this.#reads = this.#reads.filter(({ requests }) => requests.length > 0);
+    // The request may have been lost. Its confirmation covers all earlier reads.
+    const last = this.#reads.at(-1);
+    if (last?.index === Number.POSITIVE_INFINITY) this.raft.readIndex(last.context);
+    this.#deps.scheduleFlush(this);
+  }
+
+  /** Does the work of the Raft server. */
+  flush(): void {
+    if (this.#isStopped) return;
+    const { storage, shard } = this.#deps;
+    if (this.#newReads.length > 0) {
+      const context = ++this.#readContext;
+      this.#reads.push({ context, requests: this.#newReads, index: Number.POSITIVE_INFINITY });
+      this.#newReads = [];
+      this.raft.readIndex(context);
+    }
+    const ready = this.raft.ready();
+    if (ready.snapshot !== undefined) this.#install(ready.snapshot.index, ready.snapshot.data);
+    for (const [at, entry] of ready.committed.entries())
+      this.#apply(ready.committedFrom + at, entry);
+    if (ready.snapshot !== undefined) storage.saveState(shard, this.capture());
+    else if (ready.update !== undefined) storage.saveUpdate(shard, ready.update);
+    this.#send(ready.messages);
+    const { messagesAfterSync } = ready;
+    if (messagesAfterSync.length > 0) storage.whenSynced(() => this.#send(messagesAfterSync));
+    if (this.#reads.length > 0) this.#serveReads(ready.readStates);
+    this.#scheduleClockEntry();
+  }
+
+  #send(envelopes: readonly Envelope[]): void {
+    if (this.#isStopped || envelopes.length === 0) return;
+    const { shard, generation, raft } = this;
+    for (const { to, message } of envelopes) {
+      if (to !== raft.id) this.#deps.transport.send(to, { shard, generation, message });
+      else raft.step(to, message);
+    }
+    this.#deps.scheduleFlush(this);
+  }
+
+  #install(index: number, data: Uint8Array): void {
+    this.#machine = new StateMachine(this.generation, data);
+    this.#appliedIndex = index;
+    for (const proposed of [...this.#proposals.keys()])
+      if (proposed <= index) this.#takeProposal(proposed)?.request.fail();
+  }
+
+  #apply(index: number, { term, data }: Entry): void {
+    const outcome = data.length > 0 ? this.#machine.apply(index, data) : undefined;
+    this.#appliedIndex = index;
+    const proposal = this.#takeProposal(index);
+    if (proposal === undefined) return;
+    const { request } = proposal;
+    if (proposal.term === term && outcome !== undefined) {
+      request.respond(
+        this.#machine.responseFor(request.id, request.opcode, request.flags, outcome),
+      );
+    } else {
+      request.mayBeApplied = false;
+      this.#deps.retry(request);
+    }
+  }
+
+  #serveReads(readStates: readonly ReadState[]): void {
+    for (const { context, index } of readStates) {
+      if (context > this.#readContext) continue;
+      for (const batch of this.#reads)
+        if (batch.context <= context) batch.index = Math.min(batch.index, index);
+    }
+    this.#reads = this.#reads.filter(({ index, requests }) => {
+      if (index > this.#appliedIndex) return true;
+      for (const request of requests) if (!request.isDone) this.#serveRead(request);
+      return false;
+    });
+  }
+
+  #serveRead(request: StrongRequest): void {
+    const { id, opcode, flags, bytes } = request;
+    const machine = this.#machine;
+    if (opcode === OP_DUMP_SHARD) {
+      const cursor = BigInt((this.shard + 1) % this.#deps.shardCount);
+      const status = STATUS.OK;
+      request.respond({ id, opcode, status, flags: RESPONSE_CURSOR, cursor, body: machine.dump() });
+    } else request.respond(machine.responseFor(id, opcode, flags, machine.read(bytes)));
+  }
+
+  /** Keys expire only while an entry is applied, so the leader appends one when a key is due. */
+  #scheduleClockEntry(): void {
+    const { nextExpiryMs } = this.#machine;
+    if (nextExpiryMs === Number.POSITIVE_INFINITY || !this.raft.canPropose) return;
+    // Each entry that is applied leads here again, so one in flight is enough.
+    if (this.raft.log.lastIndex > this.#appliedIndex) return;
+    const { clock, timers } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    // On whole seconds, the entries of all shards share one sync.
+    const nextSecondMs = (Math.floor(nowMs / CLOCK_ENTRY_MS) + 1) * CLOCK_ENTRY_MS;
+    const dueMs = Math.min(nextExpiryMs - this.#clockOffsetMs(), nextSecondMs);
+    if (dueMs >= (this.#clockEntry?.dueMs ?? Number.POSITIVE_INFINITY)) return;
+    this.#clockEntry?.timer.cancel();
+    const timer = timers.after(Math.max(0, Math.ceil(dueMs - nowMs)) + 1, () => {
+      this.#clockEntry = undefined;
+      if (this.raft.canPropose) this.#propose(NO_REQUEST);
+    });
+    this.#clockEntry = { timer: timer.unref(), dueMs };
+  }
+
+  /** Fails all waiting requests. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#clockEntry?.timer.cancel();
+    for (const { request } of this.#proposals.values()) request.fail();
+    for (const request of [...this.#newReads, ...this.#reads.flatMap(({ requests }) => requests)])
+      request.fail();
+  }
+}

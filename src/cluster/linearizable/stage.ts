@@ -1,0 +1,179 @@
+/**
+ * The pipeline stage that takes the requests for the strong keyspace out of a thread's frames. It
+ * validates them and hands them to the main thread, one batch per tick, under ids of its own.
+ */
+import type { Timers } from '../../base/timers.js';
+import { MemoryReservation } from '../../pipeline/memoryBudget.js';
+import type { Session } from '../../pipeline/session.js';
+import type { Stage } from '../../pipeline/stage.js';
+import { u32At } from '../../protocol/bytes.js';
+import { PERMISSION } from '../../protocol/commands.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { encodeResponse } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import { validateStrongRequest } from '../../protocol/transaction.js';
+import {
+  FLAG_CURSOR,
+  ID_AT,
+  NAMESPACE_STRONG,
+  OP_DUMP_SHARD,
+  OP_RAFT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_LEVEL_AT,
+  REQUEST_NAMESPACE_AT,
+  SIZE_AT,
+} from '../../protocol/wire.js';
+import type { ConnectStrong, SubmitStrong } from './keyspace.js';
+
+export interface StrongStageDeps {
+  readonly connect: ConnectStrong;
+  readonly timers: Timers;
+  readonly maxPipelinedBytes: number;
+}
+
+/** The strong requests of one frame. */
+interface PendingFrame {
+  readonly session: Session;
+  readonly reservation: MemoryReservation;
+  remaining: number;
+}
+
+const KEEP_BYTES = 64 * 1024;
+/** A message of responses ends at this size. */
+const MESSAGE_BYTES = 1024 * 1024;
+/** The approximate memory of a request in progress, besides its bytes. */
+const REQUEST_OVERHEAD_BYTES = 400;
+const DUMP_SYNTAX = { flags: FLAG_CURSOR, key: 'none', value: false } as const;
+
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const HEADER_BYTES = REQUEST_HEADER_BYTES;
+const NAMESPACE_AT = REQUEST_NAMESPACE_AT;
+
+/** Every frame passes this check, so it reads no more than it must. */
+function mayHaveStrongRequest(frame: Uint8Array): boolean {
+  for (let at = 0; at + HEADER_BYTES <= frame.length; ) {
+    if (frame[at + NAMESPACE_AT] !== 0) return true;
+    at += Math.max(HEADER_BYTES, u32At(frame, at));
+  }
+  return false;
+}
+
+function validate(session: Session, frame: Uint8Array, request: RequestReader): number {
+  const { opcode } = request;
+  if (opcode === OP_RAFT) return session.isPeer ? STATUS.OK : STATUS.FORBIDDEN;
+  if (opcode !== OP_DUMP_SHARD) return validateStrongRequest(frame, request);
+  const mayCopyData = (session.principal.permissions & PERMISSION.merge) !== 0;
+  return mayCopyData ? request.validate(DUMP_SYNTAX, NAMESPACE_STRONG) : STATUS.FORBIDDEN;
+}
+
+export class StrongStage implements Stage {
+  readonly #deps: StrongStageDeps;
+  readonly #submit: SubmitStrong;
+  readonly #batch = new FrameWriter(KEEP_BYTES);
+  /** By this stage's id, the frame and the original id of each request in progress. */
+  readonly #pending = new Map<number, { readonly frame: PendingFrame; readonly id: number }>();
+  #nextId = 0;
+
+  constructor(deps: StrongStageDeps) {
+    this.#deps = deps;
+    this.#submit = deps.connect((responses) => this.#onResponses(responses));
+  }
+
+  get idle(): boolean {
+    return this.#pending.size === 0;
+  }
+
+  request(session: Session, frame: Uint8Array): Uint8Array | undefined {
+    if (!mayHaveStrongRequest(frame)) return frame;
+    const reader = new RequestReader(frame);
+    const others: Uint8Array[] = [];
+    let rejections: FrameWriter | undefined;
+    let pending: PendingFrame | undefined;
+    let reservedBytes = 0;
+    while (reader.next()) {
+      const { id, opcode, at, end } = reader;
+      const bytes = frame.subarray(at, end);
+      if (reader.namespace !== NAMESPACE_STRONG) {
+        others.push(bytes);
+        continue;
+      }
+      let status = validate(session, frame, reader);
+      if (status === STATUS.OK && opcode === OP_RAFT) this.#append(bytes);
+      else if (status === STATUS.OK) {
+        pending ??= this.#open(session);
+        reservedBytes += REQUEST_OVERHEAD_BYTES + bytes.length;
+        if (pending?.reservation.tryReserve(reservedBytes)) this.#add(pending, id, bytes);
+        else status = STATUS.BUSY;
+      }
+      if (status === STATUS.OK) continue;
+      rejections ??= new FrameWriter();
+      encodeResponse(rejections, { id, opcode, status });
+    }
+    if (pending?.remaining === 0) pending.reservation.close();
+    if (rejections !== undefined) session.send(rejections.frame());
+    // The core reports a malformed remainder.
+    if (reader.malformed) others.push(frame.subarray(reader.at));
+    return others.length === 0 || session.slot < 0 ? undefined : Buffer.concat(others);
+  }
+
+  #open(session: Session): PendingFrame | undefined {
+    const reservation = MemoryReservation.open(
+      session,
+      { length: 0 },
+      this.#deps.maxPipelinedBytes,
+    );
+    return reservation && { session, reservation, remaining: 0 };
+  }
+
+  #add(frame: PendingFrame, id: number, request: Uint8Array): void {
+    const at = this.#append(request);
+    const ownId = this.#nextId;
+    this.#nextId = (ownId + 1) & 0x3fff_ffff;
+    this.#batch.view.setUint32(at + ID_AT, ownId, true);
+    // Only between nodes does the field mean anything: it counts the hops.
+    if (!frame.session.isPeer) this.#batch.bytes[at + REQUEST_LEVEL_AT] = 0;
+    this.#pending.set(ownId, { frame, id });
+    frame.remaining++;
+  }
+
+  /** Returns the request's offset in the batch. */
+  #append(request: Uint8Array): number {
+    const { at } = this.#batch;
+    if (at === 0) this.#deps.timers.soon(this.#flush);
+    this.#batch.data(request);
+    return at;
+  }
+
+  readonly #flush = (): void => {
+    const frame = this.#batch.frame().slice();
+    this.#batch.clear(KEEP_BYTES);
+    this.#submit(frame);
+  };
+
+  /** Sends each session its responses in one message. */
+  #onResponses(responses: Uint8Array<ArrayBuffer>): void {
+    const view = new DataView(responses.buffer, responses.byteOffset, responses.length);
+    const messages = new Map<Session, { parts: Uint8Array[]; bytes: number }>();
+    const send = (session: Session, parts: readonly Uint8Array[]): void => {
+      messages.delete(session);
+      if (session.slot >= 0) session.send(Buffer.concat(parts));
+    };
+    for (let at = 0, end = 0; at < responses.length; at = end) {
+      end = at + view.getUint32(at + SIZE_AT, true);
+      const ownId = view.getUint32(at + ID_AT, true);
+      const request = this.#pending.get(ownId);
+      if (request === undefined) continue;
+      this.#pending.delete(ownId);
+      view.setUint32(at + ID_AT, request.id, true);
+      const { frame } = request;
+      if (--frame.remaining === 0) frame.reservation.close();
+      const message = messages.get(frame.session) ?? { parts: [], bytes: 0 };
+      if (message.bytes === 0) messages.set(frame.session, message);
+      message.parts.push(responses.subarray(at, end));
+      message.bytes += end - at;
+      if (message.bytes >= MESSAGE_BYTES) send(frame.session, message.parts);
+    }
+    for (const [session, { parts }] of messages) send(session, parts);
+  }
+}

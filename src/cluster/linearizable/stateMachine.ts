@@ -1,0 +1,357 @@
+/**
+ * The keys of one shard. All replicas apply the same commands in the same order, so nothing here
+ * may depend on the node: not on its clock, its memory or its settings.
+ *
+ * A command is the *cluster time* of its entry (f64 milliseconds, as in LogCabin) followed by one
+ * request in the wire format, or by nothing if it only advances the time. Keys expire only while a
+ * command is applied.
+ */
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest } from '../../protocol/request.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { encodeResponse, type Response } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import { SECTION } from '../../protocol/transaction.js';
+import {
+  ENCODING_MSGPACK,
+  ENCODING_UTF8,
+  FLAG_DELTA,
+  FLAG_IF_ABSENT,
+  FLAG_IF_PRESENT,
+  FLAG_INITIAL,
+  FLAG_KEEP_TTL,
+  FLAG_NO_VALUE,
+  FLAG_RETURN_OLD,
+  FLAG_TTL,
+  FLAG_VERSION,
+  FLAG_WITH_META,
+  NAMESPACE_STRONG,
+  OP_DELETE,
+  OP_GET,
+  OP_INCR,
+  OP_SET,
+  OP_TOUCH,
+  OP_TXN,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_TTL,
+  RESPONSE_VERSION,
+} from '../../protocol/wire.js';
+import { type Expiring, ExpiryQueue } from './expiryQueue.js';
+
+/** Keys and values are Latin-1 strings, which take less memory than byte arrays. */
+interface Item extends Expiring {
+  readonly key: string;
+  readonly value: string;
+  readonly encoding: number;
+  /** The log index of the write. */
+  readonly index: number;
+}
+
+/** The outcome of one operation. */
+export interface Outcome {
+  readonly status: number;
+  /** The item that the response's version and TTL describe. */
+  readonly item?: Item | undefined;
+  /** The item whose value the response carries. */
+  readonly returned?: Item | undefined;
+  /** For a transaction: whether its comparisons held, and the outcomes of that branch. */
+  readonly branch?: { readonly succeeded: boolean; readonly steps: readonly Step[] };
+}
+
+interface Step {
+  readonly opcode: number;
+  readonly flags: number;
+  readonly outcome: Outcome;
+}
+
+/** The size of the time that starts a command. */
+export const TIME_BYTES = 8;
+/** The approximate memory of an item besides its key and value. */
+const ITEM_OVERHEAD_BYTES = 160;
+/** In a snapshot: index f64, expiry f64, encoding u8, key length u16, value length u32. */
+const ITEM_HEADER_BYTES = 23;
+const MAX_COUNTER_BYTES = 20;
+const COUNTER = /^(0|-?[1-9]\d{0,18})$/;
+/** A version is a Unix millisecond and this many bits, as in the cache. */
+const VERSION_COUNTER_BITS = 22n;
+const NEVER = Number.POSITIVE_INFINITY;
+const NOT_FOUND: Outcome = { status: STATUS.NOT_FOUND };
+
+const asBuffer = (bytes: Uint8Array): Buffer =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+const bytesOf = (item: Item | undefined): number =>
+  item === undefined ? 0 : ITEM_OVERHEAD_BYTES + item.key.length + item.value.length;
+const fitsCounter = (value: bigint): boolean => BigInt.asIntN(64, value) === value;
+
+/** The cluster time of a command. */
+export function timeOf(command: Uint8Array): number {
+  return asBuffer(command).readDoubleLE(0);
+}
+
+/** A cursor over validated requests, with their keys and values as strings. */
+class Operations extends RequestReader {
+  readonly #buffer: Buffer;
+
+  constructor(frame: Uint8Array) {
+    super(frame);
+    this.#buffer = asBuffer(frame);
+  }
+
+  get keyText(): string {
+    return this.#buffer.toString('latin1', this.keyAt, this.valueAt);
+  }
+
+  get valueText(): string {
+    return this.#buffer.toString('latin1', this.valueAt, this.end);
+  }
+
+  /** The comparisons and operations of the current request, a transaction. */
+  nested(): Operations {
+    return new Operations(this.#buffer.subarray(this.valueAt, this.end));
+  }
+}
+
+function operationIn(request: Uint8Array): Operations {
+  const operation = new Operations(request);
+  operation.next();
+  return operation;
+}
+
+export class StateMachine {
+  readonly #versionBase: bigint;
+  readonly #items = new Map<string, Item>();
+  readonly #expiries = new ExpiryQueue<Item>();
+  #bytes = 0;
+  #timeMs = 0;
+  /** The log index of the command being applied. */
+  #index = 0;
+
+  /** Starts from a snapshot made by `serialize`, or from an empty one. */
+  constructor(generation: number, snapshot: Uint8Array) {
+    this.#versionBase = BigInt(generation) << VERSION_COUNTER_BITS;
+    if (snapshot.length === 0) return;
+    const bytes = asBuffer(snapshot);
+    this.#timeMs = bytes.readDoubleLE(0);
+    for (let at = TIME_BYTES; at < bytes.length; ) {
+      const [index, expiryMs] = [bytes.readDoubleLE(at), bytes.readDoubleLE(at + 8)];
+      const encoding = bytes.readUInt8(at + 16);
+      const valueAt = at + ITEM_HEADER_BYTES + bytes.readUInt16LE(at + 17);
+      const end = valueAt + bytes.readUInt32LE(at + 19);
+      const key = bytes.toString('latin1', at + ITEM_HEADER_BYTES, valueAt);
+      const value = bytes.toString('latin1', valueAt, end);
+      this.#replace(key, { key, value, encoding, index, expiryMs, queueIndex: 0 });
+      at = end;
+    }
+  }
+
+  /** The time, then the header, key and value of each item. */
+  serialize(): Uint8Array {
+    const itemBytes = this.#bytes - this.keys * (ITEM_OVERHEAD_BYTES - ITEM_HEADER_BYTES);
+    const bytes = Buffer.alloc(TIME_BYTES + itemBytes);
+    let at = bytes.writeDoubleLE(this.#timeMs, 0);
+    for (const { key, value, encoding, index, expiryMs } of this.#items.values()) {
+      at = bytes.writeDoubleLE(index, at);
+      at = bytes.writeDoubleLE(expiryMs, at);
+      at = bytes.writeUInt8(encoding, at);
+      at = bytes.writeUInt16LE(key.length, at);
+      at = bytes.writeUInt32LE(value.length, at);
+      at += bytes.write(key, at, 'latin1');
+      at += bytes.write(value, at, 'latin1');
+    }
+    return bytes;
+  }
+
+  get keys(): number {
+    return this.#items.size;
+  }
+
+  /** The approximate memory of all items, which the quota limits. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The cluster time of the last command. */
+  get timeMs(): number {
+    return this.#timeMs;
+  }
+
+  /** The cluster time at which the next key expires; infinite if none has a TTL. */
+  get nextExpiryMs(): number {
+    return this.#expiries.peek()?.expiryMs ?? NEVER;
+  }
+
+  /** Applies the command of log entry `index`. Returns the outcome of its request, if it has one. */
+  apply(index: number, command: Uint8Array): Outcome | undefined {
+    this.#index = index;
+    this.#timeMs = timeOf(command);
+    while (this.nextExpiryMs <= this.#timeMs)
+      this.#replace((this.#expiries.peek() as Item).key, undefined);
+    if (command.length === TIME_BYTES) return undefined;
+    const operation = operationIn(command.subarray(TIME_BYTES));
+    return operation.opcode === OP_TXN ? this.#transact(operation) : this.#execute(operation);
+  }
+
+  /** Runs a GET. */
+  read(request: Uint8Array): Outcome {
+    return this.#execute(operationIn(request));
+  }
+
+  /** By how many bytes a request would grow the shard, at most, if it were applied now. */
+  growthOf(request: Uint8Array): number {
+    const operation = operationIn(request);
+    if (operation.opcode !== OP_TXN) return this.#growthOfOne(operation);
+    const growth = [0, 0, 0];
+    for (const nested = operation.nested(); nested.next(); )
+      growth[nested.id] = (growth[nested.id] ?? 0) + this.#growthOfOne(nested);
+    return Math.max(...growth);
+  }
+
+  #growthOfOne(operation: Operations): number {
+    const { opcode, keyAt, valueAt, end } = operation;
+    if (opcode !== OP_SET && opcode !== OP_INCR) return 0;
+    const oldBytes = bytesOf(this.#items.get(operation.keyText));
+    if (opcode === OP_INCR && oldBytes > 0) return 0;
+    const valueBytes = opcode === OP_SET ? end - valueAt : MAX_COUNTER_BYTES;
+    return Math.max(0, ITEM_OVERHEAD_BYTES + valueAt - keyAt + valueBytes - oldBytes);
+  }
+
+  #replace(key: string, item: Item | undefined): void {
+    const old = this.#items.get(key);
+    if (old !== undefined && old.expiryMs !== NEVER) this.#expiries.remove(old);
+    if (item !== undefined && item.expiryMs !== NEVER) this.#expiries.add(item);
+    this.#bytes += bytesOf(item) - bytesOf(old);
+    if (item === undefined) this.#items.delete(key);
+    else this.#items.set(key, item);
+  }
+
+  #store(key: string, value: string, encoding: number, expiryMs: number): Item {
+    const item = { key, value, encoding, index: this.#index, expiryMs, queueIndex: 0 };
+    this.#replace(key, item);
+    return item;
+  }
+
+  #expiryOf(operation: Operations): number {
+    const ttlMs = operation.field(FLAG_TTL);
+    return ttlMs === undefined ? NEVER : this.#timeMs + Number(ttlMs);
+  }
+
+  #versionOf({ index }: Item): bigint {
+    return this.#versionBase + BigInt(index);
+  }
+
+  /** The status for the first of the operation's conditions that fails, or `OK`. */
+  #checkConditions(operation: Operations, item: Item | undefined): number {
+    const { flags } = operation;
+    if (item === undefined)
+      return flags & (FLAG_IF_PRESENT | FLAG_VERSION) ? STATUS.NOT_FOUND : STATUS.OK;
+    if (flags & FLAG_IF_ABSENT) return STATUS.EXISTS;
+    const isOther = flags & FLAG_VERSION && operation.field(FLAG_VERSION) !== this.#versionOf(item);
+    return isOther ? STATUS.VERSION_MISMATCH : STATUS.OK;
+  }
+
+  #execute(operation: Operations): Outcome {
+    const { opcode, flags, keyText: key } = operation;
+    const old = this.#items.get(key);
+    const returned = flags & FLAG_RETURN_OLD ? old : undefined;
+    const status = this.#checkConditions(operation, old);
+    if (status !== STATUS.OK) return { status, item: old, returned };
+    if (opcode === OP_INCR) return this.#increment(operation, key, old);
+    if (opcode === OP_SET) {
+      const expiryMs = flags & FLAG_KEEP_TTL ? (old?.expiryMs ?? NEVER) : this.#expiryOf(operation);
+      const item = this.#store(key, operation.valueText, operation.encoding, expiryMs);
+      return { status, item, returned };
+    }
+    if (old === undefined) return NOT_FOUND;
+    if (opcode === OP_TOUCH)
+      return { status, item: this.#store(key, old.value, old.encoding, this.#expiryOf(operation)) };
+    if (opcode === OP_DELETE) this.#replace(key, undefined);
+    const returnsValue = opcode === OP_GET && (flags & FLAG_NO_VALUE) === 0;
+    return { status, item: old, returned: returnsValue ? old : returned };
+  }
+
+  #increment(operation: Operations, key: string, old: Item | undefined): Outcome {
+    if (old !== undefined) {
+      const isText = old.encoding !== ENCODING_MSGPACK && COUNTER.test(old.value);
+      if (!isText || !fitsCounter(BigInt(old.value))) return { status: STATUS.NOT_A_NUMBER };
+    }
+    const start =
+      old === undefined ? (operation.signedField(FLAG_INITIAL) ?? 0n) : BigInt(old.value);
+    const sum = start + (operation.signedField(FLAG_DELTA) ?? 1n);
+    if (!fitsCounter(sum)) return { status: STATUS.OVERFLOW };
+    const expiryMs = old?.expiryMs ?? this.#expiryOf(operation);
+    const item = this.#store(key, String(sum), ENCODING_UTF8, expiryMs);
+    return { status: STATUS.OK, item, returned: item };
+  }
+
+  #holds(comparison: Operations): boolean {
+    const item = this.#items.get(comparison.keyText);
+    if (comparison.flags === 0) return item?.value === comparison.valueText;
+    return this.#checkConditions(comparison, item) === STATUS.OK;
+  }
+
+  #transact(transaction: Operations): Outcome {
+    let succeeded = true;
+    const steps: Step[] = [];
+    const undo: [key: string, item: Item | undefined][] = [];
+    for (const operation = transaction.nested(); operation.next(); ) {
+      const { id: section, opcode, flags } = operation;
+      if (section === SECTION.compare) succeeded &&= this.#holds(operation);
+      if (section !== (succeeded ? SECTION.onSuccess : SECTION.onFailure)) continue;
+      const key = operation.keyText;
+      undo.unshift([key, this.#items.get(key)]);
+      const outcome = this.#execute(operation);
+      if (outcome.status === STATUS.NOT_A_NUMBER || outcome.status === STATUS.OVERFLOW) {
+        for (const [undoKey, item] of undo) this.#replace(undoKey, item);
+        return outcome;
+      }
+      steps.push({ opcode, flags, outcome });
+    }
+    return { status: STATUS.OK, branch: { succeeded, steps } };
+  }
+
+  /** The response to a request with this id, opcode and flags that has just had `outcome`. */
+  responseFor(id: number, opcode: number, requestFlags: number, outcome: Outcome): Response {
+    const { status, item, returned, branch } = outcome;
+    const response = { id, status, opcode, flags: 0, encoding: 0, version: 0n, ttlMs: 0 };
+    if (branch !== undefined) {
+      const writer = new FrameWriter(256);
+      writer.data(Uint8Array.of(Number(branch.succeeded)));
+      for (const [at, step] of branch.steps.entries())
+        encodeResponse(writer, this.responseFor(at, step.opcode, step.flags, step.outcome));
+      return { ...response, body: writer.frame() };
+    }
+    const wantsMeta = requestFlags & (FLAG_WITH_META | FLAG_NO_VALUE);
+    if (item !== undefined && (wantsMeta || status === STATUS.VERSION_MISMATCH)) {
+      response.flags = item.expiryMs === NEVER ? RESPONSE_VERSION : RESPONSE_VERSION | RESPONSE_TTL;
+      response.version = this.#versionOf(item);
+      if (item.expiryMs !== NEVER) response.ttlMs = this.#remainingMs(item);
+    }
+    if (returned === undefined) return response;
+    response.flags |= RESPONSE_HAS_VALUE;
+    response.encoding = returned.encoding;
+    return Object.assign(response, { body: Buffer.from(returned.value, 'latin1') });
+  }
+
+  #remainingMs({ expiryMs }: Item): number {
+    return Math.max(1, Math.round(expiryMs - this.#timeMs));
+  }
+
+  /** All keys as a frame of the SET requests that would create them, with their remaining TTLs. */
+  dump(): Uint8Array {
+    const writer = new FrameWriter(this.#bytes);
+    for (const item of this.#items.values()) {
+      const expires = item.expiryMs !== NEVER;
+      encodeRequest(writer, {
+        id: 0,
+        opcode: OP_SET,
+        namespace: NAMESPACE_STRONG,
+        flags: expires ? FLAG_TTL : 0,
+        ttlMs: expires ? this.#remainingMs(item) : 0,
+        encoding: item.encoding,
+        key: Buffer.from(item.key, 'latin1'),
+        value: Buffer.from(item.value, 'latin1'),
+      });
+    }
+    return writer.frame();
+  }
+}

@@ -1,0 +1,209 @@
+/** Builds a TXN request from its description, and reads its response. See `transaction.ts`. */
+import type { Key, Ttl } from './apiTypes.js';
+import { checkOptions, optionNames } from './arguments.js';
+import { errorOfStatus, InvalidArgumentError, withUnknownOutcome } from './errors.js';
+import { FrameWriter } from './frameWriter.js';
+import { encodeRequest, type Request } from './request.js';
+import {
+  checkKey,
+  delRequest,
+  getRequest,
+  incrRequest,
+  setRequest,
+  touchRequest,
+} from './requestBuilders.js';
+import { ResponseReader } from './responseReader.js';
+import { readBigCounter, readGet } from './results.js';
+import { STATUS } from './status.js';
+import { MAX_TRANSACTION_STEPS, SECTION } from './transaction.js';
+import {
+  FLAG_IF_ABSENT,
+  FLAG_IF_PRESENT,
+  FLAG_WITH_META,
+  NAMESPACE_STRONG,
+  OP_COMPARE,
+  OP_INCR,
+  OP_TXN,
+} from './wire.js';
+
+/** A condition on one key. */
+export type Comparison =
+  /** The key exists and has this version. */
+  | { readonly key: Key; readonly version: bigint }
+  /** The key exists and its stored bytes equal those of this value. A counter is stored as text. */
+  | { readonly key: Key; readonly value: unknown }
+  | { readonly key: Key; readonly absent: boolean };
+
+/** One operation of a transaction. It sees the effects of the operations before it. */
+export type TransactionOperation =
+  | { readonly op: 'get' | 'del'; readonly key: Key }
+  | {
+      readonly op: 'set';
+      readonly key: Key;
+      readonly value: unknown;
+      readonly ttl?: Ttl | undefined;
+      readonly keepTtl?: boolean | undefined;
+    }
+  | {
+      readonly op: 'incr';
+      readonly key: Key;
+      /** Default: 1. */
+      readonly by?: number | bigint | undefined;
+      /** Like `ttl`, it applies only if the counter does not exist. Default: 0. */
+      readonly initial?: number | bigint | undefined;
+      readonly ttl?: Ttl | undefined;
+    }
+  | { readonly op: 'touch'; readonly key: Key; readonly ttl: Ttl };
+
+/**
+ * At most 128 comparisons and operations. The branches are not called `then` and `else`, because
+ * JavaScript treats an object with a `then` as a promise.
+ */
+export interface Transaction {
+  readonly compare?: readonly Comparison[] | undefined;
+  readonly onSuccess?: readonly TransactionOperation[] | undefined;
+  readonly onFailure?: readonly TransactionOperation[] | undefined;
+}
+
+export interface OperationResult {
+  /** False if the key of a `get`, `del` or `touch` did not exist. */
+  readonly ok: boolean;
+  /** The value of a `get`, or the count of an `incr`: a number, or a bigint beyond 2^53. */
+  readonly value: unknown;
+  /** The version that was read, written or deleted. All writes of a transaction share one. */
+  readonly version: bigint | undefined;
+  readonly ttlMs: number | undefined;
+}
+
+export interface TransactionResult {
+  /** Whether all comparisons held, and so `onSuccess` ran instead of `onFailure`. */
+  readonly succeeded: boolean;
+  /** One for each operation of the branch that ran. */
+  readonly results: readonly OperationResult[];
+}
+
+const SECTION_NAMES = optionNames<Transaction>({ compare: true, onSuccess: true, onFailure: true });
+const COMPARISON_FIELDS = new Set(['key', 'version', 'value', 'absent']);
+const OPERATION_FIELDS: ReadonlyMap<unknown, ReadonlySet<string>> = new Map(
+  Object.entries({
+    get: [],
+    del: [],
+    set: ['value', 'ttl', 'keepTtl'],
+    incr: ['by', 'initial', 'ttl'],
+    touch: ['ttl'],
+  }).map(([op, fields]) => [op, new Set(['op', 'key', ...fields])]),
+);
+
+function comparisonRequest(comparison: Comparison): Request {
+  checkOptions(comparison ?? null, COMPARISON_FIELDS);
+  const key = checkKey(comparison.key);
+  if (Object.keys(comparison).length === 2) {
+    const opcode = OP_COMPARE;
+    if ('value' in comparison)
+      return { ...setRequest(key, comparison.value, undefined, false), opcode };
+    if ('absent' in comparison && typeof comparison.absent === 'boolean')
+      return { id: 0, opcode, key, flags: comparison.absent ? FLAG_IF_ABSENT : FLAG_IF_PRESENT };
+    if ('version' in comparison && typeof comparison.version === 'bigint')
+      return { ...delRequest(key, { ifVersion: comparison.version }, false), opcode };
+  }
+  throw new InvalidArgumentError(
+    'a comparison has a key and exactly one of version (a bigint), value and absent (a boolean)',
+  );
+}
+
+function plainRequest(operation: TransactionOperation): Request {
+  const { key } = operation;
+  switch (operation.op) {
+    case 'get':
+      return getRequest(key, true);
+    case 'del':
+      return delRequest(key, undefined, true);
+    case 'set':
+      return setRequest(
+        key,
+        operation.value,
+        { ttl: operation.ttl, keepTtl: operation.keepTtl },
+        true,
+      );
+    case 'incr':
+      return incrRequest(key, operation.by ?? 1, {
+        ttl: operation.ttl,
+        initial: operation.initial,
+      });
+    case 'touch':
+      if (typeof operation.ttl === 'string' || typeof operation.ttl === 'number')
+        return touchRequest(key, operation.ttl, undefined);
+      throw new InvalidArgumentError("touch needs a ttl, or 'never'");
+  }
+}
+
+function operationRequest(operation: TransactionOperation): Request {
+  const fields = OPERATION_FIELDS.get(operation?.op);
+  if (fields === undefined)
+    throw new InvalidArgumentError(`op must be one of: ${[...OPERATION_FIELDS.keys()].join(', ')}`);
+  checkOptions(operation, fields);
+  const request = plainRequest(operation);
+  return { ...request, flags: (request.flags ?? 0) | FLAG_WITH_META };
+}
+
+function sectionOf<T>(
+  name: keyof Transaction,
+  items: readonly T[] | undefined,
+  build: (item: T) => Request,
+): Request[] {
+  if (items !== undefined && !Array.isArray(items))
+    throw new InvalidArgumentError(`${name} must be an array`);
+  return Array.from(items ?? [], (item: T) => ({ ...build(item), id: SECTION[name] }));
+}
+
+/** Throws `InvalidArgumentError`. The node checks that all keys are in one slot. */
+export function transactionRequest(transaction: Transaction): Request {
+  checkOptions(transaction ?? null, SECTION_NAMES);
+  const steps = [
+    ...sectionOf('compare', transaction.compare, comparisonRequest),
+    ...sectionOf('onSuccess', transaction.onSuccess, operationRequest),
+    ...sectionOf('onFailure', transaction.onFailure, operationRequest),
+  ];
+  const key = steps[0]?.key;
+  if (key === undefined || steps.length > MAX_TRANSACTION_STEPS) {
+    throw new InvalidArgumentError(
+      `a transaction has 1 to ${MAX_TRANSACTION_STEPS} comparisons and operations`,
+    );
+  }
+  const writer = new FrameWriter(256);
+  for (const step of steps) encodeRequest(writer, step);
+  return { id: 0, opcode: OP_TXN, namespace: NAMESPACE_STRONG, key, value: writer.frame() };
+}
+
+function resultOf(response: ResponseReader): OperationResult {
+  const count = response.opcode === OP_INCR ? readBigCounter(response) : undefined;
+  const isSafe = Number.isSafeInteger(Number(count));
+  const value = count === undefined ? readGet(response) : isSafe ? Number(count) : count;
+  const ok = response.status === STATUS.OK;
+  return { ok, value, version: response.version(), ttlMs: response.ttlMs() };
+}
+
+/** The responses nested in a successful response to a TXN, and whether its comparisons held. */
+export function nestedResponses({
+  bytes,
+  bodyAt,
+  bodyEnd,
+}: ResponseReader): [boolean, ResponseReader] {
+  const nested = new ResponseReader();
+  nested.reset(bytes, bodyAt + 1, bodyEnd - bodyAt - 1);
+  return [bytes[bodyAt] === 1, nested];
+}
+
+/** The result of a TXN. Throws the error for its status. */
+export function readTransaction(response: ResponseReader): TransactionResult {
+  if (response.status !== STATUS.OK) throw errorOfStatus(response.status);
+  const [succeeded, nested] = nestedResponses(response);
+  const results: OperationResult[] = [];
+  try {
+    while (nested.next()) results.push(resultOf(nested));
+  } catch (error) {
+    // The transaction has been applied, although one of its values cannot be decoded.
+    throw withUnknownOutcome(error);
+  }
+  return { succeeded, results };
+}
