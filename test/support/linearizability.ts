@@ -36,10 +36,10 @@ export interface Operation {
 
 /** Stands for a version or a value that the history never mentions. */
 const HIDDEN = '(unobserved)';
-/** The first search tries this many combinations of hidden writes before each operation. */
-const QUICK_COMBINATIONS = 200;
-/** Other orders of this many operations are tried before an unknown one is spent as hidden. */
-const REORDER_DEPTH = 256;
+/** A bounded search tries this many combinations of hidden writes before each operation. */
+const MAX_COMBINATIONS = 200;
+/** A sequence of hidden writes costs a prefix as much priority as this many operations gain. */
+const HIDDEN_PENALTY = 24;
 
 /**
  * Throws if a group needs more than `maxSteps` executions of the model (3 million by default);
@@ -58,8 +58,8 @@ export function checkLinearizable(
     );
     const inversion = search.findVersionInversion();
     if (inversion !== undefined) return { ok: false, group, reason: inversion };
-    // The quick search finds nearly every linearization, but only the complete one disproves it.
-    if (!search.run('quick') && !search.run('complete')) {
+    // The bounded searches find nearly every linearization, but only the last one disproves it.
+    if (![1, 4, 16, Infinity].some((maxVisits) => search.run(maxVisits))) {
       return { ok: false, group, reason: search.reason() };
     }
   }
@@ -76,7 +76,7 @@ export function fromJsonLines(text: string): Operation[] {
   return lines.map((line) => JSON.parse(line)).map((one) => ({ ...one, end: one.end ?? Infinity }));
 }
 
-type Mode = 'quick' | 'complete';
+type Mode = 'bounded' | 'complete';
 type Completed = ReturnType<typeof completedOf>;
 /** `kind` is equal for interchangeable operations, and `bit` is its place in `State.used`. */
 type Unknown = { input: Input; start: number; keys: string[]; kind: string; bit: bigint };
@@ -92,6 +92,8 @@ interface State {
   pending: Completed[];
   /** The unknown operations that are linearized. */
   used: bigint;
+  /** Grows with the length of the prefix, and falls with each sequence of hidden writes. */
+  priority: number;
 }
 
 function keysOf(input: Input): string[] {
@@ -109,10 +111,11 @@ function completedOf(operation: Operation, id: number) {
 }
 
 /** Records `state`, unless it was reached before with a subset of its unknown operations. */
-function isNew(seen: Map<string, bigint[]>, state: State): boolean {
+function isNew(seen: Map<string, bigint[]>, state: State, maxVisits = Infinity): boolean {
   const items = [...state.store].sort(([a], [b]) => (a < b ? -1 : 1));
   const key = JSON.stringify([state.rank, state.next, state.pending.map(({ id }) => id), items]);
   const earlier = seen.get(key) ?? [];
+  if (earlier.length >= maxVisits) return false;
   if (earlier.some((used) => (used & state.used) === used)) return false;
   seen.set(key, [...earlier, state.used]);
   return true;
@@ -187,8 +190,12 @@ class Search {
     return undefined;
   }
 
-  /** Searches long prefixes first; returns whether it linearized all completed operations. */
-  run(mode: Mode): boolean {
+  /**
+   * Returns whether it linearized all completed operations. Of the states that differ only in the
+   * unknown operations that they used, it visits at most `maxVisits`.
+   */
+  run(maxVisits: number): boolean {
+    const mode = maxVisits === Infinity ? 'complete' : 'bounded';
     const seen = new Map<string, bigint[]>();
     const placed = ({ next, pending }: State): number => next - pending.length;
     // A stack of unfinished iterators for each priority.
@@ -202,12 +209,17 @@ class Search {
       if (next === undefined) stacks.pop();
       else if (next.done) stack.pop();
       else if (next.value.pending.length === 0) return true;
-      else if (isNew(seen, next.value)) {
+      else if (isNew(seen, next.value, maxVisits)) {
         const state = next.value;
         if (placed(state) > placed(this.#furthest)) this.#furthest = state;
         const moves = this.#moves(state);
-        push(placed(state), this.#indirectSuccessors(state, moves, mode));
-        push(placed(state) + REORDER_DEPTH, moves.flatMap((move) => move.after ?? []).values());
+        for (const isBlocked of [true, false]) {
+          // A hidden write before a move that does not need it is the less likely explanation.
+          const priority = state.priority - HIDDEN_PENALTY * (isBlocked ? 1 : 2);
+          const some = moves.filter(({ after }) => (after === undefined) === isBlocked);
+          push(priority, this.#indirectSuccessors({ ...state, priority }, some, mode));
+        }
+        push(state.priority, moves.flatMap((move) => move.after ?? []).values());
       }
     }
     return false;
@@ -225,7 +237,8 @@ class Search {
   }
 
   #initial(): State {
-    return this.#admit({ store: new Map(), rank: 0, next: 0, pending: [], used: 0n });
+    const priority = 2 * HIDDEN_PENALTY * (this.#unknown.length + 1);
+    return this.#admit({ store: new Map(), rank: 0, next: 0, pending: [], used: 0n, priority });
   }
 
   /** Adds to `pending` the operations that no remaining operation precedes. */
@@ -269,32 +282,31 @@ class Search {
 
   /** The states that each of `moves` leads to when hidden writes come before it. */
   *#indirectSuccessors(state: State, moves: Move[], mode: Mode): Generator<State> {
-    const available = this.#available(state).filter((one) => !this.#visible.has(one));
+    const hidden = this.#available(state).filter((one) => !this.#visible.has(one));
     // Transactions can carry a dependency from one key to another.
-    const linked = mode === 'quick' ? [] : available.filter(({ keys }) => keys.length > 1);
-    for (const move of moves) {
-      if (move.keys.length === 0 || (mode === 'quick' && move.after !== undefined)) continue;
-      const keys = new Set([move, ...linked].flatMap((one) => one.keys));
-      const related = available.filter((one) => one.keys.some((key) => keys.has(key)));
-      const limit = mode === 'quick' ? QUICK_COMBINATIONS : Infinity;
-      for (const before of this.#afterHiddenWrites(state, related, limit)) {
-        const after = move.apply(before);
-        if (after !== undefined) yield after;
-      }
+    const linking = hidden.filter(({ keys }) => keys.length > 1);
+    for (const move of moves.filter(({ keys }) => keys.length > 0)) {
+      const isBounded = mode === 'bounded';
+      const keys = new Set([move, ...(isBounded ? [] : linking)].flatMap((one) => one.keys));
+      const candidates = isBounded && move.after !== undefined ? linking : hidden;
+      const related = candidates.filter((one) => one.keys.some((key) => keys.has(key)));
+      yield* this.#afterHiddenWrites(state, related, move, mode);
     }
   }
 
-  /** The states that sequences of `operations` lead to, the shortest first. */
-  *#afterHiddenWrites(state: State, operations: Unknown[], limit: number): Generator<State> {
+  /** The states after a sequence of `operations` and then `move`, the shortest sequence first. */
+  *#afterHiddenWrites(state: State, operations: Unknown[], move: Move, mode: Mode) {
     const seen = new Map<string, bigint[]>();
     isNew(seen, state);
     const queue = [state];
     for (const from of queue) {
       for (const { kind } of operations) {
-        const after = this.#placeKind(from, kind, HIDDEN);
-        if (after === undefined || !isNew(seen, after)) continue;
-        yield after;
-        if (queue.push(after) > limit) return;
+        const before = this.#placeKind(from, kind, HIDDEN);
+        if (before === undefined || !isNew(seen, before)) continue;
+        const after = move.apply(before);
+        if (after !== undefined) yield after;
+        if (after === undefined || mode === 'complete') queue.push(before);
+        if (mode === 'bounded' && queue.length > MAX_COMBINATIONS) return;
       }
     }
   }
@@ -330,7 +342,13 @@ class Search {
     const after = this.#execute(state, one.operation.input, one.version ?? HIDDEN);
     if (after === undefined || !matches(after.output, one.operation.output)) return undefined;
     const pending = state.pending.filter((other) => other !== one);
-    return this.#admit({ ...state, store: after.store, rank: after.rank, pending });
+    return this.#admit({
+      ...state,
+      store: after.store,
+      rank: after.rank,
+      pending,
+      priority: state.priority + 1,
+    });
   }
 
   /** Linearizes the earliest unused operation of `kind`. */
