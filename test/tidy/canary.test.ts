@@ -63,6 +63,7 @@ const bad: readonly (readonly [string, Rule, string, string])[] = [
   ['an aliased timer', bannedCalls, 'src/server/a.ts', 'const later = setTimeout;'],
   ['console output', bannedCalls, 'src/server/a.ts', "console.log('x');"],
   ['an exit', bannedCalls, 'src/cli/a.ts', 'process.exit(1);'],
+  ['an unchecked body', bannedCalls, 'src/server/http/a.ts', 'call.exchange.collect(1, f);'],
   ['a socket', bannedModules, 'src/store/a.ts', "import { connect } from 'node:net';"],
   ['a file', bannedModules, 'src/protocol/a.ts', "import { readFileSync } from 'node:fs';"],
   ['a logger', bannedModules, 'src/server/a.ts', "import { pino } from 'pino';"],

@@ -6,6 +6,9 @@
 
 import type { ClusterRequest } from '../../admin/messages.js';
 import type { HttpRoute } from '../../protocol/httpRoutes.js';
+import type { AccessControl } from '../../security/accessControl.js';
+import type { Principal } from '../../security/principal.js';
+import { readAuthorizedBody } from './authorizedBody.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { statusReply } from './replies.js';
@@ -16,6 +19,7 @@ const BODY_MAX_BYTES = 16 * 1024;
 const JSON_TYPE = /^application\/json\b/i;
 
 export interface ClusterRoutesDeps {
+  readonly access: AccessControl | undefined;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   /** Passes the request to the main thread and replies with its response. */
@@ -40,9 +44,9 @@ export class ClusterRoutes {
   }
 
   /** `route` is the request's route, whose last segment names the resource. */
-  handle(exchange: HttpExchange, { method, path }: HttpRoute): void {
+  handle(exchange: HttpExchange, { method, path }: HttpRoute, principal: Principal): void {
     const resource = path.slice(path.lastIndexOf('/') + 1);
-    if (method === 'POST') this.#post(exchange, resource);
+    if (method === 'POST') this.#post(exchange, resource, principal);
     else if (method === 'GET') this.#forward(exchange, method, resource, undefined);
     else this.#forward(exchange, method, 'nodes', exchange.path.slice(NODE_PATH.length));
   }
@@ -60,13 +64,14 @@ export class ClusterRoutes {
     else this.#deps.forward(exchange, { method, resource, node, body: undefined });
   }
 
-  #post(exchange: HttpExchange, resource: string): void {
+  #post(exchange: HttpExchange, resource: string, principal: Principal): void {
     if (!JSON_TYPE.test(exchange.headers.contentType)) {
       this.#reject(exchange, 'content-type must be application/json');
       return;
     }
-    exchange.collect(BODY_MAX_BYTES, (bytes) => {
-      const body = bytes && parseJson(bytes);
+    readAuthorizedBody(exchange, this.#deps.access, principal, BODY_MAX_BYTES, (received) => {
+      if ('status' in received) return this.#deps.reply(exchange, received);
+      const body = received.bytes && parseJson(received.bytes);
       if (body === undefined) this.#reject(exchange, 'the body is not valid JSON or is too large');
       else {
         this.#deps.forward(exchange, {

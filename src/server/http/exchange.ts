@@ -78,7 +78,7 @@ export interface HttpExchange extends RequestHead {
   /**
    * Buffers the body and passes it to `done`. If it exceeds `limitBytes`, passes undefined and
    * discards the rest. `done` is not called if the client disconnects. Must be called before the
-   * request handler returns.
+   * request handler returns. Routes use it through `readAuthorizedBody`.
    */
   collect(limitBytes: number, done: (body: Uint8Array | undefined) => void): void;
   /**

@@ -27,7 +27,9 @@ import {
   OP_GET,
   OP_SET,
 } from '../../protocol/wire.js';
+import type { AccessControl } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
+import { readAuthorizedBody } from './authorizedBody.js';
 import { representationOf, storedValueOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply } from './exchange.js';
@@ -53,8 +55,7 @@ export interface KeyRoutesDeps {
   readonly limits: Limits;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
-  /** The same client under the current policy; undefined if it has lost access. */
-  readonly refresh: (principal: Principal) => Principal | undefined;
+  readonly access: AccessControl | undefined;
 }
 
 interface KeyRequest {
@@ -131,10 +132,7 @@ export class KeyRoutes {
     }
     const flags = condition.flags | FLAG_WITH_META | (ttlMs === undefined ? 0 : FLAG_TTL);
     const base = { ...condition, id: 0, opcode: OP_SET, key, ...(ttlMs ? { ttlMs } : {}), flags };
-    this.#collect(exchange, (body) => {
-      // A client can delay its body until its credential has expired or been revoked.
-      const principal = this.#deps.refresh(call.principal);
-      if (principal === undefined) return this.#reject(exchange, ACCESS_ENDED);
+    this.#collect(call, (body, principal) => {
       const stored = storedValueOf(exchange.headers.contentType, body);
       if ('status' in stored) return this.#reject(exchange, stored);
       const request = { ...base, ...stored };
@@ -159,8 +157,9 @@ export class KeyRoutes {
   }
 
   /** Reads a body of at most the value limit, within the thread's budget for all bodies. */
-  #collect(exchange: HttpExchange, done: (value: Uint8Array) => void): void {
-    const { limits } = this.#deps;
+  #collect(call: KeyRequest, done: (value: Uint8Array, principal: Principal) => void): void {
+    const { exchange, principal } = call;
+    const { limits, access } = this.#deps;
     const { contentLength } = exchange.headers;
     if (!/^\d*$/.test(contentLength)) {
       // Not every listener validates the header, and NaN would corrupt the running total.
@@ -184,10 +183,11 @@ export class KeyRoutes {
       held = false;
     };
     exchange.onAborted(release);
-    exchange.collect(limits.maxValueBytes, (value) => {
+    readAuthorizedBody(exchange, access, principal, limits.maxValueBytes, (body) => {
       release();
-      if (value === undefined) this.#reject(exchange, TOO_LARGE);
-      else done(value);
+      if ('status' in body) this.#deps.reply(exchange, body);
+      else if (body.bytes === undefined) this.#reject(exchange, TOO_LARGE);
+      else done(body.bytes, body.principal);
     });
   }
 
@@ -228,8 +228,6 @@ const TOO_LARGE: Rejection = {
   status: 'TOO_LARGE',
   message: 'the value exceeds the maximum value size',
 };
-
-const ACCESS_ENDED: Rejection = { status: 'UNAUTHENTICATED', message: 'access has ended' };
 
 const badRequest = (message: string): Rejection => ({ status: 'BAD_REQUEST', message });
 

@@ -81,7 +81,7 @@ export class HttpRouter {
   constructor(deps: HttpRouterDeps) {
     this.#deps = deps;
     const reply = (exchange: HttpExchange, reply: Reply): void => this.#reply(exchange, reply);
-    this.#keyRoutes = new KeyRoutes({ ...deps, reply, refresh: (it) => this.#refresh(it) });
+    this.#keyRoutes = new KeyRoutes({ ...deps, reply });
     this.#backupRoutes = new BackupRoutes({
       ...deps,
       reply,
@@ -89,7 +89,7 @@ export class HttpRouter {
     });
     const forward = (exchange: HttpExchange, request: ClusterRequest): void =>
       this.#admin(exchange, { name: 'cluster', request });
-    this.#clusterRoutes = new ClusterRoutes({ reply, forward });
+    this.#clusterRoutes = new ClusterRoutes({ access: deps.access, reply, forward });
   }
 
   handle(exchange: HttpExchange): void {
@@ -115,10 +115,6 @@ export class HttpRouter {
       const privileges = this.#deps.access?.refresh(principal)?.privileges;
       return privileges !== undefined && !privileges.checkOperation({ name, category: 'admin' });
     });
-  }
-
-  #refresh(principal: Principal): Principal | undefined {
-    return principal instanceof ClientPrincipal ? this.#deps.access?.refresh(principal) : principal;
   }
 
   #onLogin(exchange: HttpExchange, routes: readonly HttpRoute[], login: Login): void {
@@ -171,7 +167,7 @@ export class HttpRouter {
       this.#reply(exchange, statusReply('SHUTTING_DOWN'));
     else if (handler === 'keys') this.#keyRoutes.handle(exchange, principal);
     else if (handler === 'backup') this.#backupRoutes.handle(exchange, route, principal);
-    else this.#clusterRoutes.handle(exchange, route);
+    else this.#clusterRoutes.handle(exchange, route, principal);
   }
 
   #health(exchange: HttpExchange): void {

@@ -41,6 +41,11 @@ const BANS: readonly Ban[] = [
     allowedIn: /^src\/main\.ts$/,
     instead: 'return or throw; only main.ts exits the process',
   },
+  {
+    pattern: /(^|\.)exchange\.collect$/,
+    allowedIn: /^src\/server\/http\/authorizedBody\.ts$/,
+    instead: 'use readAuthorizedBody, which checks access again when the body has arrived',
+  },
 ];
 
 function usedText(node: ts.Node): string | undefined {

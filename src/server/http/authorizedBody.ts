@@ -1,0 +1,42 @@
+/**
+ * Reads a request body and authorizes the request again, because a client can delay its body until
+ * its credential has expired or been revoked. A streamed body is covered by
+ * `HttpRouter.checkTransfers` instead.
+ */
+import { routesAt } from '../../protocol/httpRoutes.js';
+import { type AccessControl, Refusal } from '../../security/accessControl.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import type { Principal } from '../../security/principal.js';
+import { refusalReply } from './authentication.js';
+import type { HttpExchange, Reply } from './exchange.js';
+import { statusReply } from './replies.js';
+
+export interface AuthorizedBody {
+  /** Undefined if the body exceeds the limit. */
+  readonly bytes: Uint8Array | undefined;
+  /** The same client under the current policy. Execute the request as this principal. */
+  readonly principal: Principal;
+}
+
+/**
+ * Passes the body to `done`, or the reply to send if the client has lost access. `done` is not
+ * called if the client disconnects. Must be called before the request handler returns.
+ */
+export function readAuthorizedBody(
+  exchange: HttpExchange,
+  access: AccessControl | undefined,
+  principal: Principal,
+  limitBytes: number,
+  done: (body: AuthorizedBody | Reply) => void,
+): void {
+  exchange.collect(limitBytes, (bytes) => {
+    if (!(principal instanceof ClientPrincipal)) return done({ bytes, principal });
+    const current = access?.refresh(principal);
+    if (current === undefined) return done(statusReply('UNAUTHENTICATED', 'access has ended'));
+    const route = routesAt(exchange.path).find(({ method }) => method === exchange.method);
+    const rule = route ? current.privileges.checkOperation(route) : 'role';
+    if (rule === undefined) return done({ bytes, principal: current });
+    current.recordRefusal(rule, route?.name);
+    done(refusalReply(new Refusal(rule)));
+  });
+}
