@@ -255,6 +255,11 @@ export class AccessControl {
     return this.#refuse('authentication', address);
   }
 
+  /** For a request that cannot wait for its login, because too many others do. */
+  refuseBusy({ address }: Caller): Refusal {
+    return this.#refuse('login_unavailable', address);
+  }
+
   #refuse(rule: Rule, address: Caller['address'] | string, retryAfterMs?: number): Refusal {
     this.#deps.countRefusal(rule);
     const origin = { user: UNKNOWN_USER, address: address.toString() };

@@ -1,6 +1,6 @@
 /** Translates between HTTP and access control: credentials, admission and refusals. */
 import { passwordToken } from '../../protocol/hello.js';
-import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
+import type { AccessControl, Login, Refusal } from '../../security/accessControl.js';
 import type { Caller } from '../../security/clientPrincipal.js';
 import type { HttpExchange, Reply, RequestHead } from './exchange.js';
 import { statusReply } from './replies.js';
@@ -41,21 +41,19 @@ const BUDGET_BYTES = 16 * 1024 * 1024;
 export class PendingLogins {
   #reservedBytes = 0;
 
-  /** Calls `done` unless the client disconnects first. */
-  wait(exchange: HttpExchange, login: Promise<Login>, done: (login: Login) => void): void {
+  /** Calls `done` unless the client disconnects first. Returns false if too many requests wait. */
+  tryWait(exchange: HttpExchange, login: Promise<Login>, done: (login: Login) => void): boolean {
     const { hasBody, headers } = exchange;
     const declaredBytes = Number(headers.contentLength);
     const bodyBytes = declaredBytes > 0 ? declaredBytes : MAX_EARLY_BODY_BYTES;
     const reserved = hasBody ? Math.min(MAX_EARLY_BODY_BYTES, bodyBytes) : 0;
-    if (this.#reservedBytes + reserved > BUDGET_BYTES) {
-      done(new Refusal('login_unavailable'));
-      return;
-    }
+    if (this.#reservedBytes + reserved > BUDGET_BYTES) return false;
     this.#reservedBytes += reserved;
     const resume = exchange.suspend();
     void login.then((result) => {
       this.#reservedBytes -= reserved;
       resume(() => done(result));
     });
+    return true;
   }
 }

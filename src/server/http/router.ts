@@ -103,8 +103,9 @@ export class HttpRouter {
     else if (access === undefined || caller === undefined) this.#route(exchange, routes, CLIENT);
     else {
       const login = access.login(caller, tokenIn(exchange.headers.authorization));
-      if (!(login instanceof Promise)) this.#onLogin(exchange, routes, login);
-      else this.#pendingLogins.wait(exchange, login, (it) => this.#onLogin(exchange, routes, it));
+      const done = (result: Login): void => this.#onLogin(exchange, routes, result);
+      if (!(login instanceof Promise)) done(login);
+      else if (!this.#pendingLogins.tryWait(exchange, login, done)) done(access.refuseBusy(caller));
     }
   }
 

@@ -1,0 +1,93 @@
+/** Access control of requests that wait for their body or for their login. */
+import { describe, expect, it, vi } from 'vitest';
+import { HTTP_ROUTES, type HttpRoute } from '../../../../src/protocol/httpRoutes.js';
+import { parseUsersFile } from '../../../../src/security/usersFile.js';
+import type { HttpExchange } from '../../../../src/server/http/exchange.js';
+import { HttpRouter, type HttpRouterDeps } from '../../../../src/server/http/router.js';
+import { keyOf, usersFile } from '../../../e2e/support/security.js';
+import { AccessHarness } from '../../../support/accessHarness.js';
+
+const policyOf = (users: Record<string, string[]>) => ({
+  users: parseUsersFile(usersFile(users), 'f'),
+});
+
+function createRouter() {
+  const harness = new AccessHarness(policyOf({ ann: ['admin'] }));
+  const execute = vi.fn(() => new Promise(() => {}));
+  const router = new HttpRouter({
+    access: harness.access,
+    limits: { maxValueBytes: 100, maxFrameBytes: 100 },
+    pipeline: { call: execute, flush() {} },
+    handleAdmin: execute,
+    sharedState: {},
+    counters: [],
+  } as unknown as HttpRouterDeps);
+
+  /** Delivers the head of a request. `finish` delivers its body. */
+  function start(
+    { method, path }: Pick<HttpRoute, 'method' | 'path'>,
+    authorization = `Bearer ${keyOf('ann')}`,
+  ) {
+    const request = { status: 0, finish: () => {} };
+    const given = { authorization, contentType: 'application/json' };
+    const exchange: Partial<HttpExchange> = {
+      method,
+      path: path.replace(/\{.*/, 'k'),
+      query: '',
+      hasBody: true,
+      headers: new Proxy({} as HttpExchange['headers'], {
+        get: (_, name) => Reflect.get(given, name) ?? '',
+      }),
+      remoteEndpoint: () => ({ address: '127.0.0.1', forwardedFor: () => '', certificate: '' }),
+      suspend: () => () => {},
+      onAborted: () => {},
+      collect: (_, done) => {
+        request.finish = () => done(Buffer.from('{}'));
+      },
+      respond: ({ status }) => {
+        request.status = status;
+      },
+    };
+    router.handle(exchange as HttpExchange);
+    return request;
+  }
+  return { harness, execute, start };
+}
+
+const ROUTES = HTTP_ROUTES.filter(
+  ({ method, handler }) => method === 'PUT' || (method === 'POST' && handler === 'cluster'),
+);
+
+describe.each(ROUTES)('$method $path with a delayed body', (route) => {
+  it.each([
+    ['is executed if the user keeps the role', { ann: ['admin'] }, 0, 1],
+    ['is refused if the user was removed', { bob: ['admin'] }, 401, 0],
+    ['is refused if the user has lost the role', { ann: ['reader'] }, 403, 0],
+  ])('%s', (_, users, status, executions) => {
+    const { harness, execute, start } = createRouter();
+    const request = start(route);
+    harness.access.update(policyOf(users));
+    request.finish();
+    expect([request.status, execute.mock.calls.length]).toEqual([status, executions]);
+  });
+});
+
+it('a refused body releases its share of the memory budget', () => {
+  const { harness, start } = createRouter();
+  const put = () => start({ method: 'PUT', path: '/v1/keys/k' });
+  const requests = Array.from({ length: 8 }, put);
+  expect(put().status).toBe(503);
+  harness.access.update(policyOf({ bob: ['admin'] }));
+  for (const request of requests) request.finish();
+  harness.access.update(policyOf({ ann: ['admin'] }));
+  expect(put().status).toBe(0);
+});
+
+it('a request is counted and audited if too many wait for their login', () => {
+  const { harness, start } = createRouter();
+  const put = () => start({ method: 'PUT', path: '/v1/keys/k' }, `Basic ${btoa('ann:guess')}`);
+  const statuses = Array.from({ length: 33 }, () => put().status);
+  expect(statuses).toEqual([...Array(32).fill(0), 503]);
+  expect(harness.refusals).toEqual(['login_unavailable']);
+  expect(harness.events).toMatchObject([{ rule: 'login_unavailable', address: '127.0.0.1' }]);
+});
