@@ -26,7 +26,6 @@ export interface SerializedClusterState {
   readonly progress: SharedArrayBuffer;
   readonly load: SharedArrayBuffer;
   readonly credentials: SerializedCredentials;
-  readonly hasTls: boolean;
 }
 
 /** The store properties that size and identify the shared state. */
@@ -61,7 +60,6 @@ export function serializeClusterState({
     progress: progress.buffer,
     load,
     credentials: serializeCredentials(credentials),
-    hasTls: credentials.hasTls === true,
   };
 }
 
@@ -69,11 +67,10 @@ export function deserializeClusterState({
   progress,
   load,
   credentials,
-  hasTls,
 }: SerializedClusterState): SharedClusterState {
   return {
     progress: new ReplicationProgress(progress),
     load,
-    credentials: { ...deserializeCredentials(credentials), hasTls },
+    credentials: deserializeCredentials(credentials),
   };
 }

@@ -34,7 +34,6 @@ import { DRAINING, SERVING, SharedState } from '../pipeline/counters.js';
 import { limitsOf } from '../pipeline/limits.js';
 import { Sweeper } from '../pipeline/sweeper.js';
 import { DiskFailedError } from '../protocol/errors.js';
-import { loadPolicy } from '../security/securityPolicy.js';
 import { TlsReloader } from '../security/tlsReloader.js';
 import {
   chooseListener,
@@ -95,8 +94,6 @@ export interface StartOptions {
 /** Starts a node. Throws `InputError` for problems that the user must fix. */
 export async function startNode(config: Config, options: StartOptions = {}): Promise<Node> {
   checkProtectedMode(config);
-  // A broken file must stop the start now, and not after the data log has been replayed.
-  loadPolicy(config);
   checkPlaintext(config);
   const terminal = process.stdout.isTTY === true;
   const log = await createLogger({ level: config.logLevel, format: config.logFormat, terminal });
@@ -104,13 +101,17 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
     options.notifySystemd && process.env.NOTIFY_SOCKET
       ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
       : undefined;
+  let security: NodeSecurity | undefined;
   let tls: TlsReloader | undefined;
   try {
+    // A broken file must stop the start now, and not after the data log has been replayed.
+    security = new NodeSecurity(config, log, systemRuntime);
     tls = config.tls && new TlsReloader(config.tls, { ...systemRuntime, log });
     // A name may have several addresses, and TCP and UDP must use the same one.
     const host = await resolveHost(bindHost(config));
-    return await loadAndListen({ ...config, host }, log, notifier, tls);
+    return await loadAndListen({ ...config, host }, log, notifier, tls, security);
   } catch (error) {
+    security?.stop();
     tls?.stop();
     await notifier?.close();
     throw error;
@@ -122,10 +123,11 @@ async function loadAndListen(
   log: Logger,
   notifier: ServiceNotifier | undefined,
   tls: TlsReloader | undefined,
+  security: NodeSecurity,
 ): Promise<Node> {
   const choice = await chooseListener(config, log);
   const durable = await openStore(config, choice.threads, log, tls?.current);
-  const node = new RunningNode(config, choice, log, durable, notifier, tls);
+  const node = new RunningNode(config, choice, log, durable, notifier, tls, security);
   try {
     await node.start();
   } catch (error) {
@@ -174,6 +176,7 @@ class RunningNode implements Node {
     { store, log: dataLog, loadingServer }: DurableStore,
     notifier: ServiceNotifier | undefined,
     tls: TlsReloader | undefined,
+    security: NodeSecurity,
   ) {
     this.#config = config;
     this.#listenerFactory = factory;
@@ -192,7 +195,7 @@ class RunningNode implements Node {
     this.#loadingServer = loadingServer;
     this.#sharedState = SharedState.create(this.threads + 1);
     this.#lane = this.#store.openLane(0);
-    this.#security = new NodeSecurity(config, log, systemRuntime);
+    this.#security = security;
     this.#clusterState = createClusterState(config, store);
     this.#thread = this.#createThread();
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));

@@ -53,7 +53,7 @@ export class Authenticator {
   readonly isRequired: boolean;
   readonly #clock: Clock;
   readonly #cacheKey: Uint8Array;
-  readonly #authToken: TokenVerifier;
+  readonly #authToken: TokenVerifier | undefined;
   readonly #cache = new Map<string, Identity>();
   readonly #pending = {
     password: new Map<string, Promise<Verification>>(),
@@ -69,7 +69,7 @@ export class Authenticator {
     this.isRequired = (policy.tokenDigest ?? policy.users ?? policy.jwt) !== undefined;
     this.#clock = clock;
     this.#cacheKey = cacheKey;
-    this.#authToken = new TokenVerifier(policy.tokenDigest);
+    this.#authToken = policy.tokenDigest && new TokenVerifier(policy.tokenDigest);
     this.update(policy);
   }
 
@@ -113,7 +113,7 @@ export class Authenticator {
     const login = parsePasswordToken(token);
     // Clients that only know user and password may give an API key as the password.
     const secret = login?.password ?? token;
-    if (this.#authToken.requiresToken && this.#authToken.accepts(secret)) return TOKEN_HOLDER;
+    if (this.#authToken?.accepts(secret)) return TOKEN_HOLDER;
     const hash = hashApiKey(secret);
     const user = this.#usersByKey.get(hash);
     if (user !== undefined) return { method: 'api-key', user, hash };

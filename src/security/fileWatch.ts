@@ -14,17 +14,19 @@ export interface FileWatchDeps {
   readonly timers: Timers;
   /** Reads and applies the files. If it throws, it must have changed nothing. */
   readonly reload: () => void;
+  /** Reads a file to detect a change. A different error counts as a change too. */
+  readonly read?: (file: string) => string;
 }
 
-function contentsOf(files: readonly string[]): string {
-  const read = (file: string): string => {
+function contentsOf(files: readonly string[], read: (file: string) => string): string {
+  const tryRead = (file: string): string => {
     try {
-      return readFile(file, 'file');
+      return read(file);
     } catch (error) {
       return messageOf(error);
     }
   };
-  return JSON.stringify(files.map(read));
+  return JSON.stringify(files.map(tryRead));
 }
 
 /**
@@ -32,11 +34,11 @@ function contentsOf(files: readonly string[]): string {
  * that is being written is not used. Call it in the same tick as the first load of the files.
  */
 export function watchFiles(files: readonly string[], deps: FileWatchDeps): Timer {
-  const { description, log, timers, reload } = deps;
-  let loaded = contentsOf(files);
+  const { description, log, timers, reload, read = (file) => readFile(file, 'file') } = deps;
+  let loaded = contentsOf(files, read);
   let previous = loaded;
   const poll = (): void => {
-    const current = contentsOf(files);
+    const current = contentsOf(files, read);
     const isStable = current === previous;
     previous = current;
     if (!isStable || current === loaded) return;

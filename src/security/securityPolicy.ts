@@ -71,7 +71,8 @@ function filesOf({ usersFile, firewallFile, jwt }: PolicyConfig): PolicyFile[] {
 /** Throws `InputError` with the file, the line and the remedy. */
 export function loadPolicy(config: PolicyConfig): SecurityPolicy {
   const settings: SecurityPolicy = {
-    tokenDigest: TokenVerifier.digest(config.authToken),
+    tokenDigest:
+      config.authToken === undefined ? undefined : TokenVerifier.digest(config.authToken),
     jwt: config.jwt,
     requiresCertificate: config.tls?.clientAuth === 'required',
   };

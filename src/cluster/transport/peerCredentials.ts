@@ -50,11 +50,16 @@ export interface SerializedCredentials {
   readonly token: string;
   readonly cluster: string;
   readonly keys: readonly Uint8Array[] | undefined;
+  readonly hasTls: boolean;
 }
 
 /** Prepares credentials for posting to another thread. */
-export function serializeCredentials({ token, keys }: PeerCredentials): SerializedCredentials {
-  return { token, cluster: keys?.cluster ?? '', keys: keys?.all };
+export function serializeCredentials({
+  token,
+  keys,
+  hasTls = false,
+}: PeerCredentials): SerializedCredentials {
+  return { token, cluster: keys?.cluster ?? '', keys: keys?.all, hasTls };
 }
 
 /** Restores credentials received from another thread. */
@@ -62,13 +67,14 @@ export function deserializeCredentials({
   token,
   cluster,
   keys,
+  hasTls,
 }: SerializedCredentials): PeerCredentials {
-  return { token, keys: keys && new LinkKeyring(keys, cluster) };
+  return { token, keys: keys && new LinkKeyring(keys, cluster), hasTls };
 }
 
 /** Checks peer tokens in constant time. */
 export class PeerAuthenticator {
-  /** Undefined if no token is valid, since a verifier without a digest accepts all. */
+  /** Undefined if no token is valid. */
   readonly #verifier: TokenVerifier | undefined;
 
   /** Rejects every token if the credentials are empty or links are encrypted. */

@@ -2,18 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { TokenVerifier } from '../../../src/security/tokenVerifier.js';
 
 describe('TokenVerifier', () => {
-  test('accepts anything when no token is configured', () => {
-    const verifier = new TokenVerifier(TokenVerifier.digest(undefined));
-    expect([verifier.requiresToken, verifier.accepts(''), verifier.accepts('x')]).toEqual([
-      false,
-      true,
-      true,
-    ]);
-  });
-
   test('accepts only the configured token, as text or bytes', () => {
     const verifier = new TokenVerifier(TokenVerifier.digest('secret'));
-    expect(verifier.requiresToken).toBe(true);
     expect(verifier.accepts('secret')).toBe(true);
     expect(verifier.accepts(Buffer.from('secret'))).toBe(true);
     for (const wrong of ['', 'secre', 'secret ', 'Secret'])

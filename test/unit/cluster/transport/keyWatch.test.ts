@@ -1,20 +1,27 @@
-import { rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { watchKeys } from '../../../../src/cluster/transport/keyWatch.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { newFolder } from '../../persistence/support/files.js';
 
-test('a missing key file is logged once and reloaded when it returns', () => {
+test('a missing or insecure key file is logged once, and reloaded when it is repaired', () => {
   const file = `${newFolder()}/keys`;
   const write = (byte: number): void =>
     writeFileSync(file, Buffer.alloc(32, byte).toString('base64'), { mode: 0o600 });
-  const [timers, warn, changed] = [new ManualTimers(), vi.fn(), vi.fn()];
+  const [timers, error, changed] = [new ManualTimers(), vi.fn(), vi.fn()];
   write(1);
-  watchKeys(file, { timers, onChange: changed, log: { warn, info() {} } });
+  watchKeys(file, { timers, onChange: changed, log: { error, info() {} } });
   rmSync(file);
   timers.advance(10_000);
-  expect([warn.mock.calls.length, changed.mock.calls.length]).toEqual([1, 0]);
+  expect([error.mock.calls.length, changed.mock.calls.length]).toEqual([1, 0]);
   write(2);
   timers.advance(10_000);
-  expect([warn.mock.calls.length, changed.mock.calls.length]).toEqual([1, 1]);
+  expect([error.mock.calls.length, changed.mock.calls.length]).toEqual([1, 1]);
+  write(3);
+  chmodSync(file, 0o644);
+  timers.advance(10_000);
+  expect([error.mock.calls.length, changed.mock.calls.length]).toEqual([2, 1]);
+  chmodSync(file, 0o600);
+  timers.advance(10_000);
+  expect([error.mock.calls.length, changed.mock.calls.length]).toEqual([2, 2]);
 });

@@ -45,7 +45,10 @@ describe('PeerAuthenticator', () => {
 
 test.each([[KEYS], [undefined]])('credentials survive transfer to another thread', (keys) => {
   const credentials = createCredentials({ cluster: 'c', keys, authToken: 'secret' });
-  const restored = deserializeCredentials(structuredClone(serializeCredentials(credentials)));
+  const restored = deserializeCredentials(
+    structuredClone(serializeCredentials({ ...credentials, hasTls: true })),
+  );
+  expect(restored.hasTls).toBe(true);
   expect(restored.token).toBe(credentials.token);
   expect(restored.keys?.cluster).toBe(credentials.keys?.cluster);
   expect(restored.keys?.all).toEqual(credentials.keys?.all);
