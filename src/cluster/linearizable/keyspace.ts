@@ -108,7 +108,8 @@ export class StrongKeyspace {
       else replica.write(request);
     } else {
       const { members } = this.groups;
-      const target = leaderId === undefined ? this.#memberFor(request, replica) : members.get(leaderId);
+      const target =
+        leaderId === undefined ? this.#memberFor(request, replica) : members.get(leaderId);
       if (target === undefined || request.hops >= MAX_HOPS) return false;
       if (!this.#deps.forwarder()?.canReach(target)) return false;
       this.#forward(request, replica, target);
