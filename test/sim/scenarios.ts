@@ -2,10 +2,12 @@ import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
 import { runFailover } from './failoverScenario.js';
 import { runMembership } from './membershipScenario.js';
+import { runRaft } from './raftScenario.js';
 import { runRebalance } from './rebalanceScenario.js';
 import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
 import { runStale } from './staleScenario.js';
+import { runStrong } from './strongScenario.js';
 
 export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   membership: runMembership,
@@ -15,6 +17,8 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   failover: runFailover,
   stale: runStale,
   combined: runCombined,
+  raft: runRaft,
+  strong: runStrong,
 };
 
 /** Looks up a scenario. Throws a `RangeError` for an unknown name. */
