@@ -9,7 +9,7 @@ import { tier } from './test/support/tier.js';
 //   npm test               unit, isolated, model, smoke
 //   npm run test:ci        smoke, e2e, durable, sim, long
 //   npm run test:versions  smoke, on each version of Node
-//   npm run test:nightly   unit, isolated, model, smoke, durable, sim, long
+//   npm run test:nightly   unit, isolated, model, smoke, e2e, durable, sim, long
 //
 // How much a test tries in each tier is set in the test, with `byTier` of test/support/tier.ts.
 

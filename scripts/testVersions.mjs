@@ -6,6 +6,7 @@
  *
  * The tests, the client and the nodes all run on that version, and the nodes with two I/O threads,
  * which `test/e2e/support/server.ts` verifies. `TIER=nightly` adds the protocol suites in full.
+ * `SKIP_RUNNING_VERSION=1` leaves out the version that runs this script.
  * Other versions than the running one come from conda-forge, and stay in node_modules/.cache.
  */
 import { spawnSync } from 'node:child_process';
@@ -70,7 +71,8 @@ function testVersion(major, node) {
 const majors = process.env.NODE_VERSIONS?.match(/[^\s,]+/g) ?? SUPPORTED;
 const unknown = majors.find((major) => !SUPPORTED.includes(major));
 if (unknown !== undefined) fail(`NODE_VERSIONS takes ${SUPPORTED.join(', ')}, not ${unknown}`);
-const nodes = majors.map((major) => [major, findNode(major)]);
+const skipped = process.env.SKIP_RUNNING_VERSION === '1' && process.versions.node.split('.')[0];
+const nodes = majors.filter((major) => major !== skipped).map((major) => [major, findNode(major)]);
 const failed = nodes.filter(([major, node]) => !testVersion(major, node)).map(([major]) => major);
 if (failed.length > 0) {
   process.stderr.write(`test:versions: tests failed on Node ${failed.join(', ')}\n`);

@@ -14,7 +14,7 @@ import {
   connect,
   OrlopError,
 } from '../../src/client/index.js';
-import { LISTENERS } from './support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { freePort } from './support/ports.js';
 import { startServer } from './support/server.js';
 
@@ -125,7 +125,7 @@ describe('without a reachable node', () => {
   });
 });
 
-describe.each(LISTENERS)('when a node fails ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => {
   test('SIGKILL: calls fail immediately and succeed after a restart', async () => {
     // Use a fixed port: uWebSockets.js frees a port immediately only if it was requested.
     const onPort = [...flags, '--port', String(await freePort())];

@@ -1,9 +1,11 @@
 /** Graceful shutdown of a node, and recovery from thread failures. */
+
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it, test } from 'vitest';
+import { byTier } from '../support/tier.js';
 import { CanaryClient } from './support/canaryClient.js';
-import { LISTENER_NAMES, LISTENERS } from './support/listeners.js';
+import { CONFIGURATIONS, LISTENER_NAMES, LISTENERS } from './support/listeners.js';
 import { type CloseInfo, get, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 import { stopClusters, TestCluster } from './support/testCluster.js';
@@ -23,24 +25,23 @@ function tryConnect(port: number): Promise<string> {
   });
 }
 
-describe.each(LISTENERS)('shutdown ($name)', ({ flags }) => {
-  it.each(['SIGTERM', 'SIGINT'] as const)(
-    'sends clients a close reason on %s and exits with 0',
-    async (signal) => {
-      const server = await startServer({ flags: [...flags, ...LONG_DRAIN] });
-      const sockets = await Promise.all(
-        Array.from({ length: 20 }, () => RawSocket.connect(server.url)),
-      );
-      for (const socket of sockets) socket.send(set(1, 'last', 'words'), get(2, 'last'));
-      const start = performance.now();
-      const exit = server.stop(signal);
-      for (const socket of sockets) {
-        expect(await socket.closed).toEqual({ code: 4503, reason: 'the node is shutting down' });
-      }
-      expect(await exit).toEqual({ code: 0, signal: null });
-      expect(performance.now() - start).toBeLessThan(30_000);
-    },
-  );
+const SIGNALS = byTier<NodeJS.Signals[]>({ ci: ['SIGTERM'], nightly: ['SIGTERM', 'SIGINT'] });
+
+describe.each(CONFIGURATIONS)('shutdown ($name)', ({ flags }) => {
+  it.each(SIGNALS)('sends clients a close reason on %s and exits with 0', async (signal) => {
+    const server = await startServer({ flags: [...flags, ...LONG_DRAIN] });
+    const sockets = await Promise.all(
+      Array.from({ length: 20 }, () => RawSocket.connect(server.url)),
+    );
+    for (const socket of sockets) socket.send(set(1, 'last', 'words'), get(2, 'last'));
+    const start = performance.now();
+    const exit = server.stop(signal);
+    for (const socket of sockets) {
+      expect(await socket.closed).toEqual({ code: 4503, reason: 'the node is shutting down' });
+    }
+    expect(await exit).toEqual({ code: 0, signal: null });
+    expect(performance.now() - start).toBeLessThan(30_000);
+  });
 
   it('responds to all requests already received', async () => {
     const server = await startServer({ flags: [...flags, '--max-value', '1mb', ...LONG_DRAIN] });
@@ -55,7 +56,9 @@ describe.each(LISTENERS)('shutdown ($name)', ({ flags }) => {
     );
     expect((await exit).code).toBe(0);
   });
+});
 
+describe.each(LISTENERS)('draining ($name)', ({ flags }) => {
   it('finishes sending HTTP responses', async () => {
     const limits = ['--max-value', '16mb', '--memory', '256mb'];
     const server = await startServer({ flags: [...flags, ...limits] });
@@ -150,7 +153,7 @@ describe.each([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3
       const writer = await RawSocket.connect(server.url);
       for (let id = 0; id < 1000; id++) writer.send(set(id, `kept:${id}`, `${id}`));
       await writer.take(1000);
-      for (let round = 1; round <= 10; round++) {
+      for (let round = 1; round <= byTier({ ci: 3, nightly: 10 }); round++) {
         const sockets = await Promise.all(
           Array.from({ length: 8 }, () => RawSocket.connect(server.url)),
         );

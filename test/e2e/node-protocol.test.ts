@@ -13,13 +13,13 @@ import {
   OP_SCAN,
   OP_SET,
 } from '../../src/protocol/wire.js';
-import { LISTENERS } from './support/listeners.js';
+import { CONFIGURATIONS } from './support/listeners.js';
 import { frameOf, get, hello, helloValue, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
-describe.each(LISTENERS)('the wire protocol ($name)', ({ flags }) => {
+describe.each(CONFIGURATIONS)('the wire protocol ($name)', ({ flags }) => {
   let server: TestServer;
   beforeAll(async () => {
     server = await startServer({ flags: [...flags, '--memory', '64mb', '--max-value', '1mb'] });

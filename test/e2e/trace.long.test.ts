@@ -21,11 +21,12 @@ const ENTRY = packageFile('dist', 'bench', 'trace', 'main.js');
 const OUTPUT_BYTES_MAX = 2 ** 24;
 const REQUESTS = 300_000;
 const POLICIES = ['s3fifo', 'lru', 'lfu', 'sieve', 'fifo'];
+const CAPACITIES = byTier({ ci: '10%', nightly: '500,2000,10%' });
 const run = promisify(execFile);
 
 async function replay(stream: string, seed: number) {
   const size = ['--requests', String(REQUESTS), '--keys', '40000', '--seed', String(seed)];
-  const matrix = ['--policy', POLICIES.join(), '--threads', '1,2', '--capacity', '500,2000,10%'];
+  const matrix = ['--policy', POLICIES.join(), '--threads', '1,2', '--capacity', CAPACITIES];
   const flags = ['--trace', stream, ...size, ...matrix, '--json'];
   const { stdout } = await run(process.execPath, [ENTRY, ...flags], {
     maxBuffer: OUTPUT_BYTES_MAX,

@@ -13,7 +13,7 @@ describe.each([
   { build: 'release', publish: true },
 ] as const)('many threads that die ($build, feed: $publish)', ({ build, publish }) => {
   test('leave nothing locked, and their memory is reclaimed', async () => {
-    for (let round = 0; round < 2; round++) {
+    for (let round = 0; round < byTier({ ci: 1, nightly: 2 }); round++) {
       const reports = await runDeaths({ build, kills: KILLS, seed: seed + round, publish });
       expect(reports).toHaveLength(3);
     }

@@ -3,14 +3,20 @@ import { seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
 import { runDeaths } from './support/deaths.js';
 
-describe.each([
+const CASES = [
   { build: 'debug', publish: true },
-  { build: 'release', publish: false },
   { build: 'release', publish: true, arenas: 3 },
-] as const)('threads that die ($build, feed: $publish, arenas: $arenas)', (options) => {
-  test('leave nothing locked, and their memory is reclaimed', async () => {
-    const kills = byTier({ quick: 2, nightly: options.publish ? 4 : 8 });
-    const reports = await runDeaths({ ...options, kills, seed });
-    expect(reports).toHaveLength(3);
-  });
-});
+  { build: 'release', publish: false },
+] as const;
+
+// core-deaths.long.test.ts covers the last case in CI.
+describe.each(CASES.slice(0, byTier({ quick: 2, nightly: 3 })))(
+  'threads that die ($build, feed: $publish, arenas: $arenas)',
+  (options) => {
+    test('leave nothing locked, and their memory is reclaimed', async () => {
+      const kills = byTier({ quick: 2, nightly: options.publish ? 4 : 8 });
+      const reports = await runDeaths({ ...options, kills, seed });
+      expect(reports).toHaveLength(3);
+    });
+  },
+);

@@ -325,10 +325,13 @@ describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
   });
 
   test.each(
-    POLICIES.flatMap((policy) => [
-      { policy, maxItems: undefined },
-      { policy, maxItems: 40 },
-    ]),
+    POLICIES.flatMap((policy, n) => {
+      const both = [
+        { policy, maxItems: undefined },
+        { policy, maxItems: 40 },
+      ];
+      return byTier({ quick: both.filter((_, at) => at === n % 2), nightly: both });
+    }),
   )('matches the model in a tiny arena ($policy, maxItems $maxItems)', (bounds) => {
     const options = {
       build,

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 import {
   checkIncrements,
   checkNoStarvation,
@@ -10,11 +11,15 @@ import {
 
 const THREADS = 3;
 
-describe.each([
+const CASES = [
   { build: 'debug', arenas: 1 },
-  { build: 'release', arenas: 1 },
   { build: 'release', arenas: 3 },
-] as const)('threads on $arenas arenas ($build)', ({ build, arenas }) => {
+  { build: 'release', arenas: 1 },
+] as const;
+// core-threads.long.test.ts covers the last case in CI.
+const cases = CASES.slice(0, byTier({ quick: 2, nightly: 3 }));
+
+describe.each(cases)('threads on $arenas arenas ($build)', ({ build, arenas }) => {
   test('see untorn values, increasing versions and each write once', async () => {
     const workers = new WorkerGroup(
       {

@@ -7,11 +7,11 @@ import { freeWorlds } from './world.js';
 
 /** Seeds per scenario, weighted by coverage per second of run time. */
 const SEEDS: Readonly<Record<string, number>> = {
-  membership: byTier({ ci: 10, nightly: 100 }),
-  consensus: byTier({ ci: 10, nightly: 100 }),
-  rebalance: byTier({ ci: 4, nightly: 60 }),
-  replication: byTier({ ci: 4, nightly: 40 }),
-  combined: byTier({ ci: 4, nightly: 60 }),
+  membership: byTier({ ci: 4, nightly: 100 }),
+  consensus: byTier({ ci: 4, nightly: 100 }),
+  rebalance: byTier({ ci: 2, nightly: 60 }),
+  replication: byTier({ ci: 2, nightly: 40 }),
+  combined: byTier({ ci: 2, nightly: 60 }),
 };
 const AT_A_TIME = byTier({ ci: 2, nightly: 10 });
 

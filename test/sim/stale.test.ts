@@ -5,7 +5,7 @@ import { byTier } from '../support/tier.js';
 import { problemsOf } from './report.js';
 import { runStale } from './staleScenario.js';
 
-const SEEDS = Array.from({ length: byTier({ ci: 2, nightly: 8 }) }, (_, seed) => seed + 1);
+const SEEDS = Array.from({ length: byTier({ ci: 1, nightly: 8 }) }, (_, seed) => seed + 1);
 
 describe('a topology change', () => {
   it.each(SEEDS)('loses no write that a stale owner acknowledged (seed %i)', (seed) => {

@@ -1,7 +1,9 @@
 /** Disk failures, injected into system calls with strace. */
+
 import { connect } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { OP_GET } from '../../../src/protocol/wire.js';
+import { byTier } from '../../support/tier.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { useTempDir } from './support/fixtures.js';
@@ -45,7 +47,8 @@ async function writeUntilRejected(
 }
 
 describe('a failed sync', () => {
-  it.each(['EIO', 'ENOSPC'])('fails all further writes while reads continue (%s)', async (code) => {
+  const codes = byTier({ ci: ['ENOSPC'], nightly: ['EIO', 'ENOSPC'] });
+  it.each(codes)('fails all further writes while reads continue (%s)', async (code) => {
     const server = await startFaulty(`fdatasync:error=${code}:when=8`, '--fsync', 'always');
     const { status, error, acknowledged } = await writeUntilRejected(server);
     expect([status, error]).toEqual([500, 'DISK_FAILED']);
@@ -70,7 +73,8 @@ describe('a failed sync', () => {
 });
 
 describe('a full disk', () => {
-  it.each(['always', 'everysec'])('rejects writes until space is available (%s)', async (fsync) => {
+  const policies = byTier({ ci: ['everysec'], nightly: ['always', 'everysec'] });
+  it.each(policies)('rejects writes until space is available (%s)', async (fsync) => {
     const server = await startFaulty('pwrite64:error=ENOSPC:when=12..30', '--fsync', fsync);
     const first = await writeUntilRejected(server);
     expect([first.status, first.error]).toEqual([507, 'DISK_FULL']);

@@ -196,7 +196,8 @@ describe('the disk tier', () => {
     });
   });
 
-  const policies = byTier({ ci: ['lru'], nightly: ['lru', 'lfu', 'tinylfu', 'sieve', 'fifo'] });
+  // The other tests cover the default policy, and the model tests all of them.
+  const policies = byTier({ ci: [], nightly: ['lru', 'lfu', 'tinylfu', 'sieve', 'fifo'] });
   it.each(policies)('works with %s', async (policy) => {
     await start('--policy', policy);
     await withClient(async (client) => {

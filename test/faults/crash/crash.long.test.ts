@@ -12,15 +12,17 @@ const IN_CI: Readonly<Record<string, number>> = {
   torn: 100,
   device: 2,
   'off-at-calls': 1,
-  'kill-always': 8,
+  'kill-always': 4,
   'kill-encrypted': 2,
   'kill-tier': 2,
-  'kill-at-calls': 2,
+  'kill-at-calls': 1,
   'kill-live': 1,
   'power-always': 1,
 };
 /** The share of each scenario's small count that the nightly tier runs. */
 const NIGHTLY_SHARE = 0.34;
+/** A prime, so that the sample does not fall in step with a repeating sequence of calls. */
+const stride = byTier({ ci: 11, nightly: 1 });
 
 const scenarios = SCENARIOS.map((scenario) => {
   const nightly = Math.max(scenario.minCount ?? 1, scenario.small * NIGHTLY_SHARE);
@@ -33,7 +35,7 @@ test('the scenarios selected for CI exist', () => {
 
 test.each(scenarios)('the data log survives $name', async (scenario) => {
   const count = Math.ceil(scenario.count * effort);
-  const results = await runScenario(scenario, { seed, count });
+  const results = await runScenario(scenario, { seed, count, stride });
   if (results === undefined) return;
   const again = `npm run test:crash -- --scenario ${scenario.name} --small --seed ${seed}`;
   const problems = results.problems.slice(0, 20).join('\n');
@@ -99,7 +101,7 @@ test('an evicted key may be absent and reappear, but never with an older value',
 });
 
 test('detects a disk that ignores fsync', async () => {
-  const results = await simulatePowerLoss({ seed, patterns: 1, syncWorks: false });
+  const results = await simulatePowerLoss({ seed, patterns: 1, stride, syncWorks: false });
   expect(results.problems.length).toBeGreaterThan(10);
 });
 

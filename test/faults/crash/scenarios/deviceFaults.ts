@@ -24,6 +24,8 @@ export interface DeviceOptions {
   readonly seed: number;
   /** The number of runs with random faults. */
   readonly rounds: number;
+  /** Tries one device call in so many. The seed chooses the first. */
+  readonly stride: number;
 }
 
 const MEMORY_BYTES = 16 * MIB;
@@ -37,13 +39,13 @@ interface Run {
   readonly keys: readonly KeyOracle[];
 }
 
-export function failAtDeviceCalls({ seed, rounds }: DeviceOptions): Promise<Results> {
+export function failAtDeviceCalls({ seed, rounds, stride }: DeviceOptions): Promise<Results> {
   const results = emptyResults();
   return withFolder(async (root) => {
     const tryPlan = (name: string, plan: FaultPlan, clean = false): Promise<Run> =>
       tryOnce(root, name, plan, clean, results);
     const { calls } = (await tryPlan('no fault', () => undefined, true)).device;
-    for (const { index, name } of calls) {
+    for (const { index, name } of calls.filter((_, n) => n % stride === seed % stride)) {
       for (const code of ['EIO', 'ENOSPC']) {
         const plan: FaultPlan = (call) => (call.index === index ? { code } : undefined);
         await tryPlan(`${code} at ${index}, ${name}`, plan);

@@ -15,6 +15,8 @@ export interface RunOptions {
   readonly seed: number;
   /** The number of cycles, points or rounds, depending on the scenario. */
   readonly count: number;
+  /** A scenario that sweeps over bytes or device calls tries one in so many. Default: 1. */
+  readonly stride?: number;
 }
 
 export interface Scenario {
@@ -37,19 +39,19 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'torn',
     small: 2000,
     large: 100_000,
-    run: ({ seed, count }) => tearWrites({ seed, step: 1, rounds: count }),
+    run: ({ seed, count, stride = 1 }) => tearWrites({ seed, step: stride, rounds: count }),
   },
   {
     name: 'device',
     small: 50,
     large: 2000,
-    run: ({ seed, count }) => failAtDeviceCalls({ seed, rounds: count }),
+    run: ({ seed, count, stride = 1 }) => failAtDeviceCalls({ seed, stride, rounds: count }),
   },
   {
     name: 'off-at-calls',
     small: 8,
     large: 200,
-    run: ({ seed, count }) => simulatePowerLoss({ seed, patterns: count }),
+    run: ({ seed, count, stride = 1 }) => simulatePowerLoss({ seed, stride, patterns: count }),
   },
   {
     name: 'outgrown',

@@ -24,6 +24,8 @@ export interface SimulatedPowerLossOptions {
   readonly seed: number;
   /** Patterns of lost unsynced data to try per call. */
   readonly patterns: number;
+  /** Tries one device call in so many. The seed chooses the first. */
+  readonly stride: number;
   /** If false, the device ignores syncs, which the scenario must detect. */
   readonly syncWorks?: boolean;
 }
@@ -53,6 +55,7 @@ interface Run {
 export async function simulatePowerLoss({
   seed,
   patterns,
+  stride,
   syncWorks = true,
 }: SimulatedPowerLossOptions): Promise<Results> {
   const results = emptyResults();
@@ -61,7 +64,8 @@ export async function simulatePowerLoss({
       { fsync, powerLossAt: Number.POSITIVE_INFINITY, syncWorks },
       results,
     );
-    for (let powerLossAt = 1; powerLossAt <= baseline.device.calls; powerLossAt++) {
+    const first = 1 + (seed % stride);
+    for (let powerLossAt = first; powerLossAt <= baseline.device.calls; powerLossAt += stride) {
       const name = `${fsync}, call ${powerLossAt}`;
       const run = await runWorkloadOnDevice({ fsync, powerLossAt, syncWorks }, results);
       results.faultsFired++;
