@@ -5,6 +5,9 @@
 import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
+import type { RaftGroups } from '../../src/cluster/linearizable/groups.js';
+import { StrongKeyspace } from '../../src/cluster/linearizable/keyspace.js';
+import { volatileStorage } from '../../src/cluster/linearizable/storage.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
 import { Replicator } from '../../src/cluster/replicator.js';
 import {
@@ -25,6 +28,7 @@ import { CallbackSession, type KeyState, peekKey, SILENT_LOG } from './dataNode.
 import type { Host, Process } from './host.js';
 import { createMemberNode } from './memberNode.js';
 import { hardStateStoreOf } from './metadataNode.js';
+import type { RaftDisk } from './raftDisk.js';
 import { createStore } from './store.js';
 import type { AcceptedConnection, TcpNetwork } from './tcpLinks.js';
 
@@ -55,6 +59,8 @@ export interface FullNodeDeps {
   readonly config: Config;
   readonly network: TcpNetwork;
   readonly volume: Volume;
+  /** Where the node keeps its Raft groups. Without this, it has no strong keyspace. */
+  readonly raft?: RaftDisk | 'memory' | undefined;
 }
 
 function fail(error: unknown): never {
@@ -70,6 +76,7 @@ export class FullNode implements Process {
   readonly #observer: StoreLane;
   readonly #replicator: Replicator;
   readonly #cluster: ClusterNode;
+  readonly #strong: StrongKeyspace | undefined;
   #isRunning = true;
 
   constructor(deps: FullNodeDeps) {
@@ -84,8 +91,10 @@ export class FullNode implements Process {
     const makeLink: LinkFactory = (linkDeps) => network.link(host, linkDeps);
     const shared = { store, clock, timers, random, makeLink };
     this.#observer = store.openLane(1);
+    this.#strong = this.#createStrongKeyspace();
     this.#thread = new ServerThread({
       ...shared,
+      connectStrong: this.#strong?.connect,
       lane: store.openLane(0),
       sharedState: this.#sharedState,
       limits: limitsOf(config, 0, OPEN_FILES),
@@ -108,10 +117,36 @@ export class FullNode implements Process {
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,
     });
+    this.#strong?.start();
     this.#cluster = this.#startCluster();
     this.#replicator.repairs.serve(this.#cluster.gossip.rpc);
     const { instanceId } = this.#cluster.metadata.self;
     network.listen({ host, instanceId, accept: (respond) => this.#accept(PEER, respond) });
+  }
+
+  #createStrongKeyspace(): StrongKeyspace | undefined {
+    const { host, config, raft } = this.#deps;
+    const { clock, timers, random } = host;
+    if (raft === undefined) return undefined;
+    return new StrongKeyspace({
+      ...{ clock, timers, random },
+      view: this.view,
+      forwarder: () => this.#thread.forwarder,
+      storage: raft === 'memory' ? volatileStorage() : raft.open(),
+      log: SILENT_LOG,
+      memoryBytes: config.strongMemoryBytes,
+    });
+  }
+
+  get strongGroups(): RaftGroups | undefined {
+    return this.#strong?.groups;
+  }
+
+  /** The steps of an orderly shutdown that involve other nodes. */
+  leave(done: () => void): void {
+    const leaveCluster = (): void => this.#cluster.leave(done);
+    if (this.#strong === undefined) leaveCluster();
+    else this.#strong.groups.handOver(this.#deps.raft === 'memory', leaveCluster);
   }
 
   #startCluster(): ClusterNode {
@@ -140,6 +175,7 @@ export class FullNode implements Process {
       rekey: () => undefined,
       hasDelivered: (id, version) => failover.hasDelivered(id, version),
       recoveryGate: repairs.recoveryGate,
+      isRaftVoter: () => this.strongGroups?.isVoter === true,
     });
   }
 
@@ -160,6 +196,7 @@ export class FullNode implements Process {
   get isReady(): boolean {
     const { view } = this;
     const reason = recoveryReason(this.#clusterState.progress, view);
+    if (this.strongGroups?.isCatchingUp) return false;
     return view.selfIndex >= 0 && !view.isInMinority && reason === undefined;
   }
 
@@ -211,6 +248,7 @@ export class FullNode implements Process {
     // The next process uses the same lane, and must not find this one's requests in it.
     this.#thread.pipeline.flush();
     this.#deps.network.reset(this.#deps.host);
+    this.#strong?.stop();
     this.#replicator.stop();
     void this.#cluster.close();
     this.#thread.stop();

@@ -8,7 +8,7 @@ import { RaftModel } from './raftModel.js';
 import type { Report } from './report.js';
 
 const IDS = [...'abcde'];
-const STEPS = 40_000;
+const STEPS = 100_000;
 const HEALING_TICKS = 100;
 
 class RaftScenario {

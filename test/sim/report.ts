@@ -10,6 +10,8 @@ export interface Report {
   readonly events: number;
   /** Hash of all delivered datagrams and their delivery times. */
   readonly hash: string;
+  /** The run asserts its own progress, and counts nothing. */
+  readonly isScripted?: boolean;
   readonly violations: readonly string[];
 }
 
@@ -17,10 +19,11 @@ export interface Report {
 export const ACKED_MIN = 1_000;
 
 /** Lists the reasons why a run failed; empty if it passed. */
-export function problemsOf({ acked, faultsFired, violations }: Report): string[] {
+export function problemsOf({ acked, faultsFired, violations, isScripted }: Report): string[] {
   const unfired = Object.entries(faultsFired)
     .filter(([, times]) => times === 0)
     .map(([fault]) => `the fault ${fault} never fired`);
-  const tooFew = acked < ACKED_MIN ? [`only ${acked} operations were acknowledged`] : [];
+  const tooFew =
+    acked < ACKED_MIN && !isScripted ? [`only ${acked} operations were acknowledged`] : [];
   return [...violations, ...unfired, ...tooFew];
 }

@@ -7,6 +7,7 @@ import { runRebalance } from './rebalanceScenario.js';
 import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
 import { runStale } from './staleScenario.js';
+import { runStrongCases } from './strongCases.js';
 import { runStrong } from './strongScenario.js';
 
 export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
@@ -19,6 +20,7 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   combined: runCombined,
   raft: runRaft,
   strong: runStrong,
+  'strong-cases': runStrongCases,
 };
 
 /** Looks up a scenario. Throws a `RangeError` for an unknown name. */

@@ -11,6 +11,8 @@ const SEEDS: Readonly<Record<string, number>> = {
   consensus: byTier({ ci: 4, nightly: 100 }),
   rebalance: byTier({ ci: 2, nightly: 60 }),
   replication: byTier({ ci: 2, nightly: 40 }),
+  raft: byTier({ ci: 6, nightly: 300 }),
+  strong: byTier({ ci: 4, nightly: 200 }),
   combined: byTier({ ci: 2, nightly: 60 }),
 };
 const AT_A_TIME = byTier({ ci: 2, nightly: 10 });

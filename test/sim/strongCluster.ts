@@ -63,7 +63,6 @@ export class StrongNode implements Process {
     const { hasDisks = true, memoryBytes = () => 2 ** 26 } = cluster.options;
     const socket = host.datagrams(PORT);
     this.#send = socket.send;
-    socket.onDatagram((from, bytes) => this.#receive(from, Buffer.from(bytes)));
     this.view.identify(id, instanceId);
     const keyspace = new StrongKeyspace({
       ...{ clock, timers, random },
@@ -77,6 +76,7 @@ export class StrongNode implements Process {
     this.groups = keyspace.groups;
     this.#submit = keyspace.connect((responses) => this.#onResponses(responses));
     keyspace.start();
+    socket.onDatagram((from, bytes) => this.#receive(from, Buffer.from(bytes)));
   }
 
   readonly #forwarder: NonNullable<ReturnType<RaftGroupsDeps['forwarder']>> = {

@@ -1,0 +1,15 @@
+/** Raft and the strong keyspace in virtual time. */
+import { describe, it } from 'vitest';
+import { byTier } from '../support/tier.js';
+import { testAllSeeds } from './seeds.js';
+import { STRONG_CASES } from './strongCases.js';
+
+const SEEDS = Array.from({ length: byTier({ ci: 1, nightly: 20 }) }, (_, n) => n + 1);
+
+describe('Raft under a random schedule', () => testAllSeeds('raft'));
+
+describe('the strong keyspace under faults', () => testAllSeeds('strong'));
+
+describe.each(SEEDS)('with seed %i', (seed) => {
+  it.each(Object.entries(STRONG_CASES))('%s', (_, run) => run(seed));
+});
