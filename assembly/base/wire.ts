@@ -54,6 +54,9 @@ export const RESPONSE_HAS_VALUE: u32 = 1 << 4;
 export const ENCODING_RAW: u32 = 0;
 export const ENCODING_UTF8: u32 = 1;
 export const ENCODING_MSGPACK: u32 = 2;
+/** The item type is the high nibble of the encoding byte; a plain value has type 0. */
+export const TYPE_MASK: u32 = 0xf0;
+export const TYPE_SIBLINGS: u32 = 0x10;
 
 export const STATUS_OK: u32 = 0;
 export const STATUS_NOT_FOUND: u32 = 1;
@@ -61,6 +64,8 @@ export const STATUS_EXISTS: u32 = 2;
 export const STATUS_VERSION_MISMATCH: u32 = 3;
 export const STATUS_NOT_A_NUMBER: u32 = 4;
 export const STATUS_OVERFLOW: u32 = 5;
+export const STATUS_WRONG_TYPE: u32 = 6;
+export const STATUS_TOO_MANY_SIBLINGS: u32 = 7;
 export const STATUS_BAD_REQUEST: u32 = 16;
 export const STATUS_UNSUPPORTED: u32 = 17;
 export const STATUS_TOO_LARGE: u32 = 18;
@@ -79,6 +84,8 @@ export const STATUS_UNAVAILABLE: u32 = 30;
 export const STATUS_OUTCOME_UNKNOWN: u32 = 31;
 export const STATUS_FUTURE_TIMESTAMP: u32 = 32;
 export const STATUS_RATE_LIMITED: u32 = 33;
+export const STATUS_BAD_CONTEXT: u32 = 36;
+export const STATUS_WRONG_STRATEGY: u32 = 37;
 
 /** The close code for a frame that cannot be split into requests. */
 export const CLOSE_MALFORMED: u32 = 4400;

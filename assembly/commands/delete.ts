@@ -1,5 +1,7 @@
 /** DELETE: removes a key's entry or, with replication, replaces it with a tombstone. */
-import { COUNTER_DELETE_MISS, COUNTER_DELETE_OK, count } from "../base/counters";
+import {
+  COUNTER_DELETE_ERROR, COUNTER_DELETE_MISS, COUNTER_DELETE_OK, count,
+} from "../base/counters";
 import {
   FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
@@ -11,7 +13,7 @@ import { removeEntry } from "../table/entry";
 import {
   dropRecord, isFeedEnabled, isReplicating, prepareRemoval, publishRecord,
 } from "../table/feed";
-import { checkConditions } from "./condition";
+import { checkConditions, rejectWrongType, returnsWrongType } from "./condition";
 import { abortInserts } from "./insert";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
@@ -41,6 +43,7 @@ export function remove(hash: u64): u32 {
       respondStatus(STATUS_NOT_FOUND);
       return DONE;
     }
+    if (returnsWrongType(old)) return rejectWrongType(COUNTER_DELETE_ERROR);
     if (has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
     if (checkConditions(old) != STATUS_OK) {
       count(COUNTER_DELETE_MISS);
@@ -76,6 +79,7 @@ function removeWithTombstone(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     const old = current;
+    if (returnsWrongType(old)) return rejectWrongType(COUNTER_DELETE_ERROR);
     if (old != 0 && has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
     const status = checkConditions(old);
     if (status != STATUS_OK) {

@@ -15,7 +15,7 @@ import {
   FLAG_TOMBSTONE, FLAG_TTL, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_CLEAR, OP_DELETE,
   OP_GET, OP_HELLO, OP_INCR, OP_MERGE, OP_PING, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX,
   STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT,
-  STATUS_UNSUPPORTED,
+  STATUS_UNSUPPORTED, TYPE_SIBLINGS,
 } from "../base/wire";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { setOrigin } from "../table/feed";
@@ -44,11 +44,11 @@ const TOUCH_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_WITH_META;
 const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLAG_IF_PRESENT
   | FLAG_WITH_META;
 const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
-  | FLAG_IF_PRESENT | FLAG_NO_VALUE;
+  | FLAG_IF_PRESENT | FLAG_NO_VALUE | FLAG_CURSOR;
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
 const LEVEL_MAX: u32 = 2;
-/** The highest encoding; the type above it is reserved and 0. */
+/** The highest kind of a plain value: its type is 0. */
 export const KIND_MAX: u32 = 2;
 
 @inline
@@ -118,7 +118,7 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   if (command == COMMAND_NONE) return op == OP_HELLO ? STATUS_BAD_REQUEST : STATUS_UNSUPPORTED;
   if (level() > LEVEL_MAX) return STATUS_UNSUPPORTED;
   if (namespace_() != 0) return STATUS_BAD_NAMESPACE;
-  if ((flags & ~flagsFor(op)) != 0 || reservedByte() != 0 || kind() > KIND_MAX) {
+  if ((flags & ~flagsFor(op)) != 0 || reservedByte() != 0 || !isKindValid(op, permissions)) {
     return STATUS_BAD_REQUEST;
   }
   if (!hasKey(op) ? !isKeylessValid(op) : !isKeyedValid(op)) return STATUS_BAD_REQUEST;
@@ -131,6 +131,18 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   if (readOnlyStatus != STATUS_OK && isWrite(op)) return readOnlyStatus;
   if (isPastDeadline(deadlineMs(), arrivalMs)) return STATUS_TIMEOUT;
   return STATUS_OK;
+}
+
+/**
+ * Only the node itself may SET siblings (`src/pipeline/siblings/`). A peer may not, because it
+ * forwards the requests of clients with its own permissions.
+ */
+@inline
+function isKindValid(op: u32, permissions: u32): bool {
+  if (kind() <= KIND_MAX) return true;
+  if (kind() != TYPE_SIBLINGS) return false;
+  const isOwn = (permissions & (PERMISSION_PEER | (1 << COMMAND_MERGE))) == 1 << COMMAND_MERGE;
+  return op == OP_GET || op == OP_MERGE || (op == OP_SET && isOwn);
 }
 
 /** Whether a request has waited past its deadline (0 = none). */

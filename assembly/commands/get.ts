@@ -1,19 +1,21 @@
 /** GET, including the PEEK form that peers use for quorum reads and repair. */
-import { COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
+import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
-  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK,
+  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, TYPE_MASK,
 } from "../base/wire";
+import { itemType } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { clearVersion } from "../memory/version";
 import { evictionWatermark } from "../table/evictionWatermark";
 import { entryItem, find, findAtHint, foundEntry } from "../table/table";
 import { onHit } from "../policy/policy";
+import { rejectWrongType } from "./condition";
 import { DONE } from "./outcome";
 import { queueRead } from "./pendingReads";
-import { has, keyAt, keyLength } from "./request";
+import { has, keyAt, keyLength, kind } from "./request";
 import { respond, respondMeta, respondStatus, respondValue } from "./response";
 
 /**
@@ -24,6 +26,9 @@ export function get(hash: u64): u32 {
   if (!findAtHint(keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
   const item = entryItem(foundEntry);
   if (!isAlive(item)) return miss(hash, item);
+  if (itemType(item) != (kind() & TYPE_MASK) && !has(FLAG_PEEK | FLAG_NO_VALUE)) {
+    return rejectWrongType(COUNTER_GET_ERROR);
+  }
   const isPeek = has(FLAG_PEEK);
   // A value read from disk is new to the policy once it is promoted.
   if ((!isPeek || isForClient()) && !isStub(item)) onHit(hash, item);

@@ -4,9 +4,9 @@ import { NUMBER_TEXT_MAX, parseNumber, parsed, sumOverflows, writeNumber } from 
 import { L_TEXT, laneAt } from "../base/layout";
 import {
   ENCODING_MSGPACK, ENCODING_UTF8, FLAG_DELTA, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_WITH_META,
-  STATUS_NOT_A_NUMBER, STATUS_NOT_FOUND, STATUS_OK, STATUS_OVERFLOW,
+  STATUS_NOT_A_NUMBER, STATUS_NOT_FOUND, STATUS_OK, STATUS_OVERFLOW, STATUS_WRONG_TYPE,
 } from "../base/wire";
-import { itemEncoding, itemExpiryMs, itemInlineAt } from "../memory/item";
+import { itemEncoding, itemExpiryMs, itemInlineAt, itemType } from "../memory/item";
 import { isPaged, valueLength } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { DEFERRED, DONE } from "./outcome";
@@ -29,6 +29,7 @@ export function incr(hash: u64): u32 {
       respondStatus(STATUS_NOT_FOUND);
       return DONE;
     }
+    if (current != 0 && itemType(current) != 0) return reject(STATUS_WRONG_TYPE);
     if (!readCounter(current)) return reject(STATUS_NOT_A_NUMBER);
     if (sumOverflows(parsed, delta)) return reject(STATUS_OVERFLOW);
     const text = laneAt + L_TEXT;

@@ -2,12 +2,15 @@
  * MERGE: applies a versioned record from the data log, a peer or a backup. It is idempotent and
  * commutative (last writer wins): the highest version wins and ties have a total order, so all
  * replicas that see the same records converge, until the item expires (`itemStatus.ts`).
+ *
+ * The host joins siblings before it merges them. It passes the version of the item that it joined
+ * with as CURSOR, 0 for none, and the merge fails if the key has changed since.
  */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
 import { H_CLEAR_VERSION } from "../base/layout";
 import {
-  FLAG_IF_PRESENT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_TOMBSTONE, FLAG_VERSION, STATUS_EXISTS,
-  STATUS_OK,
+  FLAG_CURSOR, FLAG_IF_PRESENT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_TOMBSTONE, FLAG_VERSION,
+  STATUS_EXISTS, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, expiryFrom, itemExpiryMs, itemFlags, itemKind,
@@ -24,7 +27,7 @@ import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } fr
 import { respondStatus } from "./response";
 import { mergeLocation, writeStub } from "./tier";
 import {
-  NO_MEMORY, WRITTEN, beginWrite, checkFits, lookUp, present, write, written,
+  NO_MEMORY, WRITTEN, beginWrite, checkFits, current, lookUp, present, write, written,
 } from "./write";
 
 /** Applies the request's record unless the stored item is at least as new. */
@@ -41,6 +44,11 @@ export function merge(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
+    if (has(FLAG_CURSOR) && field(FLAG_CURSOR) != (current == 0 ? 0 : itemVersion(current))) {
+      count(COUNTER_MERGE_MISS);
+      respondStatus(STATUS_VERSION_MISMATCH);
+      return DONE;
+    }
     if (version <= atomic.load<u64>(H_CLEAR_VERSION)) return respondSuperseded();
     if (present != 0 && isTieWithStub(version, tombstone, present)) {
       // A record with a disk location is the one that the stub already points at.

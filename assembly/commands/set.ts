@@ -6,7 +6,7 @@ import {
 } from "../base/wire";
 import { ITEM_LOCATED, itemExpiryMs } from "../memory/item";
 import { isStub } from "../memory/stub";
-import { checkConditions } from "./condition";
+import { checkConditions, rejectWrongType, returnsWrongType } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
@@ -34,6 +34,7 @@ export function set(hash: u64): u32 {
     else lookUp(hash, keyAt, keyLength);
     isBlind = false;
     const old = current;
+    if (returnsWrongType(old)) return rejectWrongType(COUNTER_SET_ERROR);
     if (old != 0 && has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
     const status = checkConditions(old);
     if (status != STATUS_OK) return reject(status, old);

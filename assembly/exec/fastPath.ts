@@ -84,6 +84,7 @@ export function runFastGets(slot: u32, end: u32): u32 {
       if (difference(item + ITEM_HEADER_BYTES, keyAt, keyLength) != 0) break;
       if (isCleared(item)) break;
       if (isExpired(item)) break;
+      if (itemKind(item) > KIND_MAX) break;
       onHit(load<u64>(slot, SLOT_HASH), item);
       count(COUNTER_GET_OK);
       if (flagsAt(at) & FLAG_WITH_META) respondWithMeta(at, item);

@@ -36,6 +36,7 @@ import { sameBytes } from "../base/bytes";
 import {
   SEGMENT_HEADER_BYTES, VERSION_COUNTER_BITS, alignUp, segmentShift, segmentsAt, storeAt,
 } from "../base/layout";
+import { TYPE_MASK } from "../base/wire";
 
 export const ITEM_HEADER_BYTES: u32 = 18;
 export const ITEM_LONG_HEADER_BYTES: u32 = 22;
@@ -145,6 +146,12 @@ export function itemPolicyState(item: u32): u32 {
 }
 
 /** How the value is encoded: the low nibble of its kind. */
+/** The type nibble of the kind, not shifted; 0 for a plain value. */
+@inline
+export function itemType(item: u32): u32 {
+  return itemKind(item) & TYPE_MASK;
+}
+
 @inline
 export function itemEncoding(item: u32): u32 {
   return itemKind(item) & 0x0f;

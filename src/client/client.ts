@@ -11,6 +11,7 @@ import type {
   DelOptions,
   DelResult,
   DelWithMetaOptions,
+  Expiry,
   IncrOptions,
   Key,
   Meta,
@@ -18,6 +19,7 @@ import type {
   SetOptions,
   SetResult,
   SetWithMetaOptions,
+  Siblings,
   TouchOptions,
   Ttl,
 } from '../protocol/apiTypes.js';
@@ -28,10 +30,12 @@ import {
   clearRequest,
   delRequest,
   getRequest,
+  getSiblingsRequest,
   incrRequest,
   metaRequest,
   negate,
   pingRequest,
+  putSiblingRequest,
   scanRequest,
   setRequest,
   touchRequest,
@@ -49,6 +53,7 @@ import {
   readRawScanPage,
   readScanPage,
   readSetWithMeta,
+  readSiblings,
   readTtl,
   type ScanPage,
 } from '../protocol/results.js';
@@ -242,6 +247,32 @@ export class Client {
     const read: Read<number | bigint | undefined> =
       typeof delta === 'bigint' ? readBigCounter : readCounter;
     return this.#write(() => incrRequest(key, delta, options), read, options);
+  }
+
+  /**
+   * Resolves to `{ values, context }`: the values of a key that `putSibling` wrote concurrently,
+   * and the context that replaces them. A miss has no values and the context `''`. Rejects with
+   * `WrongTypeError` for a plain value, and with `WrongStrategyError` unless the cluster is
+   * multi-master.
+   */
+  getSiblings<T = unknown>(key: Key, options?: CallOptions): Promise<Siblings<T>> {
+    const read = readSiblings as Read<Siblings<T>>;
+    return this.#call(() => getSiblingsRequest(key, options), read, options, true);
+  }
+
+  /**
+   * Stores a value in place of the siblings that `context` was read with; all others stay. The
+   * context `''` replaces none, and the value `undefined` only deletes. By default there is no
+   * expiry. Rejects like `getSiblings`, or with `BadContextError`, `TooManySiblingsError` (more
+   * than 32) or `TooLargeError` (all siblings together); the key is then unchanged.
+   */
+  putSibling(
+    key: Key,
+    value: unknown,
+    context: string,
+    options?: Expiry & CallOptions,
+  ): Promise<void> {
+    return this.#write(() => putSiblingRequest(key, value, context, options), readOk, options);
   }
 
   /** Resolves to the values of `keys` in the same order, with undefined for each miss. */

@@ -4,6 +4,7 @@
  * its next request, it sends the token if that has changed.
  */
 import { FormatError } from '../base/fields.js';
+import { fromBase64Url, toBase64Url } from '../protocol/base64Url.js';
 import { InvalidArgumentError, ProtocolError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
@@ -14,8 +15,6 @@ import { OP_SESSION } from '../protocol/wire.js';
 /** The request id of SESSION on every connection. */
 export const SESSION_ID = 0xffff_fffe;
 
-const BASE64URL = /^[A-Za-z0-9_-]*$/;
-
 /** A client's read-your-writes session, available as `client.session`. */
 export interface ReadYourWritesSession {
   /**
@@ -25,17 +24,6 @@ export interface ReadYourWritesSession {
   readonly token: string;
   /** Also observe the writes that `token` covers. Throws `InvalidArgumentError` if malformed. */
   merge(token: string): void;
-}
-
-function toBase64Url(bytes: Uint8Array): string {
-  const text = btoa(String.fromCharCode(...bytes));
-  return text.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
-}
-
-function fromBase64Url(text: string): Uint8Array {
-  if (!BASE64URL.test(text)) throw new InvalidArgumentError('the session token is malformed');
-  const plain = atob(text.replaceAll('-', '+').replaceAll('_', '/'));
-  return Uint8Array.from(plain, (char) => char.charCodeAt(0));
 }
 
 /** Tracks a client's watermarks, and which revision of them each connection has sent. */
@@ -57,7 +45,6 @@ export class SessionTracker implements ReadYourWritesSession {
     try {
       this.#mergeBytes(fromBase64Url(token));
     } catch (cause) {
-      if (cause instanceof InvalidArgumentError) throw cause;
       throw new InvalidArgumentError('the session token is malformed', { cause });
     }
   }

@@ -1,12 +1,13 @@
 /**
  * The memory that all threads of a node share besides the arena: the node's lifecycle state, the
- * number of open connections, and one block of counters per lane that only its thread writes.
+ * number of open connections, the counter of the siblings' dots, and one block of counters per lane
+ * that only its thread writes.
  *
- *    0            4              8          64
- *   +------------+--------------+----------+-------------------+-------------------+ …
- *   | state      | connections  | unused   | lane 0 counters   | lane 1 counters   |
- *   | i32 atomic | i32 atomic   |          | f64 each          | f64 each          |
- *   +------------+--------------+----------+-------------------+-------------------+ …
+ *    0            4             8            16       64
+ *   +------------+-------------+------------+--------+-----------------+-----------------+ …
+ *   | state      | connections | last dot   | unused | lane 0 counters | lane 1 counters |
+ *   | i32 atomic | i32 atomic  | u64 atomic |        | f64 each        | f64 each        |
+ *   +------------+-------------+------------+--------+-----------------+-----------------+ …
  *
  * Each block has a single writer and needs no atomics. A reader on another thread may see two
  * counters from different moments, but never a torn value (they are aligned 8-byte words).
@@ -21,6 +22,7 @@ export const DRAINING = 2;
 
 const STATE = 0;
 const CONNECTIONS = 1;
+const LAST_DOT_AT = 8;
 const HEADER_BYTES = 64;
 
 /** The per-thread counters and gauges, in storage order. */
@@ -114,11 +116,13 @@ export class SharedState {
   readonly buffer: SharedArrayBuffer;
   readonly lanes: number;
   readonly #words: Int32Array<SharedArrayBuffer>;
+  readonly #lastDot: BigUint64Array<SharedArrayBuffer>;
 
   constructor(buffer: SharedArrayBuffer) {
     this.buffer = buffer;
     this.lanes = (buffer.byteLength - HEADER_BYTES) / COUNTERS_BYTES;
     this.#words = new Int32Array(buffer, 0, HEADER_BYTES / 4);
+    this.#lastDot = new BigUint64Array(buffer, LAST_DOT_AT, 1);
   }
 
   static create(lanes: number): SharedState {
@@ -148,6 +152,11 @@ export class SharedState {
 
   removeConnections(count: number): void {
     Atomics.sub(this.#words, CONNECTIONS, count);
+  }
+
+  /** Counts from 1 in each run, across all threads and keys. */
+  nextDotCounter(): bigint {
+    return Atomics.add(this.#lastDot, 0, 1n) + 1n;
   }
 
   /** The lowest topology version that any thread routes by. */

@@ -9,6 +9,9 @@
  * request reaches its owner with the permissions of a peer. The other stages are added with `use`,
  * and only if their feature is on. Frames and responses are passed as views, so a request that no
  * stage diverts allocates nothing here.
+ *
+ * Every frame for the executor, also from `submitLocal`, passes the siblings stage, so that no
+ * MERGE of siblings can reach the core without being joined.
  */
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
@@ -22,12 +25,14 @@ import {
 } from './localClient.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
+import { SiblingStage, type SiblingStageDeps } from './siblings/siblingStage.js';
 import type { Deliver, Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps extends Omit<ExecutorDeps, 'deliver' | 'onExecuted'> {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
+  readonly siblings: Pick<SiblingStageDeps, 'nextDot' | 'view'>;
 }
 
 const toSession: Deliver = (session, responses, closeCode) => {
@@ -37,6 +42,7 @@ const toSession: Deliver = (session, responses, closeCode) => {
 
 export class Pipeline {
   readonly #executor: Executor;
+  readonly #siblings: SiblingStage;
   readonly #memory: SessionMemory | undefined;
   readonly #stages: Stage[] = [];
   readonly #requestStages: Stage[] = [];
@@ -53,6 +59,8 @@ export class Pipeline {
         for (const stage of this.#stages) stage.executed?.();
       },
     });
+    const siblingDeps = { ...deps, ...deps.siblings, executor: this.#executor };
+    this.#siblings = this.use((deliver) => new SiblingStage({ ...siblingDeps, deliver }));
   }
 
   /**
@@ -103,17 +111,17 @@ export class Pipeline {
   /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
   submit(session: Session, frame: Uint8Array): void {
     const local = this.#runRequestStages(session, authorize(session, frame));
-    if (local !== undefined) this.#executor.submit(session, local);
+    if (local !== undefined) this.#siblings.submit(session, local);
   }
 
   /** Executes a frame on this node's store. Only the core's permission mask checks it. */
   submitLocal(session: Session, frame: Uint8Array): void {
-    this.#executor.submit(session, frame);
+    this.#siblings.submit(session, frame);
   }
 
   /** See `Executor.whenExecuted`. */
   whenExecuted(session: Session, deadlineMs: number, callback: () => void): void {
-    this.#executor.whenExecuted(session, deadlineMs, callback);
+    this.#siblings.whenExecuted(session, deadlineMs, callback);
   }
 
   #runRequestStages(session: Session, authorized: Uint8Array | undefined): Uint8Array | undefined {

@@ -22,6 +22,8 @@ export abstract class Session {
   forwardedBytes = 0;
   /** Bytes of frames that the coordinator holds until those requests have finished. */
   blockedBytes = 0;
+  /** Bytes of writes of siblings that have not finished, and of the requests behind them. */
+  deferredBytes = 0;
   /** The frames being routed arrived before requests that wait; see `Pipeline.reroute`. */
   isReroutingEarlierFrames = false;
   /** The limit that it shares with the thread's other sessions. Set when it is opened. */
@@ -50,8 +52,13 @@ export abstract class Session {
     return this.principal.kind === 'peer';
   }
 
-  /** False only if the executor has run all frames that it was given. */
+  /** False only if all frames that were submitted for local execution have run. */
   get hasUnexecutedFrames(): boolean {
+    return this.deferredBytes > 0 || this.hasFramesInExecutor;
+  }
+
+  /** False only if the executor has run all frames that it was given. */
+  get hasFramesInExecutor(): boolean {
     return this.held || this.inbox?.isExecuted === false;
   }
 

@@ -22,6 +22,14 @@ export interface Meta<T> {
   readonly ttlMs: number | undefined;
 }
 
+/** The concurrent values of a key. */
+export interface Siblings<T> {
+  /** In no meaningful order; empty if the key is absent or all its siblings are deletes. */
+  readonly values: T[];
+  /** Opaque and URL-safe. Pass it to `putSibling` for the same key to replace these values. */
+  readonly context: string;
+}
+
 /** Expiry options; at most one may be given. By default an item does not expire. */
 export interface Expiry {
   /** Time to live, counted from now. */

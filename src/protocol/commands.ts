@@ -26,8 +26,10 @@ import {
   OP_HELLO,
   OP_IDENTIFY,
   OP_INCR,
+  OP_JOIN_SIBLINGS,
   OP_MERGE,
   OP_PING,
+  OP_PUT_SIBLING,
   OP_SCAN,
   OP_SESSION,
   OP_SET,
@@ -58,7 +60,7 @@ export interface Command {
   /** Lower case, as in documents, metrics and messages. */
   readonly name: string;
   /** The part of a node that executes it. */
-  readonly handler: 'handshake' | 'core' | 'service';
+  readonly handler: 'handshake' | 'core' | 'service' | 'siblings';
   /** Its effect on stored data. A write with a condition flag is a read-modify-write too. */
   readonly access: 'none' | 'read' | 'write' | 'read-modify-write';
   /** Whether the coordinator sends it to the owners of its key. */
@@ -138,7 +140,7 @@ export const COMMANDS: readonly Command[] = [
     access: 'write',
     category: 'admin',
     permission: PERMISSION.merge,
-    flags: FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE,
+    flags: FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_CURSOR,
     key: 'required',
     value: true,
   }),
@@ -154,6 +156,25 @@ export const COMMANDS: readonly Command[] = [
     category: 'admin',
     permission: PERMISSION.clear,
     flags: FLAG_VERSION,
+  }),
+  command(OP_PUT_SIBLING, 'put_sibling', {
+    handler: 'siblings',
+    // It depends on the stored item, but its results on several owners can be joined.
+    access: 'write',
+    routed: true,
+    category: 'write',
+    permission: PERMISSION.set,
+    flags: EXPIRY_FLAGS | FLAG_NO_VALUE,
+    value: true,
+  }),
+  command(OP_JOIN_SIBLINGS, 'join_siblings', {
+    handler: 'siblings',
+    access: 'write',
+    routed: true,
+    category: 'admin',
+    permission: PERMISSION.set,
+    flags: EXPIRY_FLAGS,
+    value: true,
   }),
   command(OP_TOPOLOGY, 'topology', { handler: 'service', flags: FLAG_VERSION }),
   command(OP_WATCH_TOPOLOGY, 'watch_topology', { handler: 'service', flags: FLAG_VERSION }),

@@ -141,6 +141,26 @@ export class CounterOverflowError extends StatusError {
   override readonly name = 'CounterOverflowError';
 }
 
+/** `WRONG_TYPE`: the key holds siblings and the call needs a plain value, or the reverse. */
+export class WrongTypeError extends StatusError {
+  override readonly name = 'WrongTypeError';
+}
+
+/** `TOO_MANY_SIBLINGS`: the write would leave more than 32 siblings; the key is unchanged. */
+export class TooManySiblingsError extends StatusError {
+  override readonly name = 'TooManySiblingsError';
+}
+
+/** `BAD_CONTEXT`: the context is not one that `getSiblings` returned for this key. */
+export class BadContextError extends StatusError {
+  override readonly name = 'BadContextError';
+}
+
+/** `WRONG_STRATEGY`: siblings were used in a cluster whose strategy is not `multi-master`. */
+export class WrongStrategyError extends StatusError {
+  override readonly name = 'WrongStrategyError';
+}
+
 /** `BAD_REQUEST`: the node rejected the request as malformed. */
 export class BadRequestError extends StatusError {
   override readonly name = 'BadRequestError';
@@ -249,6 +269,10 @@ type StatusErrorClass = new (
 const ERROR_CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
   NOT_A_NUMBER: NotANumberError,
   OVERFLOW: CounterOverflowError,
+  WRONG_TYPE: WrongTypeError,
+  TOO_MANY_SIBLINGS: TooManySiblingsError,
+  BAD_CONTEXT: BadContextError,
+  WRONG_STRATEGY: WrongStrategyError,
   BAD_REQUEST: BadRequestError,
   UNSUPPORTED: UnsupportedError,
   TOO_LARGE: TooLargeError,

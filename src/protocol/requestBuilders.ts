@@ -19,6 +19,7 @@ import type {
 import { checkOptions, optionNames } from './arguments.js';
 import { InvalidArgumentError } from './errors.js';
 import type { Request } from './request.js';
+import { encodeSiblingWrite, parseContext } from './siblings.js';
 import { encodeValue, encodingOf } from './value.js';
 import {
   DEFAULT_SCAN_LIMIT,
@@ -43,9 +44,11 @@ import {
   OP_GET,
   OP_INCR,
   OP_PING,
+  OP_PUT_SIBLING,
   OP_SCAN,
   OP_SET,
   OP_TOUCH,
+  TYPE_SIBLINGS,
 } from './wire.js';
 
 /** Parses the `ttl` option. */
@@ -257,6 +260,30 @@ export function incrRequest(
     request.initial = toInt64('initial', options.initial);
   }
   if (options.ifPresent) request.flags |= FLAG_IF_PRESENT;
+  return request;
+}
+
+/** Builds the GET of a key's siblings. */
+export function getSiblingsRequest(key: Key, options?: object): Request {
+  return { ...getRequest(key, false, options), encoding: TYPE_SIBLINGS };
+}
+
+/** Builds a PUT_SIBLING. Also throws `BadContextError`. */
+export function putSiblingRequest(
+  key: Key,
+  value: unknown,
+  context: string,
+  options?: Expiry,
+): Request {
+  checkOptions(options, EXPIRY_OPTIONS);
+  if (typeof context !== 'string')
+    throw new InvalidArgumentError("the context must be a string from getSiblings, or ''");
+  const request = newRequest(OP_PUT_SIBLING, checkKey(key));
+  if (value === undefined) request.flags = FLAG_NO_VALUE;
+  else request.encoding = encodingOf(value);
+  const encoded = value === undefined ? '' : encodeValue(value, request.encoding);
+  request.value = encodeSiblingWrite(parseContext(context), encoded);
+  if (options !== undefined) addExpiry(request, options);
   return request;
 }
 

@@ -7,7 +7,6 @@ import { copyBytes } from './bytes.js';
 import { type Command, commandOf } from './commands.js';
 import { STATUS } from './status.js';
 import {
-  ENCODING_MASK,
   ENCODING_MSGPACK,
   FIELD_BYTES,
   FIELD_FLAGS,
@@ -43,7 +42,7 @@ import {
   REQUEST_NAMESPACE_AT,
   REQUEST_OPCODE_AT,
   REQUEST_RESERVED_AT,
-  TYPE_MASK,
+  TYPE_SIBLINGS,
 } from './wire.js';
 
 /** The flags, key and value that a command accepts. */
@@ -202,8 +201,9 @@ export class RequestReader {
   }
 
   #isHeaderValid(syntax: RequestSyntax): boolean {
-    if (this.reserved !== 0 || (this.encoding & TYPE_MASK) !== 0) return false;
-    if ((this.encoding & ENCODING_MASK) > ENCODING_MSGPACK) return false;
+    const { opcode, encoding } = this;
+    const isTyped = encoding === TYPE_SIBLINGS && (opcode === OP_GET || opcode === OP_MERGE);
+    if (this.reserved !== 0 || (encoding > ENCODING_MSGPACK && !isTyped)) return false;
     return (this.flags & ~syntax.flags) === 0;
   }
 

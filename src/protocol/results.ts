@@ -3,10 +3,12 @@
  * returns the command's result, or throws the error for its status.
  */
 
-import type { DelResult, FailedCondition, Meta, SetResult } from './apiTypes.js';
+import type { DelResult, FailedCondition, Meta, SetResult, Siblings } from './apiTypes.js';
+import { toBase64Url } from './base64Url.js';
 import { errorOfStatus, ProtocolError, UnsafeIntegerError, withUnknownOutcome } from './errors.js';
 import type { ResponseReader } from './responseReader.js';
 import { decodeRawScanPage, decodeScanPage } from './scanPage.js';
+import { splitRegister, storedValuesOf } from './siblings.js';
 import { STATUS } from './status.js';
 import { readText } from './text.js';
 import { decodeValue } from './value.js';
@@ -105,6 +107,17 @@ export function readCounter(response: ResponseReader): number | undefined {
   const number = Number(value);
   if (!Number.isSafeInteger(number)) throw new UnsafeIntegerError(value);
   return number;
+}
+
+/** The result of `getSiblings`. */
+export function readSiblings(response: ResponseReader): Siblings<unknown> {
+  if (!readExists(response)) return { values: [], context: '' };
+  const parts = splitRegister(response.bytes.subarray(response.bodyAt, response.bodyEnd));
+  if (parts === undefined) throw new ProtocolError('the siblings in the response are malformed');
+  const values = storedValuesOf(parts.siblings).map(({ value, encoding }) =>
+    decodeValue(value, 0, value.length, encoding),
+  );
+  return { values, context: toBase64Url(parts.context) };
 }
 
 /** One page of a scan and the next cursor, which is 0 when the scan is complete. */

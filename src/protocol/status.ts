@@ -19,6 +19,13 @@ export const STATUSES = [
   { code: 3, name: 'VERSION_MISMATCH', message: 'the item has a different version', http: 412 },
   { code: 4, name: 'NOT_A_NUMBER', message: 'the value is not a decimal integer', http: 409 },
   { code: 5, name: 'OVERFLOW', message: 'the counter would exceed the 64-bit range', http: 409 },
+  { code: 6, name: 'WRONG_TYPE', message: 'the key holds another type of item', http: 409 },
+  {
+    code: 7,
+    name: 'TOO_MANY_SIBLINGS',
+    message: 'the key would have more than 32 siblings; read them and write with their context',
+    http: 409,
+  },
   { code: 16, name: 'BAD_REQUEST', message: 'the request is malformed', http: 400 },
   { code: 17, name: 'UNSUPPORTED', message: 'the node does not support this command', http: 501 },
   { code: 18, name: 'TOO_LARGE', message: 'the value exceeds the size limit', http: 413 },
@@ -81,6 +88,18 @@ export const STATUSES = [
     name: 'RATE_LIMITED',
     message: 'too many requests, connections or failed logins; try again later',
     http: 429,
+  },
+  {
+    code: 36,
+    name: 'BAD_CONTEXT',
+    message: 'the context is malformed or was read from another key',
+    http: 400,
+  },
+  {
+    code: 37,
+    name: 'WRONG_STRATEGY',
+    message: 'siblings need the multi-master replication strategy',
+    http: 501,
   },
 ] as const satisfies readonly StatusRow[];
 

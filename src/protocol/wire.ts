@@ -87,6 +87,10 @@ export const OP_MERGE = 0x15;
 export const OP_SCAN = 0x16;
 /** Deletes all keys. */
 export const OP_CLEAR = 0x17;
+/** Adds a sibling, which replaces the siblings that its context covers. */
+export const OP_PUT_SIBLING = 0x19;
+/** Joins a whole register of siblings, such as one from a backup, with the stored one. */
+export const OP_JOIN_SIBLINGS = 0x1a;
 
 /** Returns the latest cluster topology. */
 export const OP_TOPOLOGY = 0x30;
@@ -116,7 +120,7 @@ export const FLAG_VERSION = 1 << 1;
 export const FLAG_DELTA = 1 << 2;
 /** Optional field: the starting value of an absent counter, i64. */
 export const FLAG_INITIAL = 1 << 3;
-/** Optional field: the scan cursor, u64. */
+/** Optional field: the scan cursor, or the stored version that a merge expects, u64. */
 export const FLAG_CURSOR = 1 << 4;
 /** Optional field: the approximate number of keys in a scan page, u64. */
 export const FLAG_LIMIT = 1 << 5;
@@ -140,7 +144,7 @@ export const FLAG_RETURN_OLD = 1 << 11;
 export const FLAG_WITH_META = 1 << 12;
 /** Modifier: the merged record is a tombstone. */
 export const FLAG_TOMBSTONE = 1 << 13;
-/** Modifier: omit the value from the response. */
+/** Modifier: omit the value from the response. In a PUT_SIBLING: the sibling is a delete. */
 export const FLAG_NO_VALUE = 1 << 14;
 /** Modifier: do not count as an access for eviction. For the data log and peers only. */
 export const FLAG_PEEK = 1 << 15;
@@ -160,8 +164,10 @@ export const RESPONSE_HAS_VALUE = 1 << 4;
 
 /** The low four bits of the encoding byte: the value encoding. */
 export const ENCODING_MASK = 0x0f;
-/** The high four bits of the encoding byte: the item type, always 0 in this version. */
+/** The high four bits of the encoding byte: the item type, 0 for a plain value. */
 export const TYPE_MASK = 0xf0;
+/** The whole encoding byte of a register of siblings, and of a GET that asks for one. */
+export const TYPE_SIBLINGS = 0x10;
 /** The value is opaque bytes. */
 export const ENCODING_RAW = 0;
 /** The value is UTF-8 text. */

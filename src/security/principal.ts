@@ -24,5 +24,7 @@ export const BACKUP: Principal = { kind: 'client', permissions: ALL_COMMANDS };
 export const PEER: Principal = { kind: 'peer', permissions: ALL_COMMANDS | FROM_REPLICA };
 /** This node acting as one of a key's replicas, in quorum reads, repair and cleanup. */
 export const LOCAL_REPLICA: Principal = { kind: 'node', permissions: PEER.permissions };
+/** This node storing siblings. Unlike those of a replica, its merges are replicated. */
+export const LOCAL_WRITER: Principal = { kind: 'node', permissions: ALL_COMMANDS };
 /** This node moving values between memory and the disk tier. */
 export const TIER: Principal = { kind: 'node', permissions: ALL_COMMANDS };

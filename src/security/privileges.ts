@@ -15,7 +15,6 @@ import {
   fieldsIn,
   OP_INCR,
   OP_SCAN,
-  OP_SET,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
@@ -82,7 +81,9 @@ export class Privileges {
     this.permissions =
       allowed.reduce((mask, { permission }) => mask | permission, 0) & ~PERMISSION.merge;
     for (const command of allowed) {
-      if (command.routed) this.#keyScopes[command.opcode] = this.#scopeFor(command, 0);
+      // An administrative command must reach the audit log, which the fast path skips.
+      if (command.routed && command.category !== 'admin')
+        this.#keyScopes[command.opcode] = this.#scopeFor(command, 0);
     }
   }
 
@@ -115,8 +116,7 @@ export class Privileges {
     if (!command.routed) return undefined;
     if (!this.#scopeFor(command, flags).includes(viewOf(frame), keyAt, valueAt)) return 'role';
     const isTooLarge =
-      valueAt - keyAt > this.#maxKeyBytes ||
-      (opcode === OP_SET && end - valueAt > this.#maxValueBytes);
+      valueAt - keyAt > this.#maxKeyBytes || (command.value && end - valueAt > this.#maxValueBytes);
     return isTooLarge ? 'size' : undefined;
   }
 

@@ -29,6 +29,7 @@ import { commandTotals, LatencySampler } from '../pipeline/latency.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
 import type { Session } from '../pipeline/session.js';
+import { dotSource } from '../pipeline/siblings/register.js';
 import { CLOSE_GOING_AWAY, CLOSE_TOO_MANY } from '../protocol/wire.js';
 import { AccessControl, Refusal, type SecurityState } from '../security/accessControl.js';
 import type { AuditEvent, Rule } from '../security/audit.js';
@@ -238,7 +239,8 @@ export class ServerThread implements ExchangeHost {
           seededRandom(random.below(2 ** 32)),
         ),
       };
-    return buildPipeline({ ...shared, log, tier, view, cluster, onFailure });
+    const nextDot = dotSource((clusterState?.progress ?? store).runId, this.#deps.sharedState);
+    return buildPipeline({ ...shared, log, tier, view, cluster, nextDot, onFailure });
   }
 
   /** Creates this thread's reader for values that are only on disk. */

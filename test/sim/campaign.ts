@@ -20,6 +20,7 @@ const SHARES = {
   replication: 1,
   failover: 1,
   stale: 1,
+  siblings: 1,
   combined: 2,
 };
 const WEIGHTED_SCENARIOS = Object.entries(SHARES).flatMap(([name, share]) =>

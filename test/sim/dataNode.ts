@@ -18,6 +18,7 @@ import { SharedState } from '../../src/pipeline/counters.js';
 import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
+import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { TokenState } from '../../src/pipeline/tokenState.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
@@ -150,6 +151,7 @@ export class DataNode implements Process {
       maxPipelinedBytes: 64 * MIB,
       view,
       cluster: { progress, forwarder },
+      nextDot: dotSource(host.runId, SharedState.create(1)),
     });
     this.#replicator = new Replicator({
       ...shared,

@@ -66,9 +66,9 @@ export class Host {
     return this.#process !== undefined;
   }
 
-  /** The run id of the current process: 16 hex digits. */
+  /** The run id of the current process: 16 hex digits, unique among all hosts. */
   get runId(): string {
-    return (this.#generation + 1).toString(16).padStart(16, '0');
+    return (this.#deps.index * 2 ** 32 + this.#generation + 1).toString(16).padStart(16, '0');
   }
 
   readonly clock: Clock = {

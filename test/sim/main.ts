@@ -4,7 +4,7 @@
  *
  *   --seed S         the first seed (default: 1, or the planted bug's starting seed)
  *   --seeds N        number of consecutive seeds (default: 1)
- *   --scenario NAME  membership, consensus, rebalance, replication, failover, stale or
+ *   --scenario NAME  membership, consensus, rebalance, replication, failover, stale, siblings or
  *                    combined (default: replication, or the planted bug's scenario)
  *   --planted NAME   plant a known bug; `--planted list` lists them
  *   --once           skip the second run that checks determinism

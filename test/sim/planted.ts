@@ -290,6 +290,36 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'if (false)',
     description: 'a leaving node is removed before it has handed over its data',
   },
+  'join-acknowledged-early': {
+    scenario: 'siblings',
+    file: 'src/pipeline/siblings/siblingWriter.js',
+    find: 'const client = isReplicated',
+    replace:
+      'if (write.request.opcode !== OP_SET) { finish(STATUS.OK); finish = () => {}; }' +
+      'const client = isReplicated',
+    description: 'a MERGE of siblings is acknowledged before its join is stored',
+  },
+  'dot-by-node-name': {
+    scenario: 'siblings',
+    file: 'src/server/serverThread.js',
+    find: 'dotSource((clusterState?.progress ?? store).runId, this.#deps.sharedState)',
+    replace: "() => dotSource(Buffer.from(view.self).toString('hex'), this.#deps.sharedState)()",
+    description: "a dot carries the node's name instead of its run id",
+  },
+  'older-siblings-skipped': {
+    scenario: 'siblings',
+    file: 'src/cluster/repair/versionComparison.js',
+    find: 'isMissing || mustJoin',
+    replace: 'isMissing',
+    description: 'repair and streaming skip siblings that have a lower version',
+  },
+  'siblings-read-unjoined': {
+    scenario: 'siblings',
+    file: 'src/cluster/replication/siblingReplicas.js',
+    find: 'if (others.length === 0)',
+    replace: 'if (true)',
+    description: 'a quorum read returns only the siblings with the highest version',
+  },
   'chain-acknowledged-early': {
     scenario: 'failover',
     file: 'src/cluster/coordinator/routing.js',

@@ -5,6 +5,7 @@ import { runMembership } from './membershipScenario.js';
 import { runRebalance } from './rebalanceScenario.js';
 import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
+import { runSiblings } from './siblingsScenario.js';
 import { runStale } from './staleScenario.js';
 
 export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
@@ -14,6 +15,7 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   replication: runReplication,
   failover: runFailover,
   stale: runStale,
+  siblings: runSiblings,
   combined: runCombined,
 };
 

@@ -11,6 +11,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   consensus: byTier({ ci: 10, nightly: 100 }),
   rebalance: byTier({ ci: 4, nightly: 60 }),
   replication: byTier({ ci: 4, nightly: 40 }),
+  siblings: byTier({ ci: 2, nightly: 30 }),
   combined: byTier({ ci: 4, nightly: 60 }),
 };
 const AT_A_TIME = byTier({ ci: 2, nightly: 10 });

@@ -4,6 +4,7 @@ import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
+import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { CLIENT } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
 import type { StoreLane } from '../../src/store/lane.js';
@@ -44,6 +45,7 @@ export class RecordingSession extends Session {
 /** A single-node pipeline over a real store, with manual timers. */
 export class PipelineHarness {
   readonly timers = new ManualTimers();
+  readonly view = new ClusterView();
   readonly store: Store;
   readonly lane: StoreLane;
   readonly counters: ThreadCounters;
@@ -65,7 +67,8 @@ export class PipelineHarness {
     this.counters = SharedState.create(1).counters(0);
     const { lane, timers, counters } = this;
     this.pipeline = buildPipeline({
-      view: new ClusterView(),
+      view: this.view,
+      nextDot: dotSource(this.store.runId, SharedState.create(1)),
       lane,
       timers,
       counters,

@@ -23,6 +23,8 @@ export const STATUS = {
   VERSION_MISMATCH: 3,
   NOT_A_NUMBER: 4,
   OVERFLOW: 5,
+  WRONG_TYPE: 6,
+  TOO_MANY_SIBLINGS: 7,
   BAD_REQUEST: 16,
   UNSUPPORTED: 17,
   TOO_LARGE: 18,
@@ -41,6 +43,8 @@ export const STATUS = {
   OUTCOME_UNKNOWN: 31,
   FUTURE_TIMESTAMP: 32,
   RATE_LIMITED: 33,
+  BAD_CONTEXT: 36,
+  WRONG_STRATEGY: 37,
 } as const;
 
 export const FLAG = {

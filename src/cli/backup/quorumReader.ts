@@ -11,13 +11,13 @@ import type { Topology } from '../../cluster/topology/topology.js';
 import type { RecordFields } from '../../persistence/format/record.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
-import { errorOfStatus } from '../../protocol/errors.js';
+import { errorOfStatus, WrongTypeError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import { getRequest, pingRequest } from '../../protocol/requestBuilders.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readOk } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_WITH_EXPIRY, FLAG_WITH_META } from '../../protocol/wire.js';
+import { FLAG_WITH_EXPIRY, FLAG_WITH_META, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { ConnectionOptions } from '../connectionFlags.js';
 import { withScheme } from '../nodeAddress.js';
 
@@ -76,10 +76,18 @@ export class QuorumReader {
     return this.#router.close(1);
   }
 
+  /** A read names the item type that it expects, and most items are plain values. */
   #get(key: Uint8Array): Promise<Item | undefined> {
+    return this.#getAs(key, 0).catch((error: unknown) => {
+      if (error instanceof WrongTypeError) return this.#getAs(key, TYPE_SIBLINGS);
+      throw error;
+    });
+  }
+
+  #getAs(key: Uint8Array, encoding: number): Promise<Item | undefined> {
     const read: ReadResult<Item | undefined> = (response) => readItem(key, response);
     const flags = FLAG_WITH_META | FLAG_WITH_EXPIRY;
-    return this.#call({ ...getRequest(key, true, undefined), flags }, read, 'quorum');
+    return this.#call({ ...getRequest(key, true, undefined), flags, encoding }, read, 'quorum');
   }
 
   #call<T>(request: Request, read: ReadResult<T>, level: ConsistencyLevel): Promise<T> {

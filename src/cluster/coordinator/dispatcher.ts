@@ -257,6 +257,8 @@ export class Dispatcher {
   }
 
   #dispatch(request: KeyRequest): boolean {
+    // The siblings stage or the core refuses it.
+    if (request.type !== 0 && this.#deps.view.hasPrimaries) return true;
     if (request.isRead && this.#readWithToken(request)) return false;
     const route = this.#routeOf(request);
     if (route.kind === 'local') return true;
@@ -297,7 +299,12 @@ export class Dispatcher {
     if (!request.isRead) return this.#write(request);
     if (request.level === 'one') return true;
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return false;
-    if (!request.hasLeftBatch && (request.flags & ~BATCHED_READ_FLAGS) === 0) {
+    // A batch compares only versions, and two different joins of siblings can have the same one.
+    if (
+      !request.hasLeftBatch &&
+      (request.flags & ~BATCHED_READ_FLAGS) === 0 &&
+      request.type === 0
+    ) {
       this.#reads.add(request);
       return false;
     }
@@ -339,9 +346,9 @@ export class Dispatcher {
 
   /** Routes the read again if the topology has changed or `isValid` returns false. */
   #readFromOwners(request: KeyRequest, from: ReadTargets, isValid = () => true): void {
-    const { id, key, flags, level, deadlineMs } = request;
+    const { id, key, flags, type, level, deadlineMs } = request;
     const reservation = request.reservation as MemoryReservation;
-    const read = { key, flags, level, reservation, ...from };
+    const read = { key, flags, type, level, reservation, ...from };
     readFromOwners(this.#deps, read, deadlineMs, (response) => {
       if (response === undefined || !isValid()) this.#resume(request);
       else {

@@ -4,6 +4,7 @@ import type { Session } from '../../pipeline/session.js';
 import { isRead } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
+import { TYPE_MASK } from '../../protocol/wire.js';
 import { hashKey, type OrderedRequest } from './keyOrder.js';
 import type { OwnerSet } from './ownerSets.js';
 
@@ -44,6 +45,8 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly id: number;
   readonly opcode: number;
   readonly flags: number;
+  /** The item type that a read asks for; 0 for a plain value. */
+  readonly type: number;
   readonly level: ConsistencyLevel;
   readonly isRead: boolean;
   /** The size of the request in bytes. */
@@ -87,6 +90,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
     this.id = reader.id;
     this.opcode = reader.opcode;
     this.flags = reader.flags;
+    this.type = reader.encoding & TYPE_MASK;
     this.level = level;
     this.isRead = isRead(reader.opcode);
     this.buffer = copier.copy(at, end);

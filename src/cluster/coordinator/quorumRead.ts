@@ -6,6 +6,8 @@
  * owners. An owner without the key is repaired only if that version is above its eviction
  * watermark, so that evicted keys are not resurrected.
  *
+ * Siblings are joined instead, and the result is sent to each owner that has anything else.
+ *
  * An owner whose eviction watermark reaches the newest reported version may have evicted a newer
  * write that few owners had. The read then briefly waits for the remaining owners too.
  *
@@ -24,7 +26,7 @@ import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consis
 import { metaFlagsFor, responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_NO_VALUE, OP_GET, RESPONSE_HAS_VALUE } from '../../protocol/wire.js';
+import { FLAG_NO_VALUE, OP_GET, RESPONSE_HAS_VALUE, TYPE_MASK } from '../../protocol/wire.js';
 import { type OwnerGroups, QuorumTracker } from '../replication/consistencyLevel.js';
 import { resolveVersions } from '../replication/readRepair.js';
 import {
@@ -34,6 +36,7 @@ import {
   type ReplicaResponse,
 } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import { hasOtherSiblings, joinReplicas } from '../replication/siblingReplicas.js';
 import { type Member, membersOf } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
@@ -102,6 +105,8 @@ export interface QuorumReadDeps {
   readonly key: Uint8Array;
   /** The flags of the client's request. */
   readonly flags: number;
+  /** The item type that the client asks for. Default: 0, a plain value. */
+  readonly type?: number;
   readonly owners: OwnerGroups;
   readonly level: ConsistencyLevel;
   /** The version of the topology that names the owners. */
@@ -139,6 +144,7 @@ const MAX_RETAINED_BYTES = 16 * 1024;
 export interface QuorumReadRequest {
   readonly key: Uint8Array;
   readonly flags: number;
+  readonly type?: number;
   readonly level: ConsistencyLevel;
   readonly groups: readonly (readonly Member[])[];
   readonly reservation: MemoryReservation;
@@ -221,22 +227,27 @@ class QuorumRead {
     return this.#replicas.find((replica) => replica === newest);
   }
 
+  get #resolved(): ReplicaResponse | undefined {
+    return joinReplicas(this.#deps.key, this.#newest, this.#replicas);
+  }
+
   #respond(): void {
-    const newest = this.#newest;
+    const newest = this.#resolved;
     this.#deps.onResolved?.([...this.#replicas]);
-    this.#deps.done(responseOf(newest, this.#deps.flags), true);
-    this.#readRepair(this.#replicas);
+    this.#deps.done(responseOf(newest, this.#deps), true);
+    this.#readRepair(this.#replicas, newest);
   }
 
   /** Read repair: sends the newest version to the stale owners among `replicas`. */
-  #readRepair(replicas: readonly ReplicaResponse[]): void {
-    const newest = this.#newest;
+  #readRepair(replicas: readonly ReplicaResponse[], newest = this.#resolved): void {
     if (newest?.version === undefined || !this.#deps.readRepair) return;
     const { nowMs, maxSkewMs } = this.#deps;
     if (versionTimeMs(newest.version) > nowMs() + maxSkewMs) return;
     const { stale } = resolveVersions(this.#replicas);
     const owners = this.#deps.owners.flat();
-    const targets = replicas.filter(({ id }) => stale.includes(id) && owners.includes(id));
+    const targets = replicas.filter(
+      (it) => (stale.includes(it.id) || hasOtherSiblings(it, newest)) && owners.includes(it.id),
+    );
     if (targets.length === 0) return;
     const request = mergeRequest(this.#deps.key, newest, this.#deps.nowMs());
     for (const { id } of targets) this.#deps.send(id, request, () => {});
@@ -244,10 +255,14 @@ class QuorumRead {
 }
 
 /** Builds the client's GET response, under request id 0. */
-function responseOf(replica: ReplicaResponse | undefined, flags: number): Uint8Array {
+function responseOf(
+  replica: ReplicaResponse | undefined,
+  { flags, type = 0 }: QuorumReadDeps,
+): Uint8Array {
   if (replica === undefined || replica.tombstone) return statusResponse(STATUS.NOT_FOUND);
   const { version = 0n, ttlMs, expiryMs, encoding, value } = replica;
   const omitsValue = (flags & FLAG_NO_VALUE) !== 0;
+  if ((encoding & TYPE_MASK) !== type && !omitsValue) return statusResponse(STATUS.WRONG_TYPE);
   const meta = metaFlagsFor(flags, expiryMs);
   return responseMessage({
     id: 0,

@@ -15,6 +15,7 @@ import {
   RESPONSE_FLAGS_AT,
   RESPONSE_HEADER_BYTES,
   SIZE_AT,
+  TYPE_MASK,
 } from '../../protocol/wire.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { KeyRequest } from './keyRequest.js';
@@ -64,6 +65,8 @@ export class ReadComparison implements Comparison {
       const index = response.id;
       const request = this.#requests[index];
       if (request === undefined || !this.#agreement.record(index, response)) continue;
+      // The fallback refuses an item of another type.
+      if (response.encoding & TYPE_MASK) continue;
       if (session !== undefined && session !== request.session) {
         this.#deliver(session, run.splice(0), bytes.subarray(runAt, end));
         runAt = end;

@@ -1,13 +1,13 @@
 /** Compares the versions in a scan page with those in another store, in one batch of peeks. */
 import { keyEndOf, type Page } from '../../pipeline/scan.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_GET } from '../../protocol/wire.js';
+import { OP_GET, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import { peekFlags } from '../replication/replicaRequests.js';
 import { frameFor, type SendBatch } from './batches.js';
 
 /** The entries by outcome. Those for which the store's response failed are in neither list. */
 export interface Comparison {
-  /** The store lacks this version. */
+  /** The store lacks this version, or has siblings, which any other version may add to. */
   readonly missing: number[];
   /** The store has this version or a newer one, or has evicted it. */
   readonly known: number[];
@@ -40,7 +40,8 @@ export function compareVersions(
       const isMissing =
         version > (response.version() ?? 0n) &&
         (ignoreWatermark || version > (response.cursor() ?? 0n));
-      (isMissing ? comparison.missing : comparison.known).push(entry);
+      const mustJoin = response.encoding === TYPE_SIBLINGS;
+      (isMissing || mustJoin ? comparison.missing : comparison.known).push(entry);
     },
     done: () => done(comparison),
   });

@@ -1,7 +1,7 @@
 /**
  * Routes for `/v1/keys/{key}`: GET, HEAD, PUT and DELETE of one value. Each becomes one wire
  * protocol request and passes through the same pipeline, with the same permissions, as a WebSocket
- * request. An item's version is its entity tag.
+ * request. An item's version is its entity tag. `/v1/siblings/{key}` works in the same way.
  */
 
 import { parseDuration } from '../../base/durations.js';
@@ -14,10 +14,12 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
+import { encodeSiblingWrite } from '../../protocol/siblings.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   ENCODING_MASK,
   ENCODING_MSGPACK,
+  FLAG_NO_VALUE,
   FLAG_TTL,
   FLAG_WITH_META,
   LEVEL_ONE,
@@ -25,15 +27,18 @@ import {
   MAX_TTL_MS,
   OP_DELETE,
   OP_GET,
+  OP_PUT_SIBLING,
   OP_SET,
+  TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
 import type { Principal } from '../../security/principal.js';
-import { representationOf, storedValueOf } from './contentTypes.js';
+import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { parseCondition, type Rejection } from './preconditions.js';
 import { codeReply, errorReply, statusReply } from './replies.js';
+import { parseContextParameter, SIBLINGS_PATH, siblingsReply } from './siblings.js';
 
 const KEYS_PATH = '/v1/keys/';
 
@@ -76,7 +81,8 @@ export class KeyRoutes {
 
   /** The request must match a `keys` route. */
   handle(exchange: HttpExchange, principal: Principal): void {
-    const key = percentDecode(exchange.path.slice(KEYS_PATH.length));
+    const prefix = exchange.path.startsWith(SIBLINGS_PATH) ? SIBLINGS_PATH : KEYS_PATH;
+    const key = percentDecode(exchange.path.slice(prefix.length));
     if (key === undefined)
       this.#reject(exchange, badRequest('the key is not percent-encoded UTF-8'));
     else if (key.length === 0) this.#reject(exchange, badRequest('the key is missing'));
@@ -94,7 +100,8 @@ export class KeyRoutes {
 
   #routeMethod(call: KeyRequest): void {
     const { method } = call.exchange;
-    if (method === 'GET' || method === 'HEAD') this.#get(call);
+    if (call.exchange.path.startsWith(SIBLINGS_PATH)) this.#siblings(call);
+    else if (method === 'GET' || method === 'HEAD') this.#get(call);
     else if (method === 'PUT') this.#put(call);
     else this.#delete(call);
   }
@@ -131,12 +138,7 @@ export class KeyRoutes {
     }
     const flags = condition.flags | FLAG_WITH_META | (ttlMs === undefined ? 0 : FLAG_TTL);
     const base = { ...condition, id: 0, opcode: OP_SET, key, ...(ttlMs ? { ttlMs } : {}), flags };
-    this.#collect(exchange, (body) => {
-      // A client can delay its body until its credential has expired or been revoked.
-      const principal = this.#deps.refresh(call.principal);
-      if (principal === undefined) return this.#reject(exchange, ACCESS_ENDED);
-      const stored = storedValueOf(exchange.headers.contentType, body);
-      if ('status' in stored) return this.#reject(exchange, stored);
+    this.#collectValue(call, (principal, stored) => {
       const request = { ...base, ...stored };
       this.#execute({ ...call, principal }, request, (response) =>
         writeReply(response, condition.flags),
@@ -156,6 +158,48 @@ export class KeyRoutes {
     const flags = condition.version === undefined ? 0 : condition.flags;
     const request = { ...condition, id: 0, opcode: OP_DELETE, flags, key };
     this.#execute(call, request, (response) => writeReply(response, condition.flags));
+  }
+
+  #siblings(call: KeyRequest): void {
+    const { exchange, key } = call;
+    const { ifMatch, ifNoneMatch } = exchange.headers;
+    if (ifMatch !== '' || ifNoneMatch !== '')
+      this.#reject(exchange, badRequest('siblings have no entity tag; write with their context'));
+    else if (exchange.method === 'PUT' || exchange.method === 'DELETE') this.#putSibling(call);
+    else if (this.#checkQuery(exchange, []))
+      this.#execute(call, { id: 0, opcode: OP_GET, encoding: TYPE_SIBLINGS, key }, siblingsReply);
+  }
+
+  #putSibling(call: KeyRequest): void {
+    const { exchange, key } = call;
+    if (!this.#checkQuery(exchange, ['context', 'ttl'])) return;
+    const context = parseContextParameter(exchange);
+    const ttlMs = parseTtl(exchange.query);
+    if ('status' in context || typeof ttlMs === 'string') {
+      this.#reject(exchange, 'status' in context ? context : badRequest(String(ttlMs)));
+      return;
+    }
+    const put = (principal: Principal, { value, encoding }: StoredValue, flags: number): void => {
+      const expiry = ttlMs === undefined ? { flags } : { flags: flags | FLAG_TTL, ttlMs };
+      const body = encodeSiblingWrite(context, value);
+      const request = { id: 0, opcode: OP_PUT_SIBLING, key, encoding, value: body, ...expiry };
+      this.#execute({ ...call, principal }, request, (response) => writeReply(response, 0));
+    };
+    if (exchange.method === 'DELETE') put(call.principal, NO_VALUE, FLAG_NO_VALUE);
+    else this.#collectValue(call, (principal, stored) => put(principal, stored, 0));
+  }
+
+  /** Reads the body as a value, and passes it on with the client's current permissions. */
+  #collectValue(call: KeyRequest, done: (principal: Principal, value: StoredValue) => void): void {
+    const { exchange } = call;
+    this.#collect(exchange, (body) => {
+      // A client can delay its body until its credential has expired or been revoked.
+      const principal = this.#deps.refresh(call.principal);
+      if (principal === undefined) return this.#reject(exchange, ACCESS_ENDED);
+      const stored = storedValueOf(exchange.headers.contentType, body);
+      if ('status' in stored) return this.#reject(exchange, stored);
+      done(principal, stored);
+    });
   }
 
   /** Reads a body of at most the value limit, within the thread's budget for all bodies. */
@@ -228,6 +272,8 @@ const TOO_LARGE: Rejection = {
   status: 'TOO_LARGE',
   message: 'the value exceeds the maximum value size',
 };
+
+const NO_VALUE: StoredValue = { value: new Uint8Array(0), encoding: 0 };
 
 const ACCESS_ENDED: Rejection = { status: 'UNAUTHENTICATED', message: 'access has ended' };
 

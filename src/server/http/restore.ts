@@ -3,7 +3,9 @@
  *
  * Items are written like any client's SET and routed to their owners, so they get new versions and
  * overwrite existing values. With `merge` they keep their original versions and overwrite only
- * older values. One frame is in flight at a time, and the request body is paused meanwhile. If a
+ * older values. Siblings are joined with the stored ones either way.
+ *
+ * One frame is in flight at a time, and the request body is paused meanwhile. If a
  * request fails transiently, the frame is retried from that request on, so that the later of two
  * records for one key still wins.
  *
@@ -27,7 +29,14 @@ import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
-import { FLAG_EXPIRY, FLAG_VERSION, OP_MERGE, OP_SET } from '../../protocol/wire.js';
+import {
+  FLAG_EXPIRY,
+  FLAG_VERSION,
+  OP_JOIN_SIBLINGS,
+  OP_MERGE,
+  OP_SET,
+  TYPE_SIBLINGS,
+} from '../../protocol/wire.js';
 import { BACKUP, CLIENT } from '../../security/principal.js';
 import type { FlowControl } from './exchange.js';
 import { FRAME_BYTES, MAX_READY_FRAMES, type RestoreBuffers } from './restoreBuffers.js';
@@ -50,7 +59,7 @@ export interface RestoreSummary {
   /** Not merged because the stored version is the same or newer. */
   readonly older: number;
   readonly expired: number;
-  /** Too large for this node or, when merging, carrying a future timestamp. */
+  /** Too large, siblings without multi-master or, when merging, carrying a future timestamp. */
   readonly refused: number;
 }
 
@@ -209,13 +218,14 @@ export class Restore extends Session {
       return;
     }
     const flags = (expiryMs === 0 ? 0 : FLAG_EXPIRY) | (merge ? FLAG_VERSION : 0);
-    const opcode = merge ? OP_MERGE : OP_SET;
+    const isJoin = !merge && encoding === TYPE_SIBLINGS;
+    const opcode = merge ? OP_MERGE : isJoin ? OP_JOIN_SIBLINGS : OP_SET;
     const value = bytes.subarray(record.valueAt, record.valueAt + record.valueLength);
     const fields = {
       id: this.#requestsInWriter,
       opcode,
       flags,
-      encoding,
+      encoding: isJoin ? 0 : encoding,
       expiryMs,
       key: record.key(),
       value,
@@ -358,6 +368,7 @@ const OUTCOMES: readonly number[] = [
   STATUS.EXISTS,
   STATUS.TOO_LARGE,
   STATUS.NO_SPACE,
+  STATUS.WRONG_STRATEGY,
   // A record that is invalid on this node, such as one with a version far in the future.
   STATUS.BAD_REQUEST,
 ];

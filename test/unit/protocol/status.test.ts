@@ -3,13 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { COMMANDS, commandOf } from '../../../src/protocol/commands.js';
 import * as errors from '../../../src/protocol/errors.js';
-import {
-  FIRST_ERROR,
-  STATUS,
-  STATUSES,
-  statusName,
-  statusOf,
-} from '../../../src/protocol/status.js';
+import { STATUS, STATUSES, statusName, statusOf } from '../../../src/protocol/status.js';
 import * as wire from '../../../src/protocol/wire.js';
 
 const spec = readFileSync(packageFile('docs', 'internals', 'protocol.md'), 'utf8');
@@ -39,7 +33,7 @@ describe('the status table', () => {
   test('maps each error status to its own class, with the name as code', () => {
     const classes = new Set<unknown>();
     for (const { code, name } of STATUSES) {
-      if (code < FIRST_ERROR && name !== 'NOT_A_NUMBER' && name !== 'OVERFLOW') continue;
+      if (code < STATUS.NOT_A_NUMBER) continue;
       const error = errors.errorOfStatus(code);
       expect(error).toBeInstanceOf(errors.OrlopError);
       expect(error.code).toBe(name);
@@ -49,7 +43,7 @@ describe('the status table', () => {
       expect(error.name).toBe(error.constructor.name);
       classes.add(error.constructor);
     }
-    expect(classes.size).toBe(20);
+    expect(classes.size).toBe(24);
     expect(errors.errorOfStatus(99)).toMatchObject({ code: 'STATUS_99', outcome: 'unknown' });
   });
 });

@@ -12,6 +12,7 @@ import { commandTotals, LatencySampler } from '../../../../src/pipeline/latency.
 import { FrameCall } from '../../../../src/pipeline/localClient.js';
 import type { Pipeline } from '../../../../src/pipeline/pipeline.js';
 import type { SessionMemoryLimits } from '../../../../src/pipeline/sessionMemory.js';
+import { dotSource } from '../../../../src/pipeline/siblings/register.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import { buildPipeline } from '../../../../src/server/stages.js';
@@ -70,6 +71,7 @@ export class LinkedNode {
       tier: reader && { reader },
       latency: new LatencySampler(commandTotals(store, lane), counters, timers),
       cluster: { progress, forwarder: this.forwarder },
+      nextDot: dotSource(store.runId, SharedState.create(1)),
       onFailure: (error) => {
         throw error;
       },

@@ -8,6 +8,7 @@
  */
 import { expect } from 'vitest';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
+import { commandOf } from '../../../../src/protocol/commands.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import {
@@ -74,7 +75,9 @@ function predict(frame: Uint8Array): { expectations: Expectation[]; malformed: b
   const reader = new RequestReader(frame);
   const expectations: Expectation[] = [];
   while (reader.next()) {
-    const status = reader.opcode === OP_HELLO ? STATUS.BAD_REQUEST : reader.validate();
+    const isInCore = commandOf(reader.opcode)?.handler === 'core';
+    const valid = isInCore ? reader.validate() : STATUS.UNSUPPORTED;
+    const status = reader.opcode === OP_HELLO ? STATUS.BAD_REQUEST : valid;
     // A CLEAR with a version is a replicated clear, and its version may be too high.
     const isClear = reader.opcode === OP_CLEAR && (reader.flags & FLAG_VERSION) !== 0;
     const mayBeBadRequest = isClear || (reader.flags & (FLAG_EXPIRY | FLAG_CURSOR)) !== 0;
@@ -92,7 +95,7 @@ function predict(frame: Uint8Array): { expectations: Expectation[]; malformed: b
 }
 
 /** Statuses that the core may return for a valid request. */
-const OUTCOMES = new Set<number>([0, 1, 2, 3, 4, 5, STATUS.TOO_LARGE, STATUS.NO_SPACE]);
+const OUTCOMES = new Set<number>([0, 1, 2, 3, 4, 5, 6, STATUS.TOO_LARGE, STATUS.NO_SPACE]);
 
 function agrees(expectation: Expectation, status: number): boolean {
   if (expectation.mayBeBadRequest && status === STATUS.BAD_REQUEST) return true;

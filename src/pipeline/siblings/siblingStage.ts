@@ -1,0 +1,254 @@
+/**
+ * The pipeline stage in front of the executor. It takes the writes of siblings out of each frame,
+ * including every MERGE of that type, and responds to each once its result is stored. Other frames
+ * pass through after a look at their headers.
+ *
+ * A client's requests keep their order: a batch of such writes starts when its earlier requests
+ * have run, and its later requests wait for the batch. Those of nodes need no order, because merges
+ * commute and a coordinator orders the requests that it forwards.
+ */
+import type { Clock } from '../../base/clock.js';
+import type { Timers } from '../../base/timers.js';
+import type { ClusterView } from '../../cluster/topology/view.js';
+import { copyBytes, u32At } from '../../protocol/bytes.js';
+import { requiredPermissions } from '../../protocol/commands.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { responseMessage } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import * as wire from '../../protocol/wire.js';
+import type { StoreLane } from '../../store/lane.js';
+import type { Executor } from '../executor.js';
+import { FrameQueue } from '../frameQueue.js';
+import type { Session } from '../session.js';
+import type { Deliver, Stage } from '../stage.js';
+import type { Dot } from './register.js';
+import { SiblingWriter } from './siblingWriter.js';
+import { type Update, type UpdateDeps, updateOf } from './siblingWrites.js';
+
+export interface SiblingStageDeps {
+  readonly executor: Executor;
+  readonly lane: StoreLane;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly view: Pick<ClusterView, 'hasPrimaries'>;
+  readonly nextDot: () => Dot;
+  readonly maxPipelinedBytes: number;
+  readonly deliver: Deliver;
+}
+
+/** A session that has unfinished writes of siblings. */
+class Backlog {
+  readonly session: Session;
+  /** A client's requests that have not started. */
+  readonly frames = new FrameQueue();
+  /** The total size of the frames that were queued. */
+  receivedBytes = 0;
+  /** Writes that have started and not finished; also 1 while they wait for the executor. */
+  running = 0;
+  readonly responses: Uint8Array[] = [];
+  readonly waiters: { readonly untilBytes: number; readonly callback: () => void }[] = [];
+
+  constructor(session: Session) {
+    this.session = session;
+  }
+
+  /** Removes and returns the start of the first frame. */
+  take(length: number): Uint8Array {
+    const { bytes = new Uint8Array(0), arrivalMs = 0 } = this.frames.peek() ?? {};
+    this.frames.drop();
+    if (length < bytes.length) this.frames.unshift(bytes.subarray(length), arrivalMs);
+    return bytes.subarray(0, length);
+  }
+}
+
+/** These two limit the work for one client in one tick. */
+const BATCH_WRITES = 256;
+const BATCHES_PER_TICK = 16;
+
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const HEADER_BYTES = wire.REQUEST_HEADER_BYTES;
+const OPCODE_AT = wire.REQUEST_OPCODE_AT;
+const ENCODING_AT = wire.REQUEST_ENCODING_AT;
+const { OP_GET, OP_MERGE, OP_PUT_SIBLING, OP_JOIN_SIBLINGS, TYPE_SIBLINGS } = wire;
+
+export class SiblingStage implements Stage {
+  readonly #deps: SiblingStageDeps;
+  readonly #updateDeps: UpdateDeps;
+  readonly #writer: SiblingWriter;
+  readonly #backlogs = new Map<Session, Backlog>();
+  /** The backlogs that may be able to advance. */
+  #ready = new Set<Backlog>();
+  #isScheduled = false;
+
+  constructor(deps: SiblingStageDeps) {
+    this.#deps = deps;
+    const { lane, clock, nextDot } = deps;
+    const clearVersion = (): bigint =>
+      lane.arenaLanes.map((arena) => arena.clearVersion()).reduce((a, b) => (a > b ? a : b));
+    this.#updateDeps = { nextDot, clearVersion, nowMs: () => clock.nowMs() };
+    this.#writer = new SiblingWriter(deps.executor, deps.timers);
+  }
+
+  get idle(): boolean {
+    return this.#backlogs.size === 0;
+  }
+
+  /** The stage's own writes wait for no fsync: the response to the original request does. */
+  response(session: Session, responses: Uint8Array, closeCode: number): boolean {
+    if (this.#writer.owns(session)) return session.deliver(responses, closeCode);
+    return this.#deps.deliver(session, responses, closeCode);
+  }
+
+  /** Like `Executor.submit`. */
+  submit(session: Session, frame: Uint8Array): void {
+    if (session.deferredBytes === 0 && this.#plainLength(frame) === frame.length)
+      this.#deps.executor.submit(session, frame);
+    else this.#divert(session, copyBytes(frame));
+  }
+
+  /** Like `Executor.whenExecuted`, and also waits for the requests that this stage has taken. */
+  whenExecuted(session: Session, deadlineMs: number, done: () => void): void {
+    const { executor } = this.#deps;
+    executor.whenExecuted(session, deadlineMs, () => {
+      const backlog = this.#backlogs.get(session);
+      const callback = (): void => executor.whenExecuted(session, deadlineMs, done);
+      if (backlog === undefined || session.deferredBytes === 0) done();
+      else backlog.waiters.push({ untilBytes: backlog.receivedBytes, callback });
+    });
+  }
+
+  /** The size of the leading requests that are for the core. It also reports malformed ones. */
+  #plainLength(frame: Uint8Array): number {
+    const { length } = frame;
+    for (let at = 0; at + HEADER_BYTES <= length; ) {
+      const opcode = frame[at + OPCODE_AT] as number;
+      const isCandidate = opcode >= OP_PUT_SIBLING || frame[at + ENCODING_AT] === TYPE_SIBLINGS;
+      if (isCandidate && this.#takes(frame.subarray(at), opcode)) return at;
+      const size = u32At(frame, at);
+      if (size < HEADER_BYTES) break;
+      at += size;
+    }
+    return length;
+  }
+
+  /** With primaries, a read is taken to refuse it, and a replica must not make writes of its own. */
+  #takes(request: Uint8Array, opcode: number): boolean {
+    const isWrite = opcode === OP_PUT_SIBLING || opcode === OP_JOIN_SIBLINGS;
+    const isTaken = isWrite || opcode === (this.#deps.view.hasPrimaries ? OP_GET : OP_MERGE);
+    return isTaken && new RequestReader(request).next();
+  }
+
+  #divert(session: Session, frame: Uint8Array): void {
+    const backlog = this.#backlogs.get(session) ?? new Backlog(session);
+    this.#backlogs.set(session, backlog);
+    this.#markReady(backlog);
+    backlog.frames.push(frame, this.#deps.clock.nowMs());
+    if (session.principal.kind !== 'client') {
+      while (this.#submitPlain(backlog)) this.#startBatch(backlog);
+      return;
+    }
+    backlog.receivedBytes += frame.length;
+    session.deferredBytes += frame.length;
+    session.memory?.onBuffered(frame.length);
+    if (backlog.frames.bytes > this.#deps.maxPipelinedBytes) session.overflow();
+  }
+
+  #markReady(backlog: Backlog): void {
+    this.#ready.add(backlog);
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#deps.timers.soon(() => this.#tick());
+  }
+
+  #tick(): void {
+    for (let n = 0; n < BATCHES_PER_TICK && this.#ready.size > 0; n++) {
+      const ready = this.#ready;
+      this.#ready = new Set();
+      for (const backlog of ready) this.#advance(backlog);
+      this.#writer.flush();
+    }
+    this.#isScheduled = false;
+    for (const backlog of this.#ready) this.#markReady(backlog);
+  }
+
+  #advance(backlog: Backlog): void {
+    const { session, frames, responses, waiters } = backlog;
+    const { executor } = this.#deps;
+    if (responses.length > 0) executor.respond(session, Buffer.concat(responses.splice(0)));
+    if (backlog.running > 0 || responses.length > 0) return;
+    const hasMore = this.#submitPlain(backlog);
+    session.deferredBytes = frames.bytes;
+    const finishedBytes = backlog.receivedBytes - frames.bytes;
+    while (waiters[0] && waiters[0].untilBytes <= finishedBytes) waiters.shift()?.callback();
+    if (hasMore) this.#startInOrder(backlog);
+    else {
+      this.#backlogs.delete(session);
+      this.#ready.delete(backlog);
+    }
+  }
+
+  /** Submits the requests ahead of the next write of siblings. Returns false if there is none. */
+  #submitPlain(backlog: Backlog): boolean {
+    const { session, frames } = backlog;
+    for (let frame = frames.peek(); frame !== undefined; frame = frames.peek()) {
+      const length = this.#plainLength(frame.bytes);
+      if (session.slot < 0) frames.clear();
+      else if (length === 0 && frame.bytes.length > 0) return true;
+      else this.#deps.executor.submit(session, backlog.take(length));
+    }
+    return false;
+  }
+
+  #startInOrder(backlog: Backlog): void {
+    const { session } = backlog;
+    const { executor } = this.#deps;
+    const start = (): void => {
+      backlog.running--;
+      this.#startBatch(backlog);
+      this.#markReady(backlog);
+    };
+    backlog.running++;
+    if (session.hasFramesInExecutor) executor.run();
+    if (session.hasFramesInExecutor)
+      executor.whenExecuted(session, Number.POSITIVE_INFINITY, start);
+    else start();
+  }
+
+  #startBatch(backlog: Backlog): void {
+    for (let n = 0; n < BATCH_WRITES; n++) {
+      const frame = backlog.frames.peek();
+      if (!frame?.bytes.length || this.#plainLength(frame.bytes) > 0) return;
+      const request = new RequestReader(backlog.take(u32At(frame.bytes, 0)));
+      request.next();
+      this.#start(backlog, request, frame.arrivalMs);
+    }
+  }
+
+  #start(backlog: Backlog, request: RequestReader, arrivalMs: number): void {
+    const { id, opcode } = request;
+    const done = (status: number): void => {
+      backlog.running--;
+      backlog.responses.push(responseMessage({ id, opcode, status }));
+      this.#markReady(backlog);
+    };
+    backlog.running++;
+    const { principal } = backlog.session;
+    const update = this.#updateOf(backlog.session, request, arrivalMs);
+    const isReplicated = principal.kind !== 'client';
+    if (typeof update === 'number') done(update);
+    else this.#writer.start({ key: request.key(), update, isReplicated, done });
+  }
+
+  /** Makes the checks that the core makes for other requests, in the same order. */
+  #updateOf({ principal }: Session, request: RequestReader, arrivalMs: number): Update | number {
+    const { view, clock } = this.#deps;
+    const { opcode, flags, deadlineMs } = request;
+    const status = request.validate();
+    if (status !== STATUS.OK) return status;
+    if ((requiredPermissions(opcode, flags) & ~principal.permissions) !== 0)
+      return STATUS.FORBIDDEN;
+    if (view.hasPrimaries) return STATUS.WRONG_STRATEGY;
+    if (deadlineMs !== 0 && clock.nowMs() - arrivalMs > deadlineMs) return STATUS.TIMEOUT;
+    return updateOf(this.#updateDeps, request);
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * Applies updates of siblings to this node's store: read, compute, write if the version is
+ * unchanged, else repeat. The updates of one key run one after another, so only other threads and
+ * plain writes cause a repetition.
+ */
+import type { Timers } from '../../base/timers.js';
+import { type Request, requestFrame } from '../../protocol/request.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  FLAG_PEEK,
+  FLAG_WITH_EXPIRY,
+  FLAG_WITH_META,
+  OP_GET,
+  OP_SET,
+  TYPE_SIBLINGS,
+} from '../../protocol/wire.js';
+import { LOCAL_REPLICA, LOCAL_WRITER } from '../../security/principal.js';
+import type { Executor } from '../executor.js';
+import { LocalClient } from '../localClient.js';
+import type { Session } from '../session.js';
+import { decodeRegister } from './register.js';
+import type { StoredItem, Update } from './siblingWrites.js';
+
+export interface PendingUpdate {
+  readonly key: Uint8Array;
+  readonly update: Update;
+  /** The sender of a replicated record sends it to the other owners itself. */
+  readonly isReplicated: boolean;
+  /** Called once, when the result is stored or the update has failed. */
+  readonly done: (status: number) => void;
+}
+
+const PEEK_FLAGS = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
+
+export class SiblingWriter {
+  readonly #executor: Executor;
+  readonly #timers: Timers;
+  readonly #replica = new LocalClient(LOCAL_REPLICA);
+  readonly #writer = new LocalClient(LOCAL_WRITER);
+  /** By key as Latin-1; the first update of each is running. */
+  readonly #updates = new Map<string, PendingUpdate[]>();
+  #responses = 0;
+
+  constructor(executor: Executor, timers: Timers) {
+    this.#executor = executor;
+    this.#timers = timers;
+  }
+
+  owns(session: Session): boolean {
+    return session === this.#replica || session === this.#writer;
+  }
+
+  start(pending: PendingUpdate): void {
+    const name = Buffer.from(pending.key).toString('latin1');
+    const updates = this.#updates.get(name) ?? [];
+    this.#updates.set(name, updates);
+    if (updates.push(pending) === 1) this.#runFirst(name, updates);
+  }
+
+  /**
+   * Executes now, for as long as updates make progress. With one step per tick, a busy thread's
+   * inbox would never be empty, which a topology change waits for.
+   */
+  flush(): void {
+    for (let before = -1; before !== this.#responses && !this.#executor.idle; ) {
+      before = this.#responses;
+      this.#executor.run();
+    }
+  }
+
+  #runFirst(name: string, updates: PendingUpdate[]): void {
+    const pending = updates[0];
+    if (pending === undefined) this.#updates.delete(name);
+    else
+      this.#attempt(pending, (status) => {
+        updates.shift();
+        pending.done(status);
+        this.#runFirst(name, updates);
+      });
+  }
+
+  #attempt(pending: PendingUpdate, finish: (status: number) => void): void {
+    const { key, update, isReplicated } = pending;
+    this.#call(this.#replica, { id: 0, opcode: OP_GET, flags: PEEK_FLAGS, key }, (read) => {
+      const isRead = read?.status === STATUS.OK || read?.status === STATUS.NOT_FOUND;
+      const write = isRead ? update(storedItemOf(read)) : (read?.status ?? STATUS.BUSY);
+      if (typeof write === 'number') return finish(write);
+      const client = isReplicated && !write.isNew ? this.#replica : this.#writer;
+      this.#call(client, write.request, (written) => {
+        const status = written?.status ?? STATUS.INTERNAL;
+        if (isConflict(write.request, status)) this.#attempt(pending, finish);
+        else finish(status);
+      });
+    });
+  }
+
+  #call(client: LocalClient, request: Request, done: (response?: ResponseReader) => void): void {
+    if (client.slot < 0) this.#executor.open(client);
+    const frame = client.expect(requestFrame(request), (response) => {
+      this.#responses++;
+      // The client is failing all its requests, and would fail the next one too.
+      if (response === undefined) this.#timers.soon(() => done());
+      else done(response);
+    });
+    this.#executor.submit(client, frame);
+  }
+}
+
+function storedItemOf(response: ResponseReader): StoredItem | undefined {
+  if (response.status !== STATUS.OK) return undefined;
+  const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+  const register = response.encoding === TYPE_SIBLINGS ? decodeRegister(value) : undefined;
+  return { version: response.version() ?? 0n, expiryMs: response.expiryMs(), value, register };
+}
+
+/** Whether a conditional write failed because the item had changed. */
+function isConflict({ opcode }: Request, status: number): boolean {
+  if (status === STATUS.VERSION_MISMATCH) return true;
+  return opcode === OP_SET && (status === STATUS.EXISTS || status === STATUS.NOT_FOUND);
+}
