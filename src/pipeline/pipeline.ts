@@ -29,10 +29,11 @@ import { SiblingStage, type SiblingStageDeps } from './siblings/siblingStage.js'
 import type { Deliver, Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
-export interface PipelineDeps extends Omit<ExecutorDeps, 'deliver' | 'onExecuted'> {
+export interface PipelineDeps
+  extends Omit<ExecutorDeps, 'deliver' | 'onExecuted'>,
+    Pick<SiblingStageDeps, 'store' | 'view' | 'nextDot'> {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
-  readonly siblings: Pick<SiblingStageDeps, 'nextDot' | 'view'>;
 }
 
 const toSession: Deliver = (session, responses, closeCode) => {
@@ -59,8 +60,8 @@ export class Pipeline {
         for (const stage of this.#stages) stage.executed?.();
       },
     });
-    const siblingDeps = { ...deps, ...deps.siblings, executor: this.#executor };
-    this.#siblings = this.use((deliver) => new SiblingStage({ ...siblingDeps, deliver }));
+    const executor = this.#executor;
+    this.#siblings = this.use((deliver) => new SiblingStage({ ...deps, executor, deliver }));
   }
 
   /**

@@ -240,7 +240,7 @@ export class ServerThread implements ExchangeHost {
         ),
       };
     const nextDot = dotSource((clusterState?.progress ?? store).runId, this.#deps.sharedState);
-    return buildPipeline({ ...shared, log, tier, view, cluster, nextDot, onFailure });
+    return buildPipeline({ ...shared, log, tier, view, cluster, store, nextDot, onFailure });
   }
 
   /** Creates this thread's reader for values that are only on disk. */

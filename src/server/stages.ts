@@ -10,8 +10,7 @@ import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { Services } from '../pipeline/services.js';
 
-export interface StagesDeps extends Omit<PipelineDeps, 'siblings'> {
-  readonly nextDot: PipelineDeps['siblings']['nextDot'];
+export interface StagesDeps extends PipelineDeps {
   readonly view: ClusterView;
   /** Absent on a node that can never have peers. */
   readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
@@ -19,7 +18,7 @@ export interface StagesDeps extends Omit<PipelineDeps, 'siblings'> {
 
 export function buildPipeline(deps: StagesDeps): Pipeline {
   const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
-  const pipeline = new Pipeline({ ...deps, siblings: deps });
+  const pipeline = new Pipeline(deps);
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
   if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
   const topology = new TopologyService(view);

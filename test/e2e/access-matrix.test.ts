@@ -23,6 +23,7 @@ const ROLES = {
   empty: [],
 };
 const KEYS = ['shop:1', 'other:1'] as const;
+const SIBLING_KEYS = ['shop:2', 'other:2'] as const;
 
 /** Each role's permissions for each of `KEYS`. The server's tables are deliberately not used. */
 const GRANTED: Readonly<Record<string, readonly [string, string]>> = {
@@ -41,11 +42,18 @@ interface Case {
   readonly request?: Partial<Request>;
 }
 
+/** Also a register without siblings. */
+const NO_CONTEXT = Uint8Array.of(0, 0);
+
 const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   hello: [{ needs: '', request: { value: Uint8Array.of(1, 0, 0, 0) } }],
   ping: [{ needs: '' }],
   identify: [{ needs: '' }],
-  get: [{ needs: 'read' }, { needs: 'node', request: { flags: wire.FLAG_PEEK } }],
+  get: [
+    { needs: 'read' },
+    { needs: 'read', request: { encoding: wire.TYPE_SIBLINGS } },
+    { needs: 'node', request: { flags: wire.FLAG_PEEK } },
+  ],
   set: [
     { needs: 'write', request: { value: '1' } },
     { needs: 'write', request: { value: '1', flags: wire.FLAG_TTL, ttlMs: 60_000 } },
@@ -54,12 +62,20 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   delete: [{ needs: 'write' }, { needs: 'read write', request: { flags: wire.FLAG_RETURN_OLD } }],
   touch: [{ needs: 'write' }],
   incr: [{ needs: 'read write' }],
-  merge: [{ needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } }],
+  merge: [
+    { needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } },
+    {
+      needs: 'node',
+      request: { flags: wire.FLAG_VERSION, encoding: wire.TYPE_SIBLINGS, value: NO_CONTEXT },
+    },
+  ],
   scan: [{ needs: 'read' }, { needs: 'node', request: { flags: wire.FLAG_PEEK } }],
   clear: [
     { needs: 'admin' },
     { needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } },
   ],
+  put_sibling: [{ needs: 'write', request: { value: NO_CONTEXT } }],
+  join_siblings: [{ needs: 'admin', request: { value: NO_CONTEXT } }],
   topology: [{ needs: '' }],
   watch_topology: [{ needs: '' }],
   session: [{ needs: '' }],
@@ -69,6 +85,9 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/keys/{key}': 'read',
   'PUT /v1/keys/{key}': 'write',
   'DELETE /v1/keys/{key}': 'write',
+  'GET /v1/siblings/{key}': 'read',
+  'PUT /v1/siblings/{key}': 'write',
+  'DELETE /v1/siblings/{key}': 'write',
   'GET /livez': '',
   'GET /readyz': '',
   'GET /metrics': 'monitor',
@@ -130,9 +149,10 @@ it('has an entry for every command and route', () => {
 
 function* commandCases(role: string): Generator<[string, Request, boolean]> {
   let id = 1;
-  for (const { opcode, name, key: keyRule } of COMMANDS) {
+  for (const { opcode, name, handler, key: keyRule } of COMMANDS) {
     for (const { needs, request } of COMMAND_CASES[name] ?? []) {
-      for (const [n, key] of KEYS.entries()) {
+      const hasSiblings = handler === 'siblings' || request?.encoding === wire.TYPE_SIBLINGS;
+      for (const [n, key] of (hasSiblings ? SIBLING_KEYS : KEYS).entries()) {
         for (const level of [wire.LEVEL_ONE, wire.LEVEL_QUORUM]) {
           const full = { id: id++, opcode, level, ...(keyRule !== 'none' && { key }), ...request };
           yield [`${name} ${key} level ${level} needs ${needs}`, full, isGranted(role, n, needs)];
@@ -148,7 +168,8 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
       const socket = await RawSocket.connect(server.url, keyOf(role));
       for (const [label, request, isAllowed] of commandCases(role)) {
         const status = statusName((await socket.request(request)).status);
-        const runs = commandOf(request.opcode)?.routed ? /^(OK|NOT_FOUND)$/ : /^(?!FORB|UNAUTH)/;
+        const isRouted = commandOf(request.opcode)?.routed;
+        const runs = isRouted ? /^(OK|NOT_FOUND|TOO_MANY_SIBLINGS)$/ : /^(?!FORB|UNAUTH)/;
         expect(status, label).toMatch(isAllowed ? runs : /^FORBIDDEN$/);
       }
       await socket.close();
@@ -167,15 +188,18 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
   it.each(HTTP_ROUTES)('is decided on $method $path', async ({ method, path, handler }) => {
     const needs = ROUTE_NEEDS[`${method} ${path}`] ?? 'node';
     const isKeyed = handler === 'keys';
+    // The writes of all roles together leave too many siblings.
+    const allowed = [200, 204, 400, 404, ...(path.includes('siblings') ? [409] : [])];
     // No POST is valid, so an allowed one changes nothing.
     const body = method === 'GET' || method === 'DELETE' ? {} : { body: '1' };
     for (const server of servers) {
       for (const [n, key] of isKeyed ? KEYS.entries() : [[0, ''] as const]) {
         for (const level of isKeyed ? ['one', 'quorum'] : ['one']) {
-          const target = path.replace('{key}', key).replace('{id}', 'absent');
+          const name = path.includes('siblings') ? `${key}-http` : key;
+          const target = path.replace('{key}', name).replace('{id}', 'absent');
           const init = { method, headers: { 'orlop-level': level }, ...body };
           const { status } = await request(server, keyOf(role), target, init);
-          const expected = isGranted(role, n, needs) ? [200, 204, 400, 404] : [403];
+          const expected = isGranted(role, n, needs) ? allowed : [403];
           expect(expected, `${key} ${level}`).toContain(status);
         }
       }
@@ -206,7 +230,7 @@ it('a refused write changes nothing, and a scan lists only readable keys', async
   expect(values).toEqual(keys.map((key) => (isOwn(key) ? 'changed' : 'kept')));
   const listed = new Set<string>();
   for await (const key of shop.scan()) listed.add(key);
-  listed.delete(KEYS[0]);
+  for (const key of [KEYS[0], SIBLING_KEYS[0], `${KEYS[0]}-http`]) listed.delete(key);
   expect(listed).toEqual(new Set(keys.filter(isOwn)));
   await Promise.all([admin.close(), shop.close()]);
 });

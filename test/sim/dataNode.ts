@@ -151,6 +151,7 @@ export class DataNode implements Process {
       maxPipelinedBytes: 64 * MIB,
       view,
       cluster: { progress, forwarder },
+      store,
       nextDot: dotSource(host.runId, SharedState.create(1)),
     });
     this.#replicator = new Replicator({

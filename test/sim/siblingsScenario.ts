@@ -32,6 +32,8 @@ const SKEW_MAX_MS = 200;
 const SETTLE_MAX_MS = 60_000;
 /** Time for requests to complete or time out, and for hints and repair to finish. */
 const QUIET_MS = 5_000;
+/** If a node restarts before it is declared dead, its unsent writes wait for periodic repair. */
+const PERIODIC_REPAIR_MS = 660_000;
 const LOSSY = { loss: 0.03, duplication: 0.05, delayMs: 0.5, jitterMs: 4, clogging: 0, clogMs: 0 };
 
 class SiblingsScenario {
@@ -145,12 +147,18 @@ class SiblingsScenario {
       this.#workload.violations.add(`${write.value} was acknowledged with ${copies} copies`);
   }
 
+  #ownersOf(key: string): FullNode[] {
+    return [...this.#nodes.values()].filter(({ view }) => view.holds(Buffer.from(key)));
+  }
+
+  #isConverged(key: string): boolean {
+    const states = this.#ownersOf(key).map((owner) => owner.peek(key).value);
+    return states.length === REPLICAS && new Set(states).size === 1;
+  }
+
   /** The values that all owners of the key have, or undefined if they differ. */
   #convergedValues(key: string): string[] | undefined {
-    const owners = [...this.#nodes.values()].filter(({ view }) => view.holds(Buffer.from(key)));
-    const states = new Set(owners.map((owner) => owner.peek(key).value));
-    if (owners.length === REPLICAS && states.size === 1)
-      return valuesOn(owners[0] as FullNode, key);
+    if (this.#isConverged(key)) return valuesOn(this.#ownersOf(key)[0] as FullNode, key);
     this.#workload.violations.add(`the owners of ${key} did not converge`);
     return undefined;
   }
@@ -194,6 +202,9 @@ class SiblingsScenario {
     world.run(Math.max(0, ACKED_MIN - workload.acked) * STEP_MS);
     this.#isWorking = false;
     world.run(QUIET_MS);
+    const untilMs = world.nowMs + PERIODIC_REPAIR_MS;
+    while (world.nowMs < untilMs && workload.keys.some((key) => !this.#isConverged(key)))
+      world.run(QUIET_MS);
     // Before the reads, which would repair the keys.
     for (const key of workload.keys) this.#checkSiblings(key);
     this.#resolveAll();

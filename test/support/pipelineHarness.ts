@@ -68,6 +68,7 @@ export class PipelineHarness {
     const { lane, timers, counters } = this;
     this.pipeline = buildPipeline({
       view: this.view,
+      store: this.store,
       nextDot: dotSource(this.store.runId, SharedState.create(1)),
       lane,
       timers,

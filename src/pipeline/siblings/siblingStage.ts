@@ -16,7 +16,7 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
-import type { StoreLane } from '../../store/lane.js';
+import type { Store } from '../../store/store.js';
 import type { Executor } from '../executor.js';
 import { FrameQueue } from '../frameQueue.js';
 import type { Session } from '../session.js';
@@ -27,7 +27,7 @@ import { type Update, type UpdateDeps, updateOf } from './siblingWrites.js';
 
 export interface SiblingStageDeps {
   readonly executor: Executor;
-  readonly lane: StoreLane;
+  readonly store: Pick<Store, 'clearVersion'>;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly view: Pick<ClusterView, 'hasPrimaries'>;
@@ -82,9 +82,8 @@ export class SiblingStage implements Stage {
 
   constructor(deps: SiblingStageDeps) {
     this.#deps = deps;
-    const { lane, clock, nextDot } = deps;
-    const clearVersion = (): bigint =>
-      lane.arenaLanes.map((arena) => arena.clearVersion()).reduce((a, b) => (a > b ? a : b));
+    const { store, clock, nextDot } = deps;
+    const clearVersion = (): bigint => store.clearVersion;
     this.#updateDeps = { nextDot, clearVersion, nowMs: () => clock.nowMs() };
     this.#writer = new SiblingWriter(deps.executor, deps.timers);
   }

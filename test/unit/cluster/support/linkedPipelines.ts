@@ -71,6 +71,7 @@ export class LinkedNode {
       tier: reader && { reader },
       latency: new LatencySampler(commandTotals(store, lane), counters, timers),
       cluster: { progress, forwarder: this.forwarder },
+      store,
       nextDot: dotSource(store.runId, SharedState.create(1)),
       onFailure: (error) => {
         throw error;
