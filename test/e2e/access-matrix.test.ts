@@ -190,12 +190,13 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
     const isKeyed = handler === 'keys';
     // The writes of all roles together leave too many siblings.
     const allowed = [200, 204, 400, 404, ...(path.includes('siblings') ? [409] : [])];
+    const query = method === 'DELETE' ? '?context=' : '';
     // No POST is valid, so an allowed one changes nothing.
     const body = method === 'GET' || method === 'DELETE' ? {} : { body: '1' };
     for (const server of servers) {
       for (const [n, key] of isKeyed ? KEYS.entries() : [[0, ''] as const]) {
         for (const level of isKeyed ? ['one', 'quorum'] : ['one']) {
-          const name = path.includes('siblings') ? `${key}-http` : key;
+          const name = path.includes('siblings') ? `${key}-http${query}` : key;
           const target = path.replace('{key}', name).replace('{id}', 'absent');
           const init = { method, headers: { 'orlop-level': level }, ...body };
           const { status } = await request(server, keyOf(role), target, init);

@@ -18,6 +18,8 @@ export const PINNED_SEEDS: Readonly<Record<string, number>> = {
   'wall-clock-version': 1,
   'lost-hint': 1,
   'token-ignored': 1,
+  'join-acknowledged-early': 1,
+  'dot-by-node-name': 1,
   'lower-epoch-accepted': 1,
   'stale-reads': 1,
 };

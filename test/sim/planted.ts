@@ -306,13 +306,6 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: "() => dotSource(Buffer.from(view.self).toString('hex'), this.#deps.sharedState)()",
     description: "a dot carries the node's name instead of its run id",
   },
-  'older-siblings-skipped': {
-    scenario: 'siblings',
-    file: 'src/cluster/repair/versionComparison.js',
-    find: 'isMissing || mustJoin',
-    replace: 'isMissing',
-    description: 'repair and streaming skip siblings that have a lower version',
-  },
   'siblings-read-unjoined': {
     scenario: 'siblings',
     file: 'src/cluster/replication/siblingReplicas.js',

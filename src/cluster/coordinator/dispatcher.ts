@@ -13,7 +13,7 @@
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
-import { isReadModifyWrite } from '../../protocol/commands.js';
+import { commandOf, isReadModifyWrite } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -257,8 +257,9 @@ export class Dispatcher {
   }
 
   #dispatch(request: KeyRequest): boolean {
-    // The siblings stage or the core refuses it.
-    if (request.type !== 0 && this.#deps.view.hasPrimaries) return true;
+    // With primaries, the siblings stage of this node refuses it, whichever nodes are reachable.
+    const usesSiblings = request.type !== 0 || commandOf(request.opcode)?.handler === 'siblings';
+    if (usesSiblings && this.#deps.view.hasPrimaries) return true;
     if (request.isRead && this.#readWithToken(request)) return false;
     const route = this.#routeOf(request);
     if (route.kind === 'local') return true;
@@ -300,11 +301,8 @@ export class Dispatcher {
     if (request.level === 'one') return true;
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return false;
     // A batch compares only versions, and two different joins of siblings can have the same one.
-    if (
-      !request.hasLeftBatch &&
-      (request.flags & ~BATCHED_READ_FLAGS) === 0 &&
-      request.type === 0
-    ) {
+    const isPlain = request.type === 0 && (request.flags & ~BATCHED_READ_FLAGS) === 0;
+    if (isPlain && !request.hasLeftBatch) {
       this.#reads.add(request);
       return false;
     }

@@ -1,6 +1,6 @@
 /**
  * A multi-value register with dotted version vectors, as in Riak (Preguiça et al., "Dotted Version
- * Vectors: Logical Clocks for Optimistic Replication"). `protocol/siblings.ts` has the outer layout.
+ * Vectors: Logical Clocks for Optimistic Replication"). `protocol/siblings.ts` has the rest.
  *
  *   dot        run id u64 | counter u64
  *   clock      the sibling's dot | the dots of its writer's context

@@ -130,7 +130,7 @@ export class SiblingStage implements Stage {
     return length;
   }
 
-  /** With primaries, a read is taken to refuse it, and a replica must not make writes of its own. */
+  /** With primaries, a read is taken to refuse it, and a replica makes no writes of its own. */
   #takes(request: Uint8Array, opcode: number): boolean {
     const isWrite = opcode === OP_PUT_SIBLING || opcode === OP_JOIN_SIBLINGS;
     const isTaken = isWrite || opcode === (this.#deps.view.hasPrimaries ? OP_GET : OP_MERGE);

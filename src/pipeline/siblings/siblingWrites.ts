@@ -1,6 +1,6 @@
 /**
- * What each write of siblings does, as a function from the stored item to a conditional request for
- * the core. `siblingWriter.ts` repeats it until the item has not changed in between.
+ * Each write of siblings as a function from the stored item to a conditional request for the core.
+ * `siblingWriter.ts` repeats it until the item has not changed in between.
  */
 import type { Request } from '../../protocol/request.js';
 import type { RequestReader } from '../../protocol/requestReader.js';

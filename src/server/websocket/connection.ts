@@ -238,9 +238,8 @@ export class Connection extends Session {
     if (this.isPeer) return 0;
     const requestBytes =
       this.queue.bytes + this.blockedBytes + (this.tokenState?.waitingBytes ?? 0);
-    return (
-      requestBytes + this.deferredBytes + this.heldBytes + (this.#socket?.getBufferedAmount() ?? 0)
-    );
+    const responseBytes = this.heldBytes + (this.#socket?.getBufferedAmount() ?? 0);
+    return requestBytes + this.deferredBytes + responseBytes;
   }
 
   /** A close frame would wait behind the unread responses, and keep them in memory. */
