@@ -115,13 +115,15 @@ it('a cluster backup has the siblings, and a restore joins them with newer ones'
   const folder = mkdtempSync(join(tmpdir(), 'orlop-siblings-'));
   const [file, url] = [join(folder, 'backup'), (servers[0] as TestServer).url];
   try {
-    await Promise.all(['a', 'b'].map((value) => client.putSibling('saved', value, '')));
+    const modes = Object.entries({ overwritten: [], merged: ['--merge'] });
+    for (const [key] of modes)
+      await Promise.all(['a', 'b'].map((value) => client.putSibling(key, value, '')));
     expect(await orlop(['backup', file, '--cluster', '--url', url])).toMatchObject({ code: 0 });
-    for (const flags of [[], ['--merge']]) {
-      await client.del('saved');
-      await client.putSibling('saved', 'c', '');
+    for (const [key, flags] of modes) {
+      await client.del(key);
+      await client.putSibling(key, 'c', '');
       expect(await orlop(['restore', file, ...flags, '--url', url])).toMatchObject({ code: 0 });
-      await vi.waitFor(async () => expect(await valuesOf('saved')).toEqual(['a', 'b', 'c']), POLL);
+      await vi.waitFor(async () => expect(await valuesOf(key)).toEqual(['a', 'b', 'c']), POLL);
     }
   } finally {
     rmSync(folder, { recursive: true });

@@ -4,7 +4,8 @@
  * plain writes cause a repetition.
  */
 import type { Timers } from '../../base/timers.js';
-import { type Request, requestFrame } from '../../protocol/request.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -33,6 +34,9 @@ export interface PendingUpdate {
 
 const PEEK_FLAGS = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
 
+/** The frame writer shrinks back to this size after a larger request. */
+const KEEP_BYTES = 4096;
+
 export class SiblingWriter {
   readonly #executor: Executor;
   readonly #timers: Timers;
@@ -40,6 +44,7 @@ export class SiblingWriter {
   readonly #writer = new LocalClient(LOCAL_WRITER);
   /** By key as Latin-1; the first update of each is running. */
   readonly #updates = new Map<string, PendingUpdate[]>();
+  readonly #frame = new FrameWriter(KEEP_BYTES);
   #responses = 0;
 
   constructor(executor: Executor, timers: Timers) {
@@ -97,12 +102,14 @@ export class SiblingWriter {
 
   #call(client: LocalClient, request: Request, done: (response?: ResponseReader) => void): void {
     if (client.slot < 0) this.#executor.open(client);
-    const frame = client.expect(requestFrame(request), (response) => {
+    encodeRequest(this.#frame, request);
+    const frame = client.expect(this.#frame.frame(), (response) => {
       this.#responses++;
       // The client is failing all its requests, and would fail the next one too.
       if (response === undefined) this.#timers.soon(() => done());
       else done(response);
     });
+    this.#frame.clear(KEEP_BYTES);
     this.#executor.submit(client, frame);
   }
 }

@@ -114,7 +114,8 @@ function set(write: Write, register: Register, stored: StoredItem | undefined): 
   const value = encodeRegister(key, register);
   const condition = stored === undefined ? FLAG_IF_ABSENT : FLAG_VERSION;
   const request = coreRequest(OP_SET, condition, { key, value, expiryMs });
-  return { request: { ...request, version: stored?.version ?? 0n }, isNew: true };
+  request.version = stored?.version ?? 0n;
+  return { request, isNew: true };
 }
 
 /**
@@ -126,7 +127,9 @@ function merge(deps: UpdateDeps, incoming: Write & StoredItem & { register: Regi
   return (stored) => {
     const mergeAs = (version: bigint, write: Write, isNew: boolean): CoreWrite => {
       const request = coreRequest(OP_MERGE, FLAG_VERSION | FLAG_CURSOR, write);
-      return { request: { ...request, version, cursor: stored?.version ?? 0n }, isNew };
+      request.version = version;
+      request.cursor = stored?.version ?? 0n;
+      return { request, isNew };
     };
     if (stored?.register === undefined) return mergeAs(version, incoming, false);
     // A join would bring back the siblings of a late hint after their clear or expiry.
