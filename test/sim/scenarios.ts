@@ -6,6 +6,7 @@ import { runRaft } from './raftScenario.js';
 import { runRebalance } from './rebalanceScenario.js';
 import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
+import { runSiblings } from './siblingsScenario.js';
 import { runStale } from './staleScenario.js';
 import { runStrongCases } from './strongCases.js';
 import { runStrong } from './strongScenario.js';
@@ -17,6 +18,7 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   replication: runReplication,
   failover: runFailover,
   stale: runStale,
+  siblings: runSiblings,
   combined: runCombined,
   raft: runRaft,
   strong: runStrong,

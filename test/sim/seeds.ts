@@ -14,6 +14,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   raft: byTier({ ci: 6, nightly: 300 }),
   strong: byTier({ ci: 4, nightly: 200 }),
   combined: byTier({ ci: 2, nightly: 60 }),
+  siblings: byTier({ ci: 2, nightly: 30 }),
 };
 const AT_A_TIME = byTier({ ci: 2, nightly: 10 });
 

@@ -13,7 +13,7 @@
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
-import { isReadModifyWrite } from '../../protocol/commands.js';
+import { commandOf, isReadModifyWrite } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -257,6 +257,9 @@ export class Dispatcher {
   }
 
   #dispatch(request: KeyRequest): boolean {
+    // With primaries, the siblings stage of this node refuses it, whichever nodes are reachable.
+    const usesSiblings = request.type !== 0 || commandOf(request.opcode)?.handler === 'siblings';
+    if (usesSiblings && this.#deps.view.hasPrimaries) return true;
     if (request.isRead && this.#readWithToken(request)) return false;
     const route = this.#routeOf(request);
     if (route.kind === 'local') return true;
@@ -297,7 +300,9 @@ export class Dispatcher {
     if (!request.isRead) return this.#write(request);
     if (request.level === 'one') return true;
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return false;
-    if (!request.hasLeftBatch && (request.flags & ~BATCHED_READ_FLAGS) === 0) {
+    // A batch compares only versions, and two different joins of siblings can have the same one.
+    const isPlain = request.type === 0 && (request.flags & ~BATCHED_READ_FLAGS) === 0;
+    if (isPlain && !request.hasLeftBatch) {
       this.#reads.add(request);
       return false;
     }
@@ -339,9 +344,9 @@ export class Dispatcher {
 
   /** Routes the read again if the topology has changed or `isValid` returns false. */
   #readFromOwners(request: KeyRequest, from: ReadTargets, isValid = () => true): void {
-    const { id, key, flags, level, deadlineMs } = request;
+    const { id, key, flags, type, level, deadlineMs } = request;
     const reservation = request.reservation as MemoryReservation;
-    const read = { key, flags, level, reservation, ...from };
+    const read = { key, flags, type, level, reservation, ...from };
     readFromOwners(this.#deps, read, deadlineMs, (response) => {
       if (response === undefined || !isValid()) this.#resume(request);
       else {
