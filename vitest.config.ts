@@ -46,6 +46,7 @@ const SMOKE = filesIn(
   'http',
   'io-threads',
   'node-protocol',
+  'strong-client',
   'durable/log-restart',
   'durable/backup',
   'durable/replication',

@@ -6,11 +6,18 @@ import { topologyDigest } from '../../src/cluster/topology/topologyCodec.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
-import { LEVEL_QUORUM, OP_SCAN, OP_SET } from '../../src/protocol/wire.js';
+import {
+  LEVEL_QUORUM,
+  NAMESPACE_STRONG,
+  OP_GET,
+  OP_SCAN,
+  OP_SET,
+} from '../../src/protocol/wire.js';
 import { byTier } from '../support/tier.js';
 import { simulatedConfig } from './config.js';
 import { FullNode, Volume } from './fullNode.js';
 import { addressOf } from './memberNode.js';
+import { RaftDisk } from './raftDisk.js';
 import { TcpNetwork } from './tcpLinks.js';
 import { freeWorlds, World } from './world.js';
 
@@ -26,6 +33,8 @@ interface FleetOptions {
   readonly hasDataDir?: boolean;
   readonly strategy?: Strategy;
   readonly seed?: number;
+  /** Whether every key is also written to the strong keyspace, and must be found there. */
+  readonly hasStrongKeys?: boolean;
 }
 
 /** Nodes named by one letter each. Fails the test if two topologies have the same version. */
@@ -36,6 +45,7 @@ class Fleet {
   readonly #network: TcpNetwork;
   readonly #volumes = new Map<string, Volume>();
   readonly #digests = new Map<string, string>();
+  readonly #raftDisks = new Map<string, RaftDisk>();
   #keys: string[] = [];
 
   constructor(ids: string, options: FleetOptions = {}) {
@@ -61,8 +71,10 @@ class Fleet {
     const config = hasDataDir ? { ...flags, dataDir: id } : flags;
     const volume = this.#volumes.get(id) ?? new Volume(host);
     if (hasDataDir) this.#volumes.set(id, volume);
+    const raft = hasDataDir ? (this.#raftDisks.get(id) ?? new RaftDisk(host)) : 'memory';
+    if (raft !== 'memory') this.#raftDisks.set(id, raft);
     host.start(() => {
-      const node = new FullNode({ host, config, volume, network: this.#network });
+      const node = new FullNode({ host, config, volume, raft, network: this.#network });
       node.view.onTopology(() => this.#record(node.view.topology as Topology));
       this.nodes.set(id, node);
       return node;
@@ -83,7 +95,7 @@ class Fleet {
 
   /** Stops nodes in order, all at once. */
   stop(ids: string): void {
-    for (const id of ids) this.node(id).cluster.leave(() => this.kill(id));
+    for (const id of ids) this.node(id).leave(() => this.kill(id));
     this.until(`${ids} stopped`, () => [...ids].every((id) => !this.nodes.has(id)));
   }
 
@@ -121,6 +133,10 @@ class Fleet {
       let isWritten = false;
       this.until(`${key} is written`, () => (isWritten ||= this.send(id, request) === STATUS.OK));
       this.#keys.push(key);
+      if (this.#options.hasStrongKeys) {
+        const strong = { ...request, namespace: NAMESPACE_STRONG };
+        this.until(`${key} is committed`, () => this.send(id, strong) === STATUS.OK);
+      }
     }
   }
 
@@ -137,6 +153,10 @@ class Fleet {
     };
     this.until(`${ids} are healthy`, () => [...ids].every(isHealthy));
     this.until('no key is missing', () => [...ids].every((id) => this.missingOn(id).length === 0));
+    if (!this.#options.hasStrongKeys) return;
+    const read = (key: string): number | undefined =>
+      this.send(ids[0] ?? '', { opcode: OP_GET, namespace: NAMESPACE_STRONG, key });
+    expect(this.#keys.filter((key) => read(key) !== STATUS.OK)).toEqual([]);
   }
 
   missingOn(id: string): string[] {
@@ -172,7 +192,7 @@ describe.each(SEEDS)('with seed %i', (seed) => {
     { hasDataDir: true },
     { hasDataDir: false, strategy: 'primary-replica' },
   ])('a rollout with new names keeps all keys while datagrams are lost: %o', (options) => {
-    const fleet = new Fleet('mno', { ...options, seed });
+    const fleet = new Fleet('mno', { ...options, seed, hasStrongKeys: true });
     fleet.world.network.conditions.loss = 0.05;
     // The new nodes have the lower ids, so the controller has not seen the old ones leave.
     for (const [fresh = '', old = ''] of ['cm', 'bn', 'ao']) {
@@ -188,7 +208,7 @@ describe.each(SEEDS)('with seed %i', (seed) => {
   it.each<Strategy>(['multi-master', 'chain'])(
     'two nodes without data directories restart in turn: %s',
     (strategy) => {
-      const fleet = new Fleet('ab', { strategy, seed });
+      const fleet = new Fleet('ab', { strategy, seed, hasStrongKeys: true });
       for (const id of 'ba') {
         fleet.stop(id);
         fleet.start(id, 'ab');
@@ -200,7 +220,7 @@ describe.each(SEEDS)('with seed %i', (seed) => {
   );
 
   it('a majority of the seeds restarts together and rejoins its cluster', () => {
-    const fleet = new Fleet('abc', { seed });
+    const fleet = new Fleet('abc', { seed, hasStrongKeys: true });
     fleet.start('d');
     fleet.expectHealthy('abcd');
     fleet.stop('ab');
@@ -224,7 +244,7 @@ describe.each(SEEDS)('with seed %i', (seed) => {
 });
 
 it('a restart with a data directory does not change the topology', () => {
-  const fleet = new Fleet('abcd', { hasDataDir: true });
+  const fleet = new Fleet('abcd', { hasDataDir: true, hasStrongKeys: true });
   const { topology } = fleet.node('b').view;
   fleet.stop('a');
   fleet.world.run(20_000);
@@ -235,7 +255,7 @@ it('a restart with a data directory does not change the topology', () => {
 });
 
 it('a node that is its only seed stays a member, and so rejoins after a restart', () => {
-  const fleet = new Fleet('a');
+  const fleet = new Fleet('a', { hasStrongKeys: true });
   for (const id of 'bc') fleet.start(id, 'a');
   fleet.expectHealthy('abc');
   fleet.stop('a');

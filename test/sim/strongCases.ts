@@ -142,6 +142,7 @@ function restartAllInTurn(script: Script, stop: (id: string) => void): void {
 function stopInOrder(script: Script, id: string): void {
   script.node(id).groups.handOver(true, () => script.crash(id));
   script.runUntil(() => !script.nodes.has(id));
+  script.world.run(5_000);
 }
 
 export const STRONG_CASES: Readonly<Record<string, (seed: number) => void>> = {
@@ -273,12 +274,13 @@ export const STRONG_CASES: Readonly<Record<string, (seed: number) => void>> = {
     script.set('a', 'k', 'kept');
     script.change({ kind: 'setWeight', id: 'a', weight: 0 });
     script.settle();
-    for (let restart = 0; restart < 2; restart++) {
-      script.crash('a');
-      script.start('a');
-      expectEqual('the key', script.get('a', 'k'), 'kept');
-      script.world.run(500);
-    }
+    script.crash('a');
+    script.isolate('a');
+    script.start('a');
+    script.world.run(500);
+    expectEqual('a read on the former founder', script.get('a', 'k'), 'UNAVAILABLE');
+    script.filter = () => true;
+    expectEqual('the key', script.get('a', 'k'), 'kept');
   },
 
   'a proposal that another leader has overwritten is not acknowledged'(seed) {
