@@ -105,6 +105,11 @@ fsync: everysec
 # strategy: multi-master
 # partitioner: hash
 
+# The number of Raft groups for strong keys and locks, fixed at bootstrap, and their memory together.
+# Default: 64mb, or less if memory is short.
+# strong-shards: 8
+# strong-memory: 64mb
+
 # How long a node may be down before its data is reassigned, and the percentage above its fair
 # share at which a node makes the cluster unbalanced.
 # replace-after: 10m

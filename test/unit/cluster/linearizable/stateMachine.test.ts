@@ -12,6 +12,11 @@ import {
 } from '../../../../src/protocol/requestBuilders.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { transactionRequest } from '../../../../src/protocol/transactionBuilder.js';
+import {
+  RESPONSE_HAS_VALUE,
+  RESPONSE_TTL,
+  RESPONSE_VERSION,
+} from '../../../../src/protocol/wire.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { checkProperty } from '../../../support/seed.js';
 
@@ -75,14 +80,17 @@ describe('the state machine of a shard', () => {
         const outcome = machine.apply(index + 1, command(0, one)) ?? { status: -1 };
         const {
           status,
-          flags,
+          flags = 0,
           encoding,
           body = '',
         } = machine.responseFor(0, one.opcode, one.flags ?? 0, outcome);
         const expected = runInCache(one);
-        expect([status, flags, encoding, [...body]]).toEqual([
+        const bits = [RESPONSE_VERSION, RESPONSE_TTL, RESPONSE_HAS_VALUE].map(
+          (bit) => (flags & bit) !== 0,
+        );
+        expect([status, bits, encoding, [...body]]).toEqual([
           expected?.status,
-          expected?.flags,
+          [expected?.version !== undefined, expected?.ttlMs !== undefined, expected?.hasValue],
           expected?.encoding,
           [...(expected?.body ?? [])],
         ]);
