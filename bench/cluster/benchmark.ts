@@ -7,6 +7,8 @@ import type { ClusterResult } from './localCluster.js';
 export interface Flags {
   /** Another built checkout, which `idle` compares with. */
   readonly baseline?: string;
+  /** The etcd binary, which `strong` compares with. */
+  readonly etcd?: string;
   readonly json: boolean;
   readonly keys: number;
   readonly rounds: number;

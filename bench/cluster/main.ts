@@ -11,10 +11,12 @@ import {
 } from '../lib/commandLine.js';
 import { type Row, rowsJson, writeReport } from '../lib/report.js';
 import type { Benchmark, Flags } from './benchmark.js';
+import { benchConsistency } from './consistency.js';
 import { benchIdle } from './idle.js';
 import { benchJoin } from './join.js';
 import { benchQuorum } from './quorum.js';
 import { benchReplication } from './replication.js';
+import { benchBesideEtcd, benchFailover, benchStrong } from './strong.js';
 
 /** The benchmarks that run by default. */
 const BENCHMARKS = {
@@ -22,11 +24,24 @@ const BENCHMARKS = {
   quorum: benchQuorum('GET', 'SET'),
   idle: benchIdle,
   join: benchJoin,
+  strong: benchStrong,
+  consistency: benchConsistency,
 } satisfies Record<string, Benchmark>;
 
 /** Also has parts of the default benchmarks, which run only when named. */
-const ALL = { ...BENCHMARKS, 'quorum-get': benchQuorum('GET'), 'quorum-set': benchQuorum('SET') };
+const ALL = {
+  ...BENCHMARKS,
+  'quorum-get': benchQuorum('GET'),
+  'quorum-set': benchQuorum('SET'),
+  'strong-load': benchBesideEtcd,
+  'strong-failover': benchFailover,
+};
 type Name = keyof typeof ALL;
+
+/** The benchmarks with many series per round run fewer rounds. */
+function defaultRoundsOf(name: Name): number {
+  return name === 'consistency' || name.startsWith('strong') ? 5 : 9;
+}
 
 async function main(): Promise<void> {
   const names = Object.keys(ALL) as Name[];
@@ -39,17 +54,23 @@ async function main(): Promise<void> {
       oneOf('benches', names),
     )
     .option('--baseline <directory>', 'idle: also measure another built checkout')
+    .option('--etcd <path>', 'strong: etcd binary (default: etcd on PATH)')
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--keys <number>', 'number of keys', positiveInteger, 100_000)
-    .option('--rounds <number>', 'rounds; the median is reported', positiveInteger, 9)
+    .option(
+      '--rounds <number>',
+      'rounds; the median is reported (default: 9 or 5)',
+      positiveInteger,
+    )
     .option('--seconds <number>', 'measured time per round', positiveNumber, 2)
     .parse();
-  const flags = program.opts<Flags>();
+  const flags = program.opts<Omit<Flags, 'rounds'> & { readonly rounds?: number }>();
   const print = createPrinter(flags.json);
   const { about } = startRun(print);
   const all: Row[] = [];
   for (const name of selectedOr(program, defaults)) {
-    const rows = await ALL[name](flags, print);
+    const rounds = flags.rounds ?? defaultRoundsOf(name);
+    const rows = await ALL[name]({ ...flags, rounds }, print);
     writeReport(name === 'replication' ? 'cluster' : `cluster-${name}`, rows, about);
     all.push(...rows);
   }

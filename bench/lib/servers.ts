@@ -102,7 +102,8 @@ function commandLine(system: Program, port: number, options: ServerOptions): Com
   ];
 }
 
-async function freePort(): Promise<number> {
+/** A TCP port that is currently free. */
+export async function freePort(): Promise<number> {
   const server = createServer();
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -194,12 +195,12 @@ export class Server<P extends Program = System> {
     return this.#child.pid;
   }
 
-  /** Sends SIGTERM and waits for the exit; sends SIGKILL after a minute. */
-  async stop(): Promise<void> {
+  /** Sends `signal` and waits for the exit; sends SIGKILL after a minute. */
+  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     process.off('exit', this.#kill);
     if (this.#hasExited()) return;
     const exited = once(this.#child, 'exit');
-    this.#child.kill('SIGTERM');
+    this.#child.kill(signal);
     const killTimer = setTimeout(this.#kill, STOP_TIMEOUT_MS);
     await exited;
     clearTimeout(killTimer);

@@ -1,0 +1,118 @@
+/** The strong keyspace beside etcd, and how long its writes stop when a leader is killed. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { slotOf } from '../../src/base/slot.js';
+import { verdict } from '../lib/goals.js';
+import { median, medianRatio, type Row } from '../lib/report.js';
+import { type Benchmark, cpuUsOf, type Flags, type Print } from './benchmark.js';
+import {
+  alternate,
+  type Contender,
+  medianUsOf,
+  NODES,
+  preload,
+  strongContender,
+  tableOf,
+  VALUE,
+  WORKLOADS,
+  withDurableCluster,
+} from './callers.js';
+import { findEtcd, withEtcd } from './etcd.js';
+
+/** `goal` is the highest acceptable ratio, Orlop to etcd. */
+const COMPARISONS = [
+  { title: 'CPU of a write', workload: WORKLOADS.write, metric: cpuUsOf, goal: 0.1 },
+  { title: 'CPU of a linearizable read', workload: WORKLOADS.read, metric: cpuUsOf, goal: 0.05 },
+  {
+    title: 'median latency of a sequential write',
+    workload: WORKLOADS.sequentialWrite,
+    metric: medianUsOf,
+    goal: 1,
+  },
+] as const;
+
+/** The default of `--strong-shards`. */
+const SHARDS = 8;
+const FAILOVER_GOAL_MS = 3000;
+const FAILOVER_TIMEOUT_MS = 30_000;
+const RETRY_MS = 10;
+
+async function compare(contenders: Contender[], flags: Flags, print: Print): Promise<Row[]> {
+  for (const contender of contenders) await preload(contender);
+  const rows: Row[] = [];
+  const summaries: string[] = [];
+  for (const { title, workload, metric, goal } of COMPARISONS) {
+    const series = await alternate(contenders, workload, flags);
+    rows.push(...series.map(({ row }) => row));
+    const [ours, theirs] = series.map(({ rounds }) => rounds.map(metric));
+    if (ours === undefined || theirs === undefined) continue;
+    const ratio = medianRatio(ours, theirs);
+    const outcome = verdict(ratio <= goal, `≤ ${goal}`);
+    summaries.push(`${title}, Orlop / ${contenders[1]?.name}: ${ratio.toFixed(3)}, ${outcome}`);
+  }
+  for (const line of [tableOf(rows), ...summaries]) print(line);
+  return rows;
+}
+
+function oneKeyPerShard(): string[] {
+  const keys = new Map<number, string>();
+  for (let n = 0; keys.size < SHARDS; n++)
+    keys.set(slotOf(Buffer.from(`key:${n}`)) % SHARDS, `key:${n}`);
+  return [...keys.values()];
+}
+
+/** Kills a node of a new cluster, and returns the milliseconds until every shard has written. */
+function measureFailover(victim: number): Promise<number> {
+  return withDurableCluster(async (cluster) => {
+    const { strong } = cluster.connect();
+    const keys = oneKeyPerShard();
+    await Promise.all(keys.map((key) => strong.set(key, VALUE)));
+    const killedMs = performance.now();
+    await cluster.servers[victim]?.stop('SIGKILL');
+    const writeOnce = async (key: string): Promise<void> => {
+      while (!(await strong.set(key, VALUE).catch(() => false))) {
+        if (performance.now() - killedMs > FAILOVER_TIMEOUT_MS)
+          throw new Error(`writes to ${key} did not resume`);
+        await sleep(RETRY_MS);
+      }
+    };
+    await Promise.all(keys.map(writeOnce));
+    return performance.now() - killedMs;
+  });
+}
+
+/** Every node is killed at least once, so the slowest failover is that of a leader. */
+export const benchFailover: Benchmark = async ({ rounds }, print) => {
+  const timesMs: number[] = [];
+  for (let round = 0; round < Math.max(NODES, rounds); round++)
+    timesMs.push(await measureFailover(round % NODES));
+  const slowestMs = Math.max(...timesMs);
+  const outcome = verdict(slowestMs <= FAILOVER_GOAL_MS, `slowest ≤ ${FAILOVER_GOAL_MS}`);
+  const [times, medianMs] = [timesMs.map(Math.round).join(', '), median(timesMs)];
+  print(`ms until all shards write after kill -9: ${times}`);
+  print(`median ${Math.round(medianMs)}, slowest ${Math.round(slowestMs)}, ${outcome}`);
+  const row = {
+    system: 'orlop',
+    scenario: 'failover of all shards',
+    opsPerSecond: 0,
+    p50Us: medianMs * 1000,
+    p99Us: slowestMs * 1000,
+    p999Us: null,
+    cpuUsPerOp: null,
+    driverCpu: null,
+  };
+  return [row];
+};
+
+export const benchBesideEtcd: Benchmark = (flags, print) => {
+  const etcd = findEtcd(print, flags.etcd);
+  return withDurableCluster((cluster) => {
+    const orlop = strongContender(cluster, 'Orlop');
+    if (etcd === undefined) return compare([orlop], flags, print);
+    return withEtcd(etcd, cluster.directory, (peer) => compare([orlop, peer], flags, print));
+  });
+};
+
+export const benchStrong: Benchmark = async (flags, print) => [
+  ...(await benchBesideEtcd(flags, print)),
+  ...(await benchFailover(flags, print)),
+];
