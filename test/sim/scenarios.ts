@@ -2,10 +2,14 @@ import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
 import { runFailover } from './failoverScenario.js';
 import { runMembership } from './membershipScenario.js';
+import { runRaft } from './raftScenario.js';
 import { runRebalance } from './rebalanceScenario.js';
 import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
+import { runSiblings } from './siblingsScenario.js';
 import { runStale } from './staleScenario.js';
+import { runStrongCases } from './strongCases.js';
+import { runStrong } from './strongScenario.js';
 
 export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   membership: runMembership,
@@ -14,7 +18,11 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   replication: runReplication,
   failover: runFailover,
   stale: runStale,
+  siblings: runSiblings,
   combined: runCombined,
+  raft: runRaft,
+  strong: runStrong,
+  'strong-cases': runStrongCases,
 };
 
 /** Looks up a scenario. Throws a `RangeError` for an unknown name. */

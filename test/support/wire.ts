@@ -23,6 +23,8 @@ export const STATUS = {
   VERSION_MISMATCH: 3,
   NOT_A_NUMBER: 4,
   OVERFLOW: 5,
+  WRONG_TYPE: 6,
+  TOO_MANY_SIBLINGS: 7,
   BAD_REQUEST: 16,
   UNSUPPORTED: 17,
   TOO_LARGE: 18,
@@ -42,6 +44,8 @@ export const STATUS = {
   FUTURE_TIMESTAMP: 32,
   RATE_LIMITED: 33,
   CROSS_SLOT: 34,
+  BAD_CONTEXT: 36,
+  WRONG_STRATEGY: 37,
 } as const;
 
 export const FLAG = {
