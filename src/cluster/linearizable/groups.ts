@@ -34,6 +34,8 @@ export interface RaftGroupsDeps extends Runtime {
 
 export interface RaftGroupsHooks {
   readonly retry: (request: StrongRequest) => void;
+  /** Called when the replicas have done their work. It may give them more. */
+  readonly onIdle: () => void;
   /** Called after each flush. */
   readonly onFlushed: () => void;
 }
@@ -248,12 +250,15 @@ export class RaftGroups {
 
   readonly #flush = (): void => {
     if (this.#isStopped) return;
-    // A replica that becomes dirty again is visited again.
-    for (const replica of this.#dirty) {
-      this.#dirty.delete(replica);
-      this.#reconcile(replica);
-      replica.flush();
-    }
+    do {
+      // A replica that becomes dirty again is visited again.
+      for (const replica of this.#dirty) {
+        this.#dirty.delete(replica);
+        this.#reconcile(replica);
+        replica.flush();
+      }
+      this.#hooks.onIdle();
+    } while (this.#dirty.size > 0);
     this.#isFlushScheduled = false;
     this.#transport.flush(this.#hasTicked);
     this.#hasTicked = false;

@@ -16,6 +16,7 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_CURSOR, OP_DUMP_SHARD, OP_RAFT, REQUEST_LEVEL_AT } from '../../protocol/wire.js';
 import type { Member } from '../topology/topology.js';
+import { Batcher } from './batcher.js';
 import { RaftGroups, type RaftGroupsDeps } from './groups.js';
 import type { Replica } from './replica.js';
 import { ResponseBatch, StrongRequest } from './request.js';
@@ -32,6 +33,8 @@ const MAX_HOPS = 2;
 export class StrongKeyspace {
   readonly groups: RaftGroups;
   readonly #deps: RaftGroupsDeps;
+  readonly #writes: Batcher<StrongRequest>;
+  readonly #reads: Batcher<StrongRequest>;
   /** All requests that may lack a response. */
   #requests: StrongRequest[] = [];
   /** The requests that have no replica to go to yet. */
@@ -47,7 +50,22 @@ export class StrongKeyspace {
     this.#deps = deps;
     this.groups = new RaftGroups(deps, {
       retry: (request) => this.#retryLater(request),
+      onIdle: () => {
+        this.#writes.release();
+        this.#reads.release();
+      },
       onFlushed: () => this.#flushResponses(),
+    });
+    this.#writes = this.#createBatcher((replica) => replica.isReplicating);
+    this.#reads = this.#createBatcher((replica) => replica.awaitsReadIndex);
+  }
+
+  #createBatcher(isInRound: (replica: Replica) => boolean): Batcher<StrongRequest> {
+    return new Batcher({
+      timers: this.#deps.timers,
+      isRoundInFlight: () => this.groups.replicas.some(isInRound),
+      start: (request) => this.#route(request),
+      wake: () => this.groups.scheduleFlush(),
     });
   }
 
@@ -84,11 +102,12 @@ export class StrongKeyspace {
       const request = new StrongRequest(frame.subarray(at, end), reader, slot, batch, nowMs);
       this.#requests.push(request);
       this.#timer ??= timers.every(POLL_MS, () => this.#poll());
-      this.#route(request);
+      (request.isRead ? this.#reads : this.#writes).add(request);
     }
   }
 
   #route(request: StrongRequest): void {
+    if (request.isDone) return;
     const { replicas } = this.groups;
     const replica = replicas[request.slot % replicas.length];
     if (replica === undefined || !this.#tryRoute(request, replica)) this.#retryLater(request);
@@ -154,7 +173,7 @@ export class StrongKeyspace {
   #poll(): void {
     const nowMs = this.#deps.clock.monotonicMs();
     for (const request of this.#requests) if (nowMs >= request.expiryMs) request.fail();
-    for (const request of this.#waiting.splice(0)) if (!request.isDone) this.#route(request);
+    for (const request of this.#waiting.splice(0)) this.#route(request);
     this.#requests = this.#requests.filter(({ isDone }) => !isDone);
     if (this.#requests.length > 0) return;
     this.#timer?.cancel();

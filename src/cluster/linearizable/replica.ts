@@ -90,6 +90,16 @@ export class Replica {
     return this.#machine;
   }
 
+  /** Whether this replica leads, and waits for entries to be committed. */
+  get isReplicating(): boolean {
+    const { leader, commitIndex, log } = this.raft;
+    return leader !== undefined && commitIndex < log.lastIndex;
+  }
+
+  get awaitsReadIndex(): boolean {
+    return this.#reads.at(-1)?.index === Number.POSITIVE_INFINITY;
+  }
+
   readonly capture = (): SavedReplica => ({
     cluster: this.#cluster,
     generation: this.generation,
@@ -156,8 +166,7 @@ export class Replica {
       batch.requests = batch.requests.filter(({ isDone }) => !isDone);
     this.#reads = this.#reads.filter(({ requests }) => requests.length > 0);
     // The request may have been lost. Its confirmation covers all earlier reads.
-    const last = this.#reads.at(-1);
-    if (last?.index === Number.POSITIVE_INFINITY) this.raft.readIndex(last.context);
+    if (this.awaitsReadIndex) this.raft.readIndex(this.#readContext);
     this.#deps.scheduleFlush(this);
   }
 
@@ -179,19 +188,23 @@ export class Replica {
     else if (ready.update !== undefined) storage.saveUpdate(shard, ready.update);
     this.#send(ready.messages);
     const { messagesAfterSync } = ready;
-    if (messagesAfterSync.length > 0) storage.whenSynced(() => this.#send(messagesAfterSync));
+    if (messagesAfterSync.length > 0) {
+      storage.whenSynced(() => {
+        this.#send(messagesAfterSync);
+        this.#deps.scheduleFlush(this);
+      });
+    }
     if (this.#reads.length > 0) this.#serveReads(ready.readStates);
     this.#scheduleClockEntry();
   }
 
   #send(envelopes: readonly Envelope[]): void {
-    if (this.#isStopped || envelopes.length === 0) return;
+    if (this.#isStopped) return;
     const { shard, generation, raft } = this;
     for (const { to, message } of envelopes) {
       if (to !== raft.id) this.#deps.transport.send(to, { shard, generation, message });
       else raft.step(to, message);
     }
-    this.#deps.scheduleFlush(this);
   }
 
   #install(index: number, data: Uint8Array): void {

@@ -349,6 +349,7 @@ describe('cluster settings', () => {
       migrationBytesPerSecond: 33_554_432,
       splitBytes: 67_108_864,
       splitRequestsPerSecond: 1_000,
+      strongShards: 8,
     });
   });
 

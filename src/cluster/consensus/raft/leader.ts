@@ -141,14 +141,31 @@ export class Leader {
     const { log, id: self } = this.#host;
     this.#confirmReads();
     const startsRound = (this.#reads.at(-1)?.round ?? 0) > this.#readRound;
-    if (startsRound) this.#readRound++;
+    if (startsRound) this.#startReadRound();
     for (const [id, peer] of this.#peers) {
       if (id === self || !this.#mayReplicateTo(id)) continue;
       while (peer.shouldSend(log.lastIndex)) {
         if (!this.#sendEntries(id, peer, MESSAGE_BYTES)) break;
       }
-      if (startsRound) this.#sendHeartbeat(id, peer);
     }
+  }
+
+  /**
+   * Asks only as many voters as a majority needs, those that responded last. If one has failed, the
+   * heartbeats of the next tick reach the others.
+   */
+  #startReadRound(): void {
+    this.#readRound++;
+    const { log, id: self } = this.#host;
+    const { voters } = log.configuration;
+    const others = voters
+      .filter((id) => id !== self)
+      .sort()
+      .map((id) => [id, this.#peers.get(id) as Progress] as const);
+    others.sort(
+      ([, a], [, b]) => Number(b.isActive) - Number(a.isActive) || b.readRound - a.readRound,
+    );
+    for (const [id, peer] of others.slice(0, voters.length >> 1)) this.#sendHeartbeat(id, peer);
   }
 
   /** Returns false if the server needs a snapshot instead. */
