@@ -13,6 +13,15 @@ import { readText } from './text.js';
 import { toPackable } from './valueValidation.js';
 import { ENCODING_MASK, ENCODING_MSGPACK, ENCODING_RAW, ENCODING_UTF8 } from './wire.js';
 
+/** A structured value that is MessagePack already, and is stored byte for byte. */
+export class PackedValue {
+  readonly bytes: Uint8Array;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+  }
+}
+
 /** Chooses the `ENCODING_…` for a value. */
 export function encodingOf(value: unknown): number {
   if (typeof value === 'string') return ENCODING_UTF8;
@@ -25,6 +34,7 @@ export function checkValue(value: unknown): void {
 }
 
 function encodeStructured(value: unknown): Uint8Array {
+  if (value instanceof PackedValue) return value.bytes;
   const packable = toPackable(value);
   try {
     return pack(packable);

@@ -1,7 +1,8 @@
 /**
  * Routes for `/v1/keys/{key}`: GET, HEAD, PUT and DELETE of one value. Each becomes one wire
  * protocol request and passes through the same pipeline, with the same permissions, as a WebSocket
- * request. An item's version is its entity tag.
+ * request. An item's version is its entity tag. `/v1/strong/keys/{key}` is the same for the strong
+ * keyspace, and `POST /v1/strong/txn` runs a transaction there.
  */
 
 import { parseDuration } from '../../base/durations.js';
@@ -10,11 +11,14 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { InvalidArgumentError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
+import { MAX_STRONG_REQUEST_BYTES } from '../../protocol/transaction.js';
+import { transactionRequest } from '../../protocol/transactionBuilder.js';
 import {
   ENCODING_MASK,
   ENCODING_MSGPACK,
@@ -23,6 +27,7 @@ import {
   LEVEL_ONE,
   MAX_KEY_BYTES,
   MAX_TTL_MS,
+  NAMESPACE_STRONG,
   OP_DELETE,
   OP_GET,
   OP_SET,
@@ -36,8 +41,14 @@ import type { HttpExchange, Reply } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { parseCondition, type Rejection } from './preconditions.js';
 import { codeReply, errorReply, statusReply } from './replies.js';
+import { parseTransaction, transactionResultText } from './transactionJson.js';
 
 const KEYS_PATH = '/v1/keys/';
+const STRONG_KEYS_PATH = '/v1/strong/keys/';
+const TXN_PATH = '/v1/strong/txn';
+
+/** Leaves room for base64, escapes and white space. */
+const MAX_TXN_BODY_BYTES = 4 * MAX_STRONG_REQUEST_BYTES;
 
 /** The frame writer shrinks back to this size after a larger request. */
 const KEEP_BYTES = 64 * 1024;
@@ -58,13 +69,20 @@ export interface KeyRoutesDeps {
   readonly access: AccessControl | undefined;
 }
 
-interface KeyRequest {
+interface Call {
   readonly exchange: HttpExchange;
   readonly principal: Principal;
-  readonly key: Uint8Array;
+  readonly namespace?: number;
   readonly level: number;
   readonly tokenState: TokenState | undefined;
 }
+
+interface KeyRequest extends Call {
+  readonly key: Uint8Array;
+}
+
+/** Strong keys are linearizable, so no level or session could add to their guarantee. */
+const STRONG = { namespace: NAMESPACE_STRONG, level: LEVEL_ONE, tokenState: undefined };
 
 export class KeyRoutes {
   readonly #deps: KeyRoutesDeps;
@@ -77,11 +95,18 @@ export class KeyRoutes {
 
   /** The request must match a `keys` route. */
   handle(exchange: HttpExchange, principal: Principal): void {
-    const key = percentDecode(exchange.path.slice(KEYS_PATH.length));
+    const { path } = exchange;
+    if (path === TXN_PATH) {
+      this.#transact({ exchange, principal, ...STRONG });
+      return;
+    }
+    const isStrong = path.startsWith(STRONG_KEYS_PATH);
+    const key = percentDecode(path.slice((isStrong ? STRONG_KEYS_PATH : KEYS_PATH).length));
     if (key === undefined)
       this.#reject(exchange, badRequest('the key is not percent-encoded UTF-8'));
     else if (key.length === 0) this.#reject(exchange, badRequest('the key is missing'));
     else if (key.length > MAX_KEY_BYTES) this.#reject(exchange, badRequest('the key is too long'));
+    else if (isStrong) this.#routeMethod({ exchange, principal, key, ...STRONG });
     else this.#dispatch(exchange, principal, key);
   }
 
@@ -132,7 +157,7 @@ export class KeyRoutes {
     }
     const flags = condition.flags | FLAG_WITH_META | (ttlMs === undefined ? 0 : FLAG_TTL);
     const base = { ...condition, id: 0, opcode: OP_SET, key, ...(ttlMs ? { ttlMs } : {}), flags };
-    this.#collect(call, (body, principal) => {
+    this.#collect(call, this.#deps.limits.maxValueBytes, (body, principal) => {
       const stored = storedValueOf(exchange.headers.contentType, body);
       if ('status' in stored) return this.#reject(exchange, stored);
       const request = { ...base, ...stored };
@@ -156,8 +181,28 @@ export class KeyRoutes {
     this.#execute(call, request, (response) => writeReply(response, condition.flags));
   }
 
-  /** Reads a body of at most the value limit, within the thread's budget for all bodies. */
-  #collect(call: KeyRequest, done: (value: Uint8Array, principal: Principal) => void): void {
+  #transact(call: Call): void {
+    const { exchange } = call;
+    // A browser cannot send this content type cross-origin without a CORS preflight.
+    if (!/^application\/json\s*(;|$)/i.test(exchange.headers.contentType)) {
+      this.#reject(exchange, badRequest('content-type must be application/json'));
+      return;
+    }
+    if (!this.#checkQuery(exchange, [])) return;
+    const limitBytes = Math.min(MAX_TXN_BODY_BYTES, this.#deps.limits.maxFrameBytes);
+    this.#collect(call, limitBytes, (body, principal) => {
+      const request = parseTransactionRequest(body);
+      if ('status' in request) this.#reject(exchange, request);
+      else this.#execute({ ...call, principal }, request, transactionReply);
+    });
+  }
+
+  /** Reads a body of at most `limitBytes`, within the thread's budget for all bodies. */
+  #collect(
+    call: Call,
+    limitBytes: number,
+    done: (value: Uint8Array, principal: Principal) => void,
+  ): void {
     const { exchange, principal } = call;
     const { limits, access } = this.#deps;
     const { contentLength } = exchange.headers;
@@ -167,11 +212,11 @@ export class KeyRoutes {
       return;
     }
     const declared = Number(contentLength);
-    if (declared > limits.maxValueBytes) {
+    if (declared > limitBytes) {
       this.#reject(exchange, TOO_LARGE);
       return;
     }
-    const reserved = contentLength === '' ? limits.maxValueBytes : declared;
+    const reserved = contentLength === '' ? limitBytes : declared;
     if (this.#bodyBytes + reserved > BODY_BUDGET_FRAMES * limits.maxFrameBytes) {
       this.#reject(exchange, { status: 'BUSY', message: 'too many request bodies in progress' });
       return;
@@ -183,7 +228,7 @@ export class KeyRoutes {
       held = false;
     };
     exchange.onAborted(release);
-    readAuthorizedBody(exchange, access, principal, limits.maxValueBytes, (body) => {
+    readAuthorizedBody(exchange, access, principal, limitBytes, (body) => {
       release();
       if ('status' in body) this.#deps.reply(exchange, body);
       else if (body.bytes === undefined) this.#reject(exchange, TOO_LARGE);
@@ -191,16 +236,12 @@ export class KeyRoutes {
     });
   }
 
-  #execute(
-    call: KeyRequest,
-    request: Request,
-    translate: (response: ResponseReader) => Reply,
-  ): void {
+  #execute(call: Call, request: Request, translate: (response: ResponseReader) => Reply): void {
     const { pipeline, reply } = this.#deps;
-    const { exchange, level, tokenState } = call;
+    const { exchange, namespace = 0, level, tokenState } = call;
     const respond = (response: ResponseReader): void =>
       reply(exchange, withToken(translate(response), tokenState));
-    encodeRequest(this.#writer, { ...request, level });
+    encodeRequest(this.#writer, { ...request, namespace, level });
     const cancel = pipeline.call(call.principal, this.#writer.frame(), respond, tokenState);
     this.#writer.clear(KEEP_BYTES);
     exchange.onAborted(cancel);
@@ -305,6 +346,22 @@ function writeReply(response: ResponseReader, conditionFlags: number): Reply {
   const failed = conditionFlags !== 0 && response.status === STATUS.NOT_FOUND;
   const reply = codeReply(response.status);
   return failed ? { ...reply, status: 412 } : reply;
+}
+
+function parseTransactionRequest(body: Uint8Array): Request | Rejection {
+  try {
+    return transactionRequest(parseTransaction(body));
+  } catch (error) {
+    if (error instanceof InvalidArgumentError) return badRequest(error.message);
+    throw error;
+  }
+}
+
+/** A failed comparison is a result, and not an error: `onFailure` has run. */
+function transactionReply(response: ResponseReader): Reply {
+  if (response.status !== STATUS.OK) return codeReply(response.status);
+  const headers = [['content-type', 'application/json'], NO_SNIFFING] as const;
+  return { status: 200, headers, body: transactionResultText(response) };
 }
 
 /** Adds the read-your-writes token, which the pipeline has advanced if the request was a write. */

@@ -42,7 +42,7 @@ function createRouter() {
       suspend: () => () => {},
       onAborted: () => {},
       collect: (_, done) => {
-        request.finish = () => done(Buffer.from('{}'));
+        request.finish = () => done(Buffer.from('{"onSuccess": [{"op": "del", "key": "k"}]}'));
       },
       respond: ({ status }) => {
         request.status = status;
@@ -55,7 +55,7 @@ function createRouter() {
 }
 
 const ROUTES = HTTP_ROUTES.filter(
-  ({ method, handler }) => method === 'PUT' || (method === 'POST' && handler === 'cluster'),
+  ({ method, handler }) => method === 'PUT' || (method === 'POST' && handler !== 'backup'),
 );
 
 describe.each(ROUTES)('$method $path with a delayed body', (route) => {
