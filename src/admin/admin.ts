@@ -7,6 +7,7 @@
  *   DELETE /cache/cluster/nodes/{id}   decommission a live node, or remove one that is down
  *   POST   /cache/cluster/rebalance    restore the configured weights, or set rate and threshold
  *   POST   /cache/cluster/recover      continue with a surviving minority
+ *   POST   /cache/cluster/reset-shard  start shards anew that have lost their majority
  *   GET    /cache/partitioning         partition ownership
  *   POST   /cache/partitioning         split a range
  *   GET    /cache/replication          replication settings, lag and repair
@@ -41,6 +42,8 @@ import {
   type ReplicaSource,
   replicationDocument,
 } from './responseBodies.js';
+import { parseResetRequest, resetChanges } from './shardReset.js';
+import { nameShards, type ShardView, shardViews } from './shardViews.js';
 import { statusDocument } from './status.js';
 
 export interface AdminDeps {
@@ -60,11 +63,16 @@ const NO_CLUSTER = errorResponse(503, 'UNAVAILABLE', 'this node has not joined a
 const notAMember = (id: string): AdminResponse =>
   errorResponse(404, 'NOT_FOUND', `${id} is not a member`);
 
-function responseFor(outcome: ProposalOutcome): AdminResponse {
+/** `details` are added to the response if the change was committed. */
+function responseFor(outcome: ProposalOutcome, details?: object): AdminResponse {
   if (outcome.kind === 'rejected') return errorResponse(409, 'REFUSED', outcome.reason);
   if (outcome.kind === 'committed') {
     const { version, previous } = outcome.topology;
-    return jsonResponse(200, { topology_version: version, migrating: previous !== undefined });
+    return jsonResponse(200, {
+      topology_version: version,
+      migrating: previous !== undefined,
+      ...details,
+    });
   }
   const message = 'the change is pending: a majority of the members has not accepted it yet';
   return jsonResponse(202, { message });
@@ -105,6 +113,7 @@ export class ClusterAdmin {
       if (resource === 'rebalance') return this.#rebalance(body);
       if (resource === 'partitioning') return this.#split(body);
       if (resource === 'recover') return this.#recover(body);
+      if (resource === 'reset-shard') return this.#resetShards(body);
       return this.#changeNode((body ?? {}) as NodeChangeBody);
     }
     if (resource === 'nodes') return jsonResponse(200, nodesDocument(this.#deps.node));
@@ -124,18 +133,23 @@ export class ClusterAdmin {
     return jsonResponse(200, { ...document, ...split, migration, rebalance });
   }
 
+  /** Queries all nodes that gossip considers up. */
+  async #collectStats(): Promise<{ stats: Map<string, NodeStats>; unresponsive: string[] }> {
+    const { gossip, view, rpc } = this.#deps.node;
+    const others = gossip.members().filter((it) => isPresent(it) && it.id !== view.self);
+    const ids = others.map(({ id }) => id);
+    const stats = await fetchNodeStats(rpc, ids);
+    stats.set(view.self, this.#deps.stats());
+    return { stats, unresponsive: ids.filter((id) => !stats.has(id)) };
+  }
+
   async #status(): Promise<object> {
-    const { node, stats, clock } = this.#deps;
+    const { node, clock } = this.#deps;
     const { thresholdPercent } = this.#settings;
-    const { gossip, view, rpc } = node;
+    const { gossip, view } = node;
     const nowMs = clock.monotonicMs();
     const members = gossip.members();
-    const others = members.filter((member) => isPresent(member) && member.id !== view.self);
-    const found = await fetchNodeStats(
-      rpc,
-      others.map(({ id }) => id),
-    );
-    found.set(view.self, stats());
+    const { stats, unresponsive } = await this.#collectStats();
     const reports = await node.splitter.reports();
     return statusDocument({
       cluster: node.cluster,
@@ -144,8 +158,9 @@ export class ClusterAdmin {
       topology: view.topology,
       placement: view.placement,
       previousPlacement: view.previousPlacement,
-      unresponsive: others.map(({ id }) => id).filter((id) => !found.has(id)),
-      stats: found,
+      unresponsive,
+      stats,
+      shards: shardViews(view.topology, stats),
       migrated: migratedFraction(node.rebalancer.clusterProgress()),
       ranges: reports && node.splitter.documentOf(reports),
       thresholdPercent,
@@ -242,10 +257,39 @@ export class ClusterAdmin {
       return errorResponse(409, 'REFUSED', 'this node is still looking for its peers: try again');
     try {
       const recovered = recoveredTopology({ self, topology, isAlive, reports, confirmed });
+      const stats = new Map([...reports, [self, this.#deps.stats()]]);
+      const details = recoveryDetails(shardViews(topology, stats));
       metadata.force(recovered);
       return (view.topology?.version ?? 0) < recovered.version
         ? errorResponse(503, 'UNAVAILABLE', 'this node failed to save the new topology')
-        : responseFor({ kind: 'committed', topology: recovered });
+        : responseFor({ kind: 'committed', topology: recovered }, details);
+    } catch (error) {
+      if (error instanceof ChangeError) return errorResponse(409, 'REFUSED', error.message);
+      throw error;
+    }
+  }
+
+  /** Starts shards anew that have lost their majority, with this node as their founder. */
+  async #resetShards(body: unknown): Promise<AdminResponse> {
+    const request = parseResetRequest(body);
+    if (request === undefined) {
+      const message = 'expected {"shard": <number> or "all", "confirm": [<number>, …]}';
+      return errorResponse(400, 'BAD_REQUEST', message);
+    }
+    const reports = await this.#collectStats();
+    const { view, metadata } = this.#deps.node;
+    const { topology, instanceId: founder } = view;
+    if (topology === undefined || !metadata.isMember)
+      return errorResponse(409, 'REFUSED', 'this node is not a member: use another node');
+    try {
+      const nowMs = this.#deps.clock.nowMs();
+      const changes = resetChanges({ ...request, ...reports, topology, founder, nowMs });
+      let outcome: ProposalOutcome = { kind: 'committed', topology };
+      // One at a time, so that at most one stays pending if the majority goes away.
+      for (const change of changes)
+        if (outcome.kind === 'committed') outcome = await this.#proposals.submit(change);
+      const shards = changes.map(({ shard }) => shard);
+      return responseFor(outcome, { shards, message: `reset ${nameShards(shards)}` });
     } catch (error) {
       if (error instanceof ChangeError) return errorResponse(409, 'REFUSED', error.message);
       throw error;
@@ -309,6 +353,15 @@ export class ClusterAdmin {
     const reports = await Promise.all(changes.map((change) => this.#submit(change)));
     return reports.find(({ status }) => status !== 200) ?? reports.at(-1) ?? unchanged;
   }
+}
+
+/** A recovery restores the topology's majority, but not that of a Raft group. */
+function recoveryDetails(views: readonly ShardView[]): object {
+  const lostShards = views.filter(({ hasMajority }) => !hasMajority).map(({ shard }) => shard);
+  const message =
+    `recovered; the strong keys of ${nameShards(lostShards)} stay unavailable, because the lost ` +
+    'members were needed for a majority: give them up with "orlop cluster reset-shard all"';
+  return { lost_shards: lostShards, ...(lostShards.length > 0 && { message }) };
 }
 
 function maxLagMs(peers: ReplicaSource): number {

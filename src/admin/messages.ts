@@ -4,7 +4,7 @@
 export interface ClusterRequest {
   /** `GET`, `POST` or `DELETE`. */
   readonly method: string;
-  /** `status`, `nodes`, `rebalance`, `recover`, `partitioning` or `replication`. */
+  /** The last segment of the route's path, such as `status` or `recover`. */
   readonly resource: string;
   /** The node id from the path, if it has one. */
   readonly node: string | undefined;

@@ -1,10 +1,20 @@
 /** Collects statistics and metrics from the other nodes for cluster-wide views. */
 
 import type { ClusterNode } from '../cluster/clusterNode.js';
+import type { ShardStatus } from '../cluster/linearizable/groups.js';
 import { membersOf } from '../cluster/topology/topology.js';
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import { aggregate, parseFamilies } from '../metrics/aggregation.js';
 import type { Family } from '../metrics/family.js';
+
+/** A node's knowledge of one shard of the strong keyspace. */
+export interface ShardReport extends Omit<ShardStatus, 'role' | 'isMember' | 'voters'> {
+  readonly isLeader: boolean;
+}
+
+export function shardReportOf({ role, isMember, voters, ...report }: ShardStatus): ShardReport {
+  return { ...report, isLeader: role === 'leader' };
+}
 
 /** A node's summary for the cluster status. Sent between nodes as JSON. */
 export interface NodeStats {
@@ -19,10 +29,24 @@ export interface NodeStats {
   readonly topologyVersion?: number;
   /** Whether the node may lack writes that other owners have. */
   readonly recovering?: boolean;
+  readonly instanceId?: string | undefined;
+  readonly shards?: readonly ShardReport[] | undefined;
 }
 
 function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isFinite(value) && value >= 0;
+}
+
+function isShardReport(value: unknown): value is ShardReport {
+  const report = (value ?? {}) as Partial<ShardReport>;
+  const { shard, generation, term, commitIndex, leaderlessMs, keys, bytes, quotaBytes } = report;
+  const areNames = (names: unknown): boolean =>
+    Array.isArray(names) && names.every((name) => typeof name === 'string');
+  return (
+    [shard, generation, term, commitIndex, leaderlessMs, keys, bytes, quotaBytes].every(isCount) &&
+    [report.voterIds, report.learners, [report.leader ?? '']].every(areNames) &&
+    typeof report.isLeader === 'boolean'
+  );
 }
 
 /** Returns undefined if the response is missing or malformed. */
@@ -30,7 +54,12 @@ function parseNodeStats(response: unknown): NodeStats | undefined {
   const stats = (response ?? {}) as Partial<NodeStats>;
   const { keys, memoryBytes, uptimeMs, cluster, topologyVersion, recovering, clockIssue } = stats;
   if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
+  const { instanceId = '', shards = [] } = stats;
+  if (typeof instanceId !== 'string' || !Array.isArray(shards) || !shards.every(isShardReport))
+    return undefined;
   return {
+    instanceId,
+    shards,
     keys,
     memoryBytes,
     uptimeMs,

@@ -14,6 +14,7 @@ import {
   type Topology,
 } from '../cluster/topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
+import { type ShardView, type StatusShard, shardIssues, statusShardOf } from './shardViews.js';
 
 /** A node as gossip sees it. */
 export interface MemberView {
@@ -38,6 +39,7 @@ export interface StatusSources {
   readonly unresponsive?: readonly string[];
   /** By node id; only nodes that responded. */
   readonly stats: ReadonlyMap<string, NodeStats>;
+  readonly shards?: readonly ShardView[];
   /** Migration progress from 0 to 1; undefined without a migration. */
   readonly migrated: number | undefined;
   /** Present under range partitioning. */
@@ -86,6 +88,8 @@ export interface StatusDocument {
     readonly consistency: string;
     readonly sync_status: string;
   };
+  /** The shards of the strong keyspace. */
+  readonly shards: readonly StatusShard[];
   readonly health: { readonly overall: string; readonly issues: readonly string[] };
 }
 
@@ -254,6 +258,8 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     ...(hasMajority
       ? []
       : ['a majority of the members is unreachable: the topology cannot be changed']),
+    // A node that did not report may lead a shard or vote in it.
+    ...(unresponsive.length > 0 ? [] : shardIssues(sources.shards ?? [])),
     ...(migrated === undefined
       ? []
       : [`migration in progress: ${Math.floor(100 * migrated)} % done`]),
@@ -303,6 +309,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
       consistency: 'one',
       sync_status: syncStatus(availability, isMigrating, sources.lagMs),
     },
+    shards: sources.shards?.map(statusShardOf) ?? [],
     health: { overall: overallHealth(availability, isMigrating, issues.length), issues },
   };
 }

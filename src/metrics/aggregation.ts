@@ -3,6 +3,7 @@
  * which members responded, so that a partial sum is not mistaken for the total.
  */
 import type { Family, Sample } from './family.js';
+import { STRONG_PREFIX } from './strongFamilies.js';
 
 /** A member's metrics; `families` is undefined if it did not respond. */
 export interface MemberFamilies {
@@ -64,7 +65,8 @@ function mergeFamilies(all: readonly Family[]): Family {
   for (const sample of rest.flatMap((family) => family.samples)) {
     const key = seriesKey(sample);
     const known = samples.get(key);
-    const useMax = AGGREGATED_BY_MAX.has(first.name);
+    // All replicas of a shard describe the same keys.
+    const useMax = AGGREGATED_BY_MAX.has(first.name) || first.name.startsWith(STRONG_PREFIX);
     samples.set(key, known === undefined ? sample : combine(known, sample, useMax));
   }
   return { ...first, samples: [...samples.values()] };

@@ -18,6 +18,7 @@ import { clusterFamilies } from './clusterFamilies.js';
 import { type Family, histogram, labelled, type Sample, scalar } from './family.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
 import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
+import { strongFamilies } from './strongFamilies.js';
 
 const US_PER_S = 1e6;
 const MS_PER_S = 1000;
@@ -342,6 +343,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...(sources.cluster === undefined ? [] : clusterFamilies(sources.cluster)),
     ...(sources.peers === undefined ? [] : replicationFamilies(sources.peers)),
     ...(sources.clocks === undefined ? [] : clockFamilies(sources.clocks)),
+    ...(sources.strong === undefined ? [] : strongFamilies(sources.strong.status())),
     ...tierFamilies(snapshot, sources.shared),
     loopDelays(sources.shared),
     durations(sources.shared),

@@ -1,5 +1,6 @@
 /** The sources of a node's metrics and statistics, and a snapshot that reads each of them once. */
 import type { Clock } from '../base/clock.js';
+import type { RaftGroups } from '../cluster/linearizable/groups.js';
 import type { Gossip } from '../cluster/membership/gossip.js';
 import type { CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { Rebalancer } from '../cluster/rebalance/rebalancer.js';
@@ -49,6 +50,7 @@ export interface MetricSources {
     | undefined;
   /** Replication state. Undefined on a standalone node. */
   readonly peers?: PeersSource | undefined;
+  readonly strong?: Pick<RaftGroups, 'status'> | undefined;
 }
 
 export interface PeersSource {

@@ -3,7 +3,7 @@
 import type { ClusterAdmin } from '../admin/admin.js';
 import type { AdminResponse } from '../admin/messages.js';
 import { jsonResponse } from '../admin/messages.js';
-import { collectClusterMetrics, type NodeStats } from '../admin/nodeStats.js';
+import { collectClusterMetrics, type NodeStats, shardReportOf } from '../admin/nodeStats.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import type { Replicator } from '../cluster/replicator.js';
@@ -61,11 +61,15 @@ export class AdminService {
   readonly nodeStats = (): NodeStats => {
     const { store, uptimeMs } = takeSnapshot(this.#sources);
     const keys = Math.max(0, store.items - store.tombstones);
-    const { cluster, clocks } = this.#sources;
+    const { cluster, clocks, strong } = this.#sources;
     const state = clocks?.replicaState;
     const recovering =
       state !== undefined && cluster !== undefined && isBehind(state, cluster.view);
     const clockIssue = this.#replicator?.clockIssue;
-    return { keys, memoryBytes: store.memory.usedBytes, uptimeMs, recovering, clockIssue };
+    const raft = {
+      instanceId: cluster?.view.instanceId,
+      shards: strong?.status().map(shardReportOf),
+    };
+    return { keys, memoryBytes: store.memory.usedBytes, uptimeMs, recovering, clockIssue, ...raft };
   };
 }

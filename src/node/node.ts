@@ -278,6 +278,7 @@ class RunningNode implements Node {
         startedMs: this.#clock.nowMs(),
       },
       clocks: this.#clusterState?.progress,
+      strong: this.#strong.groups,
     });
   }
 

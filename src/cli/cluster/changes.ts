@@ -147,6 +147,22 @@ export async function recoverCluster(
   await applyChange('/cache/cluster/recover', { method: 'POST', body }, flags, shell);
 }
 
+function parseShard(text: string): number {
+  if (/^\d{1,4}$/.test(text)) return Number(text);
+  throw new InputError(`"${text}" is not a shard number`);
+}
+
+/** Resets one shard, or with `all` every shard that has lost its majority. */
+export async function resetShard(
+  text: string,
+  flags: ConnectionFlags & { readonly confirm?: string },
+  shell: Shell,
+): Promise<void> {
+  const shard = text === 'all' ? text : parseShard(text);
+  const body = { shard, confirm: flags.confirm?.split(',').map(parseShard) };
+  await applyChange('/cache/cluster/reset-shard', { method: 'POST', body }, flags, shell);
+}
+
 /** Decommissions the node at `--url`. */
 export async function leaveCluster(flags: ConnectionFlags, shell: Shell): Promise<void> {
   if (resolveConnection(flags, shell).urls.length > 1) {

@@ -1,6 +1,7 @@
 /** The read-only `orlop cluster` subcommands. */
 
 import progress from 'cli-progress';
+import type { StatusShard } from '../../admin/shardViews.js';
 import { formatDuration } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
 import { endpointOf } from '../../base/hosts.js';
@@ -74,6 +75,7 @@ interface Status {
     readonly strategy: string;
     readonly sync_status: string;
   };
+  readonly shards: readonly StatusShard[];
   readonly health: { readonly overall: string; readonly issues: readonly string[] };
 }
 
@@ -116,6 +118,20 @@ function rangesText({ splitting }: Status['partitioning']): string[] {
   return [`${ranges} ranges, largest ${formatSize(bytes)}, hottest ${requests} requests/s`];
 }
 
+function shardsText({ shards }: Status): string[] {
+  const rows = shards.map((shard) => [
+    String(shard.shard),
+    shard.leader ?? '-',
+    formatOptional(shard.term, String),
+    formatOptional(shard.commit_index, String),
+    shard.voters.join() || '-',
+    formatOptional(shard.keys, String),
+    formatOptional(shard.bytes, formatSize),
+  ]);
+  const head = ['shard', 'leader', 'term', 'commit', 'voters', 'keys', 'size'];
+  return rows.length === 0 ? [] : ['', formatTable([head, ...rows])];
+}
+
 function statusText(status: Status): string {
   const { nodes, partitioning, health } = status;
   const rows = nodes.map((node) => [
@@ -135,6 +151,7 @@ function statusText(status: Status): string {
     ...rangesText(partitioning),
     '',
     formatTable([head, ...rows]),
+    ...shardsText(status),
     ...health.issues.map((issue) => `! ${issue}`),
   ].join('\n');
 }

@@ -9,6 +9,7 @@ import {
   rebalance,
   recoverCluster,
   replaceNode,
+  resetShard,
   setRate,
   setWeight,
   splitRange,
@@ -43,6 +44,7 @@ interface Subcommand {
   readonly summary: string;
   readonly description: string;
   readonly parameters: readonly (readonly [name: string, help: string])[];
+  readonly option?: readonly [flags: string, help: string];
   readonly run: (
     values: readonly (string | undefined)[],
     flags: ConnectionFlags,
@@ -141,6 +143,16 @@ const SUBCOMMANDS: readonly Subcommand[] = [
     run: ([lost], flags, shell) => recoverCluster(lost, flags, shell),
   },
   {
+    name: 'reset-shard',
+    summary: 'start shards anew that have lost their majority',
+    description:
+      'Deletes all strong keys and locks of a shard whose voters are gone for good, and makes it ' +
+      'available again. Without --confirm, names the shards and changes nothing.',
+    parameters: [['<shard>', 'a shard number, or "all" for every shard without a majority']],
+    option: ['--confirm <shards>', 'the numbers of the shards to reset, separated by commas'],
+    run: ([shard = ''], flags, shell) => resetShard(shard, flags, shell),
+  },
+  {
     name: 'leave',
     summary: 'decommission the node',
     description: 'Makes the node migrate its data to the other nodes and stop.',
@@ -157,9 +169,10 @@ const SUBCOMMANDS: readonly Subcommand[] = [
 ];
 
 function addSubcommand(command: Command, subcommand: Subcommand, shell: Shell): void {
-  const { name, summary, description, parameters, run } = subcommand;
+  const { name, summary, description, parameters, option, run } = subcommand;
   const sub = addConnectionFlags(command.command(name)).summary(summary).description(description);
   for (const [parameter, help] of parameters) sub.addArgument(new Argument(parameter, help));
+  if (option !== undefined) sub.option(...option);
   sub.action(async (...args: unknown[]) => {
     const values = args.slice(0, parameters.length) as (string | undefined)[];
     await run(values, args[parameters.length] as ConnectionFlags, shell);

@@ -49,7 +49,11 @@ export interface ShardStatus {
   readonly term: number;
   readonly commitIndex: number;
   readonly voters: readonly string[];
+  /** The Raft ids of the voters, which tell a node from an earlier one with its name. */
+  readonly voterIds: readonly string[];
   readonly learners: readonly string[];
+  /** For how long this node has known no leader. */
+  readonly leaderlessMs: number;
   readonly keys: number;
   readonly bytes: number;
   readonly quotaBytes: number;
@@ -82,6 +86,7 @@ export class RaftGroups {
   readonly #states = new Map<string, NodeState>();
   readonly #dirty = new Set<Replica>();
   readonly #lastTransferMs = new WeakMap<Replica, number>();
+  readonly #leaderlessTicks = new WeakMap<Replica, number>();
   #timer: Timer | undefined;
   #isFlushScheduled = false;
   #hasTicked = false;
@@ -210,6 +215,8 @@ export class RaftGroups {
       const { raft, shard } = replica;
       raft.mayCampaign = mayCampaign;
       replica.tick();
+      const ticks = raft.leaderId === undefined ? (this.#leaderlessTicks.get(replica) ?? 0) + 1 : 0;
+      this.#leaderlessTicks.set(replica, ticks);
       // After a restart of all nodes, there is no leader to wait a whole election timeout for.
       const isPreferred = this.wantedIn(shard)[0] === this.#id;
       const isIdle = raft.leaderId === undefined && raft.role !== 'candidate';
@@ -367,7 +374,8 @@ export class RaftGroups {
 
   status(): ShardStatus[] {
     const quotaBytes = Math.floor(this.#deps.memoryBytes / this.#replicas.length);
-    return this.#replicas.map(({ shard, generation, raft, machine }) => {
+    return this.#replicas.map((replica) => {
+      const { shard, generation, raft, machine } = replica;
       const { role, term, commitIndex, leaderId } = raft;
       const { voters, learners } = raft.log.configuration;
       return {
@@ -379,7 +387,9 @@ export class RaftGroups {
         term,
         commitIndex,
         voters: voters.map(nodeOfRaftId).sort(),
+        voterIds: voters,
         learners: learners.map(nodeOfRaftId).sort(),
+        leaderlessMs: TICK_MS * (this.#leaderlessTicks.get(replica) ?? 0),
         keys: machine.keys,
         bytes: machine.bytes,
         quotaBytes,

@@ -1,4 +1,4 @@
-/** A node without a majority, and `orlop cluster recover`. */
+/** A node without a majority, `orlop cluster recover` and `orlop cluster reset-shard`. */
 import { afterEach, expect, it } from 'vitest';
 import { orlop } from '../support/cli.js';
 import { stopClusters, TestCluster } from '../support/testCluster.js';
@@ -14,6 +14,19 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
   const get = async (path: string): Promise<unknown> => (await fetch(`${httpUrl}${path}`)).json();
   const health = async () => ((await get('/cache/cluster/status')) as { health: unknown }).health;
   await expect.poll(health, LIMIT).toEqual({ overall: 'healthy', issues: [] });
+  const strongKey = `${httpUrl}/v1/strong/keys/k`;
+  const putStrong = async () =>
+    (await fetch(strongKey, { method: 'PUT', body: '1' })).headers.get('etag');
+  await expect.poll(putStrong, LIMIT).not.toBeNull();
+  const oldTag = (await fetch(strongKey)).headers.get('etag') ?? '';
+  const shardsOf = async () => ((await get('/cache/cluster/status')) as { shards: unknown }).shards;
+  const shard = { leader: expect.stringMatching(/^[abc]$/), voters: ['a', 'b', 'c'] };
+  await expect.poll(shardsOf, LIMIT).toMatchObject(Array(8).fill(shard));
+  const metrics = async () => (await fetch(`${httpUrl}/metrics?scope=cluster`)).text();
+  await expect.poll(metrics, LIMIT).toMatch(/^orlop_strong_voters\{shard="0"\} 3$/m);
+  const reset = (...args: string[]) => run('cluster', 'reset-shard', ...args);
+  const resetFirst = async () => (await reset('0', '--confirm', '0')).stderr;
+  await expect.poll(resetFirst, LIMIT).toMatch('shard 0 has a leader');
   const refusal = async () => (await run('cluster', 'recover', 'b,c')).stderr;
   await expect.poll(refusal, LIMIT).toMatch('a majority of the members is reachable');
 
@@ -26,17 +39,32 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
   expect((await run('backup', '-', '--plain', '--incomplete')).stderr).toMatch('3 items');
 
   expect((await run('cluster', 'recover')).stderr).toMatch('"orlop cluster recover b,c"');
-  expect(await run('cluster', 'recover', 'b,c')).toMatchObject({ code: 0 });
+  expect(await resetFirst()).toMatch('"orlop cluster recover" first');
+  expect(await run('cluster', 'recover', 'b,c')).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/shards 0, .* 7 .*"orlop cluster reset-shard all"/),
+  });
   await expect.poll(() => cluster.put(0, 'after', '1', 'quorum'), LIMIT).toBe(204);
   expect(await cluster.isReady(0)).toBe(true);
-  expect(await health()).toEqual({
+  const lostCopies = expect.stringMatching('only 1 of 3 copies');
+  await expect.poll(health, LIMIT).toEqual({
     overall: 'degraded',
-    issues: [expect.stringMatching('only 1 of 3 copies')],
+    issues: [lostCopies, expect.stringMatching(/^no leader in shards 0, .* 7: .*reset-shard all/)],
   });
+
+  expect(await reset('0', '--confirm', '0')).toMatchObject({ code: 0, stdout: 'reset shard 0\n' });
+  const rest = '1,2,3,4,5,6,7';
+  expect((await reset('all')).stderr).toMatch(`"orlop cluster reset-shard all --confirm ${rest}"`);
+  expect(await reset('all', '--confirm', rest)).toMatchObject({ code: 0 });
+  await expect.poll(async () => (await fetch(strongKey)).status, LIMIT).toBe(404);
+  const versionOf = (tag: string | null): bigint => BigInt(tag?.slice(1, -1) ?? 0);
+  expect(versionOf(await putStrong())).toBeGreaterThan(versionOf(oldTag));
+  expect(await health()).toEqual({ overall: 'degraded', issues: [lostCopies] });
 
   await Promise.all([1, 2].map((n) => cluster.launch(n)));
   await expect.poll(health, LIMIT).toEqual({ overall: 'healthy', issues: [] });
   for (const key of ['settled 0', 'after']) expect(await cluster.get(2, key)).toBe('1');
+  await expect.poll(shardsOf, LIMIT).toMatchObject(Array(8).fill(shard));
 });
 
 it('of two nodes, one that crashed and lost its state is readmitted after a recovery', async () => {

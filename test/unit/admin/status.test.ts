@@ -58,6 +58,7 @@ describe('cluster status', () => {
         consistency: 'one',
         sync_status: 'in_sync',
       },
+      shards: [],
       health: { overall: 'healthy', issues: [] },
     });
   });
