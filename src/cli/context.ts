@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import type { Config } from '../config/config.js';
-import type { ExitCode } from './exitCodes.js';
 
 export type Output = Writable & { readonly isTTY?: boolean };
 export type Input = Readable & { readonly isTTY?: boolean };
@@ -33,8 +32,8 @@ export interface Context {
 
 /** The context of one command invocation. */
 export interface Shell extends Context {
-  /** The process exit code, unless the command throws. */
-  exitCode: ExitCode;
+  /** The process exit code, unless the command throws: one of `EXIT`, or a program's own. */
+  exitCode: number;
 }
 
 /** Writes a line of results to stdout. */

@@ -14,6 +14,13 @@ export const EXIT = {
   server: 4,
   /** A bug in this program. */
   internal: 70,
+  /** `lock`: another owner held the lock for the whole wait. The program did not run. */
+  lockNotAcquired: 75,
+  /** `lock`: the lock was lost while the program ran. */
+  lockLost: 76,
+  /** `lock`: the program could not be started. These two are as in a shell. */
+  notExecutable: 126,
+  notFound: 127,
 } as const;
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
@@ -24,4 +31,8 @@ export const EXIT_CODES_HELP = `Exit codes:
   2   invalid command, flag or configuration
   3   no node reachable, or the request timed out
   4   the node rejected the request or failed (token, size, memory, type)
-  70  internal error`;
+  70  internal error
+  75  lock: not acquired in time
+  76  lock: lost while the program ran
+  126 lock: the program is not executable
+  127 lock: the program was not found`;

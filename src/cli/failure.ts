@@ -30,6 +30,13 @@ function isFileError(error: unknown): error is Error & { readonly code: string }
   return /^(open|read|write|stat|scandir|rename)$/.test(String(error.syscall));
 }
 
+const LOCK_EXIT_CODES: ReadonlyMap<string, ExitCode> = new Map([
+  ['LOCK_TIMEOUT', EXIT.lockNotAcquired],
+  ['LOCK_LOST', EXIT.lockLost],
+  ['PROGRAM_NOT_EXECUTABLE', EXIT.notExecutable],
+  ['PROGRAM_NOT_FOUND', EXIT.notFound],
+]);
+
 function toExitCode(error: OrlopError): ExitCode {
   if (error instanceof InvalidArgumentError) return EXIT.usage;
   const connectionErrors = [TimeoutError, DisconnectedError, ClosedError];
@@ -40,7 +47,11 @@ export function classifyError(error: unknown): Failure {
   const message = messageOf(error);
   if (error instanceof InputError) return { exitCode: EXIT.usage, code: 'USAGE', message };
   if (error instanceof OrlopError) {
-    return { exitCode: toExitCode(error), code: error.code, message };
+    return {
+      exitCode: LOCK_EXIT_CODES.get(error.code) ?? toExitCode(error),
+      code: error.code,
+      message,
+    };
   }
   if (isFileError(error)) return { exitCode: EXIT.usage, code: error.code, message };
   if (isSocketError(error)) return { exitCode: EXIT.connection, code: error.code, message };

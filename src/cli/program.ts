@@ -44,6 +44,16 @@ const COMMANDS: readonly CommandEntry[] = [
     summary: 'print the time to live of a key',
     load: () => import('./commands/ttl.js'),
   },
+  {
+    name: 'strong',
+    summary: 'read and write strong keys, and run transactions',
+    load: () => import('./commands/strong.js'),
+  },
+  {
+    name: 'lock',
+    summary: 'run a program under a lock',
+    load: () => import('./commands/lock.js'),
+  },
   { name: 'scan', summary: 'list keys', load: () => import('./commands/scan.js') },
   { name: 'clear', summary: 'remove every key', load: () => import('./commands/clear.js') },
   {
@@ -90,6 +100,11 @@ const COMMANDS: readonly CommandEntry[] = [
   { name: 'bench', summary: 'run benchmarks', load: () => import('./commands/bench.js') },
 ];
 
+/** The arguments after `--` are not flags of this program. */
+export function wantsJson(args: readonly string[]): boolean {
+  return args.find((arg) => arg === '--json' || arg === '--') === '--json';
+}
+
 function createRootCommand(args: readonly string[], shell: Shell): Command {
   return new Command('orlop')
     .description('A distributed cache for Node.js: server, client and embedded store.')
@@ -101,7 +116,7 @@ function createRootCommand(args: readonly string[], shell: Shell): Command {
     .configureOutput({
       writeOut: (text) => shell.stdout.write(text),
       writeErr: (text) => {
-        if (!args.includes('--json')) shell.stderr.write(text);
+        if (!wantsJson(args)) shell.stderr.write(text);
       },
     });
 }

@@ -5,7 +5,7 @@ import { type Context, type Shell, warn } from './context.js';
 import { EXIT, type ExitCode } from './exitCodes.js';
 import { classifyError } from './failure.js';
 import { jsonText } from './formatValue.js';
-import { buildProgram } from './program.js';
+import { buildProgram, wantsJson } from './program.js';
 
 function reportError(error: unknown, asJson: boolean, context: Context): ExitCode {
   const { exitCode, code, message } = classifyError(error);
@@ -21,9 +21,9 @@ function usageError({ code, message }: CommanderError): InputError {
 }
 
 /** `args` excludes the program name. Resolves to the exit code. */
-export async function run(args: readonly string[], context: Context): Promise<ExitCode> {
+export async function run(args: readonly string[], context: Context): Promise<number> {
   const shell: Shell = { ...context, exitCode: EXIT.ok };
-  const asJson = args.includes('--json');
+  const asJson = wantsJson(args);
   try {
     await (await buildProgram(args, shell)).parseAsync(args, { from: 'user' });
     return shell.exitCode;

@@ -5,7 +5,6 @@ import type { ClientEvent } from '../client/events.js';
 import { type Client, connect } from '../client/index.js';
 import { type ConnectionFlags, resolveConnection } from './connectionFlags.js';
 import type { Shell } from './context.js';
-import type { ExitCode } from './exitCodes.js';
 import { withScheme } from './nodeAddress.js';
 
 /**
@@ -41,11 +40,12 @@ function readSessionFile(file: string): string {
 
 /**
  * Runs `work` with a client for the node or cluster in `flags`. Its result becomes the exit code.
+ * The command fails as soon as no node is reachable, unless `work` has called `keepReconnecting`.
  */
 export async function withClient(
   flags: ConnectionFlags,
   shell: Shell,
-  work: (client: Client) => Promise<ExitCode>,
+  work: (client: Client, keepReconnecting: () => void) => Promise<number>,
 ): Promise<void> {
   const { urls, token, tls, timeoutMs } = resolveConnection(flags, shell);
   let fail: (error: Error) => void = () => undefined;
@@ -53,6 +53,9 @@ export async function withClient(
     fail = reject;
   });
   failed.catch(() => undefined);
+  const keepReconnecting = (): void => {
+    fail = () => undefined;
+  };
   const client = connect(urls.map(withScheme), {
     token,
     tls,
@@ -61,10 +64,10 @@ export async function withClient(
     level: flags.level,
     session: flags.session !== undefined && (readSessionFile(flags.session) || true),
     name: 'orlop-cli',
-    onEvent: failFastListener(urls.length, fail),
+    onEvent: failFastListener(urls.length, (error) => fail(error)),
   });
   try {
-    shell.exitCode = await Promise.race([failed, work(client)]);
+    shell.exitCode = await Promise.race([failed, work(client, keepReconnecting)]);
   } finally {
     const written = client.session?.token;
     if (flags.session !== undefined && written !== undefined) writeFileSync(flags.session, written);

@@ -71,7 +71,12 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 const PREFIX = 'ORLOP_';
 
 /** `ORLOP_` variables that are not node settings. */
-const NON_SETTINGS = new Set(['ORLOP_URL', 'ORLOP_CONFIG', 'ORLOP_FAULT_INJECTION']);
+const NON_SETTINGS = new Set([
+  'ORLOP_URL',
+  'ORLOP_CONFIG',
+  'ORLOP_FAULT_INJECTION',
+  'ORLOP_LOCK_TOKEN',
+]);
 const NON_SETTING_PREFIXES = ['ORLOP_TEST_', 'ORLOP_BENCH_', 'ORLOP_CLIENT_TLS_'];
 
 /**

@@ -1,14 +1,11 @@
 /** `orlop del`: deletes keys. */
 import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
-import {
-  addConnectionFlags,
-  addConsistencyFlags,
-  type ConnectionFlags,
-} from '../connectionFlags.js';
+import type { ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
+import { CACHE, type Keyspace } from '../keyspaces.js';
 import { parseVersion } from '../numbers.js';
 import { withClient } from '../withClient.js';
 
@@ -24,13 +21,20 @@ Examples:
 
 Prints the number of keys deleted; exits with 1 if none existed.`;
 
-async function del(keys: readonly string[], flags: DelFlags, shell: Shell): Promise<void> {
+async function del(
+  keys: readonly string[],
+  flags: DelFlags,
+  shell: Shell,
+  keyspace: Keyspace,
+): Promise<void> {
   const ifVersion = parseVersion(flags.ifVersion);
   if (ifVersion !== undefined && keys.length > 1) {
     throw new InputError('--if-version requires exactly one key');
   }
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    const deleted = await Promise.all(keys.map((key) => client.del(key, { ifVersion })));
+    const deleted = await Promise.all(
+      keys.map((key) => keyspace.keysOf(client).del(key, { ifVersion })),
+    );
     const count = deleted.filter(Boolean).length;
     if (flags.json) print(shell, jsonText({ deleted: count }));
     else if (shell.stdout.isTTY || keys.length > 1) print(shell, String(count));
@@ -40,11 +44,12 @@ async function del(keys: readonly string[], flags: DelFlags, shell: Shell): Prom
   });
 }
 
-export function define(command: Command, shell: Shell): void {
-  addConsistencyFlags(addConnectionFlags(command))
+export function define(command: Command, shell: Shell, keyspace = CACHE): void {
+  keyspace
+    .addFlags(command)
     .description('Deletes keys.')
     .argument('<keys...>', 'the keys')
     .option('--if-version <version>', 'only if the item has this version')
-    .addHelpText('after', EXAMPLES)
-    .action((keys: string[], flags: DelFlags) => del(keys, flags, shell));
+    .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
+    .action((keys: string[], flags: DelFlags) => del(keys, flags, shell, keyspace));
 }

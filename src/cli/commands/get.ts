@@ -3,14 +3,11 @@ import { writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { formatDuration } from '../../base/durations.js';
 import type { Meta } from '../../protocol/apiTypes.js';
-import {
-  addConnectionFlags,
-  addConsistencyFlags,
-  type ConnectionFlags,
-} from '../connectionFlags.js';
+import type { ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { fileBytes, formatValue, jsonText, jsonValue } from '../formatValue.js';
+import { CACHE, type Keyspace } from '../keyspaces.js';
 import { withClient } from '../withClient.js';
 
 interface GetFlags extends ConnectionFlags {
@@ -46,9 +43,9 @@ function show(item: Meta<unknown>, flags: GetFlags, shell: Shell): void {
   if (flags.meta) warn(shell, describe(item));
 }
 
-async function get(key: string, flags: GetFlags, shell: Shell): Promise<void> {
+async function get(key: string, flags: GetFlags, shell: Shell, keyspace: Keyspace): Promise<void> {
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    const item = await client.getWithMeta(key);
+    const item = await keyspace.keysOf(client).getWithMeta(key);
     if (flags.json) print(shell, asJson(key, item));
     else if (item === undefined) warn(shell, `orlop: key "${key}" not found`);
     else show(item, flags, shell);
@@ -56,12 +53,13 @@ async function get(key: string, flags: GetFlags, shell: Shell): Promise<void> {
   });
 }
 
-export function define(command: Command, shell: Shell): void {
-  addConsistencyFlags(addConnectionFlags(command))
+export function define(command: Command, shell: Shell, keyspace = CACHE): void {
+  keyspace
+    .addFlags(command)
     .description('Prints the value of a key as text or JSON, or as raw bytes when piped.')
     .argument('<key>', 'the key')
     .option('--out <file>', 'write the value to a file')
     .option('--meta', 'print version and time to live to standard error')
-    .addHelpText('after', EXAMPLES)
-    .action((key: string, flags: GetFlags) => get(key, flags, shell));
+    .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
+    .action((key: string, flags: GetFlags) => get(key, flags, shell, keyspace));
 }

@@ -3,14 +3,11 @@ import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { InputError, messageOf } from '../../base/errors.js';
 import type { FailedCondition, SetOptions } from '../../protocol/apiTypes.js';
-import {
-  addConnectionFlags,
-  addConsistencyFlags,
-  type ConnectionFlags,
-} from '../connectionFlags.js';
+import type { ConnectionFlags } from '../connectionFlags.js';
 import { type Input, print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
+import { CACHE, type Keyspace } from '../keyspaces.js';
 import { parseTtlFlag, parseVersion } from '../numbers.js';
 import { withClient } from '../withClient.js';
 
@@ -89,12 +86,13 @@ async function set(
   argument: string | undefined,
   flags: SetFlags,
   shell: Shell,
+  keyspace: Keyspace,
 ): Promise<void> {
   const options = toSetOptions(flags);
   const { bytes, as } = await readValue(argument, flags, shell);
   const value = convertValue(bytes, flags.as ?? as);
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    const result = await client.setWithMeta(key, value, options);
+    const result = await keyspace.keysOf(client).setWithMeta(key, value, options);
     const { stored, reason, version, ttlMs = null } = result;
     if (flags.json) print(shell, jsonText({ key, stored, reason, version, ttl_ms: ttlMs }));
     else if (reason !== undefined) warn(shell, `orlop: not stored: ${REFUSALS[reason]}`);
@@ -103,8 +101,9 @@ async function set(
   });
 }
 
-export function define(command: Command, shell: Shell): void {
-  addConsistencyFlags(addConnectionFlags(command))
+export function define(command: Command, shell: Shell, keyspace = CACHE): void {
+  keyspace
+    .addFlags(command)
     .description('Stores a value under a key.')
     .argument('<key>', 'the key')
     .argument('[value]', 'the value, or - to read it from standard input')
@@ -115,8 +114,8 @@ export function define(command: Command, shell: Shell): void {
     .option('--if-absent', 'only if the key does not exist')
     .option('--if-present', 'only if the key exists')
     .option('--if-version <version>', 'only if the item has this version')
-    .addHelpText('after', EXAMPLES)
+    .addHelpText('after', keyspace.adaptHelp(EXAMPLES))
     .action((key: string, value: string | undefined, flags: SetFlags) =>
-      set(key, value, flags, shell),
+      set(key, value, flags, shell, keyspace),
     );
 }

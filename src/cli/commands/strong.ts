@@ -1,0 +1,82 @@
+/** `orlop strong`: the key commands for the strong keyspace, and transactions. */
+import { readFileSync } from 'node:fs';
+import { buffer } from 'node:stream/consumers';
+import type { Command } from 'commander';
+import { InputError } from '../../base/errors.js';
+import type { OperationResult } from '../../protocol/transactionBuilder.js';
+import { parseTransaction } from '../../server/http/transactionJson.js';
+import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { print, type Shell } from '../context.js';
+import { EXIT } from '../exitCodes.js';
+import { jsonText } from '../formatValue.js';
+import { STRONG } from '../keyspaces.js';
+import { withClient } from '../withClient.js';
+import { define as defineDel } from './del.js';
+import { define as defineGet } from './get.js';
+import { define as defineIncr } from './incr.js';
+import { define as defineSet } from './set.js';
+import { define as defineTouch } from './touch.js';
+
+interface TxnFlags extends ConnectionFlags {
+  readonly file?: string;
+}
+
+const EXAMPLES = `
+Examples:
+  orlop strong set leader node-1 --if-absent --ttl 30s
+  orlop strong get leader --meta
+  orlop strong incr invoice-number
+  orlop strong txn --file transfer.json`;
+
+const TXN_EXAMPLES = `
+Examples:
+  orlop strong txn --file transfer.json
+  orlop strong txn '{"compare": [{"key": "{job}:state", "value": "queued"}],
+    "onSuccess": [{"op": "set", "key": "{job}:state", "value": "running"},
+                  {"op": "incr", "key": "{job}:runs"}]}'
+
+Prints the results as JSON; exits with 1 if a comparison failed. All keys must be in one slot.`;
+
+const KEY_COMMANDS = [
+  ['get', 'print a value', defineGet],
+  ['set', 'store a value', defineSet],
+  ['del', 'delete keys', defineDel],
+  ['incr', 'increment a counter', defineIncr],
+  ['touch', 'change the expiry of a key', defineTouch],
+] as const;
+
+async function readInput(text: string | undefined, flags: TxnFlags, shell: Shell): Promise<Buffer> {
+  if ((text === undefined) === (flags.file === undefined))
+    throw new InputError('specify exactly one of: JSON, - for standard input, or --file FILE');
+  if (flags.file !== undefined) return readFileSync(flags.file);
+  return text === '-' ? buffer(shell.stdin) : Buffer.from(text ?? '');
+}
+
+/** As in the response to `POST /v1/strong/txn`. */
+function resultJson({ ok, value, version, ttlMs }: OperationResult): object {
+  return { ok, [value instanceof Uint8Array ? 'base64' : 'value']: value, version, ttlMs };
+}
+
+async function txn(text: string | undefined, flags: TxnFlags, shell: Shell): Promise<void> {
+  const transaction = parseTransaction(await readInput(text, flags, shell));
+  await withClient(flags, shell, async (client) => {
+    const { succeeded, results } = await client.strong.txn(transaction);
+    print(shell, jsonText({ succeeded, results: results.map(resultJson) }, flags.json ? 0 : 2));
+    return succeeded ? EXIT.ok : EXIT.negative;
+  });
+}
+
+export function define(command: Command, shell: Shell): void {
+  command
+    .description('Reads and writes strong keys: linearizable, never evicted, apart from the cache.')
+    .addHelpText('after', EXAMPLES);
+  for (const [name, summary, defineCommand] of KEY_COMMANDS)
+    defineCommand(command.command(name).summary(summary), shell, STRONG);
+  addConnectionFlags(command.command('txn'))
+    .summary('run a transaction')
+    .description('Atomically evaluates "compare", and runs "onSuccess" or "onFailure".')
+    .argument('[json]', 'the transaction, or - to read it from standard input')
+    .option('--file <file>', 'read the transaction from a file')
+    .addHelpText('after', TXN_EXAMPLES)
+    .action((text: string | undefined, flags: TxnFlags) => txn(text, flags, shell));
+}

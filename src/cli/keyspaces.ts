@@ -1,0 +1,28 @@
+/** The two keyspaces, as the commands that exist for both see them. */
+import type { Command } from 'commander';
+import type { Client } from '../client/client.js';
+import type { StrongClient } from '../client/strong.js';
+import { addConnectionFlags, addConsistencyFlags } from './connectionFlags.js';
+
+export interface Keyspace {
+  keysOf(
+    client: Client,
+  ): Pick<StrongClient, 'getWithMeta' | 'setWithMeta' | 'del' | 'incr' | 'touch'>;
+  addFlags(command: Command): Command;
+  /** Adapts a help text that was written for the cache. */
+  adaptHelp(text: string): string;
+}
+
+export const CACHE: Keyspace = {
+  keysOf: (client) => client,
+  addFlags: (command) => addConsistencyFlags(addConnectionFlags(command)),
+  adaptHelp: (text) => text,
+};
+
+/** It has no consistency levels, no sessions and no scan. */
+export const STRONG: Keyspace = {
+  keysOf: (client) => client.strong,
+  addFlags: addConnectionFlags,
+  adaptHelp: (text) =>
+    text.replace(/^.*orlop scan.*\n/gm, '').replaceAll('orlop ', 'orlop strong '),
+};
