@@ -8,6 +8,7 @@ import { COMMANDS, commandOf } from '../../src/protocol/commands.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import type { Request } from '../../src/protocol/request.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
+import { type Transaction, transactionRequest } from '../../src/protocol/transactionBuilder.js';
 import * as wire from '../../src/protocol/wire.js';
 import { freePorts, startMember } from './support/cluster.js';
 import { RawSocket } from './support/rawSocket.js';
@@ -39,6 +40,7 @@ interface Case {
   /** `node` is a permission that no role has. */
   readonly needs: string;
   readonly request?: Partial<Request>;
+  readonly transaction?: (key: string) => Transaction;
 }
 
 const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
@@ -63,12 +65,30 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   topology: [{ needs: '' }],
   watch_topology: [{ needs: '' }],
   session: [{ needs: '' }],
+  txn: [
+    { needs: 'write', transaction: (key) => ({ onSuccess: [{ op: 'set', key, value: '1' }] }) },
+    { needs: 'read write', transaction: (key) => ({ onFailure: [{ op: 'incr', key }] }) },
+    {
+      needs: 'read write',
+      transaction: (key) => ({ compare: [{ key, value: '1' }], onFailure: [{ op: 'del', key }] }),
+    },
+    {
+      needs: 'read write',
+      transaction: (key) => ({ onSuccess: [{ op: 'del', key }], onFailure: [{ op: 'get', key }] }),
+    },
+  ],
 };
+
+const STRONG_COMMANDS = ['get', 'set', 'delete', 'touch', 'incr'];
 
 const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/keys/{key}': 'read',
   'PUT /v1/keys/{key}': 'write',
   'DELETE /v1/keys/{key}': 'write',
+  'GET /v1/strong/keys/{key}': 'read',
+  'PUT /v1/strong/keys/{key}': 'write',
+  'DELETE /v1/strong/keys/{key}': 'write',
+  'POST /v1/strong/txn': 'write',
   'GET /livez': '',
   'GET /readyz': '',
   'GET /metrics': 'monitor',
@@ -82,6 +102,7 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'DELETE /cache/cluster/nodes/{id}': 'admin',
   'POST /cache/cluster/rebalance': 'admin',
   'POST /cache/cluster/recover': 'admin',
+  'POST /cache/cluster/reset-shard': 'admin',
   'GET /cache/partitioning': 'monitor',
   'POST /cache/partitioning': 'admin',
   'GET /cache/replication': 'monitor',
@@ -131,11 +152,17 @@ it('has an entry for every command and route', () => {
 function* commandCases(role: string): Generator<[string, Request, boolean]> {
   let id = 1;
   for (const { opcode, name, key: keyRule } of COMMANDS) {
-    for (const { needs, request } of COMMAND_CASES[name] ?? []) {
+    for (const { needs, request, transaction } of COMMAND_CASES[name] ?? []) {
       for (const [n, key] of KEYS.entries()) {
-        for (const level of [wire.LEVEL_ONE, wire.LEVEL_QUORUM]) {
-          const full = { id: id++, opcode, level, ...(keyRule !== 'none' && { key }), ...request };
-          yield [`${name} ${key} level ${level} needs ${needs}`, full, isGranted(role, n, needs)];
+        const cache = [{ level: wire.LEVEL_ONE }, { level: wire.LEVEL_QUORUM }];
+        const isStrongToo = STRONG_COMMANDS.includes(name) && needs !== 'node';
+        const variants = transaction
+          ? [transactionRequest(transaction(key))]
+          : [...cache, ...(isStrongToo ? [{ namespace: wire.NAMESPACE_STRONG }] : [])];
+        for (const [at, variant] of variants.entries()) {
+          const base = { opcode, ...(keyRule !== 'none' && { key }), ...request };
+          const label = `${name} ${key} variant ${at} needs ${needs}`;
+          yield [label, { ...base, ...variant, id: id++ }, isGranted(role, n, needs)];
         }
       }
     }
@@ -148,7 +175,11 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
       const socket = await RawSocket.connect(server.url, keyOf(role));
       for (const [label, request, isAllowed] of commandCases(role)) {
         const status = statusName((await socket.request(request)).status);
-        const runs = commandOf(request.opcode)?.routed ? /^(OK|NOT_FOUND)$/ : /^(?!FORB|UNAUTH)/;
+        const cacheRuns = commandOf(request.opcode)?.routed
+          ? /^(OK|NOT_FOUND)$/
+          : /^(?!FORB|UNAUTH)/;
+        // On a busy machine, an election can interrupt a strong request that was permitted.
+        const runs = request.namespace ? /^(OK|NOT_FOUND|UNAVAILABLE|OUTCOME_UNKNOWN)$/ : cacheRuns;
         expect(status, label).toMatch(isAllowed ? runs : /^FORBIDDEN$/);
       }
       await socket.close();
@@ -167,15 +198,20 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
   it.each(HTTP_ROUTES)('is decided on $method $path', async ({ method, path, handler }) => {
     const needs = ROUTE_NEEDS[`${method} ${path}`] ?? 'node';
     const isKeyed = handler === 'keys';
-    // No POST is valid, so an allowed one changes nothing.
-    const body = method === 'GET' || method === 'DELETE' ? {} : { body: '1' };
+    const isStrong = path.startsWith('/v1/strong/');
     for (const server of servers) {
       for (const [n, key] of isKeyed ? KEYS.entries() : [[0, ''] as const]) {
-        for (const level of isKeyed ? ['one', 'quorum'] : ['one']) {
+        for (const level of isKeyed && !isStrong ? ['one', 'quorum'] : ['one']) {
           const target = path.replace('{key}', key).replace('{id}', 'absent');
-          const init = { method, headers: { 'orlop-level': level }, ...body };
+          const isTxn = path === '/v1/strong/txn';
+          // No other POST is valid, so an allowed one changes nothing.
+          const text = isTxn ? JSON.stringify({ onSuccess: [{ op: 'del', key }] }) : '1';
+          const body = method === 'GET' || method === 'DELETE' ? {} : { body: text };
+          const type = isTxn && { 'content-type': 'application/json' };
+          const init = { method, headers: { 'orlop-level': level, ...type }, ...body };
           const { status } = await request(server, keyOf(role), target, init);
-          const expected = isGranted(role, n, needs) ? [200, 204, 400, 404] : [403];
+          const permitted = isStrong ? [200, 204, 404, 503, 504] : [200, 204, 400, 404];
+          const expected = isGranted(role, n, needs) ? permitted : [403];
           expect(expected, `${key} ${level}`).toContain(status);
         }
       }
@@ -189,6 +225,22 @@ it.each(HTTP_ROUTES)('$method $path needs credentials unless it is public', asyn
     method,
   });
   expect(status).toBe(ROUTE_NEEDS[`${method} ${path}`] === '' ? 200 : 401);
+});
+
+it('a transaction is refused as a whole if any of its keys is not permitted', async () => {
+  const shop = connect((servers[0] as TestServer).url, { token: keyOf('shop') });
+  const [own, other] = ['shop:{slot}', 'other:{slot}'];
+  const compare = [{ key: own, absent: true }];
+  const onSuccess = [{ op: 'set', key: own, value: '1' }] as const;
+  const transactions: Transaction[] = [
+    { compare: [...compare, { key: other, absent: true }], onSuccess },
+    { compare, onSuccess: [...onSuccess, { op: 'get', key: other }] },
+    { compare, onSuccess, onFailure: [{ op: 'del', key: other }] },
+  ];
+  for (const transaction of transactions)
+    await expect(shop.strong.txn(transaction)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  await expect.poll(() => shop.strong.get(own), POLL).toBeUndefined();
+  await shop.close();
 });
 
 it('a refused write changes nothing, and a scan lists only readable keys', async () => {

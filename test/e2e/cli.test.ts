@@ -15,7 +15,7 @@ import { startServer, type TestServer } from './support/server.js';
 const TOKEN = 'open-sesame';
 const COMMANDS = [
   ...['serve', 'config', 'get', 'set', 'del', 'incr', 'touch', 'ttl', 'scan', 'clear', 'ping'],
-  ...['stats', 'bench'],
+  ...['strong', 'lock', 'stats', 'bench'],
 ];
 let server: TestServer;
 let folder = '';
