@@ -43,7 +43,7 @@ function requireCompleteView({ topology, stats, unresponsive }: ResetInputs): vo
   // A proposal is retried until it is committed, so it would destroy a shard that has come back.
   if (2 * present.length <= members.length) {
     throw new ChangeError(
-      'a majority of the members is unreachable: restore them, or run "orlop cluster recover" first',
+      'the members have no majority: restore them, or run "orlop cluster recover" first',
     );
   }
   const ahead = present.find(({ id }) => (stats.get(id)?.topologyVersion ?? 0) > topology.version);

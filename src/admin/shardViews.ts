@@ -1,4 +1,4 @@
-/** The cluster's view of each shard of the strong keyspace, merged from the reports of its nodes. */
+/** The cluster's view of each shard of the strong keyspace, merged from its nodes' reports. */
 import { nodeOfRaftId, raftIdOf } from '../cluster/topology/shards.js';
 import type { Topology } from '../cluster/topology/topology.js';
 import type { NodeStats, ShardReport } from './nodeStats.js';

@@ -1,5 +1,5 @@
 /**
- * Transactions as JSON, shaped like the client's `Transaction` and `TransactionResult`. A version is
+ * Transactions as JSON, shaped like the client's `Transaction` and its result. A version is
  * a decimal string, because a JSON number cannot hold it. A `value` is stored like the body of a
  * PUT: a string as text, and anything else as a JSON document. `base64` in its place carries bytes.
  */
