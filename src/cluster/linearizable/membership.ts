@@ -4,7 +4,7 @@
  */
 import type { Configuration } from '../consensus/raft/types.js';
 
-/** What a leader knows of its group. All ids are Raft ids. */
+/** A group as its leader sees it. All ids are Raft ids. */
 export interface GroupView {
   readonly leader: string;
   readonly configuration: Configuration;
