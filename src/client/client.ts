@@ -352,8 +352,8 @@ export class Client {
 
   /**
    * Acquires the lock `name`, which is a key of the strong keyspace, and renews its lease until it
-   * is released. Waiters poll, in no order. After `wait` it rejects with `LockTimeoutError`, or with
-   * the last error if the cluster was unavailable.
+   * is released. Waiters poll, in no order. After `wait` it rejects with `LockTimeoutError`, or
+   * with the last error if the cluster was unavailable.
    */
   lock(name: Key, options?: LockOptions): Promise<Lock> {
     return acquireLock(this.#lockDeps, name, options);

@@ -2,7 +2,7 @@
 /**
  * A distributed lock: a strong key that holds a random owner id and has a TTL, the lease. The
  * version of the write that created it is the fencing token (Kleppmann, "How to do distributed
- * locking", 2016). Acquiring, renewing and releasing all check the owner id, so each can be retried.
+ * locking", 2016). Acquiring, renewing and releasing check the owner id, so each can be retried.
  */
 import { sleep, type Timer } from '../base/timers.js';
 import type { Key, Ttl } from '../protocol/apiTypes.js';
@@ -33,7 +33,7 @@ export interface LockOptions {
    * string such as `'30s'`, from 1 second to 1 day. It should outlast an election. Default: 15 s.
    */
   readonly ttl?: Ttl | undefined;
-  /** How long to wait for the lock: a duration, 0 to try once, or `Infinity`. Default: `Infinity`. */
+  /** How long to wait for the lock: a duration, 0 to try once, or by default `Infinity`. */
   readonly wait?: Ttl | undefined;
   /** Ends the wait, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;

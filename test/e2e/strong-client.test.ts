@@ -147,7 +147,7 @@ it('a lock excludes others, and closing its client releases it', async () => {
   expect((await waiting).token).toBeGreaterThan(first.token);
 });
 
-it('an invalid request in the strong namespace gets an error and never enters the log', async () => {
+it('an invalid request in the strong namespace gets its error status', async () => {
   const { OP_GET, OP_SET, OP_TXN, OP_COMPARE } = wire;
   const txn = (...steps: Request[]) => ({
     opcode: OP_TXN,

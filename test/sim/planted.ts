@@ -339,7 +339,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     file: 'src/cluster/consensus/raft/raft.js',
     find: 'this.#votes.add(from);\n        const { voters } = this.#log.configuration;',
     replace:
-      'this.#votes.add(from); const { voters } = this.#log.snapshotInfoAt(this.#commitIndex || 1).configuration;',
+      'this.#votes.add(from); const { voters } = ' +
+ 'this.#log.snapshotInfoAt(this.#commitIndex || 1).configuration;',
     description: 'a candidate counts votes by its last committed configuration',
   },
   'read-before-commit': {

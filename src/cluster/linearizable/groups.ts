@@ -65,7 +65,7 @@ export interface ShardStatus {
 const TICK_MS = 200;
 /** A server that lacks at most this many committed entries counts as caught up. */
 const MAX_LAG_ENTRIES = 256;
-/** A leader tries at most this often to hand over to a preferred one, which may be unable to win. */
+/** A leader tries at most this often to hand over to a preferred one, which may fail to win. */
 const TRANSFER_INTERVAL_MS = 10_000;
 /** How long readiness waits for a shard that has no leader, and may have lost its majority. */
 const LEADERLESS_GRACE_MS = 3_000;

@@ -180,7 +180,7 @@ export class StateMachine {
     return this.#expiries.peek()?.expiryMs ?? NEVER;
   }
 
-  /** Applies the command of log entry `index`. Returns the outcome of its request, if it has one. */
+  /** Applies the command of log entry `index`. Returns the outcome of its request, if any. */
   apply(index: number, command: Uint8Array): Outcome | undefined {
     this.#index = index;
     this.#timeMs = timeOf(command);

@@ -56,7 +56,7 @@ function rig() {
 }
 
 describe('a lock', () => {
-  it('renews itself, and aborts at 90 % of the lease from when the last renewal was sent', async () => {
+  it('renews itself, and aborts at 90 % of the lease from its last renewal request', async () => {
     const { state, lock, run } = rig();
     const { signal } = await lock();
     state.delayMs = 500;
