@@ -63,6 +63,7 @@ const DURABLE_IN_CI = filesIn(
   'durable/cluster-backup',
   'durable/data-directory',
   'durable/read-your-writes',
+  'durable/strong-keys',
   'durable/tier',
 );
 

@@ -3,6 +3,9 @@ import type { ReplicationProgress } from '../cluster/replication/replicationProg
 import { topologyDigest } from '../cluster/topology/topologyCodec.js';
 import type { ClusterView } from '../cluster/topology/view.js';
 
+/** The header of a backup that lacks shards of the strong keyspace: their numbers, or `all`. */
+export const MISSING_SHARDS_HEADER = 'orlop-missing-shards';
+
 export interface BackupSourceDocument {
   /** The node's name; empty if it is standalone. */
   readonly node: string;

@@ -19,6 +19,8 @@ export type Chunks = AsyncGenerator<Uint8Array>;
 export interface NodeRequest {
   readonly method?: string;
   readonly body?: object | Uint8Array;
+  /** Receives the headers of a successful response. */
+  readonly onHeaders?: (headers: IncomingMessage['headers']) => void;
 }
 
 /** Aborts a request when the node sends nothing for `timeoutMs`. */
@@ -144,6 +146,7 @@ export async function streamFromNode(
   try {
     const response = await send(url, nodeRequest, token ?? tokenFromAddress(address), options);
     if ((response.statusCode ?? 0) >= 300) throw await errorFromResponse(response);
+    nodeRequest.onHeaders?.(response.headers);
     return withIdleTimeout(response, timeout, url);
   } catch (error) {
     timeout.stop();

@@ -11,6 +11,8 @@
  *
  * Taking each key from one chosen owner would be cheaper, but that owner may lag. Taking it from
  * the first owner that has it loses a key that is repaired between two owners' scans.
+ *
+ * The strong keys follow. They come from one node, because any node can read all shards.
  */
 import type { BackupSourceDocument } from '../../admin/backupSource.js';
 import { systemClock } from '../../base/clock.js';
@@ -26,8 +28,9 @@ import { OrlopError } from '../../protocol/errors.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { type Context, warn } from '../context.js';
 import { httpUrl, tokenFromAddress } from '../nodeAddress.js';
-import { type Chunks, fetchFromNode, pickReachableNode, streamFromNode } from '../nodeHttp.js';
+import { type Chunks, fetchFromNode, pickReachableNode } from '../nodeHttp.js';
 import { DistinctKeys } from './distinctKeys.js';
+import { requestBackup } from './nodeBackup.js';
 import { type Item, QuorumReader } from './quorumReader.js';
 import { hasQuorumEverywhere, listingProblem, ownersIn } from './sources.js';
 
@@ -38,6 +41,8 @@ const BATCH_KEYS = 64;
 
 export interface ClusterBackupFlags extends ConnectionFlags {
   readonly plain?: boolean;
+  /** Leaves out the shards of the strong keyspace that cannot be read. */
+  readonly incomplete?: boolean;
 }
 
 interface Source {
@@ -111,6 +116,12 @@ class ClusterBackup {
       for (const { fields, key, value } of await this.#read(batch)) writer.put(fields, key, value);
       yield* output.splice(0);
     }
+    const strongKeys = new BackupReader(Infinity, (record) => writer.copy(record));
+    for await (const chunk of await this.#requestStrongKeys()) {
+      strongKeys.push(chunk);
+      yield* output.splice(0);
+    }
+    strongKeys.finish();
     // Owners that have restarted without their data report the listed keys as absent.
     await this.#forEachSource(async ({ flags, run }) =>
       (await this.#describe(flags)).run === run ? undefined : 'it has restarted',
@@ -148,11 +159,24 @@ class ClusterBackup {
     if (problem !== undefined) return problem;
     source.run = before.run;
     const reader = new BackupReader(Infinity, (record) => this.#keys.add(record.key()));
-    const request = { method: 'POST' };
-    const chunks = await streamFromNode('/cache/backup?keys', flags, this.#context, request);
+    const chunks = await requestBackup(['keys'], flags, this.#context);
     for await (const chunk of chunks) reader.push(chunk);
     reader.finish();
     return listingProblem(await this.#describe(flags), expected);
+  }
+
+  /** Asks each usable node in turn, because a node may have failed since it listed its keys. */
+  async #requestStrongKeys(): Promise<Chunks> {
+    const options = ['strong', 'plain', ...(this.#seed.incomplete ? ['incomplete'] : [])];
+    const failures: unknown[] = [];
+    for (const { flags } of this.#sources.filter(({ problem }) => problem === undefined)) {
+      try {
+        return await requestBackup(options, flags, this.#context);
+      } catch (error) {
+        failures.push(error);
+      }
+    }
+    throw failures[0];
   }
 
   /** Runs a step on each usable node and drops those that fail. Throws once too few are left. */

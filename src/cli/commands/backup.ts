@@ -16,10 +16,11 @@ import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import { clusterBackup } from '../backup/clusterBackup.js';
+import { requestBackup } from '../backup/nodeBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { jsonText } from '../formatValue.js';
-import { type Chunks, fetchFromNode, streamFromNode } from '../nodeHttp.js';
+import { type Chunks, fetchFromNode } from '../nodeHttp.js';
 
 interface BackupFlags extends ConnectionFlags {
   readonly cluster?: boolean;
@@ -50,7 +51,10 @@ complete and verified, and only its owner can read it; output to a pipe is strea
 data log is encrypted, the backup is encrypted with the same key.
 
 With --cluster, each key is read at level quorum. The command must reach a majority of the owners of
-every key, or it fails. If data logs are encrypted, it needs --data-key-file or --plain.`;
+every key, or it fails. If data logs are encrypted, it needs --data-key-file or --plain.
+
+Every backup includes a snapshot of each shard of the strong keyspace. It fails if a shard has no
+leader; --incomplete leaves out such shards, with a warning.`;
 
 /** Verifies a backup as it streams through, without decrypting it. */
 async function* verify(chunks: Chunks, onCount: (items: number) => void): Chunks {
@@ -75,11 +79,7 @@ async function* reencrypt(
     output.push(bytes.slice());
   };
   const writer = new BackupWriter(salt, systemClock.nowMs(), send, keys);
-  const reader = new BackupReader(Number.POSITIVE_INFINITY, (record) => {
-    const { encoding, expiryMs } = record;
-    const fields = { kind: 'put', encoding, expiryMs, version: record.version() } as const;
-    writer.put(fields, record.key(), record.value());
-  });
+  const reader = new BackupReader(Number.POSITIVE_INFINITY, (record) => writer.copy(record));
   for await (const chunk of chunks) {
     reader.push(chunk);
     const ready = output;
@@ -157,8 +157,7 @@ async function openBackup(
     ...(flags.plain || isReencrypted ? ['plain'] : []),
     ...(flags.incomplete ? ['incomplete'] : []),
   ];
-  const path = options.length === 0 ? '/cache/backup' : `/cache/backup?${options.join('&')}`;
-  const response = await streamFromNode(path, flags, shell, { method: 'POST' });
+  const response = await requestBackup(options, flags, shell);
   return isReencrypted ? reencrypt(response, keys, onCount) : verify(response, onCount);
 }
 
@@ -193,9 +192,7 @@ export function define(command: Command, shell: Shell): void {
     .description('Writes all items of a node or cluster to a file while it keeps serving.')
     .argument('<file>', 'output file, or - for standard output')
     .option('--cluster', 'back up the whole cluster instead of one node')
-    .addOption(
-      new Option('--incomplete', 'back up a node even if it may lack keys').conflicts('cluster'),
-    )
+    .option('--incomplete', 'accept a node that may lack keys, and strong shards without a leader')
     .option('--gzip', 'compress regardless of the file name')
     .addOption(new Option('--plain', 'do not encrypt the backup').conflicts('dataKeyFile'))
     .option(

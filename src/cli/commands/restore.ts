@@ -37,7 +37,10 @@ Keys that are not in the backup are left unchanged. A file is verified before an
 piped input is verified as it arrives. A node with too little memory evicts items as usual.
 
 A standalone node keeps no tombstones, so --merge also restores keys deleted since the backup. If
-the node has a data log, those keys may disappear again on restart. Without --merge they persist.`;
+the node has a data log, those keys may disappear again on restart. Without --merge they persist.
+
+Strong keys always get new versions. One that exists is kept with --merge, and also if the key in
+the backup has a TTL, so that a restore never takes a lock from its holder.`;
 
 /** Size of one restore request. The node serves other clients between requests. */
 const BATCH_BYTES = 512 * 1024;
@@ -78,9 +81,7 @@ class Batcher {
         this.#bytes += bytes.length;
       },
     );
-    const { encoding, expiryMs } = record;
-    const fields = { kind: 'put', encoding, expiryMs, version: record.version() } as const;
-    this.#writer.put(fields, record.key(), record.value());
+    this.#writer.copy(record);
   }
 
   /** Sends the current batch if it has at least `minBytes`. */
@@ -135,9 +136,13 @@ function formatOutcome({ items, restored, older, expired, refused }: Outcome): s
 async function restore(file: string, flags: RestoreFlags, shell: Shell): Promise<void> {
   const source = { file, keys: loadDataKeys(flags), shell };
   if (flags.check) {
-    const items = await readBackup(source);
-    if (flags.json) print(shell, jsonText({ file, items }));
-    else print(shell, `${file} is valid: ${items} items`);
+    let strong = 0;
+    const items = await readBackup(source, ({ kind }) => {
+      if (kind === 'strongPut') strong++;
+    });
+    const strongText = strong === 0 ? '' : `, ${strong} of them in the strong keyspace`;
+    if (flags.json) print(shell, jsonText({ file, items, strong }));
+    else print(shell, `${file} is valid: ${items} items${strongText}`);
     return;
   }
   if (await isFile(file)) await readBackup(source);

@@ -9,7 +9,7 @@
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_DUMP_SHARD, RESPONSE_CURSOR } from '../../protocol/wire.js';
+import { FLAG_NO_VALUE, OP_DUMP_SHARD, RESPONSE_CURSOR } from '../../protocol/wire.js';
 import { Raft } from '../consensus/raft/raft.js';
 import type { Entry, Envelope, ReadState } from '../consensus/raft/types.js';
 import type { StrongRequest } from './request.js';
@@ -235,8 +235,8 @@ export class Replica {
     const machine = this.#machine;
     if (opcode === OP_DUMP_SHARD) {
       const cursor = BigInt((this.shard + 1) % this.#deps.shardCount);
-      const status = STATUS.OK;
-      request.respond({ id, opcode, status, flags: RESPONSE_CURSOR, cursor, body: machine.dump() });
+      const body = flags & FLAG_NO_VALUE ? new Uint8Array(0) : machine.dump();
+      request.respond({ id, opcode, status: STATUS.OK, flags: RESPONSE_CURSOR, cursor, body });
     } else request.respond(machine.responseFor(id, opcode, flags, machine.read(bytes)));
   }
 

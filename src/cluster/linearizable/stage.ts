@@ -15,6 +15,7 @@ import { STATUS } from '../../protocol/status.js';
 import { validateStrongRequest } from '../../protocol/transaction.js';
 import {
   FLAG_CURSOR,
+  FLAG_NO_VALUE,
   ID_AT,
   NAMESPACE_STRONG,
   OP_DUMP_SHARD,
@@ -44,7 +45,7 @@ const KEEP_BYTES = 64 * 1024;
 const MESSAGE_BYTES = 1024 * 1024;
 /** The approximate memory of a request in progress, besides its bytes. */
 const REQUEST_OVERHEAD_BYTES = 400;
-const DUMP_SYNTAX = { flags: FLAG_CURSOR, key: 'none', value: false } as const;
+const DUMP_SYNTAX = { flags: FLAG_CURSOR | FLAG_NO_VALUE, key: 'none', value: false } as const;
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const HEADER_BYTES = REQUEST_HEADER_BYTES;

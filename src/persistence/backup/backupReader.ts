@@ -36,7 +36,7 @@ export class BackupDamageError extends InputError {
   }
 }
 
-/** Receives each put. The cursor's offsets refer to `bytes`, valid only during the call. */
+/** Receives each item. The cursor's offsets refer to `bytes`, valid only during the call. */
 export type OnPut = (cursor: RecordCursor, bytes: Uint8Array) => void;
 
 export class BackupReader {
@@ -182,7 +182,8 @@ export class BackupReader {
     else this.#fail(at, 'block authentication failed');
     while (cursor.next()) {
       if (cursor.kind === 'footer') this.#checkFooter(at, Footer.decode(cursor.value()));
-      else if (cursor.kind !== 'put') this.#fail(at, `unexpected ${cursor.kind} record`);
+      else if (cursor.kind !== 'put' && cursor.kind !== 'strongPut')
+        this.#fail(at, `unexpected ${cursor.kind} record`);
       else {
         this.#totals.add(cursor);
         this.#onPut(cursor, bytes);

@@ -1,13 +1,18 @@
 /**
  * Writes a backup as a byte stream. A backup is a standalone log file: the same header and
- * checksummed blocks, only put records, and a footer that marks it complete.
+ * checksummed blocks, only `put` and `strongPut` records, and a footer that marks it complete.
  */
 
 import type { DeviceFile } from '../disk/device.js';
 import { type DataKeys, NO_KEYS } from '../disk/encryption.js';
 import { NODE_ID_BYTES } from '../format/fileHeader.js';
 import { LogFile } from '../format/logFile.js';
-import { type RecordFields, recordBytes, writeRecordHeader } from '../format/record.js';
+import {
+  type RecordCursor,
+  type RecordFields,
+  recordBytes,
+  writeRecordHeader,
+} from '../format/record.js';
 
 /** Output is buffered up to this size. */
 const SEND_BYTES = 64 * 1024;
@@ -81,6 +86,12 @@ export class BackupWriter {
     file.bytes.set(value, keyAt + key.length);
     file.appendReserved(size);
     if (file.pendingBytes >= SEND_BYTES) file.flush();
+  }
+
+  /** Copies the item at the cursor, which is from another backup. */
+  copy(record: RecordCursor): void {
+    const { kind, encoding, expiryMs } = record;
+    this.put({ kind, encoding, expiryMs, version: record.version() }, record.key(), record.value());
   }
 
   /** Sends the buffered data and the footer. */

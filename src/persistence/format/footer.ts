@@ -65,7 +65,7 @@ export class Footer {
       this.#updateClear(high, low);
       return;
     }
-    if (kind === 'put') this.puts++;
+    if (kind === 'put' || kind === 'strongPut') this.puts++;
     else this.removes++;
     this.#updateMin(high, low);
     this.bytes += cursor.size;

@@ -11,8 +11,11 @@
 export const RECORD_HEADER_BYTES = 32;
 export const RECORD_ALIGN_BYTES = 8;
 
-/** Record kinds as stored on disk. 0 is the feed's filler and never appears in a log. */
-export const KIND = { put: 1, remove: 2, clear: 3, footer: 4, purge: 5 } as const;
+/**
+ * Record kinds as stored on disk. 0 is the feed's filler and never appears in a log. Only a backup
+ * has `strongPut`, a key of the strong keyspace.
+ */
+export const KIND = { put: 1, remove: 2, clear: 3, footer: 4, purge: 5, strongPut: 6 } as const;
 export type RecordKind = keyof typeof KIND;
 
 const KIND_NAMES: readonly (RecordKind | undefined)[] = [
@@ -22,6 +25,7 @@ const KIND_NAMES: readonly (RecordKind | undefined)[] = [
   'clear',
   'footer',
   'purge',
+  'strongPut',
 ];
 
 /** A decoded record. */

@@ -5,7 +5,7 @@
  * them before requesting the next page, one page per event loop iteration. A scan returns every key
  * that exists for its whole duration, and each read is atomic. So the backup contains every write
  * acknowledged before the request; a key modified meanwhile appears as it was at some instant
- * during the backup.
+ * during the backup. The strong keys follow the cache, one shard at a time.
  *
  *   scan ─▶ page of keys ─▶ gets ─▶ records ─▶ blocks ─▶ client      paused under backpressure
  *     ▲                                   │
@@ -30,11 +30,13 @@ import {
   FLAG_PEEK,
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
+  OP_DUMP_SHARD,
   OP_GET,
   OP_SCAN,
 } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
 import type { ReplyStream } from './exchange.js';
+import { ShardCopier, type ShardSelection } from './strongShards.js';
 
 /** Keys per page: small enough not to delay other sessions on the thread. */
 const PAGE_KEYS = 256;
@@ -45,15 +47,20 @@ const EXTEND_TIMEOUT_MS = 4_000;
 const KEY_FIELDS = { kind: 'put', encoding: ENCODING_RAW, version: 0n, expiryMs: 0 } as const;
 const NO_VALUE = new Uint8Array(0);
 
-export interface BackupDeps {
+export interface BackupContents {
+  /** `keys` writes every key with an empty value and no metadata, for a cluster backup. */
+  readonly cache: 'items' | 'keys' | 'none';
+  /** Undefined leaves out the strong keyspace. */
+  readonly shards: ShardSelection | undefined;
+}
+
+export interface BackupDeps extends BackupContents {
   readonly pipeline: Pipeline;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly salt: Uint8Array;
   /** The first key encrypts the backup. With no keys it is written in plaintext. */
   readonly keys: DataKeys;
-  /** Writes every key with an empty value and no metadata, for a cluster backup. */
-  readonly keysOnly: boolean;
   readonly stream: ReplyStream;
   /** Called once, with the error if the backup is incomplete. */
   readonly done: (failure: Error | undefined) => void;
@@ -62,6 +69,7 @@ export interface BackupDeps {
 export class Backup extends Session {
   readonly #deps: BackupDeps;
   readonly #writer: BackupWriter;
+  readonly #shards: ShardCopier | undefined;
   readonly #frame = new FrameWriter();
   readonly #reader = new ResponseReader();
   /** Keys of the current page. A GET's request id is the index of its key. */
@@ -81,11 +89,13 @@ export class Backup extends Session {
       if (!deps.stream.write(bytes)) this.#onBackpressure();
     };
     this.#writer = new BackupWriter(deps.salt, deps.clock.nowMs(), send, deps.keys);
+    this.#shards = deps.shards && new ShardCopier(deps.clock, this.#writer, deps.shards);
   }
 
   start(): void {
     this.#deps.pipeline.open(this);
-    this.#scan();
+    if (this.#deps.cache === 'none') this.#scheduleStep();
+    else this.#scan();
   }
 
   #onBackpressure(): void {
@@ -175,12 +185,16 @@ export class Backup extends Session {
 
   #onResponse(response: ResponseReader): void {
     this.#pendingResponses--;
+    if (response.opcode === OP_DUMP_SHARD) {
+      this.#shards?.onResponse(response);
+      return;
+    }
     if (response.opcode === OP_SCAN) {
       if (response.status !== STATUS.OK)
         throw new Error(`SCAN failed with status ${response.status}`);
       this.#cursor = response.cursor() ?? 0n;
       this.#keys = decodeRawScanPage(response.bytes, response.bodyAt, response.bodyEnd);
-      if (!this.#deps.keysOnly) return;
+      if (this.#deps.cache !== 'keys') return;
       for (const key of this.#keys) this.#writer.put(KEY_FIELDS, key, NO_VALUE);
       this.#keys = [];
       return;
@@ -206,10 +220,21 @@ export class Backup extends Session {
     if (this.#backpressured || this.#pendingResponses > 0) return;
     if (this.#lastWasScan && this.#keys.length > 0) this.#get();
     else if (this.#cursor !== 0n) this.#scan();
-    else {
+    else if (this.#shards?.writePage()) this.#scheduleStep();
+    else this.#requestShardOrFinish();
+  }
+
+  #requestShardOrFinish(): void {
+    const request = this.#shards?.nextRequest();
+    if (request === undefined) {
       this.#writer.finish();
       this.#deps.stream.end();
       this.#end(undefined);
+      return;
     }
+    this.#pendingResponses = 1;
+    // Empty shards send the client nothing.
+    this.#deps.stream.extendTimeout();
+    this.#deps.pipeline.submit(this, request);
   }
 }

@@ -3,7 +3,7 @@
  * restore at a time.
  */
 
-import { backupSourceDocument } from '../../admin/backupSource.js';
+import { backupSourceDocument, MISSING_SHARDS_HEADER } from '../../admin/backupSource.js';
 import { mergeRejectionReason } from '../../admin/readiness.js';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
@@ -18,13 +18,14 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import type { Principal } from '../../security/principal.js';
-import { Backup } from './backup.js';
+import { Backup, type BackupContents } from './backup.js';
 import type { HttpExchange, Reply, ReplyStream } from './exchange.js';
 import { jsonReply, statusReply } from './replies.js';
 import { Restore } from './restore.js';
 import { RestoreBuffers } from './restoreBuffers.js';
+import { findUnavailableShards, type ShardSelection } from './strongShards.js';
 
-const QUERIES = { backup: ['plain', 'keys', 'incomplete'], restore: ['merge'] };
+const QUERIES = { backup: ['plain', 'keys', 'strong', 'incomplete'], restore: ['merge'] };
 
 /** Maximum clock skew of merged versions on a standalone node. */
 const STANDALONE_MAX_SKEW_MS = 60_000;
@@ -52,6 +53,16 @@ export interface BackupRoutesDeps {
 interface Transfer {
   readonly principal: Principal;
   abort(): void;
+}
+
+function describeSkipped({ count, skipped }: ShardSelection): string {
+  return skipped.length === count ? 'all' : skipped.join(', ');
+}
+
+function unavailableShardsReply(shards: ShardSelection): Reply {
+  const reason = `shards of the strong keyspace have no leader (${describeSkipped(shards)})`;
+  const hint = 'back up everything else with --incomplete (?incomplete over HTTP)';
+  return statusReply('UNAVAILABLE', `${reason}: ${hint}`);
 }
 
 export class BackupRoutes {
@@ -83,9 +94,7 @@ export class BackupRoutes {
     else {
       const transfer = { principal, abort: () => {} };
       this.#inProgress.set(name, transfer);
-      const keysOnly = options.includes('keys');
-      const keys = keysOnly || options.includes('plain') ? NO_KEYS : this.#keys;
-      if (name === 'backup') this.#backup(exchange, transfer, keys, keysOnly);
+      if (name === 'backup') this.#backup(exchange, transfer, options);
       else this.#restore(exchange, transfer, options.includes('merge'));
     }
   }
@@ -99,9 +108,10 @@ export class BackupRoutes {
     }
   }
 
-  /** A cluster backup, which asks for `keys`, decides by itself which nodes it can rely on. */
+  /** A cluster backup, which asks for `keys` and `strong`, decides which nodes it can rely on. */
   #backupRefusal(options: readonly string[]): Reply | undefined {
-    if (options.includes('keys') || options.includes('incomplete')) return undefined;
+    if (['keys', 'strong', 'incomplete'].some((option) => options.includes(option)))
+      return undefined;
     const reason = incompleteReason(this.#deps.progress?.replicaState, this.#deps.cluster);
     if (reason === undefined) return undefined;
     const hint = 'use another node, or accept that with --incomplete (?incomplete over HTTP)';
@@ -113,15 +123,49 @@ export class BackupRoutes {
     return jsonReply(200, backupSourceDocument({ ...this.#deps, isEncrypted }));
   }
 
-  #backup(exchange: HttpExchange, transfer: Transfer, keys: DataKeys, keysOnly: boolean): void {
+  /** Checks the shards first, because a reply that has started can no longer report an error. */
+  #backup(exchange: HttpExchange, transfer: Transfer, options: readonly string[]): void {
+    if (options.includes('keys')) {
+      this.#stream(exchange, transfer, NO_KEYS, { cache: 'keys', shards: undefined });
+      return;
+    }
+    const { pipeline, cluster, reply } = this.#deps;
+    const keys = options.includes('plain') ? NO_KEYS : this.#keys;
+    const cache = options.includes('strong') ? 'none' : 'items';
+    // Without a topology, either all shards are available or none is.
+    const count = cluster.topology?.shards?.length ?? 1;
+    const resume = exchange.suspend();
+    findUnavailableShards(pipeline, count, (skipped) => {
+      let isStreaming = false;
+      resume(() => {
+        isStreaming = skipped.length === 0 || options.includes('incomplete');
+        const shards = { count, skipped };
+        if (isStreaming) this.#stream(exchange, transfer, keys, { cache, shards });
+        else reply(exchange, unavailableShardsReply(shards));
+      });
+      if (!isStreaming) this.#release(transfer);
+    });
+  }
+
+  #release(backup: Transfer): void {
+    if (this.#inProgress.get('backup') === backup) this.#inProgress.delete('backup');
+  }
+
+  #stream(
+    exchange: HttpExchange,
+    transfer: Transfer,
+    keys: DataKeys,
+    contents: BackupContents,
+  ): void {
     const { count } = this.#deps;
     let backup: Backup | undefined;
-    const isCurrent = (): boolean => this.#inProgress.get('backup') === transfer;
     exchange.onAborted(() => {
-      if (isCurrent()) this.#inProgress.delete('backup');
+      this.#release(transfer);
       backup?.stop();
     });
-    const headers = [['content-type', 'application/octet-stream']] as const;
+    const { shards } = contents;
+    const headers: [string, string][] = [['content-type', 'application/octet-stream']];
+    if (shards?.skipped.length) headers.push([MISSING_SHARDS_HEADER, describeSkipped(shards)]);
     exchange.stream(
       { status: 200, headers },
       () => backup?.onDrain(),
@@ -130,22 +174,22 @@ export class BackupRoutes {
           backup?.stop();
           stream.abort();
         };
-        if (!isCurrent()) return transfer.abort();
+        if (this.#inProgress.get('backup') !== transfer) return transfer.abort();
         count(exchange, 200);
-        backup = this.#createBackup(stream, keys, keysOnly);
+        backup = this.#createBackup(stream, keys, contents);
         backup.start();
       },
     );
   }
 
-  #createBackup(stream: ReplyStream, keys: DataKeys, keysOnly: boolean): Backup {
+  #createBackup(stream: ReplyStream, keys: DataKeys, contents: BackupContents): Backup {
     const { pipeline, clock, timers, random } = this.#deps;
     const salt = random.bytes(SALT_BYTES);
     const done = (failure: Error | undefined): void => {
       this.#inProgress.delete('backup');
       if (failure !== undefined) stream.abort();
     };
-    return new Backup({ pipeline, clock, timers, salt, keys, keysOnly, stream, done });
+    return new Backup({ pipeline, clock, timers, salt, keys, ...contents, stream, done });
   }
 
   #restore(exchange: HttpExchange, transfer: Transfer, merge: boolean): void {

@@ -7,6 +7,10 @@
  * request fails transiently, the frame is retried from that request on, so that the later of two
  * records for one key still wins.
  *
+ * Strong keys always get new versions, because versions are fencing tokens and must only grow. With
+ * `merge` they replace no existing key. Neither does a key with a TTL: it may be a lock, and its old
+ * lease would free the lock while the current holder still counts on it.
+ *
  * Pausing alone is not enough: a socket that always has more data keeps being read within one event
  * loop iteration, which leaves no time to execute anything. Excess input is therefore spilled to a
  * `Spool` on disk. `orlop restore` sends a backup in parts that are too small to need it.
@@ -23,14 +27,23 @@ import type { RecordCursor } from '../../persistence/format/record.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
-import { encodeRequest } from '../../protocol/request.js';
+import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
-import { FLAG_EXPIRY, FLAG_VERSION, OP_MERGE, OP_SET } from '../../protocol/wire.js';
+import {
+  FLAG_EXPIRY,
+  FLAG_IF_ABSENT,
+  FLAG_TTL,
+  FLAG_VERSION,
+  NAMESPACE_STRONG,
+  OP_MERGE,
+  OP_SET,
+} from '../../protocol/wire.js';
 import { BACKUP, CLIENT } from '../../security/principal.js';
 import type { FlowControl } from './exchange.js';
 import { FRAME_BYTES, MAX_READY_FRAMES, type RestoreBuffers } from './restoreBuffers.js';
+import { STRONG_DEADLINE_MS } from './strongShards.js';
 
 const RETRY_DELAY_MS = 10;
 const MAX_RETRIES = 300;
@@ -43,11 +56,17 @@ const RETRYABLE: Readonly<Record<number, string>> = {
   [STATUS.OUTCOME_UNKNOWN]: 'too few owners acknowledged some items',
 };
 
+/** Statuses that end the restore of strong keys. `UNAVAILABLE` comes after a wait for a leader. */
+const STRONG_FAILURES: Readonly<Record<number, string>> = {
+  [STATUS.NO_SPACE]: 'the strong keys exceed the quota of a shard: raise --strong-memory',
+  [STATUS.UNAVAILABLE]: 'a shard of the strong keyspace has no leader',
+};
+
 /** The JSON reply to a completed restore. */
 export interface RestoreSummary {
   readonly items: number;
   readonly restored: number;
-  /** Not merged because the stored version is the same or newer. */
+  /** Not merged because the stored version is the same or newer, or a strong key that was kept. */
   readonly older: number;
   readonly expired: number;
   /** Too large for this node or, when merging, carrying a future timestamp. */
@@ -58,6 +77,7 @@ export interface RestoreSummary {
 interface Batch {
   readonly writer: FrameWriter;
   readonly requests: number;
+  readonly isStrong: boolean;
 }
 
 export interface RestoreFailure {
@@ -89,6 +109,7 @@ export class Restore extends Session {
   #flow: FlowControl | undefined;
   #writer: FrameWriter;
   #requestsInWriter = 0;
+  #isWriterStrong = false;
   readonly #ready: Batch[] = [];
   /** The frame in flight. */
   #frame: Batch | undefined;
@@ -116,7 +137,7 @@ export class Restore extends Session {
     this.#writer = deps.buffers.acquire();
     this.#backup = new BackupReader(
       deps.maxFrameBytes,
-      (record, bytes) => this.#add(record, bytes),
+      (record) => this.#add(record),
       deps.keys,
       deps.buffers.bytes,
     );
@@ -197,31 +218,26 @@ export class Restore extends Session {
     if (isLast || this.#parseError !== undefined) this.#finishFrame();
   }
 
-  #add(record: RecordCursor, bytes: Uint8Array): void {
-    const { expiryMs, encoding } = record;
-    if (expiryMs !== 0 && expiryMs <= this.#deps.clock.nowMs()) {
+  #add(record: RecordCursor): void {
+    const { merge, clock } = this.#deps;
+    const nowMs = clock.nowMs();
+    if (record.expiryMs !== 0 && record.expiryMs <= nowMs) {
       this.#expired++;
       return;
     }
-    const { merge } = this.#deps;
-    if (merge && this.#hasFutureTimestamp(record)) {
+    const isStrong = record.kind === 'strongPut';
+    if (merge && !isStrong && this.#hasFutureTimestamp(record)) {
       this.#refused++;
       return;
     }
-    const flags = (expiryMs === 0 ? 0 : FLAG_EXPIRY) | (merge ? FLAG_VERSION : 0);
-    const opcode = merge ? OP_MERGE : OP_SET;
-    const value = bytes.subarray(record.valueAt, record.valueAt + record.valueLength);
-    const fields = {
-      id: this.#requestsInWriter,
-      opcode,
-      flags,
-      encoding,
-      expiryMs,
-      key: record.key(),
-      value,
-    };
+    if (isStrong !== this.#isWriterStrong) this.#finishFrame();
+    this.#isWriterStrong = isStrong;
+    const id = this.#requestsInWriter;
     const at = this.#writer.at;
-    encodeRequest(this.#writer, merge ? { ...fields, version: record.version() } : fields);
+    encodeRequest(
+      this.#writer,
+      isStrong ? strongRequest(id, record, merge, nowMs) : cacheRequest(id, record, merge),
+    );
     if (this.#writer.at - at > this.#deps.maxFrameBytes) {
       this.#writer.at = at;
       this.#refused++;
@@ -243,7 +259,11 @@ export class Restore extends Session {
   /** Queues the requests written so far as one frame. */
   #finishFrame(): void {
     if (this.#requestsInWriter === 0) return;
-    this.#ready.push({ writer: this.#writer, requests: this.#requestsInWriter });
+    this.#ready.push({
+      writer: this.#writer,
+      requests: this.#requestsInWriter,
+      isStrong: this.#isWriterStrong,
+    });
     this.#writer = this.#deps.buffers.acquire();
     this.#requestsInWriter = 0;
   }
@@ -309,7 +329,9 @@ export class Restore extends Session {
 
   #onResponse(id: number, status: number): void {
     this.#pendingResponses--;
-    if (status in RETRYABLE) {
+    const failure = this.#frame?.isStrong ? STRONG_FAILURES[status] : undefined;
+    if (failure !== undefined) this.#fail(toStatusName(status), failure);
+    else if (status in RETRYABLE) {
       this.#retryFrom = Math.min(this.#retryFrom, id);
       this.#retryStatus = status;
     } else if (isOutcome(status)) this.#outcomes.set(id, status);
@@ -351,6 +373,37 @@ export class Restore extends Session {
   override overflow(): void {
     this.#fail('INTERNAL', 'a frame exceeds the limit on pipelined bytes');
   }
+}
+
+function cacheRequest(id: number, record: RecordCursor, merge: boolean): Request {
+  const { expiryMs, encoding } = record;
+  const flags = (expiryMs === 0 ? 0 : FLAG_EXPIRY) | (merge ? FLAG_VERSION : 0);
+  const opcode = merge ? OP_MERGE : OP_SET;
+  const fields = {
+    id,
+    opcode,
+    flags,
+    encoding,
+    expiryMs,
+    key: record.key(),
+    value: record.value(),
+  };
+  return merge ? { ...fields, version: record.version() } : fields;
+}
+
+function strongRequest(id: number, record: RecordCursor, merge: boolean, nowMs: number): Request {
+  const expires = record.expiryMs !== 0;
+  return {
+    id,
+    opcode: OP_SET,
+    namespace: NAMESPACE_STRONG,
+    flags: (expires ? FLAG_TTL : 0) | (expires || merge ? FLAG_IF_ABSENT : 0),
+    deadlineMs: STRONG_DEADLINE_MS,
+    encoding: record.encoding,
+    ttlMs: expires ? record.expiryMs - nowMs : 0,
+    key: record.key(),
+    value: record.value(),
+  };
 }
 
 const OUTCOMES: readonly number[] = [
