@@ -7,7 +7,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { Role } from '../consensus/raft/raft.js';
-import { initialState } from '../consensus/raft/types.js';
+import { initialState, type PersistentState } from '../consensus/raft/types.js';
 import { nodeOfRaftId, raftIdOf, wantedVoters } from '../topology/shards.js';
 import { type Member, membersOf, type Topology } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
@@ -65,6 +65,10 @@ const TRANSFER_INTERVAL_MS = 10_000;
 const LEADERLESS_GRACE_MS = 3_000;
 const HAND_OVER_TIMEOUT_MS = 3_000;
 const HAND_OVER_POLL_MS = 5;
+
+function hasCommands({ snapshot, entries }: PersistentState): boolean {
+  return snapshot.data.length > 0 || entries.some(({ data }) => data.length > 0);
+}
 
 export class RaftGroups {
   readonly #deps: RaftGroupsDeps;
@@ -166,6 +170,10 @@ export class RaftGroups {
     const id = this.#id;
     const saved = storage.recovered.get(shard);
     const isOwn = saved?.cluster === cluster && saved.generation === generation && saved.id === id;
+    if (saved !== undefined && !isOwn && hasCommands(saved.state)) {
+      const message = 'dropped saved strong keys: the shard was reset, or the node is a new member';
+      this.#deps.log.warn({ shard, generation: saved.generation }, message);
+    }
     const state = isOwn ? saved.state : initialState(founder === view.instanceId ? id : undefined);
     const replica = new Replica(
       {

@@ -180,6 +180,10 @@ nightly(
     expect(await client.get('cached')).toBe(1);
     expect(raftId()).toEqual(expect.any(String));
     expect(raftId()).not.toBe(oldId);
+
+    await second.stop();
+    rmSync(join(temp.dataDir, 'cluster.memory'));
+    await expect.poll((await restart()).output, LIMIT).toContain('dropped saved strong keys');
   },
 );
 
