@@ -23,7 +23,8 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
   expect(await get('/readyz?exclude=other')).toMatchObject({ error: 'BAD_REQUEST' });
   expect(await get('/v1/stats')).toMatchObject({ incomplete: expect.stringMatching('majority') });
   expect((await run('backup', '-')).stderr).toMatch('its backup may lack keys');
-  expect((await run('backup', '-', '--plain', '--incomplete')).stderr).toMatch('3 items');
+  const incomplete = await run('backup', '-', '--plain', '--incomplete', '--timeout', '60s');
+  expect(incomplete.stderr).toMatch(/lacks the strong keys.*\(all\).*3 items/s);
 
   expect((await run('cluster', 'recover')).stderr).toMatch('"orlop cluster recover b,c"');
   expect(await run('cluster', 'recover', 'b,c')).toMatchObject({ code: 0 });

@@ -61,6 +61,8 @@ export function callsIn(file: string, folder: string): readonly Call[] {
     const name = `${call} ${path}`;
     const when = (counts.get(`${thread} ${name}`) ?? 0) + 1;
     counts.set(`${thread} ${name}`, when);
+    // Any thread of libuv's pool may write the Raft log, so only its first call is sure to recur.
+    if (when > 1 && /\.raft(\.new)?$/.test(path)) continue;
     found.set(`${name} ${when}`, { call: call as CallName, path, when });
   }
   return [...found.values()];
