@@ -8,8 +8,8 @@
  * records for one key still wins.
  *
  * Strong keys always get new versions, because versions are fencing tokens and must only grow. With
- * `merge` they replace no existing key. Neither does a key with a TTL: it may be a lock, and its old
- * lease would free the lock while the current holder still counts on it.
+ * `merge` they replace no existing key. Neither does a key with a TTL: it may be a lock, and its
+ * old lease would free the lock while the current holder still counts on it.
  *
  * Pausing alone is not enough: a socket that always has more data keeps being read within one event
  * loop iteration, which leaves no time to execute anything. Excess input is therefore spilled to a
