@@ -340,7 +340,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     find: 'this.#votes.add(from);\n        const { voters } = this.#log.configuration;',
     replace:
       'this.#votes.add(from); const { voters } = ' +
- 'this.#log.snapshotInfoAt(this.#commitIndex || 1).configuration;',
+      'this.#log.snapshotInfoAt(this.#commitIndex || 1).configuration;',
     description: 'a candidate counts votes by its last committed configuration',
   },
   'read-before-commit': {
