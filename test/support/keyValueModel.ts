@@ -22,6 +22,9 @@ export interface Result {
 }
 export type Output = Result | { succeeded: boolean; results: Result[] };
 
+/** Stands for a version or a value that the history never mentions. */
+export const HIDDEN = '(unobserved)';
+
 export type Store = ReadonlyMap<string, { value: string; version: string }>;
 
 /**
@@ -68,11 +71,15 @@ function executeCommand(
   return { ok: true, version };
 }
 
-/** Whether `actual` has every field of the model's output. It may have more. */
+/**
+ * Whether `actual` has every field of the model's output. It may have more. A hidden version is
+ * left out: the client's `incr` returns none.
+ */
 export function matches(model: Output, actual: Output | undefined): boolean {
   if (actual === undefined) return false;
   if (!('results' in model)) {
-    return Object.entries(model).every(([name, value]) => Reflect.get(actual, name) === value);
+    const expected = model.version === HIDDEN ? { ...model, version: undefined } : model;
+    return Object.entries(expected).every(([name, value]) => Reflect.get(actual, name) === value);
   }
   return (
     'results' in actual &&

@@ -12,6 +12,7 @@ import {
   commandsOf,
   conditionsOf,
   execute,
+  HIDDEN,
   type Input,
   matches,
   type Output,
@@ -34,8 +35,6 @@ export interface Operation {
   output?: Output;
 }
 
-/** Stands for a version or a value that the history never mentions. */
-const HIDDEN = '(unobserved)';
 /** A bounded search tries this many combinations of hidden writes before each operation. */
 const MAX_COMBINATIONS = 200;
 /** A sequence of hidden writes costs a prefix as much priority as this many operations gain. */
