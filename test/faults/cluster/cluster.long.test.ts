@@ -5,8 +5,9 @@ import { byTier } from '../../support/tier.js';
 import { History } from './history.js';
 import { emptyResults, problemsOf } from './results.js';
 import { runScenario, SCENARIOS } from './scenarios/index.js';
+import { FencedCounter, problemsOfGrants } from './strong/fencedCounter.js';
 
-const IN_CI = ['kill-logged', 'partition'];
+const IN_CI = ['kill-logged', 'partition', 'strong', 'lock'];
 const scenarios = byTier({
   ci: SCENARIOS.filter(({ name }) => IN_CI.includes(name)),
   nightly: SCENARIOS,
@@ -16,7 +17,7 @@ test('the scenarios selected for CI exist', () => {
   expect(SCENARIOS.map(({ name }) => name)).toEqual(expect.arrayContaining(IN_CI));
 });
 
-test.each(scenarios)('a three-node cluster keeps its guarantees: $name', async (scenario) => {
+test.each(scenarios)('a cluster keeps its guarantees: $name', async (scenario) => {
   const amount = { seed, seconds: scenario.small, idleMachine: false };
   const results = await runScenario(scenario, amount);
   if (results === undefined) return;
@@ -55,6 +56,22 @@ describe('the oracle', () => {
     expect(history().checkRead({ version: 20n, value: '3' }, minVersion)).toBe('ok');
     expect(history().checkRead({ version: 10n, value: '1' }, minVersion)).toBe('stale');
     expect(history().checkRead({ version: 40n, value: '5' }, minVersion)).toBe('phantom');
+  });
+});
+
+describe('the oracle of the lock', () => {
+  const first = { token: 5n, fromNs: 10n, untilNs: 20n };
+
+  test('detects holders that overlap, and tokens that do not grow', () => {
+    expect(problemsOfGrants([{ token: 6n, fromNs: 21n, untilNs: 30n }, first])).toEqual([]);
+    expect(problemsOfGrants([first, { token: 6n, fromNs: 19n, untilNs: 30n }])).toHaveLength(1);
+    expect(problemsOfGrants([first, { token: 5n, fromNs: 21n, untilNs: 30n }])).toHaveLength(1);
+  });
+
+  test('rejects a write once a later holder has read', () => {
+    const counter = new FencedCounter();
+    expect([counter.read(5n), counter.read(6n)]).toEqual([0, 0]);
+    expect([counter.write(5n, 1), counter.write(6n, 1)]).toEqual([false, true]);
   });
 });
 

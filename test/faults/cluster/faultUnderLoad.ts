@@ -2,6 +2,7 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Random } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/index.js';
+import type { Operation } from '../../support/linearizability.js';
 import type { Histories } from './history.js';
 import { Load, TIMEOUT_MS } from './load.js';
 import type { Nodes } from './nodes.js';
@@ -23,6 +24,7 @@ const SMOOTH_SECONDS = 3;
 const FAILURES_SHOWN = 10;
 
 export interface ScenarioContext {
+  readonly name: string;
   readonly nodes: Nodes;
   readonly histories: Histories;
   readonly results: Results;
@@ -31,6 +33,8 @@ export interface ScenarioContext {
   readonly seconds: number;
   /** True if the machine is otherwise idle, so that timings are meaningful. */
   readonly idleMachine: boolean;
+  /** Receives the operations on strong keys, before they are checked. */
+  readonly onHistory?: ((history: readonly Operation[]) => void) | undefined;
 }
 
 export interface FaultPlan {

@@ -1,18 +1,28 @@
 /**
- * `npm run test:cluster -- [--json] [--scenario NAME] [--seconds N] [--small] [--seed N]`
+ * `npm run test:cluster -- [--json] [--scenario NAME] [--seconds N] [--small] [--seed N]
+ * [--history FILE]`
  *
  * Runs fault scenarios against a cluster of real nodes. Exits with 1 if a guarantee is violated.
  */
+import { appendFileSync, writeFileSync } from 'node:fs';
 import Table from 'cli-table3';
 import { positiveNumber } from '../../../bench/lib/commandLine.js';
+import { type Operation, toJsonLines } from '../../support/linearizability.js';
 import { type Outcome, type Print, runSuite, type SuiteFlags, suiteCommand } from '../suite.js';
 import type { Results } from './results.js';
 import { runScenario, SCENARIOS, type Scenario } from './scenarios/index.js';
 
 const flags = suiteCommand('test:cluster', 'Runs fault scenarios against a real cluster.')
   .option('--seconds <number>', 'override the duration of each scenario', positiveNumber)
+  .option('--history <file>', 'write each operation on strong keys as a line of JSON')
   .parse()
-  .opts<SuiteFlags & { readonly seconds?: number }>();
+  .opts<SuiteFlags & { readonly seconds?: number; readonly history?: string }>();
+
+if (flags.history !== undefined) writeFileSync(flags.history, '');
+
+function onHistory(history: readonly Operation[]): void {
+  if (flags.history !== undefined) appendFileSync(flags.history, toJsonLines(history));
+}
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
 
@@ -33,7 +43,8 @@ function resultOf({ name }: Scenario, results: Results, seed: number, seconds: n
 async function runOne(scenario: Scenario, seed: number, print: Print): Promise<Outcome<Result>> {
   const { name, small, large } = scenario;
   const seconds = flags.seconds ?? (flags.small ? small : large);
-  const results = await runScenario(scenario, { seed, seconds, idleMachine: !flags.small });
+  const amount = { seed, seconds, idleMachine: !flags.small, onHistory };
+  const results = await runScenario(scenario, amount);
   if (results === undefined) {
     print(`${name}: skipped, not supported on this machine`);
     return { result: undefined, clean: true };

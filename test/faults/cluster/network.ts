@@ -111,14 +111,16 @@ export class Network {
 
   /** Partitions the sides from each other, in both directions. */
   partition(sides: readonly Side[]): void {
+    for (const side of sides) this.block(sides.filter((other) => other !== side).flat(), side);
+  }
+
+  /** Drops the packets from `senders` to `receivers`, but not those in the other direction. */
+  block(senders: Side, receivers: Side): void {
     this.#isPartitioned = true;
-    for (const side of sides) {
-      const others = sides.filter((other) => other !== side).flat();
-      for (const n of side) {
-        const drops = others.map((m) => `ip saddr ${this.addressOf(m)} counter drop`);
-        const chain = `chain in { type filter hook input priority 0; ${drops.join('; ')}; };`;
-        ip('netns', 'exec', this.#namespace(n), 'nft', `table inet cut { ${chain} }`);
-      }
+    for (const n of receivers) {
+      const drops = senders.map((m) => `ip saddr ${this.addressOf(m)} counter drop`);
+      const chain = `chain in { type filter hook input priority 0; ${drops.join('; ')}; };`;
+      ip('netns', 'exec', this.#namespace(n), 'nft', `table inet cut { ${chain} }`);
     }
   }
 

@@ -3,19 +3,26 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
+import { systemClock } from '../../../src/base/clock.js';
+import { systemRandom } from '../../../src/base/random.js';
+import { createClient } from '../../../src/client/client.js';
 import { type Client, type ClientOptions, connect } from '../../../src/client/index.js';
+import { nodeSockets } from '../../../src/client/nodeSocket.js';
+import { nodeTimers } from '../../../src/client/nodeTimers.js';
+import type { SocketFactory } from '../../../src/client/socket.js';
 import { startServer, type TestServer } from '../../e2e/support/server.js';
 import { ABSENT, type ReadResult } from './history.js';
 import { Network } from './network.js';
 
 const PORT = 7700;
 const GOSSIP_PORT = 7701;
-const TOKEN = 'token-of-the-cluster-tests';
+export const TOKEN = 'token-of-the-cluster-tests';
 const CLUSTER_KEY = Buffer.alloc(32, 7).toString('base64');
+const CLOSED_PORT_URL = 'ws://127.0.0.1:1';
 const POLL_MS = 100;
 const REQUEST_TIMEOUT_MS = 10_000;
 /** A generous timeout for waits that are not under test. */
-const WAIT_TIMEOUT_MS = 90_000;
+export const WAIT_TIMEOUT_MS = 90_000;
 
 /** A node's view of the cluster. */
 export interface ClusterView {
@@ -53,6 +60,15 @@ export async function until(
 
 export function nameOf(n: number): string {
   return 'abcdefg'[n] ?? `n${n}`;
+}
+
+/** A client whose connections to all other nodes are refused. */
+function connectOnlyTo(url: string, options: ClientOptions): Client {
+  const open = nodeSockets(undefined);
+  const openSocket: SocketFactory = (target, events) =>
+    open(new URL(target).host === new URL(url).host ? target : CLOSED_PORT_URL, events);
+  const runtime = { clock: systemClock, timers: nodeTimers, random: systemRandom, openSocket };
+  return createClient(runtime, url, options);
 }
 
 export class Nodes {
@@ -143,10 +159,11 @@ export class Nodes {
     return code;
   }
 
-  /** Connects a client to all running nodes. It is closed with the cluster. */
-  async client(options: ClientOptions): Promise<Client> {
+  /** Connects a client to all running nodes, or `only` to one. It is closed with the cluster. */
+  async client(options: ClientOptions, only?: number): Promise<Client> {
     const urls = this.running.map((n) => this.at(n).url);
-    const client = connect(urls, { token: TOKEN, ...options });
+    const all = { token: TOKEN, ...options };
+    const client = only === undefined ? connect(urls, all) : connectOnlyTo(this.at(only).url, all);
     this.#clients.push(client);
     await client.ping({ timeoutMs: WAIT_TIMEOUT_MS });
     return client;

@@ -8,10 +8,13 @@ import { Nodes, type NodesOptions } from '../nodes.js';
 import { emptyResults, problemsOf, type Results } from '../results.js';
 import { Skew, skewProblem } from '../skew.js';
 import { DURABLE_FLAGS, killAll, killOne, killRepeatedly } from './kill.js';
+import { contendForLock } from './lock.js';
 import { clockJump, partition, pauseOne } from './partialFailure.js';
+import { failNodes } from './strongFailure.js';
+import { replaceNode, restartEmpty } from './strongTopologyChange.js';
 import { joinAndLeave, joinOne, rollingRestart, TWO_REPLICAS } from './topologyChange.js';
 
-export interface RunOptions {
+export interface RunOptions extends Pick<ScenarioContext, 'onHistory'> {
   readonly seed: number;
   /** Duration of the load. For `deaths`, the number of kills. */
   readonly seconds: number;
@@ -19,32 +22,33 @@ export interface RunOptions {
   readonly idleMachine: boolean;
 }
 
+type NamedRunOptions = RunOptions & { readonly name: string };
+
 export interface Scenario {
   readonly name: string;
   /** The duration in CI (`small`) and before a release (`large`). */
   readonly small: number;
   readonly large: number;
-  readonly run: (results: Results, amount: RunOptions) => Promise<void>;
+  readonly run: (results: Results, amount: NamedRunOptions) => Promise<void>;
   /** The reason this machine cannot run the scenario, or undefined. */
   readonly problem: () => string | undefined;
 }
 
 type ScenarioBody = (context: ScenarioContext) => Promise<void>;
 
-function onCluster(options: NodesOptions, body: ScenarioBody): Scenario['run'] {
-  return (results, { seed, seconds, idleMachine }) => {
+function onCluster(options: NodesOptions, body: ScenarioBody, count = 3): Scenario['run'] {
+  return (results, { seed, ...amount }) => {
     const base = {
       results,
       random: seededRandom(seed),
       histories: new Histories(),
-      seconds,
-      idleMachine,
+      ...amount,
     };
-    return Nodes.with(3, options, (nodes) => body({ ...base, nodes }));
+    return Nodes.with(count, options, (nodes) => body({ ...base, nodes }));
   };
 }
 
-async function skewed(results: Results, amount: RunOptions): Promise<void> {
+async function skewed(results: Results, amount: NamedRunOptions): Promise<void> {
   const skew = new Skew();
   try {
     const environment = (n: number) => skew.environment(n);
@@ -92,6 +96,18 @@ export const SCENARIOS: readonly Scenario[] = [
     problem,
     run: onCluster(withDataDir(...DURABLE_FLAGS), killAll),
   },
+  // These repeat a round of faults until the time has passed, so `small` is one round.
+  { name: 'strong', small: 1, large: 120, problem, run: onCluster(withDataDir(), failNodes) },
+  { name: 'lock', small: 1, large: 90, problem, run: onCluster({}, contendForLock) },
+  { name: 'strong-rolling', small: 1, large: 30, problem, run: onCluster({}, restartEmpty) },
+  { name: 'strong-rolling-2', small: 1, large: 30, problem, run: onCluster({}, restartEmpty, 2) },
+  {
+    name: 'strong-replace',
+    small: 1,
+    large: 1,
+    problem,
+    run: onCluster({ spare: true }, replaceNode),
+  },
 ];
 
 /**
@@ -115,7 +131,8 @@ export async function runScenario(
 
 async function runOnce(scenario: Scenario, amount: RunOptions): Promise<Results> {
   const results = emptyResults();
-  await scenario.run(results, amount).catch((error) => results.problems.push(messageOf(error)));
+  const options = { ...amount, name: scenario.name };
+  await scenario.run(results, options).catch((error) => results.problems.push(messageOf(error)));
   results.problems.splice(0, Number.POSITIVE_INFINITY, ...problemsOf(results));
   return results;
 }
