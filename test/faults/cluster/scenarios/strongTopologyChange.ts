@@ -1,4 +1,4 @@
-/** Planned changes without data directories: only the Raft groups can carry the strong keys over. */
+/** Planned changes without data directories: only the Raft groups can keep the strong keys. */
 import type { ScenarioContext } from '../faultUnderLoad.js';
 import { TIMEOUT_MS } from '../load.js';
 import { nameOf, WAIT_TIMEOUT_MS } from '../nodes.js';

@@ -40,7 +40,7 @@ export function mayBeApplied(error: unknown, results: Results): boolean {
   return error.outcome === 'unknown';
 }
 
-/** Runs steps in loops. All loops wake at the same instants, so that a light load still overlaps. */
+/** Runs steps in loops. All wake at the same instants, so that a light load still overlaps. */
 export class Callers {
   readonly #results: Results;
   readonly #loops: Promise<void>[] = [];
