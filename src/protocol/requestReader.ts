@@ -92,19 +92,28 @@ export class RequestReader {
   readonly #view: DataView;
   #fieldsAt = 0;
   #next = 0;
+  #limit: number;
 
   constructor(frame: Uint8Array) {
     this.#bytes = frame;
+    this.#limit = frame.length;
     this.#view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength);
   }
 
   /** Offset of the current request in the frame. */
   at = 0;
 
+  /** Starts again, with `bytes[at, end)` as the frame. */
+  reset(at: number, end: number): void {
+    this.malformed = false;
+    this.#next = at;
+    this.#limit = end;
+  }
+
   /** Advances to the next request; false at the end of the frame or if it is malformed. */
   next(): boolean {
     const at = this.#next;
-    const remaining = this.#bytes.length - at;
+    const remaining = this.#limit - at;
     this.at = at;
     if (remaining === 0 || this.malformed) return false;
     this.id = remaining >= ID_AT + 4 ? this.#view.getUint32(at + ID_AT, true) : 0;
@@ -116,7 +125,7 @@ export class RequestReader {
 
   /** Whether a malformed request is long enough to have an id to respond to. */
   get hasId(): boolean {
-    return this.#bytes.length - this.at >= ID_AT + 4;
+    return this.#limit - this.at >= ID_AT + 4;
   }
 
   #readHeader(at: number, size: number): void {

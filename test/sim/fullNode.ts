@@ -129,7 +129,9 @@ export class FullNode implements Process {
     const { clock, timers, random } = host;
     if (raft === undefined) return undefined;
     return new StrongKeyspace({
-      ...{ clock, timers, random },
+      clock,
+      timers,
+      random,
       view: this.view,
       forwarder: () => this.#thread.forwarder,
       storage: raft === 'memory' ? volatileStorage() : raft.open(),

@@ -65,7 +65,9 @@ export class StrongNode implements Process {
     this.#send = socket.send;
     this.view.identify(id, instanceId);
     const keyspace = new StrongKeyspace({
-      ...{ clock, timers, random },
+      clock,
+      timers,
+      random,
       view: this.view,
       forwarder: () => this.#forwarder,
       storage: hasDisks ? cluster.diskOf(id).open() : volatileStorage(),

@@ -69,7 +69,8 @@ export class Replica {
   /** The cluster time minus the monotonic time, fixed for each term that this replica leads. */
   #clock = { term: -1, offsetMs: 0 };
   #clockEntry: { readonly timer: Timer; readonly dueMs: number } | undefined;
-  #slab = Buffer.alloc(0);
+  #slab = new DataView(new ArrayBuffer(0));
+  #slabAt = 0;
   #isStopped = false;
 
   constructor(deps: ReplicaDeps, { cluster, generation, id, state }: SavedReplica) {
@@ -125,10 +126,14 @@ export class Replica {
 
   #propose(request: Uint8Array): number {
     const size = TIME_BYTES + request.length;
-    if (size > this.#slab.length) this.#slab = Buffer.alloc(Math.max(size, SLAB_BYTES));
-    const command = this.#slab.subarray(0, size);
-    this.#slab = this.#slab.subarray(size);
-    command.writeDoubleLE(this.#deps.clock.monotonicMs() + this.#clockOffsetMs(), 0);
+    if (this.#slabAt + size > this.#slab.byteLength) {
+      this.#slab = new DataView(new ArrayBuffer(Math.max(size, SLAB_BYTES)));
+      this.#slabAt = 0;
+    }
+    const command = new Uint8Array(this.#slab.buffer, this.#slabAt, size);
+    const timeMs = this.#deps.clock.monotonicMs() + this.#clockOffsetMs();
+    this.#slab.setFloat64(this.#slabAt, timeMs, true);
+    this.#slabAt += size;
     command.set(request, TIME_BYTES);
     this.#deps.scheduleFlush(this);
     return this.raft.propose(command);

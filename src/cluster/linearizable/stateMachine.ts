@@ -11,7 +11,7 @@ import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse, type Response } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
-import { SECTION } from '../../protocol/transaction.js';
+import { MAX_STRONG_REQUEST_BYTES, SECTION } from '../../protocol/transaction.js';
 import {
   ENCODING_MSGPACK,
   ENCODING_UTF8,
@@ -75,6 +75,7 @@ const COUNTER = /^(0|-?[1-9]\d{0,18})$/;
 /** A version is a Unix millisecond and this many bits, as in the cache. */
 const VERSION_COUNTER_BITS = 22n;
 const NEVER = Number.POSITIVE_INFINITY;
+const NO_BODY: Uint8Array = new Uint8Array(0);
 const NOT_FOUND: Outcome = { status: STATUS.NOT_FOUND };
 
 const asBuffer = (bytes: Uint8Array): Buffer =>
@@ -83,18 +84,29 @@ const bytesOf = (item: Item | undefined): number =>
   item === undefined ? 0 : ITEM_OVERHEAD_BYTES + item.key.length + item.value.length;
 const fitsCounter = (value: bigint): boolean => BigInt.asIntN(64, value) === value;
 
-/** The cluster time of a command. */
-export function timeOf(command: Uint8Array): number {
-  return asBuffer(command).readDoubleLE(0);
-}
-
-/** A cursor over validated requests, with their keys and values as strings. */
+/**
+ * A cursor over validated requests, with their keys and values as strings. It copies each request
+ * into its own buffer, which takes less time than creating the views to read it in place.
+ */
 class Operations extends RequestReader {
   readonly #buffer: Buffer;
 
-  constructor(frame: Uint8Array) {
-    super(frame);
-    this.#buffer = asBuffer(frame);
+  constructor(buffer = Buffer.allocUnsafeSlow(TIME_BYTES + MAX_STRONG_REQUEST_BYTES)) {
+    super(buffer);
+    this.#buffer = buffer;
+  }
+
+  /** Moves to the request that starts at `at` in `bytes`. */
+  load(bytes: Uint8Array, at: number): this {
+    this.#buffer.set(bytes);
+    this.reset(at, bytes.length);
+    this.next();
+    return this;
+  }
+
+  /** The time of the command that is loaded. */
+  get timeMs(): number {
+    return this.#buffer.readDoubleLE(0);
   }
 
   get keyText(): string {
@@ -105,16 +117,19 @@ class Operations extends RequestReader {
     return this.#buffer.toString('latin1', this.valueAt, this.end);
   }
 
-  /** The comparisons and operations of the current request, a transaction. */
-  nested(): Operations {
-    return new Operations(this.#buffer.subarray(this.valueAt, this.end));
+  /** Moves to before the comparisons and operations of the current request, a transaction. */
+  enter(): this {
+    this.reset(this.valueAt, this.end);
+    return this;
   }
 }
 
-function operationIn(request: Uint8Array): Operations {
-  const operation = new Operations(request);
-  operation.next();
-  return operation;
+/** Shared by all shards; no call leaves anything in it that a later one needs. */
+const cursor = new Operations();
+
+/** The cluster time of a command. */
+export function timeOf(command: Uint8Array): number {
+  return cursor.load(command, TIME_BYTES).timeMs;
 }
 
 export class StateMachine {
@@ -183,25 +198,25 @@ export class StateMachine {
   /** Applies the command of log entry `index`. Returns the outcome of its request, if any. */
   apply(index: number, command: Uint8Array): Outcome | undefined {
     this.#index = index;
-    this.#timeMs = timeOf(command);
+    const operation = cursor.load(command, TIME_BYTES);
+    this.#timeMs = operation.timeMs;
     while (this.nextExpiryMs <= this.#timeMs)
       this.#replace((this.#expiries.peek() as Item).key, undefined);
     if (command.length === TIME_BYTES) return undefined;
-    const operation = operationIn(command.subarray(TIME_BYTES));
     return operation.opcode === OP_TXN ? this.#transact(operation) : this.#execute(operation);
   }
 
   /** Runs a GET. */
   read(request: Uint8Array): Outcome {
-    return this.#execute(operationIn(request));
+    return this.#execute(cursor.load(request, 0));
   }
 
   /** By how many bytes a request would grow the shard, at most, if it were applied now. */
   growthOf(request: Uint8Array): number {
-    const operation = operationIn(request);
+    const operation = cursor.load(request, 0);
     if (operation.opcode !== OP_TXN) return this.#growthOfOne(operation);
     const growth = [0, 0, 0];
-    for (const nested = operation.nested(); nested.next(); )
+    for (const nested = operation.enter(); nested.next(); )
       growth[nested.id] = (growth[nested.id] ?? 0) + this.#growthOfOne(nested);
     return Math.max(...growth);
   }
@@ -293,7 +308,7 @@ export class StateMachine {
     let succeeded = true;
     const steps: Step[] = [];
     const undo: [key: string, item: Item | undefined][] = [];
-    for (const operation = transaction.nested(); operation.next(); ) {
+    for (const operation = transaction.enter(); operation.next(); ) {
       const { id: section, opcode, flags } = operation;
       if (section === SECTION.compare) succeeded &&= this.#holds(operation);
       if (section !== (succeeded ? SECTION.onSuccess : SECTION.onFailure)) continue;
@@ -312,7 +327,16 @@ export class StateMachine {
   /** The response to a request with this id, opcode and flags that has just had `outcome`. */
   responseFor(id: number, opcode: number, requestFlags: number, outcome: Outcome): Response {
     const { status, item, returned, branch } = outcome;
-    const response = { id, status, opcode, flags: 0, encoding: 0, version: 0n, ttlMs: 0 };
+    const response = {
+      id,
+      status,
+      opcode,
+      flags: 0,
+      encoding: 0,
+      version: 0n,
+      ttlMs: 0,
+      body: NO_BODY,
+    };
     if (branch !== undefined) {
       const writer = new FrameWriter(256);
       writer.data(Uint8Array.of(Number(branch.succeeded)));
@@ -329,7 +353,8 @@ export class StateMachine {
     if (returned === undefined) return response;
     response.flags |= RESPONSE_HAS_VALUE;
     response.encoding = returned.encoding;
-    return Object.assign(response, { body: Buffer.from(returned.value, 'latin1') });
+    response.body = Buffer.from(returned.value, 'latin1');
+    return response;
   }
 
   #remainingMs({ expiryMs }: Item): number {

@@ -162,6 +162,7 @@ export class FileStorage implements RaftStorage {
   #replicas: ReadonlyMap<number, () => SavedReplica>;
   /** The first byte of a record is its shard. */
   #records: Uint8Array[] = [];
+  readonly #writer = new FieldWriter();
   #callbacks: (() => void)[] = [];
   /** Undefined while the file cannot be appended to. */
   #current: BlockSequence | undefined;
@@ -192,11 +193,12 @@ export class FileStorage implements RaftStorage {
   }
 
   saveUpdate(shard: number, update: StateUpdate): void {
-    const writer = new FieldWriter();
+    const writer = this.#writer;
+    writer.clear();
     writer.u8(shard);
     writer.u8(RECORD.update);
     stateUpdateCodec.write(writer, update);
-    this.#records.push(writer.view());
+    this.#records.push(Buffer.from(writer.view()));
   }
 
   whenSynced(callback: () => void): void {

@@ -6,7 +6,7 @@
  */
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { requestFrame } from '../../protocol/request.js';
-import { NAMESPACE_STRONG, OP_RAFT } from '../../protocol/wire.js';
+import { NAMESPACE_STRONG, OP_RAFT, SIZE_AT } from '../../protocol/wire.js';
 import { readMessage, writeMessage } from '../consensus/raft/codec.js';
 import type { Message } from '../consensus/raft/types.js';
 
@@ -35,9 +35,14 @@ export interface RaftTransportDeps {
 /** A request ends at this size. With the largest message it stays below any frame limit. */
 const REQUEST_BYTES = 256 * 1024;
 
+const MAX_SPARE_WRITERS = 4;
+const REQUEST_HEADER = requestFrame({ id: 0, opcode: OP_RAFT, namespace: NAMESPACE_STRONG });
+
 export class RaftTransport {
   readonly #deps: RaftTransportDeps;
   readonly #unsent = new Map<string, FieldWriter>();
+  /** Writers to use again, because growing a new one for each request costs more than filling it. */
+  readonly #spare: FieldWriter[] = [];
   /** The recipients whose messages may not wait for the next Raft tick. */
   readonly #urgent = new Set<string>();
 
@@ -67,7 +72,8 @@ export class RaftTransport {
     const known = this.#unsent.get(to);
     if (known !== undefined) return known;
     const { cluster, id, state } = this.#deps.sender();
-    const writer = new FieldWriter();
+    const writer = this.#spare.pop() ?? new FieldWriter();
+    writer.raw(REQUEST_HEADER);
     writer.hex64(cluster);
     writer.text(id);
     writer.u8(NODE_STATES.indexOf(state));
@@ -80,12 +86,15 @@ export class RaftTransport {
   }
 
   #sendRequest(to: string): void {
-    const value = this.#unsent.get(to)?.view();
+    const writer = this.#unsent.get(to);
     this.#unsent.delete(to);
     this.#urgent.delete(to);
-    if (value === undefined) return;
-    const request = { id: 0, opcode: OP_RAFT, namespace: NAMESPACE_STRONG, value };
-    this.#deps.sendFrame(to, requestFrame(request));
+    if (writer === undefined) return;
+    const frame = Buffer.from(writer.view());
+    frame.writeUInt32LE(frame.length, SIZE_AT);
+    writer.clear();
+    if (this.#spare.length < MAX_SPARE_WRITERS) this.#spare.push(writer);
+    this.#deps.sendFrame(to, frame);
   }
 }
 

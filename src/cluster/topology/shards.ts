@@ -16,8 +16,9 @@ export function nodeOfRaftId(raftId: string): string {
 }
 
 /**
- * By shard, the members that should vote, the preferred leader first. They are the owners of one of
- * the shard's evenly spaced hash slots, so they follow weights and zones as the cache does.
+ * By shard, the members that should vote: the owners of one of evenly spaced hash slots, so they
+ * follow weights and zones as the cache does. The first by name is the preferred leader. Shards
+ * with the same voters thus have the same leader, and share its messages and syncs.
  */
 export function wantedVoters({ target, partitioner, shards = [] }: Topology): Member[][] {
   const [only, ...others] = target.members;
@@ -28,5 +29,8 @@ export function wantedVoters({ target, partitioner, shards = [] }: Topology): Me
     isSameLayout ? target : { ...target, replicas, ranges: [] },
     'hash',
   );
-  return shards.map((_, shard) => ownersOf(placement, Math.floor((shard * SLOTS) / shards.length)));
+  return shards.map((_, shard) => {
+    const owners = ownersOf(placement, Math.floor((shard * SLOTS) / shards.length));
+    return owners.sort((a, b) => (a.id < b.id ? -1 : 1));
+  });
 }

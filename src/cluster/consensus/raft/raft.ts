@@ -124,11 +124,11 @@ export class Raft implements LeaderHost {
   }
 
   send(to: string, body: MessageBody, term = this.#term): void {
-    this.#messages.push({ to, message: { ...body, term } });
+    this.#messages.push({ to, message: Object.assign(body, { term }) });
   }
 
   #sendAfterSync(to: string, body: MessageBody): void {
-    this.#messagesAfterSync.push({ to, message: { ...body, term: this.#term } });
+    this.#messagesAfterSync.push({ to, message: Object.assign(body, { term: this.#term }) });
   }
 
   commitTo(index: number): void {
