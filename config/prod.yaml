@@ -105,7 +105,7 @@ fsync: everysec
 # strategy: multi-master
 # partitioner: hash
 
-# The number of Raft groups for strong keys and locks, fixed at bootstrap, and their memory together.
+# The number of Raft groups for strong keys and locks, fixed at bootstrap, and their total memory.
 # Default: 64mb, or less if memory is short.
 # strong-shards: 8
 # strong-memory: 64mb

@@ -41,7 +41,7 @@ const REQUEST_HEADER = requestFrame({ id: 0, opcode: OP_RAFT, namespace: NAMESPA
 export class RaftTransport {
   readonly #deps: RaftTransportDeps;
   readonly #unsent = new Map<string, FieldWriter>();
-  /** Writers to use again, because growing a new one for each request costs more than filling it. */
+  /** Writers to reuse: growing a new one for each request costs more than filling it. */
   readonly #spare: FieldWriter[] = [];
   /** The recipients whose messages may not wait for the next Raft tick. */
   readonly #urgent = new Set<string>();
