@@ -27,7 +27,7 @@ import { type Update, type UpdateDeps, updateOf } from './siblingWrites.js';
 
 export interface SiblingStageDeps {
   readonly executor: Executor;
-  readonly store: Pick<Store, 'clearVersion'>;
+  readonly store: Pick<Store, 'clearVersion' | 'geometry'>;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly view: Pick<ClusterView, 'hasPrimaries'>;
@@ -85,7 +85,7 @@ export class SiblingStage implements Stage {
     const { store, clock, nextDot } = deps;
     const clearVersion = (): bigint => store.clearVersion;
     this.#updateDeps = { nextDot, clearVersion, nowMs: () => clock.nowMs() };
-    this.#writer = new SiblingWriter(deps.executor, deps.timers);
+    this.#writer = new SiblingWriter(deps.executor, deps.timers, store.geometry.maxValueBytes);
   }
 
   get idle(): boolean {
@@ -142,7 +142,8 @@ export class SiblingStage implements Stage {
     this.#backlogs.set(session, backlog);
     this.#markReady(backlog);
     backlog.frames.push(frame, this.#deps.clock.nowMs());
-    if (session.principal.kind !== 'client') {
+    // With primaries they are all refused, and a request behind them would miss a rerouting.
+    if (session.principal.kind !== 'client' || this.#deps.view.hasPrimaries) {
       while (this.#submitPlain(backlog)) this.#startBatch(backlog);
       return;
     }

@@ -37,19 +37,41 @@ const PEEK_FLAGS = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
 /** The frame writer shrinks back to this size after a larger request. */
 const KEEP_BYTES = 4096;
 
+/**
+ * A request of a few bytes can make the thread copy a whole register several times. After reading
+ * this much, the writer lets the thread serve its sockets before it starts another update.
+ */
+const YIELD_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Its queue has at most one request per key, and their senders have limits of their own. An
+ * overflow would fail the updates of all sessions, although their queued writes still run.
+ */
+class UnlimitedClient extends LocalClient {
+  override overflow(): void {
+    // The frame stays queued.
+  }
+}
+
 export class SiblingWriter {
   readonly #executor: Executor;
   readonly #timers: Timers;
-  readonly #replica = new LocalClient(LOCAL_REPLICA);
-  readonly #writer = new LocalClient(LOCAL_WRITER);
+  readonly #maxValueBytes: number;
+  readonly #replica = new UnlimitedClient(LOCAL_REPLICA);
+  readonly #writer = new UnlimitedClient(LOCAL_WRITER);
   /** By key as Latin-1; the first update of each is running. */
   readonly #updates = new Map<string, PendingUpdate[]>();
   readonly #frame = new FrameWriter(KEEP_BYTES);
   #responses = 0;
+  /** Since the last yield. */
+  #readBytes = 0;
+  /** Starts the updates that wait for the next tick. */
+  readonly #postponed: (() => void)[] = [];
 
-  constructor(executor: Executor, timers: Timers) {
+  constructor(executor: Executor, timers: Timers, maxValueBytes: number) {
     this.#executor = executor;
     this.#timers = timers;
+    this.#maxValueBytes = maxValueBytes;
   }
 
   owns(session: Session): boolean {
@@ -69,6 +91,7 @@ export class SiblingWriter {
    */
   flush(): void {
     for (let before = -1; before !== this.#responses && !this.#executor.idle; ) {
+      if (this.#readBytes >= YIELD_BYTES) return;
       before = this.#responses;
       this.#executor.run();
     }
@@ -77,6 +100,7 @@ export class SiblingWriter {
   #runFirst(name: string, updates: PendingUpdate[]): void {
     const pending = updates[0];
     if (pending === undefined) this.#updates.delete(name);
+    else if (this.#readBytes >= YIELD_BYTES) this.#postpone(() => this.#runFirst(name, updates));
     else
       this.#attempt(pending, (status) => {
         updates.shift();
@@ -85,29 +109,39 @@ export class SiblingWriter {
       });
   }
 
+  #postpone(start: () => void): void {
+    if (this.#postponed.push(start) > 1) return;
+    this.#timers.soon(() => {
+      this.#readBytes = 0;
+      for (const postponed of this.#postponed.splice(0)) postponed();
+      this.flush();
+    });
+  }
+
   #attempt(pending: PendingUpdate, finish: (status: number) => void): void {
     const { key, update, isReplicated } = pending;
     this.#call(this.#replica, { id: 0, opcode: OP_GET, flags: PEEK_FLAGS, key }, (read) => {
-      const isRead = read?.status === STATUS.OK || read?.status === STATUS.NOT_FOUND;
-      const write = isRead ? update(storedItemOf(read)) : (read?.status ?? STATUS.BUSY);
+      this.#readBytes += read.size;
+      const isRead = read.status === STATUS.OK || read.status === STATUS.NOT_FOUND;
+      const write = isRead ? update(storedItemOf(read)) : read.status;
       if (typeof write === 'number') return finish(write);
+      // The core cannot refuse a request that exceeds its inbox, which would stay queued forever.
+      if ((write.request.value?.length ?? 0) > this.#maxValueBytes) return finish(STATUS.TOO_LARGE);
       const client = isReplicated && !write.isNew ? this.#replica : this.#writer;
-      this.#call(client, write.request, (written) => {
-        const status = written?.status ?? STATUS.INTERNAL;
+      this.#call(client, write.request, ({ status }) => {
         if (isConflict(write.request, status)) this.#attempt(pending, finish);
         else finish(status);
       });
     });
   }
 
-  #call(client: LocalClient, request: Request, done: (response?: ResponseReader) => void): void {
+  #call(client: LocalClient, request: Request, done: (response: ResponseReader) => void): void {
     if (client.slot < 0) this.#executor.open(client);
     encodeRequest(this.#frame, request);
     const frame = client.expect(this.#frame.frame(), (response) => {
       this.#responses++;
-      // The client is failing all its requests, and would fail the next one too.
-      if (response === undefined) this.#timers.soon(() => done());
-      else done(response);
+      // Only an overflow leaves a request without a response.
+      done(response as ResponseReader);
     });
     this.#frame.clear(KEEP_BYTES);
     this.#executor.submit(client, frame);

@@ -125,6 +125,18 @@ describe('a write', () => {
     expect(node.meta().version).toBe(version);
   });
 
+  test('that is refused with primaries holds back no request, which could not be rerouted', () => {
+    const node = new Node();
+    node.view.setTopology(topologyOf([new World(1).addHost()], 1, 'primary-replica'));
+    const session = node.session();
+    session.pause();
+    const plain = [set(1, 'a', 'v'), set(3, 'b', 'v')] as const;
+    node.pipeline.submit(session, frameOf(plain[0], put('k', 1, ''), plain[1]));
+    node.timers.runUntilIdle();
+    expect(session.responses.map(({ status }) => status)).toEqual([STATUS.WRONG_STRATEGY]);
+    expect(session.queue.bytes).toBe(frameOf(...plain).length);
+  });
+
   test('sets the expiry, but does not shorten that of siblings which stay', () => {
     const node = new Node();
     node.send([put('k', 1, '', { ttl: 5000 }), put('k', 2, '', { ttl: 1000 })]);
@@ -182,6 +194,36 @@ describe('a write', () => {
     node.timers.runUntilIdle();
     expect(session.closeCodes).toEqual([wire.CLOSE_MALFORMED]);
     expect(node.read().values).toEqual([1]);
+  });
+});
+
+describe('a large register', () => {
+  test('whose join would not fit in the inbox is refused, and later writes run', () => {
+    const node = new Node(1, 64 * MIB, 4 * MIB);
+    const large = Buffer.alloc(4 * MIB - 4096);
+    node.send([put('k', large, '')]);
+    const sibling = newSibling({ run: 1n, counter: 1n }, [], 0, large);
+    const value = encodeRegister(Buffer.from('k'), [sibling]);
+    expect([
+      node.status(put('k', large, '')),
+      node.status({ id: 0, opcode: wire.OP_JOIN_SIBLINGS, key: 'k', value }),
+      node.status({ ...node.merge(1, []), value }, PEER),
+      node.status(put('k', 1, '')),
+    ]).toEqual(['TOO_LARGE', 'TOO_LARGE', 'TOO_LARGE', 'OK']);
+  });
+
+  test.each([1, 20])('takes 20 small writes to %i keys over several ticks', (keys) => {
+    // The rewritten registers exceed the limit on a session's queue.
+    const node = new Node(1, 2 * MIB);
+    const large = Buffer.alloc(MIB - 4096);
+    for (let n = 0; n < keys; n++) node.send([put(`k${n}`, large, '')]);
+    const session = node.session();
+    const writes = Array.from({ length: 20 }, (_, n) => put(`k${n % keys}`, n, ''));
+    node.pipeline.submit(session, frameOf(...writes));
+    node.timers.tick();
+    expect(session.responses.length).toBeLessThan(20);
+    node.timers.runUntilIdle();
+    expect(session.responses.map(({ status }) => status)).toEqual(Array(20).fill(STATUS.OK));
   });
 });
 
