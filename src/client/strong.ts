@@ -120,7 +120,8 @@ export class StrongClient {
   /**
    * Atomically evaluates `compare`, and runs `onSuccess` if all comparisons hold, otherwise
    * `onFailure`. All keys must be in one slot, as those with the same `{tag}` are, or it rejects
-   * with `CrossSlotError`. If an `incr` fails, the call rejects and nothing is changed.
+   * with `CrossSlotError`. If an `incr` fails, or the results have more than 4 MiB of values
+   * (`TooLargeError`), the call rejects and nothing is changed.
    */
   txn(transaction: Transaction, options?: StrongCallOptions): Promise<TransactionResult> {
     const build = (): Request => {

@@ -30,7 +30,7 @@ function expectEqual(what: string, actual: unknown, expected: unknown): void {
 }
 
 /** A settled cluster with one shard, and requests that wait for their responses. */
-class Script extends StrongCluster {
+export class Script extends StrongCluster {
   constructor(seed: number, ids: string, options: StrongOptions = {}) {
     super(new World(seed), [...ids], options);
     this.settle();

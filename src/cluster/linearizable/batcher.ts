@@ -27,7 +27,8 @@ export class Batcher<T> {
   }
 
   add(item: T): void {
-    if (this.#items.push(item) === 1) this.#deps.wake();
+    this.#items.push(item);
+    this.#deps.wake();
   }
 
   /** Starts the collected items if their time has come. Call it whenever a round may have ended. */

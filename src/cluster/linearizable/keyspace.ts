@@ -124,7 +124,9 @@ export class StrongKeyspace {
       // With other voters, the write can be committed without this node's disk.
       const isAlone = raft.log.configuration.voters.length === 1;
       if (failure !== 0 && isAlone) request.respondWithStatus(failure);
-      else replica.write(request);
+      else if (replica.hasRoom) replica.write(request);
+      // It joins the next batch ahead of newer writes, which could otherwise starve it.
+      else this.#writes.add(request);
     } else {
       const { members } = this.groups;
       const target =

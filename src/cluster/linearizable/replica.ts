@@ -13,7 +13,7 @@ import { FLAG_NO_VALUE, OP_DUMP_SHARD, RESPONSE_CURSOR } from '../../protocol/wi
 import { Raft } from '../consensus/raft/raft.js';
 import type { Entry, Envelope, ReadState } from '../consensus/raft/types.js';
 import type { StrongRequest } from './request.js';
-import { StateMachine, TIME_BYTES, timeOf } from './stateMachine.js';
+import { type Outcome, StateMachine, TIME_BYTES, timeOf, valueBytesOf } from './stateMachine.js';
 import type { RaftStorage, SavedReplica } from './storage.js';
 import type { RaftTransport } from './transport.js';
 
@@ -29,6 +29,18 @@ export interface ReplicaDeps extends Runtime {
   readonly scheduleFlush: (replica: Replica) => void;
   /** Takes back a request that certainly has had no effect. */
   readonly retry: (request: StrongRequest) => void;
+}
+
+/**
+ * The totals of one term's proposals that have not been applied. Those of an earlier term do not
+ * count: if their entries were overwritten, the log may never reach their indexes again.
+ */
+interface Backlog {
+  readonly term: number;
+  /** Their approximate memory. */
+  bytes: number;
+  /** Their growth, which counts against the quota before they are applied. */
+  growthBytes: number;
 }
 
 interface Proposal {
@@ -49,6 +61,10 @@ interface ReadBatch {
 const CLOCK_ENTRY_MS = 1_000;
 /** Commands are allocated from buffers of this size, in the order in which they are discarded. */
 const SLAB_BYTES = 16 * 1024;
+/** An entry outlives its request's deadline, so with slow disks the log could grow without end. */
+const MAX_BACKLOG_BYTES = 4 * 1024 * 1024;
+/** The approximate memory of a proposal and its entry, besides the request's bytes. */
+const PROPOSAL_OVERHEAD_BYTES = 400;
 const NO_REQUEST = new Uint8Array(0);
 
 export class Replica {
@@ -60,8 +76,7 @@ export class Replica {
   readonly #cluster: string;
   /** By log index. */
   readonly #proposals = new Map<number, Proposal>();
-  /** The growth of the proposals, which counts against the quota before they are applied. */
-  #reservedBytes = 0;
+  #backlog: Backlog = { term: -1, bytes: 0, growthBytes: 0 };
   #newReads: StrongRequest[] = [];
   #reads: ReadBatch[] = [];
   #readContext: number;
@@ -108,10 +123,18 @@ export class Replica {
     state: this.raft.persistentState(),
   });
 
-  /** Proposes a write, or rejects it for the quota. Requires `raft.canPropose`. */
+  /** Whether the backlog has room for another proposal. */
+  get hasRoom(): boolean {
+    const { term, bytes } = this.#backlog;
+    return term !== this.raft.term || bytes < MAX_BACKLOG_BYTES;
+  }
+
+  /** Proposes a write, or rejects it for the quota. Requires `raft.canPropose` and `hasRoom`. */
   write(request: StrongRequest): void {
+    const { term } = this.raft;
+    if (this.#backlog.term !== term) this.#backlog = { term, bytes: 0, growthBytes: 0 };
     const growthBytes = this.#machine.growthOf(request.bytes);
-    const bytesAfter = this.#machine.bytes + this.#reservedBytes + growthBytes;
+    const bytesAfter = this.#machine.bytes + this.#backlog.growthBytes + growthBytes;
     if (growthBytes > 0 && bytesAfter > this.#deps.quotaBytes) {
       request.respondWithStatus(STATUS.NO_SPACE);
       return;
@@ -119,8 +142,9 @@ export class Replica {
     const index = this.#propose(request.bytes);
     // Another server may still have the entry that was proposed at this index in an earlier term.
     this.#takeProposal(index)?.request.fail();
-    this.#proposals.set(index, { request, term: this.raft.term, growthBytes });
-    this.#reservedBytes += growthBytes;
+    this.#proposals.set(index, { request, term, growthBytes });
+    this.#backlog.bytes += PROPOSAL_OVERHEAD_BYTES + request.bytes.length;
+    this.#backlog.growthBytes += growthBytes;
     request.mayBeApplied = true;
   }
 
@@ -155,7 +179,10 @@ export class Replica {
     const proposal = this.#proposals.get(index);
     if (proposal === undefined) return undefined;
     this.#proposals.delete(index);
-    this.#reservedBytes -= proposal.growthBytes;
+    if (proposal.term === this.#backlog.term) {
+      this.#backlog.bytes -= PROPOSAL_OVERHEAD_BYTES + proposal.request.bytes.length;
+      this.#backlog.growthBytes -= proposal.growthBytes;
+    }
     return proposal;
   }
 
@@ -225,14 +252,18 @@ export class Replica {
     const proposal = this.#takeProposal(index);
     if (proposal === undefined) return;
     const { request } = proposal;
-    if (proposal.term === term && outcome !== undefined) {
-      request.respond(
-        this.#machine.responseFor(request.id, request.opcode, request.flags, outcome),
-      );
-    } else {
+    if (proposal.term === term && outcome !== undefined) this.#respond(request, outcome);
+    else {
       request.mayBeApplied = false;
       this.#deps.retry(request);
     }
+  }
+
+  /** Small requests can ask for large values, which are copied only if they will be sent. */
+  #respond(request: StrongRequest, outcome: Outcome): void {
+    const { id, opcode, flags } = request;
+    if (request.ensureRoom(valueBytesOf(outcome)))
+      request.respond(this.#machine.responseFor(id, opcode, flags, outcome));
   }
 
   #serveReads(readStates: readonly ReadState[]): void {
@@ -255,7 +286,7 @@ export class Replica {
       const cursor = BigInt((this.shard + 1) % this.#deps.shardCount);
       const body = flags & FLAG_NO_VALUE ? new Uint8Array(0) : machine.dump();
       request.respond({ id, opcode, status: STATUS.OK, flags: RESPONSE_CURSOR, cursor, body });
-    } else request.respond(machine.responseFor(id, opcode, flags, machine.read(bytes)));
+    } else this.#respond(request, machine.read(bytes));
   }
 
   /** Keys expire only while an entry is applied, so the leader appends one when a key is due. */

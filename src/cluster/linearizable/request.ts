@@ -32,9 +32,12 @@ export class ResponseBatch {
     this.#onFirstResponse = onFirstResponse;
   }
 
-  /** Call before writing a response. Returns false if there is no room for its body. */
-  begin(bodyBytes: number): boolean {
+  /** Call before writing a response. */
+  begin(): void {
     if (this.writer.at === 0) this.#onFirstResponse(this);
+  }
+
+  hasRoom(bodyBytes: number): boolean {
     return bodyBytes <= SMALL_BODY_BYTES || this.writer.at < MAX_BATCH_BYTES;
   }
 
@@ -114,12 +117,17 @@ export class StrongRequest {
     this.respondWithStatus(this.mayBeApplied ? STATUS.OUTCOME_UNKNOWN : STATUS.UNAVAILABLE);
   }
 
+  /** Whether a response with a body of this size would be sent. Without room, the request fails. */
+  ensureRoom(bodyBytes: number): boolean {
+    if (!this.#batch.hasRoom(bodyBytes))
+      this.respondWithStatus(this.isRead ? STATUS.BUSY : STATUS.OUTCOME_UNKNOWN);
+    return !this.isDone;
+  }
+
   #begin(bodyBytes: number): boolean {
-    if (this.isDone) return false;
+    if (!this.ensureRoom(bodyBytes)) return false;
     this.isDone = true;
-    if (this.#batch.begin(bodyBytes)) return true;
-    const status = this.isRead ? STATUS.BUSY : STATUS.OUTCOME_UNKNOWN;
-    encodeResponse(this.#batch.writer, { id: this.id, opcode: this.opcode, status });
-    return false;
+    this.#batch.begin();
+    return true;
   }
 }

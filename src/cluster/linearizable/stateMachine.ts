@@ -70,6 +70,8 @@ export const TIME_BYTES = 8;
 const ITEM_OVERHEAD_BYTES = 160;
 /** In a snapshot: index f64, expiry f64, encoding u8, key length u16, value length u32. */
 const ITEM_HEADER_BYTES = 23;
+/** The values that one transaction may return. Copying them blocks the main thread. */
+const MAX_RETURNED_BYTES = 4 * 1024 * 1024;
 const MAX_COUNTER_BYTES = 20;
 const COUNTER = /^(0|-?[1-9]\d{0,18})$/;
 /** A version is a Unix millisecond and this many bits, as in the cache. */
@@ -77,6 +79,7 @@ const VERSION_COUNTER_BITS = 22n;
 const NEVER = Number.POSITIVE_INFINITY;
 const NO_BODY: Uint8Array = new Uint8Array(0);
 const NOT_FOUND: Outcome = { status: STATUS.NOT_FOUND };
+const TOO_LARGE: Outcome = { status: STATUS.TOO_LARGE };
 
 const asBuffer = (bytes: Uint8Array): Buffer =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -130,6 +133,12 @@ const cursor = new Operations();
 /** The cluster time of a command. */
 export function timeOf(command: Uint8Array): number {
   return cursor.load(command, TIME_BYTES).timeMs;
+}
+
+/** The size of the values in the response for an outcome. */
+export function valueBytesOf({ returned, branch }: Outcome): number {
+  if (branch === undefined) return returned?.value.length ?? 0;
+  return branch.steps.reduce((sum, { outcome }) => sum + valueBytesOf(outcome), 0);
 }
 
 export class StateMachine {
@@ -306,6 +315,7 @@ export class StateMachine {
 
   #transact(transaction: Operations): Outcome {
     let succeeded = true;
+    let returnedBytes = 0;
     const steps: Step[] = [];
     const undo: [key: string, item: Item | undefined][] = [];
     for (const operation = transaction.enter(); operation.next(); ) {
@@ -315,9 +325,12 @@ export class StateMachine {
       const key = operation.keyText;
       undo.unshift([key, this.#items.get(key)]);
       const outcome = this.#execute(operation);
-      if (outcome.status === STATUS.NOT_A_NUMBER || outcome.status === STATUS.OVERFLOW) {
+      returnedBytes += valueBytesOf(outcome);
+      const hasFailed =
+        outcome.status === STATUS.NOT_A_NUMBER || outcome.status === STATUS.OVERFLOW;
+      if (hasFailed || returnedBytes > MAX_RETURNED_BYTES) {
         for (const [undoKey, item] of undo) this.#replace(undoKey, item);
-        return outcome;
+        return hasFailed ? outcome : TOO_LARGE;
       }
       steps.push({ opcode, flags, outcome });
     }

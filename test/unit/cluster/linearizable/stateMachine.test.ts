@@ -129,6 +129,18 @@ describe('the state machine of a shard', () => {
     expect([outcome?.status, machine.nextExpiryMs]).toEqual([STATUS.NOT_A_NUMBER, 500]);
     expect(machine.serialize()).toEqual(before);
   });
+
+  it('undoes a transaction that would return more than 4 MiB of values', () => {
+    const machine = new StateMachine(1, new Uint8Array(0));
+    machine.apply(1, command(0, setRequest('{t}a', 'x'.repeat(2 ** 17), undefined, false)));
+    const statusOf = (gets: number): number | undefined => {
+      const reads = Array.from({ length: gets }, () => ({ op: 'get', key: '{t}a' }) as const);
+      const onSuccess = [{ op: 'set', key: '{t}b', value: 1 } as const, ...reads];
+      return machine.apply(2, command(0, transactionRequest({ onSuccess })))?.status;
+    };
+    expect([statusOf(33), machine.keys]).toEqual([STATUS.TOO_LARGE, 1]);
+    expect([statusOf(32), machine.keys]).toEqual([STATUS.OK, 2]);
+  });
 });
 
 it('the expiry queue yields the earliest item after any additions and removals', () => {
