@@ -67,6 +67,8 @@ export function volatileStorage(): RaftStorage {
 const MAGIC = 0x524c524f;
 const RECORD = { state: 0, update: 1 } as const;
 const MIN_REWRITE_BYTES = 4 * 1024 * 1024;
+/** With this much waiting, the disk counts as failed: a leader could otherwise add to it forever. */
+const MAX_WAITING_UPDATE_BYTES = 16 * 1024 * 1024;
 const RETRY_MS = 1_000;
 
 function encodeState(shard: number, replica: SavedReplica): Uint8Array {
@@ -157,12 +159,14 @@ type Write = (done: (error?: unknown) => void) => void;
 
 export class FileStorage implements RaftStorage {
   readonly recovered: Map<number, SavedReplica>;
-  failure = 0;
   readonly #deps: FileStorageDeps;
   #replicas: ReadonlyMap<number, () => SavedReplica>;
   /** The first byte of a record is its shard. */
   #records: Uint8Array[] = [];
   readonly #writer = new FieldWriter();
+  #waitingUpdateBytes = 0;
+  /** The status for the last write, if it failed. */
+  #writeFailure = 0;
   #callbacks: (() => void)[] = [];
   /** Undefined while the file cannot be appended to. */
   #current: BlockSequence | undefined;
@@ -176,6 +180,11 @@ export class FileStorage implements RaftStorage {
     this.#deps = deps;
     this.recovered = recovered;
     this.#replicas = new Map([...recovered].map(([shard, replica]) => [shard, () => replica]));
+  }
+
+  get failure(): number {
+    const isStalled = this.#waitingUpdateBytes > MAX_WAITING_UPDATE_BYTES;
+    return this.#writeFailure || (isStalled ? STATUS.DISK_FAILED : 0);
   }
 
   /** Calls back, perhaps more than once, when the first rewrite has succeeded or failed. */
@@ -199,6 +208,7 @@ export class FileStorage implements RaftStorage {
     writer.u8(RECORD.update);
     stateUpdateCodec.write(writer, update);
     this.#records.push(Buffer.from(writer.view()));
+    this.#waitingUpdateBytes += writer.length;
   }
 
   whenSynced(callback: () => void): void {
@@ -212,6 +222,7 @@ export class FileStorage implements RaftStorage {
     const { file } = this.#deps;
     const current = this.#current;
     const records = this.#records.splice(0);
+    this.#waitingUpdateBytes = 0;
     // Without a usable file, nothing is durable before the replacement is complete.
     const callbacks = current === undefined ? [] : this.#callbacks.splice(0);
     const append: Write[] = [];
@@ -255,8 +266,8 @@ export class FileStorage implements RaftStorage {
       this.#current = blocks;
       this.#replacement = undefined;
       this.#rewriteAtBytes = blocks.bytes + Math.max(blocks.bytes, minRewriteBytes);
-      if (this.failure !== 0) this.#deps.log.info({}, 'the Raft log can be written again');
-      this.failure = 0;
+      if (this.#writeFailure !== 0) this.#deps.log.info({}, 'the Raft log can be written again');
+      this.#writeFailure = 0;
       done();
     };
     return [...writes, (done) => file.commitReplacement(done), adopt];
@@ -276,12 +287,12 @@ export class FileStorage implements RaftStorage {
   /** The end of the file is in doubt, but the state in memory is not: write all of it again. */
   #onFailure(error: unknown, callbacks: readonly (() => void)[]): void {
     const { log, timers } = this.#deps;
-    if (this.failure === 0) {
+    if (this.#writeFailure === 0) {
       const message =
         'failed to write the Raft log; strong writes need the other nodes until it works';
       log.error({ reason: messageOf(error) }, message);
     }
-    this.failure = isResourceExhausted(error) ? STATUS.DISK_FULL : STATUS.DISK_FAILED;
+    this.#writeFailure = isResourceExhausted(error) ? STATUS.DISK_FULL : STATUS.DISK_FAILED;
     this.#onOpen?.();
     this.#callbacks.unshift(...callbacks);
     this.#current = undefined;

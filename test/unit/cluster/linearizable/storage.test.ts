@@ -74,6 +74,16 @@ describe('the Raft file', () => {
     expect([storage.failure, synced, read()]).toEqual([0, ['waiting'], ['waiting']]);
   });
 
+  it('reports a failure while a disk that hangs has too much waiting for it', () => {
+    const { world, disk, storage, append } = rig();
+    disk.extraDelayMs = 1_000;
+    const text = 'x'.repeat(2 ** 20);
+    for (let n = 0; n < 18; n++) append(0, text);
+    expect(storage.failure).toBe(STATUS.DISK_FAILED);
+    world.run(1_100);
+    expect(storage.failure).toBe(0);
+  });
+
   it.each([
     ['plain', NO_KEYS],
     ['encrypted', new DataKeys([new Uint8Array(32).fill(1)])],
