@@ -27,6 +27,13 @@ import type { TransactionOperation } from '../protocol/transactionBuilder.js';
 import type { Runtime } from './runtime.js';
 import type { StrongClient } from './strong.js';
 
+declare global {
+  /** Lets the client's types compile in a project that has neither the DOM's nor Node's. */
+  interface AbortSignal {
+    readonly aborted: boolean;
+  }
+}
+
 export interface LockOptions {
   /**
    * The lease: how long the lock stays taken if its holder dies or is cut off. Milliseconds or a

@@ -120,6 +120,15 @@ function loseAcknowledgedWrite(seed: number, damage: (disk: RaftDisk) => void): 
   expectEqual('a read without the only complete log', script.get(c, 'x'), 'UNAVAILABLE');
 }
 
+/** A cluster whose term is above the first one of a new group. */
+function afterAnElection(seed: number): Script {
+  const script = new Script(seed, 'abc');
+  script.crash('a');
+  script.start('a');
+  script.settle();
+  return script;
+}
+
 /** `old` still leads the group that `fresh` was in, and sends to it. */
 function expectIsolatedFromOldGroup(script: Script, old: string, fresh: string): void {
   script.world.run(1_000);
@@ -248,7 +257,7 @@ export const STRONG_CASES: Readonly<Record<string, (seed: number) => void>> = {
   },
 
   'a node ignores the messages of an earlier generation'(seed) {
-    const script = new Script(seed, 'abc');
+    const script = afterAnElection(seed);
     const [a, , c] = script.roles;
     script.topologyDelayMs = (id) => (id === c ? 0 : Number.POSITIVE_INFINITY);
     const { generation = 0 } = script.topology.shards?.[0] ?? {};
@@ -258,7 +267,7 @@ export const STRONG_CASES: Readonly<Record<string, (seed: number) => void>> = {
   },
 
   'a node ignores the messages of another cluster'(seed) {
-    const script = new Script(seed, 'abc');
+    const script = afterAnElection(seed);
     const [a, , c] = script.roles;
     const { view } = script.node(c);
     const { target, shards = [] } = script.topology;
@@ -287,12 +296,13 @@ export const STRONG_CASES: Readonly<Record<string, (seed: number) => void>> = {
     const script = new Script(seed, 'abc');
     const [a, b] = script.roles;
     script.isolate(a);
-    const calls = ['x', 'y'].map((key) => script.send(a, setRequest(key, 'v', undefined, false)));
-    script.runUntil(() => script.leaderOf() !== a);
-    script.set(b, 'other', 'v');
+    const keys = [...'wxyz'];
+    const calls = keys.map((key) => script.send(a, setRequest(key, 'v', undefined, false)));
+    script.runUntil(() => ![a, undefined].includes(script.leaderOf()));
+    for (const key of keys) script.set(b, `other ${key}`, 'v');
     script.filter = () => true;
-    expectEqual('the second write', script.await(calls[1] ?? {}), 'OK');
-    expectEqual('its key', script.get(b, 'y'), 'v');
+    expectEqual('the statuses', calls.map((call) => script.await(call)).join(), 'OK,OK,OK,OK');
+    expectEqual('the values', keys.map((key) => script.get(b, key)).join(), 'v,v,v,v');
   },
 
   'a forwarded write is not sent again'(seed) {

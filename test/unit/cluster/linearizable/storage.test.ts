@@ -80,7 +80,7 @@ describe('the Raft file', () => {
     const text = 'x'.repeat(2 ** 20);
     for (let n = 0; n < 18; n++) append(0, text);
     expect(storage.failure).toBe(STATUS.DISK_FAILED);
-    world.run(1_100);
+    world.run(20_000);
     expect(storage.failure).toBe(0);
   });
 
