@@ -50,7 +50,7 @@ const REJECTED: readonly (readonly [string, number, number, number])[] = [
   ['an unknown consistency level', 9, 3, STATUS.UNSUPPORTED],
   ['an unknown namespace', 10, 2, STATUS.BAD_NAMESPACE],
   ['a flag that is invalid for GET', 13, 0x20, STATUS.BAD_REQUEST],
-  ['a reserved type', 18, 0x10, STATUS.BAD_REQUEST],
+  ['a reserved type', 18, 0x20, STATUS.BAD_REQUEST],
   ['a non-zero reserved byte', 19, 1, STATUS.BAD_REQUEST],
 ];
 

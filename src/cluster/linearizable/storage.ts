@@ -67,7 +67,7 @@ export function volatileStorage(): RaftStorage {
 const MAGIC = 0x524c524f;
 const RECORD = { state: 0, update: 1 } as const;
 const MIN_REWRITE_BYTES = 4 * 1024 * 1024;
-/** With this much waiting, the disk counts as failed: a leader could otherwise add to it forever. */
+/** With this much waiting, the disk counts as failed, or a leader could add to it forever. */
 const MAX_WAITING_UPDATE_BYTES = 16 * 1024 * 1024;
 const RETRY_MS = 1_000;
 
