@@ -16,10 +16,19 @@ const STDOUT = 1;
  * line before an exit is not lost; the log volume is low enough for that. Callers must never log
  * keys, values or tokens.
  */
-export async function createLogger(options: LogOptions): Promise<Logger> {
+export async function createLogger(
+  options: LogOptions,
+  recent?: DestinationStream,
+): Promise<Logger> {
+  const withRecent = (stream: DestinationStream): DestinationStream => ({
+    write: (line) => {
+      recent?.write(line);
+      stream.write(line);
+    },
+  });
   const text = options.format === 'text' || (options.format === 'auto' && options.terminal);
   const settings = { level: options.level, base: null, formatters: { level: formatLevel } };
-  if (!text) return pino(settings, resilientDestination());
+  if (!text) return pino(settings, withRecent(resilientDestination()));
   // Imported lazily because JSON logging does not need it.
   const { build } = await import('pino-pretty');
   // See https://no-color.org.
@@ -31,7 +40,7 @@ export async function createLogger(options: LogOptions): Promise<Logger> {
     singleLine: true,
     translateTime: 'HH:MM:ss.l',
   });
-  return pino(settings, stream);
+  return pino(settings, withRecent(stream));
 }
 
 /**

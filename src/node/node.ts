@@ -51,6 +51,7 @@ import { type DurableStore, openStore } from './durableStore.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { createLogger } from './logger.js';
 import { NodeSecurity } from './nodeSecurity.js';
+import { RecentLogs } from './recentLogs.js';
 import type { NodeStatus, ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
@@ -97,7 +98,9 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
   checkProtectedMode(config);
   checkPlaintext(config);
   const terminal = process.stdout.isTTY === true;
-  const log = await createLogger({ level: config.logLevel, format: config.logFormat, terminal });
+  const logging = { recent: new RecentLogs() };
+  const logOptions = { level: config.logLevel, format: config.logFormat, terminal };
+  const log = await createLogger(logOptions, logging.recent);
   const notifier =
     options.notifySystemd && process.env.NOTIFY_SOCKET
       ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
@@ -110,7 +113,7 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
     tls = config.tls && new TlsReloader(config.tls, { ...systemRuntime, log });
     // A name may have several addresses, and TCP and UDP must use the same one.
     const host = await resolveHost(bindHost(config));
-    return await loadAndListen({ ...config, host }, log, notifier, tls, security);
+    return await loadAndListen({ ...config, host }, log, notifier, tls, security, logging);
   } catch (error) {
     security?.stop();
     tls?.stop();
@@ -125,10 +128,11 @@ async function loadAndListen(
   notifier: ServiceNotifier | undefined,
   tls: TlsReloader | undefined,
   security: NodeSecurity,
+  logging: { readonly recent: RecentLogs },
 ): Promise<Node> {
   const choice = await chooseListener(config, log);
   const durable = await openStore(config, choice.threads, log, tls?.current);
-  const node = new RunningNode(config, choice, log, durable, notifier, tls, security);
+  const node = new RunningNode(config, choice, log, durable, notifier, tls, security, logging);
   try {
     await node.start();
   } catch (error) {
@@ -146,6 +150,7 @@ class RunningNode implements Node {
   readonly #config: Config;
   readonly #listenerFactory: ListenerFactory;
   readonly #log: Logger;
+  readonly #recentLogs: RecentLogs;
   readonly #notifier: ServiceNotifier | undefined;
   readonly #tls: TlsReloader | undefined;
   readonly #clock: Clock = systemClock;
@@ -179,10 +184,12 @@ class RunningNode implements Node {
     notifier: ServiceNotifier | undefined,
     tls: TlsReloader | undefined,
     security: NodeSecurity,
+    logging: { readonly recent: RecentLogs },
   ) {
     this.#config = config;
     this.#listenerFactory = factory;
     this.#log = log;
+    this.#recentLogs = logging.recent;
     this.#notifier = notifier;
     this.#tls = tls;
     this.threads = threads;
