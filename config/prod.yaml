@@ -153,3 +153,20 @@ drain-timeout: 5s
 # JSON lines. Keys and values are never logged.
 log-level: info
 log-format: json
+
+# Any number of outputs can be on. One that is down or slow drops lines, and never blocks the node.
+log-stdout: true
+
+# A file that is rotated by size. Its directory must exist.
+# log-file: /var/log/orlop/orlop.log
+# log-file-size: 64mb
+# log-file-keep: 5
+
+# A syslog server, over udp:// or tcp://.
+# log-syslog: tcp://127.0.0.1:514
+
+# Grafana Loki. The token is a bearer token, or the password of log-loki-user.
+# log-loki: https://loki.example.com
+# log-loki-tenant: shop
+# log-loki-user: orlop
+# log-loki-token-file: /etc/orlop/loki-token

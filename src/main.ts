@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 /** Entry point of the `orlop` command: builds the CLI context, runs the command and exits. */
 import { codeOf, messageOf } from './base/errors.js';
+import { sleep, systemTimers } from './base/timers.js';
 import type { Context } from './cli/context.js';
 import { EXIT } from './cli/exitCodes.js';
 import { releaseLargeBuffers } from './cli/mallocOptions.js';
@@ -18,6 +19,10 @@ process.stdout.on('error', (error) => {
 // Ignore stderr errors: a node that is shutting down still has requests to finish.
 process.stderr.on('error', () => {});
 
+/** How long a node waits at its exit for a reader of its output. Other commands wait for ever. */
+const NODE_FLUSH_MS = 1000;
+let isNode = false;
+
 const context: Context = {
   stdin: process.stdin,
   stdout: process.stdout,
@@ -25,10 +30,12 @@ const context: Context = {
   environment: process.env,
   // Imported lazily, because client commands do not need the server.
   startNode: async (config) => {
+    isNode = true;
     const isShort = isMemoryShort(config.budget);
     setV8Flags(isShort);
     if (isShort) releaseLargeBuffers();
-    return (await import('./node/node.js')).startNode(config, { notifySystemd: true });
+    const { startNode } = await import('./node/node.js');
+    return startNode(config, { notifySystemd: true, logCrashes: true });
   },
   exit: (code) => process.exit(code),
 };
@@ -38,6 +45,7 @@ const flush = (output: NodeJS.WriteStream): Promise<void> =>
   new Promise((resolve) => {
     output.write('', () => resolve());
   });
-await Promise.all([flush(process.stdout), flush(process.stderr)]);
+const flushed = Promise.all([flush(process.stdout), flush(process.stderr)]);
+await (isNode ? Promise.race([flushed, sleep(systemTimers, NODE_FLUSH_MS)]) : flushed);
 detachClosedTerminals(context);
 process.exit(exitCode);

@@ -8,6 +8,7 @@ export type Input = Readable & { readonly isTTY?: boolean };
 
 /** The CLI's view of a running node. */
 export interface RunningNode {
+  readonly name: string;
   readonly port: number;
   /** Number of I/O threads; 0 if the main thread serves. */
   readonly threads: number;

@@ -5,6 +5,7 @@
  * close and exit too.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { basename, dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { InputError } from '../base/errors.js';
@@ -24,6 +25,8 @@ export interface LocalClusterOptions {
   readonly flags: readonly string[];
   /** If set, each node gets its own subdirectory. */
   readonly dataDir: string | undefined;
+  /** If set, each node gets its own file, whose name starts with the node's. */
+  readonly logFile?: string | undefined;
   /** The executable and leading arguments that run `orlop`. */
   readonly command: readonly string[];
 }
@@ -36,7 +39,7 @@ interface NodeProcess {
 
 /** The `serve` flags of the node with index `at`. */
 export function nodeFlags(options: LocalClusterOptions, at: number): string[] {
-  const { nodes, port, flags, dataDir } = options;
+  const { nodes, port, flags, dataDir, logFile } = options;
   const portOf = (index: number): number => port + PORT_STEP * index;
   const join = Array.from({ length: nodes }, (_, index) => `127.0.0.1:${portOf(index) + 1}`);
   const name = `node-${at + 1}`;
@@ -45,6 +48,7 @@ export function nodeFlags(options: LocalClusterOptions, at: number): string[] {
     ...['--name', name, '--port', String(portOf(at)), '--gossip-port', String(portOf(at) + 1)],
     ...['--join', join.join(',')],
     ...(dataDir === undefined ? [] : ['--data-dir', `${dataDir}/${name}`]),
+    ...(logFile ? ['--log-file', `${dirname(logFile)}/${name}-${basename(logFile)}`] : []),
   ];
 }
 

@@ -29,7 +29,7 @@ import { Gossip } from './membership/gossip.js';
 import { endpointOfMember, type MemberState } from './membership/member.js';
 import { watchNameConflicts } from './membership/nameConflict.js';
 import type { Controller } from './metadata/controller.js';
-import { savedNodeName, setUpController } from './metadata/controllerSetup.js';
+import { peekNodeName, savedNodeName, setUpController } from './metadata/controllerSetup.js';
 import { Decommission } from './metadata/decommission.js';
 import { JoinService } from './metadata/join.js';
 import type { HardStateStore, MetadataService } from './metadata/metadataService.js';
@@ -88,7 +88,15 @@ function resolveNodeName(config: Config, port: number): string {
     );
   }
   if (name !== undefined) return name;
-  if (savedName !== undefined) return savedName;
+  return savedName ?? defaultNodeName(port);
+}
+
+/** What `resolveNodeName` will return. Safe to call before the data directory is locked. */
+export function expectedNodeName(config: Config, port: number): string {
+  return config.cluster.name ?? peekNodeName(config) ?? defaultNodeName(port);
+}
+
+function defaultNodeName(port: number): string {
   const machine = hostname()
     .replace(/[^A-Za-z0-9._-]/g, '-')
     .replace(/^[^A-Za-z0-9]+/, '');
@@ -127,7 +135,7 @@ function logChanges(gossip: Gossip, log: Logger): void {
   gossip.onChange((member, before) => {
     const { id, state, host, port, zone, suspectedBy } = member;
     if (state === before || id === gossip.self.id) return;
-    const fields = { node: id, host, port, zone, before };
+    const fields = { peer: id, host, port, zone, before };
     if (WARN_STATES.includes(state)) log.warn({ ...fields, suspectedBy }, `member ${state}`);
     else log.info(fields, `member ${state}`);
   });
@@ -223,7 +231,7 @@ function createRebalancer(
     isController: () => controller.isActive,
     commit: (version) => controller.metadata.propose({ kind: 'commit', version }),
     onStreamEvent: (event, { source, partitions }) =>
-      log.info({ node: source, partitions: partitions.length }, `migration stream ${event}`),
+      log.info({ peer: source, partitions: partitions.length }, `migration stream ${event}`),
     bytesPerSecond: options.config.cluster.migrationBytesPerSecond,
   });
 }
@@ -393,10 +401,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const { splitter, stop } = startRangeServices({ ...options, rpc, controller });
   const { host: address, gossipPort } = gossip.self;
   const encrypted = config.keys !== undefined;
-  log.info(
-    { node: gossip.self.id, cluster: config.cluster, address, gossipPort, encrypted },
-    'gossiping',
-  );
+  log.info({ address, gossipPort, encrypted }, 'gossiping');
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
     rebalancer.stop();

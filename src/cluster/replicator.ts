@@ -232,7 +232,7 @@ export class Replicator {
     const { id } = member;
     const row = progress.allocateRow(id, (other) => view.memberOf(other) !== undefined);
     if (row === undefined) {
-      log.error({ node: id }, 'replication peer table is full');
+      log.error({ peer: id }, 'replication peer table is full');
       return;
     }
     const { failover, repairs } = this;

@@ -126,6 +126,37 @@ export interface JwtConfig {
   readonly rolesClaim: string;
 }
 
+export interface LogFileConfig {
+  readonly path: string;
+  /** The size at which the file is rotated. */
+  readonly maxBytes: number;
+  /** The number of rotated files to keep. */
+  readonly keep: number;
+}
+
+export interface SyslogConfig {
+  readonly protocol: 'udp' | 'tcp';
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface LokiConfig {
+  /** The URL of the push API. */
+  readonly url: string;
+  readonly tenant: string | undefined;
+  readonly user: string | undefined;
+  /** The password of `user`, or without one a bearer token. */
+  readonly token: string | undefined;
+}
+
+/** Where log lines go. At least one output is on. */
+export interface LogOutputsConfig {
+  readonly stdout: boolean;
+  readonly file: LogFileConfig | undefined;
+  readonly syslog: SyslogConfig | undefined;
+  readonly loki: LokiConfig | undefined;
+}
+
 /** The complete, validated configuration of a node. */
 export interface Config {
   /** Listen address. Anything but loopback requires authentication. */
@@ -176,6 +207,7 @@ export interface Config {
   readonly drainMs: number;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
+  readonly logOutputs: LogOutputsConfig;
   readonly listener: ListenerKind;
   readonly cluster: ClusterConfig;
 }

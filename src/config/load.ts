@@ -17,6 +17,7 @@ import {
   type Origin,
   type RawSetting,
 } from './layers.js';
+import { toLogOutputs } from './logSettings.js';
 import { detectMachine, type Machine } from './machine.js';
 import { type MemoryPlan, planMemory } from './processBudget.js';
 import { readSecretFile, readTokenFile } from './readFile.js';
@@ -121,7 +122,7 @@ function resolveSettings(
  */
 function resolveSecret(
   resolved: Map<SettingName, EffectiveSetting>,
-  name: 'auth-token' | 'cluster-key',
+  name: 'auth-token' | 'cluster-key' | 'log-loki-token',
   read: (path: string) => string,
 ): void {
   const file = resolved.get(`${name}-file`);
@@ -215,6 +216,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     drainMs: values['drain-timeout'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],
+    logOutputs: toLogOutputs(values),
     listener: values.listener,
     cluster: toClusterConfig(values),
   };
@@ -227,6 +229,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   const resolved = resolveSettings(layers, plan);
   resolveSecret(resolved, 'auth-token', readTokenFile);
   resolveSecret(resolved, 'cluster-key', readSecretFile);
+  resolveSecret(resolved, 'log-loki-token', readTokenFile);
   const settings = [...resolved.values()];
   const values = Object.fromEntries(settings.map(({ name, value }) => [name, value]));
   // Every setting is present and has passed the schema that `Values` is derived from.

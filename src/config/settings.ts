@@ -23,6 +23,7 @@ import {
   textField,
   tierField,
 } from './fields.js';
+import { logOutputSettings } from './logSettings.js';
 import { securitySettings } from './securitySettings.js';
 import { tlsSettings } from './tlsSettings.js';
 
@@ -218,7 +219,7 @@ const log = {
     defaultValue: () => 'auto',
     format: String,
     placeholder: 'format',
-    help: 'auto (text on a terminal, otherwise json), json or text',
+    help: 'format on standard output: auto (text on a terminal, otherwise json), json or text',
   } satisfies Setting<(typeof LOG_FORMATS)[number]>,
 };
 
@@ -233,6 +234,7 @@ const SETTINGS = {
   ...clusterSettings,
   ...limits,
   ...log,
+  ...logOutputSettings,
 };
 
 /** The name of a setting, as in flags and files: `max-value`. */

@@ -334,12 +334,20 @@ function tierFamilies({ store, sums, tiered }: Snapshot, shared: SharedState): F
   ];
 }
 
+function logOutputFamilies({ logOutputs }: MetricSources): Family[] {
+  if (logOutputs === undefined) return [];
+  const name = 'orlop_log_output_dropped_lines_total';
+  const help = 'Log lines dropped because their output was down, slow or refused them';
+  return [labelled('counter', name, help, 'output', logOutputs.droppedLines())];
+}
+
 /** All metric families of a node. */
 export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family[] {
   return [
     ...storeFamilies(snapshot),
     ...serverFamilies(snapshot),
     ...dataLogFamilies(snapshot),
+    ...logOutputFamilies(sources),
     ...(sources.cluster === undefined ? [] : clusterFamilies(sources.cluster)),
     ...(sources.peers === undefined ? [] : replicationFamilies(sources.peers)),
     ...(sources.clocks === undefined ? [] : clockFamilies(sources.clocks)),

@@ -39,6 +39,7 @@ export interface MetricSources {
   readonly clock: Clock;
   /** Undefined without persistence. */
   readonly log: LogSource | undefined;
+  readonly logOutputs?: { droppedLines(): [output: string, lines: number][] };
   /** Set once gossip has started. */
   readonly cluster?: ClusterSource | undefined;
   /** Clock skew and recovery state. Undefined on a standalone node. */

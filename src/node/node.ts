@@ -15,7 +15,7 @@ import { systemRandom } from '../base/random.js';
 import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers, type Timers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
-import { type ClusterNode, startCluster } from '../cluster/clusterNode.js';
+import { type ClusterNode, expectedNodeName, startCluster } from '../cluster/clusterNode.js';
 import { resolveHost } from '../cluster/discovery/dns.js';
 import { StrongService } from '../cluster/linearizable/service.js';
 import { clearBaselineStoreOf } from '../cluster/repair/clearBaselineFile.js';
@@ -49,9 +49,9 @@ import { AdminService } from './adminService.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
-import { createLogger } from './logger.js';
+import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
-import { RecentLogs } from './recentLogs.js';
+import type { RecentLogs } from './recentLogs.js';
 import type { NodeStatus, ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
@@ -61,6 +61,8 @@ export { configFromFlags } from '../config/load.js';
 
 /** A running node. */
 export interface Node {
+  /** The `name` setting, the name saved in the data directory, or `HOSTNAME-PORT`. */
+  readonly name: string;
   /** The TCP port actually bound, also when port 0 was configured. */
   readonly port: number;
   /** The UDP gossip port, or 0 if gossip is disabled. */
@@ -91,16 +93,21 @@ export interface StartOptions {
    * application that embeds a node decides for itself when it is ready.
    */
   readonly notifySystemd?: boolean;
+  /**
+   * Sends an uncaught exception to the log outputs before it ends the process. Off by default,
+   * because an application that embeds a node handles its own exceptions.
+   */
+  readonly logCrashes?: boolean;
 }
 
 /** Starts a node. Throws `InputError` for problems that the user must fix. */
 export async function startNode(config: Config, options: StartOptions = {}): Promise<Node> {
   checkProtectedMode(config);
   checkPlaintext(config);
-  const terminal = process.stdout.isTTY === true;
-  const logging = { recent: new RecentLogs() };
-  const logOptions = { level: config.logLevel, format: config.logFormat, terminal };
-  const log = await createLogger(logOptions, logging.recent);
+  const name = expectedNodeName(config, config.port);
+  const logging = await NodeLogging.open(config, name, systemTimers);
+  if (options.logCrashes) logging.logCrashes();
+  const { log } = logging;
   const notifier =
     options.notifySystemd && process.env.NOTIFY_SOCKET
       ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
@@ -118,6 +125,7 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
     security?.stop();
     tls?.stop();
     await notifier?.close();
+    await logging.close();
     throw error;
   }
 }
@@ -128,7 +136,7 @@ async function loadAndListen(
   notifier: ServiceNotifier | undefined,
   tls: TlsReloader | undefined,
   security: NodeSecurity,
-  logging: { readonly recent: RecentLogs },
+  logging: NodeLogging,
 ): Promise<Node> {
   const choice = await chooseListener(config, log);
   const durable = await openStore(config, choice.threads, log, tls?.current);
@@ -151,6 +159,7 @@ class RunningNode implements Node {
   readonly #listenerFactory: ListenerFactory;
   readonly #log: Logger;
   readonly #recentLogs: RecentLogs;
+  readonly #logging: NodeLogging;
   readonly #notifier: ServiceNotifier | undefined;
   readonly #tls: TlsReloader | undefined;
   readonly #clock: Clock = systemClock;
@@ -184,12 +193,13 @@ class RunningNode implements Node {
     notifier: ServiceNotifier | undefined,
     tls: TlsReloader | undefined,
     security: NodeSecurity,
-    logging: { readonly recent: RecentLogs },
+    logging: NodeLogging,
   ) {
     this.#config = config;
     this.#listenerFactory = factory;
     this.#log = log;
     this.#recentLogs = logging.recent;
+    this.#logging = logging;
     this.#notifier = notifier;
     this.#tls = tls;
     this.threads = threads;
@@ -229,6 +239,10 @@ class RunningNode implements Node {
     if (this.threads > 0) this.#supervisor?.injectFailure(1);
     else this.#thread.fail(new Error('injected failure'));
   };
+
+  get name(): string {
+    return this.#logging.node;
+  }
 
   get port(): number {
     return this.#listener?.port ?? 0;
@@ -275,6 +289,7 @@ class RunningNode implements Node {
       shared: this.#sharedState,
       clock: this.#clock,
       log: this.#dataLog,
+      logOutputs: this.#logging,
       info: {
         version: VERSION,
         listener: this.#listenerFactory.name,
@@ -300,6 +315,8 @@ class RunningNode implements Node {
   async start(): Promise<void> {
     await this.#strong.start();
     await this.#listen();
+    // The default name has the port, which may have been 0 until now.
+    this.#logging.node = expectedNodeName(this.#config, this.port);
     this.#sweeper.start();
     await this.#join();
     if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
@@ -457,7 +474,7 @@ class RunningNode implements Node {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#close();
+    this.#closing ??= this.#close().finally(() => this.#logging.close());
     return this.#closing;
   }
 

@@ -120,9 +120,9 @@ describe('orlop serve', () => {
   });
 
   it.each(['', '1'])('colours its log unless NO_COLOR is set: "%s"', (NO_COLOR) => {
-    const logger = JSON.stringify(packageFile('dist', 'src', 'node', 'logger.js'));
-    const options = "{ level: 'info', format: 'text', terminal: true }";
-    const code = `(await (await import(${logger})).createLogger(${options})).info('x')`;
+    const sink = JSON.stringify(packageFile('dist', 'src', 'node', 'logging', 'stdoutSink.js'));
+    const lines = JSON.stringify(['{"level":"info","msg":"x"}\n']);
+    const code = `(await (await import(${sink})).openStdoutSink(true, true)).write(${lines})`;
     const env = { ...plainEnvironment(), NO_COLOR };
     const flags = ['--input-type=module', '--eval', code];
     const { stdout } = spawnSync(process.execPath, flags, { env, encoding: 'utf8' });

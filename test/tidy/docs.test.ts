@@ -114,7 +114,7 @@ describe('the configuration guide', () => {
 
 describe('the example production config', () => {
   it('lists every setting except the secrets', () => {
-    const secrets: SettingName[] = ['auth-token', 'cluster-key'];
+    const secrets: SettingName[] = ['auth-token', 'cluster-key', 'log-loki-token'];
     const { text } = sourceAt('config/prod.yaml');
     const shown = [...text.matchAll(/^(?:# )?([a-z-]+): \S+$/gm)].map((match) => match[1]);
     expect(

@@ -44,7 +44,12 @@ function isTextLog(config: Config, context: Context): boolean {
 /** Settings that a local cluster assigns to each node; the user may not set them. */
 const ASSIGNED_SETTINGS: readonly SettingName[] = ['name', 'gossip-port', 'join'];
 /** Settings that differ per node, including those derived from the user's values. */
-const PER_NODE_SETTINGS: readonly SettingName[] = [...ASSIGNED_SETTINGS, 'port', 'data-dir'];
+const PER_NODE_SETTINGS: readonly SettingName[] = [
+  ...ASSIGNED_SETTINGS,
+  'port',
+  'data-dir',
+  'log-file',
+];
 
 /** The flags passed to every node. Logs default to text if this process has a terminal. */
 function sharedFlags(options: SettingFlags, context: Context): string[] {
@@ -74,7 +79,8 @@ function announce(config: Config, node: RunningNode, context: Context): void {
   }
   const time = systemClock.nowMs();
   const fields = { version: VERSION, url, port: node.port, threads, memory, policy };
-  print(context, jsonText({ level: 'info', time, ...fields, msg: 'listening' }));
+  const source = { node: node.name, cluster: config.cluster.cluster };
+  print(context, jsonText({ level: 'info', time, ...source, ...fields, msg: 'listening' }));
 }
 
 export function addNodesFlag(command: Command, defaultValue?: string): Command {
@@ -106,6 +112,7 @@ export async function serveLocalCluster(options: SettingFlags, shell: Shell): Pr
       port: config.port,
       flags: sharedFlags(options, shell),
       dataDir: config.dataDir,
+      logFile: config.logOutputs.file?.path,
       command: [process.execPath, ...process.execArgv, main],
     },
     shell,

@@ -20,7 +20,7 @@ import { bootstrapFor, ignoredSettings } from './bootstrap.js';
 import { type Controller, startController } from './controller.js';
 import { decodeHardState } from './hardState.js';
 import type { HardStateStore } from './metadataService.js';
-import { StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
+import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
 
 export interface ControllerSetupDeps {
   readonly gossip: Gossip;
@@ -108,7 +108,20 @@ function withStateErrors<T>(read: () => T): T {
  */
 export function savedNodeName(config: Config): string | undefined {
   const saved = withStateErrors(() => storeFor(config).load());
-  if (saved === undefined) return undefined;
+  return saved && nodeNameIn(saved);
+}
+
+/** Like `savedNodeName`, but writes nothing, and returns undefined instead of throwing. */
+export function peekNodeName({ dataDir, dataKeys = [] }: Config): string | undefined {
+  if (dataDir === undefined) return undefined;
+  try {
+    return nodeNameIn(readStateFile(encryptedDevice(new DataKeys(dataKeys)), dataDir));
+  } catch {
+    return undefined;
+  }
+}
+
+function nodeNameIn(saved: Uint8Array): string | undefined {
   const { instanceId, current } = withStateErrors(() => decodeHardState(saved));
   return membersOf(current).find((member) => member.instanceId === instanceId)?.id;
 }

@@ -89,3 +89,9 @@ export const volatileStore: HardStateStore = {
   load: () => undefined,
   save: (_, done) => done(),
 };
+
+/** Reads the hard state without changing the folder. Throws if the file is missing or corrupt. */
+export function readStateFile(device: Device, folder: string): Uint8Array {
+  const path = join(folder, STATE_FILE_NAME);
+  return decodeFile(readWholeFile(device, path), device.keys ?? NO_KEYS, path);
+}

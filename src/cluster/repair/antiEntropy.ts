@@ -342,7 +342,7 @@ export class RepairScheduler {
     const deferMs = Math.max(report.deferredUntilMs - clock.nowMs(), DEFERRED_MIN_DELAY_MS);
     if (deferMs < REPAIR_INTERVAL_MS) this.#scheduleWithin(id, deferMs);
     if (repaired > 0)
-      log.info({ node: id, complete, slots, repaired }, 'repaired keys from a peer');
+      log.info({ peer: id, complete, slots, repaired }, 'repaired keys from a peer');
   }
 
   /** The filter for keys that both nodes own; undefined if the topology is not the local one. */

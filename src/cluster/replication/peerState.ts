@@ -118,7 +118,7 @@ export class PeerState {
       onOutdatedTopology: () => progress.markDropped(row),
       onRejected: (status) => {
         progress.markDropped(row);
-        log.warn({ node: this.member.id, status }, 'peer permanently rejected a replicated write');
+        log.warn({ peer: this.member.id, status }, 'peer permanently rejected a replicated write');
       },
     });
   }
@@ -143,11 +143,11 @@ export class PeerState {
       random,
       expected: () => view.memberOf(id),
       onWrongPeer: ({ node, boot }) => {
-        log.warn({ node: id, found: node, boot }, 'unexpected node at the address of a peer');
+        log.warn({ peer: id, found: node, boot }, 'unexpected node at the address of a peer');
       },
-      onKeyRejected: () => log.warn({ node: id }, "peer rejected this node's cluster key"),
+      onKeyRejected: () => log.warn({ peer: id }, "peer rejected this node's cluster key"),
       onUp: (send, run, maxFrameBytes) => {
-        log.info({ node: id }, 'connected to a peer');
+        log.info({ peer: id }, 'connected to a peer');
         this.#onPeerRunId(run);
         this.sender.connect(send, maxFrameBytes);
         progress.setConnected(this.row, true);

@@ -15,6 +15,7 @@ const FS_ALLOWED = new RegExp(
   `^src/(${[
     'base/packageRoot',
     'config/readFile',
+    'node/logging/(file|stdout)Sink',
     'persistence/disk/(device|asyncDevice|appendFile|\\w*[lL]ock)',
     'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
     '(store|metrics|cli|cli/commands)/\\w+',
@@ -25,6 +26,7 @@ const SOCKETS_ALLOWED = new RegExp(
   [
     '^src/(server|client|cluster/(transport|discovery))/',
     '^src/(cli/nodeHttp|security/tlsFiles)\\.ts$',
+    '^src/node/logging/\\w+Sink\\.ts$',
     '^workers/',
   ].join('|'),
 );
