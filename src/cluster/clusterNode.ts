@@ -91,7 +91,7 @@ function resolveNodeName(config: Config, port: number): string {
   return savedName ?? defaultNodeName(port);
 }
 
-/** What `resolveNodeName` will return. Safe to call before the data directory is locked. */
+/** Predicts `resolveNodeName`. Safe to call before the data directory is locked. */
 export function expectedNodeName(config: Config, port: number): string {
   return config.cluster.name ?? peekNodeName(config) ?? defaultNodeName(port);
 }

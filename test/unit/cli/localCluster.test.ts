@@ -1,0 +1,9 @@
+import { expect, it } from 'vitest';
+import { nodeFlags } from '../../../src/cli/localCluster.js';
+
+it('gives each node of a local cluster its own log file', () => {
+  const options = { nodes: 2, port: 7700, flags: [], dataDir: undefined, command: [] };
+  expect(nodeFlags(options, 1)).not.toContain('--log-file');
+  const flags = nodeFlags({ ...options, logFile: '/var/log/orlop.log' }, 1);
+  expect(flags.slice(-2)).toEqual(['--log-file', '/var/log/node-2-orlop.log']);
+});
