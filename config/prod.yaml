@@ -149,6 +149,9 @@ frame-timeout: 30s
 # (10 s for Docker, 30 s for Kubernetes).
 drain-timeout: 5s
 
+# Requests that take at least this long enter the slow log (orlop slowlog).
+slowlog-threshold: 10ms
+
 # ---- Logging ------------------------------------------------------------------------------------
 # JSON lines. Keys and values are never logged.
 log-level: info

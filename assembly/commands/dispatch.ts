@@ -45,7 +45,7 @@ const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLA
   | FLAG_WITH_META;
 const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
   | FLAG_IF_PRESENT | FLAG_NO_VALUE | FLAG_CURSOR;
-const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK;
+const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
 const LEVEL_MAX: u32 = 2;
 /** The highest kind of a plain value: its type is 0. */
@@ -181,6 +181,7 @@ function isInternal(op: u32): bool {
 function isKeylessValid(op: u32): bool {
   if (op == OP_PING) return keyLength == 0;
   if (isReplayedClear(op) && field(FLAG_VERSION) > CLEAR_VERSION_MAX) return false;
+  if (op == OP_SCAN && has(FLAG_WITH_META) && !has(FLAG_PEEK)) return false;
   if (op == OP_SCAN && has(FLAG_LIMIT)) {
     const limit = field(FLAG_LIMIT);
     if (limit == 0 || limit > u64(SCAN_LIMIT_MAX)) return false;

@@ -11,18 +11,20 @@
  * set again may be returned twice or not at all.
  *
  * With PEEK, used by peers, tombstones are included and each key is followed by its version and its
- * value fingerprint (`fingerprint.ts`).
+ * value fingerprint (`fingerprint.ts`). With PEEK and WITH_META, only live keys are listed, and the
+ * length of the value takes the place of the fingerprint.
  */
 import { copyBytes, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { BUCKET_BYTES, LINE_BYTES, outboxAt_, tableAt, tableBuckets } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, RESPONSE_CURSOR, RESPONSE_HEADER_BYTES,
-  SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_META, RESPONSE_CURSOR,
+  RESPONSE_HEADER_BYTES, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { STATE_LIVE, itemKeyAt, itemKeyLength, itemState } from "../memory/item";
-import { isAlive, isVisibleToPeers, replicatedVersion } from "../memory/itemStatus";
+import { isAlive, isVisibleToPeers, replicatedVersion, valueLength } from "../memory/itemStatus";
+import { isStub, stubLength } from "../memory/stub";
 import {
   BUCKET_LINK, ENTRY_BYTES, belongsToOtherChain, entryItem, isTentative, loadEntry, overflowOf,
   peekItem,
@@ -108,6 +110,10 @@ function prefetchItems(bucketEnd: u32): void {
   sink += loaded;
 }
 
+function storedLength(item: u32): u32 {
+  return isStub(item) ? stubLength(item) : valueLength(item);
+}
+
 /** Appends the chain's keys from `chainPosition` on; returns false when a limit is reached. */
 function scanChain(): bool {
   const home = tableAt + bucket * BUCKET_BYTES;
@@ -139,7 +145,7 @@ function append(entry: u64, home: u32, from: u32): void {
   if (isTentative(entry) && itemState(item) != STATE_LIVE) return;
   const length = itemKeyLength(item);
   if (length < keyLength || !sameBytes(itemKeyAt(item), keyAt, keyLength)) return;
-  if (has(FLAG_PEEK) ? !isVisibleToPeers(item) : !isAlive(item)) return;
+  if (has(FLAG_PEEK) && !has(FLAG_WITH_META) ? !isVisibleToPeers(item) : !isAlive(item)) return;
   const to = bodyAt + bodyBytes;
   store<u16>(to, u16(length));
   copyBytes(to + 2, itemKeyAt(item), length);
@@ -147,6 +153,7 @@ function append(entry: u64, home: u32, from: u32): void {
   keysLeft--;
   if (!has(FLAG_PEEK)) return;
   store<u64>(to + 2 + length, replicatedVersion(item));
-  store<u32>(to + 2 + length + FIELD_BYTES, valueFingerprint(item));
+  const last = has(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
+  store<u32>(to + 2 + length + FIELD_BYTES, last);
   bodyBytes += FIELD_BYTES + FINGERPRINT_BYTES;
 }

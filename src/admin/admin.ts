@@ -26,6 +26,7 @@ import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
 import { parseSettingsUpdate, RebalanceSettings } from '../cluster/rebalance/rebalanceSettings.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
 import { DISCOVERY_MS } from '../cluster/repair/rejoin/recoveryGate.js';
+import { maxLagMs } from '../cluster/replication/peerLag.js';
 import { type Change, ChangeError } from '../cluster/topology/change.js';
 import {
   MAX_SPLIT_BYTES,
@@ -164,7 +165,7 @@ export class ClusterAdmin {
       migrated: migratedFraction(node.rebalancer.clusterProgress()),
       ranges: reports && node.splitter.documentOf(reports),
       thresholdPercent,
-      lagMs: maxLagMs(this.#deps.peers),
+      lagMs: maxLagMs(this.#deps.peers.lags()),
     });
   }
 
@@ -362,11 +363,6 @@ function recoveryDetails(views: readonly ShardView[]): object {
     `recovered; the strong keys of ${nameShards(lostShards)} stay unavailable, because the lost ` +
     'members were needed for a majority: give them up with "orlop cluster reset-shard all"';
   return { lost_shards: lostShards, ...(lostShards.length > 0 && { message }) };
-}
-
-function maxLagMs(peers: ReplicaSource): number {
-  const connectedPeers = peers.lags().filter(({ connected }) => connected);
-  return Math.max(0, ...connectedPeers.map(({ ageMs }) => ageMs));
 }
 
 /** The fraction of migrating partitions that are done. */

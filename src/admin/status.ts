@@ -21,6 +21,7 @@ export interface MemberView {
   readonly id: string;
   readonly host: string;
   readonly port: number;
+  readonly zone?: string;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
   /** Time spent in that state. */
   readonly stateAgeMs: number;
@@ -61,6 +62,10 @@ export interface StatusNode {
   readonly status: string;
   /** `owner`, `standby` (weight 0), `joining`, `leaving`, or `none` for a former member. */
   readonly role: string;
+  /** The failure domain. */
+  readonly zone: string;
+  /** The weight in the topology; 0 for a node that is not an owner. */
+  readonly weight: number;
   /** Bytes in use; null if the node did not respond. */
   readonly memory_usage: number | null;
   readonly keys: number | null;
@@ -114,6 +119,7 @@ function nodesOf({ members, topology, stats }: StatusSources): StatusNode[] {
   );
   const states = new Map(members.map(({ id, state }) => [id, state]));
   const clientAddresses = new Map(membersOf(topology).map((one) => [one.id, one.clientAddress]));
+  const zones = new Map([...members, ...membersOf(topology)].map(({ id, zone }) => [id, zone]));
   return [...known].map(([id, { host, port }]) => {
     const own = stats.get(id);
     const status = states.get(id) ?? 'unknown';
@@ -125,6 +131,8 @@ function nodesOf({ members, topology, stats }: StatusSources): StatusNode[] {
       ...(clientAddress !== undefined && { client_address: clientAddress }),
       status,
       role: roleOf(id, topology, PRESENT.includes(status)),
+      zone: zones.get(id) ?? '',
+      weight: (topology && memberOf(topology.target, id))?.weight ?? 0,
       memory_usage: own?.memoryBytes ?? null,
       keys: own?.keys ?? null,
       uptime: own === undefined ? null : Math.round(own.uptimeMs / 1000),

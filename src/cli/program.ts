@@ -67,6 +67,26 @@ const COMMANDS: readonly CommandEntry[] = [
     load: () => import('./commands/stats.js'),
   },
   {
+    name: 'hotkeys',
+    summary: 'list the most requested keys',
+    load: () => import('./commands/diagnostics.js'),
+  },
+  {
+    name: 'bigkeys',
+    summary: 'list the largest values',
+    load: () => import('./commands/diagnostics.js'),
+  },
+  {
+    name: 'slowlog',
+    summary: 'list recent slow requests',
+    load: () => import('./commands/diagnostics.js'),
+  },
+  {
+    name: 'clients',
+    summary: 'list the open connections',
+    load: () => import('./commands/diagnostics.js'),
+  },
+  {
     name: 'backup',
     summary: 'write all items to a backup file',
     load: () => import('./commands/backup.js'),

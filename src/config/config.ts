@@ -174,10 +174,14 @@ export interface Config {
   readonly frameTimeoutMs: number;
   /** How long shutdown waits for in-flight requests. */
   readonly drainMs: number;
+  /** Requests that take at least this long enter the slow log. */
+  readonly slowlogThresholdMs: number;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
   readonly listener: ListenerKind;
   readonly cluster: ClusterConfig;
+  /** The settings that this was loaded from, for display, with secrets masked. */
+  readonly settings?: readonly Readonly<Record<'name' | 'value' | 'origin', string>>[];
 }
 
 /** The largest key plus record headers. */

@@ -213,6 +213,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     maxBackpressureBytes: values['max-backpressure'],
     frameTimeoutMs: values['frame-timeout'],
     drainMs: values['drain-timeout'],
+    slowlogThresholdMs: values['slowlog-threshold'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],
     listener: values.listener,
@@ -234,7 +235,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   validateSettings(complete);
   const config = toConfig(complete, plan);
   checkPlaintext(config);
-  return { config, settings };
+  return { config: { ...config, settings: formatSettings(settings) }, settings };
 }
 
 /**

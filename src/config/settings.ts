@@ -203,6 +203,13 @@ const limits = {
     placeholder: 'time',
     help: 'how long shutdown waits for in-flight requests',
   } satisfies Setting<number>,
+  'slowlog-threshold': {
+    schema: durationField(0, HOUR_MS),
+    defaultValue: () => 10,
+    format: formatDurationExactly,
+    placeholder: 'time',
+    help: 'requests that take at least this long enter the slow log',
+  } satisfies Setting<number>,
 };
 
 const log = {

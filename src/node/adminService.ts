@@ -1,4 +1,4 @@
-/** Handles admin requests on the main thread: metrics, JSON stats and cluster administration. */
+/** Handles admin requests on the main thread: metrics, stats, diagnostics, cluster administration. */
 
 import type { ClusterAdmin } from '../admin/admin.js';
 import type { AdminResponse } from '../admin/messages.js';
@@ -11,19 +11,22 @@ import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
 import { statsDocument } from '../metrics/stats.js';
 import type { AdminRequest } from '../server/http/router.js';
+import type { DiagnosticsService } from './diagnosticsService.js';
 
 interface NodeSources extends MetricSources {
   readonly cluster?: ClusterNode | undefined;
 }
 
 export class AdminService {
+  readonly #diagnostics: DiagnosticsService;
   #sources: NodeSources;
   #admin: ClusterAdmin | undefined;
   #replicator: Replicator | undefined;
 
   /** The node is treated as standalone until `attachCluster` is called. */
-  constructor(sources: Omit<MetricSources, 'cluster'>) {
+  constructor(sources: Omit<MetricSources, 'cluster'>, diagnostics: DiagnosticsService) {
     this.#sources = sources;
+    this.#diagnostics = diagnostics;
   }
 
   attachReplicator(peers: Replicator): void {
@@ -34,6 +37,7 @@ export class AdminService {
   attachCluster(cluster: ClusterNode, admin: ClusterAdmin): void {
     this.#sources = { ...this.#sources, cluster };
     this.#admin = admin;
+    this.#diagnostics.attachCluster(cluster.rpc);
   }
 
   async handle(adminRequest: AdminRequest): Promise<AdminResponse> {
@@ -42,6 +46,10 @@ export class AdminService {
       return renderMetrics(await collectClusterMetrics(this.localMetrics(), node));
     }
     if (adminRequest.name === 'stats') return jsonResponse(200, this.#stats());
+    if (adminRequest.name === 'diagnostics')
+      return (await this.#diagnostics.load()).collect(adminRequest.request);
+    if (adminRequest.name === 'keyList')
+      return (await this.#diagnostics.load()).keyList.page(adminRequest.request);
     if (this.#admin !== undefined) return this.#admin.handle(adminRequest.request);
     const message = 'this node is standalone and not part of a cluster';
     return jsonResponse(503, { error: 'UNAVAILABLE', message });

@@ -46,6 +46,7 @@ import { ServerThread } from '../server/serverThread.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { AdminService } from './adminService.js';
+import { DiagnosticsService } from './diagnosticsService.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
@@ -168,6 +169,7 @@ class RunningNode implements Node {
   readonly #strong: StrongService;
   readonly #sweeper: Sweeper;
   readonly #adminService: AdminService;
+  readonly #diagnostics: DiagnosticsService;
   readonly #security: NodeSecurity;
   #resolveFailure: (error: Error) => void = () => {};
   #resolveDecommissioned: () => void = () => {};
@@ -221,6 +223,7 @@ class RunningNode implements Node {
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const onFailure = (error: unknown): void => this.#thread.fail(error);
     this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
+    this.#diagnostics = this.#createDiagnostics();
     this.#adminService = this.#createAdminService();
     new EventLoopDelayMonitor(this.#thread.counters, this.#clock, this.#timers);
   }
@@ -268,9 +271,23 @@ class RunningNode implements Node {
     });
   }
 
+  #createDiagnostics(): DiagnosticsService {
+    return new DiagnosticsService({
+      config: this.#config,
+      store: this.#store,
+      shared: this.#sharedState,
+      view: this.#view,
+      thread: this.#thread,
+      inspectIoThreads: async (topic) => this.#supervisor?.inspect(topic) ?? [],
+      replicaState: this.#clusterState?.progress.replicaState,
+      lags: () => this.#replicator?.lags() ?? [],
+      logLines: () => this.#recentLogs.lines(),
+    });
+  }
+
   #createAdminService(): AdminService {
     const { policy, memoryBytes, maxValueBytes } = this.#config;
-    return new AdminService({
+    const sources = {
       store: this.#store,
       shared: this.#sharedState,
       clock: this.#clock,
@@ -286,7 +303,8 @@ class RunningNode implements Node {
       },
       clocks: this.#clusterState?.progress,
       strong: this.#strong.groups,
-    });
+    };
+    return new AdminService(sources, this.#diagnostics);
   }
 
   /** Fatal: unlike an I/O thread, the main thread cannot be replaced. */
@@ -484,6 +502,7 @@ class RunningNode implements Node {
     process.off('SIGUSR2', this.#injectFailure);
     this.#tls?.stop();
     this.#sweeper.stop();
+    this.#diagnostics.stop();
     this.#security.stop();
     this.#replicator?.stop();
     await this.#strong.close();

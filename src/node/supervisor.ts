@@ -8,6 +8,7 @@
  */
 
 import { Worker } from 'node:worker_threads';
+import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminResponse } from '../admin/messages.js';
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
@@ -60,6 +61,8 @@ const THREAD_FILE = ['dist', 'workers', 'io.js'] as const;
 /** Restart backoff. It doubles until a thread starts successfully. */
 const MIN_BACKOFF_MS = 10;
 const MAX_BACKOFF_MS = 5000;
+/** Below the timeout of the admin RPC, so that a stuck thread does not hide the whole node. */
+const INSPECT_TIMEOUT_MS = 1500;
 
 interface Thread {
   readonly lane: number;
@@ -72,6 +75,9 @@ interface Thread {
 export class Supervisor {
   readonly #deps: SupervisorDeps;
   readonly #threads = new Map<number, Thread>();
+  /** The callbacks that wait for reports, by id. */
+  readonly #inspections = new Map<number, (report: ThreadReports[ThreadTopic]) => void>();
+  #nextInspection = 0;
   #starting = false;
   #stopping = false;
   #lastFailure = 'see the log for the cause';
@@ -154,6 +160,7 @@ export class Supervisor {
       void this.#handleAdmin(thread, message.id, message.request);
     else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
     else if (message.kind === 'audit') this.#deps.security.writeAudit(message.event);
+    else if (message.kind === 'report') this.#inspections.get(message.id)?.(message.report);
     else if (message.kind === 'drained') thread.drained = true;
     else void thread.worker.terminate();
     this.#notify();
@@ -165,6 +172,27 @@ export class Supervisor {
     this.#backoffMs = MIN_BACKOFF_MS;
     if (!this.#stopping) this.#deps.listener.attach(target);
     this.#deps.log.debug({ lane: thread.lane }, 'I/O thread ready');
+  }
+
+  /** Collects the reports of the serving threads, omitting those that do not respond in time. */
+  async inspect<Topic extends ThreadTopic>(topic: Topic): Promise<ThreadReports[Topic][]> {
+    const serving = [...this.#threads.values()].filter(({ target }) => target !== undefined);
+    const reports = await Promise.all(serving.map((thread) => this.#inspect(thread, topic)));
+    return reports.filter((report) => report !== undefined) as ThreadReports[Topic][];
+  }
+
+  #inspect(thread: Thread, topic: ThreadTopic): Promise<unknown> {
+    const id = this.#nextInspection++;
+    return new Promise((resolve) => {
+      const finish = (report?: unknown): void => {
+        timer.cancel();
+        this.#inspections.delete(id);
+        resolve(report);
+      };
+      const timer = this.#deps.timers.after(INSPECT_TIMEOUT_MS, finish);
+      this.#inspections.set(id, finish);
+      this.#post(thread, { kind: 'inspect', id, topic });
+    });
   }
 
   /** Makes all threads use `tls` for new connections. */

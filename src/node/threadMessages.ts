@@ -1,5 +1,6 @@
 /** Messages between the main thread and the I/O threads. */
 
+import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminResponse } from '../admin/messages.js';
 import type { SerializedClusterState } from '../cluster/sharedClusterState.js';
 import { decodeTopology, encodeTopology } from '../cluster/topology/topologyCodec.js';
@@ -59,6 +60,8 @@ export type FromIoThread =
   | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }
   /** A frame of requests for the strong keyspace. */
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
+  /** The response to `inspect`. */
+  | { readonly kind: 'report'; readonly id: number; readonly report: ThreadReports[ThreadTopic] }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
   /** The thread has stopped serving and waits for `close`. */
   | { readonly kind: 'failed'; readonly reason: string; readonly stack: string | undefined }
@@ -75,6 +78,7 @@ export type ToIoThread =
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
   | { readonly kind: 'drain'; readonly drainMs: number; readonly scope: DrainScope }
   | { readonly kind: 'cluster'; readonly update: ViewUpdate }
+  | { readonly kind: 'inspect'; readonly id: number; readonly topic: ThreadTopic }
   | { readonly kind: 'policy'; readonly policy: SecurityPolicy }
   /** The cluster keys were rotated. */
   | { readonly kind: 'keys'; readonly keys: readonly Uint8Array[] }

@@ -36,6 +36,7 @@ import { COUNTER, increment, type ThreadCounters } from './counters.js';
 import type { LatencySampler } from './latency.js';
 import { LogWaker } from './logWaker.js';
 import type { Session } from './session.js';
+import type { SlowLog } from './slowLog.js';
 import type { Deliver } from './stage.js';
 import { TierReads } from './tierReads.js';
 
@@ -64,6 +65,7 @@ export interface ExecutorDeps {
   readonly timers: Timers;
   readonly counters: ThreadCounters;
   readonly latency: LatencySampler;
+  readonly slowLog?: SlowLog | undefined;
   /** The limit on one session's queued request bytes. */
   readonly maxPipelinedBytes: number;
   readonly log: LogLink | undefined;
@@ -276,10 +278,13 @@ export class Executor {
 
   #run(): void {
     if (this.#tier?.full) return;
-    const { clock, counters, latency } = this.#deps;
+    const { clock, counters, latency, slowLog } = this.#deps;
     increment(counters, COUNTER.batches);
     for (let round = 0; round < ROUNDS_PER_TICK; round++) {
-      const result = this.#lane.execute(clock.nowMs());
+      const nowMs = clock.nowMs();
+      const result = this.#lane.execute(nowMs);
+      if (result === DONE || round === ROUNDS_PER_TICK - 1)
+        slowLog?.onExecuted(this.#lane, this.#slots, this.#arrivalMs, nowMs);
       // Before the delivery, which may submit further frames.
       if (result === DONE) this.#markInboxExecuted();
       this.#logWaker?.wakeIfNeeded();

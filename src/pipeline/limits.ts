@@ -25,6 +25,8 @@ export interface Limits {
   readonly maxBackpressureBytes: number;
   /** The time allowed for a partial frame to complete, and for a new connection's HELLO. */
   readonly frameTimeoutMs: number;
+  /** Without it, there is no slow log. */
+  readonly slowlogThresholdMs?: number;
   /** Without it, only the limits per connection and per peer apply. */
   readonly budget?: ThreadBudget;
 }
@@ -84,6 +86,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     maxPipelinedBytes: config.maxPipelinedBytes,
     maxBackpressureBytes: config.maxBackpressureBytes,
     frameTimeoutMs: config.frameTimeoutMs,
+    slowlogThresholdMs: config.slowlogThresholdMs,
     budget: threadBudget(config, threads),
   };
 }

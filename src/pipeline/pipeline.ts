@@ -16,6 +16,7 @@
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
 import { Executor, type ExecutorDeps } from './executor.js';
+import type { HotKeys } from './hotKeys.js';
 import {
   FrameCall,
   type FrameCallback,
@@ -26,6 +27,7 @@ import {
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
 import { SiblingStage, type SiblingStageDeps } from './siblings/siblingStage.js';
+import type { SlowLog } from './slowLog.js';
 import type { Deliver, Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
@@ -34,6 +36,7 @@ export interface PipelineDeps
     Pick<SiblingStageDeps, 'store' | 'view' | 'nextDot'> {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
+  readonly hotKeys?: HotKeys | undefined;
 }
 
 const toSession: Deliver = (session, responses, closeCode) => {
@@ -45,6 +48,8 @@ export class Pipeline {
   readonly #executor: Executor;
   readonly #siblings: SiblingStage;
   readonly #memory: SessionMemory | undefined;
+  readonly #hotKeys: HotKeys | undefined;
+  readonly #slowLog: SlowLog | undefined;
   readonly #stages: Stage[] = [];
   readonly #requestStages: Stage[] = [];
   /** The response stages in order, followed by the session. */
@@ -53,6 +58,8 @@ export class Pipeline {
 
   constructor(deps: PipelineDeps) {
     this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
+    this.#hotKeys = deps.hotKeys;
+    this.#slowLog = deps.slowLog;
     this.#executor = new Executor({
       ...deps,
       deliver: this.#responsePathFrom(0),
@@ -100,6 +107,7 @@ export class Pipeline {
 
   open(session: Session): void {
     session.memory = this.#memory;
+    session.slowLog = this.#slowLog;
     this.#executor.open(session);
   }
 
@@ -111,7 +119,9 @@ export class Pipeline {
 
   /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
   submit(session: Session, frame: Uint8Array): void {
-    const local = this.#runRequestStages(session, authorize(session, frame));
+    const authorized = authorize(session, frame);
+    if (authorized !== undefined) this.#hotKeys?.sample(session.principal, authorized);
+    const local = this.#runRequestStages(session, authorized);
     if (local !== undefined) this.#siblings.submit(session, local);
   }
 

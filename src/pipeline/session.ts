@@ -3,10 +3,12 @@
  * HTTP request, a backup or the node's own client. A protocol subclasses it and passes frames to
  * `Pipeline.submit`. Stages keep their own per-session state, keyed by the session.
  */
+import { ClientPrincipal } from '../security/clientPrincipal.js';
 import type { Principal } from '../security/principal.js';
 import type { KeyScope } from '../security/roles.js';
 import { FrameQueue } from './frameQueue.js';
 import type { SessionMemory } from './sessionMemory.js';
+import type { SlowLog } from './slowLog.js';
 import type { TokenState } from './tokenState.js';
 
 export abstract class Session {
@@ -28,6 +30,8 @@ export abstract class Session {
   isReroutingEarlierFrames = false;
   /** The limit that it shares with the thread's other sessions. Set when it is opened. */
   memory: SessionMemory | undefined;
+  /** Set when it is opened. */
+  slowLog: SlowLog | undefined;
 
   /** Index in the executor's table, which tags the session's frames in the lane; -1 if closed. */
   slot = -1;
@@ -46,6 +50,12 @@ export abstract class Session {
 
   constructor(principal: Principal) {
     this.principal = principal;
+  }
+
+  /** Names the client in the slow log. A client's session without a connection is an HTTP call. */
+  get label(): string {
+    const { principal } = this;
+    return principal instanceof ClientPrincipal ? `http ${principal.caller.address}` : 'http';
   }
 
   get isPeer(): boolean {

@@ -149,7 +149,7 @@ export const COMMANDS: readonly Command[] = [
     access: 'read',
     category: 'read',
     permission: PERMISSION.scan,
-    flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK,
+    flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META,
     key: 'optional',
   }),
   command(OP_CLEAR, 'clear', {

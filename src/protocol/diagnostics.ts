@@ -20,11 +20,13 @@ export interface WhoAmI {
 export interface JsonKey {
   readonly key: string;
   readonly key_base64?: string;
+  /** In the diagnostics only: the key is longer than these first 256 bytes. */
+  readonly key_truncated?: true;
 }
 
 /** `GET /v1/keys?prefix=P&limit=N&cursor=C`: one page of the keys of the whole cluster. */
 export interface KeyPage {
-  /** May be empty before the scan is complete. */
+  /** May be empty before the scan is complete. Keys repeat if the cluster changes meanwhile. */
   readonly keys: readonly JsonKey[];
   /** Opaque; null after the last page. */
   readonly cursor: string | null;
@@ -95,6 +97,8 @@ export interface Diagnostics {
     readonly requests: readonly (Partial<JsonKey> & {
       readonly time_ms: number;
       readonly duration_ms: number;
+      /** `commit` is the wait for replicas or for an fsync; such an entry has no key. */
+      readonly phase: 'execution' | 'commit';
       readonly command: string;
       /** The requests that were executed together with this one, including itself. */
       readonly batch: number;
@@ -114,7 +118,7 @@ export interface Diagnostics {
       readonly buffered_bytes: number;
     }[];
   };
-  /** The most recent lines, the newest first. */
+  /** The most recent lines, the newest first; with `?since=TIME_MS` only later ones. */
   readonly logs: {
     readonly lines: readonly {
       readonly time_ms: number;

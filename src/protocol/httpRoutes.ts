@@ -3,15 +3,15 @@ import type { Category } from './commands.js';
 
 export interface HttpRoute {
   /** A route for GET serves HEAD too. */
-  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  readonly method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
   /** A parameter in braces matches the rest of the path. */
   readonly path: string;
   /** As in the firewall file and the audit log. */
   readonly name: string;
-  /** The permission that it needs; undefined if it needs no credentials. */
+  /** The permission that it needs; without one, only `health` routes need no credentials. */
   readonly category: Category | undefined;
   /** `keys` routes become commands, which the request pipeline authorizes. */
-  readonly handler: 'health' | 'keys' | 'metrics' | 'stats' | 'backup' | 'cluster';
+  readonly handler: 'health' | 'keys' | 'metrics' | 'stats' | 'backup' | 'cluster' | 'diagnostics';
 }
 
 type Row = readonly [
@@ -26,6 +26,9 @@ const ROWS: readonly Row[] = [
   ['GET', '/v1/keys/{key}', 'get', 'read', 'keys'],
   ['PUT', '/v1/keys/{key}', 'set', 'write', 'keys'],
   ['DELETE', '/v1/keys/{key}', 'delete', 'write', 'keys'],
+  ['PATCH', '/v1/keys/{key}', 'touch', 'write', 'keys'],
+  ['GET', '/v1/meta/{key}', 'get', 'read', 'keys'],
+  ['GET', '/v1/keys', 'scan', 'read', 'diagnostics'],
   ['GET', '/v1/siblings/{key}', 'get', 'read', 'keys'],
   ['PUT', '/v1/siblings/{key}', 'put_sibling', 'write', 'keys'],
   ['DELETE', '/v1/siblings/{key}', 'put_sibling', 'write', 'keys'],
@@ -37,6 +40,14 @@ const ROWS: readonly Row[] = [
   ['GET', '/readyz', 'readyz', undefined, 'health'],
   ['GET', '/metrics', 'metrics', 'monitor', 'metrics'],
   ['GET', '/v1/stats', 'stats', 'monitor', 'stats'],
+  ['GET', '/v1/whoami', 'whoami', undefined, 'diagnostics'],
+  ['GET', '/v1/diagnostics/history', 'history', 'monitor', 'diagnostics'],
+  ['GET', '/v1/diagnostics/hotkeys', 'hotkeys', 'monitor', 'diagnostics'],
+  ['GET', '/v1/diagnostics/bigkeys', 'bigkeys', 'monitor', 'diagnostics'],
+  ['GET', '/v1/diagnostics/slowlog', 'slowlog', 'monitor', 'diagnostics'],
+  ['GET', '/v1/diagnostics/clients', 'clients', 'monitor', 'diagnostics'],
+  ['GET', '/v1/diagnostics/logs', 'logs', 'monitor', 'diagnostics'],
+  ['GET', '/v1/diagnostics/config', 'config', 'monitor', 'diagnostics'],
   ['POST', '/cache/backup', 'backup', 'admin', 'backup'],
   ['GET', '/cache/backup/source', 'backup_source', 'monitor', 'backup'],
   ['POST', '/cache/restore', 'restore', 'admin', 'backup'],

@@ -22,6 +22,7 @@ import {
   FLAG_TOMBSTONE,
   FLAG_TTL,
   FLAG_VERSION,
+  FLAG_WITH_META,
   ID_AT,
   LEVEL_ALL,
   MAX_CLEAR_VERSION,
@@ -33,6 +34,7 @@ import {
   OP_GET,
   OP_IDENTIFY,
   OP_MERGE,
+  OP_SCAN,
   REQUEST_DEADLINE_AT,
   REQUEST_ENCODING_AT,
   REQUEST_FLAGS_AT,
@@ -242,6 +244,7 @@ export class RequestReader {
     const { opcode, flags } = this;
     const isPeek = (flags & FLAG_PEEK) !== 0;
     if (opcode === OP_GET && flags & FLAG_VERSION && !isPeek) return false;
+    if (opcode === OP_SCAN && flags & FLAG_WITH_META && !isPeek) return false;
     if (opcode === OP_DELETE && isPeek) return flags === CLEANUP_FLAGS;
     if (hasMultipleBits(flags, FLAG_TTL | FLAG_EXPIRY | FLAG_KEEP_TTL)) return false;
     if (flags & FLAG_IF_ABSENT && flags & (FLAG_IF_PRESENT | FLAG_VERSION)) return false;

@@ -60,6 +60,12 @@ export class ClientPrincipal implements Principal {
     this.#hasRateLimit = (this.#addressLimits.rate ?? this.#userLimits.rate) !== undefined;
   }
 
+  /** Null without authentication, and for the auth token. */
+  get userName(): string | null {
+    const { method, user } = this.identity;
+    return method === 'anonymous' || method === 'auth-token' ? null : user;
+  }
+
   /** Returns how many of `count` requests the rate limits allow. */
   takeRequests(count: number): number {
     if (!this.#hasRateLimit) return count;

@@ -60,6 +60,7 @@ export class Privileges {
   /** The mask of `PERMISSION` bits, which the core checks again. */
   readonly permissions: number;
   readonly readable: KeyScope;
+  readonly roles: readonly string[];
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
   readonly #readableAndWritable: KeyScope;
   readonly #deniedCommands: readonly string[];
@@ -73,6 +74,7 @@ export class Privileges {
     const [read, write] = [scope('read'), scope('write')];
     this.#scopes = { read, write, admin: scope('admin'), monitor: scope('monitor') };
     this.readable = read;
+    this.roles = names;
     this.#readableAndWritable = read.intersect(write);
     this.#deniedCommands = firewall['denied-commands'];
     const lowest = (limit: 'max-key' | 'max-value'): number =>

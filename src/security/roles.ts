@@ -44,14 +44,14 @@ const startsWith = (bytes: DataView, at: number, prefix: DataView, length: numbe
 export class KeyScope {
   readonly isEmpty: boolean;
   readonly hasAllKeys: boolean;
-  readonly #prefixes: readonly string[];
+  readonly prefixes: readonly string[];
   /** Indexed by their first byte, so that a key is compared with few of them. */
   readonly #byFirstByte: EncodedPrefix[][] = Array.from({ length: 256 }, () => []);
 
   constructor(prefixes: readonly string[]) {
     this.isEmpty = prefixes.length === 0;
     this.hasAllKeys = prefixes.includes('');
-    this.#prefixes = prefixes;
+    this.prefixes = prefixes;
     for (const prefix of this.hasAllKeys ? [] : new Set(prefixes)) {
       const bytes = new TextEncoder().encode(prefix);
       this.#byFirstByte[bytes[0] as number]?.push({ view: viewOf(bytes), length: bytes.length });
@@ -80,7 +80,7 @@ export class KeyScope {
   intersect(other: KeyScope): KeyScope {
     const within = (inner: readonly string[], outer: readonly string[]): string[] =>
       inner.filter((prefix) => outer.some((shorter) => prefix.startsWith(shorter)));
-    const [own, others] = [this.#prefixes, other.#prefixes];
+    const [own, others] = [this.prefixes, other.prefixes];
     return new KeyScope([...within(own, others), ...within(others, own)]);
   }
 }

@@ -3,6 +3,7 @@
  * connections and their timeouts, and the HTTP router. A listener supplies the sockets.
  */
 
+import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { Clock } from '../base/clock.js';
 import { type Random, seededRandom } from '../base/random.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
@@ -26,11 +27,13 @@ import {
   type ThreadCounters,
 } from '../pipeline/counters.js';
 import type { LogLink, TierLink } from '../pipeline/executor.js';
+import { HotKeys } from '../pipeline/hotKeys.js';
 import { commandTotals, LatencySampler } from '../pipeline/latency.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
 import type { Session } from '../pipeline/session.js';
 import { dotSource } from '../pipeline/siblings/register.js';
+import { SlowLog } from '../pipeline/slowLog.js';
 import { CLOSE_GOING_AWAY, CLOSE_TOO_MANY } from '../protocol/wire.js';
 import { AccessControl, Refusal, type SecurityState } from '../security/accessControl.js';
 import type { AuditEvent, Rule } from '../security/audit.js';
@@ -43,6 +46,7 @@ import type { ExchangeHost, HttpExchange, Reply, RequestHead } from './http/exch
 import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
 import { type AdminHandler, HttpRouter } from './http/router.js';
 import { buildPipeline } from './stages.js';
+import { listClients } from './websocket/clientList.js';
 import { CLOSE_OUTCOME_UNKNOWN, closeReason } from './websocket/closeCodes.js';
 import { Connection, type ConnectionDeps } from './websocket/connection.js';
 import { Handshake, type Initiator } from './websocket/handshake.js';
@@ -100,6 +104,8 @@ export class ServerThread implements ExchangeHost {
   readonly #timeouts: Timeouts;
   readonly #access: AccessControl | undefined;
   readonly #timeoutTimer: Timer;
+  readonly #hotKeys: HotKeys;
+  readonly #slowLog: SlowLog;
   #failed = false;
 
   constructor(deps: ServerThreadDeps) {
@@ -122,6 +128,8 @@ export class ServerThread implements ExchangeHost {
         maxBufferedBytes: limits.budget?.forwardingBytes,
         ...(deps.makeLink && { makeLink: deps.makeLink }),
       });
+    this.#hotKeys = new HotKeys(clock, seededRandom(lane.index));
+    this.#slowLog = new SlowLog(clock, limits.slowlogThresholdMs ?? Number.POSITIVE_INFINITY);
     this.pipeline = this.#createPipeline();
     this.#connectionDeps = this.#createConnectionDeps();
     this.router = this.#createRouter();
@@ -170,6 +178,16 @@ export class ServerThread implements ExchangeHost {
       cluster,
       access: this.#access,
     });
+  }
+
+  /** This thread's part of a diagnostic. */
+  inspect<Topic extends ThreadTopic>(topic: Topic): ThreadReports[Topic] {
+    const reports: { [Name in ThreadTopic]: () => ThreadReports[Name] } = {
+      hotkeys: () => this.#hotKeys.rates(),
+      slowlog: () => this.#slowLog.entries,
+      clients: () => listClients(this.pipeline.sessions, this.clock.monotonicMs()),
+    };
+    return reports[topic]();
   }
 
   /** Closes peer connections that use a cluster key that has been removed. */
@@ -251,6 +269,8 @@ export class ServerThread implements ExchangeHost {
       cluster,
       store,
       nextDot,
+      hotKeys: this.#hotKeys,
+      slowLog: this.#slowLog,
       connectStrong,
       onFailure,
     });
@@ -278,7 +298,7 @@ export class ServerThread implements ExchangeHost {
     const access = this.#access;
     if (!access?.requiresCredentials && !isLocalOrigin(request.headers.origin))
       return { reply: BAD_ORIGIN };
-    if (access === undefined) return { initiator: '' };
+    if (access === undefined) return { initiator: request.remoteEndpoint().address };
     if (claimsToBePeer && this.#deps.clusterState !== undefined) {
       const endpoint = request.remoteEndpoint();
       const refusal = access.admitPeer(endpoint);

@@ -119,6 +119,9 @@ export class Lane implements StoreLane {
   readonly #inboxLimit: number;
   readonly #outboxAt: number;
   #inboxEnd: number;
+  /** The inbox end and the time of the last `execute`. */
+  #executedEnd = 0;
+  #executedMs = 0;
   #outboxNext = 0;
   #outboxEnd = 0;
   /** Execution stopped in the middle of a frame. */
@@ -206,8 +209,26 @@ export class Lane implements StoreLane {
     this.#outboxNext = this.#outboxAt;
     this.#outboxEnd = this.#core.outboxEnd() >>> 0;
     this.#stopped = result !== DONE;
+    this.#executedEnd = this.#inboxEnd;
+    this.#executedMs = nowMs;
     if (result === DONE) this.#inboxEnd = this.#inboxAt;
     return result;
+  }
+
+  /**
+   * The frames that the last `execute` was given, if it was called with `nowMs`. The bytes are
+   * views, valid until the next `push`.
+   */
+  framesExecutedAt(nowMs: number): { connection: number; bytes: Uint8Array }[] {
+    const frames = [];
+    const end = nowMs === this.#executedMs ? this.#executedEnd : 0;
+    for (let at = this.#inboxAt; at < end; ) {
+      const [connection = 0, length = 0] = this.#words.subarray(at >>> 2, (at >>> 2) + 2);
+      at += DESCRIPTOR_BYTES;
+      frames.push({ connection, bytes: this.memory.subarray(at, at + length) });
+      at += padded(length);
+    }
+    return frames;
   }
 
   #run(nowMs: number): ExecuteResult {

@@ -13,6 +13,11 @@ export interface PeerLag {
   readonly hintBytes: number;
 }
 
+/** The age of the oldest write that a connected peer has not acknowledged. */
+export function maxLagMs(lags: readonly PeerLag[]): number {
+  return Math.max(0, ...lags.filter(({ connected }) => connected).map(({ ageMs }) => ageMs));
+}
+
 /** Returns the lag of each peer, sorted by id. `nowMs` is monotonic. */
 export function lagsOf(
   senders: Iterable<readonly [string, Sender]>,

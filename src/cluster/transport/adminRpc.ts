@@ -1,12 +1,13 @@
 /**
  * Administrative RPC between nodes: JSON over `Rpc`, for status queries and operator commands.
- * Calls are small and infrequent; cache data never travels this way.
+ * Calls are small and infrequent; cached values never travel this way.
  */
 import { RPC_TOPICS, type Rpc } from './rpc.js';
 
 /** Method names. These strings are sent on the wire. */
 export type AdminMethod =
   | 'age'
+  | 'diagnostics'
   | 'figures'
   | 'metrics'
   | 'moves'
@@ -15,7 +16,7 @@ export type AdminMethod =
   | 'leave'
   | 'ranges';
 
-/** Handles one method; `from` is the caller's node id. */
+/** Handles one method; `from` is the caller's node id. A rejected promise is sent as null. */
 export type AdminHandler = (from: string, args: unknown) => unknown;
 
 const TIMEOUT_MS = 2_000;
@@ -53,7 +54,10 @@ export class AdminRpc {
       const call = decode(body);
       const handler = isCall(call) ? this.#handlers.get(call.name) : undefined;
       if (!isCall(call) || handler === undefined) return;
-      reply(encode(handler(from, call.question) ?? null));
+      const result = handler(from, call.question);
+      const send = (value: unknown): void => reply(encode(value ?? null));
+      if (result instanceof Promise) void result.then(send, () => send(null));
+      else send(result);
     });
   }
 

@@ -2,11 +2,14 @@
  * Routes for `/v1/keys/{key}`: GET, HEAD, PUT and DELETE of one value. Each becomes one wire
  * protocol request and passes through the same pipeline, with the same permissions, as a WebSocket
  * request. An item's version is its entity tag. `/v1/siblings/{key}` and `/v1/strong/keys/{key}`
- * work in the same way, and `POST /v1/strong/txn` runs a transaction.
+ * work in the same way, and `POST /v1/strong/txn` runs a transaction. PATCH changes the TTL of a
+ * value, and `GET /v1/meta/{key}` describes it.
  */
 
 import { parseDuration } from '../../base/durations.js';
 import { messageOf } from '../../base/errors.js';
+import type { Timers } from '../../base/timers.js';
+import type { ClusterView } from '../../cluster/topology/view.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
@@ -34,6 +37,7 @@ import {
   OP_GET,
   OP_PUT_SIBLING,
   OP_SET,
+  OP_TOUCH,
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
 import type { AccessControl } from '../../security/accessControl.js';
@@ -42,6 +46,7 @@ import { readAuthorizedBody } from './authorizedBody.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply } from './exchange.js';
+import { META_PATH, metaReply } from './keyMeta.js';
 import { percentDecode } from './percentEncoding.js';
 import { parseCondition, type Rejection } from './preconditions.js';
 import { codeReply, errorReply, statusReply } from './replies.js';
@@ -50,6 +55,7 @@ import { parseTransaction, transactionResultText } from './transactionJson.js';
 
 const KEYS_PATH = '/v1/keys/';
 const STRONG_KEYS_PATH = '/v1/strong/keys/';
+const OTHER_KEY_PATHS = [STRONG_KEYS_PATH, SIBLINGS_PATH, META_PATH];
 const TXN_PATH = '/v1/strong/txn';
 
 /** Leaves room for base64, escapes and white space. */
@@ -69,6 +75,8 @@ const NOT_CONVERTIBLE =
 export interface KeyRoutesDeps {
   readonly pipeline: Pipeline;
   readonly limits: Limits;
+  readonly cluster: ClusterView;
+  readonly timers: Timers;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   readonly access: AccessControl | undefined;
@@ -106,7 +114,7 @@ export class KeyRoutes {
       return;
     }
     const isStrong = path.startsWith(STRONG_KEYS_PATH);
-    const prefix = [STRONG_KEYS_PATH, SIBLINGS_PATH].find((it) => path.startsWith(it)) ?? KEYS_PATH;
+    const prefix = OTHER_KEY_PATHS.find((it) => path.startsWith(it)) ?? KEYS_PATH;
     const key = percentDecode(path.slice(prefix.length));
     if (key === undefined)
       this.#reject(exchange, badRequest('the key is not percent-encoded UTF-8'));
@@ -127,6 +135,8 @@ export class KeyRoutes {
   #routeMethod(call: KeyRequest): void {
     const { method } = call.exchange;
     if (call.exchange.path.startsWith(SIBLINGS_PATH)) this.#siblings(call);
+    else if (call.exchange.path.startsWith(META_PATH)) this.#meta(call);
+    else if (method === 'PATCH') this.#touch(call);
     else if (method === 'GET' || method === 'HEAD') this.#get(call);
     else if (method === 'PUT') this.#put(call);
     else this.#delete(call);
@@ -184,6 +194,36 @@ export class KeyRoutes {
     const flags = condition.version === undefined ? 0 : condition.flags;
     const request = { ...condition, id: 0, opcode: OP_DELETE, flags, key };
     this.#execute(call, request, (response) => writeReply(response, condition.flags));
+  }
+
+  #touch(call: KeyRequest): void {
+    const { exchange, key } = call;
+    if (!this.#checkQuery(exchange, ['ttl'])) return;
+    const condition = parseCondition('PATCH', exchange.headers);
+    const isNever = new URLSearchParams(exchange.query).get('ttl') === 'never';
+    const ttlMs = isNever ? 0 : (parseTtl(exchange.query) ?? 'expected ?ttl=10s or ?ttl=never');
+    if ('status' in condition || typeof ttlMs === 'string') {
+      this.#reject(exchange, 'status' in condition ? condition : badRequest(String(ttlMs)));
+      return;
+    }
+    // Like DELETE, TOUCH has no if-present flag.
+    const versionFlag = condition.version === undefined ? 0 : condition.flags;
+    const flags = versionFlag | FLAG_WITH_META | (isNever ? 0 : FLAG_TTL);
+    const request = { ...condition, id: 0, opcode: OP_TOUCH, flags, key, ttlMs };
+    this.#execute(call, request, (response) => writeReply(response, condition.flags));
+  }
+
+  /** Only a GET with the value tells its size, and it must name the type of the item. */
+  #meta(call: KeyRequest, encoding = 0): void {
+    const { exchange, key } = call;
+    if (!this.#checkQuery(exchange, [])) return;
+    const request = { id: 0, opcode: OP_GET, flags: FLAG_WITH_META, encoding, key };
+    this.#execute(call, request, (response) => {
+      if (response.status !== STATUS.WRONG_TYPE || encoding === TYPE_SIBLINGS)
+        return metaReply(key, response, this.#deps.cluster);
+      this.#deps.timers.soon(() => this.#meta(call, TYPE_SIBLINGS));
+      return undefined;
+    });
   }
 
   #siblings(call: KeyRequest): void {
@@ -280,11 +320,18 @@ export class KeyRoutes {
     });
   }
 
-  #execute(call: Call, request: Request, translate: (response: ResponseReader) => Reply): void {
+  /** `translate` returns undefined if it continues with another request. */
+  #execute(
+    call: Call,
+    request: Request,
+    translate: (response: ResponseReader) => Reply | undefined,
+  ): void {
     const { pipeline, reply } = this.#deps;
     const { exchange, namespace = 0, level, tokenState } = call;
-    const respond = (response: ResponseReader): void =>
-      reply(exchange, withToken(translate(response), tokenState));
+    const respond = (response: ResponseReader): void => {
+      const translated = translate(response);
+      if (translated !== undefined) reply(exchange, withToken(translated, tokenState));
+    };
     encodeRequest(this.#writer, { ...request, namespace, level });
     const cancel = pipeline.call(call.principal, this.#writer.frame(), respond, tokenState);
     this.#writer.clear(KEEP_BYTES);

@@ -31,12 +31,12 @@ function ifMatch(header: string): Condition | Rejection {
   return { status: 'VERSION_MISMATCH', message: 'If-Match contains no valid version' };
 }
 
-/** Returns the condition of a PUT or DELETE, or a rejection if it is unsupported. */
+/** Returns the condition of a write, or a rejection if it is unsupported. */
 export function parseCondition(method: string, headers: RequestHeaders): Condition | Rejection {
   const { ifMatch: match, ifNoneMatch: noneMatch } = headers;
   if (noneMatch === '') return match === '' ? { flags: 0 } : ifMatch(match);
   if (match !== '') return badRequest('If-Match and If-None-Match are mutually exclusive');
-  if (method === 'DELETE' || parseEtags(noneMatch)?.any !== true) {
+  if (method !== 'PUT' || parseEtags(noneMatch)?.any !== true) {
     return badRequest('on writes, If-None-Match is supported only as * with PUT');
   }
   return { flags: FLAG_IF_ABSENT };

@@ -37,6 +37,11 @@ import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principa
 import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentication.js';
 import { BackupRoutes } from './backupRoutes.js';
 import { ClusterRoutes } from './clusterRoutes.js';
+import {
+  type DiagnosticAdminRequest,
+  parseDiagnosticRequest,
+  whoAmIReply,
+} from './diagnosticRoutes.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { KeyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
@@ -46,6 +51,7 @@ import { errorReply, jsonReply, methodNotAllowed, statusReply, statusText } from
 export type AdminRequest =
   | { readonly name: 'metrics'; readonly scope?: 'cluster' | undefined }
   | { readonly name: 'stats' }
+  | DiagnosticAdminRequest
   | { readonly name: 'cluster'; readonly request: ClusterRequest };
 
 /** May take several seconds if other nodes are involved. */
@@ -172,7 +178,17 @@ export class HttpRouter {
       this.#reply(exchange, statusReply('SHUTTING_DOWN'));
     else if (handler === 'keys') this.#keyRoutes.handle(exchange, principal);
     else if (handler === 'backup') this.#backupRoutes.handle(exchange, route, principal);
+    else if (handler === 'diagnostics') this.#diagnostics(exchange, route, principal);
     else this.#clusterRoutes.handle(exchange, route, principal);
+  }
+
+  #diagnostics(exchange: HttpExchange, route: HttpRoute, principal: Principal): void {
+    const parsed =
+      route.name === 'whoami'
+        ? whoAmIReply(principal, this.#deps.cluster)
+        : parseDiagnosticRequest(route, exchange.query, principal);
+    if ('status' in parsed) this.#reply(exchange, parsed);
+    else this.#admin(exchange, parsed);
   }
 
   #health(exchange: HttpExchange): void {

@@ -61,6 +61,12 @@ export class Connection extends Session {
   bufferedBytes = 0;
   /** Its access has ended: new frames are dropped until it is closed. */
   isRevoked = false;
+  /** From its HELLO. */
+  name = '';
+  /** The number of frames received. */
+  frames = 0;
+  /** Monotonic time of the accept. */
+  readonly openedMs: number;
   readonly #deps: ConnectionDeps;
   readonly #initiator: Initiator;
   /** Undo what the firewall has counted for this connection. */
@@ -77,6 +83,16 @@ export class Connection extends Session {
     this.#deps = deps;
     this.#socket = socket;
     this.lastActiveMs = nowMs;
+    this.openedMs = nowMs;
+  }
+
+  get address(): string {
+    const initiator = this.#initiator;
+    return typeof initiator === 'string' ? initiator : initiator.address.toString();
+  }
+
+  override get label(): string {
+    return `${this.name} ${this.address}`;
   }
 
   /** Undefined once the connection has ended. */
@@ -104,6 +120,7 @@ export class Connection extends Session {
     }
     const length = bytes.length;
     this.active = true;
+    this.frames++;
     increment(counters, COUNTER.framesIn);
     increment(counters, COUNTER.bytesIn, length);
     const tagBytes = this.#cipher === undefined ? 0 : AUTH_TAG_BYTES;
@@ -190,6 +207,7 @@ export class Connection extends Session {
     }
     if (accepted === undefined) return;
     this.principal = accepted.principal;
+    this.name = accepted.name;
     if (accepted.rest.length > 0) this.#deps.pipeline.submit(this, accepted.rest);
   }
 

@@ -38,11 +38,13 @@ import { type AccessControl, type Login, Refusal } from '../../security/accessCo
 import { type Caller, ClientPrincipal } from '../../security/clientPrincipal.js';
 import { CLIENT, PEER, type Principal } from '../../security/principal.js';
 
-/** An admitted client, or the address of a connection that claims to be a node. */
+/** An admitted client, or the address of a node or of a client without access control. */
 export type Initiator = Caller | string;
 
 export interface Accepted {
   readonly principal: Principal;
+  /** The name that the client gave itself. */
+  readonly name: string;
   /** The rest of the frame, possibly empty. */
   readonly rest: Uint8Array;
   /** Must be called when the connection closes. */
@@ -149,11 +151,12 @@ export class Handshake {
     isEncrypted: boolean,
   ): HandshakeResult {
     const { id, valueAt, end } = reader;
+    const hello = { id, name: new TextDecoder().decode(reader.key()) };
     const token = tokenOf(frame.subarray(valueAt, end));
     const login = isEncrypted || this.#peers.accepts(token) ? PEER : this.#login(token, initiator);
-    if (!(login instanceof Promise)) return this.#finish(id, login, frame.subarray(end), writer);
+    if (!(login instanceof Promise)) return this.#finish(hello, login, frame.subarray(end), writer);
     const rest = frame.slice(end);
-    const pending = login.then((result) => () => this.#finish(id, result, rest, writer));
+    const pending = login.then((result) => () => this.#finish(hello, result, rest, writer));
     return { responses: NO_RESPONSES, closeCode: 0, pending };
   }
 
@@ -165,11 +168,12 @@ export class Handshake {
   }
 
   #finish(
-    id: number,
+    hello: { readonly id: number; readonly name: string },
     login: Principal | Refusal,
     rest: Uint8Array,
     writer: FrameWriter,
   ): HandshakeResult {
+    const { id, name } = hello;
     if (login instanceof Refusal) {
       encodeResponse(writer, { id, opcode: OP_HELLO, status: STATUS[login.status] });
       const isTemporary = login.status !== 'UNAUTHENTICATED';
@@ -178,11 +182,11 @@ export class Handshake {
     }
     const isUser = login instanceof ClientPrincipal;
     const release = isUser ? this.#access?.openConnection(login) : undefined;
-    if (release instanceof Refusal) return this.#finish(id, release, rest, writer);
+    if (release instanceof Refusal) return this.#finish(hello, release, rest, writer);
     encodeText(writer, id, OP_HELLO, this.#helloBody);
     return {
       responses: writer.frame(),
-      accepted: { principal: login, rest, release },
+      accepted: { principal: login, name, rest, release },
       closeCode: 0,
     };
   }

@@ -1,0 +1,171 @@
+/**
+ * `GET /v1/keys`: lists the keys of the whole cluster. The owners are scanned one after another,
+ * and each lists only the keys of which it is the first owner that is not skipped. An owner that is
+ * down or may lack keys is skipped. If one has to be skipped later, or the topology changes, keys
+ * move to owners that have been scanned already, so the scan starts again and repeats keys.
+ */
+import type { ClusterView } from '../../cluster/topology/view.js';
+import { jsonKeyOf } from '../../pipeline/sampledKey.js';
+import type { SendRequest } from '../../pipeline/scan.js';
+import type { KeyPage } from '../../protocol/diagnostics.js';
+import { decodeRawScanPage } from '../../protocol/scanPage.js';
+import { KeyScope, viewOf } from '../../security/roles.js';
+import { type AdminResponse, jsonResponse } from '../messages.js';
+import { decodeCursor, encodeCursor, type KeyCursor } from './keyCursor.js';
+import { scanLocally } from './localScan.js';
+import { type KeyListRequest, STANDALONE } from './messages.js';
+
+/** SCAN requests for one page of one node. The core bounds the work of each. */
+const MAX_SCANS = 32;
+/** Pages of nodes for one HTTP request. */
+const MAX_NODE_PAGES = 4;
+/** The keys of a node's page. The longest key fits, and in base64 they fit an RPC response. */
+const MAX_PAGE_BYTES = 96 * 1024;
+
+export interface NodePageRequest extends KeyCursor {
+  readonly prefix: string;
+  readonly limit: number;
+}
+
+export type NodePage =
+  /** `keys` are in base64, and `position` is 0 after the node's last page. */
+  | { readonly keys: readonly string[]; readonly run: string; readonly position: string }
+  | { readonly refusal: 'incomplete' | 'topology' | 'cursor' };
+
+export interface KeyListDeps {
+  readonly view: ClusterView;
+  readonly send: SendRequest;
+  readonly runId: string;
+  /** Why this node's keys may be incomplete, if they may be. */
+  readonly incompleteReason: () => string | undefined;
+  /** Resolves to the member's `nodePage`, or to undefined if it does not respond. */
+  readonly call: (id: string, request: NodePageRequest) => Promise<NodePage | undefined>;
+}
+
+const BAD_CURSOR = jsonResponse(400, {
+  error: 'BAD_REQUEST',
+  message: 'cursor must be one from an earlier page',
+});
+
+function unavailable(reason: string): AdminResponse {
+  const message = `the list of keys cannot be complete: ${reason}`;
+  return jsonResponse(503, { error: 'UNAVAILABLE', message });
+}
+
+export class KeyList {
+  readonly #deps: KeyListDeps;
+
+  constructor(deps: KeyListDeps) {
+    this.#deps = deps;
+  }
+
+  get #self(): string {
+    return this.#deps.view.self || STANDALONE;
+  }
+
+  get #version(): number {
+    return this.#deps.view.topology?.version ?? 0;
+  }
+
+  /** Responds with a `KeyPage`, 400 for a bad cursor, or 503 if keys would be missing. */
+  async page(request: KeyListRequest): Promise<AdminResponse> {
+    const { prefix, limit } = request;
+    const given = request.cursor === undefined ? undefined : decodeCursor(request.cursor);
+    if (given === undefined && request.cursor !== undefined) return BAD_CURSOR;
+    let cursor: KeyCursor | undefined = given?.version === this.#version ? given : this.#start([]);
+    const keys: Buffer[] = [];
+    for (let n = 0; n < MAX_NODE_PAGES && cursor !== undefined && keys.length < limit; n++) {
+      const refusal = this.#check(cursor);
+      if (refusal !== undefined) return refusal;
+      const page = await this.#fetch({ ...cursor, prefix, limit: limit - keys.length });
+      if (page === undefined || 'refusal' in page) {
+        if (page?.refusal === 'cursor') return BAD_CURSOR;
+        if (page?.refusal === 'topology') return unavailable('the topology is changing; try again');
+        cursor = this.#start([...cursor.skipped, cursor.node]);
+        keys.length = 0;
+        continue;
+      }
+      keys.push(...page.keys.map((key) => Buffer.from(key, 'base64')));
+      const { run, position } = page;
+      cursor = position === '0' ? this.#nextNode(cursor) : { ...cursor, run, position };
+    }
+    const scope = new KeyScope(request.readable);
+    const body: KeyPage = {
+      keys: keys.filter((key) => scope.includes(viewOf(key), 0, key.length)).map(jsonKeyOf),
+      cursor: cursor === undefined ? null : encodeCursor(cursor),
+    };
+    return jsonResponse(200, body);
+  }
+
+  /** The members that hold keys and are not skipped, in the order in which they are scanned. */
+  #owners(skipped: readonly string[]): string[] {
+    const { topology } = this.#deps.view;
+    const members = (topology?.previous ?? topology?.target)?.members;
+    const ids = members?.filter(({ weight }) => weight > 0).map(({ id }) => id) ?? [this.#self];
+    return ids.filter((id) => !skipped.includes(id)).sort();
+  }
+
+  #start(failed: readonly string[]): KeyCursor {
+    const skipped = [...new Set([...failed, ...this.#deps.view.down])];
+    const node = this.#owners(skipped)[0] ?? '';
+    return { version: this.#version, skipped, node, run: '', position: '0' };
+  }
+
+  #nextNode(cursor: KeyCursor): KeyCursor | undefined {
+    const node = this.#owners(cursor.skipped).find((id) => id > cursor.node);
+    return node === undefined ? undefined : { ...cursor, node, run: '', position: '0' };
+  }
+
+  #check({ skipped, node }: KeyCursor): AdminResponse | undefined {
+    const { view, incompleteReason } = this.#deps;
+    const owners = this.#owners(skipped);
+    if (view.topology === undefined && owners.length === 0)
+      return unavailable(incompleteReason() ?? 'this node was not ready; start again');
+    for (const holders of skipped.length === 0 ? [] : view.holders()) {
+      const ids = holders.map(({ id }) => id);
+      if (ids.every((id) => skipped.includes(id)))
+        return unavailable(`all owners of some keys are down or recovering (${ids.join(', ')})`);
+    }
+    // This also keeps a forged cursor from naming an address for the RPC.
+    return owners.includes(node) ? undefined : BAD_CURSOR;
+  }
+
+  async #fetch(request: NodePageRequest): Promise<NodePage | undefined> {
+    const { view, call } = this.#deps;
+    if (request.node === this.#self) return this.nodePage(request);
+    return view.isAlive(request.node) ? call(request.node, request) : undefined;
+  }
+
+  /** The next keys that this node is responsible for. After a restart, it lists them all again. */
+  async nodePage(request: NodePageRequest): Promise<NodePage> {
+    const { send, runId, incompleteReason } = this.#deps;
+    if (incompleteReason() !== undefined) return { refusal: 'incomplete' };
+    const keys: string[] = [];
+    let cursor = request.run === runId ? BigInt(request.position) : 0n;
+    let [limit, bytes] = [request.limit, 0];
+    for (let n = 0; n < MAX_SCANS && limit > 0; n++) {
+      const page = await scanLocally(send, { key: request.prefix, cursor, limit });
+      if (page === undefined) return { refusal: 'cursor' };
+      if (request.version !== this.#version) return { refusal: 'topology' };
+      if (bytes + page.body.length > MAX_PAGE_BYTES) {
+        if (bytes > 0) break;
+        limit = Math.ceil(limit / 2);
+        continue;
+      }
+      for (const key of decodeRawScanPage(page.body)) {
+        if (!this.#isResponsible(key, request.skipped)) continue;
+        keys.push(Buffer.from(key).toString('base64'));
+        bytes += key.length;
+      }
+      cursor = page.cursor;
+      if (cursor === 0n) break;
+      limit = Math.min(limit, request.limit - keys.length);
+    }
+    return { keys, run: runId, position: String(cursor) };
+  }
+
+  #isResponsible(key: Uint8Array, skipped: readonly string[]): boolean {
+    const [holders] = this.#deps.view.groupsOf(key);
+    return !holders || holders.find(({ id }) => !skipped.includes(id))?.id === this.#self;
+  }
+}

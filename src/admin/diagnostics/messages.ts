@@ -1,0 +1,40 @@
+/** The requests behind the diagnostic routes, and the reports of threads and nodes. */
+import type { HotKey } from '../../pipeline/hotKeys.js';
+import type { SlowRequest } from '../../pipeline/slowLog.js';
+import type { Diagnostics } from '../../protocol/diagnostics.js';
+
+/** The name of a node that has none, because gossip is disabled. */
+export const STANDALONE = 'standalone';
+/** The most connections that a thread or a node lists. */
+export const MAX_LISTED_CLIENTS = 200;
+
+export interface DiagnosticRequest {
+  readonly topic: keyof Diagnostics;
+  readonly scope: 'node' | 'cluster';
+  readonly sinceMs: number;
+  /** The prefixes of the keys that the caller may read. */
+  readonly readable: readonly string[];
+}
+
+export interface KeyListRequest {
+  readonly prefix: string;
+  readonly limit: number;
+  /** Not validated yet. */
+  readonly cursor: string | undefined;
+  /** The prefixes of the keys that the caller may read. */
+  readonly readable: readonly string[];
+}
+
+/** The data that each server thread keeps for itself. */
+export interface ThreadReports {
+  readonly hotkeys: readonly HotKey[];
+  readonly slowlog: readonly SlowRequest[];
+  readonly clients: Diagnostics['clients'];
+}
+
+export type ThreadTopic = keyof ThreadReports;
+
+/** Collects the reports of all threads that respond. */
+export type InspectThreads = <Topic extends ThreadTopic>(
+  topic: Topic,
+) => Promise<ThreadReports[Topic][]>;

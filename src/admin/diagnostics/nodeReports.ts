@@ -1,0 +1,93 @@
+/** One node's part of each diagnostic, small enough for an RPC response. */
+import type { HotKey } from '../../pipeline/hotKeys.js';
+import { SLOW_LOG_ENTRIES, type SlowRequest } from '../../pipeline/slowLog.js';
+import type { Diagnostics } from '../../protocol/diagnostics.js';
+import { type BigKeySample, BigKeys, type BigKeysDeps } from './bigKeys.js';
+import { HISTORY_INTERVAL_MS, type History, type HistoryRow } from './history.js';
+import { type InspectThreads, MAX_LISTED_CLIENTS } from './messages.js';
+
+const LISTED_HOT_KEYS = 50;
+/** A key that was sampled once says nothing about its rate. */
+const MIN_SAMPLES = 2;
+/** Half the limit of an RPC response. */
+const MAX_LIST_BYTES = 128 * 1024;
+
+/** Like `Diagnostics`, but with compact samples, and with keys as `sampledKey` returns them. */
+export interface NodeReports extends Pick<Diagnostics, 'clients' | 'logs' | 'config'> {
+  readonly history: { readonly interval_ms: number; readonly rows: readonly HistoryRow[] };
+  readonly hotkeys: { readonly keys: readonly HotKey[] };
+  readonly bigkeys: BigKeySample;
+  readonly slowlog: { readonly threshold_ms: number; readonly requests: readonly SlowRequest[] };
+}
+
+export type Topic = keyof NodeReports;
+
+export interface NodeReporterDeps extends BigKeysDeps {
+  readonly history: Pick<History, 'rows'>;
+  readonly inspectThreads: InspectThreads;
+  readonly slowlogThresholdMs: number;
+  readonly logLines: () => Diagnostics['logs']['lines'];
+  /** With the secret settings masked. */
+  readonly settings: Diagnostics['config']['settings'];
+}
+
+/** The first items that fit `MAX_LIST_BYTES` as JSON. */
+function fitting<Item>(items: readonly Item[]): readonly Item[] {
+  let bytes = 0;
+  return items.filter((item) => {
+    bytes += Buffer.byteLength(JSON.stringify(item)) + 1;
+    return bytes <= MAX_LIST_BYTES;
+  });
+}
+
+function hottest(rates: readonly HotKey[]): HotKey[] {
+  const sums = new Map<string, HotKey>();
+  for (const { key, samples, perSecond, writesPerSecond } of rates) {
+    const sum = sums.get(key);
+    sums.set(key, {
+      key,
+      samples: samples + (sum?.samples ?? 0),
+      perSecond: perSecond + (sum?.perSecond ?? 0),
+      writesPerSecond: writesPerSecond + (sum?.writesPerSecond ?? 0),
+    });
+  }
+  return [...sums.values()]
+    .filter(({ samples }) => samples >= MIN_SAMPLES)
+    .sort((a, b) => b.perSecond - a.perSecond)
+    .slice(0, LISTED_HOT_KEYS);
+}
+
+/** A setting that is no secret may still be a URL with credentials. */
+function maskUrls(value: string): string {
+  if (!value.includes('://')) return value;
+  return value.replace(/:\/\/[^/\s]*@/g, '://********@').replace(/\?\S*/g, '?********');
+}
+
+export type NodeReporter = {
+  readonly [Name in Topic]: (sinceMs: number) => Promise<NodeReports[Name]>;
+};
+
+export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
+  const { history, inspectThreads, slowlogThresholdMs, logLines, settings } = deps;
+  const bigKeys = new BigKeys(deps);
+  return {
+    history: async (sinceMs) => ({ interval_ms: HISTORY_INTERVAL_MS, rows: history.rows(sinceMs) }),
+    hotkeys: async () => ({ keys: hottest((await inspectThreads('hotkeys')).flat()) }),
+    bigkeys: () => bigKeys.sample(),
+    async slowlog() {
+      const all = (await inspectThreads('slowlog')).flat().reverse();
+      const newest = all.sort((a, b) => b.time_ms - a.time_ms).slice(0, SLOW_LOG_ENTRIES);
+      return { threshold_ms: slowlogThresholdMs, requests: fitting(newest) };
+    },
+    async clients() {
+      const threads = await inspectThreads('clients');
+      const all = threads.flatMap(({ clients }) => clients).sort((a, b) => b.frames - a.frames);
+      const total = threads.reduce((sum, thread) => sum + thread.total, 0);
+      return { total, clients: fitting(all.slice(0, MAX_LISTED_CLIENTS)) };
+    },
+    logs: async (sinceMs) => ({ lines: fitting(logLines().filter((it) => it.time_ms > sinceMs)) }),
+    config: async () => ({
+      settings: settings.map((it) => ({ ...it, value: maskUrls(it.value) })),
+    }),
+  };
+}

@@ -1,0 +1,48 @@
+/** Turns a node's report into its part of a response, without the keys the caller may not read. */
+import { jsonKeyOfSample } from '../../pipeline/sampledKey.js';
+import type { Diagnostics } from '../../protocol/diagnostics.js';
+import { type KeyScope, viewOf } from '../../security/roles.js';
+import { sampleOf } from './history.js';
+import type { NodeReports, Topic } from './nodeReports.js';
+
+function mayRead(scope: KeyScope, key: string): boolean {
+  return scope.includes(viewOf(Buffer.from(key, 'latin1')), 0, key.length);
+}
+
+const PRESENTERS: {
+  readonly [Name in Topic]: (report: NodeReports[Name], scope: KeyScope) => Diagnostics[Name];
+} = {
+  history: ({ interval_ms, rows }) => ({ interval_ms, samples: rows.map(sampleOf) }),
+  hotkeys: ({ keys }, scope) => ({
+    keys: keys
+      .filter(({ key }) => mayRead(scope, key))
+      .map(({ key, perSecond, writesPerSecond }) => ({
+        ...jsonKeyOfSample(key),
+        per_second: Number(perSecond.toFixed(1)),
+        write_share: Number((writesPerSecond / perSecond).toFixed(2)),
+      })),
+  }),
+  bigkeys: ({ sampled, keys }, scope) => ({
+    sampled,
+    keys: keys
+      .filter(({ key }) => mayRead(scope, key))
+      .map(({ key, bytes }) => ({ ...jsonKeyOfSample(key), bytes })),
+  }),
+  slowlog: ({ threshold_ms, requests }, scope) => ({
+    threshold_ms,
+    requests: requests.map(({ key, ...request }) =>
+      key !== undefined && mayRead(scope, key) ? { ...request, ...jsonKeyOfSample(key) } : request,
+    ),
+  }),
+  clients: (report) => report,
+  logs: (report) => report,
+  config: (report) => report,
+};
+
+export function present<Name extends Topic>(
+  topic: Name,
+  report: NodeReports[Name],
+  readable: KeyScope,
+): Diagnostics[Name] {
+  return PRESENTERS[topic](report, readable);
+}

@@ -1,0 +1,108 @@
+/** `orlop hotkeys`, `bigkeys`, `slowlog` and `clients`: the diagnostics of all nodes as a table. */
+import { type Command, Option } from 'commander';
+import { formatDuration } from '../../base/durations.js';
+import type { ByNode, Diagnostics, JsonKey } from '../../protocol/diagnostics.js';
+import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { print, type Shell, warn } from '../context.js';
+import { jsonText } from '../formatValue.js';
+import { fetchFromAnyNode } from '../nodeHttp.js';
+import { formatTable } from '../table.js';
+
+type Topic = 'hotkeys' | 'bigkeys' | 'slowlog' | 'clients';
+type Flags = ConnectionFlags & { readonly scope: string };
+
+interface Row {
+  /** Rows are printed from the highest rank down. */
+  readonly rank: number;
+  readonly cells: readonly (string | number)[];
+}
+
+interface View<Report> {
+  readonly description: string;
+  readonly columns: readonly string[];
+  readonly rows: (report: Report) => Row[];
+  /** A remark on what a node's rows leave out. */
+  readonly note?: (report: Report) => string | undefined;
+}
+
+/** Clients choose keys and names, so their control characters must not reach the terminal. */
+function printable(cell: string | number): string {
+  return String(cell).replace(
+    /[\p{Cc}\p{Cf}]/gu,
+    (it) => `\\u{${it.codePointAt(0)?.toString(16)}}`,
+  );
+}
+
+function keyCell({ key = '-', key_truncated }: Partial<JsonKey>): string {
+  return key_truncated ? `${key}…` : key;
+}
+
+const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
+  hotkeys: {
+    description: 'Lists the most requested keys of about the last minute, estimated from a sample.',
+    columns: ['REQUESTS/S', 'WRITES', 'KEY'],
+    rows: ({ keys }) =>
+      keys.map((it) => ({
+        rank: it.per_second,
+        cells: [it.per_second, `${Math.round(100 * it.write_share)}%`, keyCell(it)],
+      })),
+  },
+  bigkeys: {
+    description: 'Lists the largest values in a sample of each node’s keys.',
+    columns: ['BYTES', 'KEY'],
+    rows: ({ keys }) => keys.map((it) => ({ rank: it.bytes, cells: [it.bytes, keyCell(it)] })),
+    note: ({ sampled }) => `sampled ${sampled} keys`,
+  },
+  slowlog: {
+    description: 'Lists the latest requests that took at least the node’s --slowlog-threshold.',
+    columns: ['TIME', 'MS', 'PHASE', 'COMMAND', 'BATCH', 'CLIENT', 'KEY'],
+    rows: ({ requests }) =>
+      requests.map(({ time_ms, duration_ms, phase, command, batch, client, ...key }) => {
+        const time = new Date(time_ms).toISOString();
+        const cells = [time, duration_ms, phase, command, batch, client, keyCell(key)];
+        return { rank: time_ms, cells };
+      }),
+  },
+  clients: {
+    description: 'Lists the WebSocket connections of clients and peers, the most active first.',
+    columns: ['KIND', 'ADDRESS', 'USER', 'AGE', 'FRAMES', 'BUFFERED', 'NAME'],
+    rows: ({ clients }) =>
+      clients.map(({ kind, address, user, age_ms, frames, buffered_bytes, name }) => {
+        const age = formatDuration(age_ms - (age_ms % 1000));
+        const cells = [kind, address, user ?? '-', age, frames, buffered_bytes, name];
+        return { rank: frames, cells };
+      }),
+    note: ({ total, clients }) =>
+      total > clients.length ? `listed ${clients.length} of ${total} connections` : undefined,
+  },
+};
+
+async function show<Name extends Topic>(topic: Name, flags: Flags, shell: Shell): Promise<void> {
+  const path = `/v1/diagnostics/${topic}?scope=${flags.scope}`;
+  const document: unknown = await fetchFromAnyNode(path, flags, shell);
+  if (flags.json) return print(shell, jsonText(document));
+  const { nodes, unreachable } = document as ByNode<Diagnostics[Name]>;
+  const view: View<Diagnostics[Name]> = VIEWS[topic];
+  const rows = nodes
+    .flatMap((report) => view.rows(report).map((row) => ({ ...row, node: report.node })))
+    .sort((a, b) => b.rank - a.rank)
+    .map(({ node, cells }) => [node, ...cells].map(printable));
+  print(shell, formatTable([['NODE', ...view.columns], ...rows]));
+  for (const report of nodes) {
+    const note = view.note?.(report);
+    if (note !== undefined) shell.stderr.write(`${report.node}: ${note}\n`);
+  }
+  if (unreachable.length > 0) warn(shell, `no response from ${unreachable.join(', ')}`);
+}
+
+/** Defines the command that has the name of `command`. */
+export function define(command: Command, shell: Shell): void {
+  const topic = command.name() as Topic;
+  const scope = new Option('--scope <scope>', 'all members, or only the node at --url');
+  const examples = ['', ' --scope node', ' --json | jq .nodes'].map((it) => `orlop ${topic}${it}`);
+  addConnectionFlags(command)
+    .addOption(scope.choices(['cluster', 'node']).default('cluster'))
+    .description(VIEWS[topic].description)
+    .addHelpText('after', `\nExamples:\n  ${examples.join('\n  ')}`)
+    .action((flags: Flags) => show(topic, flags, shell));
+}
