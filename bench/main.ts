@@ -43,6 +43,7 @@ const BENCHES = [
   'values',
   'tls',
   'roles',
+  'console',
 ] as const;
 type Bench = (typeof BENCHES)[number];
 const DEFAULT_BENCHES: readonly Bench[] = ['micro', 'scale', 'load', 'http'];
@@ -138,6 +139,7 @@ async function runOne(bench: Bench, settings: Settings, target?: Target): Promis
   if (bench === 'portable') return benchPortable(settings);
   if (bench === 'values') return benchValues(settings);
   if (bench === 'roles') return (await import('./server/roles.js')).benchRoles(settings);
+  if (bench === 'console') return (await import('./server/console.js')).benchConsole(settings);
   if (bench === 'tls') return (await import('./server/tls.js')).benchTls(settings);
   if (target === undefined) throw new Error(`${bench} needs a running node`);
   if (bench === 'load') return benchLoad(target, settings);

@@ -71,7 +71,11 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
       request: { flags: wire.FLAG_VERSION, encoding: wire.TYPE_SIBLINGS, value: NO_CONTEXT },
     },
   ],
-  scan: [{ needs: 'read' }, { needs: 'node', request: { flags: wire.FLAG_PEEK } }],
+  scan: [
+    { needs: 'read' },
+    { needs: 'node', request: { flags: wire.FLAG_PEEK } },
+    { needs: 'node', request: { flags: wire.FLAG_PEEK | wire.FLAG_WITH_META } },
+  ],
   clear: [
     { needs: 'admin' },
     { needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } },
@@ -101,6 +105,9 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/keys/{key}': 'read',
   'PUT /v1/keys/{key}': 'write',
   'DELETE /v1/keys/{key}': 'write',
+  'PATCH /v1/keys/{key}': 'write',
+  'GET /v1/meta/{key}': 'read',
+  'GET /v1/keys': 'read',
   'GET /v1/siblings/{key}': 'read',
   'PUT /v1/siblings/{key}': 'write',
   'DELETE /v1/siblings/{key}': 'write',
@@ -112,6 +119,14 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /readyz': '',
   'GET /metrics': 'monitor',
   'GET /v1/stats': 'monitor',
+  'GET /v1/whoami': '',
+  'GET /v1/diagnostics/history': 'monitor',
+  'GET /v1/diagnostics/hotkeys': 'monitor',
+  'GET /v1/diagnostics/bigkeys': 'monitor',
+  'GET /v1/diagnostics/slowlog': 'monitor',
+  'GET /v1/diagnostics/clients': 'monitor',
+  'GET /v1/diagnostics/logs': 'monitor',
+  'GET /v1/diagnostics/config': 'monitor',
   'POST /cache/backup': 'admin',
   'GET /cache/backup/source': 'monitor',
   'POST /cache/restore': 'admin',
@@ -217,7 +232,7 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
 
   it.each(HTTP_ROUTES)('is decided on $method $path', async ({ method, path, handler }) => {
     const needs = ROUTE_NEEDS[`${method} ${path}`] ?? 'node';
-    const isKeyed = handler === 'keys';
+    const isKeyed = handler === 'keys' || path === '/v1/keys';
     // The writes of all roles together leave too many siblings.
     const allowed = [200, 204, 400, 404, ...(path.includes('siblings') ? [409] : [])];
     const query = method === 'DELETE' ? '?context=' : '';
@@ -226,7 +241,9 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
       for (const [n, key] of isKeyed ? KEYS.entries() : [[0, ''] as const]) {
         for (const level of isKeyed && !isStrong ? ['one', 'quorum'] : ['one']) {
           const name = path.includes('siblings') ? `${key}-http${query}` : key;
-          const target = path.replace('{key}', name).replace('{id}', 'absent');
+          const search =
+            method === 'PATCH' ? '?ttl=never' : path === '/v1/keys' ? `?prefix=${key}` : '';
+          const target = path.replace('{key}', name).replace('{id}', 'absent') + search;
           const isTxn = path === '/v1/strong/txn';
           // No other POST is valid, so an allowed one changes nothing.
           const text = isTxn ? JSON.stringify({ onSuccess: [{ op: 'del', key }] }) : '1';
@@ -248,7 +265,7 @@ it.each(HTTP_ROUTES)('$method $path needs credentials unless it is public', asyn
   const { status } = await request(servers[0] as TestServer, '', path.replace(/\{.*/, 'x'), {
     method,
   });
-  expect(status).toBe(ROUTE_NEEDS[`${method} ${path}`] === '' ? 200 : 401);
+  expect(status).toBe(path === '/livez' || path === '/readyz' ? 200 : 401);
 });
 
 it('a transaction is refused as a whole if any of its keys is not permitted', async () => {

@@ -223,12 +223,12 @@ describe.each(LISTENERS)('HTTP ($name)', ({ flags }) => {
       const reply = await send(server, `/v1/keys/${key}`);
       expect([key, reply.status, errorCode(reply)]).toEqual([key, 400, 'BAD_REQUEST']);
     }
-    for (const method of ['POST', 'PATCH', 'OPTIONS']) {
+    for (const method of ['POST', 'OPTIONS']) {
       const reply = await send(server, '/v1/keys/a', { method });
       expect([method, reply.status, reply.headers.allow]).toEqual([
         method,
         405,
-        'GET, HEAD, PUT, DELETE',
+        'GET, HEAD, PUT, DELETE, PATCH',
       ]);
     }
     expect(errorCode(await send(server, '/nowhere'))).toBe('NO_SUCH_PATH');

@@ -5,6 +5,7 @@ import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
+import { SlowLog } from '../../src/pipeline/slowLog.js';
 import { CLIENT } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
 import type { StoreLane } from '../../src/store/lane.js';
@@ -13,6 +14,8 @@ import { type DecodedResponse, decodeResponses } from '../e2e/support/rawSocket.
 import { ManualTimers } from './manualTimers.js';
 
 const MIB = 1024 * 1024;
+/** The threshold of the slow log. */
+export const SLOW_MS = 10;
 
 /** A session that records its responses and can simulate backpressure. */
 export class RecordingSession extends Session {
@@ -45,6 +48,7 @@ export class RecordingSession extends Session {
 /** A single-node pipeline over a real store, with manual timers. */
 export class PipelineHarness {
   readonly timers = new ManualTimers();
+  readonly slowLog = new SlowLog(this.timers, SLOW_MS);
   readonly view = new ClusterView();
   readonly store: Store;
   readonly lane: StoreLane;
@@ -74,6 +78,7 @@ export class PipelineHarness {
       timers,
       counters,
       clock: timers,
+      slowLog: this.slowLog,
       maxPipelinedBytes,
       log,
       tier: reader && { reader },

@@ -43,6 +43,8 @@ describe('cluster status', () => {
         port: 7700,
         status: 'alive',
         role: 'owner',
+        zone: '',
+        weight: 1,
         ...(id === 'b'
           ? { memory_usage: 4096, keys: 7, uptime: 62 }
           : { memory_usage: null, keys: null, uptime: null }),

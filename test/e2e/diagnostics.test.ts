@@ -1,0 +1,292 @@
+/** The diagnostic routes and commands, on three nodes with two copies of each key. */
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { connect } from '../../src/client/index.js';
+import type { ByNode, Diagnostics, KeyPage } from '../../src/protocol/diagnostics.js';
+import { orlop } from './support/cli.js';
+import { freePorts, startMember } from './support/cluster.js';
+import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const CLUSTER_KEY = 'ab'.repeat(32);
+const USERS = { admin: ['admin'], monitor: ['monitor'], shop: ['shop', 'monitor'] };
+const ROLES = { shop: [{ allow: ['read'], prefixes: ['shop:'] }] };
+const LISTED = Array.from({ length: 300 }, (_, n) => `${n % 2 ? 'shop' : 'sales'}:${n}`).sort();
+
+const folder = new SecretFolder();
+const usersPath = folder.write('users.yaml', usersFile(USERS, ROLES));
+const servers: TestServer[] = [];
+let client: ReturnType<typeof connect>;
+
+const call = (path: string, user = 'admin', init = {}, server = servers[0] as TestServer) =>
+  request(server, keyOf(user), path, init);
+const json = async (...args: Parameters<typeof call>) => JSON.parse((await call(...args)).text);
+
+function diagnose<Name extends keyof Diagnostics>(
+  name: Name,
+  user = 'admin',
+  query = '',
+): Promise<ByNode<Diagnostics[Name]>> {
+  return json(`/v1/diagnostics/${name}${query}`, user);
+}
+
+/** Asks each of `nodes` in turn for the next page. */
+async function listKeys(query: string, user = 'admin', nodes = servers): Promise<string[]> {
+  const keys: string[] = [];
+  let cursor: string | null = '';
+  for (let n = 0; cursor !== null; n++) {
+    const reply = await call(
+      `/v1/keys?${query}&cursor=${cursor}`,
+      user,
+      {},
+      nodes[n % nodes.length],
+    );
+    if (reply.status !== 200) throw new Error(`${reply.status} ${reply.text}`);
+    const page: KeyPage = JSON.parse(reply.text);
+    expect(page.keys.length).toBeLessThanOrEqual(Number(new URLSearchParams(query).get('limit')));
+    keys.push(...page.keys.map(({ key }) => key));
+    cursor = page.cursor;
+  }
+  return keys.sort();
+}
+
+beforeAll(async () => {
+  const flags = [
+    ...['--users-file', usersPath],
+    ...['--cluster-key', CLUSTER_KEY, '--replicas', '2', '--slowlog-threshold', '0ms'],
+  ];
+  const ports = await freePorts(3);
+  const start = async (port: number, n: number): Promise<void> => {
+    servers[n] = await startMember(`n${n}`, port, ports, [...flags, '--zone', `z${n}`]);
+  };
+  await Promise.all(ports.map(start));
+  for (const server of servers) {
+    const state = async (): Promise<string> => {
+      const { topology } = await json('/cache/cluster/nodes', 'admin', {}, server);
+      const { incomplete } = await json('/v1/stats', 'admin', {}, server);
+      return `${topology?.members.length} ${topology?.migrating} ${incomplete}`;
+    };
+    await vi.waitFor(async () => expect(await state()).toBe('3 false undefined'), POLL);
+  }
+  const urls = servers.map(({ url }) => url);
+  client = connect(urls, { token: keyOf('admin'), name: 'tester\u001b[2J', level: 'all' });
+  await Promise.all(LISTED.map((key) => client.set(key, 'a-stored-value')));
+});
+
+afterAll(async () => {
+  await client?.close();
+  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
+  folder.remove();
+});
+
+it('whoami names the user and what it may do', async () => {
+  const { operations, ...rest } = await json('/v1/whoami', 'shop');
+  expect(rest).toMatchObject({ user: 'shop', roles: USERS.shop, node: 'n0', cluster: 'orlop' });
+  expect(operations).toEqual(expect.arrayContaining(['get', 'scan', 'hotkeys']));
+  expect(operations.filter((it: string) => ['set', 'touch', 'backup'].includes(it))).toEqual([]);
+});
+
+it('the status has the zone and the weight of each node', async () => {
+  const { nodes } = await json('/cache/cluster/status');
+  expect(nodes).toMatchObject([0, 1, 2].map((n) => ({ zone: `z${n}`, weight: 1 })));
+});
+
+describe('the key list', () => {
+  it('has each key of the cluster once', async () => {
+    // On a busy machine a node can time out, and the list then starts again.
+    await expect.poll(() => listKeys('prefix=s&limit=40'), POLL).toEqual(LISTED);
+  });
+
+  it('has only readable keys', async () => {
+    const own = LISTED.filter((key) => key.startsWith('shop:'));
+    await expect.poll(() => listKeys('limit=1000', 'shop'), POLL).toEqual(own);
+    expect((await call('/v1/keys?prefix=sales', 'shop')).status).toBe(403);
+  });
+
+  it('carries the longest keys between nodes', async () => {
+    const keys = Array.from({ length: 12 }, (_, n) => `long${n}:`.padEnd(65_535, 'x')).sort();
+    for (const key of keys) await client.set(key, '');
+    await expect.poll(() => listKeys('prefix=long&limit=1000'), POLL).toEqual(keys);
+    for (const key of keys) await client.del(key);
+  });
+
+  it('gives the bytes of a key that is not UTF-8', async () => {
+    await client.set(Uint8Array.of(0x62, 0x3a, 0xff), '');
+    const { keys } = await json('/v1/keys?prefix=b:');
+    expect(keys).toEqual([{ key: 'b:\ufffd', key_base64: 'Yjr/' }]);
+  });
+
+  it('rejects forged cursors', async () => {
+    const { cursor } = await json('/v1/keys?limit=1');
+    const [version, node, run] = JSON.parse(Buffer.from(cursor, 'base64url').toString());
+    for (const fields of [
+      [version, '@127.0.0.1:9', run, '1'],
+      [version, node, run, String(2n ** 63n)],
+      [version, node, run, String(2n ** 64n)],
+      [version, node, run, 1],
+      {},
+    ]) {
+      const forged = Buffer.from(JSON.stringify(fields)).toString('base64url');
+      expect((await call(`/v1/keys?cursor=${forged}`)).status, String(fields)).toBe(400);
+    }
+  });
+});
+
+it.each([
+  '/v1/keys?limit=0',
+  '/v1/keys?limit=1001',
+  '/v1/keys?cursor=x',
+  '/v1/keys?match=a',
+  '/v1/diagnostics/history?since=-1',
+  '/v1/diagnostics/hotkeys?since=1',
+  '/v1/diagnostics/logs?scope=all',
+])('%s is a bad request', async (path) => {
+  expect((await call(path)).status).toBe(400);
+});
+
+it('meta describes each type of item on any node', async () => {
+  await client.set('m:bytes', new Uint8Array(70_000), { ttl: '1h' });
+  await client.set('m:text', 'four');
+  await client.set('m:structured', { a: 1 });
+  await client.putSibling('m:siblings', 'one', '');
+  for (const server of servers) {
+    const meta = (key: string) => json(`/v1/meta/m:${key}`, 'admin', {}, server);
+    for (const type of ['bytes', 'text', 'structured', 'siblings'])
+      expect(await meta(type)).toMatchObject({ type, owners: { length: 2 } });
+    expect(await meta('bytes')).toMatchObject({ bytes: 70_000, ttl_ms: expect.any(Number) });
+    expect(await meta('text')).toMatchObject({ bytes: 4, ttl_ms: null });
+    expect(await meta('absent')).toMatchObject({ error: 'NOT_FOUND' });
+  }
+});
+
+it('PATCH changes only the TTL, on a condition', async () => {
+  await client.set('p', 'kept');
+  const patch = (target: string, headers = {}) =>
+    call(`/v1/keys/${target}`, 'admin', {
+      method: 'PATCH',
+      headers: { 'orlop-level': 'all', ...headers },
+    });
+  const first = { 'if-match': `"${(await json('/v1/meta/p')).version}"` };
+  expect((await patch('p?ttl=1h', first)).status).toBe(204);
+  expect((await patch('p?ttl=never', first)).status).toBe(412);
+  expect((await json('/v1/meta/p')).ttl_ms).toBeGreaterThan(0);
+  expect((await patch('p?ttl=never', { 'if-match': '*' })).status).toBe(204);
+  expect((await json('/v1/meta/p')).ttl_ms).toBeNull();
+  expect(await client.get('p')).toBe('kept');
+  const refused = [
+    patch('p'),
+    patch('p?ttl=0'),
+    patch('p?ttl=1h', { 'if-none-match': '*' }),
+    patch('absent?ttl=1h'),
+    patch('absent?ttl=1h', { 'if-match': '*' }),
+  ];
+  expect((await Promise.all(refused)).map((it) => it.status)).toEqual([400, 400, 400, 404, 412]);
+});
+
+it('hot, big and slow keys are shown only to those who may read them', async () => {
+  await client.set('shop:big', 'a-stored-value'.padEnd(100_000));
+  await client.set('sales:big', 'a-stored-value'.padEnd(200_000));
+  const shown = async (name: 'hotkeys' | 'bigkeys' | 'slowlog', user: string) => {
+    const text = JSON.stringify(await diagnose(name, user));
+    expect(text).not.toContain('a-stored-value');
+    return ['"sales:', '"shop:'].filter((prefix) => text.includes(prefix)).join('');
+  };
+  const afterLoad = async (): Promise<string> => {
+    for (let n = 0; n < 100; n++) {
+      for (const key of ['shop:1', 'sales:0']) await client.get(key, { level: 'one' });
+    }
+    return shown('hotkeys', 'admin');
+  };
+  await expect.poll(afterLoad, POLL).toBe('"sales:"shop:');
+  for (const key of ['shop:1', 'sales:0']) await client.get(key, { level: 'one' });
+  for (const name of ['slowlog', 'hotkeys', 'bigkeys'] as const) {
+    const views = await Promise.all(['admin', 'shop', 'monitor'].map((it) => shown(name, it)));
+    expect(views, name).toEqual(['"sales:"shop:', '"shop:', '']);
+  }
+  const largest = (await diagnose('bigkeys')).nodes.map(({ keys }) => keys[0]);
+  expect(largest.filter((it) => it?.key === 'sales:big' && it.bytes === 200_000)).toHaveLength(2);
+});
+
+it('the slow log has the wait for replicas', async () => {
+  const phases = async (): Promise<string[]> => {
+    await client.set('waits', '');
+    const requests = (await diagnose('slowlog')).nodes.flatMap((node) => node.requests);
+    return requests.map(({ phase, command, client }) => `${phase} ${command} ${client}`);
+  };
+  await expect.poll(phases, POLL).toContain('commit set tester\u001b[2J 127.0.0.1');
+});
+
+it('the history has the requests, and can be read incrementally', async () => {
+  const reads = async (): Promise<boolean[]> => {
+    const { nodes } = await diagnose('history');
+    return nodes.map(({ samples }) => samples.some((it) => it.writes > 0 && it.items_bytes > 0));
+  };
+  await expect.poll(reads, POLL).toEqual([true, true, true]);
+  const since = (await diagnose('history')).nodes[0]?.samples.at(-1)?.time_ms ?? 0;
+  const { nodes } = await diagnose('history', 'admin', `?since=${since}`);
+  expect(nodes.flatMap(({ samples }) => samples).filter((it) => it.time_ms <= since)).toEqual([]);
+});
+
+it('lists clients, log lines and settings, without secrets', async () => {
+  const clients = (await diagnose('clients')).nodes.flatMap((node) => node.clients);
+  expect(clients).toContainEqual(expect.objectContaining({ kind: 'peer', user: null }));
+  expect(clients).toContainEqual(expect.objectContaining({ user: 'admin', address: '127.0.0.1' }));
+  const logs = await diagnose('logs');
+  expect(logs.nodes.map(({ lines }) => lines.some((it) => it.message === 'ready'))).toEqual([
+    true,
+    true,
+    true,
+  ]);
+  const config = await diagnose('config', 'monitor', '?scope=node');
+  expect(config.nodes.map(({ node }) => node)).toEqual(['n0']);
+  expect(config.nodes[0]?.settings).toContainEqual(
+    expect.objectContaining({ name: 'zone', value: 'z0' }),
+  );
+  expect(JSON.stringify([logs, config])).not.toContain(CLUSTER_KEY);
+});
+
+it('the commands print tables without control characters, or JSON', async () => {
+  const run = async (...args: string[]): Promise<string> => {
+    const flags = ['--url', servers[0]?.url ?? '', '--auth-token', keyOf('admin')];
+    return (await orlop([...args, ...flags])).stdout;
+  };
+  const [hot, big, slow, clients, asJson] = await Promise.all([
+    run('hotkeys'),
+    run('bigkeys'),
+    run('slowlog'),
+    run('clients'),
+    run('clients', '--json', '--scope', 'node'),
+  ]);
+  expect(hot).toMatch(/^NODE +REQUESTS\/S +WRITES +KEY/);
+  expect(big).toMatch(/^NODE +BYTES +KEY\nn\d +200000 +sales:big\n/);
+  expect(slow).toMatch(/^NODE +TIME.*\nn\d +20\d\d-/);
+  expect(clients).toMatch(/ client +127.0.0.1 +admin .* tester\\u\{1b\}\[2J/);
+  expect(JSON.parse(asJson)).toMatchObject({ nodes: [{ node: 'n0' }], unreachable: [] });
+});
+
+it('a dead node is reported, and its keys are listed until their last owner dies', async () => {
+  const [first, second, third] = servers as [TestServer, TestServer, TestServer];
+  await third.stop('SIGKILL');
+  const [{ unreachable }, keys] = await Promise.all([
+    diagnose('clients'),
+    listKeys('prefix=s&limit=1000', 'admin', [first, second]),
+  ]);
+  expect(unreachable).toEqual(['n2']);
+  expect(new Set(keys)).toEqual(new Set([...LISTED, 'shop:big', 'sales:big']));
+  await second.stop('SIGKILL');
+  await expect(listKeys('limit=1000', 'admin', [first])).rejects.toThrow(/503.*cannot be complete/);
+});
+
+it('a standalone node without I/O threads serves all routes', async () => {
+  const flags = ['--users-file', usersPath, '--threads', '0', '--memory', '16mb'];
+  const server = await startServer({ flags });
+  servers.push(server);
+  const get = (path: string) => json(path, 'admin', {}, server);
+  await call('/v1/keys/only', 'admin', { method: 'PUT', body: 'x' }, server);
+  expect(await get('/v1/whoami')).toMatchObject({ node: 'standalone', cluster: null });
+  expect(await listKeys('limit=10', 'admin', [server])).toEqual(['only']);
+  expect(await get('/v1/meta/only')).toMatchObject({ bytes: 1, owners: ['standalone'] });
+  for (const name of ['history', 'hotkeys', 'bigkeys', 'slowlog', 'clients', 'logs', 'config']) {
+    const body = await get(`/v1/diagnostics/${name}`);
+    expect(body).toMatchObject({ nodes: [{ node: 'standalone' }], unreachable: [] });
+  }
+});

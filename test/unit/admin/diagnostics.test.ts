@@ -1,0 +1,124 @@
+import { expect, test, vi } from 'vitest';
+import {
+  type DiagnosticsDeps,
+  NodeDiagnostics,
+} from '../../../src/admin/diagnostics/diagnostics.js';
+import { History, sampleOf } from '../../../src/admin/diagnostics/history.js';
+import type { DiagnosticRequest } from '../../../src/admin/diagnostics/messages.js';
+import { RPC_BODY_MAX } from '../../../src/cluster/transport/rpc.js';
+import { HISTOGRAMS_AT, recordLatency, SharedState } from '../../../src/pipeline/counters.js';
+import { OP_DELETE } from '../../../src/protocol/wire.js';
+import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
+import { PipelineHarness } from '../../support/pipelineHarness.js';
+import { firstTopology, member } from '../cluster/support/clusters.js';
+
+function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
+  const harness = new PipelineHarness(2);
+  const { timers, pipeline, view, store } = harness;
+  const run = (frame: Uint8Array): void => {
+    pipeline.submit(harness.session(), frame);
+    timers.runUntilIdle();
+  };
+  const deps: DiagnosticsDeps = {
+    view,
+    clock: timers,
+    timers: {
+      soon: (task) => timers.soon(task),
+      every: (periodMs, task) => timers.every(periodMs, task),
+      after(_, task) {
+        queueMicrotask(task);
+        return timers.after(0, () => {});
+      },
+    },
+    send(request, callback) {
+      pipeline.callLocal(request, callback);
+      timers.runUntilIdle();
+    },
+    runId: store.runId,
+    history: { rows: () => [] },
+    inspectThreads: async () => [],
+    slowlogThresholdMs: 10,
+    logLines: () => [],
+    settings: [],
+    incompleteReason: () => undefined,
+    rpc: () => undefined,
+    ...overrides,
+  };
+  const diagnostics = new NodeDiagnostics(deps);
+  const collect = async (topic: DiagnosticRequest['topic']) => {
+    const request = { topic, scope: 'cluster', sinceMs: 0, readable: [''] } as const;
+    return JSON.parse((await diagnostics.collect(request)).body);
+  };
+  return { ...harness, run, deps, diagnostics, collect };
+}
+
+test('the history has rates and percentiles for 15 minutes, at aligned times', () => {
+  const { timers, store, run } = createNode();
+  const shared = SharedState.create(2);
+  timers.advance(500);
+  const stats = vi.fn(() => store.stats());
+  const history = new History({ stats, shared, lagMs: () => 7, clock: timers, timers });
+  timers.advance(1500);
+  run(frameOf(set(0, 'a', '1'), get(1, 'a'), get(2, 'a'), get(3, 'a'), get(4, 'b')));
+  recordLatency(shared.counters(0), HISTOGRAMS_AT, 5, 90);
+  recordLatency(shared.counters(1), HISTOGRAMS_AT, 800, 10);
+  timers.advance(4000);
+  const [, busy, idle] = history.rows(0).map(sampleOf);
+  expect(busy).toMatchObject({ reads: 2, writes: 0.5, hits: 1.5, misses: 0.5, lag_ms: 7 });
+  expect(busy).toMatchObject({ time_ms: timers.nowMs() - 2000, p50_us: 6, p99_us: 950 });
+  expect(idle).toMatchObject({ reads: 0, p50_us: null });
+  expect(history.rows(busy?.time_ms ?? 0)).toHaveLength(1);
+  stats.mockReturnValue(store.stats());
+  timers.advance(16 * 60_000);
+  expect(history.rows(0)).toHaveLength(450);
+});
+
+test('big keys are the live ones, are not counted as reads, and are cached', async () => {
+  const { run, collect, timers, store } = createNode();
+  run(frameOf(set(0, 'small', 'x'), set(1, 'paged', 'x'.repeat(500_000)), set(2, 'gone', 'xx')));
+  run(frameOf({ id: 0, opcode: OP_DELETE, key: 'gone' }));
+  const keys = [
+    { key: 'paged', bytes: 500_000 },
+    { key: 'small', bytes: 1 },
+  ];
+  expect((await collect('bigkeys')).nodes).toEqual([{ node: 'standalone', sampled: 2, keys }]);
+  expect(store.stats().hits).toBe(0);
+  run(frameOf(set(0, 'new', 'x')));
+  expect((await collect('bigkeys')).nodes[0].sampled).toBe(2);
+  timers.advance(10_000);
+  expect((await collect('bigkeys')).nodes[0].sampled).toBe(3);
+});
+
+test('a member that is down is not asked, and one that is silent is reported', async () => {
+  const call = vi.fn(async (_id: string) => undefined);
+  const { view, collect } = createNode({ rpc: () => ({ call }) });
+  view.identify('a');
+  view.setTopology(firstTopology(['a', 'b', 'c'].map((id) => member(id))));
+  view.setDown(['b']);
+  expect(await collect('logs')).toMatchObject({ nodes: [{ node: 'a' }], unreachable: ['b', 'c'] });
+  expect(call.mock.calls.map(([id]) => id)).toEqual(['c']);
+});
+
+test('a report fits an RPC response, and hides credentials in URLs', async () => {
+  const line = { time_ms: 1, level: 'info', message: '\u0000'.repeat(500), fields: {} };
+  const { diagnostics, collect } = createNode({
+    logLines: () => Array(500).fill(line),
+    settings: [{ name: 'url', value: 'https://me:p@ss@host/path?token=t', origin: 'flag' }],
+  });
+  const { length } = JSON.stringify(await diagnostics.serve({ topic: 'logs', sinceMs: 0 }));
+  expect([length > 10_000, length < RPC_BODY_MAX]).toEqual([true, true]);
+  const [{ value }] = (await collect('config')).nodes[0].settings;
+  expect(value).toBe('https://********@host/path?********');
+});
+
+test('a key list starts again after a restart, and is refused while keys may be missing', async () => {
+  const { run, deps, diagnostics } = createNode();
+  run(frameOf(set(0, 'a', ''), set(1, 'b', '')));
+  const page = async ({ keyList }: NodeDiagnostics, cursor?: string) =>
+    JSON.parse((await keyList.page({ prefix: '', limit: 1, cursor, readable: [''] })).body);
+  const { keys, cursor } = await page(diagnostics);
+  expect((await page(diagnostics, cursor)).keys).not.toEqual(keys);
+  expect((await page(new NodeDiagnostics({ ...deps, runId: 'next' }), cursor)).keys).toEqual(keys);
+  const recovering = new NodeDiagnostics({ ...deps, incompleteReason: () => 'it is recovering' });
+  expect((await page(recovering)).message).toMatch(/cannot be complete: it is recovering/);
+});
