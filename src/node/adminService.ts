@@ -1,4 +1,4 @@
-/** Handles admin requests on the main thread: metrics, stats, diagnostics, cluster administration. */
+/** Handles admin requests on the main thread: metrics, stats, diagnostics and the cluster API. */
 
 import type { ClusterAdmin } from '../admin/admin.js';
 import type { AdminResponse } from '../admin/messages.js';

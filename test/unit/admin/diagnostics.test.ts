@@ -111,7 +111,7 @@ test('a report fits an RPC response, and hides credentials in URLs', async () =>
   expect(value).toBe('https://********@host/path?********');
 });
 
-test('a key list starts again after a restart, and is refused while keys may be missing', async () => {
+test('a key list starts again after a restart, and is refused if keys may be missing', async () => {
   const { run, deps, diagnostics } = createNode();
   run(frameOf(set(0, 'a', ''), set(1, 'b', '')));
   const page = async ({ keyList }: NodeDiagnostics, cursor?: string) =>
