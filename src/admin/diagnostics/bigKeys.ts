@@ -11,7 +11,7 @@ import { FLAG_PEEK, FLAG_WITH_META } from '../../protocol/wire.js';
 import { scanLocally } from './localScan.js';
 
 const LISTED_KEYS = 50;
-const SAMPLE_KEYS = 50_000;
+const SAMPLE_KEYS = 20_000;
 const PAGE_KEYS = 1000;
 /** Bounds the work in a large table with few keys. */
 const MAX_PAGES = 256;
