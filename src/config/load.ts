@@ -214,6 +214,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     maxBackpressureBytes: values['max-backpressure'],
     frameTimeoutMs: values['frame-timeout'],
     drainMs: values['drain-timeout'],
+    slowlogThresholdMs: values['slowlog-threshold'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],
     logOutputs: toLogOutputs(values),
@@ -237,7 +238,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   validateSettings(complete);
   const config = toConfig(complete, plan);
   checkPlaintext(config);
-  return { config, settings };
+  return { config: { ...config, settings: formatSettings(settings) }, settings };
 }
 
 /**
