@@ -4,6 +4,10 @@
  */
 
 import type { SplittingDocument } from '../cluster/rebalance/rangeSplitter.js';
+import {
+  countDegradedPartitions,
+  type DegradedPartitions,
+} from '../cluster/topology/degradedPartitions.js';
 import { divideByWeight } from '../cluster/topology/loadBounds.js';
 import { loadsOf, type Placement } from '../cluster/topology/placement.js';
 import {
@@ -139,33 +143,6 @@ export function distributionOf(placement: Placement): Record<string, number> {
     return [id, percent(loads[at] ?? 0, placement.owners.length)] as const;
   });
   return Object.fromEntries(entries);
-}
-
-interface DegradedPartitions {
-  /** With no reachable owner. */
-  readonly unavailable: number;
-  /** With a reachable owner, but not all owners reachable and complete. */
-  readonly underReplicated: number;
-}
-
-function countDegradedPartitions(
-  { owners, copies, partitions, members }: Placement,
-  isPresent: (id: string) => boolean,
-  recovering: readonly string[],
-): DegradedPartitions {
-  const present = members.map(({ id }) => isPresent(id));
-  const complete = members.map(({ id }) => isPresent(id) && !recovering.includes(id));
-  let [unavailable, underReplicated] = [0, 0];
-  for (let at = 0; at < partitions * copies; at += copies) {
-    let [alive, intact] = [0, 0];
-    for (let copy = at; copy < at + copies; copy++) {
-      if (present[owners[copy] ?? 0]) alive++;
-      if (complete[owners[copy] ?? 0]) intact++;
-    }
-    if (alive === 0) unavailable++;
-    else if (intact < copies) underReplicated++;
-  }
-  return { unavailable, underReplicated };
 }
 
 function imbalanceIssues({ placement, thresholdPercent }: StatusSources): string[] {

@@ -25,7 +25,12 @@ const AGGREGATED_BY_MAX: ReadonlySet<string> = new Set([
   'process_start_time_seconds',
 ]);
 /** Every node reports on the whole cluster, so only the local value is used. */
-const LOCAL_ONLY: ReadonlySet<string> = new Set(['orlop_cluster_members']);
+const LOCAL_ONLY: ReadonlySet<string> = new Set([
+  'orlop_cluster_members',
+  'orlop_cluster_has_majority',
+  'orlop_cluster_degraded_partitions',
+  'orlop_cluster_lost_copies',
+]);
 const TYPES = ['counter', 'gauge', 'histogram'];
 
 function isRecord(value: unknown): value is Record<string, unknown> {
@@ -53,8 +58,12 @@ function seriesKey({ metricName = '', labels }: Sample): string {
   return JSON.stringify([metricName, ...Object.entries(labels).sort()]);
 }
 
-function combine(a: Sample, b: Sample, useMax: boolean): Sample {
-  return { ...a, value: useMax ? Math.max(a.value, b.value) : a.value + b.value };
+function combine(name: string, a: number, b: number): number {
+  if (name === 'orlop_tls_certificate_expiry_timestamp_seconds') return Math.min(a, b);
+  // Offsets of opposite signs would cancel out.
+  if (name === 'orlop_clock_skew_seconds') return Math.abs(a) >= Math.abs(b) ? a : b;
+  // All replicas of a shard describe the same keys.
+  return AGGREGATED_BY_MAX.has(name) || name.startsWith(STRONG_PREFIX) ? Math.max(a, b) : a + b;
 }
 
 /** Merges families that have the same name. */
@@ -65,9 +74,8 @@ function mergeFamilies(all: readonly Family[]): Family {
   for (const sample of rest.flatMap((family) => family.samples)) {
     const key = seriesKey(sample);
     const known = samples.get(key);
-    // All replicas of a shard describe the same keys.
-    const useMax = AGGREGATED_BY_MAX.has(first.name) || first.name.startsWith(STRONG_PREFIX);
-    samples.set(key, known === undefined ? sample : combine(known, sample, useMax));
+    const value = known ? combine(first.name, known.value, sample.value) : sample.value;
+    samples.set(key, { ...(known ?? sample), value });
   }
   return { ...first, samples: [...samples.values()] };
 }

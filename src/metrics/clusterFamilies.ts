@@ -1,6 +1,7 @@
 /** Metrics for gossip, the topology and migrations. */
 import { PROBE_BOUNDS_MS } from '../cluster/membership/gossipStats.js';
 import { MEMBER_STATES } from '../cluster/membership/member.js';
+import { countDegradedPartitions } from '../cluster/topology/degradedPartitions.js';
 import { type Family, histogram, labelled, scalar } from './family.js';
 import type { ClusterSource } from './snapshot.js';
 
@@ -83,6 +84,40 @@ function topologyFamilies(source: ClusterSource): Family[] {
   ];
 }
 
+/** Uses only this node's view of the members, so that a scrape never waits for a peer. */
+export function availabilityFamilies(view: ClusterSource['view']): Family[] {
+  const isAlive = (id: string): boolean => view.isAlive(id);
+  const voters = view.topology?.target.members ?? [];
+  const hasMajority = 2 * voters.filter(({ id }) => isAlive(id)).length > voters.length;
+  // During a migration, the previous owners have the data.
+  const holders = view.previousPlacement ?? view.placement;
+  const degraded = holders && countDegradedPartitions(holders, isAlive, []);
+  return [
+    scalar(
+      'gauge',
+      'orlop_cluster_has_majority',
+      '1 if more than half of the members are reachable from this node',
+      hasMajority ? 1 : 0,
+    ),
+    labelled(
+      'gauge',
+      'orlop_cluster_degraded_partitions',
+      'Partitions of which some or all owners are unreachable from this node',
+      'state',
+      [
+        ['under_replicated', degraded?.underReplicated ?? 0],
+        ['unavailable', degraded?.unavailable ?? 0],
+      ],
+    ),
+    scalar(
+      'gauge',
+      'orlop_cluster_lost_copies',
+      'Copies of each key that are missing because owners were removed',
+      view.topology?.lostCopies ?? 0,
+    ),
+  ];
+}
+
 export function clusterFamilies(cluster: ClusterSource): Family[] {
   const { gossip, channel } = cluster;
   const members = gossip.members();
@@ -94,6 +129,7 @@ export function clusterFamilies(cluster: ClusterSource): Family[] {
   return [
     labelled('gauge', 'orlop_cluster_members', 'Cluster members by gossip state', 'state', states),
     ...topologyFamilies(cluster),
+    ...availabilityFamilies(cluster.view),
     probeDurations(cluster),
     scalar(
       'counter',

@@ -3,6 +3,7 @@
  * module only names them, at scrape time.
  */
 
+import { X509Certificate } from 'node:crypto';
 import {
   COUNTER,
   HISTOGRAM_WORDS,
@@ -159,15 +160,16 @@ function threadCountersOf(shared: SharedState): ThreadCounters[] {
 
 function loopDelays(shared: SharedState): Family {
   const help = 'Recent event loop delay by thread; thread 0 is the main thread';
-  const quantiles = [
-    ['0.5', COUNTER.loopDelayP50Us],
-    ['0.99', COUNTER.loopDelayP99Us],
-    ['1', COUNTER.loopDelayMaxUs],
+  // Prometheus reserves the label `quantile` for summaries, which also need a sum and a count.
+  const percentiles = [
+    ['50', COUNTER.loopDelayP50Us],
+    ['99', COUNTER.loopDelayP99Us],
+    ['100', COUNTER.loopDelayMaxUs],
   ] as const;
   const samples = threadCountersOf(shared).flatMap((counters, thread) =>
-    quantiles.map(([quantile, at]) => ({
+    percentiles.map(([percentile, at]) => ({
       value: (counters[at] ?? 0) / US_PER_S,
-      labels: { thread, quantile },
+      labels: { thread, percentile },
     })),
   );
   return { name: 'orlop_event_loop_delay_seconds', help, type: 'gauge', samples };
@@ -243,6 +245,16 @@ function processFamilies(snapshot: Snapshot, { info }: MetricSources): Family[] 
       info.startedMs / 1000,
     ),
   ];
+}
+
+/** `chain` is PEM, and begins with the node's own certificate. */
+function certificateExpiry(chain: string): Family {
+  return scalar(
+    'gauge',
+    'orlop_tls_certificate_expiry_timestamp_seconds',
+    'Expiry of the TLS certificate in use, since the Unix epoch',
+    Date.parse(new X509Certificate(chain).validTo) / MS_PER_S,
+  );
 }
 
 function dataLogFamilies({ log, store }: Snapshot): Family[] {
@@ -345,6 +357,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...(sources.clocks === undefined ? [] : clockFamilies(sources.clocks)),
     ...(sources.strong === undefined ? [] : strongFamilies(sources.strong.status())),
     ...tierFamilies(snapshot, sources.shared),
+    ...(sources.tls === undefined ? [] : [certificateExpiry(sources.tls.current.cert)]),
     loopDelays(sources.shared),
     durations(sources.shared),
     ...processFamilies(snapshot, sources),

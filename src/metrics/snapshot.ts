@@ -17,6 +17,7 @@ import {
   type CounterName,
   type SharedState,
 } from '../pipeline/counters.js';
+import type { TlsReloader } from '../security/tlsReloader.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
 
@@ -51,6 +52,8 @@ export interface MetricSources {
   /** Replication state. Undefined on a standalone node. */
   readonly peers?: PeersSource | undefined;
   readonly strong?: Pick<RaftGroups, 'status'> | undefined;
+  /** Undefined without TLS. */
+  readonly tls?: Pick<TlsReloader, 'current'> | undefined;
 }
 
 export interface PeersSource {
@@ -62,7 +65,7 @@ export interface PeersSource {
 export interface ClusterSource {
   readonly gossip: Pick<Gossip, 'members' | 'stats' | 'healthScore'>;
   readonly channel: { readonly stats: ChannelStats };
-  readonly view: Pick<ClusterView, 'topology'>;
+  readonly view: Pick<ClusterView, 'topology' | 'placement' | 'previousPlacement' | 'isAlive'>;
   readonly rebalancer: Pick<Rebalancer, 'report' | 'received'>;
   /** Splits made by this node as the controller. */
   readonly splitter: { readonly stats: { readonly size: number; readonly load: number } };

@@ -277,6 +277,7 @@ class RunningNode implements Node {
         maxValueBytes,
         startedMs: this.#clock.nowMs(),
       },
+      tls: this.#tls,
       clocks: this.#clusterState?.progress,
       strong: this.#strong.groups,
     });

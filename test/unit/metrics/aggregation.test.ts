@@ -48,6 +48,19 @@ describe('cluster-wide metrics', () => {
     expect(valuesOf(all, 'orlop_probe_seconds')).toEqual(buckets);
   });
 
+  test.each([
+    ['orlop_tls_certificate_expiry_timestamp_seconds', [30, 10, 20], 10],
+    ['orlop_clock_skew_seconds', [0.25, -0.5, 0.25], -0.5],
+    ['orlop_cluster_has_majority', [1, 1, 0], 1],
+    ['orlop_cluster_degraded_partitions', [7, 7, 9], 7],
+    ['orlop_cluster_lost_copies', [1, 1, 1], 1],
+  ])('combine %s of %j into %d', (name, values, expected) => {
+    const members = values.map((value, at) => {
+      return { id: `node-${at}`, families: [scalar('gauge', name, 'Help', value)] };
+    });
+    expect(valuesOf(aggregate(members), name)).toEqual([[expected, {}]]);
+  });
+
   test('ignore malformed responses', () => {
     const received = JSON.parse(JSON.stringify(familiesOf(1, 2)));
     expect(parseFamilies(received)).toEqual(familiesOf(1, 2));
