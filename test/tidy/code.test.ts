@@ -12,7 +12,7 @@ import { importCycles, layering } from './rules/layers.js';
 import { fileLength, functionLength, lineLength } from './rules/size.js';
 import { findings, sourcesMatching } from './support/sources.js';
 
-const code = sourcesMatching(/^(assembly|src|workers|bench|test)\/.*\.ts$/);
+const code = sourcesMatching(/^(assembly|src|workers|bench|deploy|test)\/.*\.ts$/);
 const production = code.filter(({ path }) => /^(src|workers)\//.test(path));
 const typescript = code.filter(({ path }) => !path.startsWith('assembly/'));
 const tests = code.filter(({ path }) => path.startsWith('test/'));
