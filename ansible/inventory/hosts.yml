@@ -14,3 +14,10 @@ orlop:
   vars:
     ansible_host: "{{ orlop_address }}"
     ansible_user: admin
+
+# Optional: the hosts of Prometheus and Grafana, for monitoring.yml.
+monitoring:
+  hosts:
+    monitor-1:
+      ansible_host: 10.0.1.9
+      ansible_user: admin
