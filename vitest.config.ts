@@ -35,6 +35,7 @@ const ISOLATED = filesIn(
   'persistence/tier/recordReader',
   'protocol/text',
   'server/listeners/node/frameFastPath',
+  'server/listeners/uwsExchange',
   'store/hugePages',
 );
 

@@ -13,6 +13,12 @@ import { copyReply, statusLine } from '../../http/replies.js';
 import { RequestBody } from '../../http/requestBody.js';
 import type { UwsRequest, UwsResponse } from './binding.js';
 
+/**
+ * With its size line, a chunk of this size fits in the 16 KiB cork buffer. A larger one is lost if
+ * the socket fills up within that line (uNetworking/uWebSockets.js#1249).
+ */
+const MAX_CORKED_WRITE_BYTES = 16_000;
+
 export function headersOf(request: UwsRequest): RequestHeaders {
   return {
     accept: request.getHeader('accept'),
@@ -145,9 +151,11 @@ export class UwsExchange implements HttpExchange {
 
   #writeChunk(bytes: Uint8Array): boolean {
     let writable = true;
-    this.#response.cork(() => {
-      writable = this.#response.write(bytes);
-    });
+    for (let at = 0; at < bytes.length; at += MAX_CORKED_WRITE_BYTES) {
+      this.#response.cork(() => {
+        writable = this.#response.write(bytes.subarray(at, at + MAX_CORKED_WRITE_BYTES));
+      });
+    }
     return writable;
   }
 
