@@ -1,5 +1,5 @@
 /**
- * Builds what has changed: the WebAssembly modules in `build/` and the JavaScript in `dist/`.
+ * Builds what has changed: the WebAssembly modules and the console in `build/`, and `dist/`.
  * A target is skipped when its inputs and its outputs have the same content as after its last
  * build. Types are not checked here; `npm run check` does that.
  */
@@ -102,6 +102,18 @@ function typescriptTarget() {
   };
 }
 
+function consoleTarget() {
+  const args = ['scripts/buildConsole.mjs'];
+  const shared = sourcesUnder(['src/base', 'src/protocol']);
+  return {
+    name: 'console',
+    args,
+    inputs: [...args, 'package.json', ...filesUnder('src/console'), ...shared],
+    outputs: () => filesUnder(join('build', 'console')),
+    build: () => runNode(args),
+  };
+}
+
 async function buildIfChanged(target) {
   const stampPath = join(STAMPS, target.name);
   const stamp = existsSync(stampPath) ? readFileSync(stampPath, 'utf8').split(' ') : [];
@@ -116,7 +128,7 @@ async function buildIfChanged(target) {
 
 mkdirSync(STAMPS, { recursive: true });
 const results = await Promise.allSettled(
-  [typescriptTarget(), ...wasmTargets()].map(buildIfChanged),
+  [typescriptTarget(), consoleTarget(), ...wasmTargets()].map(buildIfChanged),
 );
 for (const { reason } of results.filter(({ status }) => status === 'rejected')) {
   console.error(reason.message);

@@ -11,7 +11,7 @@ export interface HttpRoute {
   /** The permission that it needs; undefined if it needs no credentials. */
   readonly category: Category | undefined;
   /** `keys` routes become commands, which the request pipeline authorizes. */
-  readonly handler: 'health' | 'keys' | 'metrics' | 'stats' | 'backup' | 'cluster';
+  readonly handler: 'console' | 'health' | 'keys' | 'metrics' | 'stats' | 'backup' | 'cluster';
 }
 
 type Row = readonly [
@@ -50,6 +50,9 @@ const ROWS: readonly Row[] = [
   ['GET', '/cache/partitioning', 'partitioning', 'monitor', 'cluster'],
   ['POST', '/cache/partitioning', 'change_partitioning', 'admin', 'cluster'],
   ['GET', '/cache/replication', 'replication', 'monitor', 'cluster'],
+  ['GET', '/', 'console', undefined, 'console'],
+  ['GET', '/console', 'console', undefined, 'console'],
+  ['GET', '/console/{file}', 'console', undefined, 'console'],
 ];
 
 export const HTTP_ROUTES: readonly HttpRoute[] = ROWS.map(

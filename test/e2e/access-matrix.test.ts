@@ -125,6 +125,9 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /cache/partitioning': 'monitor',
   'POST /cache/partitioning': 'admin',
   'GET /cache/replication': 'monitor',
+  'GET /': '',
+  'GET /console': '',
+  'GET /console/{file}': '',
 };
 
 function isGranted(role: string, key: number, needs: string): boolean {
@@ -245,9 +248,8 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
 
 it.each(HTTP_ROUTES)('$method $path needs credentials unless it is public', async (route) => {
   const { method, path } = route;
-  const { status } = await request(servers[0] as TestServer, '', path.replace(/\{.*/, 'x'), {
-    method,
-  });
+  const target = path.replace('{file}', 'index.html').replace(/\{.*/, 'x');
+  const { status } = await request(servers[0] as TestServer, '', target, { method });
   expect(status).toBe(ROUTE_NEEDS[`${method} ${path}`] === '' ? 200 : 401);
 });
 

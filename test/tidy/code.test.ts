@@ -12,11 +12,11 @@ import { importCycles, layering } from './rules/layers.js';
 import { fileLength, functionLength, lineLength } from './rules/size.js';
 import { findings, sourcesMatching } from './support/sources.js';
 
-const code = sourcesMatching(/^(assembly|src|workers|bench|test)\/.*\.ts$/);
+const code = sourcesMatching(/^(assembly|src|workers|bench|test)\/.*\.tsx?$/);
 const production = code.filter(({ path }) => /^(src|workers)\//.test(path));
 const typescript = code.filter(({ path }) => !path.startsWith('assembly/'));
 const tests = code.filter(({ path }) => path.startsWith('test/'));
-const texts = sourcesMatching(/(\.(ts|mjs|json|ya?ml|md|sh)|\/run|^LICENSE)$/);
+const texts = sourcesMatching(/(\.(tsx?|css|mjs|json|ya?ml|md|sh)|\/run|^LICENSE)$/);
 
 describe('the code', () => {
   it('is discovered by these tests', () => {
@@ -42,7 +42,7 @@ describe('the code', () => {
   });
 
   it('has lines of at most 100 characters', () => {
-    const lined = texts.filter(({ path }) => /(\.(ts|mjs|ya?ml|sh)|\/run)$/.test(path));
+    const lined = texts.filter(({ path }) => /(\.(tsx?|css|mjs|ya?ml|sh)|\/run)$/.test(path));
     expect(findings(lined, lineLength)).toEqual([]);
   });
 

@@ -29,11 +29,11 @@ describe('the package', () => {
 
   it('uses every file of src/ and workers/', () => {
     const workers = sourcesMatching(/^workers\/.*\.ts$/);
-    const sources = [...sourcesMatching(/^src\/.*\.ts$/), ...workers];
+    const sources = [...sourcesMatching(/^src\/.*\.tsx?$/), ...workers];
     const threads = workers
       .map(({ path }) => path)
       .filter((path) => /^workers\/\w+\.ts$/.test(path));
-    expect(unreferenced([...entries, ...threads], sources)).toEqual([]);
+    expect(unreferenced([...entries, ...threads, 'src/console/main.tsx'], sources)).toEqual([]);
   });
 
   it('uses every file of assembly/', () => {

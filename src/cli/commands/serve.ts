@@ -64,17 +64,19 @@ function isPerNode(name: string): boolean {
 /** Prints the startup line, as text or as a JSON log line depending on the log format. */
 function announce(config: Config, node: RunningNode, context: Context): void {
   const url = nodeUrl(config, node.port);
+  const consoleUrl = `${url.replace(/^ws/, 'http')}/console`;
   const { threads } = node;
   const { policy } = config;
   const memory = formatSizeExactly(config.memoryBytes);
   if (isTextLog(config, context)) {
     const served = threads === 0 ? 'main thread' : `${threads} I/O thread${threads > 1 ? 's' : ''}`;
     print(context, `orlop ${VERSION} listening on ${url} (${served}, ${memory}, ${policy})`);
+    print(context, `console: ${consoleUrl}`);
     return;
   }
   const time = systemClock.nowMs();
   const fields = { version: VERSION, url, port: node.port, threads, memory, policy };
-  print(context, jsonText({ level: 'info', time, ...fields, msg: 'listening' }));
+  print(context, jsonText({ level: 'info', time, ...fields, console: consoleUrl, msg: 'listening' }));
 }
 
 export function addNodesFlag(command: Command, defaultValue?: string): Command {

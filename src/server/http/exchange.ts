@@ -3,6 +3,7 @@ import type { RemoteEndpoint } from '../../security/remoteEndpoint.js';
 /** The request headers that the server uses. An absent header is the empty string. */
 export interface RequestHeaders {
   readonly accept: string;
+  readonly acceptEncoding: string;
   readonly authorization: string;
   readonly contentType: string;
   readonly contentLength: string;

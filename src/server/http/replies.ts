@@ -50,6 +50,7 @@ export function methodNotAllowed(allowed: string): Reply {
 const REASON_PHRASES: Readonly<Record<number, string>> = {
   200: 'OK',
   204: 'No Content',
+  302: 'Found',
   304: 'Not Modified',
   400: 'Bad Request',
   401: 'Unauthorized',

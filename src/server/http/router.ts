@@ -1,7 +1,8 @@
 /**
  * Routes, authenticates and authorizes the HTTP requests of one thread, by the table in
- * `httpRoutes.ts`. The health endpoints are public, because probes carry no credentials. On a node
- * without authentication, the others reject cross-site browser requests instead (see `origin.ts`).
+ * `httpRoutes.ts`. The health endpoints and the console's files are public, because probes and the
+ * login page carry no credentials. On a node without authentication, the others reject cross-site
+ * browser requests instead (see `origin.ts`).
  */
 
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
@@ -37,6 +38,7 @@ import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principa
 import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentication.js';
 import { BackupRoutes } from './backupRoutes.js';
 import { ClusterRoutes } from './clusterRoutes.js';
+import { consoleReply } from './consoleFiles.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { KeyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
@@ -102,7 +104,7 @@ export class HttpRouter {
     const caller = access && admitRequest(access, exchange);
     const rejection = access?.requiresCredentials ? undefined : checkOrigin(exchange.headers);
     if (caller instanceof Refusal) this.#reply(exchange, refusalReply(caller));
-    else if (routes[0]?.handler === 'health') this.#route(exchange, routes, UNAUTHENTICATED);
+    else if (isPublic(routes)) this.#route(exchange, routes, UNAUTHENTICATED);
     else if (rejection !== undefined) this.#reply(exchange, rejection);
     else if (access === undefined || caller === undefined) this.#route(exchange, routes, CLIENT);
     else {
@@ -167,12 +169,17 @@ export class HttpRouter {
   #dispatch(exchange: HttpExchange, route: HttpRoute, principal: Principal): void {
     const { handler } = route;
     if (handler === 'health') this.#health(exchange);
+    else if (handler === 'console') this.#console(exchange);
     else if (handler === 'metrics' || handler === 'stats') this.#metricsOrStats(exchange, handler);
     else if (this.#deps.sharedState.state === DRAINING)
       this.#reply(exchange, statusReply('SHUTTING_DOWN'));
     else if (handler === 'keys') this.#keyRoutes.handle(exchange, principal);
     else if (handler === 'backup') this.#backupRoutes.handle(exchange, route, principal);
     else this.#clusterRoutes.handle(exchange, route, principal);
+  }
+
+  #console(exchange: HttpExchange): void {
+    this.#reply(exchange, consoleReply(exchange, this.#deps.access?.requiresCredentials === true));
   }
 
   #health(exchange: HttpExchange): void {
@@ -237,6 +244,10 @@ export class HttpRouter {
     const counter = COUNTER.http2xx + Math.min(3, Math.max(0, Math.floor(status / 100) - 2));
     increment(this.#deps.counters, counter);
   }
+}
+
+function isPublic(routes: readonly HttpRoute[]): boolean {
+  return routes.length > 0 && routes.every(({ category }) => category === undefined);
 }
 
 function noRoute(path: string, routes: readonly HttpRoute[]): Reply {

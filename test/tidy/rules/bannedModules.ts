@@ -16,6 +16,7 @@ const FS_ALLOWED = new RegExp(
     'base/packageRoot',
     'config/readFile',
     'persistence/disk/(device|asyncDevice|appendFile|\\w*[lL]ock)',
+    'server/http/consoleFiles',
     'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
     '(store|metrics|cli|cli/commands)/\\w+',
   ].join('|')})\\.ts$`,

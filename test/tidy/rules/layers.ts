@@ -48,7 +48,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/server/http', 'src/server/websocket'],
   ['src/server'],
   ['src/server/listeners'],
-  ['src/node', 'src/cli'],
+  ['src/node', 'src/cli', 'src/console'],
   ['src'],
   ['workers'],
 ];
@@ -56,6 +56,7 @@ const LAYERS: readonly (readonly string[])[] = [
 /** Applications load these without the server, so they may use only the listed folders. */
 const LIBRARY_IMPORTS: Readonly<Record<string, RegExp>> = {
   'src/client': /^src\/(base|config|protocol|cluster\/topology)$/,
+  'src/console': /^src\/(base|protocol)$/,
   'src/embedded': /^src\/(base|config|protocol|store)$/,
 };
 

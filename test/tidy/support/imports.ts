@@ -45,5 +45,5 @@ export function importsOf(source: Source): Import[] {
 export function resolve(from: string, specifier: string): string | undefined {
   if (!specifier.startsWith('.')) return undefined;
   const path = posix.join(posix.dirname(from), specifier.replace(/\.js$/, '.ts'));
-  return path.endsWith('.ts') || path.endsWith('.json') ? path : `${path}.ts`;
+  return /\.(tsx?|json|css)$/.test(path) ? path : `${path}.ts`;
 }

@@ -17,6 +17,7 @@ export function headersOf(request: IncomingMessage): RequestHeaders {
   const { headers } = request;
   return {
     accept: headers.accept ?? '',
+    acceptEncoding: String(headers['accept-encoding'] ?? ''),
     authorization: headers.authorization ?? '',
     contentType: headers['content-type'] ?? '',
     contentLength: headers['content-length'] ?? '',

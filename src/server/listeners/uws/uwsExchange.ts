@@ -16,6 +16,7 @@ import type { UwsRequest, UwsResponse } from './binding.js';
 export function headersOf(request: UwsRequest): RequestHeaders {
   return {
     accept: request.getHeader('accept'),
+    acceptEncoding: request.getHeader('accept-encoding'),
     authorization: request.getHeader('authorization'),
     contentType: request.getHeader('content-type'),
     contentLength: request.getHeader('content-length'),

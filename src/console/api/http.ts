@@ -1,0 +1,80 @@
+/**
+ * Requests to the node that served the page. The credential travels in a header that only this
+ * page can set, never in a cookie, so other sites cannot act with it.
+ */
+import { Store } from '../store.js';
+
+const STORAGE_KEY = 'orlop-authorization';
+const TIMEOUT_MS = 20_000;
+
+/** The `Authorization` header: null before login, and empty if none is needed. */
+export const authorization = new Store(sessionStorage.getItem(STORAGE_KEY));
+/** False from a request that got no response until one that did. */
+export const isConnected = new Store(true);
+/** Whether the node has rejected the credential that the user logged in with. */
+export const isSessionExpired = new Store(false);
+
+export function setAuthorization(header: string | null): void {
+  if (header === null) sessionStorage.removeItem(STORAGE_KEY);
+  else sessionStorage.setItem(STORAGE_KEY, header);
+  isSessionExpired.set(false);
+  authorization.set(header);
+}
+
+export class ApiError extends Error {
+  /** The HTTP status, or 0 without a response. */
+  readonly status: number;
+
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+}
+
+export interface RequestOptions {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: BodyInit;
+  readonly signal?: AbortSignal;
+  /** For backups and restores, which have no timeout. */
+  readonly isTransfer?: boolean;
+}
+
+async function send(path: string, options: RequestOptions): Promise<Response> {
+  const { signal, isTransfer, ...init } = options;
+  const header = authorization.get();
+  const headers = { ...(header && { authorization: header }), ...init.headers };
+  const signals = [signal, isTransfer ? undefined : AbortSignal.timeout(TIMEOUT_MS)];
+  const either = AbortSignal.any(signals.filter((one) => one !== undefined));
+  try {
+    const response = await fetch(path, { ...init, headers, signal: either, cache: 'no-store' });
+    isConnected.set(true);
+    return response;
+  } catch (error) {
+    if (signal?.aborted) throw error;
+    isConnected.set(false);
+    const outcome = init.method === undefined ? '' : ' The request may have taken effect.';
+    throw new ApiError(0, `The node did not respond.${outcome}`);
+  }
+}
+
+/** Throws `ApiError` unless the status is 2xx. A 401 also logs the user out. */
+export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
+  const response = await send(path, options);
+  if (response.ok) return response;
+  if (response.status === 401 && authorization.get() !== null) {
+    setAuthorization(null);
+    isSessionExpired.set(true);
+  }
+  const body: { message?: string } = await response.json().catch(() => ({}));
+  throw new ApiError(response.status, body.message ?? `HTTP status ${response.status}`);
+}
+
+export async function requestJson<T>(path: string, options: RequestOptions = {}): Promise<T> {
+  return (await request(path, options)).json();
+}
+
+export function postJson<T>(path: string, body: object): Promise<T> {
+  const headers = { 'content-type': 'application/json' };
+  return requestJson(path, { method: 'POST', headers, body: JSON.stringify(body) });
+}

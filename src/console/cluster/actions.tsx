@@ -1,0 +1,204 @@
+/** The administrative actions, each with its confirmation. */
+import { useContext } from 'react';
+import { systemClock } from '../../base/clock.js';
+import { systemTimers } from '../../base/timers.js';
+import { NODES_PATH, type StatusNode } from '../api/clusterTypes.js';
+import { postJson, request, requestJson } from '../api/http.js';
+import { UserContext, useDenial } from '../api/permissions.js';
+import { formatBytes, formatCount, plural } from '../format.js';
+import { Action } from '../ui/action.tsx';
+import { Field, textOf } from '../ui/form.tsx';
+import { Icon } from '../ui/icon.tsx';
+import { Notice } from '../ui/states.tsx';
+
+const REBALANCE_PATH = '/cache/cluster/rebalance';
+const BACKUP_PATH = '/cache/backup';
+const RESTORE_PATH = '/cache/restore';
+/** Time for the browser to start a download, after which the data may be released. */
+const DOWNLOAD_START_MS = 60_000;
+
+interface Outcome {
+  /** Present if the change is still in progress. */
+  readonly message?: string;
+  readonly changes?: number;
+}
+
+async function describe(outcome: Promise<Outcome>, done: string): Promise<string> {
+  const { message, changes } = await outcome;
+  if (message !== undefined) return `In progress: ${message}.`;
+  return changes === 0 ? 'Nothing to change.' : done;
+}
+
+export function AddNode() {
+  const add = (form: FormData): Promise<string> =>
+    describe(postJson(NODES_PATH, { address: textOf(form, 'address').trim() }), 'Node added.');
+  return (
+    <Action
+      button={
+        <>
+          <Icon name="add" /> Add node
+        </>
+      }
+      variant="primary"
+      title="Add a node"
+      confirm="Add"
+      disabledReason={useDenial()('POST', NODES_PATH)}
+      run={add}
+    >
+      <p>
+        The node must be running on its own, with the same cluster name and cluster key. It
+        dissolves its one-node cluster, joins this one and receives its share of the data.
+      </p>
+      <Field
+        label="Gossip address"
+        name="address"
+        placeholder="10.0.0.4:7701"
+        hint="By default, the gossip port is the client port plus 1."
+        required
+      />
+    </Action>
+  );
+}
+
+export function Rebalance() {
+  return (
+    <Action
+      button="Rebalance"
+      title="Rebalance the cluster"
+      confirm="Rebalance"
+      disabledReason={useDenial()('POST', REBALANCE_PATH)}
+      run={() => describe(postJson(REBALANCE_PATH, {}), 'The weights are reset.')}
+    >
+      <p>
+        Each owner gets back the weight that it was started with, and data migrates to match.
+        Standbys stay as they are.
+      </p>
+    </Action>
+  );
+}
+
+async function downloadBackup(node: string): Promise<string> {
+  const response = await request(BACKUP_PATH, { method: 'POST', isTransfer: true });
+  const blob = await response.blob().catch(() => {
+    throw new Error('The backup was interrupted, or is too large for the browser.');
+  });
+  const time = new Date(systemClock.nowMs()).toISOString().replace(/[-:]|\.\d+/g, '');
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(blob);
+  link.download = `${node || 'cache'}-${time}.orlop`;
+  link.click();
+  systemTimers.after(DOWNLOAD_START_MS, () => URL.revokeObjectURL(link.href));
+  return `Downloaded ${link.download} (${formatBytes(blob.size)}).`;
+}
+
+export function Backup() {
+  const node = useContext(UserContext)?.node ?? '';
+  return (
+    <Action
+      button="Back up"
+      title={`Back up ${node || 'this node'}`}
+      confirm="Download"
+      disabledReason={useDenial()('POST', BACKUP_PATH)}
+      run={() => downloadBackup(node)}
+    >
+      <p>The file has the keys that this one node holds, and the strong keys of the cluster.</p>
+      <Notice tone="warn">
+        Keys that only other nodes hold are not included. For the whole cluster, or for more than a
+        few gigabytes, run <code>orlop backup --cluster</code>.
+      </Notice>
+    </Action>
+  );
+}
+
+async function uploadBackup(form: FormData): Promise<string> {
+  type Counts = Record<'items' | 'restored' | 'older' | 'expired' | 'refused', number>;
+  const path = form.has('merge') ? `${RESTORE_PATH}?merge` : RESTORE_PATH;
+  const body = form.get('file') as File;
+  const counts = await requestJson<Counts>(path, { method: 'POST', body, isTransfer: true });
+  const skipped = (['older', 'expired', 'refused'] as const)
+    .filter((reason) => counts[reason] > 0)
+    .map((reason) => `, ${formatCount(counts[reason])} ${reason}`);
+  return `Restored ${formatCount(counts.restored)} of ${plural(counts.items, 'item')}${skipped.join('')}.`;
+}
+
+export function Restore() {
+  return (
+    <Action
+      button="Restore"
+      variant="danger"
+      title="Restore a backup"
+      confirm="Restore"
+      disabledReason={useDenial()('POST', RESTORE_PATH)}
+      run={uploadBackup}
+    >
+      <p>
+        The items of the file overwrite the keys with the same names in the whole cluster. Other
+        keys stay. A large upload can delay this node's clients; <code>orlop restore</code> does
+        not.
+      </p>
+      <Field label="Backup file, not compressed" name="file" type="file" required />
+      <label className="row">
+        <input type="checkbox" name="merge" /> Merge: keep keys that are newer than the backup
+      </label>
+    </Action>
+  );
+}
+
+function SetWeight({ node: { id, weight } }: { node: StatusNode }) {
+  const setWeight = (form: FormData): Promise<string> =>
+    describe(postJson(NODES_PATH, { id, weight: Number(form.get('weight')) }), 'Weight set.');
+  return (
+    <Action
+      button="Weight"
+      label={`Set the weight of ${id}`}
+      title={`Set the weight of ${id}`}
+      confirm="Set weight"
+      disabledReason={useDenial()('POST', NODES_PATH)}
+      run={setWeight}
+    >
+      <p>A node's share of the data is proportional to its weight. Data migrates to match.</p>
+      <Field
+        label="Weight"
+        name="weight"
+        type="number"
+        min={0}
+        max={1000}
+        defaultValue={weight ?? 1}
+        hint="With 0, the node becomes a standby and holds no data."
+        required
+      />
+    </Action>
+  );
+}
+
+export function NodeActions({ node }: { node: StatusNode }) {
+  const { id, role, status } = node;
+  const path = `${NODES_PATH}/${encodeURIComponent(id)}`;
+  const denial = useDenial()('DELETE', path);
+  if (role === 'none' || role === 'joining') return null;
+  const isUp = status === 'alive' || status === 'suspect';
+  const verb = isUp ? 'Decommission' : 'Forget';
+  return (
+    <div className="row end">
+      <SetWeight node={node} />
+      <Action
+        // Both send one request, so a change of state must close the dialog that promised the other.
+        key={verb}
+        button={verb}
+        label={`${verb} ${id}`}
+        variant="danger"
+        title={`${verb} ${id}`}
+        confirm={verb}
+        disabledReason={denial}
+        run={() => describe(requestJson(path, { method: 'DELETE' }), `${id} is being removed.`)}
+      >
+        <p>
+          {isUp
+            ? 'The node hands its data over to the others, leaves the cluster and exits.'
+            : 'The node is removed from the cluster, and the others copy its partitions from the ' +
+              'remaining replicas. Keys that only this node held are lost.'}
+        </p>
+      </Action>
+    </div>
+  );
+}

@@ -1,0 +1,120 @@
+import { type Shard, STATUS_PATH, type Status, type StatusNode } from '../api/clusterTypes.js';
+import { useJson } from '../api/resource.js';
+import { formatBytes, formatCount, formatDuration } from '../format.js';
+import { Health } from '../ui/health.tsx';
+import { Badge, Card, PageHeader, Swatch, type Tone } from '../ui/layout.tsx';
+import { Loaded, Permitted, Placeholder } from '../ui/states.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { AddNode, Backup, NodeActions, Rebalance, Restore } from './actions.tsx';
+import { MigrationCard, RangesCard, usePartitioning } from './ownership.tsx';
+import { Ring } from './ring.tsx';
+
+const POLL_MS = 2000;
+const TONES: Readonly<Record<string, Tone>> = { alive: 'good', suspect: 'warn', dead: 'bad' };
+
+type NodeRow = StatusNode & { readonly color: number };
+
+const NODE_COLUMNS: readonly Column<NodeRow>[] = [
+  {
+    title: 'Node',
+    kind: 'wide',
+    cell: ({ id, host, port, color }) => (
+      <div className="node">
+        <Swatch index={color} />
+        <div>
+          <strong>{id}</strong>
+          <small>{`${host.includes(':') ? `[${host}]` : host}:${port}`}</small>
+        </div>
+      </div>
+    ),
+  },
+  { title: 'State', cell: ({ status }) => <Badge tone={TONES[status]}>{status}</Badge> },
+  { title: 'Role', cell: ({ role }) => (role === 'none' ? 'removed' : role) },
+  { title: 'Zone', cell: ({ zone }) => zone || '–' },
+  { title: 'Weight', kind: 'number', cell: ({ weight }) => formatCount(weight) },
+  { title: 'Keys', kind: 'number', cell: ({ keys }) => formatCount(keys) },
+  { title: 'Memory', kind: 'number', cell: (node) => formatBytes(node.memory_usage) },
+  { title: 'Uptime', kind: 'number', cell: ({ uptime }) => formatDuration(uptime && uptime * 1000) },
+  { title: 'Actions', kind: 'actions', cell: (node) => <NodeActions node={node} /> },
+];
+
+const SHARD_COLUMNS: readonly Column<Shard>[] = [
+  { title: 'Shard', cell: ({ shard }) => shard },
+  { title: 'Leader', cell: ({ leader }) => leader ?? <Badge tone="bad">none</Badge> },
+  {
+    title: 'Voters',
+    kind: 'wide',
+    cell: ({ voters, learners }) =>
+      [...voters, ...learners.map((id) => `${id} (learner)`)].join(', '),
+  },
+  { title: 'Term', kind: 'number', cell: ({ term }) => formatCount(term) },
+  { title: 'Keys', kind: 'number', cell: ({ keys }) => formatCount(keys) },
+  { title: 'Size', kind: 'number', cell: ({ bytes }) => formatBytes(bytes) },
+];
+
+function ClusterView({ status }: { status: Status }) {
+  const partitioning = usePartitioning();
+  const { data } = partitioning;
+  const { copies, strategy } = status.replication;
+  const ids = status.nodes.map(({ id }) => id).sort();
+  const nodes = status.nodes
+    .map((node) => ({ ...node, color: ids.indexOf(node.id) }))
+    .sort((a, b) => a.color - b.color);
+  return (
+    <>
+      {status.health.overall !== 'healthy' && <Health health={status.health} />}
+      {data?.migrating && <MigrationCard partitioning={data} />}
+      <Card
+        title="Nodes"
+        subtitle={`${copies} ${copies === 1 ? 'copy' : 'copies'} of each key, ${strategy}`}
+      >
+        <Table label="nodes" columns={NODE_COLUMNS} rows={nodes} idOf={({ id }) => id} />
+      </Card>
+      <div className="split">
+        <Card
+          title={data?.ranges ? 'Key ranges' : 'Hash ring'}
+          subtitle="The first owner is outside, further copies inside."
+        >
+          <Loaded resource={partitioning}>
+            {(loaded) => <Ring partitioning={loaded} ids={ids} />}
+          </Loaded>
+        </Card>
+        <Card title="Raft shards" subtitle="They hold the strong keyspace.">
+          {status.shards.length === 0 ? (
+            <Placeholder title="No shards" />
+          ) : (
+            <Table label="shards" columns={SHARD_COLUMNS} rows={status.shards} />
+          )}
+        </Card>
+      </div>
+      {data?.ranges && <RangesCard partitioning={data} />}
+    </>
+  );
+}
+
+function Cluster() {
+  const status = useJson<Status>(STATUS_PATH, POLL_MS);
+  return <Loaded resource={status}>{(data) => <ClusterView status={data} />}</Loaded>;
+}
+
+export function ClusterPage() {
+  return (
+    <>
+      <PageHeader
+        title="Cluster"
+        subtitle="Nodes and the placement of data"
+        actions={
+          <>
+            <Backup />
+            <Restore />
+            <Rebalance />
+            <AddNode />
+          </>
+        }
+      />
+      <Permitted path={STATUS_PATH}>
+        <Cluster />
+      </Permitted>
+    </>
+  );
+}

@@ -1,0 +1,200 @@
+import type { Diagnostics, JsonKey } from '../../protocol/diagnostics.js';
+import { useDenial } from '../api/permissions.js';
+import {
+  formatBytes,
+  formatCount,
+  formatDateTime,
+  formatDuration,
+  formatMilliseconds,
+  formatPercent,
+  formatRate,
+  plural,
+  printable,
+} from '../format.js';
+import { addressProblem } from '../keys/encoding.js';
+import { keyLink, route } from '../route.js';
+import { useStore } from '../store.js';
+import { Badge, PageHeader, type Tone } from '../ui/layout.tsx';
+import { Permitted } from '../ui/states.tsx';
+import { Report, type ReportSpec } from './report.tsx';
+
+const MAX_LOG_TEXT = 1000;
+const LEVEL_TONES: Readonly<Record<string, Tone>> = {
+  info: 'info',
+  warn: 'warn',
+  error: 'bad',
+  fatal: 'bad',
+};
+
+function KeyName({ name }: { name: Partial<JsonKey> }) {
+  const mayRead = useDenial()('GET', '/v1/keys/') === undefined;
+  const { key } = name;
+  if (key === undefined) return '–';
+  const text = <code>{printable(key)}</code>;
+  return mayRead && !addressProblem({ ...name, key }) ? <a href={keyLink(key)}>{text}</a> : text;
+}
+
+const KEY = {
+  title: 'Key',
+  kind: 'wide',
+  cell: (row: Partial<JsonKey>) => <KeyName name={row} />,
+} as const;
+const NODE = { title: 'Node', cell: (row: { node: string }) => row.node };
+const TIME = { title: 'Time', cell: (row: { time_ms: number }) => formatDateTime(row.time_ms) };
+
+const tagged = <Row,>(node: string, rows: readonly Row[]) => rows.map((row) => ({ ...row, node }));
+const total = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
+
+/** Hides a report's types, so that all of them fit into one list. */
+function tabOf<Name extends keyof Diagnostics, Row extends object>(spec: ReportSpec<Name, Row>) {
+  return { name: spec.name, title: spec.title, content: <Report key={spec.name} spec={spec} /> };
+}
+
+const HOT_KEYS = tabOf({
+  name: 'hotkeys',
+  title: 'Hot keys',
+  isLive: true,
+  describe: () => 'Estimated from sampled requests of about the last minute',
+  emptyText: 'No requests were sampled',
+  rowsOf: (nodes) =>
+    nodes.flatMap(({ node, keys }) => tagged(node, keys)).sort((a, b) => b.per_second - a.per_second),
+  columns: [
+    KEY,
+    NODE,
+    { title: 'Requests', kind: 'number', cell: (row) => formatRate(row.per_second) },
+    { title: 'Writes', kind: 'number', cell: (row) => formatPercent(100 * row.write_share) },
+  ],
+});
+
+const LARGE_KEYS = tabOf({
+  name: 'bigkeys',
+  title: 'Large keys',
+  isLive: false,
+  describe: (nodes) => `The largest of ${plural(total(nodes.map((n) => n.sampled)), 'sampled key')}`,
+  emptyText: 'No keys were found',
+  rowsOf: (nodes) =>
+    nodes.flatMap(({ node, keys }) => tagged(node, keys)).sort((a, b) => b.bytes - a.bytes),
+  columns: [KEY, NODE, { title: 'Size', kind: 'number', cell: (row) => formatBytes(row.bytes) }],
+});
+
+const SLOW_REQUESTS = tabOf({
+  name: 'slowlog',
+  title: 'Slow requests',
+  isLive: true,
+  describe: (nodes) => `Requests that took longer than ${formatMilliseconds(nodes[0]?.threshold_ms)}`,
+  emptyText: 'No slow requests',
+  rowsOf: (nodes) =>
+    nodes.flatMap(({ node, requests }) => tagged(node, requests)).sort((a, b) => b.time_ms - a.time_ms),
+  columns: [
+    TIME,
+    NODE,
+    { title: 'Command', cell: (row) => row.command },
+    KEY,
+    { title: 'Client', cell: (row) => printable(row.client, 40) },
+    { title: 'Batch', kind: 'number', cell: (row) => formatCount(row.batch) },
+    { title: 'Duration', kind: 'number', cell: (row) => formatMilliseconds(row.duration_ms) },
+  ],
+});
+
+const CLIENTS = tabOf({
+  name: 'clients',
+  title: 'Clients',
+  isLive: true,
+  describe: (nodes) => {
+    const listed = total(nodes.map(({ clients }) => clients.length));
+    return `${formatCount(listed)} of ${plural(total(nodes.map((n) => n.total)), 'connection')}`;
+  },
+  emptyText: 'No clients are connected',
+  rowsOf: (nodes) =>
+    nodes
+      .flatMap(({ node, clients }) => tagged(node, clients))
+      .sort((a, b) => a.kind.localeCompare(b.kind) || b.age_ms - a.age_ms),
+  columns: [
+    { title: 'Name', kind: 'wide', cell: (row) => printable(row.name) || '–' },
+    { title: 'Kind', cell: (row) => <Badge>{row.kind}</Badge> },
+    { title: 'Address', cell: (row) => row.address },
+    { title: 'User', cell: (row) => printable(row.user ?? '–', 40) },
+    NODE,
+    { title: 'Age', kind: 'number', cell: (row) => formatDuration(row.age_ms) },
+    { title: 'Frames', kind: 'number', cell: (row) => formatCount(row.frames) },
+    { title: 'Buffered', kind: 'number', cell: (row) => formatBytes(row.buffered_bytes) },
+  ],
+});
+
+function LogMessage({ line }: { line: Diagnostics['logs']['lines'][number] }) {
+  const fields = Object.entries(line.fields).map(([name, it]) => `${name}=${JSON.stringify(it)}`);
+  return (
+    <>
+      {printable(line.message, MAX_LOG_TEXT)}
+      <small className="fields">{printable(fields.join(' '), MAX_LOG_TEXT)}</small>
+    </>
+  );
+}
+
+const LOGS = tabOf({
+  name: 'logs',
+  title: 'Logs',
+  isLive: true,
+  describe: () => 'The most recent lines of each node, the newest first',
+  emptyText: 'Nothing was logged',
+  rowsOf: (nodes) =>
+    nodes.flatMap(({ node, lines }) => tagged(node, lines)).sort((a, b) => b.time_ms - a.time_ms),
+  columns: [
+    TIME,
+    NODE,
+    { title: 'Level', cell: ({ level }) => <Badge tone={LEVEL_TONES[level]}>{level}</Badge> },
+    { title: 'Message', kind: 'wide', cell: (line) => <LogMessage line={line} /> },
+  ],
+});
+
+type Setting = Diagnostics['config']['settings'][number];
+
+const CONFIGURATION = tabOf({
+  name: 'config',
+  title: 'Configuration',
+  isLive: false,
+  describe: () => 'The effective settings, without secrets',
+  emptyText: 'No settings',
+  // Nodes that agree share a row, so that differences stand out.
+  rowsOf: (nodes) => {
+    const rows = new Map<string, Setting & { nodes: string[] }>();
+    for (const { node, ...setting } of nodes.flatMap((one) => tagged(one.node, one.settings))) {
+      const id = JSON.stringify(setting);
+      rows.set(id, { ...setting, nodes: [...(rows.get(id)?.nodes ?? []), node] });
+    }
+    const isShared = (row: { nodes: string[] }): boolean => row.nodes.length === nodes.length;
+    return [...rows.values()]
+      .map((row) => ({ ...row, nodes: nodes.length > 1 && isShared(row) ? ['all'] : row.nodes }))
+      .sort((a, b) => a.name.localeCompare(b.name));
+  },
+  columns: [
+    { title: 'Setting', cell: (row) => <strong>{row.name}</strong> },
+    { title: 'Origin', cell: (row) => printable(row.origin, 40) },
+    { title: 'Nodes', cell: (row) => printable(row.nodes.join(', '), 60) },
+    { title: 'Value', kind: 'wide', cell: (row) => <code>{printable(row.value) || '–'}</code> },
+  ],
+});
+
+const TABS = [HOT_KEYS, LARGE_KEYS, SLOW_REQUESTS, CLIENTS, LOGS, CONFIGURATION];
+
+export function DiagnosticsPage() {
+  const { tab } = useStore(route);
+  const current = TABS.find(({ name }) => name === tab) ?? HOT_KEYS;
+  return (
+    <>
+      <PageHeader title="Diagnostics" subtitle="What the nodes are doing" />
+      <nav className="tabs" aria-label="Diagnostics">
+        {TABS.map(({ name, title }) => (
+          <a
+            key={name}
+            href={`#/diagnostics/${name}`}
+            aria-current={name === current.name ? 'page' : undefined}
+          >
+            {title}
+          </a>
+        ))}
+      </nav>
+      <Permitted path={`/v1/diagnostics/${current.name}`}>{current.content}</Permitted>
+    </>
+  );
+}

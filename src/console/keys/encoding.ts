@@ -1,0 +1,76 @@
+/** Converts keys and values between bytes and what the page shows. */
+import type { JsonKey } from '../../protocol/diagnostics.js';
+
+/** A request's head is limited to 16 KiB, which the other headers share. */
+const MAX_ENCODED_KEY_LENGTH = 12_000;
+const HEX_ROW_BYTES = 16;
+/** Without a limit, the indentation of a deeply nested value would grow quadratically. */
+const MAX_INDENT_LEVELS = 16;
+
+/** Says why no URL names exactly this key, or returns undefined if one does. */
+export function addressProblem({ key, key_base64 }: JsonKey): string | undefined {
+  if (key_base64 !== undefined || /\p{Surrogate}/u.test(key)) return 'The key is not valid UTF-8.';
+  if (key === '') return 'The key is empty.';
+  // Browsers resolve these as path segments, even if they are percent-encoded.
+  if (key === '.' || key === '..') return 'A browser cannot put this key into a URL.';
+  const isTooLong = encodeURIComponent(key).length > MAX_ENCODED_KEY_LENGTH;
+  return isTooLong ? 'The key is too long for a URL.' : undefined;
+}
+
+/** Throws if the key cannot be addressed, so that no request reaches another key. */
+export function keyUrl(resource: 'keys' | 'meta' | 'siblings', key: string): string {
+  const problem = addressProblem({ key });
+  if (problem !== undefined) throw new Error(problem);
+  return `/v1/${resource}/${encodeURIComponent(key)}`;
+}
+
+/** Undefined unless the bytes are UTF-8. A prefix may end within a character. */
+export function decodeText(bytes: Uint8Array, isPrefix = false): string | undefined {
+  try {
+    const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+    return decoder.decode(bytes, { stream: isPrefix });
+  } catch {
+    return undefined;
+  }
+}
+
+export function toHex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
+}
+
+/** Ignores white space. Throws on anything but pairs of hex digits. */
+export function parseHex(text: string): Uint8Array<ArrayBuffer> {
+  const digits = text.replace(/\s/g, '');
+  if (digits.length % 2 === 1 || /[^0-9a-f]/i.test(digits))
+    throw new Error('Expected pairs of hex digits, such as 00 ff.');
+  return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+}
+
+export function hexDump(bytes: Uint8Array): string {
+  const lines: string[] = [];
+  for (let offset = 0; offset < bytes.length; offset += HEX_ROW_BYTES) {
+    const row = bytes.subarray(offset, offset + HEX_ROW_BYTES);
+    const ascii = String.fromCharCode(...row).replace(/[^ -~]/g, '.');
+    const hex = toHex(row).padEnd(3 * HEX_ROW_BYTES);
+    lines.push(`${offset.toString(16).padStart(4, '0')}  ${hex} ${ascii}`);
+  }
+  return lines.join('\n');
+}
+
+/** Undefined unless the text is JSON. Works on tokens, because parsing rounds large numbers. */
+export function indentJson(text: string): string | undefined {
+  try {
+    JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  let depth = 0;
+  const newline = (): string => `\n${'  '.repeat(Math.min(depth, MAX_INDENT_LEVELS))}`;
+  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === '{' || token === '[') depth++;
+    if (token === '}' || token === ']') depth--;
+    if (token === '{' || token === '[' || token === ',') return token + newline();
+    if (token === '}' || token === ']') return newline() + token;
+    return token === ':' ? ': ' : token.trim();
+  });
+}

@@ -1,0 +1,164 @@
+/** The dialogs that create, edit, expire and delete a key. */
+import { useState } from 'react';
+import { useDenial } from '../api/permissions.js';
+import { formatBytes, printable } from '../format.js';
+import { Action } from '../ui/action.tsx';
+import { Choice, Field, textOf } from '../ui/form.tsx';
+import { Icon } from '../ui/icon.tsx';
+import { Notice } from '../ui/states.tsx';
+import { decodeText, toHex } from './encoding.js';
+import {
+  createItem,
+  type Draft,
+  deleteItem,
+  expireItem,
+  FORMATS,
+  type Format,
+  type Item,
+  MAX_VALUE_BYTES,
+  updateItem,
+} from './keyApi.js';
+
+const KEY_PATH = '/v1/keys/';
+
+function ValueFields({ draft }: { draft: Draft }) {
+  const [format, setFormat] = useState(draft.format);
+  return (
+    <>
+      <Choice label="Store as" options={FORMATS} value={format} onChange={setFormat} />
+      <input type="hidden" name="format" value={format} />
+      <label className="field">
+        <span>Value</span>
+        <textarea name="value" rows={9} spellCheck={false} defaultValue={draft.text} />
+      </label>
+    </>
+  );
+}
+
+function draftOf(form: FormData): Draft {
+  return { format: textOf(form, 'format') as Format, text: textOf(form, 'value') };
+}
+
+function TtlField() {
+  return (
+    <Field
+      label="Time to live"
+      name="ttl"
+      // The API reads a bare number as milliseconds, which few users would expect.
+      pattern="[0-9.]+(ms|s|m|h|d)"
+      hint="With a unit, such as 30s, 10m, 2h or 7d. If empty, the key does not expire."
+    />
+  );
+}
+
+export function CreateKey({ onCreated }: { onCreated: (key: string, session: string) => void }) {
+  const create = async (form: FormData): Promise<string> => {
+    const key = textOf(form, 'key');
+    onCreated(key, await createItem(key, draftOf(form), textOf(form, 'ttl')));
+    return 'Key created.';
+  };
+  return (
+    <Action
+      button={
+        <>
+          <Icon name="add" /> New key
+        </>
+      }
+      variant="primary"
+      title="Create a key"
+      confirm="Create"
+      disabledReason={useDenial()('PUT', KEY_PATH)}
+      run={create}
+    >
+      <Field label="Key" name="key" required />
+      <ValueFields draft={{ format: 'Text', text: '' }} />
+      <TtlField />
+    </Action>
+  );
+}
+
+function editProblem({ isTruncated, type, format }: Item): string | undefined {
+  if (isTruncated) return `Values above ${formatBytes(MAX_VALUE_BYTES)} cannot be edited here.`;
+  if (type === 'siblings') return 'Siblings are resolved with a client library or the HTTP API.';
+  return type === 'structured' && format !== 'JSON' ? 'This value has no JSON form.' : undefined;
+}
+
+interface ItemActionProps {
+  readonly item: Item;
+  /** Receives the read-your-writes token of the change. */
+  readonly onChanged: (session: string) => void;
+}
+
+function EditFields({ item: { format, value } }: { item: Item }) {
+  const text = format === 'Hex' ? toHex(value) : new TextDecoder('utf-8', { ignoreBOM: true }).decode(value);
+  return (
+    <>
+      <ValueFields draft={{ format, text }} />
+      {format === 'JSON' && (
+        <p>Saved as plain JSON: dates, maps or bytes that a client library stored lose their types.</p>
+      )}
+      {format === 'Text' && decodeText(value) === undefined && (
+        <Notice tone="warn">Bytes that are not UTF-8 will be replaced.</Notice>
+      )}
+      {format === 'Text' && text.includes('\r') && (
+        <Notice tone="warn">Carriage returns will be saved as plain line feeds.</Notice>
+      )}
+    </>
+  );
+}
+
+export function EditKey({ item, onChanged }: ItemActionProps) {
+  const save = async (form: FormData): Promise<string> => {
+    onChanged(await updateItem(item, draftOf(form)));
+    return 'Value saved.';
+  };
+  return (
+    <Action
+      button="Edit"
+      title={`Edit ${printable(item.key, 60)}`}
+      confirm="Save"
+      disabledReason={useDenial()('PUT', KEY_PATH) ?? editProblem(item)}
+      run={save}
+    >
+      <EditFields item={item} />
+    </Action>
+  );
+}
+
+export function ExpireKey({ item, onChanged }: ItemActionProps) {
+  const expire = async (form: FormData): Promise<string> => {
+    onChanged(await expireItem(item, textOf(form, 'ttl')));
+    return 'Time to live set.';
+  };
+  return (
+    <Action
+      button="Expire"
+      title={`Expire ${printable(item.key, 60)}`}
+      confirm="Set"
+      disabledReason={useDenial()('PATCH', KEY_PATH)}
+      run={expire}
+    >
+      <TtlField />
+    </Action>
+  );
+}
+
+export function DeleteKey({ item, onDeleted }: { item: Item; onDeleted: () => void }) {
+  const remove = async (): Promise<string> => {
+    await deleteItem(item);
+    onDeleted();
+    return 'Key deleted.';
+  };
+  return (
+    <Action
+      button="Delete"
+      variant="danger"
+      title={`Delete ${printable(item.key, 60)}`}
+      confirm="Delete"
+      disabledReason={useDenial()('DELETE', KEY_PATH)}
+      run={remove}
+    >
+      <p>The key is deleted on all of its owners. This cannot be undone.</p>
+    </Action>
+  );
+}

@@ -1,0 +1,136 @@
+/** Reads and writes keys over the HTTP API. */
+import type { JsonKey, KeyMeta, KeyPage } from '../../protocol/diagnostics.js';
+import { ApiError, type RequestOptions, request, requestJson } from '../api/http.js';
+import { keyUrl, parseHex } from './encoding.js';
+
+/** The most that is read of a value. */
+export const MAX_VALUE_BYTES = 64 * 1024;
+const PAGE_KEYS = 50;
+/** Bounds the work of one search for a rare prefix. The user can continue with the next page. */
+const MAX_SCANS_PER_PAGE = 50;
+
+export const FORMATS = ['Text', 'JSON', 'Hex'] as const;
+export type Format = (typeof FORMATS)[number];
+
+const CONTENT_TYPES: Readonly<Record<Format, string>> = {
+  Text: 'text/plain',
+  JSON: 'application/json',
+  Hex: 'application/octet-stream',
+};
+
+export async function scanKeys(
+  prefix: string,
+  start: string | null,
+  signal: AbortSignal,
+): Promise<KeyPage> {
+  const keys = new Map<string, JsonKey>();
+  let cursor = start;
+  for (let scans = 0; scans < MAX_SCANS_PER_PAGE && keys.size < PAGE_KEYS; scans++) {
+    const query = new URLSearchParams({ limit: `${PAGE_KEYS}`, ...(cursor && { cursor }) });
+    const path = `/v1/keys?prefix=${encodeURIComponent(prefix)}&${query}`;
+    const page = await requestJson<KeyPage>(path, { signal });
+    for (const key of page.keys) keys.set(identityOf(key), key);
+    cursor = page.cursor;
+    if (cursor === null) break;
+  }
+  return { keys: [...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1)), cursor };
+}
+
+/** Unlike `key`, this differs for any two keys. */
+export const identityOf = ({ key, key_base64 }: JsonKey): string => `${key_base64 ?? ''}:${key}`;
+
+export interface Item extends KeyMeta {
+  readonly key: string;
+  /** At most `MAX_VALUE_BYTES`. */
+  readonly value: Uint8Array;
+  readonly isTruncated: boolean;
+  readonly format: Format;
+}
+
+async function readPrefix({ body }: Response): Promise<Pick<Item, 'value' | 'isTruncated'>> {
+  const buffer = new Uint8Array(MAX_VALUE_BYTES);
+  const reader = body?.getReader();
+  let length = 0;
+  while (reader !== undefined && length <= MAX_VALUE_BYTES) {
+    const { done, value } = await reader.read();
+    if (done) break;
+    buffer.set(value.subarray(0, MAX_VALUE_BYTES - length), length);
+    length += value.length;
+  }
+  await reader?.cancel();
+  return { value: buffer.subarray(0, length), isTruncated: length > MAX_VALUE_BYTES };
+}
+
+/** Null if the key does not exist. `session` is the read-your-writes token of a write. */
+export async function readItem(
+  key: string,
+  session: string | undefined,
+  signal: AbortSignal,
+): Promise<Item | null> {
+  const options = { signal, headers: session ? { 'orlop-session': session } : {} };
+  try {
+    const meta = await requestJson<KeyMeta>(keyUrl('meta', key), options);
+    const isSiblings = meta.type === 'siblings';
+    const response = await request(keyUrl(isSiblings ? 'siblings' : 'keys', key), options);
+    const { headers } = response;
+    const type = headers.get('content-type') ?? '';
+    return {
+      ...meta,
+      ...(await readPrefix(response)),
+      key,
+      format: FORMATS.find((format) => type.startsWith(CONTENT_TYPES[format])) ?? 'Hex',
+      // An edit must name the version of the value that the user saw.
+      version: /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? meta.version,
+    };
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 404) return null;
+    throw error;
+  }
+}
+
+const CHANGED = 'The key has changed since it was loaded. Reload it, and try again.';
+
+/** Resolves to a read-your-writes token. `conflict` is the message if a condition fails. */
+async function write(url: string, options: RequestOptions, conflict = CHANGED): Promise<string> {
+  try {
+    const headers = { ...options.headers, 'orlop-session': 'new' };
+    return (await request(url, { ...options, headers })).headers.get('orlop-session') ?? '';
+  } catch (error) {
+    throw error instanceof ApiError && error.status === 412 ? new Error(conflict) : error;
+  }
+}
+
+export interface Draft {
+  readonly format: Format;
+  readonly text: string;
+}
+
+function putOptions({ format, text }: Draft, condition: Record<string, string>): RequestOptions {
+  const headers = { ...condition, 'content-type': CONTENT_TYPES[format] };
+  return { method: 'PUT', headers, body: format === 'Hex' ? parseHex(text) : text };
+}
+
+const withTtl = (key: string, ttl: string): string =>
+  keyUrl('keys', key) + (ttl === '' ? '' : `?ttl=${encodeURIComponent(ttl)}`);
+
+const ifUnchanged = ({ version }: Item): Record<string, string> => ({ 'if-match': `"${version}"` });
+
+export function createItem(key: string, draft: Draft, ttl: string): Promise<string> {
+  const options = putOptions(draft, { 'if-none-match': '*' });
+  return write(withTtl(key, ttl), options, 'This key exists already.');
+}
+
+/** Keeps the expiry time, which a PUT would remove. */
+export async function updateItem(item: Item, draft: Draft): Promise<string> {
+  const { ttl_ms: ttlMs } = await requestJson<KeyMeta>(keyUrl('meta', item.key));
+  const ttl = ttlMs === null ? '' : `${Math.max(1, ttlMs)}ms`;
+  return write(withTtl(item.key, ttl), putOptions(draft, ifUnchanged(item)));
+}
+
+export function expireItem({ key }: Item, ttl: string): Promise<string> {
+  return write(withTtl(key, ttl || 'never'), { method: 'PATCH' });
+}
+
+export function deleteItem(item: Item): Promise<string> {
+  return write(keyUrl('keys', item.key), { method: 'DELETE', headers: ifUnchanged(item) });
+}

@@ -1,0 +1,107 @@
+import { useMemo, useState } from 'react';
+import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
+import { STATUS_PATH, type Status } from '../api/clusterTypes.js';
+import { requestJson } from '../api/http.js';
+import { type Loader, useJson, useResource } from '../api/resource.js';
+import {
+  formatBytes,
+  formatCompact,
+  formatMicroseconds,
+  formatPercent,
+  formatRate,
+} from '../format.js';
+import { Choice, NodeSelect } from '../ui/form.tsx';
+import { Health } from '../ui/health.tsx';
+import { Facts, PageHeader } from '../ui/layout.tsx';
+import { Loaded, Permitted, Placeholder, Unreachable } from '../ui/states.tsx';
+import { Chart } from './chart.tsx';
+import { CHARTS, hitPercent, operations, p99 } from './chartSpecs.js';
+import { type History, mergeHistory, type Point, pointsOf, WINDOW_MS } from './history.js';
+
+const HISTORY_PATH = '/v1/diagnostics/history';
+const POLL_MS = 3000;
+const WINDOWS = { '1 min': 60_000, '5 min': 300_000, '15 min': WINDOW_MS };
+const WINDOW_NAMES = Object.keys(WINDOWS) as (keyof typeof WINDOWS)[];
+
+const loadHistory: Loader<History> = async (signal, previous) => {
+  const fetchSince = (sinceMs?: number): Promise<ByNode<Diagnostics['history']>> =>
+    requestJson(`${HISTORY_PATH}${sinceMs === undefined ? '' : `?since=${sinceMs}`}`, { signal });
+  const update = await fetchSince(previous?.completeMs);
+  // A node that is new, or reachable again, has earlier samples too.
+  const hasGap = previous && update.nodes.some(({ node }) => !previous.responded.includes(node));
+  return mergeHistory(previous, hasGap ? await fetchSince() : update);
+};
+
+function Summary(props: { status: Status | undefined; node: string; latest: Point | undefined }) {
+  const members = props.status?.nodes.filter(({ role }) => role !== 'none');
+  const selected = members?.filter(({ id }) => props.node === '' || id === props.node);
+  const total = (field: 'keys' | 'memory_usage'): number | undefined =>
+    selected?.reduce((sum, node) => sum + (node[field] ?? 0), 0);
+  const up = members?.filter(({ status }) => status === 'alive');
+  const samples = props.latest?.samples ?? [];
+  const facts = {
+    'Nodes up': members ? `${up?.length} of ${members.length}` : '–',
+    Operations: formatRate(operations(samples)),
+    'Hit ratio': formatPercent(hitPercent(samples)),
+    'Latency, p99': formatMicroseconds(p99(samples)),
+    [props.node === '' ? 'Keys, all copies' : 'Keys']: formatCompact(total('keys')),
+    'Memory in use': formatBytes(total('memory_usage')),
+  };
+  return (
+    <div className="tiles">
+      <Facts facts={facts} />
+    </div>
+  );
+}
+
+function Overview() {
+  const status = useJson<Status>(STATUS_PATH, POLL_MS);
+  const history = useResource(loadHistory, POLL_MS);
+  const [node, setNode] = useState('');
+  const [span, setSpan] = useState<keyof typeof WINDOWS>('15 min');
+  const points = useMemo(
+    () => (history.data ? pointsOf(history.data, node, WINDOWS[span]) : []),
+    [history.data, node, span],
+  );
+  const nodes = [...(history.data?.samples.keys() ?? [])];
+  return (
+    <>
+      <Loaded resource={status}>{({ health }) => <Health health={health} />}</Loaded>
+      <header className="heading">
+        <h2>{node === '' ? 'All nodes' : `Node ${node}`}</h2>
+        <div className="row">
+          <NodeSelect nodes={nodes} value={node} onChange={setNode} />
+          <Choice label="Time range" options={WINDOW_NAMES} value={span} onChange={setSpan} />
+        </div>
+      </header>
+      <Summary status={status.data} node={node} latest={points.at(-1)} />
+      <Loaded resource={history}>
+        {({ unreachable }) => (
+          <>
+            <Unreachable nodes={unreachable} />
+            {points.length === 0 ? (
+              <Placeholder title="No samples yet">The charts start in a few seconds.</Placeholder>
+            ) : (
+              <div className="charts">
+                {CHARTS.map((spec) => (
+                  <Chart key={spec.title} spec={spec} points={points} isCombined={node === ''} />
+                ))}
+              </div>
+            )}
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+export function OverviewPage() {
+  return (
+    <>
+      <PageHeader title="Overview" subtitle="Health and live metrics" />
+      <Permitted path={HISTORY_PATH}>
+        <Overview />
+      </Permitted>
+    </>
+  );
+}

@@ -1,0 +1,93 @@
+/** The navigation around the pages. */
+import { useEffect, useRef } from 'react';
+import type { WhoAmI } from '../protocol/diagnostics.js';
+import { STATUS_PATH } from './api/clusterTypes.js';
+import { authorization, isConnected, setAuthorization } from './api/http.js';
+import { useDenial } from './api/permissions.js';
+import { ClusterPage } from './cluster/clusterPage.tsx';
+import { DiagnosticsPage } from './diagnostics/diagnosticsPage.tsx';
+import { KeysPage } from './keys/keysPage.tsx';
+import { OverviewPage } from './overview/overviewPage.tsx';
+import { route } from './route.js';
+import { useStore } from './store.js';
+import { theme, toggleTheme } from './theme.js';
+import { Button } from './ui/button.tsx';
+import { Icon } from './ui/icon.tsx';
+import { Notice } from './ui/states.tsx';
+import { Toast } from './ui/toast.tsx';
+
+const OVERVIEW = { id: 'overview', title: 'Overview', Page: OverviewPage } as const;
+const KEYS = { id: 'keys', title: 'Keys', Page: KeysPage } as const;
+const PAGES = [
+  OVERVIEW,
+  { id: 'cluster', title: 'Cluster', Page: ClusterPage },
+  KEYS,
+  { id: 'diagnostics', title: 'Diagnostics', Page: DiagnosticsPage },
+] as const;
+
+function Account({ user }: { user: WhoAmI }) {
+  const otherTheme = useStore(theme) === 'dark' ? 'light' : 'dark';
+  const isLoggedIn = useStore(authorization) !== null;
+  return (
+    <div className="account">
+      <div>
+        <strong>{user.user ?? (isLoggedIn ? 'Auth token' : 'No login')}</strong>
+        <small>{user.roles.join(', ')}</small>
+      </div>
+      <Button variant="quiet" label={`Use the ${otherTheme} theme`} onClick={toggleTheme}>
+        <Icon name={otherTheme} />
+      </Button>
+      {isLoggedIn && (
+        <Button variant="quiet" label="Log out" onClick={() => setAuthorization(null)}>
+          <Icon name="logout" />
+        </Button>
+      )}
+    </div>
+  );
+}
+
+export function Shell({ user }: { user: WhoAmI }) {
+  const { page } = useStore(route);
+  const isOnline = useStore(isConnected);
+  const home = useDenial()('GET', STATUS_PATH) === undefined ? OVERVIEW : KEYS;
+  const current = PAGES.find(({ id }) => id === page) ?? home;
+  const main = useRef<HTMLElement>(null);
+  useEffect(() => {
+    document.title = `${current.title} · ${user.cluster ?? user.node} · Orlop`;
+    // As after a page load, the next Tab reaches the content and not the navigation again.
+    main.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }, [current, user.cluster, user.node]);
+  return (
+    <div className="shell">
+      <header className="sidebar">
+        <div className="brand">
+          <span className="logo" />
+          <div>
+            <strong>Orlop</strong>
+            <small>{[user.cluster, user.node].filter(Boolean).join(' · ')}</small>
+          </div>
+        </div>
+        <nav aria-label="Pages">
+          {PAGES.map(({ id, title }) => (
+            <a key={id} href={`#/${id}`} aria-current={id === current.id ? 'page' : undefined}>
+              <Icon name={id} />
+              {title}
+            </a>
+          ))}
+        </nav>
+        <Account user={user} />
+      </header>
+      <main ref={main} className="stack" tabIndex={-1}>
+        {!isOnline && (
+          <Notice tone="bad">
+            <strong>Disconnected.</strong> This node does not respond, so the page is out of date.
+            The console keeps trying, and every other node serves it too.
+          </Notice>
+        )}
+        <current.Page />
+      </main>
+      <Toast />
+    </div>
+  );
+}

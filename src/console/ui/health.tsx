@@ -1,0 +1,30 @@
+import type { Status } from '../api/clusterTypes.js';
+import { Icon } from './icon.tsx';
+import type { Tone } from './layout.tsx';
+
+const STATES: Readonly<Record<string, readonly [Tone, summary: string]>> = {
+  healthy: ['good', 'All nodes are up, and no issue is known.'],
+  rebalancing: ['info', 'Data is moving between nodes. The cluster keeps serving.'],
+  degraded: ['warn', 'The cluster is serving, but needs attention.'],
+  unavailable: ['bad', 'Some keys cannot be read or written.'],
+};
+
+export function Health({ health: { overall, issues } }: { health: Status['health'] }) {
+  const [tone, summary] = STATES[overall] ?? ['warn', ''];
+  return (
+    <section className={`health ${tone}`} aria-label="Health">
+      <Icon name={tone === 'good' ? 'check' : tone === 'info' ? 'refresh' : 'alert'} />
+      <div>
+        <h2 aria-live="polite">The cluster is {overall}</h2>
+        <p>{summary}</p>
+        {issues.length > 0 && (
+          <ul>
+            {[...new Set(issues)].map((issue) => (
+              <li key={issue}>{issue}</li>
+            ))}
+          </ul>
+        )}
+      </div>
+    </section>
+  );
+}

@@ -1,0 +1,92 @@
+import { type ReactNode, useState } from 'react';
+import { formatCount } from '../format.js';
+import { Button } from './button.tsx';
+import { Scrollable } from './layout.tsx';
+
+const PAGE_ROWS = 25;
+
+export interface Column<Row> {
+  readonly title: string;
+  readonly cell: (row: Row) => ReactNode;
+  /** `wide` cells wrap. On a narrow screen, they and `actions` get a line of their own. */
+  readonly kind?: 'number' | 'wide' | 'actions';
+}
+
+interface PagerProps {
+  readonly children: ReactNode;
+  readonly previous: (() => void) | false;
+  readonly next: (() => void) | false;
+}
+
+export function Pager({ children, previous, next }: PagerProps) {
+  return (
+    <div className="row pager">
+      <span>{children}</span>
+      <Button
+        onClick={() => previous !== false && previous()}
+        disabledReason={previous ? undefined : 'This is the first page.'}
+      >
+        Previous
+      </Button>
+      <Button
+        onClick={() => next !== false && next()}
+        disabledReason={next ? undefined : 'This is the last page.'}
+      >
+        Next
+      </Button>
+    </div>
+  );
+}
+
+interface TableProps<Row> {
+  readonly label: string;
+  readonly columns: readonly Column<Row>[];
+  readonly rows: readonly Row[];
+  /** Needed if a row has state, such as an open dialog, that must not pass to another row. */
+  readonly idOf?: (row: Row) => string;
+}
+
+/** Renders one page of rows at a time. */
+export function Table<Row>({ label, columns, rows, idOf }: TableProps<Row>) {
+  const [wanted, setPage] = useState(0);
+  const lastPage = Math.max(0, Math.ceil(rows.length / PAGE_ROWS) - 1);
+  const page = Math.min(wanted, lastPage);
+  const first = page * PAGE_ROWS;
+  const visible = rows.slice(first, first + PAGE_ROWS);
+  return (
+    <>
+      <Scrollable label={`Table of ${label}`}>
+        <table>
+          <thead>
+            <tr>
+              {columns.map(({ title, kind }) => (
+                <th key={title} scope="col" className={kind}>
+                  {title}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {visible.map((row, index) => (
+              <tr key={idOf?.(row) ?? index}>
+                {columns.map(({ title, kind, cell }) => (
+                  <td key={title} className={kind} data-label={title}>
+                    {cell(row)}
+                  </td>
+                ))}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </Scrollable>
+      {lastPage > 0 && (
+        <Pager
+          previous={page > 0 && (() => setPage(page - 1))}
+          next={page < lastPage && (() => setPage(page + 1))}
+        >
+          {first + 1}–{first + visible.length} of {formatCount(rows.length)}
+        </Pager>
+      )}
+    </>
+  );
+}
