@@ -13,7 +13,11 @@ const REJECTIONS = {
 type Method = keyof typeof REJECTIONS;
 
 const IS_TLS = location.protocol === 'https:';
-const METHODS: readonly Method[] = ['Password', 'Token', ...(IS_TLS ? ['Certificate' as const] : [])];
+const METHODS: readonly Method[] = [
+  'Password',
+  'Token',
+  ...(IS_TLS ? ['Certificate' as const] : []),
+];
 
 function headerOf(method: Method, form: FormData): string {
   if (method === 'Certificate') return '';

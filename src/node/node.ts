@@ -46,11 +46,13 @@ import { ServerThread } from '../server/serverThread.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { AdminService } from './adminService.js';
+import { DiagnosticsService } from './diagnosticsService.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { createLogger } from './logger.js';
 import { NodeSecurity } from './nodeSecurity.js';
+import { RecentLogs } from './recentLogs.js';
 import type { NodeStatus, ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
@@ -97,7 +99,9 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
   checkProtectedMode(config);
   checkPlaintext(config);
   const terminal = process.stdout.isTTY === true;
-  const log = await createLogger({ level: config.logLevel, format: config.logFormat, terminal });
+  const logging = { recent: new RecentLogs() };
+  const logOptions = { level: config.logLevel, format: config.logFormat, terminal };
+  const log = await createLogger(logOptions, logging.recent);
   const notifier =
     options.notifySystemd && process.env.NOTIFY_SOCKET
       ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
@@ -110,7 +114,7 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
     tls = config.tls && new TlsReloader(config.tls, { ...systemRuntime, log });
     // A name may have several addresses, and TCP and UDP must use the same one.
     const host = await resolveHost(bindHost(config));
-    return await loadAndListen({ ...config, host }, log, notifier, tls, security);
+    return await loadAndListen({ ...config, host }, log, notifier, tls, security, logging);
   } catch (error) {
     security?.stop();
     tls?.stop();
@@ -125,10 +129,11 @@ async function loadAndListen(
   notifier: ServiceNotifier | undefined,
   tls: TlsReloader | undefined,
   security: NodeSecurity,
+  logging: { readonly recent: RecentLogs },
 ): Promise<Node> {
   const choice = await chooseListener(config, log);
   const durable = await openStore(config, choice.threads, log, tls?.current);
-  const node = new RunningNode(config, choice, log, durable, notifier, tls, security);
+  const node = new RunningNode(config, choice, log, durable, notifier, tls, security, logging);
   try {
     await node.start();
   } catch (error) {
@@ -146,6 +151,7 @@ class RunningNode implements Node {
   readonly #config: Config;
   readonly #listenerFactory: ListenerFactory;
   readonly #log: Logger;
+  readonly #recentLogs: RecentLogs;
   readonly #notifier: ServiceNotifier | undefined;
   readonly #tls: TlsReloader | undefined;
   readonly #clock: Clock = systemClock;
@@ -163,6 +169,7 @@ class RunningNode implements Node {
   readonly #strong: StrongService;
   readonly #sweeper: Sweeper;
   readonly #adminService: AdminService;
+  readonly #diagnostics: DiagnosticsService;
   readonly #security: NodeSecurity;
   #resolveFailure: (error: Error) => void = () => {};
   #resolveDecommissioned: () => void = () => {};
@@ -179,10 +186,12 @@ class RunningNode implements Node {
     notifier: ServiceNotifier | undefined,
     tls: TlsReloader | undefined,
     security: NodeSecurity,
+    logging: { readonly recent: RecentLogs },
   ) {
     this.#config = config;
     this.#listenerFactory = factory;
     this.#log = log;
+    this.#recentLogs = logging.recent;
     this.#notifier = notifier;
     this.#tls = tls;
     this.threads = threads;
@@ -214,6 +223,7 @@ class RunningNode implements Node {
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const onFailure = (error: unknown): void => this.#thread.fail(error);
     this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
+    this.#diagnostics = this.#createDiagnostics();
     this.#adminService = this.#createAdminService();
     new EventLoopDelayMonitor(this.#thread.counters, this.#clock, this.#timers);
   }
@@ -261,9 +271,23 @@ class RunningNode implements Node {
     });
   }
 
+  #createDiagnostics(): DiagnosticsService {
+    return new DiagnosticsService({
+      config: this.#config,
+      store: this.#store,
+      shared: this.#sharedState,
+      view: this.#view,
+      thread: this.#thread,
+      inspectIoThreads: async (topic) => this.#supervisor?.inspect(topic) ?? [],
+      replicaState: this.#clusterState?.progress.replicaState,
+      lags: () => this.#replicator?.lags() ?? [],
+      logLines: () => this.#recentLogs.lines(),
+    });
+  }
+
   #createAdminService(): AdminService {
     const { policy, memoryBytes, maxValueBytes } = this.#config;
-    return new AdminService({
+    const sources = {
       store: this.#store,
       shared: this.#sharedState,
       clock: this.#clock,
@@ -279,7 +303,8 @@ class RunningNode implements Node {
       },
       clocks: this.#clusterState?.progress,
       strong: this.#strong.groups,
-    });
+    };
+    return new AdminService(sources, this.#diagnostics);
   }
 
   /** Fatal: unlike an I/O thread, the main thread cannot be replaced. */
@@ -477,6 +502,7 @@ class RunningNode implements Node {
     process.off('SIGUSR2', this.#injectFailure);
     this.#tls?.stop();
     this.#sweeper.stop();
+    this.#diagnostics.stop();
     this.#security.stop();
     this.#replicator?.stop();
     await this.#strong.close();

@@ -118,7 +118,8 @@ async function uploadBackup(form: FormData): Promise<string> {
   const skipped = (['older', 'expired', 'refused'] as const)
     .filter((reason) => counts[reason] > 0)
     .map((reason) => `, ${formatCount(counts[reason])} ${reason}`);
-  return `Restored ${formatCount(counts.restored)} of ${plural(counts.items, 'item')}${skipped.join('')}.`;
+  const restored = `${formatCount(counts.restored)} of ${plural(counts.items, 'item')}`;
+  return `Restored ${restored}${skipped.join('')}.`;
 }
 
 export function Restore() {
@@ -182,7 +183,7 @@ export function NodeActions({ node }: { node: StatusNode }) {
     <div className="row end">
       <SetWeight node={node} />
       <Action
-        // Both send one request, so a change of state must close the dialog that promised the other.
+        // Both send one request, so a change of state must close the other one's dialog.
         key={verb}
         button={verb}
         label={`${verb} ${id}`}

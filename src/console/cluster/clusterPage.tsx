@@ -34,7 +34,11 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   { title: 'Weight', kind: 'number', cell: ({ weight }) => formatCount(weight) },
   { title: 'Keys', kind: 'number', cell: ({ keys }) => formatCount(keys) },
   { title: 'Memory', kind: 'number', cell: (node) => formatBytes(node.memory_usage) },
-  { title: 'Uptime', kind: 'number', cell: ({ uptime }) => formatDuration(uptime && uptime * 1000) },
+  {
+    title: 'Uptime',
+    kind: 'number',
+    cell: ({ uptime }) => formatDuration(uptime && uptime * 1000),
+  },
   { title: 'Actions', kind: 'actions', cell: (node) => <NodeActions node={node} /> },
 ];
 

@@ -36,7 +36,9 @@ export function MigrationCard({ partitioning }: { partitioning: Partitioning }) 
     <Card title="Migration" subtitle="Partitions are being copied to their new owners.">
       <progress aria-label="Migrated partitions" value={done} max={total || 1} />
       <Facts facts={facts} />
-      {stuck > 0 && <Notice tone="warn">No source is ready for {plural(stuck, 'partition')}.</Notice>}
+      {stuck > 0 && (
+        <Notice tone="warn">No source is ready for {plural(stuck, 'partition')}.</Notice>
+      )}
     </Card>
   );
 }

@@ -65,7 +65,7 @@ export function Ring({ partitioning, ids }: RingProps) {
         <text y="2">{formatCount(partitioning.partitions)}</text>
         <text y="17">{partitioning.partitions === 1 ? unit : `${unit}s`}</text>
       </svg>
-      <ul>
+      <ul className="owners">
         {Object.entries(partitioning.distribution).map(([node, percent]) => (
           <li key={node}>
             <button

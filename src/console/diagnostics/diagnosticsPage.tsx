@@ -30,7 +30,7 @@ function KeyName({ name }: { name: Partial<JsonKey> }) {
   const mayRead = useDenial()('GET', '/v1/keys/') === undefined;
   const { key } = name;
   if (key === undefined) return '–';
-  const text = <code>{printable(key)}</code>;
+  const text = <code>{printable(name.key_truncated ? `${key}…` : key)}</code>;
   return mayRead && !addressProblem({ ...name, key }) ? <a href={keyLink(key)}>{text}</a> : text;
 }
 
@@ -57,7 +57,9 @@ const HOT_KEYS = tabOf({
   describe: () => 'Estimated from sampled requests of about the last minute',
   emptyText: 'No requests were sampled',
   rowsOf: (nodes) =>
-    nodes.flatMap(({ node, keys }) => tagged(node, keys)).sort((a, b) => b.per_second - a.per_second),
+    nodes
+      .flatMap(({ node, keys }) => tagged(node, keys))
+      .sort((a, b) => b.per_second - a.per_second),
   columns: [
     KEY,
     NODE,
@@ -70,7 +72,8 @@ const LARGE_KEYS = tabOf({
   name: 'bigkeys',
   title: 'Large keys',
   isLive: false,
-  describe: (nodes) => `The largest of ${plural(total(nodes.map((n) => n.sampled)), 'sampled key')}`,
+  describe: (nodes) =>
+    `The largest of ${plural(total(nodes.map((n) => n.sampled)), 'sampled key')}`,
   emptyText: 'No keys were found',
   rowsOf: (nodes) =>
     nodes.flatMap(({ node, keys }) => tagged(node, keys)).sort((a, b) => b.bytes - a.bytes),
@@ -81,16 +84,20 @@ const SLOW_REQUESTS = tabOf({
   name: 'slowlog',
   title: 'Slow requests',
   isLive: true,
-  describe: (nodes) => `Requests that took longer than ${formatMilliseconds(nodes[0]?.threshold_ms)}`,
+  describe: (nodes) =>
+    `Requests that took longer than ${formatMilliseconds(nodes[0]?.threshold_ms)}`,
   emptyText: 'No slow requests',
   rowsOf: (nodes) =>
-    nodes.flatMap(({ node, requests }) => tagged(node, requests)).sort((a, b) => b.time_ms - a.time_ms),
+    nodes
+      .flatMap(({ node, requests }) => tagged(node, requests))
+      .sort((a, b) => b.time_ms - a.time_ms),
   columns: [
     TIME,
     NODE,
     { title: 'Command', cell: (row) => row.command },
     KEY,
     { title: 'Client', cell: (row) => printable(row.client, 40) },
+    { title: 'Phase', cell: (row) => row.phase },
     { title: 'Batch', kind: 'number', cell: (row) => formatCount(row.batch) },
     { title: 'Duration', kind: 'number', cell: (row) => formatMilliseconds(row.duration_ms) },
   ],

@@ -8,7 +8,8 @@ const HEX_ROW_BYTES = 16;
 const MAX_INDENT_LEVELS = 16;
 
 /** Says why no URL names exactly this key, or returns undefined if one does. */
-export function addressProblem({ key, key_base64 }: JsonKey): string | undefined {
+export function addressProblem({ key, key_base64, key_truncated }: JsonKey): string | undefined {
+  if (key_truncated) return 'Only the start of the key is known.';
   if (key_base64 !== undefined || /\p{Surrogate}/u.test(key)) return 'The key is not valid UTF-8.';
   if (key === '') return 'The key is empty.';
   // Browsers resolve these as path segments, even if they are percent-encoded.

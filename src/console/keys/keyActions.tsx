@@ -90,12 +90,15 @@ interface ItemActionProps {
 }
 
 function EditFields({ item: { format, value } }: { item: Item }) {
-  const text = format === 'Hex' ? toHex(value) : new TextDecoder('utf-8', { ignoreBOM: true }).decode(value);
+  const text =
+    format === 'Hex' ? toHex(value) : new TextDecoder('utf-8', { ignoreBOM: true }).decode(value);
   return (
     <>
       <ValueFields draft={{ format, text }} />
       {format === 'JSON' && (
-        <p>Saved as plain JSON: dates, maps or bytes that a client library stored lose their types.</p>
+        <p>
+          Saved as plain JSON: dates, maps or bytes that a client library stored lose their types.
+        </p>
       )}
       {format === 'Text' && decodeText(value) === undefined && (
         <Notice tone="warn">Bytes that are not UTF-8 will be replaced.</Notice>

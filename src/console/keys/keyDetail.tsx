@@ -61,7 +61,10 @@ export function KeyDetail({ name, session, onDeleted }: KeyDetailProps) {
   // A new object loads the key again, even with the same token.
   const [lastWrite, setLastWrite] = useState({ session });
   const resource = useResource(
-    useCallback((signal: AbortSignal) => readItem(name, lastWrite.session, signal), [name, lastWrite]),
+    useCallback(
+      (signal: AbortSignal) => readItem(name, lastWrite.session, signal),
+      [name, lastWrite],
+    ),
   );
   const onChanged = (token: string): void => setLastWrite({ session: token });
   const { data } = resource;

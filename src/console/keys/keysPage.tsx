@@ -47,7 +47,10 @@ function SearchForm(props: { onSearch: (prefix: string) => void; onOpen: (key: s
   );
 }
 
-function SelectedKey(props: { selected: Selection | undefined; onDeleted: (key: JsonKey) => void }) {
+function SelectedKey(props: {
+  selected: Selection | undefined;
+  onDeleted: (key: JsonKey) => void;
+}) {
   const { selected } = props;
   if (selected === undefined)
     return <Placeholder icon="keys" title="Select a key to see its value" />;
@@ -55,7 +58,9 @@ function SelectedKey(props: { selected: Selection | undefined; onDeleted: (key: 
   const problem = addressProblem(selected);
   if (problem === undefined) {
     const onDeleted = (): void => props.onDeleted(selected);
-    return <KeyDetail key={`${session} ${key}`} name={key} session={session} onDeleted={onDeleted} />;
+    return (
+      <KeyDetail key={`${session} ${key}`} name={key} session={session} onDeleted={onDeleted} />
+    );
   }
   return (
     <Placeholder icon="alert" title="The console cannot open this key">

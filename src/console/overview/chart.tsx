@@ -16,7 +16,11 @@ const TIME_STEPS_MS = [5, 10, 15, 30, 60, 120, 300, 600].map((seconds) => second
 function optionsOf(spec: ChartSpec, onHover: (index: number | undefined) => void): uPlot.Options {
   const style = getComputedStyle(document.documentElement);
   const color = (name: string): string => style.getPropertyValue(name);
-  const axis = { stroke: color('--muted'), font: `11px ${color('--sans')}`, ticks: { show: false } };
+  const axis = {
+    stroke: color('--muted'),
+    font: `11px ${color('--sans')}`,
+    ticks: { show: false },
+  };
   const timeLabels: uPlot.Axis.Values = (_plot, ticks, _axis, _space, stepMs) =>
     ticks.map((timeMs) => formatTime(timeMs).slice(0, stepMs < 60_000 ? 8 : 5));
   return {

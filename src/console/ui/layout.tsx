@@ -36,7 +36,13 @@ export function Card({ title, subtitle, actions, children }: SectionProps) {
 
 export type Tone = 'good' | 'info' | 'warn' | 'bad' | 'neutral';
 
-export function Badge({ tone = 'neutral', children }: { tone?: Tone | undefined; children: string }) {
+export function Badge({
+  tone = 'neutral',
+  children,
+}: {
+  tone?: Tone | undefined;
+  children: string;
+}) {
   return <span className={`badge ${tone}`}>{children}</span>;
 }
 

@@ -39,6 +39,11 @@ import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentica
 import { BackupRoutes } from './backupRoutes.js';
 import { ClusterRoutes } from './clusterRoutes.js';
 import { consoleReply } from './consoleFiles.js';
+import {
+  type DiagnosticAdminRequest,
+  parseDiagnosticRequest,
+  whoAmIReply,
+} from './diagnosticRoutes.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { KeyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
@@ -48,6 +53,7 @@ import { errorReply, jsonReply, methodNotAllowed, statusReply, statusText } from
 export type AdminRequest =
   | { readonly name: 'metrics'; readonly scope?: 'cluster' | undefined }
   | { readonly name: 'stats' }
+  | DiagnosticAdminRequest
   | { readonly name: 'cluster'; readonly request: ClusterRequest };
 
 /** May take several seconds if other nodes are involved. */
@@ -175,11 +181,21 @@ export class HttpRouter {
       this.#reply(exchange, statusReply('SHUTTING_DOWN'));
     else if (handler === 'keys') this.#keyRoutes.handle(exchange, principal);
     else if (handler === 'backup') this.#backupRoutes.handle(exchange, route, principal);
+    else if (handler === 'diagnostics') this.#diagnostics(exchange, route, principal);
     else this.#clusterRoutes.handle(exchange, route, principal);
   }
 
   #console(exchange: HttpExchange): void {
     this.#reply(exchange, consoleReply(exchange, this.#deps.access?.requiresCredentials === true));
+  }
+
+  #diagnostics(exchange: HttpExchange, route: HttpRoute, principal: Principal): void {
+    const parsed =
+      route.name === 'whoami'
+        ? whoAmIReply(principal, this.#deps.cluster)
+        : parseDiagnosticRequest(route, exchange.query, principal);
+    if ('status' in parsed) this.#reply(exchange, parsed);
+    else this.#admin(exchange, parsed);
   }
 
   #health(exchange: HttpExchange): void {
@@ -246,8 +262,8 @@ export class HttpRouter {
   }
 }
 
-function isPublic(routes: readonly HttpRoute[]): boolean {
-  return routes.length > 0 && routes.every(({ category }) => category === undefined);
+function isPublic([route]: readonly HttpRoute[]): boolean {
+  return route?.handler === 'health' || route?.handler === 'console';
 }
 
 function noRoute(path: string, routes: readonly HttpRoute[]): Reply {

@@ -81,6 +81,7 @@ describe('entity tags', () => {
 describe('preconditions of writes', () => {
   const headers = (ifMatch: string, ifNoneMatch: string) => ({
     accept: '',
+    acceptEncoding: '',
     authorization: '',
     contentType: '',
     contentLength: '',

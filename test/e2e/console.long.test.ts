@@ -1,0 +1,300 @@
+/** The console in Chromium, against one three-node cluster under load. The tests run in order. */
+import { setTimeout as wait } from 'node:timers/promises';
+import type { Browser } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { systemRandom } from '../../src/base/random.js';
+import { connect } from '../../src/client/index.js';
+import { hashPassword } from '../../src/security/credentialHashing.js';
+import { freePorts, startMember } from './support/cluster.js';
+import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
+import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const PASSWORD = 'correct hörse battery';
+const KEY_COUNT = 4000;
+const MIB = 1024 * 1024;
+const PROFILE = { id: 7, name: 'Ada Lovelace', roles: ['author'], address: { city: 'London' } };
+
+const folder = new SecretFolder();
+const servers: TestServer[] = [];
+let flags: string[];
+let ports: number[];
+let client: ReturnType<typeof connect>;
+let browser: Browser;
+let tab: ConsoleTab;
+let load: Promise<void> | undefined;
+let isLoading = true;
+
+const first = (): TestServer => servers[0] as TestServer;
+
+async function admin(path: string, body?: object): Promise<string> {
+  const headers = { 'content-type': 'application/json' };
+  const init = body && { method: 'POST', headers, body: JSON.stringify(body) };
+  return (await request(first(), keyOf('ada'), path, init)).text;
+}
+
+async function runLoad(): Promise<void> {
+  for (let round = 0; isLoading; round++) {
+    const reads = Array.from({ length: 30 + Math.round(15 * Math.sin(round / 40)) }, (_, n) =>
+      client.get(`product:${n % 3 === 0 ? n : (round * 37 + n * 101) % ((1.1 * KEY_COUNT) | 0)}`),
+    );
+    const writes = [0, 1, 2, 3].map((n) => client.set(`session:${(4 * round + n) % 200}`, 'x'));
+    // Requests fail while a node is down.
+    await Promise.allSettled([...reads, ...writes]);
+    await wait(100);
+  }
+}
+
+beforeAll(async () => {
+  const file = JSON.parse(usersFile({ ada: ['admin'], reader: ['reader'] }));
+  file.users.ada.password = await hashPassword(PASSWORD, systemRandom);
+  flags = [
+    ...['--users-file', folder.write('users.yaml', JSON.stringify(file))],
+    ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
+    ...['--memory', '128mb', '--max-value', '16mb'],
+  ];
+  ports = await freePorts(4);
+  const seeds = ports.slice(0, 3);
+  const start = async (port: number, n: number): Promise<void> => {
+    servers[n] = await startMember(`node-${n + 1}`, port, seeds, [
+      ...flags,
+      '--zone',
+      `rack-${n + 1}`,
+    ]);
+  };
+  await Promise.all(seeds.map(start));
+  const state = async (): Promise<string> => {
+    const { health, partitioning } = JSON.parse(await admin('/cache/cluster/status'));
+    return `${health.overall} ${Object.keys(partitioning.distribution).length}`;
+  };
+  await expect.poll(state, POLL).toBe('healthy 3');
+  for (const server of servers)
+    await expect.poll(async () => (await request(server, '', '/readyz')).status, POLL).toBe(200);
+  const urls = servers.map(({ url }) => url);
+  client = connect(urls, { token: keyOf('ada'), name: 'shop', level: 'all', timeoutMs: 30_000 });
+  const keys = Array.from({ length: KEY_COUNT }, (_, n) => `product:${n}`);
+  await client.setMany(keys.map((key, n) => [key, 'x'.repeat(200 + (n % 2000))] as const));
+  await client.set('user:7', PROFILE, { ttl: '2h' });
+  load = runLoad();
+  browser = await launchChromium();
+  tab = await ConsoleTab.open(browser, first().httpUrl);
+});
+
+afterEach(() => expect(tab.problems.splice(0)).toEqual([]));
+
+afterAll(async () => {
+  isLoading = false;
+  await browser?.close();
+  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
+  await client?.close();
+  await load;
+  folder.remove();
+});
+
+/** Chromium logs every failed request as an error, even if the page handles it. */
+async function expectFailedRequest(status: number): Promise<void> {
+  await expect.poll(() => tab.problems, WAIT).toEqual([expect.stringContaining(`of ${status}`)]);
+  tab.problems.length = 0;
+}
+
+async function openKey(key: string): Promise<void> {
+  await tab.page.getByLabel('Key prefix').fill(key);
+  await tab.button('Open exactly this key').click();
+  await tab.page.getByRole('heading', { name: key, exact: true }).waitFor();
+}
+
+it('rejects a wrong password, and logs in with the keyboard', async () => {
+  await tab.see('Log in to Orlop');
+  await tab.inspect('login');
+  await tab.page.getByLabel('User name').fill('ada');
+  const logIn = async (password: string): Promise<void> => {
+    await tab.page.locator('[type=password]').fill(password);
+    await tab.page.keyboard.press('Enter');
+  };
+  await logIn('guess');
+  await tab.see('Wrong user name or password.');
+  await expectFailedRequest(401);
+  await logIn(PASSWORD);
+  await tab.see('The cluster is healthy');
+  expect(await tab.page.context().cookies()).toEqual([]);
+});
+
+it('draws charts that move, and asks only for new samples', async () => {
+  const chart = tab.region('Operations');
+  await tab.see(/Reads [1-9]/, chart);
+  const picture = (): Promise<string> =>
+    chart.locator('canvas').evaluate((canvas: HTMLCanvasElement) => canvas.toDataURL());
+  const before = await picture();
+  await tab.page.waitForRequest(/history\?since=\d+/);
+  await expect.poll(async () => (await picture()) === before, WAIT).toBe(false);
+});
+
+it('pages through keys', async () => {
+  await tab.goTo('keys');
+  await tab.page.getByLabel('Key prefix').fill('product:12');
+  await tab.button('Search').click();
+  const listed = new Set<string>();
+  for (let page = 1; ; page++) {
+    await tab.see(new RegExp(`^Page ${page}, `));
+    for (const key of await tab.region('Search').getByRole('listitem').allTextContents())
+      listed.add(key);
+    if (await tab.button('Next').isDisabled()) break;
+    await tab.button('Next').click();
+  }
+  expect([...listed].filter((key) => key.startsWith('product:12'))).toHaveLength(111);
+  expect(listed.size).toBe(111);
+});
+
+it('edits a key, keeps its TTL, and does not overwrite a concurrent write', async () => {
+  await openKey('user:7');
+  await tab.see('"name": "Ada Lovelace"');
+  await tab.inspect('keys');
+  await tab.act('Edit', { Value: '{"name":"Grace"}' });
+  await tab.see('"name": "Grace"');
+  await expect.poll(() => client.get('user:7'), WAIT).toEqual({ name: 'Grace' });
+  await tab.see(/^in [12]h/);
+
+  await client.set('user:7', 'concurrent');
+  await tab.button('Edit').click();
+  await tab.submit({ Value: '1' });
+  await tab.see('The key has changed');
+  await expectFailedRequest(412);
+  await tab.inspect('dialog');
+  await tab.page.keyboard.press('Escape');
+  expect(await client.get('user:7')).toBe('concurrent');
+});
+
+it('creates, expires and deletes a key that looks like markup and a path', async () => {
+  const key = '<img src=x onerror=alert(1)>/../?a#%2e';
+  const value = '</pre><script>alert(2)</script><img src=y>';
+  await tab.act('New key', { Key: key, Value: value });
+  await tab.see(value, tab.region('Stored value'));
+  await tab.see(key, tab.region('Selected key'));
+  expect(await tab.page.locator('main img, main script').count()).toBe(0);
+  await expect.poll(() => client.get(key), WAIT).toBe(value);
+  await tab.act('Expire', { 'Time to live': '30h' });
+  await tab.see(/^in 1d [56]h/);
+  await tab.act('Delete');
+  await expect.poll(() => client.get(key), WAIT).toBeUndefined();
+});
+
+it('does not open a key that no URL can name', async () => {
+  await client.set('..', 'dots');
+  await tab.page.getByLabel('Key prefix').fill('..');
+  await tab.button('Open exactly this key').click();
+  await tab.see('The console cannot open this key');
+});
+
+it('shows only the start of a 16 MiB value, and does not edit it', async () => {
+  await client.set('large', new Uint8Array(16 * MIB).fill(65));
+  await openKey('large');
+  await tab.see('Only the first 64 KiB are shown.');
+  await tab.see('16 MiB');
+  expect((await tab.region('Stored value').textContent())?.length).toBeLessThan(MIB);
+  expect(await tab.button('Edit').isDisabled()).toBe(true);
+  await tab.act('Delete');
+});
+
+it.each([
+  ['hotkeys', /^product:/],
+  ['bigkeys', /^product:/],
+  ['slowlog', /took longer than \d/],
+  ['clients', 'shop'],
+  ['logs', 'node-3'],
+  ['config', 'cluster-key'],
+])('shows the diagnostics: %s', async (name, text) => {
+  await tab.goTo(`diagnostics/${name}`);
+  if (name === 'logs') await tab.page.getByLabel('Node', { exact: true }).selectOption('node-3');
+  await tab.see(text, name === 'slowlog' ? tab.page : tab.page.getByRole('table'));
+  await tab.inspect(name);
+});
+
+it('shows the cluster, and restores the backup that it downloaded', async () => {
+  await tab.goTo('cluster');
+  await tab.see('rack-3');
+  await tab.page.getByRole('img', { name: 'The owners of each slot' }).waitFor();
+  await tab.inspect('cluster');
+  const [download] = await Promise.all([tab.page.waitForEvent('download'), tab.act('Back up')]);
+  await tab.button('Restore').click();
+  await tab.page.getByLabel('Backup file').setInputFiles(await download.path());
+  await tab.submit();
+  await tab.see(/^Restored [1-9][\d,]+ of/);
+});
+
+it('shows the overview', async () => {
+  await tab.goTo('overview');
+  await tab.region('Operations').waitFor();
+  await tab.inspect('overview');
+});
+
+it('shows a killed node as dead, and as disconnected in its own console', async () => {
+  const victim = servers[2] as TestServer;
+  const own = await logInWithKey(victim, 'ada');
+  await own.see('The cluster is');
+  await victim.stop('SIGKILL');
+  await own.see('Disconnected.');
+  await own.inspect('disconnected');
+  await own.page.close();
+  await tab.see(/node-3 has been dead/, tab.region('Health'));
+  await tab.goTo('cluster');
+  await tab.see('dead', tab.page.getByRole('row', { name: /node-3 127/ }));
+  await tab.inspect('degraded');
+  await tab.act('Forget node-3');
+  const status = async (): Promise<unknown> => {
+    const { migrating, distribution } = JSON.parse(await admin('/cache/partitioning'));
+    return [migrating, Object.keys(distribution).length];
+  };
+  await expect.poll(status, WAIT).toEqual([false, 2]);
+});
+
+it('adds a node, and shows the migration', async () => {
+  const port = ports[3] as number;
+  // At this rate, the migration lasts until the test raises it.
+  servers.push(await startMember('node-4', port, [], [...flags, '--rebalance-rate', '64kb']));
+  await admin('/cache/cluster/rebalance', { rate: 65_536 });
+  await tab.act('Add node', { 'Gossip address': `127.0.0.1:${port}` });
+  await tab.see('node-4', tab.region('Nodes'));
+  await tab.see(/^[1-9][\d.]* [KM]iB$/, tab.region('Migration'));
+  await tab.inspect('migration');
+  await admin('/cache/cluster/rebalance', { rate: 64 * MIB });
+  await tab.region('Migration').waitFor({ state: 'detached' });
+  await tab.see('node-4', tab.region('Hash ring'));
+});
+
+async function logInWithKey(server: TestServer, user: string): Promise<ConsoleTab> {
+  const opened = await ConsoleTab.open(browser, server.httpUrl);
+  await opened.page.getByRole('radio', { name: 'Token' }).check();
+  await opened.page.getByLabel('API key').fill(keyOf(user));
+  await opened.button('Log in').click();
+  return opened;
+}
+
+it('lets a reader read, and nothing else', async () => {
+  await tab.page.close();
+  tab = await logInWithKey(first(), 'reader');
+  await openKey('product:1');
+  await tab.region('Stored value').waitFor();
+  for (const name of ['New key', 'Edit', 'Expire', 'Delete'])
+    expect(await tab.button(name).isDisabled(), name).toBe(true);
+  await tab.button('Delete').press('Enter');
+  await tab.see('This needs the write permission');
+  expect(await tab.page.getByRole('dialog').count()).toBe(0);
+  await tab.goTo('cluster');
+  await tab.see('This needs the monitor permission');
+  expect(await tab.button('Add node').isDisabled()).toBe(true);
+  await tab.inspect('reader');
+  await tab.button('Log out').click();
+  await tab.see('Log in to Orlop');
+  expect(await tab.page.evaluate(() => sessionStorage.length)).toBe(0);
+});
+
+it('needs no login on a node without authentication', async () => {
+  const server = await startServer({ flags: ['--partitioner', 'range'] });
+  servers.push(server);
+  await tab.page.close();
+  tab = await ConsoleTab.open(browser, server.httpUrl);
+  await tab.see('The cluster is healthy');
+  await tab.goTo('cluster');
+  await tab.see('(start)', tab.region('Ranges'));
+  await tab.inspect('standalone');
+});

@@ -1,0 +1,108 @@
+/** Drives the console in Debian's Chromium. */
+import { join } from 'node:path';
+import axe from 'axe-core';
+import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
+import { expect } from 'vitest';
+
+const TIMEOUT_MS = Number(process.env.BROWSER_TIMEOUT_MS ?? 90_000);
+export const WAIT = { timeout: TIMEOUT_MS, interval: 100 };
+const FLAGS = ['--no-sandbox', '--disable-gpu', '--disable-background-networking'];
+const DESKTOP = { width: 1280, height: 800 };
+const PHONE = { width: 390, height: 800 };
+/** The folder for screenshots, which `npm run screenshots` sets. */
+const SCREENSHOTS = process.env.SCREENSHOTS;
+
+export function launchChromium(): Promise<Browser> {
+  return chromium.launch({ executablePath: '/usr/bin/chromium', args: FLAGS, timeout: 90_000 });
+}
+
+export class ConsoleTab {
+  readonly page: Page;
+  /** Console errors, uncaught exceptions and requests to other hosts. */
+  readonly problems: string[] = [];
+  readonly #origin: string;
+
+  private constructor(page: Page, origin: string) {
+    this.page = page;
+    this.#origin = origin;
+    page.setDefaultTimeout(TIMEOUT_MS);
+    page.on('pageerror', (error) => this.problems.push(String(error)));
+    page.on('console', (message) => {
+      if (message.type() === 'error')
+        this.problems.push(`${message.text()} ${message.location().url}`);
+    });
+    page.on('request', (request) => {
+      if (new URL(request.url()).origin !== origin) this.problems.push(request.url());
+    });
+  }
+
+  static async open(browser: Browser, origin: string): Promise<ConsoleTab> {
+    const tab = new ConsoleTab(await browser.newPage({ viewport: DESKTOP }), origin);
+    await tab.page.goto(origin);
+    return tab;
+  }
+
+  async goTo(route: string): Promise<void> {
+    await this.page.goto(`${this.#origin}/console#/${route}`);
+  }
+
+  button(name: string): Locator {
+    return this.page.getByRole('button', { name, exact: true });
+  }
+
+  region(name: string): Locator {
+    return this.page.getByRole('region', { name, exact: true });
+  }
+
+  async see(text: string | RegExp, within: Locator | Page = this.page): Promise<void> {
+    await within.getByText(text).first().waitFor();
+  }
+
+  /** Fills in the open dialog's fields, by label, and submits it. */
+  async submit(fields: Readonly<Record<string, string>> = {}): Promise<void> {
+    const dialog = this.page.getByRole('dialog');
+    for (const [label, value] of Object.entries(fields))
+      await dialog.getByLabel(label, { exact: true }).fill(value);
+    await dialog.locator('[type=submit]').click();
+  }
+
+  /** Opens a dialog with its button, submits it, and waits until the change has succeeded. */
+  async act(button: string, fields: Readonly<Record<string, string>> = {}): Promise<void> {
+    await this.button(button).click();
+    await this.submit(fields);
+    await this.page.getByRole('dialog').waitFor({ state: 'detached' });
+  }
+
+  /** Checks the page in both themes and at both widths, for overflow and with axe-core. */
+  async inspect(name: string): Promise<void> {
+    const { page } = this;
+    await page.locator('[aria-busy]').first().waitFor({ state: 'detached' });
+    if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(axe.source);
+    for (const colorScheme of ['dark', 'light'] as const) {
+      await page.emulateMedia({ colorScheme });
+      await page.locator(`html[data-theme=${colorScheme}]`).waitFor();
+      for (const viewport of [PHONE, DESKTOP]) {
+        const label = `${name}-${colorScheme}-${viewport.width}`;
+        await page.setViewportSize(viewport);
+        if (SCREENSHOTS !== undefined)
+          await page.screenshot({ path: join(SCREENSHOTS, `${label}.png`), fullPage: true });
+        const overflow = (): Promise<number> =>
+          page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
+        await expect.poll(overflow, { ...WAIT, message: label }).toBeLessThanOrEqual(0);
+        // Colors depend on the theme and structure on the width, so two runs cover all four.
+        if ((colorScheme === 'dark') === (viewport === PHONE))
+          expect.soft(await this.#seriousViolations(), label).toEqual([]);
+      }
+    }
+  }
+
+  #seriousViolations(): Promise<string[]> {
+    return this.page.evaluate(async () => {
+      const injected = (globalThis as unknown as { axe: typeof axe }).axe;
+      const { violations } = await injected.run({ resultTypes: ['violations'], preload: false });
+      return violations
+        .filter(({ impact }) => impact === 'serious' || impact === 'critical')
+        .map(({ id, nodes }) => `${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`);
+    });
+  }
+}
