@@ -1,7 +1,7 @@
 /** The console in Chromium, against one three-node cluster under load. The tests run in order. */
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Browser } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { systemRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
@@ -67,9 +67,12 @@ beforeAll(async () => {
     const { health, partitioning } = JSON.parse(await admin('/cache/cluster/status'));
     return `${health.overall} ${Object.keys(partitioning.distribution).length}`;
   };
-  await expect.poll(state, POLL).toBe('healthy 3');
+  await vi.waitFor(async () => expect(await state()).toBe('healthy 3'), POLL);
   for (const server of servers)
-    await expect.poll(async () => (await request(server, '', '/readyz')).status, POLL).toBe(200);
+    await vi.waitFor(
+      async () => expect((await request(server, '', '/readyz')).status).toBe(200),
+      POLL,
+    );
   const urls = servers.map(({ url }) => url);
   client = connect(urls, { token: keyOf('ada'), name: 'shop', level: 'all', timeoutMs: 30_000 });
   const keys = Array.from({ length: KEY_COUNT }, (_, n) => `product:${n}`);

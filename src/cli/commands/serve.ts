@@ -76,7 +76,10 @@ function announce(config: Config, node: RunningNode, context: Context): void {
   }
   const time = systemClock.nowMs();
   const fields = { version: VERSION, url, port: node.port, threads, memory, policy };
-  print(context, jsonText({ level: 'info', time, ...fields, console: consoleUrl, msg: 'listening' }));
+  print(
+    context,
+    jsonText({ level: 'info', time, ...fields, console: consoleUrl, msg: 'listening' }),
+  );
 }
 
 export function addNodesFlag(command: Command, defaultValue?: string): Command {

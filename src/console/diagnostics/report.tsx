@@ -19,7 +19,7 @@ export interface ReportSpec<Name extends keyof Diagnostics, Row> {
   readonly describe: (nodes: ByNode<Diagnostics[Name]>['nodes']) => string;
   readonly emptyText: string;
   readonly rowsOf: (nodes: ByNode<Diagnostics[Name]>['nodes']) => Row[];
-  readonly columns: readonly Column<Row>[];
+  readonly columns: readonly Column<NoInfer<Row>>[];
 }
 
 function matches(row: object, filter: string): boolean {
