@@ -20,6 +20,7 @@ const servers: TestServer[] = [];
 let flags: string[];
 let ports: number[];
 let client: ReturnType<typeof connect>;
+let shop: ReturnType<typeof connect>;
 let browser: Browser;
 let tab: ConsoleTab;
 let load: Promise<void> | undefined;
@@ -36,9 +37,9 @@ async function admin(path: string, body?: object): Promise<string> {
 async function runLoad(): Promise<void> {
   for (let round = 0; isLoading; round++) {
     const reads = Array.from({ length: 30 + Math.round(15 * Math.sin(round / 40)) }, (_, n) =>
-      client.get(`product:${n % 3 === 0 ? n : (round * 37 + n * 101) % ((1.1 * KEY_COUNT) | 0)}`),
+      shop.get(`product:${n % 3 === 0 ? n : (round * 37 + n * 101) % ((1.1 * KEY_COUNT) | 0)}`),
     );
-    const writes = [0, 1, 2, 3].map((n) => client.set(`session:${(4 * round + n) % 200}`, 'x'));
+    const writes = [0, 1, 2, 3].map((n) => shop.set(`session:${(4 * round + n) % 200}`, 'x'));
     // Requests fail while a node is down.
     await Promise.allSettled([...reads, ...writes]);
     await wait(100);
@@ -74,7 +75,8 @@ beforeAll(async () => {
       POLL,
     );
   const urls = servers.map(({ url }) => url);
-  client = connect(urls, { token: keyOf('ada'), name: 'shop', level: 'all', timeoutMs: 30_000 });
+  client = connect(urls, { token: keyOf('ada'), name: 'test', level: 'all', timeoutMs: 30_000 });
+  shop = connect(urls, { token: keyOf('ada'), name: 'shop' });
   const keys = Array.from({ length: KEY_COUNT }, (_, n) => `product:${n}`);
   await client.setMany(keys.map((key, n) => [key, 'x'.repeat(200 + (n % 2000))] as const));
   await client.set('user:7', PROFILE, { ttl: '2h' });
@@ -89,7 +91,7 @@ afterAll(async () => {
   isLoading = false;
   await browser?.close();
   await Promise.all(servers.map((server) => server.stop('SIGKILL')));
-  await client?.close();
+  await Promise.all([client?.close(), shop?.close()]);
   await load;
   folder.remove();
 });
@@ -124,7 +126,7 @@ it('rejects a wrong password, and logs in with the keyboard', async () => {
 
 it('draws charts that move, and asks only for new samples', async () => {
   const chart = tab.region('Operations');
-  await tab.see(/Reads [1-9]/, chart);
+  await expect.poll(() => chart.textContent(), WAIT).toMatch(/Reads [1-9]/);
   const picture = (): Promise<string> =>
     chart.locator('canvas').evaluate((canvas: HTMLCanvasElement) => canvas.toDataURL());
   const before = await picture();

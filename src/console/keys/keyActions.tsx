@@ -1,5 +1,5 @@
 /** The dialogs that create, edit, expire and delete a key. */
-import { useState } from 'react';
+import { useId, useState } from 'react';
 import { useDenial } from '../api/permissions.js';
 import { formatBytes, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
@@ -22,15 +22,16 @@ import {
 const KEY_PATH = '/v1/keys/';
 
 function ValueFields({ draft }: { draft: Draft }) {
+  const id = useId();
   const [format, setFormat] = useState(draft.format);
   return (
     <>
       <Choice label="Store as" options={FORMATS} value={format} onChange={setFormat} />
       <input type="hidden" name="format" value={format} />
-      <label className="field">
-        <span>Value</span>
-        <textarea name="value" rows={9} spellCheck={false} defaultValue={draft.text} />
-      </label>
+      <div className="field">
+        <label htmlFor={id}>Value</label>
+        <textarea id={id} name="value" rows={9} spellCheck={false} defaultValue={draft.text} />
+      </div>
     </>
   );
 }
