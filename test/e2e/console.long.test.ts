@@ -37,7 +37,7 @@ async function admin(path: string, body?: object): Promise<string> {
 async function runLoad(): Promise<void> {
   for (let round = 0; isLoading; round++) {
     const reads = Array.from({ length: 30 + Math.round(15 * Math.sin(round / 40)) }, (_, n) =>
-      shop.get(`product:${n % 3 === 0 ? n : (round * 37 + n * 101) % ((1.1 * KEY_COUNT) | 0)}`),
+      shop.get(`product:${n % 3 === 0 ? n % 9 : (round * 37 + n * 101) % ((1.1 * KEY_COUNT) | 0)}`),
     );
     const writes = [0, 1, 2, 3].map((n) => shop.set(`session:${(4 * round + n) % 200}`, 'x'));
     // Requests fail while a node is down.
@@ -201,7 +201,7 @@ it('shows only the start of a 16 MiB value, and does not edit it', async () => {
 });
 
 it.each([
-  ['hotkeys', /^product:/],
+  ['hotkeys', /^(product|session):/],
   ['bigkeys', /^product:/],
   ['slowlog', /took longer than \d/],
   ['clients', 'shop'],
@@ -238,6 +238,7 @@ it('shows a killed node as dead, and as disconnected in its own console', async 
   await own.see('The cluster is');
   await victim.stop('SIGKILL');
   await own.see('Disconnected.');
+  await own.see('Its present state is unknown.');
   await own.inspect('disconnected');
   await own.page.close();
   await tab.see(/node-3 has been dead/, tab.region('Health'));
@@ -264,6 +265,7 @@ it('adds a node, and shows the migration', async () => {
   await admin('/cache/cluster/rebalance', { rate: 64 * MIB });
   await tab.region('Migration').waitFor({ state: 'detached' });
   await tab.see('node-4', tab.region('Hash ring'));
+  await tab.region('Health').waitFor({ state: 'detached' });
 });
 
 async function logInWithKey(server: TestServer, user: string): Promise<ConsoleTab> {

@@ -47,7 +47,6 @@ const SHARD_COLUMNS: readonly Column<Shard>[] = [
   { title: 'Leader', cell: ({ leader }) => leader ?? <Badge tone="bad">none</Badge> },
   {
     title: 'Voters',
-    kind: 'wide',
     cell: ({ voters, learners }) =>
       [...voters, ...learners.map((id) => `${id} (learner)`)].join(', '),
   },

@@ -16,7 +16,7 @@ import { keyLink, route } from '../route.js';
 import { useStore } from '../store.js';
 import { Badge, PageHeader, type Tone } from '../ui/layout.tsx';
 import { Permitted } from '../ui/states.tsx';
-import { Report, type ReportSpec } from './report.tsx';
+import { type Nodes, Report, type ReportSpec } from './report.tsx';
 
 const MAX_LOG_TEXT = 1000;
 const LEVEL_TONES: Readonly<Record<string, Tone>> = {
@@ -56,7 +56,7 @@ const HOT_KEYS = tabOf({
   isLive: true,
   describe: () => 'Estimated from sampled requests of about the last minute',
   emptyText: 'No requests were sampled',
-  rowsOf: (nodes) =>
+  rowsOf: (nodes: Nodes<'hotkeys'>) =>
     nodes
       .flatMap(({ node, keys }) => tagged(node, keys))
       .sort((a, b) => b.per_second - a.per_second),
@@ -75,7 +75,7 @@ const LARGE_KEYS = tabOf({
   describe: (nodes) =>
     `The largest of ${plural(total(nodes.map((n) => n.sampled)), 'sampled key')}`,
   emptyText: 'No keys were found',
-  rowsOf: (nodes) =>
+  rowsOf: (nodes: Nodes<'bigkeys'>) =>
     nodes.flatMap(({ node, keys }) => tagged(node, keys)).sort((a, b) => b.bytes - a.bytes),
   columns: [KEY, NODE, { title: 'Size', kind: 'number', cell: (row) => formatBytes(row.bytes) }],
 });
@@ -87,7 +87,7 @@ const SLOW_REQUESTS = tabOf({
   describe: (nodes) =>
     `Requests that took longer than ${formatMilliseconds(nodes[0]?.threshold_ms)}`,
   emptyText: 'No slow requests',
-  rowsOf: (nodes) =>
+  rowsOf: (nodes: Nodes<'slowlog'>) =>
     nodes
       .flatMap(({ node, requests }) => tagged(node, requests))
       .sort((a, b) => b.time_ms - a.time_ms),
@@ -112,7 +112,7 @@ const CLIENTS = tabOf({
     return `${formatCount(listed)} of ${plural(total(nodes.map((n) => n.total)), 'connection')}`;
   },
   emptyText: 'No clients are connected',
-  rowsOf: (nodes) =>
+  rowsOf: (nodes: Nodes<'clients'>) =>
     nodes
       .flatMap(({ node, clients }) => tagged(node, clients))
       .sort((a, b) => a.kind.localeCompare(b.kind) || b.age_ms - a.age_ms),
@@ -144,7 +144,7 @@ const LOGS = tabOf({
   isLive: true,
   describe: () => 'The most recent lines of each node, the newest first',
   emptyText: 'Nothing was logged',
-  rowsOf: (nodes) =>
+  rowsOf: (nodes: Nodes<'logs'>) =>
     nodes.flatMap(({ node, lines }) => tagged(node, lines)).sort((a, b) => b.time_ms - a.time_ms),
   columns: [
     TIME,
@@ -163,7 +163,7 @@ const CONFIGURATION = tabOf({
   describe: () => 'The effective settings, without secrets',
   emptyText: 'No settings',
   // Nodes that agree share a row, so that differences stand out.
-  rowsOf: (nodes) => {
+  rowsOf: (nodes: Nodes<'config'>) => {
     const rows = new Map<string, Setting & { nodes: string[] }>();
     for (const { node, ...setting } of nodes.flatMap((one) => tagged(one.node, one.settings))) {
       const id = JSON.stringify(setting);
@@ -175,7 +175,7 @@ const CONFIGURATION = tabOf({
       .sort((a, b) => a.name.localeCompare(b.name));
   },
   columns: [
-    { title: 'Setting', cell: (row) => <strong>{row.name}</strong> },
+    { title: 'Setting', kind: 'name', cell: (row) => <strong>{row.name}</strong> },
     { title: 'Origin', cell: (row) => printable(row.origin, 40) },
     { title: 'Nodes', cell: (row) => printable(row.nodes.join(', '), 60) },
     { title: 'Value', kind: 'wide', cell: (row) => <code>{printable(row.value) || '–'}</code> },

@@ -11,14 +11,16 @@ import { type Column, Table } from '../ui/table.tsx';
 
 const POLL_MS = 5000;
 
+export type Nodes<Name extends keyof Diagnostics> = ByNode<Diagnostics[Name]>['nodes'];
+
 export interface ReportSpec<Name extends keyof Diagnostics, Row> {
   readonly name: Name;
   readonly title: string;
   /** False for a report that is costly or constant, and so is loaded only on request. */
   readonly isLive: boolean;
-  readonly describe: (nodes: ByNode<Diagnostics[Name]>['nodes']) => string;
+  readonly describe: (nodes: Nodes<Name>) => string;
   readonly emptyText: string;
-  readonly rowsOf: (nodes: ByNode<Diagnostics[Name]>['nodes']) => Row[];
+  readonly rowsOf: (nodes: Nodes<Name>) => Row[];
   readonly columns: readonly Column<NoInfer<Row>>[];
 }
 

@@ -50,6 +50,7 @@ export const hitPercent: Measure = (samples) => {
 };
 
 export const p99 = max('p99_us');
+export const itemBytes = sum('items_bytes');
 
 export const CHARTS: readonly ChartSpec[] = [
   {
@@ -72,7 +73,7 @@ export const CHARTS: readonly ChartSpec[] = [
     minTop: 1024,
     isBytes: true,
     series: {
-      Items: sum('items_bytes'),
+      Items: itemBytes,
       Index: sum('index_bytes'),
       Dead: sum('dead_bytes'),
       Free: sum('free_bytes'),

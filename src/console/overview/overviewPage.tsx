@@ -15,7 +15,7 @@ import { Health } from '../ui/health.tsx';
 import { Facts, PageHeader } from '../ui/layout.tsx';
 import { Loaded, Permitted, Placeholder, Unreachable } from '../ui/states.tsx';
 import { Chart } from './chart.tsx';
-import { CHARTS, hitPercent, operations, p99 } from './chartSpecs.js';
+import { CHARTS, hitPercent, itemBytes, operations, p99 } from './chartSpecs.js';
 import { type History, mergeHistory, type Point, pointsOf, WINDOW_MS } from './history.js';
 
 const HISTORY_PATH = '/v1/diagnostics/history';
@@ -35,8 +35,7 @@ const loadHistory: Loader<History> = async (signal, previous) => {
 function Summary(props: { status: Status | undefined; node: string; latest: Point | undefined }) {
   const members = props.status?.nodes.filter(({ role }) => role !== 'none');
   const selected = members?.filter(({ id }) => props.node === '' || id === props.node);
-  const total = (field: 'keys' | 'memory_usage'): number | undefined =>
-    selected?.reduce((sum, node) => sum + (node[field] ?? 0), 0);
+  const keys = selected?.reduce((sum, node) => sum + (node.keys ?? 0), 0);
   const up = members?.filter(({ status }) => status === 'alive');
   const samples = props.latest?.samples ?? [];
   const facts = {
@@ -44,8 +43,8 @@ function Summary(props: { status: Status | undefined; node: string; latest: Poin
     Operations: formatRate(operations(samples)),
     'Hit ratio': formatPercent(hitPercent(samples)),
     'Latency, p99': formatMicroseconds(p99(samples)),
-    [props.node === '' ? 'Keys, all copies' : 'Keys']: formatCompact(total('keys')),
-    'Memory in use': formatBytes(total('memory_usage')),
+    [props.node === '' ? 'Keys, all copies' : 'Keys']: formatCompact(keys),
+    'Item memory': formatBytes(itemBytes(samples)),
   };
   return (
     <div className="tiles">

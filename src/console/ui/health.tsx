@@ -1,4 +1,6 @@
 import type { Status } from '../api/clusterTypes.js';
+import { isConnected } from '../api/http.js';
+import { useStore } from '../store.js';
 import { Icon } from './icon.tsx';
 import type { Tone } from './layout.tsx';
 
@@ -9,13 +11,18 @@ const STATES: Readonly<Record<string, readonly [Tone, summary: string]>> = {
   unavailable: ['bad', 'Some keys cannot be read or written.'],
 };
 
+const STALE = ['neutral', 'Its present state is unknown.'] as const;
+
 export function Health({ health: { overall, issues } }: { health: Status['health'] }) {
-  const [tone, summary] = STATES[overall] ?? ['warn', ''];
+  const isCurrent = useStore(isConnected);
+  const [tone, summary] = (isCurrent ? STATES[overall] : STALE) ?? ['warn', ''];
   return (
     <section className={`health ${tone}`} aria-label="Health">
       <Icon name={tone === 'good' ? 'check' : tone === 'info' ? 'refresh' : 'alert'} />
       <div>
-        <h2 aria-live="polite">The cluster is {overall}</h2>
+        <h2 aria-live="polite">
+          The cluster {isCurrent ? 'is' : 'was'} {overall}
+        </h2>
         <p>{summary}</p>
         {issues.length > 0 && (
           <ul>

@@ -8,8 +8,8 @@ const PAGE_ROWS = 25;
 export interface Column<Row> {
   readonly title: string;
   readonly cell: (row: Row) => ReactNode;
-  /** `wide` cells wrap. On a narrow screen, they and `actions` get a line of their own. */
-  readonly kind?: 'number' | 'wide' | 'actions';
+  /** `wide` cells wrap. On a narrow screen, they, `name` and `actions` get their own line. */
+  readonly kind?: 'number' | 'name' | 'wide' | 'actions';
 }
 
 interface PagerProps {

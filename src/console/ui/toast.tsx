@@ -13,6 +13,8 @@ export function showToast(text: string): void {
   timer = systemTimers.after(VISIBLE_MS, () => message.set(''));
 }
 
+addEventListener('hashchange', () => message.set(''));
+
 export function Toast() {
   const text = useStore(message);
   return <div role="status">{text && <p className="toast">{text}</p>}</div>;
