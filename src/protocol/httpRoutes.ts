@@ -8,10 +8,18 @@ export interface HttpRoute {
   readonly path: string;
   /** As in the firewall file and the audit log. */
   readonly name: string;
-  /** The permission that it needs; without one, only `health` routes need no credentials. */
+  /** The permission that it needs. Only `health` and `console` routes need no credentials. */
   readonly category: Category | undefined;
   /** `keys` routes become commands, which the request pipeline authorizes. */
-  readonly handler: 'health' | 'keys' | 'metrics' | 'stats' | 'backup' | 'cluster' | 'diagnostics';
+  readonly handler:
+    | 'health'
+    | 'keys'
+    | 'metrics'
+    | 'stats'
+    | 'backup'
+    | 'cluster'
+    | 'diagnostics'
+    | 'console';
 }
 
 type Row = readonly [
@@ -61,6 +69,9 @@ const ROWS: readonly Row[] = [
   ['GET', '/cache/partitioning', 'partitioning', 'monitor', 'cluster'],
   ['POST', '/cache/partitioning', 'change_partitioning', 'admin', 'cluster'],
   ['GET', '/cache/replication', 'replication', 'monitor', 'cluster'],
+  ['GET', '/', 'console', undefined, 'console'],
+  ['GET', '/console', 'console', undefined, 'console'],
+  ['GET', '/console/{file}', 'console', undefined, 'console'],
 ];
 
 export const HTTP_ROUTES: readonly HttpRoute[] = ROWS.map(

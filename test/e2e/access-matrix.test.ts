@@ -140,6 +140,9 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /cache/partitioning': 'monitor',
   'POST /cache/partitioning': 'admin',
   'GET /cache/replication': 'monitor',
+  'GET /': '',
+  'GET /console': '',
+  'GET /console/{file}': '',
 };
 
 function isGranted(role: string, key: number, needs: string): boolean {
@@ -262,10 +265,10 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
 
 it.each(HTTP_ROUTES)('$method $path needs credentials unless it is public', async (route) => {
   const { method, path } = route;
-  const { status } = await request(servers[0] as TestServer, '', path.replace(/\{.*/, 'x'), {
-    method,
-  });
-  expect(status).toBe(path === '/livez' || path === '/readyz' ? 200 : 401);
+  const target = path.replace('{file}', 'index.html').replace(/\{.*/, 'x');
+  const { status } = await request(servers[0] as TestServer, '', target, { method });
+  const publicPaths = ['/livez', '/readyz', '/', '/console', '/console/{file}'];
+  expect(status).toBe(publicPaths.includes(path) ? 200 : 401);
 });
 
 it('a transaction is refused as a whole if any of its keys is not permitted', async () => {

@@ -17,6 +17,7 @@ const FS_ALLOWED = new RegExp(
     'config/readFile',
     'node/logging/(file|stdout)Sink',
     'persistence/disk/(device|asyncDevice|appendFile|\\w*[lL]ock)',
+    'server/http/consoleFiles',
     'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
     '(store|metrics|cli|cli/commands)/\\w+',
   ].join('|')})\\.ts$`,

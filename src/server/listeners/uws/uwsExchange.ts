@@ -22,6 +22,7 @@ const MAX_CORKED_WRITE_BYTES = 16_000;
 export function headersOf(request: UwsRequest): RequestHeaders {
   return {
     accept: request.getHeader('accept'),
+    acceptEncoding: request.getHeader('accept-encoding'),
     authorization: request.getHeader('authorization'),
     contentType: request.getHeader('content-type'),
     contentLength: request.getHeader('content-length'),
