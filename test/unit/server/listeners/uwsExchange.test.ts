@@ -8,7 +8,7 @@ import { UwsExchange } from '../../../../src/server/listeners/uws/uwsExchange.js
 
 // uws-pack 20.0.8 drops a corked write of more than 16 KiB if the socket fills up within the size
 // line of its chunk (uNetworking/uWebSockets.js#1249). That damaged backups.
-it('streams every byte if the socket fills up exactly between two writes', async ({ skip }) => {
+it('streams every byte if the socket fills up within the size line of a chunk', async ({ skip }) => {
   const binding = await loadBinding();
   if (!('App' in binding)) return skip(binding.reason);
   let write = (_: ReplyStream): void => {};
@@ -41,7 +41,9 @@ it('streams every byte if the socket fills up exactly between two writes', async
       if ((await stream(size)).fits) capacity = size;
       else tooMuch = size;
     }
-    expect((await stream(capacity, 65_536)).bytes).toBe(capacity + 65_536);
+    for (let first = capacity - 8; first <= capacity; first++) {
+      expect((await stream(first, 65_536)).bytes).toBe(first + 65_536);
+    }
   } finally {
     app.close();
   }
