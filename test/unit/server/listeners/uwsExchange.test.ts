@@ -8,7 +8,7 @@ import { UwsExchange } from '../../../../src/server/listeners/uws/uwsExchange.js
 
 // uws-pack 20.0.8 drops a corked write of more than 16 KiB if the socket fills up within the size
 // line of its chunk (uNetworking/uWebSockets.js#1249). That damaged backups.
-it('streams every byte if the socket fills up within the size line of a chunk', async ({ skip }) => {
+it('streams every byte if the socket fills up within the size line', async ({ skip }) => {
   const binding = await loadBinding();
   if (!('App' in binding)) return skip(binding.reason);
   let write = (_: ReplyStream): void => {};
