@@ -4,7 +4,7 @@ import axe from 'axe-core';
 import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
 import { expect } from 'vitest';
 
-const TIMEOUT_MS = Number(process.env.BROWSER_TIMEOUT_MS ?? 90_000);
+const TIMEOUT_MS = 90_000;
 export const WAIT = { timeout: TIMEOUT_MS, interval: 100 };
 const FLAGS = ['--no-sandbox', '--disable-gpu', '--disable-background-networking'];
 const DESKTOP = { width: 1280, height: 800 };
@@ -13,7 +13,7 @@ const PHONE = { width: 390, height: 800 };
 const SCREENSHOTS = process.env.SCREENSHOTS;
 
 export function launchChromium(): Promise<Browser> {
-  return chromium.launch({ executablePath: '/usr/bin/chromium', args: FLAGS, timeout: 90_000 });
+  return chromium.launch({ executablePath: '/usr/bin/chromium', args: FLAGS, timeout: TIMEOUT_MS });
 }
 
 export class ConsoleTab {
