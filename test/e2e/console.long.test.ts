@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { systemRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
+import { tier } from '../support/tier.js';
 import { freePorts, startMember } from './support/cluster.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
 import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
@@ -15,6 +16,7 @@ const KEY_COUNT = 4000;
 const MIB = 1024 * 1024;
 const PROFILE = { id: 7, name: 'Ada Lovelace', roles: ['author'], address: { city: 'London' } };
 
+const nightly = it.skipIf(tier === 'ci');
 const folder = new SecretFolder();
 const servers: TestServer[] = [];
 let flags: string[];
@@ -268,6 +270,24 @@ it('adds a node, and shows the migration', async () => {
   await tab.region('Health').waitFor({ state: 'detached' });
 });
 
+nightly('sets a weight, resets it, and decommissions a node', async () => {
+  const expectWeight = async (weight: number): Promise<void> => {
+    const state = async (): Promise<unknown> => {
+      const { nodes } = JSON.parse(await admin('/cache/cluster/status'));
+      const { migrating } = JSON.parse(await admin('/cache/partitioning'));
+      const added = nodes.find(({ id }: { id: string }) => id === 'node-4');
+      return [added.weight, migrating];
+    };
+    await expect.poll(state, WAIT).toEqual([weight, false]);
+  };
+  await tab.act('Set the weight of node-4', { Weight: '2' });
+  await expectWeight(2);
+  await tab.act('Rebalance');
+  await expectWeight(1);
+  await tab.act('Decommission node-4');
+  expect(await servers[3]?.exited).toMatchObject({ code: 0 });
+});
+
 async function logInWithKey(server: TestServer, user: string): Promise<ConsoleTab> {
   const opened = await ConsoleTab.open(browser, server.httpUrl);
   await opened.page.getByRole('radio', { name: 'Token' }).check();
@@ -304,4 +324,21 @@ it('needs no login on a node without authentication', async () => {
   await tab.goTo('cluster');
   await tab.see('(start)', tab.region('Ranges'));
   await tab.inspect('standalone');
+});
+
+nightly('searches among a million keys', async () => {
+  const server = await startServer({ flags: ['--memory', '256mb'] });
+  servers.push(server);
+  const writer = connect(server.url, { timeoutMs: 30_000 });
+  for (let from = 0; from < 1_000_000; from += 5000)
+    await writer.setMany(Array.from({ length: 5000 }, (_, n) => [`key:${from + n}`, 'x'] as const));
+  await writer.close();
+  await tab.page.close();
+  tab = await ConsoleTab.open(browser, server.httpUrl);
+  await tab.goTo('keys');
+  await tab.see(/^Page 1, /);
+  expect(await tab.region('Search').getByRole('listitem').count()).toBeLessThan(1000);
+  await tab.page.getByLabel('Key prefix').fill('key:765432');
+  await tab.button('Search').click();
+  await tab.see('key:765432', tab.region('Search'));
 });
