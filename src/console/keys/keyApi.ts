@@ -122,7 +122,9 @@ export function createItem(key: string, draft: Draft, ttl: string): Promise<stri
 
 /** Keeps the expiry time, which a PUT would remove. */
 export async function updateItem(item: Item, draft: Draft): Promise<string> {
-  const { ttl_ms: ttlMs } = await requestJson<KeyMeta>(keyUrl('meta', item.key));
+  const current = await requestJson<KeyMeta>(keyUrl('meta', item.key));
+  // A replica that is behind would report the TTL of an earlier version.
+  const { ttl_ms: ttlMs } = current.version === item.version ? current : item;
   const ttl = ttlMs === null ? '' : `${Math.max(1, ttlMs)}ms`;
   return write(withTtl(item.key, ttl), putOptions(draft, ifUnchanged(item)));
 }
