@@ -47,6 +47,6 @@ export function plural(count: number, noun: string): string {
 export function printable(text: string, maxLength = 200): string {
   const escaped = text
     .slice(0, maxLength)
-    .replace(/\p{C}/gu, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`);
+    .replace(/[\p{C}\p{Zl}\p{Zp}\p{DI}]/gu, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`);
   return text.length > maxLength ? `${escaped}…` : escaped;
 }

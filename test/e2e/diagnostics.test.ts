@@ -8,6 +8,7 @@ import { keyOf, POLL, request, SecretFolder, usersFile } from './support/securit
 import { startServer, type TestServer } from './support/server.js';
 
 const CLUSTER_KEY = 'ab'.repeat(32);
+const CLIENT_NAME = 'tester\u001b[2J\u2028\u3164';
 const USERS = { admin: ['admin'], monitor: ['monitor'], shop: ['shop', 'monitor'] };
 const ROLES = { shop: [{ allow: ['read'], prefixes: ['shop:'] }] };
 const LISTED = Array.from({ length: 300 }, (_, n) => `${n % 2 ? 'shop' : 'sales'}:${n}`).sort();
@@ -68,7 +69,7 @@ beforeAll(async () => {
     await vi.waitFor(async () => expect(await state()).toBe('3 false undefined'), POLL);
   }
   const urls = servers.map(({ url }) => url);
-  client = connect(urls, { token: keyOf('admin'), name: 'tester\u001b[2J', level: 'all' });
+  client = connect(urls, { token: keyOf('admin'), name: CLIENT_NAME, level: 'all' });
   await Promise.all(LISTED.map((key) => client.set(key, 'a-stored-value')));
 });
 
@@ -212,7 +213,7 @@ it('the slow log has the wait for replicas', async () => {
     const requests = (await diagnose('slowlog')).nodes.flatMap((node) => node.requests);
     return requests.map(({ phase, command, client }) => `${phase} ${command} ${client}`);
   };
-  await expect.poll(phases, POLL).toContain('commit set tester\u001b[2J 127.0.0.1');
+  await expect.poll(phases, POLL).toContain(`commit set ${CLIENT_NAME} 127.0.0.1`);
 });
 
 it('the history has the requests, and can be read incrementally', async () => {
@@ -259,7 +260,7 @@ it('the commands print tables without control characters, or JSON', async () => 
   expect(hot).toMatch(/^NODE +REQUESTS\/S +WRITES +KEY/);
   expect(big).toMatch(/^NODE +BYTES +KEY\nn\d +200000 +sales:big\n/);
   expect(slow).toMatch(/^NODE +TIME.*\nn\d +20\d\d-/);
-  expect(clients).toMatch(/ client +127.0.0.1 +admin .* tester\\u\{1b\}\[2J/);
+  expect(clients).toMatch(/ client +127.0.0.1 +admin .* tester\\u\{1b\}\[2J\\u\{2028\}\\u\{3164\}/);
   expect(JSON.parse(asJson)).toMatchObject({ nodes: [{ node: 'n0' }], unreachable: [] });
 });
 

@@ -25,10 +25,10 @@ interface View<Report> {
   readonly note?: (report: Report) => string | undefined;
 }
 
-/** Clients choose keys and names, so their control characters must not reach the terminal. */
+/** Clients choose keys and names, so control and invisible characters are escaped. */
 function printable(cell: string | number): string {
   return String(cell).replace(
-    /[\p{Cc}\p{Cf}]/gu,
+    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{DI}]/gu,
     (it) => `\\u{${it.codePointAt(0)?.toString(16)}}`,
   );
 }

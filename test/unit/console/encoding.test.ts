@@ -45,5 +45,6 @@ it('reads the hex that it writes, and nothing else', () => {
 
 it('escapes characters that would hide or reorder a key', () => {
   expect(printable('a\u202e\nb😀')).toBe('a\\u{202e}\\u{a}b😀');
+  expect(printable('\u2028\u2029\u3164')).toBe('\\u{2028}\\u{2029}\\u{3164}');
   expect(printable('abcdef', 3)).toBe('abc…');
 });
