@@ -98,7 +98,8 @@ function EditFields({ item: { format, value } }: { item: Item }) {
       <ValueFields draft={{ format, text }} />
       {format === 'JSON' && (
         <p>
-          Saved as plain JSON: dates, maps or bytes that a client library stored lose their types.
+          Saved as plain JSON: dates, maps, bytes or big integers that a client library stored lose
+          their types, and NaN and Infinity become null.
         </p>
       )}
       {format === 'Text' && decodeText(value) === undefined && (
