@@ -13,7 +13,10 @@ it('a URL names exactly its key, or is refused', () => {
   const parts = fc.constantFrom('.', '/', '\\', '%2e', '?', '#', ' ', '\t', 'a', '😀', '\ud800');
   fc.assert(
     fc.property(fc.string({ unit: parts, maxLength: 4 }), (key) => {
-      if (addressProblem({ key }) !== undefined) return expect(() => keyUrl('keys', key)).toThrow();
+      if (addressProblem({ key }) !== undefined) {
+        expect(() => keyUrl('keys', key)).toThrow();
+        return;
+      }
       const { pathname } = new URL(keyUrl('keys', key), 'http://node');
       expect(decodeURIComponent(pathname)).toBe(`/v1/keys/${key}`);
     }),
