@@ -1,4 +1,4 @@
-/** What the user may do. This only disables controls; the node decides each request. */
+/** The user's permissions. They only disable controls; the node decides each request. */
 import { createContext, useContext } from 'react';
 import type { WhoAmI } from '../../protocol/diagnostics.js';
 import { type HttpRoute, routesAt } from '../../protocol/httpRoutes.js';

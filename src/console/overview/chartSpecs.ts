@@ -1,4 +1,4 @@
-/** What each chart shows, and how it combines the samples of several nodes. */
+/** The series of each chart, and how it combines the samples of several nodes. */
 import type { HistorySample } from '../../protocol/diagnostics.js';
 import {
   formatBytes,
