@@ -129,7 +129,10 @@ const CLIENTS = tabOf({
 });
 
 function LogMessage({ line }: { line: Diagnostics['logs']['lines'][number] }) {
-  const fields = Object.entries(line.fields).map(([name, it]) => `${name}=${JSON.stringify(it)}`);
+  // The table has a column for the node, and the cluster is the same on every line.
+  const fields = Object.entries(line.fields)
+    .filter(([name]) => name !== 'node' && name !== 'cluster')
+    .map(([name, it]) => `${name}=${JSON.stringify(it)}`);
   return (
     <>
       {printable(line.message, MAX_LOG_TEXT)}
