@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { fetchTls, makeCertificate, writeCertificate } from './support/certificates.js';
 import { startServer } from './support/server.js';
 
 const DOCS = readFileSync(packageFile('docs', 'guides', 'monitoring.md'), 'utf8');
@@ -13,20 +14,18 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 describe('the metrics of a node with all features enabled', () => {
   it('match those documented in docs/guides/monitoring.md', async () => {
+    const certificate = await makeCertificate();
+    const tls = { ca: certificate.cert };
     const server = await startServer({
+      tls,
       flags: [
-        '--memory',
-        '32mb',
-        '--max-value',
-        '1mb',
-        '--data-dir',
-        folder,
-        '--tier',
-        'ssd:512mb',
+        ...['--memory', '32mb', '--max-value', '1mb'],
+        ...['--data-dir', join(folder, 'data'), '--tier', 'ssd:512mb'],
+        ...writeCertificate(folder, 'node', certificate),
       ],
     });
-    const response = await fetch(`${server.httpUrl}/metrics?scope=cluster`);
-    const text = await response.text();
+    const url = `${server.httpUrl}/metrics?scope=cluster`;
+    const { body: text } = await fetchTls(url, tls);
     await server.stop();
     const exported = [...text.matchAll(/^# HELP (\S+)/gm)].map(([, name]) => name);
     const documented = [...DOCS.matchAll(/^\| (`(?:orlop|process)_.*?) \|/gm)].flatMap(([, cell]) =>
