@@ -44,7 +44,7 @@ import {
   replicationDocument,
 } from './responseBodies.js';
 import { parseResetRequest, resetChanges } from './shardReset.js';
-import { nameShards, type ShardView, shardViews } from './shardViews.js';
+import { nameShards, type ShardView, shardViews } from './shardStatus.js';
 import { statusDocument } from './status.js';
 
 export interface AdminDeps {

@@ -1,7 +1,7 @@
 /** Collects statistics and metrics from the other nodes for cluster-wide views. */
 
 import type { ClusterNode } from '../cluster/clusterNode.js';
-import type { ShardStatus } from '../cluster/linearizable/groups.js';
+import type { ShardStatus } from '../cluster/linearizable/raftGroups.js';
 import { membersOf } from '../cluster/topology/topology.js';
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import { aggregate, parseFamilies } from '../metrics/aggregation.js';

@@ -5,7 +5,7 @@
 import { type Change, ChangeError } from '../cluster/topology/change.js';
 import type { Topology } from '../cluster/topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
-import { nameShards, type ShardView, shardsIn, shardViews } from './shardViews.js';
+import { nameShards, type ShardView, shardsIn, shardViews } from './shardStatus.js';
 
 export interface ResetRequest {
   /** `all` selects the shards without a majority. */

@@ -18,7 +18,7 @@ import {
   type Topology,
 } from '../cluster/topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
-import { type ShardView, type StatusShard, shardIssues, statusShardOf } from './shardViews.js';
+import { type ShardView, type StatusShard, shardIssues, statusShardOf } from './shardStatus.js';
 
 /** A node as gossip sees it. */
 export interface MemberView {

@@ -1,6 +1,6 @@
 /** The sources of a node's metrics and statistics, and a snapshot that reads each of them once. */
 import type { Clock } from '../base/clock.js';
-import type { RaftGroups } from '../cluster/linearizable/groups.js';
+import type { RaftGroups } from '../cluster/linearizable/raftGroups.js';
 import type { Gossip } from '../cluster/membership/gossip.js';
 import type { CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { Rebalancer } from '../cluster/rebalance/rebalancer.js';

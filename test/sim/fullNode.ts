@@ -5,8 +5,8 @@
 import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
-import type { RaftGroups } from '../../src/cluster/linearizable/groups.js';
 import { StrongKeyspace } from '../../src/cluster/linearizable/keyspace.js';
+import type { RaftGroups } from '../../src/cluster/linearizable/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/linearizable/storage.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
 import { Replicator } from '../../src/cluster/replicator.js';

@@ -7,8 +7,8 @@
 
 import type { Message } from '../../src/cluster/consensus/raft/types.js';
 import { dropIdentityWithoutRaftFile } from '../../src/cluster/linearizable/dataDirectory.js';
-import type { RaftGroups, RaftGroupsDeps } from '../../src/cluster/linearizable/groups.js';
 import { StrongKeyspace, type SubmitStrong } from '../../src/cluster/linearizable/keyspace.js';
+import type { RaftGroups, RaftGroupsDeps } from '../../src/cluster/linearizable/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/linearizable/storage.js';
 import { decodeRaftRequest } from '../../src/cluster/linearizable/transport.js';
 import { createBootstrap, initialTopology } from '../../src/cluster/topology/bootstrap.js';

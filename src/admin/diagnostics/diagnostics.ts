@@ -4,7 +4,12 @@ import type { AdminRpc } from '../../cluster/transport/adminRpc.js';
 import type { ByNode } from '../../protocol/diagnostics.js';
 import { KeyScope } from '../../security/roles.js';
 import { type AdminResponse, jsonResponse } from '../messages.js';
-import { KeyList, type KeyListDeps, type NodePage, type NodePageRequest } from './keyList.js';
+import {
+  ClusterScan,
+  type ClusterScanDeps,
+  type NodePage,
+  type NodePageRequest,
+} from './clusterScan.js';
 import { type DiagnosticRequest, STANDALONE } from './messages.js';
 import {
   createNodeReporter,
@@ -13,9 +18,9 @@ import {
   type NodeReports,
   type Topic,
 } from './nodeReports.js';
-import { present } from './presentation.js';
+import { present } from './reportResponses.js';
 
-export interface DiagnosticsDeps extends NodeReporterDeps, Omit<KeyListDeps, 'call'> {
+export interface DiagnosticsDeps extends NodeReporterDeps, Omit<ClusterScanDeps, 'call'> {
   /** Undefined while the node is standalone. */
   readonly rpc: () => Pick<AdminRpc, 'call'> | undefined;
 }
@@ -25,14 +30,14 @@ type PeerRequest =
   | ({ readonly topic: 'keys' } & NodePageRequest);
 
 export class NodeDiagnostics {
-  readonly keyList: KeyList;
+  readonly keyList: ClusterScan;
   readonly #deps: DiagnosticsDeps;
   readonly #reporter: NodeReporter;
 
   constructor(deps: DiagnosticsDeps) {
     this.#deps = deps;
     this.#reporter = createNodeReporter(deps);
-    this.keyList = new KeyList({
+    this.keyList = new ClusterScan({
       ...deps,
       call: (id, request) => this.#call<NodePage>(id, { ...request, topic: 'keys' }),
     });

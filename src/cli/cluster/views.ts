@@ -1,7 +1,7 @@
 /** The read-only `orlop cluster` subcommands. */
 
 import progress from 'cli-progress';
-import type { StatusShard } from '../../admin/shardViews.js';
+import type { StatusShard } from '../../admin/shardStatus.js';
 import { formatDuration } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
 import { endpointOf } from '../../base/hosts.js';

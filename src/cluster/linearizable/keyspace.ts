@@ -16,8 +16,8 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_CURSOR, OP_DUMP_SHARD, OP_RAFT, REQUEST_LEVEL_AT } from '../../protocol/wire.js';
 import type { Member } from '../topology/topology.js';
-import { Batcher } from './batcher.js';
-import { RaftGroups, type RaftGroupsDeps } from './groups.js';
+import { Batcher } from './groupCommit.js';
+import { RaftGroups, type RaftGroupsDeps } from './raftGroups.js';
 import type { Replica } from './replica.js';
 import { ResponseBatch, StrongRequest } from './request.js';
 

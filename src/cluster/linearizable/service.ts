@@ -3,8 +3,8 @@ import type { Config } from '../../config/config.js';
 import { createBootstrap, initialTopology } from '../topology/bootstrap.js';
 import { NO_DIGEST } from '../topology/topology.js';
 import { ClusterView } from '../topology/view.js';
-import type { RaftGroups, RaftGroupsDeps } from './groups.js';
 import { type ConnectStrong, StrongKeyspace } from './keyspace.js';
+import type { RaftGroups, RaftGroupsDeps } from './raftGroups.js';
 import { type FileStorage, volatileStorage } from './storage.js';
 
 export interface StrongServiceDeps extends Omit<RaftGroupsDeps, 'storage' | 'memoryBytes'> {

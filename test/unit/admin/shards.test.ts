@@ -5,7 +5,7 @@ import {
   type ResetInputs,
   resetChanges,
 } from '../../../src/admin/shardReset.js';
-import { shardIssues, shardViews, statusShardOf } from '../../../src/admin/shardViews.js';
+import { shardIssues, shardViews, statusShardOf } from '../../../src/admin/shardStatus.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
 const instanceOf = (id: string): string => id.repeat(16);

@@ -11,7 +11,7 @@ import type { KeyPage } from '../../protocol/diagnostics.js';
 import { decodeRawScanPage } from '../../protocol/scanPage.js';
 import { KeyScope, viewOf } from '../../security/roles.js';
 import { type AdminResponse, jsonResponse } from '../messages.js';
-import { decodeCursor, encodeCursor, type KeyCursor } from './keyCursor.js';
+import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
 import { scanLocally } from './localScan.js';
 import { type KeyListRequest, STANDALONE } from './messages.js';
 
@@ -32,7 +32,7 @@ export type NodePage =
   | { readonly keys: readonly string[]; readonly run: string; readonly position: string }
   | { readonly refusal: 'incomplete' | 'topology' | 'cursor' };
 
-export interface KeyListDeps {
+export interface ClusterScanDeps {
   readonly view: ClusterView;
   readonly send: SendRequest;
   readonly runId: string;
@@ -52,10 +52,10 @@ function unavailable(reason: string): AdminResponse {
   return jsonResponse(503, { error: 'UNAVAILABLE', message });
 }
 
-export class KeyList {
-  readonly #deps: KeyListDeps;
+export class ClusterScan {
+  readonly #deps: ClusterScanDeps;
 
-  constructor(deps: KeyListDeps) {
+  constructor(deps: ClusterScanDeps) {
     this.#deps = deps;
   }
 
