@@ -40,7 +40,6 @@ import {
   setRequest,
   touchRequest,
 } from '../protocol/requestBuilders.js';
-import type { ResponseReader } from '../protocol/responseReader.js';
 import {
   readApplied,
   readBigCounter,
@@ -79,7 +78,7 @@ import type { Peer } from './routing/peer.js';
 import { Router } from './routing/router.js';
 import { scanCluster } from './routing/scan.js';
 import type { Runtime } from './runtime.js';
-import { SingleCall } from './singleCall.js';
+import { type ReadResult, SingleCall } from './singleCall.js';
 import { StrongClient } from './strong.js';
 
 /** Options of `close`. */
@@ -156,13 +155,13 @@ export class Client {
 
   /** Resolves to the value of `key`, or undefined on a miss. */
   get<T = unknown>(key: Key, options?: CallOptions): Promise<T | undefined> {
-    const read = readGet as Read<T | undefined>;
+    const read = readGet as ReadResult<T | undefined>;
     return this.#call(() => getRequest(key, false, options), read, options, true);
   }
 
   /** Resolves to `{ value, version, ttlMs }`, or undefined on a miss. */
   getWithMeta<T = unknown>(key: Key, options?: CallOptions): Promise<Meta<T> | undefined> {
-    const read = readGetWithMeta as Read<Meta<T> | undefined>;
+    const read = readGetWithMeta as ReadResult<Meta<T> | undefined>;
     return this.#call(() => getRequest(key, true, options), read, options, true);
   }
 
@@ -203,7 +202,7 @@ export class Client {
     value: unknown,
     options?: SetWithMetaOptions & CallOptions,
   ): Promise<SetResult<T>> {
-    const read = readSetWithMeta as Read<SetResult<T>>;
+    const read = readSetWithMeta as ReadResult<SetResult<T>>;
     return this.#write(() => setRequest(key, value, options, true), read, options);
   }
 
@@ -217,7 +216,7 @@ export class Client {
     key: Key,
     options?: DelWithMetaOptions & CallOptions,
   ): Promise<DelResult<T>> {
-    const read = readDelWithMeta as Read<DelResult<T>>;
+    const read = readDelWithMeta as ReadResult<DelResult<T>>;
     return this.#write(() => delRequest(key, options, true), read, options);
   }
 
@@ -257,7 +256,7 @@ export class Client {
     delta: number | bigint,
     options: (IncrOptions & CallOptions) | undefined,
   ): Promise<number | bigint | undefined> {
-    const read: Read<number | bigint | undefined> =
+    const read: ReadResult<number | bigint | undefined> =
       typeof delta === 'bigint' ? readBigCounter : readCounter;
     return this.#write(() => incrRequest(key, delta, options), read, options);
   }
@@ -269,7 +268,7 @@ export class Client {
    * multi-master.
    */
   getSiblings<T = unknown>(key: Key, options?: CallOptions): Promise<Siblings<T>> {
-    const read = readSiblings as Read<Siblings<T>>;
+    const read = readSiblings as ReadResult<Siblings<T>>;
     return this.#call(() => getSiblingsRequest(key, options), read, options, true);
   }
 
@@ -327,7 +326,7 @@ export class Client {
 
   #scan<K>(
     options: (ScanOptions & CallOptions) | undefined,
-    read: Read<ScanPage<K>>,
+    read: ReadResult<ScanPage<K>>,
     keyOf: (key: Uint8Array) => K,
   ): AsyncGenerator<K, void, undefined> {
     return scanCluster(this.#router, {
@@ -340,7 +339,7 @@ export class Client {
 
   #page<K>(
     options: (ScanOptions & CallOptions) | undefined,
-    read: Read<ScanPage<K>>,
+    read: ReadResult<ScanPage<K>>,
     peer: Peer,
     cursor: bigint | undefined,
   ): Promise<ScanPage<K>> {
@@ -406,7 +405,7 @@ export class Client {
   /** Errors thrown by `build` reject the promise, so that no command throws synchronously. */
   #call<T>(
     build: () => Request,
-    read: Read<T>,
+    read: ReadResult<T>,
     options: CallOptions | undefined,
     readOnly = false,
   ): Promise<T> {
@@ -416,7 +415,7 @@ export class Client {
   }
 
   /** Like `#call`, but rejects instead of waiting for a node whose circuit breaker is open. */
-  #failFast<T>(build: () => Request, read: Read<T>, options: CallOptions): Promise<T> {
+  #failFast<T>(build: () => Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
     return new Promise((resolve, reject) => {
       const request = build();
       const policy = { ...this.#policy(options, isRead(request.opcode)), failFast: true };
@@ -425,7 +424,11 @@ export class Client {
   }
 
   /** Like `#call`, but also invalidates pending `getOrSet` loads of the affected keys. */
-  #write<T>(build: () => Request, read: Read<T>, options: CallOptions | undefined): Promise<T> {
+  #write<T>(
+    build: () => Request,
+    read: ReadResult<T>,
+    options: CallOptions | undefined,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
       const request = build();
       this.#readThrough.invalidate(request.key);
@@ -435,7 +438,7 @@ export class Client {
 
   #submit<T>(
     request: Request,
-    read: Read<T>,
+    read: ReadResult<T>,
     options: CallOptions | undefined,
     policy: CallPolicy,
     resolve: (result: T) => void,
@@ -469,8 +472,6 @@ function sessionOf({ session }: Settings): SessionTracker | undefined {
   if (session === false) return undefined;
   return new SessionTracker(session === true ? '' : session);
 }
-
-type Read<T> = (response: ResponseReader) => T;
 
 /** Creates a client with the given clock, timers and sockets. Throws `InvalidArgumentError`. */
 export function createClient(
