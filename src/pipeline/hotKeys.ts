@@ -2,8 +2,11 @@
  * Estimates the request rates of one thread's most frequent keys.
  *
  * About one client frame in 32 is sampled, at random so that periodic traffic does not bias the
- * result. One random request of it stands for all its requests and for the frames in between. The
- * samples are counted in two tables, for the current and the previous half minute. A full table
+ * result. One random request of it stands for all its requests and for the frames in between. Under
+ * heavy load the samples are thinned further, and each is weighted by the inverse of its
+ * probability (Horvitz and Thompson, 1952), so the cost grows only with the logarithm of the load.
+ *
+ * The samples are counted in two tables, for the current and the previous half minute. A full table
  * drops its less frequent half, so a count can be too low but is never inherited from another key.
  */
 import type { Clock } from '../base/clock.js';
@@ -16,6 +19,8 @@ import { BACKUP, type Principal } from '../security/principal.js';
 import { sampledKey } from './sampledKey.js';
 
 const FRAME_INTERVAL = 32;
+/** Of a second's candidate frames, so many are all sampled, then as many at 1/2, 1/3 and so on. */
+const CANDIDATES_PER_STEP = 64;
 const WINDOW_MS = 30_000;
 /** Keeps the rates of the first samples from being extrapolated. */
 const MIN_SPAN_MS = 1000;
@@ -39,6 +44,8 @@ export class HotKeys {
   readonly #clock: Clock;
   readonly #random: Random;
   #skip = 0;
+  #second = 0;
+  #candidates = 0;
   #current = new Map<string, Count>();
   #previous = new Map<string, Count>();
   /** The start of the current window, on the monotonic clock. */
@@ -54,10 +61,21 @@ export class HotKeys {
   sample(principal: Principal, frame: Uint8Array): void {
     if (this.#skip-- > 0) return;
     this.#skip = this.#random.below(2 * FRAME_INTERVAL - 1);
-    if (principal.kind === 'client' && principal !== BACKUP) this.#sampleRequest(frame);
+    if (principal.kind !== 'client' || principal === BACKUP) return;
+    const thinning = this.#nextThinning();
+    if (this.#random.below(thinning) === 0) this.#sampleRequest(frame, thinning * FRAME_INTERVAL);
   }
 
-  #sampleRequest(frame: Uint8Array): void {
+  /** Counts a candidate frame, and returns the inverse of the probability to sample it with. */
+  #nextThinning(): number {
+    const second = Math.floor(this.#clock.monotonicMs() / 1000);
+    if (second !== this.#second) this.#candidates = 0;
+    this.#second = second;
+    return Math.ceil(++this.#candidates / CANDIDATES_PER_STEP);
+  }
+
+  /** `frames` is the number of frames that this one stands for. */
+  #sampleRequest(frame: Uint8Array, frames: number): void {
     const offsets: number[] = [];
     for (let at = 0; at + REQUEST_HEADER_BYTES <= frame.length; ) {
       offsets.push(at);
@@ -68,7 +86,7 @@ export class HotKeys {
     if (!request.next() || !isRouted(request.opcode) || request.namespace !== 0) return;
     if (request.keyAt === request.valueAt) return;
     const count = this.#countOf(sampledKey(frame, request.keyAt, request.valueAt));
-    const weight = offsets.length * FRAME_INTERVAL;
+    const weight = offsets.length * frames;
     count.samples++;
     count.requests += weight;
     if (isWrite(request.opcode)) count.writes += weight;

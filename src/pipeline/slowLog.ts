@@ -82,15 +82,19 @@ export class SlowLog {
   ): void {
     let chosen: Candidate | undefined;
     let batch = 0;
-    const frames = lane.arenaLanes.flatMap((arena) => arena.framesExecutedAt(executedMs));
-    for (const { connection, bytes } of frames) {
-      const source = sessions[connection];
-      for (const request = new RequestReader(bytes); request.next(); batch++) {
-        const cost = costOf(request);
-        if (cost <= (chosen?.cost ?? 0) || !source || source.principal.kind === 'node') continue;
-        const { opcode, keyAt, valueAt } = request;
-        chosen = { cost, source, bytes, opcode, keyAt, valueAt };
-      }
+    // A saturated thread logs every tick, so nothing is allocated per frame.
+    for (const arena of lane.arenaLanes) {
+      const bytes = arena.memory;
+      const request = new RequestReader(bytes);
+      arena.forEachExecutedFrame(executedMs, (connection, at, end) => {
+        const source = sessions[connection];
+        for (request.reset(at, end); request.next(); batch++) {
+          const cost = costOf(request);
+          if (cost <= (chosen?.cost ?? 0) || !source || source.principal.kind === 'node') continue;
+          const { opcode, keyAt, valueAt } = request;
+          chosen = { cost, source, bytes, opcode, keyAt, valueAt };
+        }
+      });
     }
     if (chosen === undefined) return;
     const { source, bytes, opcode, keyAt, valueAt } = chosen;

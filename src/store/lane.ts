@@ -216,19 +216,21 @@ export class Lane implements StoreLane {
   }
 
   /**
-   * The frames that the last `execute` was given, if it was called with `nowMs`. The bytes are
-   * views, valid until the next `push`.
+   * Visits the frames that the last `execute` was given, if it was called with `nowMs`. A frame is
+   * `memory[at, end)`, until the next `push`.
    */
-  framesExecutedAt(nowMs: number): { connection: number; bytes: Uint8Array }[] {
-    const frames = [];
+  forEachExecutedFrame(
+    nowMs: number,
+    visit: (connection: number, at: number, end: number) => void,
+  ): void {
     const end = nowMs === this.#executedMs ? this.#executedEnd : 0;
     for (let at = this.#inboxAt; at < end; ) {
-      const [connection = 0, length = 0] = this.#words.subarray(at >>> 2, (at >>> 2) + 2);
+      const connection = this.#words[at >>> 2] ?? 0;
+      const length = this.#words[(at >>> 2) + 1] ?? 0;
       at += DESCRIPTOR_BYTES;
-      frames.push({ connection, bytes: this.memory.subarray(at, at + length) });
+      visit(connection, at, at + length);
       at += padded(length);
     }
-    return frames;
   }
 
   #run(nowMs: number): ExecuteResult {

@@ -21,7 +21,7 @@ test('estimates rates, whatever the batching and among many cold keys', () => {
   const { timers, hotKeys, send, rateOf } = create();
   const single = frameOf(get(0, 'single'));
   const batched = frameOf(get(0, 'a'), get(1, 'a'), get(2, 'a'), set(3, 'b', ''));
-  for (let n = 0; n < 1000; n++) {
+  for (let n = 0; n < 5000; n++) {
     send(single, 20);
     send(batched, 40);
     send(frameOf(get(0, `cold${n}`)), 40);
@@ -31,7 +31,20 @@ test('estimates rates, whatever the batching and among many cold keys', () => {
   expect(rateOf('a') / 12_000).toBeCloseTo(1, 0.5);
   expect(rateOf('b', 'writesPerSecond') / 4000).toBeCloseTo(1, 0.5);
   expect(rateOf('a', 'writesPerSecond')).toBe(0);
-  expect(hotKeys.rates().length).toBeLessThanOrEqual(256);
+  expect(hotKeys.rates().length).toBeLessThanOrEqual(2 * 256);
+});
+
+test('samples few frames under heavy load, without bias towards the start of a second', () => {
+  const { timers, hotKeys, send, rateOf } = create();
+  const early = frameOf(get(0, 'early'));
+  const late = frameOf(get(0, 'late'));
+  for (let n = 0; n < 10; n++) {
+    send(n % 2 === 0 ? early : late, 200_000);
+    timers.advance(500);
+  }
+  expect(rateOf('early') / 200_000).toBeCloseTo(1, 0.5);
+  expect(rateOf('late') / 200_000).toBeCloseTo(1, 0.5);
+  expect(hotKeys.rates().reduce((sum, { samples }) => sum + samples, 0)).toBeLessThan(2500);
 });
 
 test('forgets a key after a minute', () => {
