@@ -8,7 +8,7 @@ import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
 import { systemRuntime } from '../base/runtime.js';
 import { systemTimers } from '../base/timers.js';
-import { openRaftStorage } from '../cluster/linearizable/dataDirectory.js';
+import { openRaftStorage } from '../cluster/linearizable/openRaftStorage.js';
 import type { FileStorage } from '../cluster/linearizable/storage.js';
 import { bindHost } from '../config/bindAddress.js';
 import { type Config, feedBytes } from '../config/config.js';

@@ -374,7 +374,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'missing-raft-file-ignored': {
     scenario: 'strong-cases',
-    file: 'src/cluster/linearizable/dataDirectory.js',
+    file: 'src/cluster/linearizable/openRaftStorage.js',
     find: 'names.includes(CLUSTER_RAFT_FILE) ||',
     replace: 'true ||',
     description: 'a node without its Raft file keeps its instance id',

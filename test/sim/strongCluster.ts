@@ -6,8 +6,8 @@
  */
 
 import type { Message } from '../../src/cluster/consensus/raft/types.js';
-import { dropIdentityWithoutRaftFile } from '../../src/cluster/linearizable/dataDirectory.js';
 import { StrongKeyspace, type SubmitStrong } from '../../src/cluster/linearizable/keyspace.js';
+import { dropIdentityWithoutRaftFile } from '../../src/cluster/linearizable/openRaftStorage.js';
 import type { RaftGroups, RaftGroupsDeps } from '../../src/cluster/linearizable/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/linearizable/storage.js';
 import { decodeRaftRequest } from '../../src/cluster/linearizable/transport.js';

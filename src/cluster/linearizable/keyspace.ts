@@ -19,7 +19,7 @@ import type { Member } from '../topology/topology.js';
 import { Batcher } from './groupCommit.js';
 import { RaftGroups, type RaftGroupsDeps } from './raftGroups.js';
 import type { Replica } from './replica.js';
-import { ResponseBatch, StrongRequest } from './request.js';
+import { ResponseBatch, StrongRequest } from './strongRequest.js';
 
 /** Takes a frame of validated requests, which it may keep and modify. */
 export type SubmitStrong = (frame: Uint8Array<ArrayBuffer>) => void;

@@ -14,8 +14,8 @@ import type { ClusterView } from '../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { type GroupView, nextConfiguration, nextLeader } from './membership.js';
 import { Replica } from './replica.js';
-import type { StrongRequest } from './request.js';
 import type { RaftStorage } from './storage.js';
+import type { StrongRequest } from './strongRequest.js';
 import { decodeRaftRequest, type NodeState, RaftTransport } from './transport.js';
 
 export interface RaftGroupsDeps extends Runtime {

@@ -12,9 +12,9 @@ import { STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_DUMP_SHARD, RESPONSE_CURSOR } from '../../protocol/wire.js';
 import { Raft } from '../consensus/raft/raft.js';
 import type { Entry, Envelope, ReadState } from '../consensus/raft/types.js';
-import type { StrongRequest } from './request.js';
 import { type Outcome, StateMachine, TIME_BYTES, timeOf, valueBytesOf } from './stateMachine.js';
 import type { RaftStorage, SavedReplica } from './storage.js';
+import type { StrongRequest } from './strongRequest.js';
 import type { RaftTransport } from './transport.js';
 
 export interface ReplicaDeps extends Runtime {
