@@ -1,0 +1,67 @@
+/**
+ * A value together with its encoding, as every protocol presents it. Protobuf and custom values
+ * also have a type name, which is stored in front of the data:
+ *
+ *   name length u8 | name, printable ASCII | data
+ */
+import { InvalidArgumentError, ProtocolError } from './errors.js';
+import { unwrapJson } from './messagePack.js';
+import { readText, textBytes } from './text.js';
+import { ENCODING_MASK } from './wire.js';
+
+/** Indexed by the `ENCODING_…` constants. */
+export const VALUE_ENCODINGS = ['bytes', 'text', 'msgpack', 'json', 'protobuf', 'custom'] as const;
+export type ValueEncoding = (typeof VALUE_ENCODINGS)[number];
+
+export interface TypedValue {
+  readonly encoding: ValueEncoding;
+  readonly data: Uint8Array;
+  /** The full name of a protobuf message or the name of a custom serializer; otherwise absent. */
+  readonly typeName?: string | undefined;
+}
+
+/** A value as it is stored and as the binary protocol carries it. */
+export interface StoredValue {
+  readonly value: Uint8Array;
+  /** An `ENCODING_…` constant. */
+  readonly encoding: number;
+}
+
+/** Safe as a parameter of a media type, without quotes. */
+const TYPE_NAME = /^[\w.+-]{1,255}$/;
+
+function hasTypeName(encoding: ValueEncoding): boolean {
+  return encoding === 'protobuf' || encoding === 'custom';
+}
+
+/** Throws `InvalidArgumentError` for a bad type name. The data is not validated. */
+export function toStoredValue({ encoding, data, typeName = '' }: TypedValue): StoredValue {
+  const code = VALUE_ENCODINGS.indexOf(encoding);
+  if (!hasTypeName(encoding)) {
+    if (typeName === '') return { value: data, encoding: code };
+    throw new InvalidArgumentError('only protobuf and custom values have a type name');
+  }
+  if (!TYPE_NAME.test(typeName)) {
+    throw new InvalidArgumentError(
+      `a ${encoding} value needs a type name of 1 to 255 letters, digits, "_", ".", "+" or "-"`,
+    );
+  }
+  const value = new Uint8Array(1 + typeName.length + data.length);
+  value[0] = typeName.length;
+  value.set(textBytes(typeName), 1);
+  value.set(data, 1 + typeName.length);
+  return { value, encoding: code };
+}
+
+/** The data is a view of `stored.value`. Throws `ProtocolError` if the value is malformed. */
+export function toTypedValue({ value, encoding: code }: StoredValue): TypedValue {
+  const encoding = VALUE_ENCODINGS[code & ENCODING_MASK];
+  if (encoding === undefined) throw new ProtocolError(`unknown value encoding ${code}`);
+  const document = encoding === 'msgpack' ? unwrapJson(value) : undefined;
+  if (document !== undefined) return { encoding: 'json', data: document };
+  if (!hasTypeName(encoding)) return { encoding, data: value };
+  const dataAt = 1 + (value[0] ?? 0);
+  const typeName = dataAt <= value.length ? readText(value, 1, dataAt) : '';
+  if (!TYPE_NAME.test(typeName)) throw new ProtocolError(`the ${encoding} value has no type name`);
+  return { encoding, typeName, data: value.subarray(dataAt) };
+}

@@ -1,0 +1,200 @@
+/**
+ * A session that executes batches of operations. A batch is one frame, so it costs one pass through
+ * the pipeline, and it is not atomic. The operations of a session on one key run in order.
+ */
+import type { Limits } from '../../pipeline/limits.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import { Session } from '../../pipeline/session.js';
+import { isWrite } from '../../protocol/commands.js';
+import { InvalidArgumentError } from '../../protocol/errors.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest } from '../../protocol/request.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import { NAMESPACE_STRONG, OP_GET } from '../../protocol/wire.js';
+import type { Principal } from '../../security/principal.js';
+import {
+  OPCODES,
+  type Operation,
+  type OperationResult,
+  requestOf,
+  resultOf,
+} from './operations.js';
+
+export const MAX_BATCH_OPERATIONS = 1000;
+
+export interface BatchOptions {
+  /** A `LEVEL_…` constant. */
+  readonly level?: number | undefined;
+  /** Addresses the strongly consistent keyspace. */
+  readonly isStrong?: boolean | undefined;
+  /** The time left, after which operations that have not started fail with `TIMEOUT`. */
+  readonly deadlineMs?: number | undefined;
+}
+
+/** Gets one result for each operation, in their order. */
+export type BatchCallback = (results: OperationResult[]) => void;
+
+interface Batch {
+  readonly firstId: number;
+  readonly operations: readonly Operation[];
+  readonly results: (OperationResult | undefined)[];
+  readonly done: BatchCallback;
+  pending: number;
+  valueBytes: number;
+}
+
+/** The request header has 16 bits for it. */
+const MAX_DEADLINE_MS = 0xffff;
+const KEEP_BYTES = 64 * 1024;
+
+const TOO_MANY: OperationResult = {
+  status: STATUS.TOO_LARGE,
+  message: `a batch is limited to ${MAX_BATCH_OPERATIONS} operations`,
+};
+const REQUESTS_TOO_LARGE: OperationResult = {
+  status: STATUS.TOO_LARGE,
+  message: 'the batch exceeds the size limit; send this operation in another one',
+};
+const VALUES_TOO_LARGE: OperationResult = {
+  status: STATUS.TOO_LARGE,
+  message: 'the values of the batch exceed the size limit; read this key in another one',
+};
+const NOT_READ: OperationResult = { status: STATUS.BUSY };
+const MAYBE_WRITTEN: OperationResult = { status: STATUS.OUTCOME_UNKNOWN };
+
+/** Shared by a thread's sessions: `Pipeline.submit` copies what it keeps. */
+const writer = new FrameWriter();
+
+export class OperationSession extends Session {
+  readonly #pipeline: Pipeline;
+  readonly #limits: Limits;
+  readonly #label: string;
+  /** The unfinished batch of each request id. */
+  readonly #batches = new Map<number, Batch>();
+  #nextId = 0;
+  #valueBytes = 0;
+
+  /** Opens the session, which the caller must close. `label` names the client in the slow log. */
+  constructor(pipeline: Pipeline, limits: Limits, principal: Principal, label: string) {
+    super(principal);
+    this.#pipeline = pipeline;
+    this.#limits = limits;
+    this.#label = label;
+    pipeline.open(this);
+  }
+
+  override get label(): string {
+    return this.#label;
+  }
+
+  /** True when no operation waits for its response. */
+  get isIdle(): boolean {
+    return this.#batches.size === 0;
+  }
+
+  /**
+   * Calls `done` once, possibly before it returns, unless the session is closed first. An invalid
+   * operation fails alone. Requests and returned values are each limited to `maxFrameBytes`.
+   */
+  execute(operations: readonly Operation[], options: BatchOptions, done: BatchCallback): void {
+    if (operations.length > MAX_BATCH_OPERATIONS || this.slot < 0) {
+      done(operations.map(() => (this.slot < 0 ? NOT_READ : TOO_MANY)));
+      return;
+    }
+    if (this.#nextId > 2 ** 30) this.#nextId = 0;
+    const results = new Array<OperationResult | undefined>(operations.length);
+    const batch = { firstId: this.#nextId, operations, results, done, pending: 0, valueBytes: 0 };
+    this.#nextId += operations.length;
+    writer.clear(KEEP_BYTES);
+    for (let index = 0; index < operations.length; index++)
+      results[index] = this.#encode(batch, index, options);
+    if (batch.pending === 0) done(results as OperationResult[]);
+    else this.#pipeline.submit(this, writer.frame());
+  }
+
+  /** Appends a request to the frame, or returns the result that refuses the operation. */
+  #encode(batch: Batch, index: number, options: BatchOptions): OperationResult | undefined {
+    const start = writer.at;
+    const { level = 0, isStrong, deadlineMs } = options;
+    try {
+      const operation = batch.operations[index] as Operation;
+      if ((operation.value?.data.length ?? 0) > this.#limits.maxValueBytes)
+        return { status: STATUS.TOO_LARGE };
+      const request = requestOf(operation);
+      request.id = batch.firstId + index;
+      request.level = level;
+      request.namespace = isStrong ? NAMESPACE_STRONG : 0;
+      if (deadlineMs !== undefined && deadlineMs <= MAX_DEADLINE_MS)
+        request.deadlineMs = Math.max(1, Math.ceil(deadlineMs));
+      encodeRequest(writer, request);
+    } catch (error) {
+      if (!(error instanceof InvalidArgumentError)) throw error;
+      return { status: STATUS.BAD_REQUEST, message: error.message };
+    }
+    if (writer.at > this.#limits.maxFrameBytes) {
+      writer.at = start;
+      return REQUESTS_TOO_LARGE;
+    }
+    this.#batches.set(batch.firstId + index, batch);
+    batch.pending++;
+    return undefined;
+  }
+
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
+    const reader = new ResponseReader();
+    // One copy for all values, because the bytes are valid only during this call.
+    reader.reset(responses.slice());
+    while (reader.next()) {
+      const batch = this.#batches.get(reader.id);
+      if (batch === undefined) continue;
+      this.#batches.delete(reader.id);
+      batch.results[reader.id - batch.firstId] = this.#resultOf(batch, reader);
+      if (--batch.pending === 0) this.#finish(batch);
+    }
+    if (closeCode !== 0) this.overflow();
+    return false;
+  }
+
+  #resultOf(batch: Batch, response: ResponseReader): OperationResult {
+    if (response.opcode !== OP_GET) return resultOf(response);
+    const bytes = response.bodyEnd - response.bodyAt;
+    if (batch.valueBytes + bytes > this.#limits.maxFrameBytes) return VALUES_TOO_LARGE;
+    batch.valueBytes += bytes;
+    this.#valueBytes += bytes;
+    this.memory?.onBuffered(bytes);
+    return resultOf(response);
+  }
+
+  #finish(batch: Batch): void {
+    this.#valueBytes -= batch.valueBytes;
+    // A response can be delivered inside `submit`, which is still reading the shared frame.
+    queueMicrotask(() => batch.done(batch.results as OperationResult[]));
+  }
+
+  override resumeIfWritable(): void {
+    // It never applies backpressure: a protocol limits the batches that it has in progress.
+  }
+
+  override get memoryBytes(): number {
+    const requestBytes = this.queue.bytes + this.blockedBytes + this.deferredBytes;
+    return requestBytes + this.heldBytes + this.#valueBytes;
+  }
+
+  /** Closes the session and fails its unfinished operations. Later batches fail with `BUSY`. */
+  override overflow(): void {
+    const unfinished = [...this.#batches];
+    this.close();
+    for (const [id, batch] of unfinished) {
+      const { kind } = batch.operations[id - batch.firstId] as Operation;
+      batch.results[id - batch.firstId] = isWrite(OPCODES[kind]) ? MAYBE_WRITTEN : NOT_READ;
+      if (--batch.pending === 0) this.#finish(batch);
+    }
+  }
+
+  /** Drops the operations that have not started. Unfinished batches get no callback. */
+  close(): void {
+    this.#batches.clear();
+    this.#pipeline.close(this);
+  }
+}
