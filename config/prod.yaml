@@ -15,6 +15,10 @@
 host: 127.0.0.1
 port: 7700
 
+# gRPC and Thrift are off without a port. They use the same address, TLS, users and firewall.
+# grpc-port: 7702
+# thrift-port: 7703
+
 # I/O threads. Default: the number of CPUs minus one, at least one.
 # threads: 3
 

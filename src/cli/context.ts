@@ -10,6 +10,7 @@ export type Input = Readable & { readonly isTTY?: boolean };
 export interface RunningNode {
   readonly name: string;
   readonly port: number;
+  readonly protocolPorts?: Config['protocolPorts'];
   /** Number of I/O threads; 0 if the main thread serves. */
   readonly threads: number;
   /** Resolves when the node fails fatally, after it has logged the cause. */

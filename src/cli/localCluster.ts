@@ -9,6 +9,7 @@ import { basename, dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { InputError } from '../base/errors.js';
+import type { ProtocolPorts } from '../config/config.js';
 import { isPortFree } from '../server/listeners/freePort.js';
 import { type Context, print, warn } from './context.js';
 import { SHUTDOWN_SIGNALS } from './shutdown.js';
@@ -21,6 +22,8 @@ export interface LocalClusterOptions {
   readonly nodes: number;
   /** Client port of the first node. */
   readonly port: number;
+  /** Those of the first node. */
+  readonly protocolPorts?: ProtocolPorts | undefined;
   /** `serve` flags shared by all nodes. */
   readonly flags: readonly string[];
   /** If set, each node gets its own subdirectory. */
@@ -46,6 +49,10 @@ export function nodeFlags(options: LocalClusterOptions, at: number): string[] {
   return [
     ...flags,
     ...['--name', name, '--port', String(portOf(at)), '--gossip-port', String(portOf(at) + 1)],
+    ...Object.entries(options.protocolPorts ?? {}).flatMap(([protocol, first]) => [
+      `--${protocol}-port`,
+      String(first === 0 ? 0 : first + PORT_STEP * at),
+    ]),
     ...['--join', join.join(',')],
     ...(dataDir === undefined ? [] : ['--data-dir', `${dataDir}/${name}`]),
     ...(logFile ? ['--log-file', `${dirname(logFile)}/${name}-${basename(logFile)}`] : []),

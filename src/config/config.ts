@@ -21,6 +21,12 @@ export type LogFormat = (typeof LOG_FORMATS)[number];
 export const LISTENERS = ['auto', 'native', 'portable'] as const;
 export type ListenerKind = (typeof LISTENERS)[number];
 
+/** The protocols that have a port of their own, the setting `NAME-port`. */
+export const PORT_PROTOCOLS = ['grpc', 'thrift'] as const;
+export type PortProtocol = (typeof PORT_PROTOCOLS)[number];
+/** Has only the protocols that are on. */
+export type ProtocolPorts = { readonly [Name in PortProtocol]?: number };
+
 /**
  * When writes are synced to disk, as with Redis `appendfsync`: before the response, about once a
  * second, or when the operating system decides.
@@ -163,6 +169,8 @@ export interface Config {
   readonly host: string;
   /** Listen port; 0 picks a free one. */
   readonly port: number;
+  /** Further ports on the same address, with the same TLS; 0 picks a free one. */
+  readonly protocolPorts?: ProtocolPorts;
   /** Without it, the port serves plain text. */
   readonly tls?: TlsConfig;
   /** Whether the node may listen beyond loopback without `tls`. Default: false. */

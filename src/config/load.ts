@@ -5,6 +5,7 @@
 import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
 import type { ClusterConfig, Config } from './config.js';
+import { PORT_PROTOCOLS, type ProtocolPorts } from './config.js';
 import { deriveClusterKey, parseKeys, readKeyFile } from './keys.js';
 import {
   type Environment,
@@ -185,11 +186,18 @@ function toClusterConfig(values: Values): ClusterConfig {
   };
 }
 
+function toProtocolPorts(values: Values): ProtocolPorts | undefined {
+  const names = PORT_PROTOCOLS.filter((name) => values[`${name}-port`] !== undefined);
+  if (names.length === 0) return undefined;
+  return Object.fromEntries(names.map((name) => [name, values[`${name}-port`]]));
+}
+
 function toConfig(values: Values, { budget }: MemoryPlan): Config {
   const keyFile = values['data-key-file'];
   return {
     host: values.host,
     port: values.port,
+    ...optional('protocolPorts', toProtocolPorts(values)),
     ...optional('tls', toTlsConfig(values)),
     allowPlaintext: values['allow-plaintext'],
     threads: values.threads,

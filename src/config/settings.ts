@@ -36,6 +36,16 @@ type Optional = string | undefined;
 const showText = (value: Optional): string => value ?? '';
 const TOKEN = /^[\x21-\x7e]{1,1024}$/;
 
+function protocolPort(protocol: string): Setting<number | undefined> {
+  return {
+    schema: integerField(0, 65_535),
+    defaultValue: () => undefined,
+    format: (value) => (value === undefined ? '' : String(value)),
+    placeholder: 'number',
+    help: `port for ${protocol}, which is off without it; 0 picks a free one`,
+  };
+}
+
 const network = {
   host: {
     schema: textField(/^[^\s/]{1,255}$/, 'must be a host name or an address'),
@@ -51,6 +61,8 @@ const network = {
     placeholder: 'number',
     help: 'port to listen on; 0 picks a free one',
   } satisfies Setting<number>,
+  'grpc-port': protocolPort('gRPC'),
+  'thrift-port': protocolPort('Thrift'),
   threads: {
     schema: integerField(0, 63),
     defaultValue: (plan) => plan.threads,

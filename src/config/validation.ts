@@ -4,7 +4,7 @@ import { maxFrameBytes } from '../base/frameLimit.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
-import { ARENAS_MAX, laneBytes } from './config.js';
+import { ARENAS_MAX, laneBytes, PORT_PROTOCOLS } from './config.js';
 import { toJwtConfig } from './securitySettings.js';
 import type { Values } from './settings.js';
 
@@ -134,6 +134,15 @@ function checkFitsFrame(values: Values, name: 'max-pipelined' | 'max-backpressur
   );
 }
 
+function checkPorts(values: Values): void {
+  const names = ['port', ...PORT_PROTOCOLS.map((name) => `${name}-port` as const)] as const;
+  for (const name of names) {
+    const first = names.find((other) => values[other] === values[name]);
+    if (!values[name] || first === name) continue;
+    throw new InputError(`${first} and ${name} are both ${values[name]}. Give each its own port.`);
+  }
+}
+
 function checkKeys(values: Values): void {
   if (values['data-key-file'] === undefined || values['data-dir'] !== undefined) return;
   throw new InputError('data-key-file requires a data log to encrypt. Set data-dir.');
@@ -170,6 +179,7 @@ export function validateSettings(values: Values): void {
   checkTier(values);
   checkFitsFrame(values, 'max-pipelined');
   checkFitsFrame(values, 'max-backpressure');
+  checkPorts(values);
   checkKeys(values);
   checkFsync(values);
 }

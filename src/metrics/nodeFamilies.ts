@@ -4,6 +4,7 @@
  */
 
 import { X509Certificate } from 'node:crypto';
+import { PORT_PROTOCOLS } from '../config/config.js';
 import {
   COUNTER,
   HISTOGRAM_WORDS,
@@ -13,6 +14,7 @@ import {
   type ThreadCounters,
   TIER_HISTOGRAM_AT,
 } from '../pipeline/counters.js';
+import { STATUSES } from '../protocol/status.js';
 import { RULES } from '../security/audit.js';
 import { COMMANDS } from '../store/stats.js';
 import { clusterFamilies } from './clusterFamilies.js';
@@ -109,13 +111,13 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
   const counter = (name: string, help: string, value: number): Family =>
     scalar('counter', name, help, value);
   return [
-    scalar('gauge', 'orlop_connections', 'Open WebSocket connections', connections),
-    counter('orlop_connections_opened_total', 'WebSocket connections accepted', sums.opened),
-    counter('orlop_connections_closed_total', 'WebSocket connections closed', sums.closed),
+    scalar('gauge', 'orlop_connections', 'Open WebSocket and RPC connections', connections),
+    counter('orlop_connections_opened_total', 'Connections accepted', sums.opened),
+    counter('orlop_connections_closed_total', 'Connections closed', sums.closed),
     labelled(
       'counter',
       'orlop_connections_refused_total',
-      'WebSocket connections rejected or closed by the node, by cause',
+      'Connections rejected or closed by the node, by cause',
       'cause',
       [
         ['too_many', sums.rejected],
@@ -152,6 +154,18 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
     ),
     counter('orlop_memory_waits_total', 'Batches that had to wait for memory', sums.memoryWaits),
   ];
+}
+
+/** A status appears with its first call, so a node without these ports has no samples. */
+function rpcCalls({ sums }: Snapshot): Family {
+  const samples = PORT_PROTOCOLS.flatMap((protocol) =>
+    STATUSES.map(({ name }) => ({
+      value: sums[`calls_${protocol}_${name}`],
+      labels: { protocol, status: name },
+    })),
+  ).filter(({ value }) => value > 0);
+  const help = 'gRPC and Thrift calls by status';
+  return { name: 'orlop_rpc_calls_total', help, type: 'counter', samples };
 }
 
 function threadCountersOf(shared: SharedState): ThreadCounters[] {
@@ -366,6 +380,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...(sources.strong === undefined ? [] : strongFamilies(sources.strong.status())),
     ...tierFamilies(snapshot, sources.shared),
     ...(sources.tls === undefined ? [] : [certificateExpiry(sources.tls.current.cert)]),
+    rpcCalls(snapshot),
     loopDelays(sources.shared),
     durations(sources.shared),
     ...processFamilies(snapshot, sources),

@@ -21,6 +21,7 @@ import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminRequest } from '../server/http/router.js';
 import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';
 import type { ThreadListener } from '../server/listeners/listener.js';
+import type { ThreadPorts, ThreadPortsFactory } from '../server/protocolPorts/threadPorts.js';
 import { type DrainScope, ServerThread } from '../server/serverThread.js';
 import { CLOSE_OUTCOME_UNKNOWN } from '../server/websocket/closeCodes.js';
 import { Store } from '../store/store.js';
@@ -40,13 +41,19 @@ export class IoThread {
   readonly #port: MessagePort;
   readonly #thread: ServerThread;
   readonly #listener: ThreadListener;
+  readonly #ports: ThreadPorts | undefined;
   readonly #pending = new Map<number, PendingRequest>();
   readonly #cluster = new ClusterView();
   #nextRequestId = 1;
   #hasFailed = false;
   #deliverStrong: ((responses: Uint8Array<ArrayBuffer>) => void) | undefined;
 
-  private constructor(port: MessagePort, data: IoThreadData, factory: ListenerFactory) {
+  private constructor(
+    port: MessagePort,
+    data: IoThreadData,
+    factory: ListenerFactory,
+    createPorts: ThreadPortsFactory | undefined,
+  ) {
     this.#port = port;
     const store = Store.attach(data.store);
     this.#thread = new ServerThread({
@@ -69,18 +76,27 @@ export class IoThread {
       onFailure: (error) => this.#onFailure(error),
     });
     this.#listener = factory.forIoThread(this.#thread, data.tls);
+    this.#ports = createPorts?.(this.#thread, data.tls);
     new EventLoopDelayMonitor(this.#thread.counters, systemClock, systemTimers);
     port.on('message', (message: ToIoThread) => {
       this.#thread.guard(() => this.#receive(message));
     });
     const { target } = this.#listener;
-    const ready: FromIoThread = { kind: 'ready', target };
-    port.postMessage(ready, typeof target === 'number' ? [] : [target]);
+    const portTargets = this.#ports?.receive() ?? new Map();
+    const ready: FromIoThread = { kind: 'ready', target, portTargets };
+    port.postMessage(ready, [
+      ...(typeof target === 'number' ? [] : [target]),
+      ...portTargets.values(),
+    ]);
   }
 
   /** Throws if the listener cannot be loaded. */
   static async start(port: MessagePort, data: IoThreadData): Promise<IoThread> {
-    return new IoThread(port, data, await loadListener(data.listener));
+    const { listener, protocols } = data;
+    const ports =
+      protocols.length > 0 ? await import('../server/protocolPorts/threadPorts.js') : undefined;
+    const createPorts = await ports?.loadThreadPorts(protocols);
+    return new IoThread(port, data, await loadListener(listener), createPorts);
   }
 
   /** Handles an uncaught exception or unhandled rejection. */
@@ -118,6 +134,7 @@ export class IoThread {
   }
 
   #replaceTls(tls: TlsCredentials): void {
+    this.#ports?.replaceTls(tls);
     const target = this.#listener.replaceTls(tls);
     if (target !== undefined) this.#post({ kind: 'retarget', target });
   }
@@ -143,6 +160,7 @@ export class IoThread {
     await sleep(systemTimers, HANDOVER_GRACE_MS);
     if (this.#hasFailed) this.#thread.endAll(CLOSE_OUTCOME_UNKNOWN);
     this.#listener.close();
+    this.#ports?.destroy();
     this.#post({ kind: 'closed' });
   }
 }

@@ -27,7 +27,7 @@ import { Replicator } from '../cluster/replicator.js';
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
 import { ClusterView } from '../cluster/topology/view.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
-import type { Config } from '../config/config.js';
+import type { Config, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
 import type { DataLog } from '../persistence/dataLog.js';
@@ -42,6 +42,7 @@ import {
   type ListenerFactory,
 } from '../server/listeners/chooseListener.js';
 import type { Listener } from '../server/listeners/listener.js';
+import type { PortListeners } from '../server/protocolPorts/portListeners.js';
 import { ServerThread } from '../server/serverThread.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
@@ -66,6 +67,8 @@ export interface Node {
   readonly name: string;
   /** The TCP port actually bound, also when port 0 was configured. */
   readonly port: number;
+  /** The ports bound for gRPC and Thrift, if they are on. */
+  readonly protocolPorts: ProtocolPorts;
   /** The UDP gossip port, or 0 if gossip is disabled. */
   readonly gossipPort: number;
   /** The number of I/O threads, or 0 if the main thread serves all connections. */
@@ -183,6 +186,7 @@ class RunningNode implements Node {
   #resolveFailure: (error: Error) => void = () => {};
   #resolveDecommissioned: () => void = () => {};
   #listener: Listener | undefined;
+  #ports: PortListeners | undefined;
   #cluster: ClusterNode | undefined;
   #supervisor: Supervisor | undefined;
   #closing: Promise<void> | undefined;
@@ -249,6 +253,10 @@ class RunningNode implements Node {
 
   get port(): number {
     return this.#listener?.port ?? 0;
+  }
+
+  get protocolPorts(): ProtocolPorts {
+    return this.#ports?.bound ?? {};
   }
 
   get gossipPort(): number {
@@ -363,6 +371,8 @@ class RunningNode implements Node {
     this.#sharedState.state = SERVING;
     const fields = {
       port: this.port,
+      grpcPort: this.protocolPorts.grpc,
+      thriftPort: this.protocolPorts.thrift,
       listener: this.#listenerFactory.name,
       threads: this.threads,
       arenas: this.#store.arenas.length,
@@ -457,22 +467,36 @@ class RunningNode implements Node {
   async #listen(): Promise<void> {
     // With port 0, keep the port that the loading server was given.
     const { port } = this.#loadingServer ?? this.#config;
+    await this.#loadPorts();
     const listener = this.#listenerFactory.forMainThread(this.#thread, this.#tls?.current);
     this.#listener = listener;
     this.#tls?.onChange((tls) => {
       // The main thread goes first: if the listener refuses the credentials, nothing has changed.
       listener.replaceTls(tls);
+      this.#ports?.replaceTls(tls);
       this.#supervisor?.replaceTls(tls);
     });
     // Start the threads first, or early sockets would stay on the main thread permanently.
     await this.#startThreads(listener);
     await this.#loadingServer?.close();
     await listener.listen(bindHost(this.#config), port);
+    await this.#ports?.listen(bindHost(this.#config));
+  }
+
+  /** Imported lazily, so that a node without these ports pays nothing for them. */
+  async #loadPorts(): Promise<void> {
+    const { protocolPorts } = this.#config;
+    if (protocolPorts === undefined) return;
+    const { PortListeners } = await import('../server/protocolPorts/portListeners.js');
+    this.#ports = await PortListeners.load(protocolPorts, this.#thread, this.#tls);
+    if (this.threads > 0 && this.#ports.threadProtocols.length === 0)
+      this.#log.warn({}, 'serving gRPC and Thrift on the main thread: I/O threads need koffi');
   }
 
   async #startThreads(listener: Listener): Promise<void> {
     this.#supervisor = new Supervisor({
       listener,
+      ports: this.#ports,
       listenerName: this.#listenerFactory.name,
       tls: this.#tls,
       store: this.#store.handle,
@@ -503,6 +527,7 @@ class RunningNode implements Node {
     this.#notifier?.stopping();
     this.#sharedState.state = DRAINING;
     this.#listener?.stop();
+    this.#ports?.stop();
     await this.#strong.handOver();
     const threads = [this.#thread, this.#supervisor];
     await drainNode({ clock: this.#clock, threads, replicator: this.#replicator }, drainMs);
@@ -526,6 +551,7 @@ class RunningNode implements Node {
     await this.#strong.close();
     await this.#loadingServer?.close();
     this.#listener?.stop();
+    this.#ports?.close();
     await this.#cluster?.close();
     await this.#supervisor?.close();
     await this.#listener?.close();

@@ -23,6 +23,8 @@ import type { Limits } from '../pipeline/limits.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminHandler, AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, Listener, ListenerName } from '../server/listeners/listener.js';
+import type { PortListeners } from '../server/protocolPorts/portListeners.js';
+import type { PortTargets } from '../server/protocolPorts/threadPorts.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { StoreHandle } from '../store/store.js';
 import type { NodeSecurity } from './nodeSecurity.js';
@@ -36,6 +38,8 @@ export interface SupervisorDeps {
   readonly security: NodeSecurity;
   readonly listenerName: ListenerName;
   readonly listener: Pick<Listener, 'attach' | 'detach'>;
+  /** Absent if no protocol has a port of its own. */
+  readonly ports: PortListeners | undefined;
   /** Absent without TLS. A thread starts with the credentials that are current at that time. */
   readonly tls?: { readonly current: TlsCredentials } | undefined;
   /** Absent on a standalone node. */
@@ -69,6 +73,7 @@ interface Thread {
   readonly worker: Worker;
   readonly submitStrong: SubmitStrong;
   target: HandOffTarget | undefined;
+  portTargets?: PortTargets;
   drained: boolean;
 }
 
@@ -128,6 +133,7 @@ export class Supervisor {
       store,
       lane,
       listener: this.#deps.listenerName,
+      protocols: this.#deps.ports?.threadProtocols ?? [],
       tls: this.#deps.tls?.current,
       sharedState: sharedState.buffer,
       limits,
@@ -154,7 +160,7 @@ export class Supervisor {
 
   #receive(thread: Thread, message: FromIoThread): void {
     if (message.kind === 'strong') thread.submitStrong(message.bytes);
-    else if (message.kind === 'ready') this.#onReady(thread, message.target);
+    else if (message.kind === 'ready') this.#onReady(thread, message.target, message.portTargets);
     else if (message.kind === 'retarget') this.#retarget(thread, message.target);
     else if (message.kind === 'adminRequest')
       void this.#handleAdmin(thread, message.id, message.request);
@@ -166,11 +172,13 @@ export class Supervisor {
     this.#notify();
   }
 
-  #onReady(thread: Thread, target: HandOffTarget): void {
+  #onReady(thread: Thread, target: HandOffTarget, portTargets: PortTargets): void {
     thread.target = target;
+    thread.portTargets = portTargets;
     this.#post(thread, { kind: 'cluster', update: createViewUpdate(this.#deps.cluster, true) });
     this.#backoffMs = MIN_BACKOFF_MS;
     if (!this.#stopping) this.#deps.listener.attach(target);
+    if (!this.#stopping) this.#deps.ports?.attach(portTargets);
     this.#deps.log.debug({ lane: thread.lane }, 'I/O thread ready');
   }
 
@@ -203,7 +211,7 @@ export class Supervisor {
   #retarget(thread: Thread, target: HandOffTarget): void {
     // A thread that has failed or is closing must get no more sockets.
     if (thread.target === undefined || this.#stopping) return;
-    this.#detach(thread);
+    this.#deps.listener.detach(thread.target);
     thread.target = target;
     this.#deps.listener.attach(target);
   }
@@ -239,6 +247,7 @@ export class Supervisor {
 
   #detach(thread: Thread): void {
     if (thread.target !== undefined) this.#deps.listener.detach(thread.target);
+    if (thread.portTargets !== undefined) this.#deps.ports?.detach(thread.portTargets);
     thread.target = undefined;
   }
 

@@ -5,7 +5,7 @@ import type { AdminResponse } from '../admin/messages.js';
 import type { SerializedClusterState } from '../cluster/sharedClusterState.js';
 import { decodeTopology, encodeTopology } from '../cluster/topology/topologyCodec.js';
 import type { ClusterView } from '../cluster/topology/view.js';
-import type { FsyncPolicy } from '../config/config.js';
+import type { FsyncPolicy, PortProtocol } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { SecurityState } from '../security/accessControl.js';
@@ -14,6 +14,7 @@ import type { SecurityPolicy } from '../security/securityPolicy.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';
+import type { PortTargets } from '../server/protocolPorts/threadPorts.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { StoreHandle } from '../store/store.js';
 
@@ -22,6 +23,8 @@ export interface IoThreadData {
   readonly store: StoreHandle;
   readonly lane: number;
   readonly listener: ListenerName;
+  /** The protocols with a port of their own that this thread serves. */
+  readonly protocols: readonly PortProtocol[];
   readonly tls: TlsCredentials | undefined;
   readonly sharedState: SharedArrayBuffer;
   readonly limits: Limits;
@@ -54,7 +57,7 @@ export interface ViewUpdate {
 /** From an I/O thread to the main thread. */
 export type FromIoThread =
   /** Sockets can now be handed to this thread. */
-  | { readonly kind: 'ready'; readonly target: HandOffTarget }
+  | { readonly kind: 'ready'; readonly target: HandOffTarget; readonly portTargets: PortTargets }
   /** After a `tls` message: new sockets must be handed to this target instead. */
   | { readonly kind: 'retarget'; readonly target: HandOffTarget }
   | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }

@@ -12,6 +12,8 @@
  * Each block has a single writer and needs no atomics. A reader on another thread may see two
  * counters from different moments, but never a torn value (they are aligned 8-byte words).
  */
+import { PORT_PROTOCOLS } from '../config/config.js';
+import { STATUSES } from '../protocol/status.js';
 import { RULES } from '../security/audit.js';
 import { COMMANDS } from '../store/stats.js';
 
@@ -57,6 +59,9 @@ export const COUNTER_NAMES = [
   'tierReads',
   'topologyVersion',
   ...RULES.map((rule) => `refused_${rule}` as const),
+  ...PORT_PROTOCOLS.flatMap((protocol) =>
+    STATUSES.map(({ name }) => `calls_${protocol}_${name}` as const),
+  ),
 ] as const;
 
 export type CounterName = (typeof COUNTER_NAMES)[number];

@@ -72,6 +72,11 @@ export abstract class Session {
     return this.held || this.inbox?.isExecuted === false;
   }
 
+  /** Whether shutdown need not wait for it. By default, it is busy until it is closed. */
+  get isIdle(): boolean {
+    return false;
+  }
+
   /** Whether the output buffer is too full for the session to be resumed. */
   get isBackpressured(): boolean {
     return false;

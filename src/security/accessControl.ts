@@ -109,6 +109,11 @@ export class AccessControl {
     return this.#authenticator.isRequired;
   }
 
+  /** A reload replaces the object. */
+  get policy(): SecurityPolicy {
+    return this.#policy;
+  }
+
   update(policy: SecurityPolicy): void {
     this.#policy = policy;
     this.#authenticator.update(policy);
@@ -121,10 +126,9 @@ export class AccessControl {
    * page, so with `isCrossOrigin` the certificate does not identify the user.
    */
   admit(endpoint: RemoteEndpoint, isCrossOrigin: boolean): Caller | Refusal {
-    const address = this.#firewall.addressOf(endpoint);
-    if (address === undefined) return this.#refuse('unlisted_address', endpoint.address);
-    const rule = this.#firewall.checkAddress(address);
-    if (rule !== undefined) return this.#refuse(rule, address);
+    const caller = this.admitAddress(endpoint);
+    if (caller instanceof Refusal) return caller;
+    const { address } = caller;
     const certificate = this.#validCertificate(endpoint.certificate);
     if (certificate === undefined && this.#policy.requiresCertificate)
       return this.#refuse('client_certificate', address);
@@ -133,6 +137,14 @@ export class AccessControl {
       address,
       certificate: isAnonymous ? { ...certificate, name: undefined } : certificate,
     };
+  }
+
+  /** The part of `admit` that can be checked before a TLS handshake. */
+  admitAddress(endpoint: RemoteEndpoint): Caller | Refusal {
+    const address = this.#firewall.addressOf(endpoint);
+    if (address === undefined) return this.#refuse('unlisted_address', endpoint.address);
+    const rule = this.#firewall.checkAddress(address);
+    return rule === undefined ? { address, certificate: undefined } : this.#refuse(rule, address);
   }
 
   /** A connection or a resumed TLS session can outlast its certificate. */

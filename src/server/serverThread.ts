@@ -95,6 +95,7 @@ export class ServerThread implements ExchangeHost {
   readonly counters: ThreadCounters;
   readonly clock: Clock;
   readonly timers: Timers;
+  readonly handleAdmin: AdminHandler;
   readonly pendingReplies = new Set<HttpExchange>();
   /** Absent on a standalone node. */
   readonly forwarder: Forwarder | undefined;
@@ -102,10 +103,13 @@ export class ServerThread implements ExchangeHost {
   readonly pipeline: Pipeline;
   readonly #connectionDeps: ConnectionDeps;
   readonly #timeouts: Timeouts;
-  readonly #access: AccessControl | undefined;
+  /** Absent if every client may do everything. */
+  readonly access: AccessControl | undefined;
   readonly #timeoutTimer: Timer;
   readonly #hotKeys: HotKeys;
   readonly #slowLog: SlowLog;
+  /** The servers of the protocols with ports of their own, which are drained with the thread. */
+  ports: { readonly isIdle: boolean; close(): void } | undefined;
   #failed = false;
 
   constructor(deps: ServerThreadDeps) {
@@ -115,8 +119,9 @@ export class ServerThread implements ExchangeHost {
     this.limits = limits;
     this.clock = clock;
     this.timers = timers;
+    this.handleAdmin = deps.handleAdmin;
     this.counters = sharedState.counters(lane.index);
-    this.#access = this.#createAccessControl();
+    this.access = this.#createAccessControl();
     this.forwarder =
       clusterState &&
       new Forwarder({
@@ -143,7 +148,7 @@ export class ServerThread implements ExchangeHost {
   #createAccessControl(): AccessControl | undefined {
     const { security, lane, clock, timers, writeAudit } = this.#deps;
     if (security === undefined) return undefined;
-    const countRefusal = (rule: Rule): void => this.#count(`refused_${rule}`);
+    const countRefusal = (rule: Rule): void => this.count(`refused_${rule}`);
     const deps = { lane: lane.index, clock, timers, writeAudit, countRefusal };
     return new AccessControl({ ...security, ...deps });
   }
@@ -154,7 +159,7 @@ export class ServerThread implements ExchangeHost {
     const keys = clusterState?.credentials.keys;
     return {
       pipeline: this.pipeline,
-      handshake: new Handshake(this.#access, peerAuthenticator, limits, cluster, store.runId),
+      handshake: new Handshake(this.access, peerAuthenticator, limits, cluster, store.runId),
       limits,
       counters: this.counters,
       guard: (work) => this.guard(work),
@@ -176,7 +181,7 @@ export class ServerThread implements ExchangeHost {
       runId: this.#deps.store.runId,
       progress: clusterState?.progress,
       cluster,
-      access: this.#access,
+      access: this.access,
     });
   }
 
@@ -216,13 +221,13 @@ export class ServerThread implements ExchangeHost {
 
   /** Applies reloaded users, keys or firewall rules, also to open connections. */
   setPolicy(policy: SecurityPolicy): void {
-    this.#access?.update(policy);
+    this.access?.update(policy);
     this.#refreshPrincipals(Number.POSITIVE_INFINITY);
   }
 
   /** Checks again the connections whose credentials expire by `untilMs`, a Unix time. */
   #refreshPrincipals(untilMs: number): void {
-    const access = this.#access;
+    const access = this.access;
     if (access === undefined) return;
     this.router.checkTransfers();
     for (const session of this.pipeline.sessions) {
@@ -295,7 +300,7 @@ export class ServerThread implements ExchangeHost {
     request: RequestHead,
     claimsToBePeer: boolean,
   ): { initiator: Initiator } | { reply: Reply } {
-    const access = this.#access;
+    const access = this.access;
     if (!access?.requiresCredentials && !isLocalOrigin(request.headers.origin))
       return { reply: BAD_ORIGIN };
     if (access === undefined) return { initiator: request.remoteEndpoint().address };
@@ -310,26 +315,31 @@ export class ServerThread implements ExchangeHost {
     return refusal ? { reply: refusalReply(refusal) } : { initiator: caller };
   }
 
+  /** New connections and requests must be refused. */
+  get isDraining(): boolean {
+    return this.#deps.sharedState.state === DRAINING || this.#failed;
+  }
+
   /** Accepts a socket, or closes it if the node is draining or at a connection limit. */
   open(socket: Socket, initiator: Initiator = ''): Connection | undefined {
     const { sharedState, limits, clock } = this.#deps;
-    if (sharedState.state === DRAINING || this.#failed) {
+    if (this.isDraining) {
       socket.end(CLOSE_GOING_AWAY, closeReason(CLOSE_GOING_AWAY));
       return undefined;
     }
     if (!sharedState.tryAddConnection(limits.maxConnections)) {
-      this.#count('rejected');
+      this.count('rejected');
       socket.end(CLOSE_TOO_MANY, closeReason(CLOSE_TOO_MANY));
       return undefined;
     }
     const release =
-      typeof initiator === 'string' ? undefined : this.#access?.openConnection(initiator);
+      typeof initiator === 'string' ? undefined : this.access?.openConnection(initiator);
     if (release instanceof Refusal) {
       sharedState.removeConnections(1);
       socket.end(CLOSE_TOO_MANY, closeReason(CLOSE_TOO_MANY));
       return undefined;
     }
-    this.#count('opened');
+    this.count('opened');
     const connection = new Connection(this.#connectionDeps, socket, clock.monotonicMs(), initiator);
     if (release !== undefined) connection.onRelease(release);
     this.pipeline.open(connection);
@@ -339,11 +349,23 @@ export class ServerThread implements ExchangeHost {
   /** Must be called exactly once per connection, when its socket has closed. */
   close(connection: Connection): void {
     connection.onClose();
-    this.#count('closed');
+    this.removeConnection();
+  }
+
+  /** Counts a connection of another port. False if the node is draining or at its limit. */
+  tryAddConnection(): boolean {
+    if (this.isDraining) return false;
+    const isAdded = this.#deps.sharedState.tryAddConnection(this.limits.maxConnections);
+    this.count(isAdded ? 'opened' : 'rejected');
+    return isAdded;
+  }
+
+  removeConnection(): void {
+    this.count('closed');
     this.#deps.sharedState.removeConnections(1);
   }
 
-  #count(name: CounterName): void {
+  count(name: CounterName): void {
     increment(this.counters, COUNTER[name]);
   }
 
@@ -372,12 +394,14 @@ export class ServerThread implements ExchangeHost {
       await sleep(timers, DRAIN_POLL_MS);
     // Clients take GOING_AWAY as a guarantee that requests without a response were not executed.
     const code = this.pipeline.done && !this.#failed ? CLOSE_GOING_AWAY : CLOSE_OUTCOME_UNKNOWN;
+    this.ports?.close();
     if (scope === 'all') this.endAll(code);
     else this.#end(code, ({ isPeer }) => !isPeer);
   }
 
   #isDrained(): boolean {
-    const done = this.pipeline.done && this.pendingReplies.size === 0;
+    const done =
+      this.pipeline.done && this.pendingReplies.size === 0 && this.ports?.isIdle !== false;
     return this.#failed || (done && this.pipeline.sessions.every(isIdle));
   }
 
@@ -403,7 +427,7 @@ export class ServerThread implements ExchangeHost {
 function isIdle(session: Session | undefined): boolean {
   if (session === undefined) return true;
   if (session.principal.kind === 'node') return true;
-  if (!(session instanceof Connection)) return false;
+  if (!(session instanceof Connection)) return session.isIdle;
   if (session.queue.length > 0) return false;
   return (session.socket?.getBufferedAmount() ?? 0) === 0;
 }

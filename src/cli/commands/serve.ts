@@ -5,7 +5,7 @@ import { InputError } from '../../base/errors.js';
 import { formatSizeExactly } from '../../base/sizes.js';
 import { systemTimers } from '../../base/timers.js';
 import { VERSION } from '../../base/version.js';
-import type { Config } from '../../config/config.js';
+import { type Config, PORT_PROTOCOLS } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
 import { type Context, print, type RunningNode, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
@@ -47,6 +47,7 @@ const ASSIGNED_SETTINGS: readonly SettingName[] = ['name', 'gossip-port', 'join'
 const PER_NODE_SETTINGS: readonly SettingName[] = [
   ...ASSIGNED_SETTINGS,
   'port',
+  ...PORT_PROTOCOLS.map((name) => `${name}-port` as const),
   'data-dir',
   'log-file',
 ];
@@ -70,19 +71,25 @@ function isPerNode(name: string): boolean {
 function announce(config: Config, node: RunningNode, context: Context): void {
   const url = nodeUrl(config, node.port);
   const consoleUrl = `${url.replace(/^ws/, 'http')}/console`;
-  const { threads } = node;
+  const { threads, protocolPorts = {} } = node;
   const { policy } = config;
   const memory = formatSizeExactly(config.memoryBytes);
   if (isTextLog(config, context)) {
     const served = threads === 0 ? 'main thread' : `${threads} I/O thread${threads > 1 ? 's' : ''}`;
     print(context, `orlop ${VERSION} listening on ${url} (${served}, ${memory}, ${policy})`);
     print(context, `console: ${consoleUrl}`);
+    for (const [name, port] of Object.entries(protocolPorts))
+      print(context, `${name}: port ${port}`);
     return;
   }
   const time = systemClock.nowMs();
   const fields = { version: VERSION, url, port: node.port, threads, memory, policy };
   const line = { level: 'info', time, node: node.name, cluster: config.cluster.cluster, ...fields };
-  print(context, jsonText({ ...line, console: consoleUrl, msg: 'listening' }));
+  const ports = Object.entries(protocolPorts).map(([name, port]) => [`${name}Port`, port]);
+  print(
+    context,
+    jsonText({ ...line, ...Object.fromEntries(ports), console: consoleUrl, msg: 'listening' }),
+  );
 }
 
 export function addNodesFlag(command: Command, defaultValue?: string): Command {
@@ -112,6 +119,7 @@ export async function serveLocalCluster(options: SettingFlags, shell: Shell): Pr
     {
       nodes: Number(options.nodes),
       port: config.port,
+      protocolPorts: config.protocolPorts,
       flags: sharedFlags(options, shell),
       dataDir: config.dataDir,
       logFile: config.logOutputs.file?.path,

@@ -46,7 +46,7 @@ export function whoAmIReply(principal: Principal, view: ClusterView): Reply {
   return jsonReply(200, body);
 }
 
-function parseKeyList(
+export function parseKeyList(
   query: URLSearchParams,
   principal: Principal,
 ): DiagnosticAdminRequest | Reply {

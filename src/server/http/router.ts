@@ -203,8 +203,13 @@ export class HttpRouter {
     this.#reply(exchange, notReady ?? jsonReply(200, { status: 'ok' }));
   }
 
+  /** As `/readyz` reports it. */
+  get isReady(): boolean {
+    return this.#checkReadiness({ query: '' }) === undefined;
+  }
+
   /** Returns the 503 reply that says why the node is not ready, or undefined if it is ready. */
-  #checkReadiness({ query }: HttpExchange): Reply | undefined {
+  #checkReadiness({ query }: Pick<HttpExchange, 'query'>): Reply | undefined {
     const { sharedState, log, progress, cluster } = this.#deps;
     const excluded = new URLSearchParams(query).get('exclude');
     if (excluded !== null && excluded !== 'NO_MAJORITY')

@@ -18,9 +18,15 @@ export class TlsAcceptor {
    * `serve` gets the connections that complete the handshake within `timeoutMs`, with a valid
    * client certificate or with none. All others are closed.
    */
-  constructor(credentials: TlsCredentials, timeoutMs: number, serve: (socket: Socket) => void) {
+  constructor(
+    credentials: TlsCredentials,
+    timeoutMs: number,
+    serve: (socket: Socket) => void,
+    alpnProtocols?: readonly string[],
+  ) {
     this.#server = createServer({
       ...credentials,
+      ...(alpnProtocols && { ALPNProtocols: [...alpnProtocols] }),
       minVersion: 'TLSv1.2',
       ciphers: TLS_CIPHERS,
       // A renegotiation could replace the certificate that was verified.

@@ -89,7 +89,7 @@ export class OperationSession extends Session {
   }
 
   /** True when no operation waits for its response. */
-  get isIdle(): boolean {
+  override get isIdle(): boolean {
     return this.#batches.size === 0;
   }
 

@@ -3,31 +3,18 @@
  * accepts sockets and applies TLS, the firewall and the connection limits. The server decodes
  * messages and translates them to operations.
  */
-import type { Socket } from 'node:net';
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
 import type { Clock } from '../../base/clock.js';
 import type { Timers } from '../../base/timers.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
-import type { Refusal } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
+import type { ClientConnection } from '../ports/clientConnection.js';
 
 export type RpcProtocol = 'grpc' | 'thrift';
 
-/** A connection that has passed the firewall, the connection limits and the TLS handshake. */
-export interface RpcConnection {
-  /** Plain or TLS, with an `error` listener. The thread releases its limits when it closes. */
-  readonly socket: Socket;
-  /** The protocol and the client's address, for the slow log. */
-  readonly label: string;
-  /**
-   * Authenticates a token (see `tokenIn` and `passwordToken`), or with `''` the client certificate
-   * or nobody. Call it for every request: it caches the latest login, and notices expiry and
-   * revocation. Never rejects. The result is a promise only when a password or a JWT is verified.
-   */
-  login(token: string): Principal | Refusal | Promise<Principal | Refusal>;
-}
+export type RpcConnection = ClientConnection;
 
 /** An error status with a message for the client. */
 export class StatusError extends Error {

@@ -17,6 +17,10 @@ export interface TestServer {
   /** `http://HOST:PORT` */
   readonly httpUrl: string;
   readonly port: number;
+  /** With `--grpc-port` (see `RPC_PORT_FLAGS`); otherwise 0. */
+  readonly grpcPort: number;
+  /** With `--thrift-port`; otherwise 0. */
+  readonly thriftPort: number;
   readonly pid: number;
   readonly process: ChildProcess;
   /** Returns stdout and stderr so far, interleaved. */
@@ -27,6 +31,9 @@ export interface TestServer {
   /** Sends SIGSTOP and resolves once all threads are stopped. Resume with SIGCONT. */
   readonly freeze: () => Promise<void>;
 }
+
+/** Turn gRPC and Thrift on, on free ports. */
+export const RPC_PORT_FLAGS = ['--grpc-port', '0', '--thrift-port', '0'] as const;
 
 /** Generous, to allow for heavily loaded machines. */
 const START_TIMEOUT_MS = 90_000;
@@ -86,8 +93,8 @@ export function plainEnvironment(): Record<string, string> {
   return Object.fromEntries(entries) as Record<string, string>;
 }
 
-function parsePort(output: string): number | undefined {
-  const port = /"port":(\d+)[^\n]*"msg":"listening"/.exec(output)?.[1];
+function parsePort(output: string, field = 'port'): number | undefined {
+  const port = new RegExp(`"${field}":(\\d+)[^\\n]*"msg":"listening"`).exec(output)?.[1];
   return port === undefined ? undefined : Number(port);
 }
 
@@ -203,7 +210,12 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
     await until(child, output, () => isStopped(pid) || undefined);
   };
   const url = `${tls ? 'wss' : 'ws'}://${host}:${port}`;
-  return { url, httpUrl, port, pid, process: child, output, exited, stop, freeze };
+  const ports = {
+    port,
+    grpcPort: parsePort(text, 'grpcPort') ?? 0,
+    thriftPort: parsePort(text, 'thriftPort') ?? 0,
+  };
+  return { url, httpUrl, ...ports, pid, process: child, output, exited, stop, freeze };
 }
 
 /** Reads an unlabelled sample from `/metrics`. Returns NaN if it is absent. */

@@ -1,0 +1,21 @@
+import type { Socket } from 'node:net';
+import type { Refusal } from '../../security/accessControl.js';
+import type { Principal } from '../../security/principal.js';
+
+/**
+ * A connection that has passed the firewall, the connection limits and the TLS handshake. It is
+ * closed if it sends nothing within `frameTimeoutMs` or, on a node that requires credentials, has
+ * no valid login for that long.
+ */
+export interface ClientConnection {
+  /** Plain or TLS, with an `error` listener. The thread releases its limits when it closes. */
+  readonly socket: Socket;
+  /** The protocol and the client's address, for the slow log. */
+  readonly label: string;
+  /**
+   * Authenticates a token (see `tokenIn` and `passwordToken`), or with `''` the client certificate
+   * or nobody. Call it for every request: it caches the latest login, and notices expiry and
+   * revocation. Never rejects. The result is a promise only when a password or a JWT is verified.
+   */
+  login(token: string): Principal | Refusal | Promise<Principal | Refusal>;
+}
