@@ -63,8 +63,11 @@ const VALUES_TOO_LARGE: OperationResult = {
 const NOT_READ: OperationResult = { status: STATUS.BUSY };
 const MAYBE_WRITTEN: OperationResult = { status: STATUS.OUTCOME_UNKNOWN };
 
-/** Shared by a thread's sessions: `Pipeline.submit` copies what it keeps. */
-const writer = new FrameWriter();
+/**
+ * Shared by a thread's sessions: `Pipeline.submit` copies what it keeps. It is absent while in use,
+ * because `submit` can deliver responses to other sessions, which may then execute a batch.
+ */
+let spareWriter: FrameWriter | undefined;
 
 export class OperationSession extends Session {
   readonly #pipeline: Pipeline;
@@ -106,15 +109,23 @@ export class OperationSession extends Session {
     const results = new Array<OperationResult | undefined>(operations.length);
     const batch = { firstId: this.#nextId, operations, results, done, pending: 0, valueBytes: 0 };
     this.#nextId += operations.length;
-    writer.clear(KEEP_BYTES);
+    const writer = spareWriter ?? new FrameWriter();
+    spareWriter = undefined;
     for (let index = 0; index < operations.length; index++)
-      results[index] = this.#encode(batch, index, options);
+      results[index] = this.#encode(writer, batch, index, options);
     if (batch.pending === 0) done(results as OperationResult[]);
     else this.#pipeline.submit(this, writer.frame());
+    writer.clear(KEEP_BYTES);
+    spareWriter = writer;
   }
 
   /** Appends a request to the frame, or returns the result that refuses the operation. */
-  #encode(batch: Batch, index: number, options: BatchOptions): OperationResult | undefined {
+  #encode(
+    writer: FrameWriter,
+    batch: Batch,
+    index: number,
+    options: BatchOptions,
+  ): OperationResult | undefined {
     const start = writer.at;
     const { level = 0, isStrong, deadlineMs } = options;
     try {
@@ -143,8 +154,7 @@ export class OperationSession extends Session {
 
   override deliver(responses: Uint8Array, closeCode: number): boolean {
     const reader = new ResponseReader();
-    // One copy for all values, because the bytes are valid only during this call.
-    reader.reset(responses.slice());
+    reader.reset(responses);
     while (reader.next()) {
       const batch = this.#batches.get(reader.id);
       if (batch === undefined) continue;
@@ -168,12 +178,13 @@ export class OperationSession extends Session {
 
   #finish(batch: Batch): void {
     this.#valueBytes -= batch.valueBytes;
-    // A response can be delivered inside `submit`, which is still reading the shared frame.
+    // The pipeline is in the middle of a delivery, and must not be entered again from it.
     queueMicrotask(() => batch.done(batch.results as OperationResult[]));
   }
 
   override resumeIfWritable(): void {
-    // It never applies backpressure: a protocol limits the batches that it has in progress.
+    // Only stages pause it. Its protocol limits the batches that it has in progress.
+    this.#pipeline.resume(this);
   }
 
   override get memoryBytes(): number {

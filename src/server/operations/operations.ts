@@ -26,6 +26,7 @@ import {
   OP_SET,
   OP_TOUCH,
 } from '../../protocol/wire.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
 
 export const OPCODES = {
   get: OP_GET,
@@ -166,7 +167,14 @@ function typedValueOf(data: Uint8Array, encoding: number): TypedValue {
   }
 }
 
-/** The result for the current response. A value is a view of `response.bytes`. */
+/** A copy for each value, from Node's pool if it is small: one must not retain a whole message. */
+function copyBody({ bytes, bodyAt, bodyEnd }: ResponseReader): Uint8Array {
+  const copy = Buffer.allocUnsafe(bodyEnd - bodyAt);
+  copyShared(copy, 0, bytes.subarray(bodyAt, bodyEnd));
+  return copy;
+}
+
+/** The result for the current response. */
 export function resultOf(response: ResponseReader): OperationResult {
   const { status, opcode, bytes, bodyAt, bodyEnd } = response;
   const hasBody = status === STATUS.OK && response.hasValue;
@@ -176,9 +184,6 @@ export function resultOf(response: ResponseReader): OperationResult {
     version: response.version(),
     ttlMs: response.ttlMs(),
     counter: hasBody && isCounter ? BigInt(readText(bytes, bodyAt, bodyEnd)) : undefined,
-    value:
-      hasBody && !isCounter
-        ? typedValueOf(bytes.subarray(bodyAt, bodyEnd), response.encoding)
-        : undefined,
+    value: hasBody && !isCounter ? typedValueOf(copyBody(response), response.encoding) : undefined,
   };
 }
