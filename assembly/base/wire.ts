@@ -54,6 +54,9 @@ export const RESPONSE_HAS_VALUE: u32 = 1 << 4;
 export const ENCODING_RAW: u32 = 0;
 export const ENCODING_UTF8: u32 = 1;
 export const ENCODING_MSGPACK: u32 = 2;
+export const ENCODING_JSON: u32 = 3;
+export const ENCODING_PROTOBUF: u32 = 4;
+export const ENCODING_CUSTOM: u32 = 5;
 /** The item type is the high nibble of the encoding byte; a plain value has type 0. */
 export const TYPE_MASK: u32 = 0xf0;
 export const TYPE_SIBLINGS: u32 = 0x10;

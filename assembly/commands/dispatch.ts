@@ -48,8 +48,8 @@ const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCA
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
 const LEVEL_MAX: u32 = 2;
-/** The highest kind of a plain value: its type is 0. */
-export const KIND_MAX: u32 = 2;
+/** The highest kind of a plain value: type 0 and ENCODING_CUSTOM. */
+export const KIND_MAX: u32 = 5;
 
 @inline
 function flagsFor(op: u32): u32 {

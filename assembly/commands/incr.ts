@@ -3,7 +3,7 @@ import { COUNTER_INCR_ERROR, COUNTER_INCR_MISS, COUNTER_INCR_OK, count } from ".
 import { NUMBER_TEXT_MAX, parseNumber, parsed, sumOverflows, writeNumber } from "../base/decimal";
 import { L_TEXT, laneAt } from "../base/layout";
 import {
-  ENCODING_MSGPACK, ENCODING_UTF8, FLAG_DELTA, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_WITH_META,
+  ENCODING_UTF8, FLAG_DELTA, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_WITH_META,
   STATUS_NOT_A_NUMBER, STATUS_NOT_FOUND, STATUS_OK, STATUS_OVERFLOW, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { itemEncoding, itemExpiryMs, itemInlineAt, itemType } from "../memory/item";
@@ -56,11 +56,11 @@ function readCounter(item: u32): bool {
 
 /**
  * Whether an item's value can be decimal text. Stubbed and paged values are too long, and a
- * MessagePack integer can look like a digit: 49 encodes as the byte of "1".
+ * serialized value can look like digits: MessagePack encodes 49 as the byte of "1".
  */
 @inline
 function canBeDecimal(item: u32): bool {
-  return itemEncoding(item) != ENCODING_MSGPACK && !isStub(item) && !isPaged(item);
+  return itemEncoding(item) <= ENCODING_UTF8 && !isStub(item) && !isPaged(item);
 }
 
 function reject(status: u32): u32 {

@@ -7,7 +7,7 @@ import { copyBytes } from './bytes.js';
 import { type Command, commandOf } from './commands.js';
 import { STATUS } from './status.js';
 import {
-  ENCODING_MSGPACK,
+  ENCODING_CUSTOM,
   FIELD_BYTES,
   FIELD_FLAGS,
   FLAG_CURSOR,
@@ -214,7 +214,7 @@ export class RequestReader {
   #isHeaderValid(syntax: RequestSyntax): boolean {
     const { opcode, encoding } = this;
     const isTyped = encoding === TYPE_SIBLINGS && (opcode === OP_GET || opcode === OP_MERGE);
-    if (this.reserved !== 0 || (encoding > ENCODING_MSGPACK && !isTyped)) return false;
+    if (this.reserved !== 0 || (encoding > ENCODING_CUSTOM && !isTyped)) return false;
     return (this.flags & ~syntax.flags) === 0;
   }
 

@@ -11,7 +11,13 @@ import { InvalidArgumentError, ValueError } from './errors.js';
 import { pack, unpack } from './messagePack.js';
 import { readText } from './text.js';
 import { toPackable } from './valueValidation.js';
-import { ENCODING_MASK, ENCODING_MSGPACK, ENCODING_RAW, ENCODING_UTF8 } from './wire.js';
+import {
+  ENCODING_JSON,
+  ENCODING_MASK,
+  ENCODING_MSGPACK,
+  ENCODING_RAW,
+  ENCODING_UTF8,
+} from './wire.js';
 
 /** A structured value that is MessagePack already, and is stored byte for byte. */
 export class PackedValue {
@@ -72,6 +78,8 @@ export function decodeValue(bytes: Uint8Array, at: number, end: number, encoding
       return readText(bytes, at, end);
     case ENCODING_MSGPACK:
       return decodeStructured(bytes, at, end);
+    case ENCODING_JSON:
+      return JSON.parse(readText(bytes, at, end));
     default:
       throw new ValueError(`the stored value has the unknown encoding ${encoding & ENCODING_MASK}`);
   }

@@ -186,6 +186,12 @@ export const ENCODING_RAW = 0;
 export const ENCODING_UTF8 = 1;
 /** The value is one MessagePack object. */
 export const ENCODING_MSGPACK = 2;
+/** The value is one JSON document in UTF-8. */
+export const ENCODING_JSON = 3;
+/** The value is a type name and a protobuf message: see `typedValue.ts`. */
+export const ENCODING_PROTOBUF = 4;
+/** The value is the name of an application's serializer and its output. The highest encoding. */
+export const ENCODING_CUSTOM = 5;
 
 /** Maximum key size in bytes. */
 export const MAX_KEY_BYTES = 65_535;

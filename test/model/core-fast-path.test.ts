@@ -20,7 +20,7 @@ const FLAWS: readonly Partial<Request>[] = [
   { key: '' },
   { namespace: 1 },
   { reserved: 1 },
-  { encoding: 3 },
+  { encoding: 6 },
   { ttlMs: 0 },
   { ttlMs: 2n ** 60n },
   { deadlineMs: 1 },
@@ -38,7 +38,7 @@ function randomRequest(random: Random, id: number): Request {
   if (random.below(2) === 0) return { ...base, op: OP.GET, ...flaw };
   const value = random.bytes(random.below(200));
   const ttl = random.below(2) === 0 ? { ttlMs: 1 + random.below(30) } : {};
-  return { ...base, op: OP.SET, value, encoding: random.below(3), ...ttl, ...flaw };
+  return { ...base, op: OP.SET, value, encoding: random.below(6), ...ttl, ...flaw };
 }
 
 /** The responses to a frame that was queued for 2 ms, in hex. */

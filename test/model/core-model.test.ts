@@ -83,7 +83,7 @@ function template(
 
 const withMeta = (flags: fc.Arbitrary<number>) => flags.map((bits) => bits | FLAG.WITH_META);
 
-const anyValue = fc.record({ value, encoding: fc.constantFrom(0, 1, 2) });
+const anyValue = fc.record({ value, encoding: fc.constantFrom(0, 1, 2, 3, 4, 5) });
 
 const set = fc.oneof(
   template(

@@ -70,7 +70,7 @@ export const FLAG = {
 
 export const RESPONSE = { VERSION: 1, TTL: 2, CURSOR: 4, EXPIRY: 8, HAS_VALUE: 16 } as const;
 
-export const ENCODING = { RAW: 0, TEXT: 1, MSGPACK: 2 } as const;
+export const ENCODING = { RAW: 0, TEXT: 1, MSGPACK: 2, JSON: 3, PROTOBUF: 4, CUSTOM: 5 } as const;
 
 export const REQUEST_HEADER_BYTES = 20;
 export const RESPONSE_HEADER_BYTES = 12;

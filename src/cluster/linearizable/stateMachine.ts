@@ -13,7 +13,6 @@ import { encodeResponse, type Response } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_STRONG_REQUEST_BYTES, SECTION } from '../../protocol/transaction.js';
 import {
-  ENCODING_MSGPACK,
   ENCODING_UTF8,
   FLAG_DELTA,
   FLAG_IF_ABSENT,
@@ -295,7 +294,7 @@ export class StateMachine {
 
   #increment(operation: Operations, key: string, old: Item | undefined): Outcome {
     if (old !== undefined) {
-      const isText = old.encoding !== ENCODING_MSGPACK && COUNTER.test(old.value);
+      const isText = old.encoding <= ENCODING_UTF8 && COUNTER.test(old.value);
       if (!isText || !fitsCounter(BigInt(old.value))) return { status: STATUS.NOT_A_NUMBER };
     }
     const start =

@@ -47,7 +47,7 @@ const isInt64 = (number: bigint): boolean => BigInt.asIntN(64, number) === numbe
 
 /** Parses a value as a canonical signed 64-bit decimal. */
 function numberIn({ value, encoding }: Item): bigint | undefined {
-  if ((encoding & 0x0f) === 2) return undefined;
+  if ((encoding & 0x0f) > 1) return undefined;
   const text = textOf(value) ?? '';
   if (!/^(0|-?[1-9]\d{0,18})$/.test(text)) return undefined;
   return isInt64(BigInt(text)) ? BigInt(text) : undefined;

@@ -14,7 +14,7 @@ describeBuilds('get', (open) => {
 
   test('returns the value with its encoding', () => {
     const rig = open();
-    for (const encoding of [0, 1, 2]) {
+    for (const encoding of [0, 1, 2, 3, 4, 5]) {
       rig.set('key', `value ${encoding}`, { encoding });
       const response = rig.call({ op: OP.GET, key: 'key' });
       expect(response).toMatchObject({ status: STATUS.OK, encoding, version: undefined });

@@ -78,7 +78,7 @@ describeBuilds('a request', (open) => {
     expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 0x20 })).toBe(16);
     expect(status(rig, { op: OP.INCR, key: 'k', encoding: 0x10 })).toBe(16);
     expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 0xf1 })).toBe(16);
-    expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 3 })).toBe(16);
+    expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 6 })).toBe(16);
     expect(status(rig, { op: OP.SET, key: 'k', value: 'v', encoding: 15 })).toBe(16);
     expect(rig.get('k')).toBeUndefined();
   });
