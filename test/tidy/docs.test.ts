@@ -1,11 +1,11 @@
 import ts from 'typescript';
 import { describe, expect, it } from 'vitest';
-import { withTables } from '../../bench/tables/page.js';
+import { markdownTable, withTables } from '../../bench/tables/page.js';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { EXIT } from '../../src/cli/exitCodes.js';
 import { Client } from '../../src/client/client.js';
 import { SETTING_NAMES, type SettingName } from '../../src/config/settings.js';
-import { STATUS } from '../../src/protocol/status.js';
+import { STATUS, STATUSES } from '../../src/protocol/status.js';
 import { linksResolve, oneTitle } from './rules/markdown.js';
 import { settingsTable } from './support/settingsTable.js';
 import { findings, sourceAt, sourcesMatching } from './support/sources.js';
@@ -109,6 +109,23 @@ describe('the configuration guide', () => {
 
   it('lists every setting', () => {
     expect(undocumented(page, SETTING_NAMES)).toEqual([]);
+  });
+});
+
+describe('the overview of the protocols', () => {
+  it('has the current status table (npm run docs:config regenerates it)', async () => {
+    const page = 'docs/api/README.md';
+    const rows = STATUSES.map(({ name, code, http, grpc, message }) => [
+      `\`${name}\``,
+      `${code}`,
+      `${http}`,
+      `\`${grpc}\``,
+      message,
+    ]);
+    const table = markdownTable(['status', 'WebSocket', 'HTTP', 'gRPC', 'meaning'], rows);
+    await expect(withTables(sourceAt(page).text, () => table)).toMatchFileSnapshot(
+      packageFile(page),
+    );
   });
 });
 

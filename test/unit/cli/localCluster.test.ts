@@ -7,3 +7,11 @@ it('gives each node of a local cluster its own log file', () => {
   const flags = nodeFlags({ ...options, logFile: '/var/log/orlop.log' }, 1);
   expect(flags.slice(-2)).toEqual(['--log-file', '/var/log/node-2-orlop.log']);
 });
+
+it('spaces the ports of gRPC and Thrift like the others, unless they are 0', () => {
+  const protocolPorts = { grpc: 7702, thrift: 0 };
+  const options = { nodes: 2, port: 7700, flags: [], dataDir: undefined, command: [] };
+  expect(nodeFlags({ ...options, protocolPorts }, 1).join(' ')).toContain(
+    '--grpc-port 7712 --thrift-port 0',
+  );
+});

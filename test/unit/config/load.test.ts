@@ -467,6 +467,16 @@ describe('cluster settings', () => {
     });
   });
 
+  it('leave gRPC and Thrift off by default, and give each protocol its own port', () => {
+    const load = (flags: Record<string, string>) => loadConfig({ flags }).config.protocolPorts;
+    expect(load({})).toBeUndefined();
+    expect(load({ port: '0', 'grpc-port': '0' })).toEqual({ grpc: 0 });
+    expect(() => load({ 'thrift-port': '7700' })).toThrow('port and thrift-port are both 7700');
+    expect(() => load({ 'grpc-port': '9', 'thrift-port': '9' })).toThrow(
+      'grpc-port and thrift-port',
+    );
+  });
+
   it('require a valid gossip port', () => {
     expect(() => configured({ port: '65535' })).toThrow(/set gossip-port/);
     expect(configured({ port: '65535', 'gossip-port': '7701' }).gossipPort).toBe(7701);

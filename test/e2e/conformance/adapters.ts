@@ -1,0 +1,5 @@
+import type { ProtocolAdapter } from './adapter.js';
+import { webSocketAdapter } from './webSocketAdapter.js';
+
+/** WebSocket comes first: the suite uses it as the reference. */
+export const ADAPTERS: readonly ProtocolAdapter[] = [webSocketAdapter];

@@ -1,0 +1,298 @@
+/** Every protocol behaves alike, and reads what the others wrote, on one secured cluster. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { TypedValue } from '../../../src/protocol/typedValue.js';
+import { keyOf, POLL, untilLogged } from '../support/security.js';
+import type { TestServer } from '../support/server.js';
+import type { Call, Outcome, ProtocolAdapter, ProtocolClient, Target } from './adapter.js';
+import { ADAPTERS } from './adapters.js';
+import { MAX_VALUE_BYTES, PASSWORD, SecureCluster } from './secureCluster.js';
+
+const text = (data: string): TypedValue => ({ encoding: 'text', data: Buffer.from(data) });
+const bytes = (length: number): TypedValue => ({
+  encoding: 'bytes',
+  data: Buffer.alloc(length, 7),
+});
+const get = (key: string): Call => ({ kind: 'get', key });
+const set = (key: string, value = text('v')): Call => ({ kind: 'set', key, value });
+const remove = (key: string): Call => ({ kind: 'delete', key });
+const statuses = (outcomes: Outcome[]): string[] => outcomes.map(({ status }) => status);
+const range = (length: number): number[] => Array.from({ length }, (_, n) => n);
+
+function describeValue(value: TypedValue | undefined): string | undefined {
+  return value && `${value.encoding} ${value.typeName} ${Buffer.from(value.data).toString('hex')}`;
+}
+
+const VALUES: readonly TypedValue[] = [
+  { encoding: 'bytes', data: Uint8Array.from(range(256)) },
+  bytes(0),
+  text('Grüße, 世界 🌍'),
+  text(''),
+  { encoding: 'msgpack', data: Uint8Array.of(0x81, 0xa1, 0x61, 0x01) },
+  { encoding: 'json', data: Buffer.from('{"a":[1,null,"é"]}') },
+  { encoding: 'protobuf', typeName: 'shop.v1.Cart', data: Uint8Array.of(0x08, 0x96, 0x01) },
+  { encoding: 'protobuf', typeName: 'google.protobuf.Empty', data: new Uint8Array(0) },
+  { encoding: 'custom', typeName: 'cbor', data: Uint8Array.of(0xff, 0) },
+];
+
+const cluster = new SecureCluster();
+const clients: ProtocolClient[] = [];
+
+/** Each protocol has its own node by default, so that values also cross nodes. */
+async function open(
+  adapter: ProtocolAdapter,
+  login: string | Partial<Target> = 'app',
+  node = ADAPTERS.indexOf(adapter),
+): Promise<ProtocolClient> {
+  const given = typeof login === 'string' ? { credentials: { token: keyOf(login) } } : login;
+  const client = await adapter.connect({ ...cluster.target(adapter, node), ...given });
+  clients.push(client);
+  return client;
+}
+
+/** The status of a call at `all`, or `closed` if the transport fails. */
+async function statusOf(client: ProtocolClient | Promise<ProtocolClient>, call: Call) {
+  try {
+    return (await (await client).call(call, 'all')).status;
+  } catch {
+    return 'closed';
+  }
+}
+
+beforeAll(async () => {
+  await cluster.start();
+  // Writes at `all` are refused until the links for replication are up.
+  const writes = range(32).map((n) => set(`settled:${n}`));
+  for (const node of range(3)) {
+    const client = await open(ADAPTERS[0] as ProtocolAdapter, 'app', node);
+    const distinct = async () => [...new Set(statuses(await client.batch(writes, 'all')))];
+    await expect.poll(distinct, POLL).toEqual(['OK']);
+  }
+});
+
+afterAll(async () => {
+  await Promise.all(clients.map((client) => client.close()));
+  await cluster.stop();
+});
+
+describe.each(ADAPTERS)('$name', (adapter) => {
+  const own = (name: string): string => `${adapter.name}/${name}`;
+  let client: ProtocolClient;
+  const call = (one: Call): Promise<Outcome> => client.call(one, 'all');
+  const status = async (one: Call): Promise<string> => (await call(one)).status;
+  beforeAll(async () => {
+    client = await open(adapter);
+  });
+
+  it.each(['one', 'quorum', 'all'] as const)('sets, gets and deletes at %s', async (level) => {
+    const key = own(`${level} ?#%é`);
+    expect((await client.call(get(key), level)).status).toBe('NOT_FOUND');
+    expect((await client.call(set(key), level)).status).toBe('OK');
+    expect(describeValue((await call(get(key))).value)).toBe(describeValue(text('v')));
+    expect((await client.call(get(key), level)).status).toBe('OK');
+    expect((await client.call(remove(key), level)).status).toBe('OK');
+    expect(await status(get(key))).toBe('NOT_FOUND');
+    expect((await client.call(remove(key), level)).status).toBe('NOT_FOUND');
+  });
+
+  it('applies conditions, with versions above 2^53', async () => {
+    const key = own('conditions');
+    expect(await status({ ...set(key), ifPresent: true })).toBe('NOT_FOUND');
+    const { version = 0n } = await call({ ...set(key), ifAbsent: true });
+    expect(version).toBeGreaterThan(2n ** 53n);
+    expect(await status({ ...set(key), ifAbsent: true })).toBe('EXISTS');
+    // As doubles, these would all be equal to the version.
+    for (const ifVersion of [version + 1n, version - 1n]) {
+      expect(await status({ ...set(key), ifVersion })).toBe('VERSION_MISMATCH');
+      expect(await status({ ...remove(key), ifVersion })).toBe('VERSION_MISMATCH');
+    }
+    expect(await status({ ...set(key), ifVersion: 2n ** 64n - 1n })).toBe('VERSION_MISMATCH');
+    const { version: next = 0n } = await call({ ...set(key), ifVersion: version });
+    expect(next).toBeGreaterThan(version);
+    expect(await status({ ...remove(key), ifVersion: next })).toBe('OK');
+  });
+
+  it('sets, keeps, changes and removes a TTL', async () => {
+    const key = own('ttl');
+    const hourMs = 3_600_000;
+    const hoursLeft = async (): Promise<number | undefined> => {
+      const { ttlMs } = await call(get(key));
+      return ttlMs && Math.round(ttlMs / hourMs);
+    };
+    await call({ ...set(key), ttlMs: 2 * hourMs });
+    expect(await hoursLeft()).toBe(2);
+    expect(await status({ ...set(key), keepTtl: true })).toBe('OK');
+    expect(await hoursLeft()).toBe(2);
+    // More than 32 bits of milliseconds.
+    expect(await status({ kind: 'touch', key, ttlMs: 2000 * hourMs })).toBe('OK');
+    expect(await hoursLeft()).toBe(2000);
+    expect(await status({ kind: 'touch', key })).toBe('OK');
+    expect(await hoursLeft()).toBeUndefined();
+    await call({ kind: 'touch', key, ttlMs: 1 });
+    await expect.poll(() => status(get(key)), POLL).toBe('NOT_FOUND');
+    expect(await status({ kind: 'touch', key, ttlMs: hourMs })).toBe('NOT_FOUND');
+  });
+
+  it('counts exactly over the signed 64-bit range', async () => {
+    const key = own('counter');
+    const increment = { kind: 'increment', key } as const;
+    const max = 2n ** 63n - 1n;
+    expect(await status({ ...increment, ifPresent: true })).toBe('NOT_FOUND');
+    expect((await call({ ...increment, initial: max - 1n })).counter).toBe(max);
+    expect(await status(increment)).toBe('OVERFLOW');
+    expect((await call({ ...increment, delta: 0n })).counter).toBe(max);
+    expect((await call({ ...increment, delta: -max - 1n })).counter).toBe(-1n);
+    await call(set(key));
+    expect(await status(increment)).toBe('NOT_A_NUMBER');
+  });
+
+  it('runs batches across nodes, with a result for each entry in order', async () => {
+    const keys = range(64).map((n) => own(`batch:${n}`));
+    const written = keys.filter((_, n) => n % 3 > 0);
+    const expected = keys.map((key) => (written.includes(key) ? 'OK' : 'NOT_FOUND'));
+    const writes = await client.batch(
+      written.map((key) => set(key, text(key))),
+      'all',
+    );
+    const reads = await client.batch(keys.map(get), 'quorum');
+    expect(statuses(reads)).toEqual(expected);
+    const hits = reads.filter(({ value }) => value !== undefined);
+    expect(hits.map(({ value }) => describeValue(value))).toEqual(
+      written.map(text).map(describeValue),
+    );
+    expect(hits.map(({ version }) => version)).toEqual(writes.map(({ version }) => version));
+    expect(statuses(await client.batch(keys.map(remove), 'all'))).toEqual(expected);
+  });
+
+  it('keeps the order of a batch on each key, also if it is forwarded', async () => {
+    const keys = range(12).map((n) => own(`order:${n}`));
+    const rounds = range(5).flatMap((round) => keys.map((key) => set(key, text(`${round}`))));
+    expect(new Set(statuses(await client.batch(rounds, 'quorum')))).toEqual(new Set(['OK']));
+    const values = (await client.batch(keys.map(get), 'all')).map(({ value }) => value);
+    expect(values.map(describeValue)).toEqual(keys.map(() => describeValue(text('4'))));
+  });
+
+  it('refuses a value above the limit, which fails alone in a batch', async () => {
+    const key = own('large');
+    const [largest, tooLarge] = [bytes(MAX_VALUE_BYTES), bytes(MAX_VALUE_BYTES + 1)];
+    expect(await status(set(key, tooLarge))).toBe('TOO_LARGE');
+    const batch = [set(key, largest), set(key, tooLarge), { ...set(key), ifAbsent: true }];
+    expect(statuses(await client.batch(batch, 'all'))).toEqual(['OK', 'TOO_LARGE', 'EXISTS']);
+    expect((await call(get(key))).value?.data.length).toBe(MAX_VALUE_BYTES);
+  });
+
+  it('refuses invalid requests', async () => {
+    expect(await status(set(''))).toBe('BAD_REQUEST');
+    expect(await status({ ...set(own('bad')), ttlMs: 1000, keepTtl: true })).toBe('BAD_REQUEST');
+  });
+
+  it('scans the whole cluster in pages', async () => {
+    const keys = range(40).map((n) => own(`scan:${n}`));
+    await client.batch(
+      keys.map((key) => set(key)),
+      'all',
+    );
+    const scanned = await client.scan(own('scan:'), 7);
+    expect([scanned.status, scanned.keys.sort()]).toEqual(['OK', keys.sort()]);
+  });
+
+  it('writes every encoding so that each protocol reads it', async () => {
+    const keys = VALUES.map((_, n) => own(`value:${n}`));
+    const written: Outcome[] = [];
+    for (const [n, key] of keys.entries()) written.push(await call(set(key, VALUES[n])));
+    const expected = VALUES.map((value, n) => [describeValue(value), written[n]?.version]);
+    const seen = ({ value, version }: Outcome) => [describeValue(value), version];
+    for (const other of ADAPTERS) {
+      const reader = await open(other, 'viewer');
+      const single = await Promise.all(keys.map((key) => reader.call(get(key))));
+      expect(single.map(seen), other.name).toEqual(expected);
+      expect((await reader.batch(keys.map(get))).map(seen), other.name).toEqual(expected);
+    }
+    await client.batch(
+      keys.map((key, n) => set(`${key}/batch`, VALUES[n])),
+      'all',
+    );
+    const reader = await open(ADAPTERS[0] as ProtocolAdapter, 'viewer');
+    const batched = await reader.batch(keys.map((key) => get(`${key}/batch`)));
+    expect(batched.map(({ value }) => describeValue(value))).toEqual(VALUES.map(describeValue));
+  });
+
+  it('requires valid credentials and TLS', async () => {
+    const wrong = [{ token: 'wrong' }, { user: 'nobody', password: PASSWORD }, undefined];
+    for (const credentials of wrong) {
+      const refused = await open(adapter, { credentials });
+      expect(await statusOf(refused, get('k'))).toBe('UNAUTHENTICATED');
+    }
+    const anonymous = await open(adapter, {});
+    expect(statuses(await anonymous.batch([get('k')]))).toEqual(['UNAUTHENTICATED']);
+    expect((await anonymous.scan('', 10)).status).toBe('UNAUTHENTICATED');
+    const plain = open(adapter, { credentials: { token: keyOf('app') }, tls: undefined });
+    expect(await statusOf(plain, get('k'))).toBe('closed');
+  });
+
+  it('identifies a user by password or by certificate', async () => {
+    const byPassword = { credentials: { user: 'viewer', password: PASSWORD } };
+    for (const login of [byPassword, { tls: await cluster.certificateOf('viewer') }]) {
+      const viewer = await open(adapter, login, 0);
+      expect(await statusOf(viewer, get('settled:0'))).toBe('OK');
+      expect(await statusOf(viewer, set('settled:0'))).toBe('FORBIDDEN');
+    }
+  });
+
+  it('limits a role to its prefixes, for each entry of a batch and in scans', async () => {
+    const keys = ['cart:1', 'product:1', 'secret:1'];
+    await client.batch(
+      keys.map((key) => set(key)),
+      'all',
+    );
+    const shop = await open(adapter, 'shop');
+    expect(statuses(await shop.batch(keys.map(get)))).toEqual(['OK', 'OK', 'FORBIDDEN']);
+    const writes = await shop.batch(keys.map((key) => set(key)));
+    expect(statuses(writes)).toEqual(['OK', 'FORBIDDEN', 'FORBIDDEN']);
+    for (const kind of ['delete', 'touch', 'increment'] as const)
+      expect(await statusOf(shop, { kind, key: 'product:1' }), kind).toBe('FORBIDDEN');
+    expect((await shop.scan('', 1000)).keys.sort()).toEqual(['cart:1', 'product:1']);
+    expect((await shop.scan('secret:', 1000)).status).toBe('FORBIDDEN');
+  });
+
+  it("applies the firewall's size and rate limits", async () => {
+    expect(await statusOf(open(adapter, 'small'), set('k', bytes(17)))).toBe('TOO_LARGE');
+    const slow = await open(adapter, 'slow');
+    const outcomes = await slow.batch(range(500).map(() => get('settled:0')));
+    expect(statuses(outcomes)).toContain('RATE_LIMITED');
+  });
+});
+
+/** A reload takes a second or two, so all protocols share each one. */
+describe('open connections of every protocol', () => {
+  const openAll = (user: string) => Promise.all(ADAPTERS.map((one) => open(one, user, 0)));
+  const callAll = (all: ProtocolClient[], call: Call) =>
+    Promise.all(all.map((client) => statusOf(client, call)));
+  /** A WebSocket whose access has ended is closed. The others get a status. */
+  const ended = (status: string) => ADAPTERS.map((_, n) => (n === 0 ? 'closed' : status));
+  const every = (status: string) => ADAPTERS.map(() => status);
+
+  it('follow revoked users, changed roles and denied commands', async () => {
+    const [leaving, demoted] = [await openAll('leaving'), await openAll('demoted')];
+    const app = await openAll('app');
+    for (const all of [leaving, demoted, app])
+      expect(await callAll(all, set('k'))).toEqual(every('OK'));
+    cluster.writeUsers({ demoted: ['reader'] }, 'leaving');
+    cluster.writeFirewall({ 'denied-commands': ['touch'] });
+    await expect.poll(() => callAll(leaving, get('k')), POLL).toEqual(ended('UNAUTHENTICATED'));
+    expect(await callAll(demoted, set('k'))).toEqual(every('FORBIDDEN'));
+    expect(await callAll(demoted, get('k'))).toEqual(every('OK'));
+    const touch = () => callAll(app, { kind: 'touch', key: 'k' });
+    await expect.poll(touch, POLL).toEqual(every('FORBIDDEN'));
+  });
+
+  it('lose access when their address is no longer allowed', async () => {
+    const app = await openAll('app');
+    expect(await callAll(app, get('k'))).toEqual(every('OK'));
+    await untilLogged(cluster.servers[0] as TestServer, '"unlisted_address"', async () => {
+      cluster.writeFirewall({ allow: ['10.0.0.0/8'] });
+      await expect.poll(() => callAll(app, get('k')), POLL).toEqual(ended('FORBIDDEN'));
+    });
+    for (const adapter of ADAPTERS.filter(({ port }) => port !== 'main'))
+      expect(await statusOf(open(adapter, 'app', 0), get('k')), adapter.name).toBe('closed');
+  });
+});

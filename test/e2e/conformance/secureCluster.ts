@@ -1,0 +1,131 @@
+/** Three nodes with every port, TLS, users and a firewall. Each key has two owners. */
+import { randomBytes } from 'node:crypto';
+import { expect } from 'vitest';
+import { systemRandom } from '../../../src/base/random.js';
+import { hashPassword } from '../../../src/security/credentialHashing.js';
+import {
+  fetchTls,
+  makeAuthority,
+  makeCertificate,
+  type TestCertificate,
+  writeCertificate,
+} from '../support/certificates.js';
+import { freePorts, type NodesJson } from '../support/cluster.js';
+import { keyOf, POLL, SecretFolder, usersFile } from '../support/security.js';
+import { RPC_PORT_FLAGS, startServer, type TestServer } from '../support/server.js';
+import type { ProtocolAdapter, Target } from './adapter.js';
+
+export const MAX_VALUE_BYTES = 64 * 1024;
+export const PASSWORD = 'correct horse';
+
+const USERS = {
+  root: ['admin'],
+  app: ['writer'],
+  viewer: ['reader'],
+  shop: ['shop'],
+  small: ['small'],
+  slow: ['writer'],
+  leaving: ['writer'],
+  demoted: ['writer'],
+};
+const ROLES = {
+  shop: [
+    { allow: ['read', 'write'], prefixes: ['cart:'] },
+    { allow: ['read'], prefixes: ['product:'] },
+  ],
+  small: [{ allow: ['read', 'write'] }],
+};
+const FIREWALL = {
+  roles: { small: { 'max-value': '16b' } },
+  users: { slow: { 'requests-per-second': 1, burst: 2 } },
+  'login-backoff': { failures: 10_000 },
+};
+
+export function portOf(server: TestServer, { port }: ProtocolAdapter): number {
+  return port === 'main' ? server.port : server[`${port}Port`];
+}
+
+export class SecureCluster {
+  readonly servers: TestServer[] = [];
+  readonly #folder = new SecretFolder();
+  #authority: TestCertificate | undefined;
+  #passwordHash = '';
+
+  get #tls(): { ca: string } {
+    return { ca: this.#authority?.cert ?? '' };
+  }
+
+  async start(): Promise<void> {
+    const folder = this.#folder;
+    const issuer = await makeAuthority();
+    this.#authority = issuer;
+    this.#passwordHash = await hashPassword(PASSWORD, systemRandom);
+    const gossipPorts = await freePorts(3);
+    const flags = [
+      ...RPC_PORT_FLAGS,
+      ...writeCertificate(folder.path, 'server', await makeCertificate({ issuer })),
+      ...['--tls-ca', folder.write('ca.pem', issuer.cert), '--tls-client-auth', 'optional'],
+      ...['--users-file', this.writeUsers(), '--firewall-file', this.writeFirewall()],
+      ...['--cluster-key-file', folder.write('key', randomBytes(32).toString('base64'))],
+      ...['--join', gossipPorts.map((port) => `127.0.0.1:${port}`).join(',')],
+      ...['--replicas', '2', '--memory', '16mb', '--max-value', `${MAX_VALUE_BYTES}b`],
+      // A test may leave a connection without a login for long on a slow machine.
+      ...['--frame-timeout', '10m'],
+    ];
+    await Promise.all(
+      gossipPorts.map(async (port, n) => {
+        const own = ['--name', `node-${n}`, '--gossip-port', `${port}`];
+        this.servers[n] = await startServer({ flags: [...flags, ...own], tls: this.#tls });
+      }),
+    );
+    for (const server of this.servers)
+      await expect.poll(() => this.#stateOf(server), POLL).toBe('3 members, stable, recovered');
+  }
+
+  async #stateOf(server: TestServer): Promise<string> {
+    const { topology } = JSON.parse(await this.fetch(server, '/cache/cluster/nodes')) as NodesJson;
+    const { recovering } = JSON.parse(await this.fetch(server, '/cache/replication'));
+    const state = [
+      topology?.migrating ? 'migrating' : 'stable',
+      recovering ? 'behind' : 'recovered',
+    ];
+    return `${topology?.members.length} members, ${state.join(', ')}`;
+  }
+
+  /** The body of a GET as the administrator. */
+  async fetch({ httpUrl }: TestServer, path: string): Promise<string> {
+    const headers = { authorization: `Bearer ${keyOf('root')}` };
+    return (await fetchTls(`${httpUrl}${path}`, this.#tls, { headers })).body;
+  }
+
+  /** Writes the users file with these users' roles replaced, and returns its path. */
+  writeUsers(changes: Record<string, string[]> = {}, removed = ''): string {
+    const file = JSON.parse(usersFile({ ...USERS, ...changes }, ROLES));
+    file.users.viewer.password = this.#passwordHash;
+    delete file.users[removed];
+    return this.#folder.write('users.yaml', JSON.stringify(file));
+  }
+
+  writeFirewall(rules: object = {}): string {
+    return this.#folder.write('firewall.yaml', JSON.stringify({ ...FIREWALL, ...rules }));
+  }
+
+  /** Without credentials. */
+  target(adapter: ProtocolAdapter, node: number): Target {
+    const server = this.servers[node % this.servers.length] as TestServer;
+    return { host: '127.0.0.1', port: portOf(server, adapter), tls: this.#tls };
+  }
+
+  async certificateOf(name: string): Promise<NonNullable<Target['tls']>> {
+    const { cert, key } = await makeCertificate({
+      name,
+      issuer: this.#authority as TestCertificate,
+    });
+    return { ...this.#tls, cert, key };
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.servers.map((server) => server.stop('SIGKILL')));
+    this.#folder.remove();
+  }
+}

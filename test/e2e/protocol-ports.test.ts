@@ -1,0 +1,101 @@
+/** The gRPC and Thrift ports of a real node. `conformance/` tests what they serve. */
+import { createServer } from 'node:net';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { listenOn } from '../../src/server/listeners/listenOn.js';
+import { tier } from '../support/tier.js';
+import type { Target } from './conformance/adapter.js';
+import { ADAPTERS } from './conformance/adapters.js';
+import { portOf } from './conformance/secureCluster.js';
+import { fetchTls, makeCertificate, writeCertificate } from './support/certificates.js';
+import { withPackages } from './support/packages.js';
+import { POLL, SecretFolder, untilLogged } from './support/security.js';
+import {
+  RPC_PORT_FLAGS,
+  type ServerOptions,
+  startServer,
+  type TestServer,
+} from './support/server.js';
+
+const RPC = ADAPTERS.filter(({ port }) => port !== 'main');
+const ALL_SERVED = RPC.map(() => 'NOT_FOUND');
+const nightly = it.runIf(tier === 'nightly');
+const folder = new SecretFolder();
+afterAll(() => folder.remove());
+
+async function start(options: ServerOptions): Promise<TestServer> {
+  const server = await startServer(options);
+  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  return server;
+}
+
+/** The status of a read on a new connection of each protocol, which stays open. */
+function readAll(server: TestServer, tls?: Target['tls']): Promise<string[]> {
+  const reads = RPC.map(async (adapter) => {
+    const client = await adapter.connect({ host: '127.0.0.1', port: portOf(server, adapter), tls });
+    onTestFinished(() => client.close());
+    return (await client.call({ kind: 'get', key: 'k' })).status;
+  });
+  return Promise.all(reads.map((read) => read.catch(() => 'closed')));
+}
+
+/** The environment of a process in which the RPC modules fail to load, on every thread. */
+function withoutRpcModules(): Record<string, string> {
+  const moduleUrl = (code: string): string => `data:text/javascript;base64,${btoa(code)}`;
+  const hooks = `export function load(url, context, next) {
+    if (/\\/(server\\/(rpc|ports|protocolPorts)|@?grpc[^/]*|thrift)\\//.test(url.split(/\\/(?=dist|node_modules)/).pop()))
+      throw new Error('loaded an RPC module');
+    return next(url, context);
+  }`;
+  const setup = `import { register } from 'node:module'; register('${moduleUrl(hooks)}');`;
+  return { NODE_OPTIONS: `--no-deprecation --import=${moduleUrl(setup)}` };
+}
+
+it('without these ports, a node loads none of their modules', async () => {
+  const environment = withoutRpcModules();
+  const [server] = await Promise.all([
+    start({ environment }),
+    expect(start({ environment, flags: ['--thrift-port', '0'] })).rejects.toThrow('loaded an RPC'),
+  ]);
+  expect([server.grpcPort, server.thriftPort]).toEqual([0, 0]);
+});
+
+it('the ports follow a replaced thread and a renewed certificate, and drain', async () => {
+  const [first, second] = [await makeCertificate(), await makeCertificate({ name: 'second' })];
+  const server = await start({
+    flags: [
+      ...[...RPC_PORT_FLAGS, ...writeCertificate(folder.path, 'server', first)],
+      ...['--threads', '1', '--log-level', 'debug', '--drain-timeout', '10m'],
+    ],
+    environment: { ORLOP_FAULT_INJECTION: '1' },
+    tls: { ca: first.cert },
+  });
+  expect(await readAll(server, { ca: first.cert })).toEqual(ALL_SERVED);
+  writeCertificate(folder.path, 'server', second);
+  const tls = { ca: second.cert };
+  await expect.poll(() => readAll(server, tls), { ...POLL, interval: 250 }).toEqual(ALL_SERVED);
+  await untilLogged(server, 'I/O thread ready', () => process.kill(server.pid, 'SIGUSR2'));
+  expect(await readAll(server, tls)).toEqual(ALL_SERVED);
+  const { body } = await fetchTls(`${server.httpUrl}/metrics`, tls);
+  for (const protocol of ['grpc', 'thrift'])
+    expect(body).toContain(`orlop_rpc_calls_total{protocol="${protocol}",status=`);
+  // Idle connections must not hold the drain, whose timeout is longer than that of this test.
+  expect(await server.stop()).toEqual({ code: 0, signal: null });
+});
+
+nightly.each([
+  ['without I/O threads', { flags: [...RPC_PORT_FLAGS, '--threads', '0'] }],
+  ['without koffi', { flags: RPC_PORT_FLAGS, environment: withPackages({ koffi: null }) }],
+])('%s, the main thread serves them', async (_, options) => {
+  const server = await start(options);
+  expect(await readAll(server)).toEqual(ALL_SERVED);
+  expect(await server.stop()).toEqual({ code: 0, signal: null });
+});
+
+nightly('a port that is in use stops the start', async () => {
+  const other = createServer();
+  onTestFinished(() => void other.close());
+  const port = await listenOn(other, { host: '127.0.0.1', port: 0, inUseMessage: '' });
+  await expect(start({ flags: ['--grpc-port', '0', '--thrift-port', `${port}`] })).rejects.toThrow(
+    new RegExp(`exited with 2:[^]*cannot listen on 127.0.0.1:${port}: the port is in use`),
+  );
+});
