@@ -26,9 +26,8 @@ import { build } from 'rolldown';
 const root = fileURLToPath(new URL('..', import.meta.url));
 const built = join(root, 'dist/src');
 const msgpackr = join(root, 'node_modules/msgpackr');
-const { version, license, engines, dependencies } = JSON.parse(
-  readFileSync(join(root, 'package.json'), 'utf8'),
-);
+const { version, license, engines, dependencies, peerDependencies, peerDependenciesMeta } =
+  JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
 const MANIFEST = {
   name: '@orlop/client',
@@ -46,9 +45,16 @@ const MANIFEST = {
       import: './index.mjs',
       default: './index.js',
     },
+    './protobuf': {
+      types: { import: './protobuf.d.mts', default: './protobuf.d.ts' },
+      import: './protobuf.mjs',
+      default: './protobuf.js',
+    },
     './package.json': './package.json',
   },
   dependencies: { ws: dependencies.ws },
+  peerDependencies,
+  peerDependenciesMeta,
 };
 
 const README = `# @orlop/client
@@ -83,9 +89,9 @@ function parseFlags() {
 
 async function bundle(entry, platform, format, file) {
   const { output } = await build({
-    input: join(built, 'client', entry),
+    input: join(built, entry),
     platform,
-    external: Object.keys(MANIFEST.dependencies),
+    external: Object.keys({ ...MANIFEST.dependencies, ...peerDependencies }),
     // The entry point without the native addon.
     resolve: { alias: { msgpackr: join(msgpackr, 'index.js') } },
     cwd: root,
@@ -107,15 +113,24 @@ function copyTypes(module, folder) {
 }
 
 async function assemble(folder) {
-  await bundle('index.js', 'node', 'cjs', join(folder, 'index.js'));
-  await bundle('browser.js', 'browser', 'esm', join(folder, 'browser.mjs'));
+  await bundle('client/index.js', 'node', 'cjs', join(folder, 'index.js'));
+  await bundle('client/browser.js', 'browser', 'esm', join(folder, 'browser.mjs'));
   copyTypes('client/index.js', join(folder, 'types'));
+  // Each form uses the build of `@bufbuild/protobuf` that the application's own code loads.
+  await bundle('protocol/protobuf.js', 'neutral', 'cjs', join(folder, 'protobuf.js'));
+  await bundle('protocol/protobuf.js', 'neutral', 'esm', join(folder, 'protobuf.mjs'));
+  const protobufTypes = readFileSync(join(built, 'protocol/protobuf.d.ts'), 'utf8').replace(
+    './serializer.js',
+    './types/protocol/serializer.js',
+  );
   cpSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
   cpSync(join(msgpackr, 'LICENSE'), join(folder, 'LICENSE.msgpackr'));
   const files = {
     'package.json': `${JSON.stringify(MANIFEST, undefined, 2)}\n`,
     'README.md': README,
     'index.d.ts': "export * from './types/client/index.js';\n",
+    'protobuf.d.ts': protobufTypes,
+    'protobuf.d.mts': protobufTypes,
     'index.mjs': "export * from './index.js';\n",
     'index.d.mts': "export * from './index.js';\n",
   };

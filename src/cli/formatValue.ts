@@ -1,6 +1,9 @@
 /** Formats values for terminals, pipes, files and JSON output. */
 import { toJsonText } from '../base/json.js';
 import { formatSize } from '../base/sizes.js';
+import type { TypedValue } from '../protocol/typedValue.js';
+import { decodeValue } from '../protocol/value.js';
+import { ENCODING_JSON, ENCODING_MSGPACK, ENCODING_UTF8 } from '../protocol/wire.js';
 
 /** A value in JSON output. Bytes are serialized as base64 and bigints as strings. */
 export interface JsonValue {
@@ -15,6 +18,18 @@ const BARE_CONTROLS = /[\x7f-\x9f]/g;
 export function jsonText(value: unknown, indent = 0): string {
   const text = toJsonText(value, indent);
   return text.replace(BARE_CONTROLS, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
+}
+
+const DECODED_AS: Partial<Record<TypedValue['encoding'], number>> = {
+  text: ENCODING_UTF8,
+  msgpack: ENCODING_MSGPACK,
+  json: ENCODING_JSON,
+};
+
+/** Text, JSON and MessagePack decoded, and the data of any other value. Throws `ValueError`. */
+export function decodedValue({ encoding, data }: TypedValue): unknown {
+  const code = DECODED_AS[encoding];
+  return code === undefined ? data : decodeValue(data, 0, data.length, code);
 }
 
 export function jsonValue(value: unknown): JsonValue {

@@ -5,9 +5,9 @@ import type { StrongClient } from '../client/strong.js';
 import { addConnectionFlags, addConsistencyFlags } from './connectionFlags.js';
 
 export interface Keyspace {
-  keysOf(
-    client: Client,
-  ): Pick<StrongClient, 'getWithMeta' | 'setWithMeta' | 'del' | 'incr' | 'touch'>;
+  keysOf<V>(
+    client: Client<V>,
+  ): Pick<StrongClient<V>, 'getWithMeta' | 'setWithMeta' | 'del' | 'incr' | 'touch'>;
   addFlags(command: Command): Command;
   /** Adapts a help text that was written for the cache. */
   adaptHelp(text: string): string;

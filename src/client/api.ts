@@ -3,6 +3,7 @@
 export type * from '../protocol/apiTypes.js';
 export type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 export * from '../protocol/errors.js';
+export type * from '../protocol/serializer.js';
 export type {
   Comparison,
   OperationResult,
@@ -10,6 +11,7 @@ export type {
   TransactionOperation,
   TransactionResult,
 } from '../protocol/transactionBuilder.js';
+export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
 export { Client, type CloseOptions } from './client.js';
 export type { ClientEvent, EventListener } from './events.js';
 export type { Lock, LockOptions } from './lock.js';

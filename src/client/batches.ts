@@ -2,27 +2,26 @@
 import { messageOf } from '../base/errors.js';
 import type { DelOptions, Key, SetOptions } from '../protocol/apiTypes.js';
 import { toArray } from '../protocol/arguments.js';
+import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import { checkKey, delRequest, getRequest, setRequest } from '../protocol/requestBuilders.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
-import { readApplied, readGet } from '../protocol/results.js';
+import { readApplied } from '../protocol/results.js';
 import { checkValue } from '../protocol/value.js';
 import type { Batch } from './batchCall.js';
 
 type Entry = readonly [Key, unknown];
 
 /** Validates all items before anything is sent. The error names the offending index. */
-function validateAll<T>(items: Iterable<T>, check: (item: T) => unknown): T[] {
-  const list = toArray(items);
-  list.forEach((item, index) => {
+function validateAll<T>(items: Iterable<T>, check: (item: T) => T): T[] {
+  return toArray(items).map((item, index) => {
     try {
-      check(item);
+      return check(item);
     } catch (cause) {
       throw new InvalidArgumentError(`at index ${index}: ${messageOf(cause)}`, { cause });
     }
   });
-  return list;
 }
 
 /** Reads many keys; the result is in key order. */
@@ -31,9 +30,11 @@ export class GetBatch implements Batch<unknown[]> {
   readonly readOnly = true;
   readonly #keys: readonly Key[];
   readonly #options: object | undefined;
+  readonly #codec: Codec;
   readonly #values: unknown[];
 
-  constructor(keys: Iterable<Key>, options: object | undefined) {
+  constructor(keys: Iterable<Key>, options: object | undefined, codec: Codec) {
+    this.#codec = codec;
     this.#keys = validateAll(keys, checkKey);
     this.#options = options;
     this.count = this.#keys.length;
@@ -49,7 +50,7 @@ export class GetBatch implements Batch<unknown[]> {
   }
 
   accept(index: number, response: ResponseReader): void {
-    this.#values[index] = readGet(response);
+    this.#values[index] = this.#codec.readGet(response);
   }
 
   result(): unknown[] {
@@ -91,8 +92,16 @@ class WriteBatch<T> implements Batch<number> {
 }
 
 /** Stores many values under the same options. */
-export function setBatch(entries: Iterable<Entry>, options?: SetOptions): Batch<number> {
-  const list = validateAll(entries, ([key, value]) => checkKey(key) && checkValue(value));
+export function setBatch(
+  entries: Iterable<Entry>,
+  options: SetOptions | undefined,
+  codec: Codec,
+): Batch<number> {
+  const list = validateAll(entries, ([key, value]): Entry => {
+    const entry = [checkKey(key), codec.encode(value)] as const;
+    checkValue(entry[1]);
+    return entry;
+  });
   const requestOf = ([key, value]: Entry): Request => setRequest(key, value, options, false);
   return new WriteBatch(list, ([key]) => key, requestOf);
 }

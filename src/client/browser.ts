@@ -23,7 +23,10 @@ const runtime = {
  * Returns immediately and connects, and later reconnects, in the background; calls can be made
  * right away. Throws only `InvalidArgumentError`, for an invalid URL or option.
  */
-export function connect(urls: string | readonly string[], options?: ClientOptions): Client {
+export function connect<V = unknown>(
+  urls: string | readonly string[],
+  options?: ClientOptions<V>,
+): Client<V> {
   if (options?.tls !== undefined) {
     throw new InvalidArgumentError(
       'the tls option needs Node.js: a browser uses its own certificates, so omit it',

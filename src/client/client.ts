@@ -23,6 +23,7 @@ import type {
   TouchOptions,
   Ttl,
 } from '../protocol/apiTypes.js';
+import { type Codec, codecOf, DEFAULT_CODEC } from '../protocol/codec.js';
 import { isRead } from '../protocol/commands.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
@@ -44,19 +45,16 @@ import {
   readApplied,
   readBigCounter,
   readCounter,
-  readDelWithMeta,
   readExists,
-  readGet,
-  readGetWithMeta,
   readOk,
   readRawScanPage,
   readScanPage,
-  readSetWithMeta,
-  readSiblings,
   readTtl,
   type ScanPage,
 } from '../protocol/results.js';
+import type { SerializerOption } from '../protocol/serializer.js';
 import { readText } from '../protocol/text.js';
+import type { TypedValue } from '../protocol/typedValue.js';
 import { LEVEL_ONE } from '../protocol/wire.js';
 import { parseAddress, requireTls } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
@@ -79,7 +77,7 @@ import { Router } from './routing/router.js';
 import { scanCluster } from './routing/scan.js';
 import type { Runtime } from './runtime.js';
 import { type ReadResult, SingleCall } from './singleCall.js';
-import { StrongClient } from './strong.js';
+import { StrongClient, type SubmitCall } from './strong.js';
 
 /** Options of `close`. */
 export interface CloseOptions {
@@ -99,53 +97,94 @@ const IDEMPOTENT: CallPolicy = { level: LEVEL_ONE, idempotent: true };
  *
  * Values are strings, bytes, JSON data, bigints, dates, maps, sets, regular expressions and typed
  * arrays, nested in any way. Anything else is refused. Bytes are read as a `Buffer` in Node.js.
+ * With a serializer, values have its type `V`, and reading a value of another serializer rejects
+ * with `SerializerMismatchError`.
  *
  * Methods never throw synchronously. They reject with an `OrlopError`, whose `code` gives the cause
  * and whose `outcome` says whether a write may have been applied. Any call can fail with
  * `InvalidArgumentError`, `TimeoutError`, `DisconnectedError`, `QueueFullError`, `ClosedError`, or
  * a `StatusError` from the node, such as `UnavailableError`.
  */
-export class Client {
+export class Client<V = unknown> {
   readonly #settings: Settings;
   readonly #clock: Clock;
   readonly #router: Router;
-  readonly #readThrough = new ReadThrough(
-    {
-      get: (key, options) =>
-        this.#failFast(() => getRequest(key, false, options), readGet, options),
-      set: (key, value, options) => {
-        const timeoutMs = Math.min(this.#timeoutMs(options), STORE_TIMEOUT_MS);
-        const build = (): Request => setRequest(key, value, options, false);
-        return this.#failFast(build, readApplied, { ...options, timeoutMs });
-      },
-    },
-    () => this.#clock.monotonicMs(),
-  );
+  readonly #codec: Codec;
+  readonly #runtime: Runtime;
+  readonly #readThrough: ReadThrough;
   readonly #lockDeps: LockDeps;
   /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
-  readonly strong = new StrongClient(
-    (request, read, options, isIdempotent) =>
-      new Promise((resolve, reject) => {
-        const policy = isIdempotent ? IDEMPOTENT : AT_MOST_ONCE;
-        this.#submit(request, read, options, policy, resolve, reject);
-      }),
-  );
+  readonly strong: StrongClient<V>;
   /** The read-your-writes session; undefined unless the `session` option is set. */
   readonly session: ReadYourWritesSession | undefined;
 
-  /** Starts connecting to one of `urls`. Throws `InvalidArgumentError` for a bad URL or option. */
-  constructor(urls: readonly string[], options: ClientOptions, runtime: Runtime) {
-    const addresses = urls.map((url) => parseAddress(url));
+  /**
+   * Starts connecting to one of the URLs in `source`, or shares the connections of that client.
+   * Throws `InvalidArgumentError` for a bad URL or option.
+   */
+  constructor(source: readonly string[] | Client, options: ClientOptions<V>, runtime: Runtime) {
+    const { serializer = 'msgpack' } = options;
+    this.#codec = codecOf(serializer);
+    this.#runtime = runtime;
+    this.#clock = runtime.clock;
+    this.strong = this.#createStrong(this.#codec);
+    if (source instanceof Client) {
+      this.#settings = source.#settings;
+      this.session = source.session;
+      this.#router = source.#router;
+      this.#readThrough = source.#readThrough;
+      this.#lockDeps = source.#lockDeps;
+      return;
+    }
+    const addresses = source.map((url) => parseAddress(url));
     const token = addresses.find((address) => address.token !== undefined)?.token;
     this.#settings = resolveOptions(options, token);
     if (options.tls !== undefined) addresses.forEach(requireTls);
-    this.#clock = runtime.clock;
     const seeds = addresses.map(({ url }) => url);
     const session = sessionOf(this.#settings);
     this.session = session;
     this.#router = new Router(seeds, this.#settings, runtime, session);
+    this.#readThrough = this.#createReadThrough();
     const { timeoutMs } = this.#settings;
-    this.#lockDeps = { ...runtime, strong: this.strong, timeoutMs, held: new Set() };
+    // The owner of a lock is text, whatever the serializer.
+    const strong = this.#createStrong(DEFAULT_CODEC);
+    this.#lockDeps = { ...runtime, strong, timeoutMs, held: new Set() };
+  }
+
+  #createStrong<T>(codec: Codec): StrongClient<T> {
+    const submit: SubmitCall = (request, read, options, isIdempotent) =>
+      new Promise((resolve, reject) => {
+        const policy = isIdempotent ? IDEMPOTENT : AT_MOST_ONCE;
+        this.#submit(request, read, options, policy, resolve, reject);
+      });
+    return new StrongClient(submit, codec);
+  }
+
+  #createReadThrough(): ReadThrough {
+    return new ReadThrough(
+      {
+        get: (key, options, codec) =>
+          this.#failFast(() => getRequest(key, false, options), codec.readGet, options),
+        set: (key, value, options) => {
+          const timeoutMs = Math.min(this.#timeoutMs(options), STORE_TIMEOUT_MS);
+          const build = (): Request => setRequest(key, value, options, false);
+          return this.#failFast(build, readApplied, { ...options, timeoutMs });
+        },
+      },
+      () => this.#clock.monotonicMs(),
+    );
+  }
+
+  /**
+   * Returns a view of this client with another serializer. It shares the connections, options,
+   * session and locks, so closing either closes both. With `'raw'`, values of any encoding are read
+   * and written as they are stored. Throws `InvalidArgumentError` for an invalid serializer.
+   */
+  withSerializer(serializer: 'raw'): Client<TypedValue>;
+  withSerializer<T = unknown>(serializer: SerializerOption<T>): Client<T>;
+  withSerializer(serializer: SerializerOption | 'raw'): Client {
+    // Unlike the option, the argument has no default.
+    return new Client(this, { serializer: serializer ?? null } as ClientOptions, this.#runtime);
   }
 
   /** Whether any node is connected. There is no need to check this before a call. */
@@ -154,14 +193,14 @@ export class Client {
   }
 
   /** Resolves to the value of `key`, or undefined on a miss. */
-  get<T = unknown>(key: Key, options?: CallOptions): Promise<T | undefined> {
-    const read = readGet as ReadResult<T | undefined>;
+  get<T extends V = V>(key: Key, options?: CallOptions): Promise<T | undefined> {
+    const read = this.#codec.readGet as ReadResult<T | undefined>;
     return this.#call(() => getRequest(key, false, options), read, options, true);
   }
 
   /** Resolves to `{ value, version, ttlMs }`, or undefined on a miss. */
-  getWithMeta<T = unknown>(key: Key, options?: CallOptions): Promise<Meta<T> | undefined> {
-    const read = readGetWithMeta as ReadResult<Meta<T> | undefined>;
+  getWithMeta<T extends V = V>(key: Key, options?: CallOptions): Promise<Meta<T> | undefined> {
+    const read = this.#codec.readGetWithMeta as ReadResult<Meta<T> | undefined>;
     return this.#call(() => getRequest(key, true, options), read, options, true);
   }
 
@@ -182,28 +221,41 @@ export class Client {
    * Read-through get: on a miss, calls `load` and stores its result unless that is undefined.
    * Concurrent calls for a key on this client share one load. If the cache fails, the value is
    * still loaded, and later calls load it at once until the node responds again. Rejects only if
-   * `load` fails, its result is a value that `set` refuses, or an argument is invalid.
+   * `load` fails, its result is a value that `set` refuses, the stored value is that of another
+   * serializer, or an argument is invalid.
    */
-  getOrSet<T>(key: Key, load: () => T | Promise<T>, options?: GetOrSetOptions): Promise<T> {
-    return this.#readThrough.read(key, load, options) as Promise<T>;
+  getOrSet<T extends V>(
+    key: Key,
+    load: () => T | Promise<T>,
+    options?: GetOrSetOptions,
+  ): Promise<T> {
+    return this.#readThrough.read(key, load, this.#codec, options) as Promise<T>;
   }
 
   /**
    * Stores a value, by default without expiry. Resolves to false if `ifAbsent`, `ifPresent` or
    * `ifVersion` was not met. Rejects with `TooLargeError` or `NoSpaceError` if it does not fit.
    */
-  set(key: Key, value: unknown, options?: SetOptions & CallOptions): Promise<boolean> {
-    return this.#write(() => setRequest(key, value, options, false), readApplied, options);
+  set(key: Key, value: V, options?: SetOptions & CallOptions): Promise<boolean> {
+    return this.#write(
+      () => setRequest(key, this.#codec.encode(value), options, false),
+      readApplied,
+      options,
+    );
   }
 
   /** Like `set`, but resolves to `{ stored, reason, version, ttlMs, old }`. */
-  setWithMeta<T = unknown>(
+  setWithMeta<T extends V = V>(
     key: Key,
-    value: unknown,
+    value: V,
     options?: SetWithMetaOptions & CallOptions,
   ): Promise<SetResult<T>> {
-    const read = readSetWithMeta as ReadResult<SetResult<T>>;
-    return this.#write(() => setRequest(key, value, options, true), read, options);
+    const read = this.#codec.readSetWithMeta as ReadResult<SetResult<T>>;
+    return this.#write(
+      () => setRequest(key, this.#codec.encode(value), options, true),
+      read,
+      options,
+    );
   }
 
   /** Deletes a key. Resolves to false if it was absent or `ifVersion` did not match. */
@@ -212,11 +264,11 @@ export class Client {
   }
 
   /** Like `del`, but resolves to `{ deleted, reason, version, old }`. */
-  delWithMeta<T = unknown>(
+  delWithMeta<T extends V = V>(
     key: Key,
     options?: DelWithMetaOptions & CallOptions,
   ): Promise<DelResult<T>> {
-    const read = readDelWithMeta as ReadResult<DelResult<T>>;
+    const read = this.#codec.readDelWithMeta as ReadResult<DelResult<T>>;
     return this.#write(() => delRequest(key, options, true), read, options);
   }
 
@@ -267,8 +319,8 @@ export class Client {
    * `WrongTypeError` for a plain value, and with `WrongStrategyError` unless the cluster is
    * multi-master.
    */
-  getSiblings<T = unknown>(key: Key, options?: CallOptions): Promise<Siblings<T>> {
-    const read = readSiblings as ReadResult<Siblings<T>>;
+  getSiblings<T extends V = V>(key: Key, options?: CallOptions): Promise<Siblings<T>> {
+    const read = this.#codec.readSiblings as ReadResult<Siblings<T>>;
     return this.#call(() => getSiblingsRequest(key, options), read, options, true);
   }
 
@@ -280,16 +332,17 @@ export class Client {
    */
   putSibling(
     key: Key,
-    value: unknown,
+    value: V | undefined,
     context: string,
     options?: Expiry & CallOptions,
   ): Promise<void> {
-    return this.#write(() => putSiblingRequest(key, value, context, options), readOk, options);
+    const encode = (): unknown => (value === undefined ? value : this.#codec.encode(value));
+    return this.#write(() => putSiblingRequest(key, encode(), context, options), readOk, options);
   }
 
   /** Resolves to the values of `keys` in the same order, with undefined for each miss. */
-  getMany<T = unknown>(keys: Iterable<Key>, options?: CallOptions): Promise<(T | undefined)[]> {
-    const build = (): GetBatch => new GetBatch(keys, options);
+  getMany<T extends V = V>(keys: Iterable<Key>, options?: CallOptions): Promise<(T | undefined)[]> {
+    const build = (): GetBatch => new GetBatch(keys, options, this.#codec);
     return this.#batch(build, options) as Promise<(T | undefined)[]>;
   }
 
@@ -299,10 +352,10 @@ export class Client {
    * Do not modify the keys or values until the promise settles.
    */
   setMany(
-    entries: Iterable<readonly [Key, unknown]>,
+    entries: Iterable<readonly [Key, V]>,
     options?: SetOptions & CallOptions,
   ): Promise<number> {
-    return this.#batch(() => setBatch(entries, options), options);
+    return this.#batch(() => setBatch(entries, options, this.#codec), options);
   }
 
   /** Deletes many keys, not atomically. Resolves to the number deleted. */
@@ -474,11 +527,11 @@ function sessionOf({ session }: Settings): SessionTracker | undefined {
 }
 
 /** Creates a client with the given clock, timers and sockets. Throws `InvalidArgumentError`. */
-export function createClient(
+export function createClient<V = unknown>(
   runtime: Runtime,
   urls: string | readonly string[],
-  options?: ClientOptions,
-): Client {
+  options?: ClientOptions<V>,
+): Client<V> {
   const list = typeof urls === 'string' ? [urls] : urls;
   const isList = Array.isArray(list) && list.length > 0;
   if (!isList || list.some((url) => typeof url !== 'string')) {

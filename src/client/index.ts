@@ -24,6 +24,9 @@ const runtime = {
  * Returns immediately and connects, and later reconnects, in the background; calls can be made
  * right away. Throws only `InvalidArgumentError`, for an invalid URL or option.
  */
-export function connect(urls: string | readonly string[], options?: ClientOptions): Client {
+export function connect<V = unknown>(
+  urls: string | readonly string[],
+  options?: ClientOptions<V>,
+): Client<V> {
   return createClient({ ...runtime, openSocket: nodeSockets(options?.tls) }, urls, options);
 }

@@ -3,6 +3,7 @@ import { checkOptions } from '../protocol/arguments.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { passwordToken } from '../protocol/hello.js';
+import type { SerializerOption } from '../protocol/serializer.js';
 import { requireWellFormed, textBytes } from '../protocol/text.js';
 import { MAX_CLIENT_NAME_BYTES } from '../protocol/wire.js';
 import type { EventListener } from './events.js';
@@ -48,7 +49,7 @@ export interface TlsOptions {
 }
 
 /** Options of `connect`. Numbers must be greater than 0 and at most 2^31 - 1. */
-export interface ClientOptions {
+export interface ClientOptions<V = unknown> {
   /** The authentication token. Takes precedence over a token in the URL. */
   readonly token?: string | undefined;
   /**
@@ -117,6 +118,8 @@ export interface ClientOptions {
   readonly session?: boolean | string | undefined;
   /** The client's zone; reads prefer owners in the same zone. Default: none. */
   readonly zone?: string | undefined;
+  /** How values are encoded; `withSerializer` adds others to a client. Default: `'msgpack'`. */
+  readonly serializer?: SerializerOption<V> | undefined;
   /** Receives connection and topology events. */
   readonly onEvent?: EventListener | undefined;
 }
@@ -131,7 +134,7 @@ export interface CallOptions {
   readonly retryWrites?: boolean | undefined;
 }
 
-type Defaulted = Omit<ClientOptions, 'tls' | 'token' | 'credentials' | 'onEvent'>;
+type Defaulted = Omit<ClientOptions, 'tls' | 'token' | 'credentials' | 'onEvent' | 'serializer'>;
 
 /** Client options with defaults applied. */
 export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defaulted[Name]> } & {
@@ -171,6 +174,7 @@ const OPTION_NAMES: ReadonlySet<string> = new Set([
   'credentials',
   'tls',
   'onEvent',
+  'serializer',
 ]);
 
 /** Checks that a number is positive and fits a timer. Throws `InvalidArgumentError`. */

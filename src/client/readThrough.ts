@@ -5,15 +5,16 @@
  *
  * If this client writes the key during a load, the result may be stale, so it is not stored and
  * later callers start a new load. Each caller gets its own copy of the value, as it would from the
- * cache.
+ * cache. Only callers whose serializers have the same format share a load.
  */
 
 import type { Expiry, Key, SetOptions } from '../protocol/apiTypes.js';
 import { checkOptions } from '../protocol/arguments.js';
-import { InvalidArgumentError } from '../protocol/errors.js';
+import type { Codec } from '../protocol/codec.js';
+import { InvalidArgumentError, SerializerMismatchError } from '../protocol/errors.js';
 import { checkKey, EXPIRY_OPTIONS, setRequest } from '../protocol/requestBuilders.js';
 import { readText } from '../protocol/text.js';
-import { checkValue, decodeValue, encodeValue, encodingOf } from '../protocol/value.js';
+import { checkValue, encodeValue, encodingOf } from '../protocol/value.js';
 import type { Batch } from './batchCall.js';
 import type { CallOptions } from './options.js';
 
@@ -31,14 +32,18 @@ function mapKeyOf(key: Key): string {
   return text.includes('\ufffd') ? `\ud800${key.join()}` : text;
 }
 
+const nameOf = (format: string, key: Key): string => `${format}\n${mapKeyOf(key)}`;
+
 /** The client commands that a read-through uses. */
 interface BackingCache {
-  get(key: Key, options: CallOptions): Promise<unknown>;
+  get(key: Key, options: CallOptions, codec: Codec): Promise<unknown>;
+  /** `value` is a result of `Codec.encode`. */
   set(key: Key, value: unknown, options: SetOptions & CallOptions): Promise<boolean>;
 }
 
 /** A load in progress, shared by all callers for its key. */
 interface PendingLoad {
+  readonly codec: Codec;
   readonly value: Promise<unknown>;
   /** Adds an attempt; the first to finish settles `value`. */
   readonly race: (attempt: Promise<unknown>) => void;
@@ -47,14 +52,17 @@ interface PendingLoad {
   /** The key was written after the load started, or the load has finished. */
   stale: boolean;
   /** Copies the value for callers that joined the load. */
-  copy?: () => unknown;
+  copy?: (codec: Codec) => unknown;
 }
 
 /** The pending `getOrSet` loads of one client. */
 export class ReadThrough {
   readonly #cache: BackingCache;
   readonly #monotonicMs: () => number;
+  /** By `nameOf`. */
   readonly #loads = new Map<string, PendingLoad>();
+  /** The formats of all codecs that have been used. */
+  readonly #formats = new Set<string>();
 
   /** `cache.set` must not call `invalidate`. */
   constructor(cache: BackingCache, monotonicMs: () => number) {
@@ -63,16 +71,22 @@ export class ReadThrough {
   }
 
   /** Resolves to the cached value, or else to the result of `load`. Rejects if `load` fails. */
-  async read(key: Key, load: () => unknown, options: GetOrSetOptions = {}): Promise<unknown> {
+  async read(
+    key: Key,
+    load: () => unknown,
+    codec: Codec,
+    options: GetOrSetOptions = {},
+  ): Promise<unknown> {
     checkOptions(options, EXPIRY_OPTIONS);
     if (typeof load !== 'function') {
       throw new InvalidArgumentError('the loader must be a function');
     }
     // Validates the key and expiry before the loader runs.
     setRequest(key, '', options, false);
-    const name = mapKeyOf(key);
+    this.#formats.add(codec.format);
+    const name = nameOf(codec.format, key);
     const existing = this.#loads.get(name);
-    const pending = existing ?? this.#startLoad(name);
+    const pending = existing ?? this.#startLoad(name, codec);
     const nowMs = this.#monotonicMs();
     if (nowMs >= pending.retryAtMs) {
       pending.retryAtMs = nowMs + LOAD_RETRY_MS;
@@ -80,18 +94,18 @@ export class ReadThrough {
     }
     if (existing === undefined) return pending.value;
     const value = await pending.value;
-    pending.copy ??= copierOf(value);
-    return pending.copy();
+    pending.copy ??= copierOf(value, pending.codec);
+    return pending.copy(codec);
   }
 
-  #startLoad(name: string): PendingLoad {
+  #startLoad(name: string, codec: Codec): PendingLoad {
     let race: PendingLoad['race'] = () => {};
     const value = new Promise((resolve, reject) => {
       race = (attempt) => void attempt.then(resolve, reject);
     }).finally(() => {
       if (this.#loads.get(name) === pending) this.#forget(name);
     });
-    const pending: PendingLoad = { value, race, retryAtMs: 0, stale: false };
+    const pending: PendingLoad = { codec, value, race, retryAtMs: 0, stale: false };
     this.#loads.set(name, pending);
     return pending;
   }
@@ -103,18 +117,19 @@ export class ReadThrough {
     options: GetOrSetOptions,
   ): Promise<unknown> {
     const { ttl, expiresAt, ...call } = options;
-    const found = await ignoreCacheFailure(this.#cache.get(key, call));
+    const found = await ignoreCacheFailure(this.#cache.get(key, call, pending.codec));
     if (found?.response !== undefined) return found.response;
     const value = await load();
     if (value === undefined) return value;
+    const encoded = pending.codec.encode(value);
     if (found === undefined || pending.stale) {
       // The value is not stored, but whether it is refused must not depend on the cache's health.
-      checkValue(value);
+      checkValue(encoded);
       return value;
     }
     // `ifAbsent` preserves a concurrently stored value.
     await ignoreCacheFailure(
-      this.#cache.set(key, value, { ...call, ttl, expiresAt, ifAbsent: true }),
+      this.#cache.set(key, encoded, { ...call, ttl, expiresAt, ifAbsent: true }),
     );
     return value;
   }
@@ -122,7 +137,10 @@ export class ReadThrough {
   /** Invalidates the pending load of `key`, or all loads if it is undefined. */
   invalidate(key: Key | undefined): void {
     if (this.#loads.size === 0) return;
-    const names = key === undefined ? [...this.#loads.keys()] : [mapKeyOf(key)];
+    const names =
+      key === undefined
+        ? [...this.#loads.keys()]
+        : Array.from(this.#formats, (format) => nameOf(format, key));
     for (const name of names) this.#forget(name);
   }
 
@@ -141,19 +159,21 @@ export class ReadThrough {
 }
 
 /** Returns a function that yields a fresh copy of `value`, as decoded from the cache. */
-function copierOf(value: unknown): () => unknown {
+function copierOf(value: unknown, writer: Codec): (reader: Codec) => unknown {
   if (typeof value !== 'object' || value === null) return () => value;
-  const encoding = encodingOf(value);
-  const bytes = encodeValue(value, encoding) as Uint8Array;
-  return () => decodeValue(bytes, 0, bytes.length, encoding);
+  const encoded = writer.encode(value);
+  const encoding = encodingOf(encoded);
+  const bytes = encodeValue(encoded, encoding) as Uint8Array;
+  return (reader) => reader.decode(bytes, 0, bytes.length, encoding);
 }
 
-/** Resolves to undefined if the call fails, except that `InvalidArgumentError` is rethrown. */
+/** Resolves to undefined if the call fails, unless the mistake is that of the caller. */
 async function ignoreCacheFailure<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
   try {
     return { response: await call };
   } catch (error) {
-    if (error instanceof InvalidArgumentError) throw error;
+    if (error instanceof InvalidArgumentError || error instanceof SerializerMismatchError)
+      throw error;
     return undefined;
   }
 }

@@ -12,6 +12,7 @@ import type {
   Ttl,
 } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
+import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import {
@@ -21,14 +22,7 @@ import {
   setRequest,
   touchRequest,
 } from '../protocol/requestBuilders.js';
-import {
-  readApplied,
-  readBigCounter,
-  readCounter,
-  readGet,
-  readGetWithMeta,
-  readSetWithMeta,
-} from '../protocol/results.js';
+import { readApplied, readBigCounter, readCounter } from '../protocol/results.js';
 import {
   readTransaction,
   type Transaction,
@@ -62,38 +56,51 @@ const TXN_OPTIONS = optionNames<StrongCallOptions>({ timeoutMs: true });
  * reject with `UnavailableError` (not applied), or with an error whose `outcome` is `unknown`.
  * Writes that would exceed `--strong-memory` reject with `NoSpaceError`.
  */
-export class StrongClient {
+export class StrongClient<V = unknown> {
   readonly #submit: SubmitCall;
+  readonly #codec: Codec;
 
-  constructor(submit: SubmitCall) {
+  constructor(submit: SubmitCall, codec: Codec) {
+    this.#codec = codec;
     this.#submit = submit;
   }
 
   /** Resolves to the value of `key`, or undefined if it does not exist. */
-  get<T = unknown>(key: Key, options?: StrongCallOptions): Promise<T | undefined> {
-    const read = readGet as ReadResult<T | undefined>;
+  get<T extends V = V>(key: Key, options?: StrongCallOptions): Promise<T | undefined> {
+    const read = this.#codec.readGet as ReadResult<T | undefined>;
     return this.#call(() => getRequest(key, false, options), read, options, true);
   }
 
   /** Resolves to `{ value, version, ttlMs }`, or undefined. `ttlMs` may be a second too high. */
-  getWithMeta<T = unknown>(key: Key, options?: StrongCallOptions): Promise<Meta<T> | undefined> {
-    const read = readGetWithMeta as ReadResult<Meta<T> | undefined>;
+  getWithMeta<T extends V = V>(
+    key: Key,
+    options?: StrongCallOptions,
+  ): Promise<Meta<T> | undefined> {
+    const read = this.#codec.readGetWithMeta as ReadResult<Meta<T> | undefined>;
     return this.#call(() => getRequest(key, true, options), read, options, true);
   }
 
   /** Resolves to false if `ifAbsent`, `ifPresent` or `ifVersion` was not met. */
-  set(key: Key, value: unknown, options?: Omit<StrongSetOptions, 'returnOld'>): Promise<boolean> {
-    return this.#call(() => setRequest(key, value, options, false), readApplied, options);
+  set(key: Key, value: V, options?: Omit<StrongSetOptions, 'returnOld'>): Promise<boolean> {
+    return this.#call(
+      () => setRequest(key, this.#codec.encode(value), options, false),
+      readApplied,
+      options,
+    );
   }
 
   /** Like `set`, but resolves to `{ stored, reason, version, ttlMs, old }`. */
-  setWithMeta<T = unknown>(
+  setWithMeta<T extends V = V>(
     key: Key,
-    value: unknown,
+    value: V,
     options?: StrongSetOptions,
   ): Promise<SetResult<T>> {
-    const read = readSetWithMeta as ReadResult<SetResult<T>>;
-    return this.#call(() => setRequest(key, value, options, true), read, options);
+    const read = this.#codec.readSetWithMeta as ReadResult<SetResult<T>>;
+    return this.#call(
+      () => setRequest(key, this.#codec.encode(value), options, true),
+      read,
+      options,
+    );
   }
 
   /** Resolves to false if the key was absent or `ifVersion` did not match. */
@@ -123,12 +130,14 @@ export class StrongClient {
    * with `CrossSlotError`. If an `incr` fails, or the results have more than 4 MiB of values
    * (`TooLargeError`), the call rejects and nothing is changed.
    */
-  txn(transaction: Transaction, options?: StrongCallOptions): Promise<TransactionResult> {
+  txn(transaction: Transaction<V>, options?: StrongCallOptions): Promise<TransactionResult<V>> {
     const build = (): Request => {
       checkOptions(options, TXN_OPTIONS);
-      return transactionRequest(transaction);
+      return transactionRequest(transaction, this.#codec);
     };
-    return this.#call(build, readTransaction, options);
+    const read: ReadResult<TransactionResult> = (response) =>
+      readTransaction(response, this.#codec);
+    return this.#call(build, read as ReadResult<TransactionResult<V>>, options);
   }
 
   #call<T>(

@@ -18,7 +18,13 @@ import type {
   Ttl,
 } from '../protocol/apiTypes.js';
 import { checkOptions, toArray } from '../protocol/arguments.js';
-import { ClosedError, InternalError, StatusError } from '../protocol/errors.js';
+import { type Codec, codecOf, createCodec, DEFAULT_CODEC } from '../protocol/codec.js';
+import {
+  ClosedError,
+  InternalError,
+  InvalidArgumentError,
+  StatusError,
+} from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import {
   checkKey,
@@ -37,18 +43,16 @@ import {
   readApplied,
   readBigCounter,
   readCounter,
-  readDelWithMeta,
   readExists,
-  readGet,
-  readGetWithMeta,
   readOk,
   readRawScanPage,
   readScanPage,
-  readSetWithMeta,
   readTtl,
   type ScanPage,
 } from '../protocol/results.js';
+import type { SerializerOption } from '../protocol/serializer.js';
 import { STATUS } from '../protocol/status.js';
+import type { TypedValue } from '../protocol/typedValue.js';
 import { Lane, LaneTrap } from '../store/lane.js';
 import type { ArenaStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
@@ -69,22 +73,38 @@ const countApplied = (results: readonly boolean[]): number =>
  * An in-process cache, shared by all threads that attach to it. All methods are synchronous.
  *
  * Values are strings, bytes, JSON data, bigints, dates, maps, sets, regular expressions and typed
- * arrays, nested in any way. They are copied in and out, and anything else is refused.
+ * arrays, nested in any way. They are copied in and out, and anything else is refused. With a
+ * serializer, values have its type `V`.
  *
  * Methods throw:
  * - `InvalidArgumentError` for an invalid key, value or option;
+ * - `SerializerMismatchError` for a value that another serializer stored;
  * - `TooLargeError` or `NoSpaceError` for a value that does not fit;
  * - `BusyError` if other threads held all free memory for a second;
  * - `InternalError` if the store is corrupt, which also closes the cache;
  * - `ClosedError` once the cache is closed.
  */
-export class Cache {
+export class Cache<V = unknown> {
   readonly #store: Store;
   readonly #lease: LaneLease;
   readonly #executor: SyncExecutor;
   readonly #direct: DirectPath | undefined;
+  readonly #codec: Codec;
+  /** Shared with all views, because they use the same lane. */
+  readonly #state: { isDecoding: boolean };
 
-  constructor(deps: CacheDeps) {
+  /** Given a cache, creates a view of it. */
+  constructor(deps: CacheDeps | Cache, codec = DEFAULT_CODEC) {
+    this.#codec = codec === DEFAULT_CODEC ? codec : this.#guarded(codec);
+    if (deps instanceof Cache) {
+      this.#store = deps.#store;
+      this.#lease = deps.#lease;
+      this.#executor = deps.#executor;
+      this.#direct = deps.#direct;
+      this.#state = deps.#state;
+      return;
+    }
+    this.#state = { isDecoding: false };
     this.#store = deps.store;
     this.#lease = deps.lease;
     this.#executor = new SyncExecutor({
@@ -96,6 +116,28 @@ export class Cache {
     // With several arenas, the lane has to find the key's arena, which it does for frames only.
     const { lane } = deps.lease;
     this.#direct = lane instanceof Lane ? new DirectPath(deps.store, lane, deps.clock) : undefined;
+  }
+
+  /**
+   * Returns a view of this cache with another serializer. Closing either closes both. With `'raw'`,
+   * values of any encoding are read and written as they are stored.
+   */
+  withSerializer(serializer: 'raw'): Cache<TypedValue>;
+  withSerializer<T = unknown>(serializer: SerializerOption<T>): Cache<T>;
+  withSerializer(serializer: SerializerOption | 'raw'): Cache {
+    return new Cache(this, codecOf(serializer));
+  }
+
+  /** Values are decoded while their responses are in the outbox, which a call would overwrite. */
+  #guarded({ format, encode, decode }: Codec): Codec {
+    return createCodec(format, encode, (bytes, at, end, encoding) => {
+      this.#state.isDecoding = true;
+      try {
+        return decode(bytes, at, end, encoding);
+      } finally {
+        this.#state.isDecoding = false;
+      }
+    });
   }
 
   #execute<T>(request: Request, read: Read<T>): T {
@@ -118,6 +160,8 @@ export class Cache {
 
   #checkOpen(): void {
     if (this.#lease.closed) throw new ClosedError('the cache is closed');
+    if (this.#state.isDecoding)
+      throw new InvalidArgumentError("a serializer's decode must not use the cache");
   }
 
   /** After a wasm trap the lane is unusable: release it so that another thread recovers it. */
@@ -128,16 +172,17 @@ export class Cache {
   }
 
   /** Returns the value of `key`, or undefined on a miss. */
-  get<T = unknown>(key: Key): T | undefined {
+  get<T extends V = V>(key: Key): T | undefined {
     checkKey(key);
     this.#checkOpen();
     try {
-      const value = this.#direct === undefined ? USE_EXECUTOR : this.#direct.get(key);
+      const value =
+        this.#direct === undefined ? USE_EXECUTOR : this.#direct.get(key, this.#codec.decode);
       if (value !== USE_EXECUTOR) return value as T | undefined;
     } catch (error) {
       throw this.#handleTrap(error);
     }
-    return this.#execute(getRequest(key, false), readGet) as T | undefined;
+    return this.#execute(getRequest(key, false), this.#codec.readGet) as T | undefined;
   }
 
   /** Returns whether `key` exists, without copying its value. Counts as a read of the key. */
@@ -154,15 +199,15 @@ export class Cache {
   }
 
   /** Returns `{ value, version, ttlMs }`, or undefined on a miss. */
-  getWithMeta<T = unknown>(key: Key): Meta<T> | undefined {
-    return this.#execute(getRequest(key, true), readGetWithMeta) as Meta<T> | undefined;
+  getWithMeta<T extends V = V>(key: Key): Meta<T> | undefined {
+    return this.#execute(getRequest(key, true), this.#codec.readGetWithMeta) as Meta<T> | undefined;
   }
 
   /**
    * Read-through get: on a miss, calls `load` and returns its result, storing it if it fits and is
    * not undefined. Several threads may load a key concurrently; the first write wins.
    */
-  getOrSet<T>(key: Key, load: () => T, options?: Expiry): T {
+  getOrSet<T extends V>(key: Key, load: () => T, options?: Expiry): T {
     checkOptions(options, EXPIRY_OPTIONS);
     // Validates the key and expiry before the loader runs.
     setRequest(key, '', options, false);
@@ -182,8 +227,8 @@ export class Cache {
    * Stores a value, by default without expiry. Returns false if `ifAbsent`, `ifPresent` or
    * `ifVersion` was not met.
    */
-  set(key: Key, value: unknown, options?: SetOptions): boolean {
-    const request = setRequest(key, value, options, false);
+  set(key: Key, value: V, options?: SetOptions): boolean {
+    const request = setRequest(key, this.#codec.encode(value), options, false);
     this.#checkOpen();
     try {
       if (this.#direct?.set(request)) return true;
@@ -194,8 +239,11 @@ export class Cache {
   }
 
   /** Like `set`, but returns `{ stored, reason, version, ttlMs, old }`. */
-  setWithMeta<T = unknown>(key: Key, value: unknown, options?: SetWithMetaOptions): SetResult<T> {
-    return this.#execute(setRequest(key, value, options, true), readSetWithMeta) as SetResult<T>;
+  setWithMeta<T extends V = V>(key: Key, value: V, options?: SetWithMetaOptions): SetResult<T> {
+    return this.#execute(
+      setRequest(key, this.#codec.encode(value), options, true),
+      this.#codec.readSetWithMeta,
+    ) as SetResult<T>;
   }
 
   /** Deletes a key. Returns false if it was absent or `ifVersion` did not match. */
@@ -204,8 +252,11 @@ export class Cache {
   }
 
   /** Like `del`, but returns `{ deleted, reason, version, old }`. */
-  delWithMeta<T = unknown>(key: Key, options?: DelWithMetaOptions): DelResult<T> {
-    return this.#execute(delRequest(key, options, true), readDelWithMeta) as DelResult<T>;
+  delWithMeta<T extends V = V>(key: Key, options?: DelWithMetaOptions): DelResult<T> {
+    return this.#execute(
+      delRequest(key, options, true),
+      this.#codec.readDelWithMeta,
+    ) as DelResult<T>;
   }
 
   /**
@@ -248,17 +299,19 @@ export class Cache {
   }
 
   /** Returns the values of `keys` in the same order, with undefined for each miss. */
-  getMany<T = unknown>(keys: Iterable<Key>): (T | undefined)[] {
+  getMany<T extends V = V>(keys: Iterable<Key>): (T | undefined)[] {
     const requests = toArray(keys).map((key) => getRequest(key, false));
-    return this.#executeMany(requests, readGet) as (T | undefined)[];
+    return this.#executeMany(requests, this.#codec.readGet) as (T | undefined)[];
   }
 
   /**
    * Stores `[key, value]` pairs, such as a `Map`, with the same options, and returns the number
    * stored. Not atomic: if a write fails, the others still run and the first error is thrown.
    */
-  setMany(entries: Iterable<readonly [Key, unknown]>, options?: SetOptions): number {
-    const requests = toArray(entries).map(([key, value]) => setRequest(key, value, options, false));
+  setMany(entries: Iterable<readonly [Key, V]>, options?: SetOptions): number {
+    const requests = toArray(entries).map(([key, value]) =>
+      setRequest(key, this.#codec.encode(value), options, false),
+    );
     return countApplied(this.#executeMany(requests, readApplied));
   }
 

@@ -8,7 +8,7 @@ import type { Clock } from '../base/clock.js';
 import type { Key } from '../protocol/apiTypes.js';
 import type { Request } from '../protocol/request.js';
 import { writeText } from '../protocol/text.js';
-import { decodeValue } from '../protocol/value.js';
+import type { Decode } from '../protocol/value.js';
 import { ENCODING_RAW, FLAG_TTL, MAX_KEY_BYTES } from '../protocol/wire.js';
 import type { Lane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
@@ -48,14 +48,14 @@ export class DirectPath {
   }
 
   /** Returns the value, undefined on a miss, or `USE_EXECUTOR`. `key` has passed `checkKey`. */
-  get(key: Key): unknown {
+  get(key: Key, decode: Decode): unknown {
     const keyBytes = this.#write(0, key);
     if (keyBytes > MAX_KEY_BYTES) return USE_EXECUTOR;
     let length = this.#lane.getDirect(keyBytes, NO_CLOCK);
     if (length === this.#needsClock) length = this.#lane.getDirect(keyBytes, this.#clock.nowMs());
     if (length < 0) return length === this.#miss ? undefined : USE_EXECUTOR;
     const outbox = this.#outbox;
-    return decodeValue(outbox, this.#valueAt, this.#valueAt + length, outbox[0] as number);
+    return decode(outbox, this.#valueAt, this.#valueAt + length, outbox[0] as number);
   }
 
   /** Runs a SET from `setRequest`. Returns false, having stored nothing, if it cannot. */

@@ -20,7 +20,9 @@ import { parseSize } from '../base/sizes.js';
 import { systemTimers, type Timers } from '../base/timers.js';
 import type { Policy } from '../config/config.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
+import { type Codec, codecOf } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
+import type { SerializerOption } from '../protocol/serializer.js';
 import { Store, type StoreOptions } from '../store/store.js';
 import { Attachment } from './attachment.js';
 import { Cache } from './cache.js';
@@ -29,6 +31,8 @@ import { Host } from './host.js';
 
 export type * from '../protocol/apiTypes.js';
 export * from '../protocol/errors.js';
+export type * from '../protocol/serializer.js';
+export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
 export type { ArenaStats as CacheStats } from '../store/stats.js';
 export { Cache } from './cache.js';
 export type { CacheHandle } from './handle.js';
@@ -37,7 +41,7 @@ const MEMORY_DEFAULT = '64mb';
 const MAX_THREADS_DEFAULT = 8;
 
 /** Options of `createCache`. */
-export interface CacheOptions {
+export interface CacheOptions<V = unknown> {
   /** Memory for items and the index: bytes, or a string such as `'256mb'`. Default: 64 MiB. */
   readonly memory?: number | string | undefined;
   /** Number of arenas that the memory is split into. Default: the minimum, one below 4 GiB. */
@@ -50,6 +54,8 @@ export interface CacheOptions {
   readonly maxThreads?: number | undefined;
   /** Maximum value size: bytes, or a string such as `'1mb'`. Default: 16 MiB. */
   readonly maxValue?: number | string | undefined;
+  /** How this thread encodes values; others use `withSerializer`. Default: `'msgpack'`. */
+  readonly serializer?: SerializerOption<V> | undefined;
 }
 
 /** Overrides for the clock, timers and random source, for tests. */
@@ -60,11 +66,11 @@ export interface CacheRuntime {
 }
 
 /** The cache as seen by the thread that created it, which can share it with other threads. */
-export class SharedCache extends Cache {
+export class SharedCache<V = unknown> extends Cache<V> {
   readonly #host: Host;
 
-  constructor(store: Store, host: Host, clock: Clock) {
-    super({ store, lease: host, clock });
+  constructor(store: Store, host: Host, clock: Clock, codec?: Codec) {
+    super({ store, lease: host, clock }, codec);
     this.#host = host;
   }
 
@@ -84,6 +90,7 @@ const OPTION_NAMES = optionNames<CacheOptions>({
   maxItems: true,
   maxThreads: true,
   maxValue: true,
+  serializer: true,
 });
 
 function storeOptions(options: CacheOptions, random: Random): StoreOptions {
@@ -100,7 +107,6 @@ function storeOptions(options: CacheOptions, random: Random): StoreOptions {
 
 /** Reports the store's configuration errors as `InvalidArgumentError`. */
 function createStore(options: CacheOptions, random: Random): Store {
-  checkOptions(options, OPTION_NAMES);
   try {
     return Store.create(storeOptions(options, random));
   } catch (error) {
@@ -110,11 +116,16 @@ function createStore(options: CacheOptions, random: Random): Store {
 }
 
 /** Creates an in-process cache. Throws `InvalidArgumentError` for unknown or invalid options. */
-export function createCache(options: CacheOptions = {}, runtime: CacheRuntime = {}): SharedCache {
+export function createCache<V = unknown>(
+  options: CacheOptions<V> = {},
+  runtime: CacheRuntime = {},
+): SharedCache<V> {
+  checkOptions(options, OPTION_NAMES);
+  const codec = codecOf(options.serializer ?? 'msgpack');
   const clock = runtime.clock ?? systemClock;
   const timers = runtime.timers ?? systemTimers;
   const store = createStore(options, runtime.random ?? systemRandom);
-  return new SharedCache(store, new Host({ store, clock, timers }), clock);
+  return new SharedCache(store, new Host({ store, clock, timers }), clock, codec);
 }
 
 /**

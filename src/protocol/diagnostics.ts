@@ -2,6 +2,7 @@
  * The bodies of the HTTP routes that the console and the diagnostic commands read. Times are Unix
  * milliseconds. This file has only types, so that the browser can import it.
  */
+import type { ValueEncoding } from './typedValue.js';
 
 /** `GET /v1/whoami`, for any authenticated client. */
 export interface WhoAmI {
@@ -34,7 +35,9 @@ export interface KeyPage {
 
 /** `GET /v1/meta/{key}`. `PATCH /v1/keys/{key}?ttl=10s` or `?ttl=never` changes the TTL. */
 export interface KeyMeta {
-  readonly type: 'bytes' | 'text' | 'structured' | 'siblings';
+  readonly type: ValueEncoding | 'siblings';
+  /** Only for `protobuf` and `custom`. */
+  readonly type_name?: string;
   readonly bytes: number;
   /** In decimal: the entity tag without its quotes. */
   readonly version: string;

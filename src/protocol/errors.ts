@@ -69,6 +69,26 @@ export class ValueError extends OrlopError {
   }
 }
 
+/**
+ * `SERIALIZER_MISMATCH`: the value was stored with another serializer, message type or custom name.
+ * If it is the old value of a write that was applied, the outcome is `unknown`.
+ */
+export class SerializerMismatchError extends OrlopError {
+  override readonly name = 'SerializerMismatchError';
+  /** The value's encoding and its type name, if any: `json`, or `protobuf shop.v1.User`. */
+  readonly stored: string;
+  /** The reader's serializer, in the same form. */
+  readonly expected: string;
+  constructor(stored: string, expected: string) {
+    super(
+      'SERIALIZER_MISMATCH',
+      `the value is stored as ${stored}, but the serializer is ${expected}`,
+    );
+    this.stored = stored;
+    this.expected = expected;
+  }
+}
+
 /** `UNSAFE_INTEGER`: the counter was updated, but its new value does not fit a `number`. */
 export class UnsafeIntegerError extends OrlopError {
   override readonly name = 'UnsafeIntegerError';

@@ -91,17 +91,10 @@ export function unpack(bytes: Uint8Array, at: number, end: number): unknown {
   return packr.unpack(asBuffer(source));
 }
 
-/** Wraps a JSON document, byte for byte, as MessagePack that decodes to the parsed document. */
-export function wrapJson(document: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(EXT_32_HEADER_BYTES + document.length);
-  bytes[0] = EXT_32;
-  new DataView(bytes.buffer).setUint32(1, document.length);
-  bytes[EXT_32_HEADER_BYTES - 1] = EXTENSION_JSON;
-  bytes.set(document, EXT_32_HEADER_BYTES);
-  return bytes;
-}
-
-/** A view of the document inside a result of `wrapJson`; undefined for other MessagePack. */
+/**
+ * Before JSON had an encoding of its own, a document was stored as one `ext 32`. Returns a view of
+ * such a document, and undefined for other MessagePack.
+ */
 export function unwrapJson(bytes: Uint8Array): Uint8Array | undefined {
   const isJson = bytes[0] === EXT_32 && bytes[EXT_32_HEADER_BYTES - 1] === EXTENSION_JSON;
   return isJson ? bytes.subarray(EXT_32_HEADER_BYTES) : undefined;

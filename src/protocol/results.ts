@@ -11,27 +11,34 @@ import { decodeRawScanPage, decodeScanPage } from './scanPage.js';
 import { splitRegister, storedValuesOf } from './siblings.js';
 import { STATUS } from './status.js';
 import { readText } from './text.js';
-import { decodeValue } from './value.js';
+import { type Decode, decodeValue } from './value.js';
 
 const { OK, NOT_FOUND, EXISTS, VERSION_MISMATCH } = STATUS;
 
-function bodyValue(response: ResponseReader): unknown {
+function bodyValue(response: ResponseReader, decode: Decode): unknown {
   if (!response.hasValue) return undefined;
-  return decodeValue(response.bytes, response.bodyAt, response.bodyEnd, response.encoding);
+  return decode(response.bytes, response.bodyAt, response.bodyEnd, response.encoding);
 }
 
 /** The value, or undefined for a miss. */
-export function readGet(response: ResponseReader): unknown {
-  if (response.status === OK) return bodyValue(response);
+export function readGet(response: ResponseReader, decode = decodeValue): unknown {
+  if (response.status === OK) return bodyValue(response, decode);
   if (response.status === NOT_FOUND) return undefined;
   throw errorOfStatus(response.status);
 }
 
 /** The value with its version and remaining TTL, or undefined for a miss. */
-export function readGetWithMeta(response: ResponseReader): Meta<unknown> | undefined {
+export function readGetWithMeta(
+  response: ResponseReader,
+  decode = decodeValue,
+): Meta<unknown> | undefined {
   if (response.status === NOT_FOUND) return undefined;
   if (response.status !== OK) throw errorOfStatus(response.status);
-  return { value: bodyValue(response), version: response.version() ?? 0n, ttlMs: response.ttlMs() };
+  return {
+    value: bodyValue(response, decode),
+    version: response.version() ?? 0n,
+    ttlMs: response.ttlMs(),
+  };
 }
 
 /** Whether the key of a GET exists. */
@@ -59,35 +66,41 @@ export function readApplied(response: ResponseReader): boolean {
 }
 
 /** The value that a write replaced, or left in place if its condition failed. */
-function oldValue(response: ResponseReader): unknown {
+function oldValue(response: ResponseReader, decode: Decode): unknown {
   try {
-    return bodyValue(response);
+    return bodyValue(response, decode);
   } catch (error) {
     throw response.status === OK ? withUnknownOutcome(error) : error;
   }
 }
 
 /** The result of `setWithMeta`. */
-export function readSetWithMeta(response: ResponseReader): SetResult<unknown> {
+export function readSetWithMeta(
+  response: ResponseReader,
+  decode = decodeValue,
+): SetResult<unknown> {
   const reason = failedCondition(response.status);
   return {
     stored: reason === undefined,
     reason,
     version: response.version(),
     ttlMs: response.ttlMs(),
-    old: oldValue(response),
+    old: oldValue(response, decode),
   };
 }
 
 /** The result of `delWithMeta`. */
-export function readDelWithMeta(response: ResponseReader): DelResult<unknown> {
+export function readDelWithMeta(
+  response: ResponseReader,
+  decode = decodeValue,
+): DelResult<unknown> {
   const reason = failedCondition(response.status);
   if (reason === 'exists') throw errorOfStatus(response.status);
   return {
     deleted: reason === undefined,
     reason,
     version: response.version(),
-    old: oldValue(response),
+    old: oldValue(response, decode),
   };
 }
 
@@ -110,12 +123,12 @@ export function readCounter(response: ResponseReader): number | undefined {
 }
 
 /** The result of `getSiblings`. */
-export function readSiblings(response: ResponseReader): Siblings<unknown> {
+export function readSiblings(response: ResponseReader, decode = decodeValue): Siblings<unknown> {
   if (!readExists(response)) return { values: [], context: '' };
   const parts = splitRegister(response.bytes.subarray(response.bodyAt, response.bodyEnd));
   if (parts === undefined) throw new ProtocolError('the siblings in the response are malformed');
   const values = storedValuesOf(parts.siblings).map(({ value, encoding }) =>
-    decodeValue(value, 0, value.length, encoding),
+    decode(value, 0, value.length, encoding),
   );
   return { values, context: toBase64Url(parts.context) };
 }

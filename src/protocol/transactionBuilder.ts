@@ -1,6 +1,7 @@
 /** Builds a TXN request from its description, and reads its response. See `transaction.ts`. */
 import type { Key, Ttl } from './apiTypes.js';
 import { checkOptions, optionNames } from './arguments.js';
+import { type Codec, DEFAULT_CODEC } from './codec.js';
 import { errorOfStatus, InvalidArgumentError, withUnknownOutcome } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import { encodeRequest, type Request } from './request.js';
@@ -13,7 +14,7 @@ import {
   touchRequest,
 } from './requestBuilders.js';
 import { ResponseReader } from './responseReader.js';
-import { readBigCounter, readGet } from './results.js';
+import { readBigCounter } from './results.js';
 import { STATUS } from './status.js';
 import { MAX_TRANSACTION_STEPS, SECTION } from './transaction.js';
 import {
@@ -27,20 +28,20 @@ import {
 } from './wire.js';
 
 /** A condition on one key. */
-export type Comparison =
+export type Comparison<V = unknown> =
   /** The key exists and has this version. */
   | { readonly key: Key; readonly version: bigint }
   /** The key exists and its stored bytes equal those of this value. A counter is stored as text. */
-  | { readonly key: Key; readonly value: unknown }
+  | { readonly key: Key; readonly value: V }
   | { readonly key: Key; readonly absent: boolean };
 
 /** One operation of a transaction. It sees the effects of the operations before it. */
-export type TransactionOperation =
+export type TransactionOperation<V = unknown> =
   | { readonly op: 'get' | 'del'; readonly key: Key }
   | {
       readonly op: 'set';
       readonly key: Key;
-      readonly value: unknown;
+      readonly value: V;
       readonly ttl?: Ttl | undefined;
       readonly keepTtl?: boolean | undefined;
     }
@@ -59,27 +60,27 @@ export type TransactionOperation =
  * At most 128 comparisons and operations. The branches are not called `then` and `else`, because
  * JavaScript treats an object with a `then` as a promise.
  */
-export interface Transaction {
-  readonly compare?: readonly Comparison[] | undefined;
-  readonly onSuccess?: readonly TransactionOperation[] | undefined;
-  readonly onFailure?: readonly TransactionOperation[] | undefined;
+export interface Transaction<V = unknown> {
+  readonly compare?: readonly Comparison<V>[] | undefined;
+  readonly onSuccess?: readonly TransactionOperation<V>[] | undefined;
+  readonly onFailure?: readonly TransactionOperation<V>[] | undefined;
 }
 
-export interface OperationResult {
+export interface OperationResult<V = unknown> {
   /** False if the key of a `get`, `del` or `touch` did not exist. */
   readonly ok: boolean;
   /** The value of a `get`, or the count of an `incr`: a number, or a bigint beyond 2^53. */
-  readonly value: unknown;
+  readonly value: V | number | bigint | undefined;
   /** The version that was read, written or deleted. All writes of a transaction share one. */
   readonly version: bigint | undefined;
   readonly ttlMs: number | undefined;
 }
 
-export interface TransactionResult {
+export interface TransactionResult<V = unknown> {
   /** Whether all comparisons held, and so `onSuccess` ran instead of `onFailure`. */
   readonly succeeded: boolean;
   /** One for each operation of the branch that ran. */
-  readonly results: readonly OperationResult[];
+  readonly results: readonly OperationResult<V>[];
 }
 
 const SECTION_NAMES = optionNames<Transaction>({ compare: true, onSuccess: true, onFailure: true });
@@ -94,13 +95,13 @@ const OPERATION_FIELDS: ReadonlyMap<unknown, ReadonlySet<string>> = new Map(
   }).map(([op, fields]) => [op, new Set(['op', 'key', ...fields])]),
 );
 
-function comparisonRequest(comparison: Comparison): Request {
+function comparisonRequest(comparison: Comparison, codec: Codec): Request {
   checkOptions(comparison ?? null, COMPARISON_FIELDS);
   const key = checkKey(comparison.key);
   if (Object.keys(comparison).length === 2) {
     const opcode = OP_COMPARE;
     if ('value' in comparison)
-      return { ...setRequest(key, comparison.value, undefined, false), opcode };
+      return { ...setRequest(key, codec.encode(comparison.value), undefined, false), opcode };
     if ('absent' in comparison && typeof comparison.absent === 'boolean')
       return { id: 0, opcode, key, flags: comparison.absent ? FLAG_IF_ABSENT : FLAG_IF_PRESENT };
     if ('version' in comparison && typeof comparison.version === 'bigint')
@@ -111,7 +112,7 @@ function comparisonRequest(comparison: Comparison): Request {
   );
 }
 
-function plainRequest(operation: TransactionOperation): Request {
+function plainRequest(operation: TransactionOperation, codec: Codec): Request {
   const { key } = operation;
   switch (operation.op) {
     case 'get':
@@ -121,7 +122,7 @@ function plainRequest(operation: TransactionOperation): Request {
     case 'set':
       return setRequest(
         key,
-        operation.value,
+        codec.encode(operation.value),
         { ttl: operation.ttl, keepTtl: operation.keepTtl },
         true,
       );
@@ -137,32 +138,33 @@ function plainRequest(operation: TransactionOperation): Request {
   }
 }
 
-function operationRequest(operation: TransactionOperation): Request {
+function operationRequest(operation: TransactionOperation, codec: Codec): Request {
   const fields = OPERATION_FIELDS.get(operation?.op);
   if (fields === undefined)
     throw new InvalidArgumentError(`op must be one of: ${[...OPERATION_FIELDS.keys()].join(', ')}`);
   checkOptions(operation, fields);
-  const request = plainRequest(operation);
+  const request = plainRequest(operation, codec);
   return { ...request, flags: (request.flags ?? 0) | FLAG_WITH_META };
 }
 
 function sectionOf<T>(
   name: keyof Transaction,
   items: readonly T[] | undefined,
-  build: (item: T) => Request,
+  build: (item: T, codec: Codec) => Request,
+  codec: Codec,
 ): Request[] {
   if (items !== undefined && !Array.isArray(items))
     throw new InvalidArgumentError(`${name} must be an array`);
-  return Array.from(items ?? [], (item: T) => ({ ...build(item), id: SECTION[name] }));
+  return Array.from(items ?? [], (item: T) => ({ ...build(item, codec), id: SECTION[name] }));
 }
 
 /** Throws `InvalidArgumentError`. The node checks that all keys are in one slot. */
-export function transactionRequest(transaction: Transaction): Request {
+export function transactionRequest(transaction: Transaction, codec = DEFAULT_CODEC): Request {
   checkOptions(transaction ?? null, SECTION_NAMES);
   const steps = [
-    ...sectionOf('compare', transaction.compare, comparisonRequest),
-    ...sectionOf('onSuccess', transaction.onSuccess, operationRequest),
-    ...sectionOf('onFailure', transaction.onFailure, operationRequest),
+    ...sectionOf('compare', transaction.compare, comparisonRequest, codec),
+    ...sectionOf('onSuccess', transaction.onSuccess, operationRequest, codec),
+    ...sectionOf('onFailure', transaction.onFailure, operationRequest, codec),
   ];
   const key = steps[0]?.key;
   if (key === undefined || steps.length > MAX_TRANSACTION_STEPS) {
@@ -175,10 +177,10 @@ export function transactionRequest(transaction: Transaction): Request {
   return { id: 0, opcode: OP_TXN, namespace: NAMESPACE_STRONG, key, value: writer.frame() };
 }
 
-function resultOf(response: ResponseReader): OperationResult {
+function resultOf(response: ResponseReader, codec: Codec): OperationResult {
   const count = response.opcode === OP_INCR ? readBigCounter(response) : undefined;
   const isSafe = Number.isSafeInteger(Number(count));
-  const value = count === undefined ? readGet(response) : isSafe ? Number(count) : count;
+  const value = count === undefined ? codec.readGet(response) : isSafe ? Number(count) : count;
   const ok = response.status === STATUS.OK;
   return { ok, value, version: response.version(), ttlMs: response.ttlMs() };
 }
@@ -195,12 +197,15 @@ export function nestedResponses({
 }
 
 /** The result of a TXN. Throws the error for its status. */
-export function readTransaction(response: ResponseReader): TransactionResult {
+export function readTransaction(
+  response: ResponseReader,
+  codec = DEFAULT_CODEC,
+): TransactionResult {
   if (response.status !== STATUS.OK) throw errorOfStatus(response.status);
   const [succeeded, nested] = nestedResponses(response);
   const results: OperationResult[] = [];
   try {
-    while (nested.next()) results.push(resultOf(nested));
+    while (nested.next()) results.push(resultOf(nested, codec));
   } catch (error) {
     // The transaction has been applied, although one of its values cannot be decoded.
     throw withUnknownOutcome(error);

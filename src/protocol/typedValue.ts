@@ -37,11 +37,13 @@ function hasTypeName(encoding: ValueEncoding): boolean {
 /** Throws `InvalidArgumentError` for a bad type name. The data is not validated. */
 export function toStoredValue({ encoding, data, typeName = '' }: TypedValue): StoredValue {
   const code = VALUE_ENCODINGS.indexOf(encoding);
+  if (code < 0)
+    throw new InvalidArgumentError(`the encoding must be one of: ${VALUE_ENCODINGS.join(', ')}`);
   if (!hasTypeName(encoding)) {
     if (typeName === '') return { value: data, encoding: code };
     throw new InvalidArgumentError('only protobuf and custom values have a type name');
   }
-  if (!TYPE_NAME.test(typeName)) {
+  if (typeof typeName !== 'string' || !TYPE_NAME.test(typeName)) {
     throw new InvalidArgumentError(
       `a ${encoding} value needs a type name of 1 to 255 letters, digits, "_", ".", "+" or "-"`,
     );
@@ -64,4 +66,18 @@ export function toTypedValue({ value, encoding: code }: StoredValue): TypedValue
   const typeName = dataAt <= value.length ? readText(value, 1, dataAt) : '';
   if (!TYPE_NAME.test(typeName)) throw new ProtocolError(`the ${encoding} value has no type name`);
   return { encoding, typeName, data: value.subarray(dataAt) };
+}
+
+/** Like `toTypedValue`, but a malformed value, which any client can store, is taken as bytes. */
+export function typedValueOf(stored: StoredValue): TypedValue {
+  try {
+    return toTypedValue(stored);
+  } catch {
+    return { encoding: 'bytes', data: stored.value };
+  }
+}
+
+/** The encoding and the type name, as messages show them: `json`, or `protobuf shop.v1.User`. */
+export function formatOf({ encoding, typeName }: Omit<TypedValue, 'data'>): string {
+  return typeName === undefined ? encoding : `${encoding} ${typeName}`;
 }

@@ -72,10 +72,29 @@ function copyBuffer(buffer: ArrayBufferLike, at: number, length: number): ArrayB
   return new Uint8Array(buffer, at, length).slice().buffer;
 }
 
+/** Built-in types that the default serializer keeps, and `JSON.stringify` would alter. */
+const NOT_IN_JSON: readonly string[] = ['Date', 'Map', 'Set', 'RegExp', 'ArrayBuffer'];
+
+function checkJsonType(value: unknown): void {
+  const refuse = (what: string): never => {
+    throw new TypeError(`JSON has no ${what}`);
+  };
+  if (value === undefined || typeof value === 'bigint') refuse(typeof value);
+  if (typeof value === 'number' && !Number.isFinite(value)) refuse(String(value));
+  if (typeof value !== 'object' || value === null) return;
+  if (ArrayBuffer.isView(value) || NOT_IN_JSON.includes(tagOf(value))) refuse(tagOf(value));
+}
+
 /** One traversal of a value. After an exception, `path` leads to the part that caused it. */
 class Traversal {
   readonly #steps: Step[] = [];
   readonly #ancestors: object[] = [];
+  /** Whether the copy is for `JSON.stringify`, which keeps fewer types. */
+  readonly #isJson: boolean;
+
+  constructor(isJson: boolean) {
+    this.#isJson = isJson;
+  }
 
   get path(): string {
     const shown = this.#steps.slice(0, SHOWN_STEPS).map(formatStep).join('');
@@ -83,8 +102,9 @@ class Traversal {
   }
 
   copy(value: unknown, useToJson = true): unknown {
+    if (this.#isJson) checkJsonType(value);
     if (typeof value === 'string') {
-      return NEEDS_ESCAPING.test(value) ? new EscapedString(value) : value;
+      return NEEDS_ESCAPING.test(value) && !this.#isJson ? new EscapedString(value) : value;
     }
     if (typeof value === 'function' || typeof value === 'symbol') {
       throw new TypeError(`it is a ${typeof value}`);
@@ -164,9 +184,8 @@ class Traversal {
     const keys = Object.keys(object);
     // msgpackr renames `__proto__` when decoding.
     if (keys.some((key) => key === '__proto__' || NEEDS_ESCAPING.test(key))) {
-      return new ObjectEntries(
-        keys.map((key) => [this.copy(key), this.#copyProperty(object, key)]),
-      );
+      const entries = keys.map((key) => [this.copy(key), this.#copyProperty(object, key)] as const);
+      return this.#isJson ? Object.fromEntries(entries) : new ObjectEntries(entries);
     }
     const copy: Record<string, unknown> = {};
     for (const key of keys) copy[key] = this.#copyProperty(object, key);
@@ -201,7 +220,15 @@ function copyView(view: ArrayBufferView): ArrayBufferView {
  * not come back as it is, or if a getter or `toJSON` method throws.
  */
 export function toPackable(value: unknown): unknown {
-  const traversal = new Traversal();
+  return copyValue(value, new Traversal(false));
+}
+
+/** Like `toPackable`, for `JSON.stringify`. */
+export function toJsonData(value: unknown): unknown {
+  return copyValue(value, new Traversal(true));
+}
+
+function copyValue(value: unknown, traversal: Traversal): unknown {
   try {
     const packable = traversal.copy(value);
     if (packable === undefined) throw new TypeError('it is undefined, which stands for a miss');

@@ -147,11 +147,11 @@ it.each([
 it('meta describes each type of item on any node', async () => {
   await client.set('m:bytes', new Uint8Array(70_000), { ttl: '1h' });
   await client.set('m:text', 'four');
-  await client.set('m:structured', { a: 1 });
+  await client.set('m:msgpack', { a: 1 });
   await client.putSibling('m:siblings', 'one', '');
   for (const server of servers) {
     const meta = (key: string) => json(`/v1/meta/m:${key}`, 'admin', {}, server);
-    for (const type of ['bytes', 'text', 'structured', 'siblings'])
+    for (const type of ['bytes', 'text', 'msgpack', 'siblings'])
       expect(await meta(type)).toMatchObject({ type, owners: { length: 2 } });
     expect(await meta('bytes')).toMatchObject({ bytes: 70_000, ttl_ms: expect.any(Number) });
     expect(await meta('text')).toMatchObject({ bytes: 4, ttl_ms: null });

@@ -4,9 +4,8 @@ import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { type Client, connect } from '../../src/client/index.js';
-import { wrapJson } from '../../src/protocol/messagePack.js';
-import { PackedValue } from '../../src/protocol/value.js';
 import { byTier } from '../support/tier.js';
+import { wrapJson } from '../support/wrappedJson.js';
 import { orlop } from './support/cli.js';
 import { POLL, request } from './support/security.js';
 import { plainEnvironment, startServer, type TestServer } from './support/server.js';
@@ -136,14 +135,16 @@ describe('/v1/strong/txn', () => {
   it('returns a malformed document as bytes, so that it cannot forge results', async () => {
     const forged = Buffer.from('},{"ok":false');
     const one = Buffer.from('1');
-    for (const bytes of [
-      wrapJson(Buffer.concat([one, forged])),
-      Buffer.concat([wrapJson(one), forged]),
-    ]) {
-      await client.strong.set('forged', new PackedValue(bytes));
+    const document = Buffer.concat([one, forged]);
+    for (const value of [
+      { encoding: 'json', data: document },
+      { encoding: 'msgpack', data: wrapJson(document) },
+      { encoding: 'msgpack', data: Buffer.concat([wrapJson(one), forged]) },
+    ] as const) {
+      await client.withSerializer('raw').strong.set('forged', value);
       const { body } = await txn({ onSuccess: [{ op: 'get', key: 'forged' }] });
-      const base64 = Buffer.from(bytes).toString('base64');
-      expect(body.results).toEqual([{ ok: true, base64, version: VERSION }]);
+      const base64 = document.toString('base64');
+      expect(body.results).toEqual([{ ok: true, base64, encoding: 'json', version: VERSION }]);
     }
   });
 

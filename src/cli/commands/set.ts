@@ -3,6 +3,9 @@ import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { InputError, messageOf } from '../../base/errors.js';
 import type { FailedCondition, SetOptions } from '../../protocol/apiTypes.js';
+import { toStoredValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
+import { PackedValue } from '../../protocol/value.js';
+import { checkValue } from '../../server/operations/operations.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
 import { type Input, print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
@@ -14,6 +17,7 @@ import { withClient } from '../withClient.js';
 interface SetFlags extends ConnectionFlags {
   readonly file?: string;
   readonly as?: string;
+  readonly type?: string;
   readonly ttl?: string;
   readonly keepTtl?: boolean;
   readonly ifAbsent?: boolean;
@@ -26,6 +30,7 @@ Examples:
   orlop set greeting hello
   orlop set session:7 '{"user":7}' --as data --ttl 30m
   orlop set photo:7 --file photo.jpg
+  orlop set user:7 --file user.bin --as protobuf --type shop.v1.User
   date | orlop set now - --as text
   orlop set theme dark --if-absent --ttl 10s || echo "already set"
 
@@ -57,11 +62,25 @@ async function readValue(
   return { bytes: Buffer.from(value ?? ''), as: 'text' };
 }
 
-function convertValue(bytes: Buffer, as: string): unknown {
-  if (as === 'bytes') return bytes;
-  if (as !== 'text' && as !== 'data') {
-    throw new InputError(`--as must be text, bytes or data, not "${as}"`);
+const FORMS = `${VALUE_ENCODINGS.join(', ')} or data`;
+
+/** A value that is stored byte for byte in the encoding `as`. */
+function encodedValue(data: Buffer, as: string, typeName: string | undefined): PackedValue {
+  const encoding = VALUE_ENCODINGS.find((name) => name === as);
+  if (encoding === undefined) throw new InputError(`--as must be ${FORMS}, not "${as}"`);
+  try {
+    checkValue({ encoding, data });
+    const stored = toStoredValue({ encoding, data, typeName });
+    return new PackedValue(stored.value, stored.encoding);
+  } catch (error) {
+    throw new InputError(messageOf(error));
   }
+}
+
+function convertValue(bytes: Buffer, as: string, typeName: string | undefined): unknown {
+  if ((as === 'protobuf' || as === 'custom') !== (typeName !== undefined))
+    throw new InputError('--type NAME goes with --as protobuf or --as custom, which need it');
+  if (as !== 'text' && as !== 'data') return encodedValue(bytes, as, typeName);
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
     return as === 'text' ? text : JSON.parse(text);
@@ -90,7 +109,7 @@ async function set(
 ): Promise<void> {
   const options = toSetOptions(flags);
   const { bytes, as } = await readValue(argument, flags, shell);
-  const value = convertValue(bytes, flags.as ?? as);
+  const value = convertValue(bytes, flags.as ?? as, flags.type);
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
     const result = await keyspace.keysOf(client).setWithMeta(key, value, options);
     const { stored, reason, version, ttlMs = null } = result;
@@ -108,7 +127,8 @@ export function define(command: Command, shell: Shell, keyspace = CACHE): void {
     .argument('<key>', 'the key')
     .argument('[value]', 'the value, or - to read it from standard input')
     .option('--file <file>', 'read the value from a file')
-    .option('--as <form>', 'store as text, bytes or data (parsed as JSON)')
+    .option('--as <form>', `store as ${FORMS} (JSON converted to msgpack)`)
+    .option('--type <name>', 'the protobuf message type, or the name of the custom serializer')
     .option('--ttl <time>', 'time to live, such as 10s; by default the item never expires')
     .option('--keep-ttl', 'keep the time to live of an existing item')
     .option('--if-absent', 'only if the key does not exist')

@@ -3,12 +3,14 @@ import { readFileSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
-import type { OperationResult } from '../../protocol/transactionBuilder.js';
+import type { OperationResult, Transaction } from '../../protocol/transactionBuilder.js';
+import type { TypedValue } from '../../protocol/typedValue.js';
 import { parseTransaction } from '../../server/http/transactionJson.js';
+import { base64Members } from '../../server/http/valueJson.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
-import { jsonText } from '../formatValue.js';
+import { decodedValue, jsonText } from '../formatValue.js';
 import { STRONG } from '../keyspaces.js';
 import { withClient } from '../withClient.js';
 import { define as defineDel } from './del.js';
@@ -52,15 +54,21 @@ async function readInput(text: string | undefined, flags: TxnFlags, shell: Shell
   return text === '-' ? buffer(shell.stdin) : Buffer.from(text ?? '');
 }
 
+function valueJson(value: TypedValue): object {
+  const decoded = decodedValue(value);
+  return decoded instanceof Uint8Array ? base64Members(value) : { value: decoded };
+}
+
 /** As in the response to `POST /v1/strong/txn`. */
-function resultJson({ ok, value, version, ttlMs }: OperationResult): object {
-  return { ok, [value instanceof Uint8Array ? 'base64' : 'value']: value, version, ttlMs };
+function resultJson({ ok, value, version, ttlMs }: OperationResult<TypedValue>): object {
+  return { ok, ...(typeof value === 'object' ? valueJson(value) : { value }), version, ttlMs };
 }
 
 async function txn(text: string | undefined, flags: TxnFlags, shell: Shell): Promise<void> {
-  const transaction = parseTransaction(await readInput(text, flags, shell));
+  // Its values are encoded already, and the raw serializer stores those as they are.
+  const transaction = parseTransaction(await readInput(text, flags, shell)) as Transaction<never>;
   await withClient(flags, shell, async (client) => {
-    const { succeeded, results } = await client.strong.txn(transaction);
+    const { succeeded, results } = await client.withSerializer('raw').strong.txn(transaction);
     print(shell, jsonText({ succeeded, results: results.map(resultJson) }, flags.json ? 0 : 2));
     return succeeded ? EXIT.ok : EXIT.negative;
   });

@@ -21,12 +21,14 @@ import {
 
 const KEY_PATH = '/v1/keys/';
 
-function ValueFields({ draft }: { draft: Draft }) {
+function ValueFields({ draft, isFixed = false }: { draft: Draft; isFixed?: boolean }) {
   const id = useId();
   const [format, setFormat] = useState(draft.format);
   return (
     <>
-      <Choice label="Store as" options={FORMATS} value={format} onChange={setFormat} />
+      {!isFixed && (
+        <Choice label="Store as" options={FORMATS} value={format} onChange={setFormat} />
+      )}
       <input type="hidden" name="format" value={format} />
       <div className="field">
         <label htmlFor={id}>Value</label>
@@ -81,7 +83,7 @@ export function CreateKey({ onCreated }: { onCreated: (key: string, session: str
 function editProblem({ isTruncated, type, format }: Item): string | undefined {
   if (isTruncated) return `Values above ${formatBytes(MAX_VALUE_BYTES)} cannot be edited here.`;
   if (type === 'siblings') return 'Siblings are resolved with a client library or the HTTP API.';
-  return type === 'structured' && format !== 'JSON' ? 'This value has no JSON form.' : undefined;
+  return type === 'msgpack' && format !== 'JSON' ? 'This value has no JSON form.' : undefined;
 }
 
 interface ItemActionProps {
@@ -90,17 +92,20 @@ interface ItemActionProps {
   readonly onChanged: (session: string) => void;
 }
 
-function EditFields({ item: { format, value } }: { item: Item }) {
+function EditFields({ item: { format, value, type, fixedContentType } }: { item: Item }) {
   const text =
     format === 'Hex' ? toHex(value) : new TextDecoder('utf-8', { ignoreBOM: true }).decode(value);
   return (
     <>
-      <ValueFields draft={{ format, text }} />
-      {format === 'JSON' && (
-        <p>
-          Saved as plain JSON: dates, maps, bytes or big integers that a client library stored lose
-          their types, and NaN and Infinity become null.
-        </p>
+      <ValueFields draft={{ format, text }} isFixed={fixedContentType !== undefined} />
+      {fixedContentType !== undefined && (
+        <p>Edited in hex. The encoding and the type name stay; the bytes are not validated.</p>
+      )}
+      {type === 'msgpack' && (
+        <Notice tone="warn">
+          Saving changes the encoding from MessagePack to JSON: dates, maps, bytes and big integers
+          lose their types, and NaN and Infinity become null.
+        </Notice>
       )}
       {format === 'Text' && decodeText(value) === undefined && (
         <Notice tone="warn">Bytes that are not UTF-8 will be replaced.</Notice>

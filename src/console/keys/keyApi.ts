@@ -18,6 +18,8 @@ const CONTENT_TYPES: Readonly<Record<Format, string>> = {
   Hex: 'application/octet-stream',
 };
 
+const HAS_TYPE_NAME = /^application\/(protobuf|vnd\.orlop\.custom);/;
+
 export async function scanKeys(
   prefix: string,
   start: string | null,
@@ -45,6 +47,8 @@ export interface Item extends KeyMeta {
   readonly value: Uint8Array;
   readonly isTruncated: boolean;
   readonly format: Format;
+  /** Set for protobuf and custom values: an edit must keep their encoding and type name. */
+  readonly fixedContentType?: string | undefined;
 }
 
 async function readPrefix({ body }: Response): Promise<Pick<Item, 'value' | 'isTruncated'>> {
@@ -79,6 +83,7 @@ export async function readItem(
       ...(await readPrefix(response)),
       key,
       format: FORMATS.find((format) => type.startsWith(CONTENT_TYPES[format])) ?? 'Hex',
+      fixedContentType: HAS_TYPE_NAME.test(type) ? type : undefined,
       // An edit must name the version of the value that the user saw.
       version: /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? meta.version,
     };
@@ -105,8 +110,12 @@ export interface Draft {
   readonly text: string;
 }
 
-function putOptions({ format, text }: Draft, condition: Record<string, string>): RequestOptions {
-  const headers = { ...condition, 'content-type': CONTENT_TYPES[format] };
+function putOptions(
+  { format, text }: Draft,
+  condition: Record<string, string>,
+  type = CONTENT_TYPES[format],
+): RequestOptions {
+  const headers = { ...condition, 'content-type': type };
   return { method: 'PUT', headers, body: format === 'Hex' ? parseHex(text) : text };
 }
 
@@ -126,7 +135,7 @@ export async function updateItem(item: Item, draft: Draft): Promise<string> {
   // A replica that is behind would report the TTL of an earlier version.
   const { ttl_ms: ttlMs } = current.version === item.version ? current : item;
   const ttl = ttlMs === null ? '' : `${Math.max(1, ttlMs)}ms`;
-  return write(withTtl(item.key, ttl), putOptions(draft, ifUnchanged(item)));
+  return write(withTtl(item.key, ttl), putOptions(draft, ifUnchanged(item), item.fixedContentType));
 }
 
 export function expireItem({ key }: Item, ttl: string): Promise<string> {

@@ -41,7 +41,7 @@ function Value({ item }: { item: Item }) {
 
 function factsOf(item: Item): Record<string, string> {
   return {
-    Type: item.type,
+    Type: item.type_name === undefined ? item.type : `${item.type} ${item.type_name}`,
     Size: formatBytes(item.bytes),
     Expires: item.ttl_ms === null ? 'never' : `in ${formatDuration(item.ttl_ms)}`,
     Slot: `${item.slot}`,

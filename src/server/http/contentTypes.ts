@@ -1,39 +1,47 @@
 /**
- * Converts between HTTP bodies and stored values. A body comes back byte for byte, as text, JSON or
- * bytes. A structured value from a client library is served as JSON or as MessagePack, whichever
- * the request prefers.
+ * Converts between HTTP bodies and stored values. A body comes back byte for byte, with the content
+ * type of its encoding. MessagePack is also served as JSON, if the request prefers that.
  */
-import { isUtf8 } from 'node:buffer';
+import { messageOf } from '../../base/errors.js';
 import { toJsonText } from '../../base/json.js';
-import { unpack, unwrapJson, wrapJson } from '../../protocol/messagePack.js';
-import { readText } from '../../protocol/text.js';
-import { MAX_VALUE_DEPTH } from '../../protocol/valueValidation.js';
+import { unpack } from '../../protocol/messagePack.js';
 import {
-  ENCODING_MASK,
-  ENCODING_MSGPACK,
-  ENCODING_RAW,
-  ENCODING_UTF8,
-} from '../../protocol/wire.js';
+  type StoredValue,
+  type TypedValue,
+  toStoredValue,
+  typedValueOf,
+  type ValueEncoding,
+} from '../../protocol/typedValue.js';
+import { checkValue, MAX_JSON_BYTES } from '../operations/operations.js';
 import type { Rejection } from './preconditions.js';
+
+export type { StoredValue };
 
 const JSON_TYPE = 'application/json';
 const MSGPACK_TYPE = 'application/vnd.msgpack';
 
-const MIB = 1024 * 1024;
+/** The media type of each encoding, and the parameter that holds its type name. */
+const MEDIA_TYPES: Readonly<Record<ValueEncoding, { type: string; parameter?: string }>> = {
+  bytes: { type: 'application/octet-stream' },
+  text: { type: 'text/plain' },
+  msgpack: { type: MSGPACK_TYPE },
+  json: { type: JSON_TYPE },
+  protobuf: { type: 'application/protobuf', parameter: 'messageType' },
+  custom: { type: 'application/vnd.orlop.custom', parameter: 'name' },
+};
 
-// Parsing builds the whole value on the heap of an I/O thread, at up to 20 times the size of JSON
-// and 60 times the size of MessagePack.
-const MAX_JSON_BODY_BYTES = 16 * MIB;
-const MAX_CONVERTED_BYTES = 4 * MIB;
+const ENCODINGS: ReadonlyMap<string, ValueEncoding> = new Map([
+  ...Object.entries(MEDIA_TYPES).map(([name, { type }]) => [type, name as ValueEncoding] as const),
+  // Not registered, but common.
+  ['application/msgpack', 'msgpack'],
+  ['application/x-msgpack', 'msgpack'],
+  ['application/x-protobuf', 'protobuf'],
+]);
+
+/** Parsing builds the whole value on the heap of an I/O thread, at up to 60 times its size. */
+const MAX_CONVERTED_BYTES = 4 * 1024 * 1024;
 /** msgpackr's record extension lets one byte repeat a key of any length. */
 const MAX_CONVERTED_TEXT_LENGTH = 8 * MAX_CONVERTED_BYTES;
-
-/** A value as it is stored. */
-export interface StoredValue {
-  readonly value: Uint8Array;
-  /** An `ENCODING_…` constant. */
-  readonly encoding: number;
-}
 
 /** A value as it is served. */
 export interface Representation {
@@ -41,37 +49,32 @@ export interface Representation {
   readonly body: string | Uint8Array;
 }
 
-/** Recurses at most `levels` deep. */
-function fitsDepth(value: unknown, levels: number): boolean {
-  if (typeof value !== 'object' || value === null) return true;
-  return levels > 0 && Object.values(value).every((child) => fitsDepth(child, levels - 1));
-}
-
-/** Clients copy and print values recursively, so their depth limit applies here too. */
-function isJson(body: Uint8Array): boolean {
-  try {
-    return fitsDepth(JSON.parse(readText(body)), MAX_VALUE_DEPTH) && isUtf8(body);
-  } catch {
-    return false;
-  }
+/** The value of a media type's parameter, without quotes. Names are case-insensitive. */
+function parameterOf(parameters: readonly string[], name: string): string | undefined {
+  const start = `${name.toLowerCase()}=`;
+  const found = parameters.find((parameter) => parameter.toLowerCase().startsWith(start));
+  return found?.slice(start.length).replace(/^"(.*)"$/, '$1');
 }
 
 /** The value to store for a body, or a rejection if the body is not of its content type. */
 export function storedValueOf(contentType: string, body: Uint8Array): StoredValue | Rejection {
-  if (/^text\/plain\b/i.test(contentType)) {
-    if (isUtf8(body)) return { value: body, encoding: ENCODING_UTF8 };
-    return { status: 'BAD_REQUEST', message: 'a text/plain body must be UTF-8' };
-  }
-  if (!/^application\/json\s*(;|$)/i.test(contentType)) {
-    return { value: body, encoding: ENCODING_RAW };
-  }
-  if (body.length > MAX_JSON_BODY_BYTES) {
+  const [mediaType = '', ...parameters] = contentType.split(';').map((part) => part.trim());
+  const encoding = ENCODINGS.get(mediaType.toLowerCase()) ?? 'bytes';
+  const { type, parameter } = MEDIA_TYPES[encoding];
+  if (encoding === 'json' && body.length > MAX_JSON_BYTES) {
     const message = 'an application/json body is limited to 16 MiB; use another content type';
     return { status: 'TOO_LARGE', message };
   }
-  if (isJson(body)) return { value: wrapJson(body), encoding: ENCODING_MSGPACK };
-  const rule = `must be JSON in UTF-8, nested at most ${MAX_VALUE_DEPTH} levels deep`;
-  return { status: 'BAD_REQUEST', message: `an application/json body ${rule}` };
+  const typeName = parameter && parameterOf(parameters, parameter);
+  if (parameter !== undefined && typeName === undefined)
+    return { status: 'BAD_REQUEST', message: `${type} needs the parameter ${parameter}` };
+  try {
+    const value = { encoding, data: body, typeName };
+    checkValue(value);
+    return toStoredValue(value);
+  } catch (error) {
+    return { status: 'BAD_REQUEST', message: `invalid ${type} body: ${messageOf(error)}` };
+  }
 }
 
 /** How an `Accept` header rates a type (RFC 9110, section 12.5.1). */
@@ -96,10 +99,13 @@ function preferenceFor(type: string, accept: string): Preference {
 }
 
 /** MessagePack as JSON text; undefined if it is too large or malformed. */
-function convertToJson(bytes: Uint8Array): string | undefined {
+export function convertToJson(
+  bytes: Uint8Array,
+  maxLength = MAX_CONVERTED_TEXT_LENGTH,
+): string | undefined {
   if (bytes.length > MAX_CONVERTED_BYTES) return undefined;
   try {
-    return toJsonText(unpack(bytes, 0, bytes.length), 0, MAX_CONVERTED_TEXT_LENGTH);
+    return toJsonText(unpack(bytes, 0, bytes.length), 0, maxLength);
   } catch {
     return undefined;
   }
@@ -117,15 +123,18 @@ function negotiate(bytes: Uint8Array, accept: string): Representation | undefine
   return msgpack.quality > 0 ? asStored : undefined;
 }
 
+function contentTypeOf({ encoding, typeName }: TypedValue): string {
+  const { type, parameter } = MEDIA_TYPES[encoding];
+  if (parameter !== undefined) return `${type}; ${parameter}=${typeName}`;
+  return encoding === 'text' ? `${type}; charset=utf-8` : type;
+}
+
 /**
  * The representation of a stored value for a request's `Accept` header. Undefined if the request
  * needs JSON and the value cannot be converted. The body may be a view of `stored.value`.
  */
 export function representationOf(stored: StoredValue, accept: string): Representation | undefined {
-  const { value } = stored;
-  const encoding = stored.encoding & ENCODING_MASK;
-  if (encoding === ENCODING_UTF8) return { type: 'text/plain; charset=utf-8', body: value };
-  if (encoding !== ENCODING_MSGPACK) return { type: 'application/octet-stream', body: value };
-  const document = unwrapJson(value);
-  return document === undefined ? negotiate(value, accept) : { type: JSON_TYPE, body: document };
+  const value = typedValueOf(stored);
+  if (value.encoding === 'msgpack') return negotiate(value.data, accept);
+  return { type: contentTypeOf(value), body: value.data };
 }

@@ -6,24 +6,22 @@ import type { ClusterView } from '../../cluster/topology/view.js';
 import type { KeyMeta } from '../../protocol/diagnostics.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { ENCODING_MSGPACK, ENCODING_UTF8, TYPE_SIBLINGS } from '../../protocol/wire.js';
+import { typedValueOf } from '../../protocol/typedValue.js';
+import { TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { Reply } from './exchange.js';
 import { codeReply, jsonReply } from './replies.js';
 
 export const META_PATH = '/v1/meta/';
 
-const TYPES: Readonly<Record<number, KeyMeta['type']>> = {
-  [ENCODING_UTF8]: 'text',
-  [ENCODING_MSGPACK]: 'structured',
-  [TYPE_SIBLINGS]: 'siblings',
-};
-
 /** `response` is that of a GET with the value and its metadata. */
 export function metaReply(key: Uint8Array, response: ResponseReader, view: ClusterView): Reply {
   if (response.status !== STATUS.OK) return codeReply(response.status);
+  const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+  const { encoding, typeName } = typedValueOf({ value, encoding: response.encoding });
   const body: KeyMeta = {
-    type: TYPES[response.encoding] ?? 'bytes',
-    bytes: response.bodyEnd - response.bodyAt,
+    type: response.encoding === TYPE_SIBLINGS ? 'siblings' : encoding,
+    ...(typeName !== undefined && { type_name: typeName }),
+    bytes: value.length,
     version: String(response.version() ?? 0n),
     ttl_ms: response.ttlMs() ?? null,
     slot: slotOf(key),

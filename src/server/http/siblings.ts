@@ -4,11 +4,12 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { parseContext, splitRegister, storedValuesOf } from '../../protocol/siblings.js';
 import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
+import { type StoredValue, typedValueOf } from '../../protocol/typedValue.js';
 import { ENCODING_UTF8 } from '../../protocol/wire.js';
-import { representationOf, type StoredValue } from './contentTypes.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import type { Rejection } from './preconditions.js';
 import { codeReply, statusText } from './replies.js';
+import { base64Members, documentOf } from './valueJson.js';
 
 export const SIBLINGS_PATH = '/v1/siblings/';
 
@@ -26,25 +27,11 @@ export function parseContextParameter({ method, query }: HttpExchange): Uint8Arr
   }
 }
 
-/** The JSON text of a structured value. A stored document is checked, since it gets embedded. */
-function jsonOf(stored: StoredValue): string | undefined {
-  const { type, body = '' } = representationOf(stored, JSON_TYPE) ?? {};
-  if (type !== JSON_TYPE) return undefined;
-  try {
-    const text = typeof body === 'string' ? body : readText(body);
-    JSON.parse(text);
-    return text;
-  } catch {
-    return undefined;
-  }
-}
-
 function siblingJson(stored: StoredValue): string {
-  const bytes = Buffer.from(stored.value);
-  if (stored.encoding === ENCODING_UTF8) return JSON.stringify({ text: bytes.toString() });
-  const json = jsonOf(stored);
+  if (stored.encoding === ENCODING_UTF8) return JSON.stringify({ text: readText(stored.value) });
+  const json = documentOf(stored);
   return json === undefined
-    ? JSON.stringify({ base64: bytes.toString('base64') })
+    ? JSON.stringify(base64Members(typedValueOf(stored)))
     : `{"json":${json}}`;
 }
 

@@ -1,27 +1,28 @@
 /**
  * Transactions as JSON, shaped like the client's `Transaction` and its result. A version is
  * a decimal string, because a JSON number cannot hold it. A `value` is stored like the body of a
- * PUT: a string as text, and anything else as a JSON document. `base64` in its place carries bytes.
+ * PUT: a string as text, and anything else as a JSON document. `base64` in its place carries bytes,
+ * or data in the given `encoding`, with a `type_name` for protobuf and custom values.
  */
 import { isUtf8 } from 'node:buffer';
 import { messageOf } from '../../base/errors.js';
-import { toJsonText } from '../../base/json.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
-import { unpack, unwrapJson } from '../../protocol/messagePack.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readBigCounter } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
 import { readText, textBytes } from '../../protocol/text.js';
 import { nestedResponses, type Transaction } from '../../protocol/transactionBuilder.js';
-import { PackedValue } from '../../protocol/value.js';
 import {
-  ENCODING_MASK,
-  ENCODING_MSGPACK,
-  ENCODING_UTF8,
-  OP_GET,
-  OP_INCR,
-} from '../../protocol/wire.js';
+  type StoredValue,
+  type TypedValue,
+  toStoredValue,
+  typedValueOf,
+} from '../../protocol/typedValue.js';
+import { PackedValue } from '../../protocol/value.js';
+import { ENCODING_UTF8, OP_GET, OP_INCR } from '../../protocol/wire.js';
+import { checkValue } from '../operations/operations.js';
 import { storedValueOf } from './contentTypes.js';
+import { base64Members, documentOf } from './valueJson.js';
 
 type JsonObject = Record<string, unknown>;
 
@@ -44,15 +45,25 @@ function rejectRounded(_: string, value: unknown): unknown {
 }
 
 function parseValue(value: unknown): unknown {
-  if (typeof value === 'string') return value;
+  if (typeof value === 'string') return new PackedValue(textBytes(value), ENCODING_UTF8);
   const stored = storedValueOf('application/json', textBytes(JSON.stringify(value, rejectRounded)));
-  return 'status' in stored ? reject('it is nested too deeply') : new PackedValue(stored.value);
+  return 'status' in stored
+    ? reject('it is nested too deeply')
+    : new PackedValue(stored.value, stored.encoding);
 }
 
 function parseBase64(text: unknown): Uint8Array {
   const bytes = Buffer.from(typeof text === 'string' ? text : '', 'base64');
   // Buffer skips invalid characters.
   return bytes.toString('base64') === text ? bytes : reject('it must be padded base64');
+}
+
+function parseEncoded(text: unknown, { encoding = 'bytes', type_name }: JsonObject): PackedValue {
+  // `toStoredValue` validates the encoding and the type name.
+  const typed = { encoding, typeName: type_name, data: parseBase64(text) } as TypedValue;
+  checkValue(typed);
+  const stored = toStoredValue(typed);
+  return new PackedValue(stored.value, stored.encoding);
 }
 
 function parseVersion(text: unknown): bigint {
@@ -72,10 +83,10 @@ function oneOf(...types: readonly string[]): (value: unknown) => unknown {
 }
 
 /** `transactionRequest` checks which of these fields a step may have. */
-const FIELD_PARSERS = new Map<string, (value: unknown) => unknown>([
+const FIELD_PARSERS = new Map<string, (value: unknown, step: JsonObject) => unknown>([
   ['key', oneOf('string')],
   ['value', parseValue],
-  ['base64', parseBase64],
+  ['base64', parseEncoded],
   ['version', parseVersion],
   ['absent', oneOf('boolean')],
   ['ttl', oneOf('number', 'string')],
@@ -89,10 +100,11 @@ function parseStep(json: unknown, path: string): JsonObject {
   const values = ['value', 'base64'].filter((name) => name in step).length;
   if (values > 1 || (values === 0 && step.op === 'set'))
     reject(`${path} must have either value or base64`);
-  const fields = Object.entries(step).map(([name, value]) => {
+  const { encoding: _encoding, type_name: _typeName, ...withoutEncoding } = step;
+  const fields = Object.entries('base64' in step ? withoutEncoding : step).map(([name, value]) => {
     const parse = FIELD_PARSERS.get(name);
     try {
-      return [name === 'base64' ? 'value' : name, parse ? parse(value) : value];
+      return [name === 'base64' ? 'value' : name, parse ? parse(value, step) : value];
     } catch (error) {
       const reason = error instanceof RangeError ? 'it is nested too deeply' : messageOf(error);
       return reject(`invalid ${path}.${name}: ${reason}`);
@@ -121,20 +133,15 @@ export function parseTransaction(body: Uint8Array): Transaction {
   );
 }
 
-/** A stored value as JSON text; undefined for bytes, and for a value that is malformed. */
-function jsonTextOf(value: Uint8Array, encoding: number): string | undefined {
-  if (encoding === ENCODING_UTF8)
-    return isUtf8(value) ? JSON.stringify(readText(value)) : undefined;
-  if (encoding !== ENCODING_MSGPACK) return undefined;
-  try {
-    // This also validates a wrapped document, which must not be able to forge other results.
-    const decoded = unpack(value, 0, value.length);
-    const document = unwrapJson(value);
-    if (document !== undefined) return readText(document);
-    return toJsonText(decoded, 0, MAX_TEXT_PER_BYTE * value.length + 64);
-  } catch {
-    return undefined;
-  }
+/** The members for a stored value: `value` if it has a JSON form, and otherwise `base64`. */
+function storedMembers(stored: StoredValue): string {
+  const { value, encoding } = stored;
+  const isText = encoding === ENCODING_UTF8 && isUtf8(value);
+  const text = isText
+    ? JSON.stringify(readText(value))
+    : documentOf(stored, MAX_TEXT_PER_BYTE * value.length + 64);
+  if (text !== undefined) return `"value":${text}`;
+  return JSON.stringify(base64Members(typedValueOf(stored))).slice(1, -1);
 }
 
 function valueMember(response: ResponseReader): string | undefined {
@@ -145,8 +152,7 @@ function valueMember(response: ResponseReader): string | undefined {
   }
   if (response.opcode !== OP_GET) return undefined;
   const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-  const text = jsonTextOf(value, response.encoding & ENCODING_MASK);
-  return text ? `"value":${text}` : `"base64":"${Buffer.from(value).toString('base64')}"`;
+  return storedMembers({ value, encoding: response.encoding });
 }
 
 /** The JSON text for a successful response to a TXN. A stored document is included verbatim. */

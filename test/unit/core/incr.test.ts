@@ -70,10 +70,12 @@ describeBuilds('incr', (open) => {
     }
   });
 
-  test('rejects a MessagePack value that looks like a digit', () => {
+  test('rejects a serialized value that looks like a digit', () => {
     const rig = open();
-    rig.set('n', '1', { encoding: 2 });
-    expect(rig.incr('n').status).toBe(STATUS.NOT_A_NUMBER);
+    for (const encoding of [2, 3, 4, 5]) {
+      rig.set('n', '1', { encoding });
+      expect(rig.incr('n').status).toBe(STATUS.NOT_A_NUMBER);
+    }
     rig.set('n', '1', { encoding: 0 });
     expect(textOf(rig.incr('n').value)).toBe('2');
   });

@@ -1,0 +1,138 @@
+/**
+ * A serializer in the form that the client and the embedded cache use: it turns a value into the
+ * argument of a request builder, and a response into a result.
+ */
+import { messageOf } from '../base/errors.js';
+import type { DelResult, Meta, SetResult, Siblings } from './apiTypes.js';
+import { copyBytes } from './bytes.js';
+import { InvalidArgumentError, SerializerMismatchError, ValueError } from './errors.js';
+import type { ResponseReader } from './responseReader.js';
+import {
+  readDelWithMeta,
+  readGet,
+  readGetWithMeta,
+  readSetWithMeta,
+  readSiblings,
+} from './results.js';
+import type { Serializer, SerializerOption } from './serializer.js';
+import { textBytes } from './text.js';
+import { formatOf, type TypedValue, toStoredValue, typedValueOf } from './typedValue.js';
+import { type Decode, decodeJson, decodeValue, PackedValue, readTypedValue } from './value.js';
+import { toJsonData } from './valueValidation.js';
+import { ENCODING_JSON } from './wire.js';
+
+type Read<T> = (response: ResponseReader) => T;
+
+export interface Codec {
+  /** Equal for codecs that read each other's values. It has no line feed. */
+  readonly format: string;
+  /** Returns the value to pass to a request builder. Throws `InvalidArgumentError`. */
+  readonly encode: (value: unknown) => unknown;
+  readonly decode: Decode;
+  readonly readGet: Read<unknown>;
+  readonly readGetWithMeta: Read<Meta<unknown> | undefined>;
+  readonly readSetWithMeta: Read<SetResult<unknown>>;
+  readonly readDelWithMeta: Read<DelResult<unknown>>;
+  readonly readSiblings: Read<Siblings<unknown>>;
+}
+
+export function createCodec(format: string, encode: Codec['encode'], decode: Decode): Codec {
+  return {
+    format,
+    encode,
+    decode,
+    readGet: (response) => readGet(response, decode),
+    readGetWithMeta: (response) => readGetWithMeta(response, decode),
+    readSetWithMeta: (response) => readSetWithMeta(response, decode),
+    readDelWithMeta: (response) => readDelWithMeta(response, decode),
+    readSiblings: (response) => readSiblings(response, decode),
+  };
+}
+
+/** The request builders encode strings, bytes and MessagePack themselves. */
+export const DEFAULT_CODEC = createCodec('msgpack', (value) => value, decodeValue);
+
+function pack(typed: TypedValue): PackedValue {
+  const { value, encoding } = toStoredValue(typed);
+  // A request may be sent again after its caller has reused the buffer.
+  return new PackedValue(value === typed.data ? copyBytes(value) : value, encoding);
+}
+
+/** Passes only the data of values in `format` to `decode`. */
+function decoderOf(format: string, decode: (data: Uint8Array) => unknown): Decode {
+  return (bytes, at, end, encoding) => {
+    const typed = readTypedValue(bytes, at, end, encoding);
+    if (formatOf(typed) !== format) throw new SerializerMismatchError(formatOf(typed), format);
+    return decode(typed.data);
+  };
+}
+
+const JSON_CODEC = createCodec(
+  'json',
+  (value) => new PackedValue(textBytes(JSON.stringify(toJsonData(value))), ENCODING_JSON),
+  decoderOf('json', (data) => decodeJson(data, 0, data.length)),
+);
+
+/** Unlike `instanceof`, this also holds for an array from another realm. */
+function isBytes(value: unknown): value is Uint8Array {
+  return Object.prototype.toString.call(value) === '[object Uint8Array]';
+}
+
+const RAW_CODEC = createCodec(
+  'raw',
+  (value) => {
+    if (value instanceof PackedValue) return value;
+    if (isBytes((value as TypedValue | undefined)?.data)) return pack(value as TypedValue);
+    throw new InvalidArgumentError('a raw value must be { encoding, data }, with bytes as data');
+  },
+  (bytes, at, end, encoding) => typedValueOf({ value: copyBytes(bytes, at, end), encoding }),
+);
+
+function encodeWith(serializer: Serializer, format: string, value: unknown): Uint8Array {
+  try {
+    if (value === undefined) throw new TypeError('it is undefined, which stands for a miss');
+    const data: unknown = serializer.encode(value);
+    if (isBytes(data)) return data;
+    throw new TypeError('encode did not return a Uint8Array');
+  } catch (cause) {
+    const message = `cannot store the value as ${format}: ${messageOf(cause)}`;
+    throw new InvalidArgumentError(message, { cause });
+  }
+}
+
+function decodeWith(serializer: Serializer, format: string, data: Uint8Array): unknown {
+  try {
+    const value = serializer.decode(copyBytes(data));
+    if (value !== undefined) return value;
+    throw new TypeError('decode returned undefined, which stands for a miss');
+  } catch (cause) {
+    // A decoder's message may quote the value, so it is only the cause.
+    throw new ValueError(`the stored value cannot be decoded as ${format}`, { cause });
+  }
+}
+
+function codecOfSerializer(serializer: Serializer): Codec {
+  const { name: typeName, encoding = 'custom' } = serializer;
+  if (encoding !== 'custom' && encoding !== 'protobuf')
+    throw new InvalidArgumentError("the encoding of a serializer must be 'custom' or 'protobuf'");
+  // Validates the name before the first write.
+  toStoredValue({ encoding, typeName, data: new Uint8Array(0) });
+  const format = formatOf({ encoding, typeName });
+  return createCodec(
+    format,
+    (value) => pack({ encoding, typeName, data: encodeWith(serializer, format, value) }),
+    decoderOf(format, (data) => decodeWith(serializer, format, data)),
+  );
+}
+
+/** Throws `InvalidArgumentError` for anything but a serializer or the name of a built-in one. */
+export function codecOf(option: SerializerOption | 'raw'): Codec {
+  if (option === 'msgpack') return DEFAULT_CODEC;
+  if (option === 'json') return JSON_CODEC;
+  if (option === 'raw') return RAW_CODEC;
+  const hasFunctions = typeof option?.encode === 'function' && typeof option.decode === 'function';
+  if (hasFunctions && typeof option.name === 'string') return codecOfSerializer(option);
+  throw new InvalidArgumentError(
+    "a serializer must be 'msgpack', 'json', protobuf(schema) or { name, encode, decode }",
+  );
+}
