@@ -152,6 +152,9 @@ drain-timeout: 5s
 # Requests that take at least this long enter the slow log (orlop slowlog).
 slowlog-threshold: 10ms
 
+# Web pages of these origins may use the REST API (CORS). Off by default.
+# cors-origins: https://app.example.com,https://admin.example.com
+
 # ---- Logging ------------------------------------------------------------------------------------
 # JSON lines. Keys and values are never logged.
 log-level: info

@@ -23,20 +23,20 @@ import { isPresent } from '../cluster/membership/member.js';
 import { recoveredTopology } from '../cluster/metadata/forcedRecovery.js';
 import { PendingProposals, type ProposalOutcome } from '../cluster/metadata/pendingProposals.js';
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
-import { parseSettingsUpdate, RebalanceSettings } from '../cluster/rebalance/rebalanceSettings.js';
+import { RebalanceSettings } from '../cluster/rebalance/rebalanceSettings.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
 import { DISCOVERY_MS } from '../cluster/repair/rejoin/recoveryGate.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
 import { type Change, ChangeError } from '../cluster/topology/change.js';
 import {
   MAX_SPLIT_BYTES,
-  MAX_WEIGHT,
   type Member,
   memberOf,
 } from '../cluster/topology/topology.js';
 import type { AdminResponse, ClusterRequest } from './messages.js';
-import { jsonResponse } from './messages.js';
+import { errorResponse, jsonResponse } from './messages.js';
 import { fetchNodeStats, type NodeStats } from './nodeStats.js';
+import { NodeChangeRequest, RebalanceRequest, RecoverRequest, SplitRequest } from './requestSchemas.js';
 import {
   nodesDocument,
   partitioningDocument,
@@ -56,10 +56,6 @@ export interface AdminDeps {
   readonly thresholdPercent: number;
 }
 
-function errorResponse(status: number, error: string, message: string): AdminResponse {
-  return jsonResponse(status, { error, message });
-}
-
 const NO_CLUSTER = errorResponse(503, 'UNAVAILABLE', 'this node has not joined a cluster yet');
 const notAMember = (id: string): AdminResponse =>
   errorResponse(404, 'NOT_FOUND', `${id} is not a member`);
@@ -77,14 +73,6 @@ function responseFor(outcome: ProposalOutcome, details?: object): AdminResponse 
   }
   const message = 'the change is pending: a majority of the members has not accepted it yet';
   return jsonResponse(202, { message });
-}
-
-/** The unvalidated body of `POST /cache/cluster/nodes`. */
-interface NodeChangeBody {
-  readonly address?: unknown;
-  readonly id?: unknown;
-  readonly weight?: unknown;
-  readonly replaces?: unknown;
 }
 
 /** Handles cluster admin requests on the main thread. */
@@ -115,7 +103,7 @@ export class ClusterAdmin {
       if (resource === 'partitioning') return this.#split(body);
       if (resource === 'recover') return this.#recover(body);
       if (resource === 'reset-shard') return this.#resetShards(body);
-      return this.#changeNode((body ?? {}) as NodeChangeBody);
+      return this.#changeNode(body);
     }
     if (resource === 'nodes') return jsonResponse(200, nodesDocument(this.#deps.node));
     if (resource === 'status') return jsonResponse(200, await this.#status());
@@ -173,22 +161,16 @@ export class ClusterAdmin {
     return responseFor(await this.#proposals.submit(change));
   }
 
-  #changeNode({
-    address,
-    id,
-    weight,
-    replaces,
-  }: NodeChangeBody): Promise<AdminResponse> | AdminResponse {
-    if (typeof address === 'string') return this.#addNode(address);
-    if (typeof id !== 'string') return badNodeChange();
-    if (typeof replaces === 'string') return this.#replace(replaces, id);
-    if (!Number.isInteger(weight) || Number(weight) < 0 || Number(weight) > MAX_WEIGHT) {
-      return badNodeChange();
-    }
+  #changeNode(body: unknown): Promise<AdminResponse> | AdminResponse {
+    const change = NodeChangeRequest.safeParse(body).data;
+    if (change === undefined) return badNodeChange();
+    if ('address' in change) return this.#addNode(change.address);
+    if ('replaces' in change) return this.#replace(change.replaces, change.id);
+    const { id, weight } = change;
     const { target } = this.#deps.node.view.topology ?? {};
     if (target === undefined) return NO_CLUSTER;
     if (memberOf(target, id) === undefined) return notAMember(id);
-    return this.#submit({ kind: 'setWeight', id, weight: Number(weight) });
+    return this.#submit({ kind: 'setWeight', id, weight });
   }
 
   /** Asks the node at `address` to dissolve its one-node cluster and join this one. */
@@ -241,9 +223,10 @@ export class ClusterAdmin {
 
   /** Removes the lost majority without its votes. */
   async #recover(body: unknown): Promise<AdminResponse> {
-    const { lost: confirmed = [] } = (body ?? {}) as { lost?: unknown };
-    if (!Array.isArray(confirmed) || confirmed.some((id) => typeof id !== 'string'))
+    const request = RecoverRequest.safeParse(body ?? {}).data;
+    if (request === undefined)
       return errorResponse(400, 'BAD_REQUEST', 'expected {"lost": ["<node name>", …]}');
+    const { lost: confirmed = [] } = request;
     const { node, clock } = this.#deps;
     const { view, metadata, rpc } = node;
     const { self } = view;
@@ -299,8 +282,8 @@ export class ClusterAdmin {
 
   /** Splits the range that contains the given key, so that a new range starts at it. */
   #split(body: unknown): Promise<AdminResponse> | AdminResponse {
-    const { split } = (body ?? {}) as { split?: unknown };
-    if (typeof split !== 'string' || split === '') {
+    const split = SplitRequest.safeParse(body).data?.split;
+    if (split === undefined) {
       return errorResponse(
         400,
         'BAD_REQUEST',
@@ -326,14 +309,14 @@ export class ClusterAdmin {
 
   /** Updates the rebalance settings or, with an empty body, restores the configured weights. */
   async #rebalance(body: unknown): Promise<AdminResponse> {
-    const update = parseSettingsUpdate(body);
-    if (update !== undefined) {
-      const unconfirmed = await this.#settings.broadcast(update);
-      return jsonResponse(200, { ...this.#settings.document, unconfirmed });
-    }
-    if (body !== undefined && JSON.stringify(body) !== '{}') {
+    const update = RebalanceRequest.safeParse(body ?? {}).data;
+    if (update === undefined) {
       const message = 'expected {"rate": <bytes per second>, "threshold": <percent>} or no body';
       return errorResponse(400, 'BAD_REQUEST', message);
+    }
+    if ((update.rate ?? update.threshold) !== undefined) {
+      const unconfirmed = await this.#settings.broadcast(update);
+      return jsonResponse(200, { ...this.#settings.document, unconfirmed });
     }
     const { node } = this.#deps;
     const { target } = node.view.topology ?? {};

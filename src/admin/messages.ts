@@ -1,4 +1,5 @@
 /** Requests and responses of the admin API, independent of the server that carries them. */
+import { PROBLEM_MEDIA_TYPE, problemOf } from '../protocol/problem.js';
 
 /** A request to one of the cluster admin endpoints. */
 export interface ClusterRequest {
@@ -23,4 +24,10 @@ export interface AdminResponse {
 /** A response with a JSON body that ends in a newline. */
 export function jsonResponse(status: number, document: object): AdminResponse {
   return { status, contentType: 'application/json', body: `${JSON.stringify(document)}\n` };
+}
+
+/** A response with problem details. */
+export function errorResponse(status: number, code: string, detail: string): AdminResponse {
+  const response = jsonResponse(status, problemOf(status, code, detail));
+  return { ...response, contentType: PROBLEM_MEDIA_TYPE };
 }

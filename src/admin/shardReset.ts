@@ -5,6 +5,7 @@
 import { type Change, ChangeError } from '../cluster/topology/change.js';
 import type { Topology } from '../cluster/topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
+import { ResetShardRequest } from './requestSchemas.js';
 import { nameShards, type ShardView, shardsIn, shardViews } from './shardStatus.js';
 
 export interface ResetRequest {
@@ -27,11 +28,8 @@ export interface ResetInputs extends ResetRequest {
 
 /** Returns undefined if the body is malformed. */
 export function parseResetRequest(body: unknown): ResetRequest | undefined {
-  const { shard, confirm = [] } = (body ?? {}) as { shard?: unknown; confirm?: unknown };
-  const isIndex = (value: unknown): value is number =>
-    Number.isInteger(value) && Number(value) >= 0;
-  const isValid = Array.isArray(confirm) && confirm.every(isIndex);
-  return isValid && (shard === 'all' || isIndex(shard)) ? { shard, confirm } : undefined;
+  const request = ResetShardRequest.safeParse(body).data;
+  return request && { shard: request.shard, confirm: request.confirm ?? [] };
 }
 
 function requireCompleteView({ topology, stats, unresponsive }: ResetInputs): void {

@@ -8,6 +8,7 @@ import { systemTimers, type Timer } from '../base/timers.js';
 import { toConnectionOptions } from '../client/nodeTls.js';
 import { DisconnectedError, errorOfStatus, OrlopError, TimeoutError } from '../protocol/errors.js';
 import { parsePasswordToken } from '../protocol/hello.js';
+import { readProblem } from '../protocol/problem.js';
 import { STATUS, type StatusName } from '../protocol/status.js';
 import { type ConnectionFlags, resolveConnection } from './connectionFlags.js';
 import type { Context } from './context.js';
@@ -85,17 +86,15 @@ function isStatusName(name: unknown): name is StatusName {
   return typeof name === 'string' && Object.hasOwn(STATUS, name);
 }
 
-/** Builds an error from the name and message in an error response's body. */
+/** Builds an error from the problem details of a response. */
 async function errorFromResponse(response: IncomingMessage): Promise<OrlopError> {
-  const body: unknown = await json(response).catch(() => ({}));
-  const { error, message } = (body ?? {}) as { error?: unknown; message?: unknown };
-  if (typeof error !== 'string' || typeof message !== 'string') {
+  const problem = readProblem(await json(response).catch(() => ({})));
+  if (problem === undefined) {
     const text = `the node responded with ${response.statusCode}: ${response.statusMessage}`;
     return new OrlopError(`HTTP_${response.statusCode}`, text);
   }
-  return isStatusName(error)
-    ? errorOfStatus(STATUS[error], message)
-    : new OrlopError(error, message);
+  const { code, detail } = problem;
+  return isStatusName(code) ? errorOfStatus(STATUS[code], detail) : new OrlopError(code, detail);
 }
 
 function toRequestError(error: unknown, url: string, { signal }: IdleTimeout): Error {

@@ -207,6 +207,8 @@ export interface Config {
   readonly drainMs: number;
   /** Requests that take at least this long enter the slow log. */
   readonly slowlogThresholdMs: number;
+  /** The origins whose pages may use the HTTP API. */
+  readonly corsOrigins?: readonly string[] | undefined;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
   readonly logOutputs: LogOutputsConfig;

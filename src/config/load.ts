@@ -215,6 +215,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     frameTimeoutMs: values['frame-timeout'],
     drainMs: values['drain-timeout'],
     slowlogThresholdMs: values['slowlog-threshold'],
+    corsOrigins: values['cors-origins']?.split(','),
     logLevel: values['log-level'],
     logFormat: values['log-format'],
     logOutputs: toLogOutputs(values),

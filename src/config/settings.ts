@@ -34,6 +34,14 @@ const HOUR_MS = 3_600_000;
 type Optional = string | undefined;
 
 const showText = (value: Optional): string => value ?? '';
+
+const ORIGINS_RULE =
+  'must be a comma-separated list of origins such as https://app.example.com, without a path';
+
+/** Origins are compared as text, so only the form that browsers send can match. */
+function isOrigin(text: string): boolean {
+  return /^https?:[^*]+$/.test(text) && URL.canParse(text) && new URL(text).origin === text;
+}
 const TOKEN = /^[\x21-\x7e]{1,1024}$/;
 
 const network = {
@@ -211,6 +219,13 @@ const limits = {
     placeholder: 'time',
     help: 'requests that take at least this long enter the slow log',
   } satisfies Setting<number>,
+  'cors-origins': {
+    schema: textField(/./, ORIGINS_RULE).refine((it) => it.split(',').every(isOrigin), ORIGINS_RULE),
+    defaultValue: () => undefined,
+    format: showText,
+    placeholder: 'origins',
+    help: 'web origins that may use the REST API, such as https://app.example.com,…',
+  } satisfies Setting<Optional>,
 };
 
 const log = {

@@ -2,7 +2,7 @@
 
 import type { ClusterAdmin } from '../admin/admin.js';
 import type { AdminResponse } from '../admin/messages.js';
-import { jsonResponse } from '../admin/messages.js';
+import { errorResponse, jsonResponse } from '../admin/messages.js';
 import { collectClusterMetrics, type NodeStats, shardReportOf } from '../admin/nodeStats.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
@@ -52,7 +52,7 @@ export class AdminService {
       return (await this.#diagnostics.load()).keyList.page(adminRequest.request);
     if (this.#admin !== undefined) return this.#admin.handle(adminRequest.request);
     const message = 'this node is standalone and not part of a cluster';
-    return jsonResponse(503, { error: 'UNAVAILABLE', message });
+    return errorResponse(503, 'UNAVAILABLE', message);
   }
 
   #stats(): object {

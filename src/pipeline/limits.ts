@@ -27,6 +27,8 @@ export interface Limits {
   readonly frameTimeoutMs: number;
   /** Without it, there is no slow log. */
   readonly slowlogThresholdMs?: number;
+  /** The origins whose pages may use the HTTP API. Without any, CORS is off. */
+  readonly corsOrigins?: readonly string[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
   readonly budget?: ThreadBudget;
 }
@@ -87,6 +89,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     maxBackpressureBytes: config.maxBackpressureBytes,
     frameTimeoutMs: config.frameTimeoutMs,
     slowlogThresholdMs: config.slowlogThresholdMs,
+    corsOrigins: config.corsOrigins,
     budget: threadBudget(config, threads),
   };
 }

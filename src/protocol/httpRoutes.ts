@@ -8,7 +8,7 @@ export interface HttpRoute {
   readonly path: string;
   /** As in the firewall file and the audit log. */
   readonly name: string;
-  /** The permission that it needs. Only `health` and `console` routes need no credentials. */
+  /** The permission that it needs. Only routes that are `isPublic` need no credentials. */
   readonly category: Category | undefined;
   /** `keys` routes become commands, which the request pipeline authorizes. */
   readonly handler:
@@ -19,6 +19,7 @@ export interface HttpRoute {
     | 'backup'
     | 'cluster'
     | 'diagnostics'
+    | 'openapi'
     | 'console';
 }
 
@@ -37,6 +38,11 @@ const ROWS: readonly Row[] = [
   ['PATCH', '/v1/keys/{key}', 'touch', 'write', 'keys'],
   ['GET', '/v1/meta/{key}', 'get', 'read', 'keys'],
   ['GET', '/v1/keys', 'scan', 'read', 'diagnostics'],
+  ['POST', '/v1/counters/{key}', 'incr', 'write', 'keys'],
+  ['POST', '/v1/batch/get', 'get', 'read', 'keys'],
+  ['POST', '/v1/batch/set', 'set', 'write', 'keys'],
+  ['POST', '/v1/batch/delete', 'delete', 'write', 'keys'],
+  ['POST', '/v1/clear', 'clear', 'admin', 'keys'],
   ['GET', '/v1/siblings/{key}', 'get', 'read', 'keys'],
   ['PUT', '/v1/siblings/{key}', 'put_sibling', 'write', 'keys'],
   ['DELETE', '/v1/siblings/{key}', 'put_sibling', 'write', 'keys'],
@@ -69,6 +75,7 @@ const ROWS: readonly Row[] = [
   ['GET', '/cache/partitioning', 'partitioning', 'monitor', 'cluster'],
   ['POST', '/cache/partitioning', 'change_partitioning', 'admin', 'cluster'],
   ['GET', '/cache/replication', 'replication', 'monitor', 'cluster'],
+  ['GET', '/openapi.json', 'openapi', undefined, 'openapi'],
   ['GET', '/', 'console', undefined, 'console'],
   ['GET', '/console', 'console', undefined, 'console'],
   ['GET', '/console/{file}', 'console', undefined, 'console'],
@@ -77,6 +84,10 @@ const ROWS: readonly Row[] = [
 export const HTTP_ROUTES: readonly HttpRoute[] = ROWS.map(
   ([method, path, name, category, handler]) => ({ method, path, name, category, handler }),
 );
+
+export function isPublic({ handler }: HttpRoute): boolean {
+  return handler === 'health' || handler === 'console' || handler === 'openapi';
+}
 
 const BY_PATH = [...new Set(HTTP_ROUTES.map(({ path }) => path))].map((path) => ({
   path,

@@ -155,7 +155,7 @@ it('meta describes each type of item on any node', async () => {
       expect(await meta(type)).toMatchObject({ type, owners: { length: 2 } });
     expect(await meta('bytes')).toMatchObject({ bytes: 70_000, ttl_ms: expect.any(Number) });
     expect(await meta('text')).toMatchObject({ bytes: 4, ttl_ms: null });
-    expect(await meta('absent')).toMatchObject({ error: 'NOT_FOUND' });
+    expect(await meta('absent')).toMatchObject({ code: 'NOT_FOUND' });
   }
 });
 

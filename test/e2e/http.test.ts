@@ -58,7 +58,7 @@ function sendRaw(server: TestServer, text: string): Promise<string> {
   });
 }
 
-const errorCode = (reply: HttpResponse): string => JSON.parse(reply.body.toString()).error;
+const errorCode = (reply: HttpResponse): string => JSON.parse(reply.body.toString()).code;
 
 describe.each(LISTENERS)('HTTP ($name)', ({ flags }) => {
   let server: TestServer;

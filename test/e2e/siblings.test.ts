@@ -104,7 +104,7 @@ it('refuses bad contexts and keys of the other type at every level', async () =>
     http(0, 'PUT', '/v1/siblings/multi?context=!', 'v'),
     http(0, 'DELETE', '/v1/siblings/multi'),
   ]);
-  expect(replies.map(({ status, json }) => `${status} ${json.error}`)).toEqual([
+  expect(replies.map(({ status, json }) => `${status} ${json.code}`)).toEqual([
     ...Array(2).fill('409 WRONG_TYPE'),
     ...Array(3).fill('400 BAD_CONTEXT'),
   ]);

@@ -76,7 +76,7 @@ describe('/v1/strong/keys', () => {
       await put('k', 'x'.repeat(300_000)),
       await put('k', 'x'.repeat(200_000)),
     ];
-    const errors = replies.map(({ text }) => JSON.parse(text).error);
+    const errors = replies.map(({ text }) => JSON.parse(text).code);
     expect(errors).toEqual(['BAD_REQUEST', 'BAD_REQUEST', 'TOO_LARGE', 'NO_SPACE']);
   });
 });
@@ -175,7 +175,7 @@ describe('/v1/strong/txn', () => {
     ['one slot', withStep({ ...write, key: 'elsewhere' })],
   ])('responds with 400 "%s", and changes nothing (%#)', async (message, json) => {
     const { status, body } = await txn(json);
-    expect([status, body.message]).toEqual([400, expect.stringContaining(message)]);
+    expect([status, body.detail]).toEqual([400, expect.stringContaining(message)]);
     expect(await client.strong.get('{bad}')).toBeUndefined();
   });
 

@@ -10,7 +10,7 @@ import type { SendRequest } from '../../pipeline/scan.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { decodeRawScanPage } from '../../protocol/scanPage.js';
 import { KeyScope, viewOf } from '../../security/roles.js';
-import { type AdminResponse, jsonResponse } from '../messages.js';
+import { type AdminResponse, errorResponse, jsonResponse } from '../messages.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
 import { scanLocally } from './localScan.js';
 import { type KeyListRequest, STANDALONE } from './messages.js';
@@ -42,14 +42,11 @@ export interface ClusterScanDeps {
   readonly call: (id: string, request: NodePageRequest) => Promise<NodePage | undefined>;
 }
 
-const BAD_CURSOR = jsonResponse(400, {
-  error: 'BAD_REQUEST',
-  message: 'cursor must be one from an earlier page',
-});
+const BAD_CURSOR = errorResponse(400, 'BAD_REQUEST', 'cursor must be one from an earlier page');
 
 function unavailable(reason: string): AdminResponse {
   const message = `the list of keys cannot be complete: ${reason}`;
-  return jsonResponse(503, { error: 'UNAVAILABLE', message });
+  return errorResponse(503, 'UNAVAILABLE', message);
 }
 
 export class ClusterScan {

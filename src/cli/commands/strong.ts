@@ -32,7 +32,7 @@ const TXN_EXAMPLES = `
 Examples:
   orlop strong txn --file transfer.json
   orlop strong txn '{"compare": [{"key": "{job}:state", "value": "queued"}],
-    "onSuccess": [{"op": "set", "key": "{job}:state", "value": "running"},
+    "on_success": [{"op": "set", "key": "{job}:state", "value": "running"},
                   {"op": "incr", "key": "{job}:runs"}]}'
 
 Prints the results as JSON; exits with 1 if a comparison failed. All keys must be in one slot.`;
@@ -54,7 +54,7 @@ async function readInput(text: string | undefined, flags: TxnFlags, shell: Shell
 
 /** As in the response to `POST /v1/strong/txn`. */
 function resultJson({ ok, value, version, ttlMs }: OperationResult): object {
-  return { ok, [value instanceof Uint8Array ? 'base64' : 'value']: value, version, ttlMs };
+  return { ok, [value instanceof Uint8Array ? 'base64' : 'value']: value, version, ttl_ms: ttlMs };
 }
 
 async function txn(text: string | undefined, flags: TxnFlags, shell: Shell): Promise<void> {
@@ -74,7 +74,7 @@ export function define(command: Command, shell: Shell): void {
     defineCommand(command.command(name).summary(summary), shell, STRONG);
   addConnectionFlags(command.command('txn'))
     .summary('run a transaction')
-    .description('Atomically evaluates "compare", and runs "onSuccess" or "onFailure".')
+    .description('Atomically evaluates "compare", and runs "on_success" or "on_failure".')
     .argument('[json]', 'the transaction, or - to read it from standard input')
     .option('--file <file>', 'read the transaction from a file')
     .addHelpText('after', TXN_EXAMPLES)

@@ -2,6 +2,7 @@
  * Requests to the node that served the page. The credential travels in a header that only this
  * page can set, never in a cookie, so other sites cannot act with it.
  */
+import { readProblem } from '../../protocol/problem.js';
 import { Store } from '../store.js';
 
 const STORAGE_KEY = 'orlop-authorization';
@@ -66,8 +67,8 @@ export async function request(path: string, options: RequestOptions = {}): Promi
     setAuthorization(null);
     isSessionExpired.set(true);
   }
-  const body: { message?: string } = await response.json().catch(() => ({}));
-  throw new ApiError(response.status, body.message ?? `HTTP status ${response.status}`);
+  const problem = readProblem(await response.json().catch(() => ({})));
+  throw new ApiError(response.status, problem?.detail ?? `HTTP status ${response.status}`);
 }
 
 export async function requestJson<T>(path: string, options: RequestOptions = {}): Promise<T> {

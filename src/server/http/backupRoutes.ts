@@ -47,12 +47,18 @@ export interface BackupRoutesDeps {
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   /** Counts a streamed reply in the metrics. */
   readonly count: (exchange: HttpExchange, status: number) => void;
+  readonly corsHeaders: (exchange: HttpExchange) => Reply['headers'];
 }
 
 /** A running backup or restore. */
 interface Transfer {
   readonly principal: Principal;
   abort(): void;
+}
+
+/** Generated clients write a flag as `name=true` or `name=false`. */
+function parseFlag(text: string): string[] {
+  return text.endsWith('=false') ? [] : [text.replace(/=true$/, '')];
 }
 
 function describeSkipped({ count, skipped }: ShardSelection): string {
@@ -83,7 +89,7 @@ export class BackupRoutes {
       this.#deps.reply(exchange, this.#describeSource());
       return;
     }
-    const options = query === '' ? [] : query.split('&');
+    const options = query === '' ? [] : query.split('&').flatMap(parseFlag);
     const refusal = name === 'backup' ? this.#backupRefusal(options) : undefined;
     if (options.some((option) => !QUERIES[name].includes(option))) {
       const hint = `unknown query parameter; expected ${QUERIES[name].join(' or ')}`;
@@ -167,7 +173,7 @@ export class BackupRoutes {
     const headers: [string, string][] = [['content-type', 'application/octet-stream']];
     if (shards?.skipped.length) headers.push([MISSING_SHARDS_HEADER, describeSkipped(shards)]);
     exchange.stream(
-      { status: 200, headers },
+      { status: 200, headers: [...headers, ...this.#deps.corsHeaders(exchange)] },
       () => backup?.onDrain(),
       (stream) => {
         transfer.abort = () => {

@@ -14,7 +14,7 @@ import type { Principal } from '../../security/principal.js';
 import type { Reply } from './exchange.js';
 import { jsonReply, statusReply } from './replies.js';
 
-const MAX_PAGE_KEYS = 1000;
+export const MAX_PAGE_KEYS = 1000;
 const MAX_PREFIX_BYTES = 4096;
 
 export type DiagnosticAdminRequest =

@@ -2,8 +2,8 @@
  * Routes for `/v1/keys/{key}`: GET, HEAD, PUT and DELETE of one value. Each becomes one wire
  * protocol request and passes through the same pipeline, with the same permissions, as a WebSocket
  * request. An item's version is its entity tag. `/v1/siblings/{key}` and `/v1/strong/keys/{key}`
- * work in the same way, and `POST /v1/strong/txn` runs a transaction. PATCH changes the TTL of a
- * value, and `GET /v1/meta/{key}` describes it.
+ * work in the same way. PATCH changes the TTL of a value, and `GET /v1/meta/{key}` describes it.
+ * A POST has a JSON body, which is read here and handled by `jsonRoutes.ts`.
  */
 
 import { parseDuration } from '../../base/durations.js';
@@ -14,7 +14,6 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
-import { InvalidArgumentError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -22,10 +21,10 @@ import { readToken, SessionToken } from '../../protocol/sessionToken.js';
 import { encodeSiblingWrite } from '../../protocol/siblings.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_STRONG_REQUEST_BYTES } from '../../protocol/transaction.js';
-import { transactionRequest } from '../../protocol/transactionBuilder.js';
 import {
   ENCODING_MASK,
   ENCODING_MSGPACK,
+  FLAG_KEEP_TTL,
   FLAG_NO_VALUE,
   FLAG_TTL,
   FLAG_WITH_META,
@@ -49,25 +48,25 @@ import type { HttpExchange, Reply } from './exchange.js';
 import { META_PATH, metaReply } from './keyMeta.js';
 import { percentDecode } from './percentEncoding.js';
 import { parseCondition, type Rejection } from './preconditions.js';
-import { codeReply, errorReply, statusReply } from './replies.js';
+import { CONDITION_NOT_FOUND, codeReply, errorReply, NO_SNIFFING, NOT_FOUND, statusReply } from './replies.js';
 import { parseContextParameter, SIBLINGS_PATH, siblingsReply } from './siblings.js';
-import { parseTransaction, transactionResultText } from './transactionJson.js';
 
 const KEYS_PATH = '/v1/keys/';
 const STRONG_KEYS_PATH = '/v1/strong/keys/';
-const OTHER_KEY_PATHS = [STRONG_KEYS_PATH, SIBLINGS_PATH, META_PATH];
+const COUNTERS_PATH = '/v1/counters/';
+const OTHER_KEY_PATHS = [STRONG_KEYS_PATH, SIBLINGS_PATH, META_PATH, COUNTERS_PATH];
 const TXN_PATH = '/v1/strong/txn';
 
 /** Leaves room for base64, escapes and white space. */
 const MAX_TXN_BODY_BYTES = 4 * MAX_STRONG_REQUEST_BYTES;
+/** Parsing builds the whole body on the heap, at up to 20 times its size. */
+const MAX_BATCH_BODY_BYTES = 16 * 1024 * 1024;
+const MAX_OPTIONS_BODY_BYTES = 4096;
 
 /** The frame writer shrinks back to this size after a larger request. */
 const KEEP_BYTES = 64 * 1024;
 /** Memory budget for the bodies being read on one thread, in multiples of the frame limit. */
 const BODY_BUDGET_FRAMES = 8;
-
-/** Stops browsers from interpreting a stored value as a script or a page. */
-const NO_SNIFFING = ['x-content-type-options', 'nosniff'] as const;
 
 const NOT_CONVERTIBLE =
   'the value is too large to convert to JSON, or is malformed; accept application/vnd.msgpack';
@@ -80,6 +79,8 @@ export interface KeyRoutesDeps {
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   readonly access: AccessControl | undefined;
+  /** Runs a callback. An exception fails the thread. */
+  readonly guard: (work: () => void) => void;
 }
 
 interface Call {
@@ -97,6 +98,8 @@ interface KeyRequest extends Call {
 /** Strong keys are linearizable, so no level or session could add to their guarantee. */
 const STRONG = { namespace: NAMESPACE_STRONG, level: LEVEL_ONE, tokenState: undefined };
 
+let jsonRoutes: Promise<typeof import('./jsonRoutes.js')> | undefined;
+
 export class KeyRoutes {
   readonly #deps: KeyRoutesDeps;
   readonly #writer = new FrameWriter(KEEP_BYTES);
@@ -109,10 +112,14 @@ export class KeyRoutes {
   /** The request must match a `keys` route. */
   handle(exchange: HttpExchange, principal: Principal): void {
     const { path } = exchange;
-    if (path === TXN_PATH) {
-      this.#transact({ exchange, principal, ...STRONG });
-      return;
-    }
+    if (path === TXN_PATH) this.#post({ exchange, principal, ...STRONG });
+    else if (exchange.method === 'POST' && !path.startsWith(COUNTERS_PATH))
+      this.#dispatch(exchange, principal, NO_KEY);
+    else this.#parseKey(exchange, principal);
+  }
+
+  #parseKey(exchange: HttpExchange, principal: Principal): void {
+    const { path } = exchange;
     const isStrong = path.startsWith(STRONG_KEYS_PATH);
     const prefix = OTHER_KEY_PATHS.find((it) => path.startsWith(it)) ?? KEYS_PATH;
     const key = percentDecode(path.slice(prefix.length));
@@ -139,6 +146,7 @@ export class KeyRoutes {
     else if (method === 'PATCH') this.#touch(call);
     else if (method === 'GET' || method === 'HEAD') this.#get(call);
     else if (method === 'PUT') this.#put(call);
+    else if (method === 'POST') this.#post(call);
     else this.#delete(call);
   }
 
@@ -167,12 +175,14 @@ export class KeyRoutes {
       return;
     }
     if (!this.#checkQuery(exchange, ['ttl'])) return;
-    const ttlMs = parseTtl(exchange.query);
+    const keepsTtl = exchange.query === 'ttl=keep';
+    const ttlMs = keepsTtl ? undefined : parseTtl(exchange.query);
     if (typeof ttlMs === 'string') {
       this.#reject(exchange, badRequest(ttlMs));
       return;
     }
-    const flags = condition.flags | FLAG_WITH_META | (ttlMs === undefined ? 0 : FLAG_TTL);
+    const ttlFlag = keepsTtl ? FLAG_KEEP_TTL : ttlMs === undefined ? 0 : FLAG_TTL;
+    const flags = condition.flags | FLAG_WITH_META | ttlFlag;
     const base = { ...condition, id: 0, opcode: OP_SET, key, ...(ttlMs ? { ttlMs } : {}), flags };
     this.#collectValue(call, (principal, stored) => {
       const request = { ...base, ...stored };
@@ -265,19 +275,26 @@ export class KeyRoutes {
     });
   }
 
-  #transact(call: Call): void {
-    const { exchange } = call;
+  #post(call: Call): void {
+    const { exchange, tokenState } = call;
+    const { pipeline, limits, guard } = this.#deps;
     // A browser cannot send this content type cross-origin without a CORS preflight.
     if (!/^application\/json\s*(;|$)/i.test(exchange.headers.contentType)) {
       this.#reject(exchange, badRequest('content-type must be application/json'));
       return;
     }
     if (!this.#checkQuery(exchange, [])) return;
-    const limitBytes = Math.min(MAX_TXN_BODY_BYTES, this.#deps.limits.maxFrameBytes);
+    const limitBytes = jsonLimitBytes(exchange.path, limits);
+    const reply = (reply: Reply): void => this.#deps.reply(exchange, withToken(reply, tokenState));
     this.#collect(call, limitBytes, (body, principal) => {
-      const request = parseTransactionRequest(body);
-      if ('status' in request) this.#reject(exchange, request);
-      else this.#execute({ ...call, principal }, request, transactionReply);
+      const current = { ...call, principal };
+      const execute = this.#execute.bind(this, current);
+      const jsonCall = { ...current, body, limitBytes, pipeline, limits, execute, reply };
+      jsonRoutes ??= import('./jsonRoutes.js');
+      jsonRoutes.then(
+        ({ handleJson }) => guard(() => handleJson(jsonCall)),
+        (error) => reply(statusReply('INTERNAL', messageOf(error))),
+      );
     });
   }
 
@@ -358,12 +375,20 @@ export class KeyRoutes {
 
 const TOO_LARGE: Rejection = {
   status: 'TOO_LARGE',
-  message: 'the value exceeds the maximum value size',
+  message: 'the request body exceeds the size limit',
 };
 
+const NO_KEY = new Uint8Array(0);
 const NO_VALUE: StoredValue = { value: new Uint8Array(0), encoding: 0 };
 
 const badRequest = (message: string): Rejection => ({ status: 'BAD_REQUEST', message });
+
+function jsonLimitBytes(path: string, { maxFrameBytes }: Limits): number {
+  if (path === TXN_PATH) return Math.min(MAX_TXN_BODY_BYTES, maxFrameBytes);
+  // Twice a frame leaves room for the largest value in base64.
+  const batchBytes = Math.min(MAX_BATCH_BODY_BYTES, 2 * maxFrameBytes);
+  return path.startsWith('/v1/batch/') ? batchBytes : MAX_OPTIONS_BODY_BYTES;
+}
 
 const BAD_LEVEL = badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.join(', ')}`);
 
@@ -405,14 +430,15 @@ function metaHeaders(response: ResponseReader): [string, string][] {
   return headers;
 }
 
+function failureReply(status: number, isConditional: boolean): Reply {
+  if (status !== STATUS.NOT_FOUND) return codeReply(status);
+  return isConditional ? CONDITION_NOT_FOUND : NOT_FOUND;
+}
+
 /** Builds the reply to GET or HEAD, evaluating the conditional headers. */
 function readReply(exchange: HttpExchange, response: ResponseReader): Reply {
   const { ifMatch, ifNoneMatch } = exchange.headers;
-  if (response.status !== STATUS.OK) {
-    const conditional = ifMatch !== '' && response.status === STATUS.NOT_FOUND;
-    const reply = codeReply(response.status);
-    return conditional ? { ...reply, status: 412 } : reply;
-  }
+  if (response.status !== STATUS.OK) return failureReply(response.status, ifMatch !== '');
   const version = response.version() ?? 0n;
   const required = ifMatch === '' ? undefined : parseEtags(ifMatch);
   if (required !== undefined && !matchesStrongly(required, version)) {
@@ -436,25 +462,7 @@ function readReply(exchange: HttpExchange, response: ResponseReader): Reply {
 function writeReply(response: ResponseReader, conditionFlags: number): Reply {
   if (response.status === STATUS.OK)
     return { status: 204, headers: metaHeaders(response), body: '' };
-  const failed = conditionFlags !== 0 && response.status === STATUS.NOT_FOUND;
-  const reply = codeReply(response.status);
-  return failed ? { ...reply, status: 412 } : reply;
-}
-
-function parseTransactionRequest(body: Uint8Array): Request | Rejection {
-  try {
-    return transactionRequest(parseTransaction(body));
-  } catch (error) {
-    if (error instanceof InvalidArgumentError) return badRequest(error.message);
-    throw error;
-  }
-}
-
-/** A failed comparison is a result, and not an error: `onFailure` has run. */
-function transactionReply(response: ResponseReader): Reply {
-  if (response.status !== STATUS.OK) return codeReply(response.status);
-  const headers = [['content-type', 'application/json'], NO_SNIFFING] as const;
-  return { status: 200, headers, body: transactionResultText(response) };
+  return failureReply(response.status, conditionFlags !== 0);
 }
 
 /** Adds the read-your-writes token, which the pipeline has advanced if the request was a write. */

@@ -33,14 +33,16 @@ export function isLocalOrigin(origin: string): boolean {
   return origin === '' || isLoopbackUrl(origin);
 }
 
-/** Returns the 403 reply if a cross-site page may have sent the request. */
-export function checkOrigin({
-  origin,
-  fetchSite,
-  host,
-}: Pick<RequestHeaders, 'origin' | 'fetchSite' | 'host'>): Reply | undefined {
+/**
+ * Returns the 403 reply if a cross-site page may have sent the request. `isListed` is whether its
+ * origin is in `cors-origins`.
+ */
+export function checkOrigin(
+  { origin, fetchSite, host }: Pick<RequestHeaders, 'origin' | 'fetchSite' | 'host'>,
+  isListed = false,
+): Reply | undefined {
   // localhost and 127.0.0.1 count as different sites, so `origin` takes precedence if present.
   const isCrossSite = origin === '' && fetchSite === 'cross-site';
-  if (isCrossSite || !isLocalOrigin(origin)) return BAD_ORIGIN;
+  if (isCrossSite || !(isListed || isLocalOrigin(origin))) return BAD_ORIGIN;
   return host === '' || isLoopbackUrl(`http://${host}`) ? undefined : BAD_HOST;
 }

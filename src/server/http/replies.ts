@@ -1,22 +1,34 @@
 /** Builds HTTP replies and maps protocol statuses to HTTP statuses. */
+import { PROBLEM_MEDIA_TYPE, problemOf } from '../../protocol/problem.js';
 import { STATUS, type StatusName, statusOf } from '../../protocol/status.js';
 import type { Reply } from './exchange.js';
 
 const JSON_TYPE = ['content-type', 'application/json'] as const;
+const PROBLEM_TYPE = ['content-type', PROBLEM_MEDIA_TYPE] as const;
 
 /** The JSON body ends with a newline. */
 export function jsonReply(status: number, body: unknown, headers: Reply['headers'] = []): Reply {
   return { status, headers: [JSON_TYPE, ...headers], body: `${JSON.stringify(body)}\n` };
 }
 
-/** `error` is a stable code for programs; `message` is for people. */
+/** Stops browsers from interpreting a stored value as a script or a page. */
+export const NO_SNIFFING = ['x-content-type-options', 'nosniff'] as const;
+
+/** For JSON that is serialized already, and may contain stored values. */
+export function jsonTextReply(body: string | Uint8Array): Reply {
+  return { status: 200, headers: [JSON_TYPE, NO_SNIFFING], body };
+}
+
+/** Problem details. `code` is stable, for programs; `detail` is for people. */
 export function errorReply(
   status: number,
-  error: string,
-  message: string,
+  code: string,
+  detail: string,
   headers: Reply['headers'] = [],
+  extensions?: object,
 ): Reply {
-  return jsonReply(status, { error, message }, headers);
+  const body = `${JSON.stringify({ ...problemOf(status, code, detail), ...extensions })}\n`;
+  return { status, headers: [PROBLEM_TYPE, ...headers], body };
 }
 
 /** The error reply for a protocol status. `message` overrides the status's default message. */
@@ -36,6 +48,11 @@ export function codeReply(code: number, message?: string): Reply {
   return errorReply(row.http, row.name, message ?? row.message, headers);
 }
 
+/** Built once, because a miss is as common as a hit. */
+export const NOT_FOUND = statusReply('NOT_FOUND');
+/** A condition on an absent key. */
+export const CONDITION_NOT_FOUND = errorReply(412, 'NOT_FOUND', statusText('NOT_FOUND'));
+
 /** The default message of a protocol status. */
 export function statusText(name: StatusName): string {
   return statusOf(STATUS[name])?.message ?? name;
@@ -49,6 +66,7 @@ export function methodNotAllowed(allowed: string): Reply {
 
 const REASON_PHRASES: Readonly<Record<number, string>> = {
   200: 'OK',
+  202: 'Accepted',
   204: 'No Content',
   302: 'Found',
   304: 'Not Modified',

@@ -1,8 +1,8 @@
 /**
  * Routes, authenticates and authorizes the HTTP requests of one thread, by the table in
- * `httpRoutes.ts`. The health endpoints and the console's files are public, because probes and the
- * login page carry no credentials. On a node without authentication, the others reject cross-site
- * browser requests instead (see `origin.ts`).
+ * `httpRoutes.ts`. The health endpoints, the console's files and the OpenAPI document are public,
+ * because probes, the login page and code generators carry no credentials. On a node without
+ * authentication, the others reject cross-site browser requests instead (see `origin.ts`).
  */
 
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
@@ -30,7 +30,7 @@ import {
 import type { LogLink } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { HTTP_ROUTES, type HttpRoute, routesAt } from '../../protocol/httpRoutes.js';
+import { HTTP_ROUTES, type HttpRoute, isPublic, routesAt } from '../../protocol/httpRoutes.js';
 import { SOCKET_PATH } from '../../protocol/wire.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
@@ -39,6 +39,7 @@ import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentica
 import { BackupRoutes } from './backupRoutes.js';
 import { ClusterRoutes } from './clusterRoutes.js';
 import { consoleReply } from './consoleFiles.js';
+import { corsHeaders, PREFLIGHT_REPLY } from './cors.js';
 import {
   type DiagnosticAdminRequest,
   parseDiagnosticRequest,
@@ -75,6 +76,8 @@ export interface HttpRouterDeps {
   readonly sharedState: SharedState;
   readonly counters: ThreadCounters;
   readonly handleAdmin: AdminHandler;
+  /** Runs a callback. An exception fails the thread. */
+  readonly guard: (work: () => void) => void;
   /** The data log, if persistence is on. */
   readonly log: LogLink | undefined;
 }
@@ -86,18 +89,21 @@ export class HttpRouter {
   readonly #keyRoutes: KeyRoutes;
   readonly #backupRoutes: BackupRoutes;
   readonly #clusterRoutes: ClusterRoutes;
+  readonly #corsOrigins: readonly string[];
   readonly #pendingLogins = new PendingLogins();
   /** Writes the audit line of an administrative request, given the status of its reply. */
   readonly #audits = new WeakMap<HttpExchange, (status: number | undefined) => void>();
 
   constructor(deps: HttpRouterDeps) {
     this.#deps = deps;
+    this.#corsOrigins = deps.limits.corsOrigins ?? [];
     const reply = (exchange: HttpExchange, reply: Reply): void => this.#reply(exchange, reply);
     this.#keyRoutes = new KeyRoutes({ ...deps, reply });
     this.#backupRoutes = new BackupRoutes({
       ...deps,
       reply,
       count: (exchange, status) => this.#count(exchange, status),
+      corsHeaders: (exchange) => corsHeaders(this.#corsOrigins, exchange),
     });
     const forward = (exchange: HttpExchange, request: ClusterRequest): void =>
       this.#admin(exchange, { name: 'cluster', request });
@@ -108,13 +114,17 @@ export class HttpRouter {
     const { access } = this.#deps;
     const routes = routesAt(exchange.path);
     const caller = access && admitRequest(access, exchange);
-    const rejection = access?.requiresCredentials ? undefined : checkOrigin(exchange.headers);
+    const { method, headers } = exchange;
+    const isListed = this.#corsOrigins.includes(headers.origin);
+    const rejection = access?.requiresCredentials ? undefined : checkOrigin(headers, isListed);
     if (caller instanceof Refusal) this.#reply(exchange, refusalReply(caller));
-    else if (isPublic(routes)) this.#route(exchange, routes, UNAUTHENTICATED);
+    // A preflight request never has credentials.
+    else if (isListed && method === 'OPTIONS') this.#reply(exchange, PREFLIGHT_REPLY);
+    else if (routes.some(isPublic)) this.#route(exchange, routes, UNAUTHENTICATED);
     else if (rejection !== undefined) this.#reply(exchange, rejection);
     else if (access === undefined || caller === undefined) this.#route(exchange, routes, CLIENT);
     else {
-      const login = access.login(caller, tokenIn(exchange.headers.authorization));
+      const login = access.login(caller, tokenIn(headers.authorization));
       const done = (result: Login): void => this.#onLogin(exchange, routes, result);
       if (!(login instanceof Promise)) done(login);
       else if (!this.#pendingLogins.tryWait(exchange, login, done)) done(access.refuseBusy(caller));
@@ -176,6 +186,7 @@ export class HttpRouter {
     const { handler } = route;
     if (handler === 'health') this.#health(exchange);
     else if (handler === 'console') this.#console(exchange);
+    else if (handler === 'openapi') this.#openApi(exchange);
     else if (handler === 'metrics' || handler === 'stats') this.#metricsOrStats(exchange, handler);
     else if (this.#deps.sharedState.state === DRAINING)
       this.#reply(exchange, statusReply('SHUTTING_DOWN'));
@@ -187,6 +198,13 @@ export class HttpRouter {
 
   #console(exchange: HttpExchange): void {
     this.#reply(exchange, consoleReply(exchange, this.#deps.access?.requiresCredentials === true));
+  }
+
+  #openApi(exchange: HttpExchange): void {
+    import('./openApi/document.js').then(
+      ({ OPENAPI_REPLY }) => this.#deps.guard(() => this.#reply(exchange, OPENAPI_REPLY)),
+      (error) => this.#reply(exchange, statusReply('INTERNAL', messageOf(error))),
+    );
   }
 
   #diagnostics(exchange: HttpExchange, route: HttpRoute, principal: Principal): void {
@@ -252,7 +270,11 @@ export class HttpRouter {
 
   #reply(exchange: HttpExchange, reply: Reply): void {
     this.#count(exchange, reply.status);
-    exchange.respond(reply);
+    if (this.#corsOrigins.length === 0) exchange.respond(reply);
+    else {
+      const headers = [...reply.headers, ...corsHeaders(this.#corsOrigins, exchange)];
+      exchange.respond({ ...reply, headers });
+    }
   }
 
   #count(exchange: HttpExchange, status: number): void {
@@ -260,10 +282,6 @@ export class HttpRouter {
     const counter = COUNTER.http2xx + Math.min(3, Math.max(0, Math.floor(status / 100) - 2));
     increment(this.#deps.counters, counter);
   }
-}
-
-function isPublic([route]: readonly HttpRoute[]): boolean {
-  return route?.handler === 'health' || route?.handler === 'console';
 }
 
 function noRoute(path: string, routes: readonly HttpRoute[]): Reply {

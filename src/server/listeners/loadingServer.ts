@@ -8,8 +8,9 @@ import type { Duplex } from 'node:stream';
 import { systemTimers } from '../../base/timers.js';
 import type { TlsCredentials } from '../../security/tlsFiles.js';
 import type { Reply } from '../http/exchange.js';
-import { errorReply, jsonReply, statusLine } from '../http/replies.js';
+import { errorReply, jsonReply } from '../http/replies.js';
 import { listenOn } from './listenOn.js';
+import { rejectUpgrade } from './rejectUpgrade.js';
 import { TlsAcceptor } from './tlsAcceptor.js';
 
 const IDLE_TIMEOUT_MS = 1000;
@@ -30,10 +31,7 @@ export async function openLoadingServer(
 ): Promise<LoadingServer> {
   const server = createServer((request, response) => respond(request, response, progress()));
   server.setTimeout(IDLE_TIMEOUT_MS);
-  server.on('upgrade', (_, stream: Duplex) => {
-    stream.on('error', () => stream.destroy());
-    stream.end(`HTTP/1.1 ${statusLine(503)}\r\nretry-after: 1\r\ncontent-length: 0\r\n\r\n`);
-  });
+  server.on('upgrade', (_, stream: Duplex) => rejectUpgrade(stream, loadingReply(progress())));
   const listener = tls === undefined ? server : withTls(server, tls);
   const actual = await listenOn(listener, { host, port, inUseMessage: 'the port is in use' });
   const close = async (): Promise<void> => {
@@ -61,10 +59,11 @@ function respond(
 }
 
 function replyTo(url: string, progress: number): Reply {
-  if (url.split('?')[0] === '/livez') return jsonReply(200, { status: 'ok' });
+  return url.split('?')[0] === '/livez' ? jsonReply(200, { status: 'ok' }) : loadingReply(progress);
+}
+
+function loadingReply(progress: number): Reply {
   const percent = Math.floor(progress * 100);
-  const message = `the node is loading its data log: ${percent} %`;
-  const retryAfter = [['retry-after', '1']] as const;
-  if (url.split('?')[0] !== '/readyz') return errorReply(503, 'LOADING', message, retryAfter);
-  return jsonReply(503, { status: 'loading', percent, error: 'LOADING', message }, retryAfter);
+  const detail = `the node is loading its data log: ${percent} %`;
+  return errorReply(503, 'LOADING', detail, [['retry-after', '1']], { percent });
 }

@@ -145,16 +145,16 @@ describe('cluster administration', () => {
       (await send(a, '/cache/cluster/nodes', 'POST', { id, weight })).status;
     expect([await setWeight('c', 3), await setWeight('b', 0)]).toEqual([200, 200]);
     const replaced = await send(b, '/cache/cluster/nodes', 'POST', { id: 'b', replaces: 'c' });
-    expect([replaced.status, await replaced.json()]).toEqual([
+    expect([replaced.status, await replaced.json()]).toMatchObject([
       409,
-      { error: 'REFUSED', message: expect.stringMatching(/^c is alive: run ".* set-weight b 3"/) },
+      { code: 'REFUSED', detail: expect.stringMatching(/^c is alive: run ".* set-weight b 3"/) },
     ]);
     expect(await setWeight('a', 0)).toBe(200);
     for (const server of [a, c]) {
       const needed = await send(server, '/cache/cluster/nodes/c', 'DELETE');
-      expect([needed.status, await needed.json()]).toEqual([
+      expect([needed.status, await needed.json()]).toMatchObject([
         409,
-        { error: 'REFUSED', message: expect.stringMatching(/^the node cannot leave: /) },
+        { code: 'REFUSED', detail: expect.stringMatching(/^the node cannot leave: /) },
       ]);
     }
   });

@@ -40,7 +40,7 @@ async function writeUntilRejected(
   for (let n = 0; n < 500; n++) {
     const reply = await http(server, '/v1/keys/key', { method: 'PUT', body: `${n}` });
     if (reply.status !== 204) {
-      return { status: reply.status, error: reply.json().error, acknowledged: n - 1 };
+      return { status: reply.status, error: reply.json().code, acknowledged: n - 1 };
     }
   }
   throw new Error('no write was rejected');
@@ -54,14 +54,14 @@ describe('a failed sync', () => {
     expect([status, error]).toEqual([500, 'DISK_FAILED']);
     for (let n = 0; n < 5; n++) {
       const reply = await http(server, '/v1/keys/key', { method: 'PUT', body: 'more' });
-      expect([reply.status, reply.json().error]).toEqual([500, 'DISK_FAILED']);
+      expect([reply.status, reply.json().code]).toEqual([500, 'DISK_FAILED']);
     }
     const read = await http(server, '/v1/keys/key');
     expect(read.status).toBe(200);
     expect(Number(read.body)).toBeGreaterThanOrEqual(acknowledged);
     expect((await http(server, '/livez')).status).toBe(200);
     const ready = await http(server, '/readyz');
-    expect([ready.status, ready.json().error]).toEqual([503, 'DISK_FAILED']);
+    expect([ready.status, ready.json().code]).toEqual([503, 'DISK_FAILED']);
     expect((await http(server, '/metrics')).body).toMatch(/^orlop_log_state\{state="failed"\} 1$/m);
     expect(server.output()).toMatch(new RegExp(`"reason":"${code}[^\n]*"msg":"log I/O failed`));
     await stopNode(server);

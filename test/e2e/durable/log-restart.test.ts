@@ -169,8 +169,8 @@ describe('a node with a log', () => {
           if (seen.size > 0 && codeOf(error.cause) === 'ECONNREFUSED') refused++;
           return undefined;
         });
-        const body = (await reply?.json().catch(() => ({}))) as { error?: string } | undefined;
-        if (reply !== undefined) seen.add(`${path} ${reply.status} ${body?.error ?? ''}`);
+        const body = (await reply?.json().catch(() => ({}))) as { code?: string } | undefined;
+        if (reply !== undefined) seen.add(`${path} ${reply.status} ${body?.code ?? ''}`);
       }
       await new Promise((resolve) => setTimeout(resolve, 5));
     }

@@ -31,9 +31,9 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
   await expect.poll(refusal, LIMIT).toMatch('a majority of the members is reachable');
 
   for (const n of [1, 2]) await cluster.at(n).stop('SIGKILL');
-  await expect.poll(() => get('/readyz'), LIMIT).toMatchObject({ error: 'NO_MAJORITY' });
+  await expect.poll(() => get('/readyz'), LIMIT).toMatchObject({ code: 'NO_MAJORITY' });
   expect(await get('/readyz?exclude=NO_MAJORITY')).toEqual({ status: 'ok' });
-  expect(await get('/readyz?exclude=other')).toMatchObject({ error: 'BAD_REQUEST' });
+  expect(await get('/readyz?exclude=other')).toMatchObject({ code: 'BAD_REQUEST' });
   expect(await get('/v1/stats')).toMatchObject({ incomplete: expect.stringMatching('majority') });
   expect((await run('backup', '-')).stderr).toMatch('its backup may lack keys');
   const incomplete = await run('backup', '-', '--plain', '--incomplete', '--timeout', '60s');

@@ -103,8 +103,8 @@ it('restores strong keys into another shard count, and leaves a held lock alone'
   await Promise.all(KEYS.map((key) => from.strong.set(key, Buffer.alloc(12_000))));
   const refused = await post(target, '/cache/restore', await backUp(source));
   expect(await refused.json()).toMatchObject({
-    error: 'NO_SPACE',
-    message: expect.stringContaining('raise --strong-memory'),
+    code: 'NO_SPACE',
+    detail: expect.stringContaining('raise --strong-memory'),
   });
 });
 

@@ -60,8 +60,8 @@ const BANS: readonly Ban[] = [
   },
   {
     modules: /^(zod|yaml)$/,
-    allowedIn: /^src\/(config\/|security\/\w+File\.ts)/,
-    instead: 'configuration parsing belongs in src/config, or in a src/security/*File.ts',
+    allowedIn: /^src\/(config\/|security\/\w+File\.ts|server\/http\/openApi\/|.+\/requestSchemas\.ts)/,
+    instead: 'parsing belongs in src/config, a src/security/*File.ts or a requestSchemas.ts',
   },
 ];
 

@@ -120,5 +120,5 @@ test('a key list starts again after a restart, and is refused if keys may be mis
   expect((await page(diagnostics, cursor)).keys).not.toEqual(keys);
   expect((await page(new NodeDiagnostics({ ...deps, runId: 'next' }), cursor)).keys).toEqual(keys);
   const recovering = new NodeDiagnostics({ ...deps, incompleteReason: () => 'it is recovering' });
-  expect((await page(recovering)).message).toMatch(/cannot be complete: it is recovering/);
+  expect((await page(recovering)).detail).toMatch(/cannot be complete: it is recovering/);
 });

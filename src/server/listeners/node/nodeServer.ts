@@ -12,13 +12,13 @@ import { maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
-import type { Reply } from '../../http/exchange.js';
-import { statusLine } from '../../http/replies.js';
+import { errorReply } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import type { Connection } from '../../websocket/connection.js';
 import type { Initiator } from '../../websocket/handshake.js';
 import { DirectSocket } from '../directSocket.js';
+import { rejectUpgrade } from '../rejectUpgrade.js';
 import { TlsAcceptor } from '../tlsAcceptor.js';
 import { FrameFastPath } from './frameFastPath.js';
 import { hasBody, headersOf, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
@@ -59,6 +59,10 @@ export class NodeServer {
       perMessageDeflate: false,
       clientTracking: false,
       handleProtocols: () => SUBPROTOCOL,
+    });
+    this.#sockets.on('wsClientError', ({ message }, stream) => {
+      const version = ['sec-websocket-version', '13'] as const;
+      rejectUpgrade(stream, errorReply(400, 'BAD_REQUEST', message, [version]));
     });
     const options = {
       maxHeaderSize: MAX_HEADER_BYTES,
@@ -207,17 +211,4 @@ export class NodeServer {
 
 function isWebSocketUpgrade({ url = '', headers }: IncomingMessage): boolean {
   return url.split('?', 1)[0] === SOCKET_PATH && headers.upgrade?.toLowerCase() === 'websocket';
-}
-
-/** Rejects an upgrade request with an HTTP reply. */
-function rejectUpgrade(stream: Duplex, { status, headers, body }: Reply): void {
-  const head = [
-    `HTTP/1.1 ${statusLine(status)}`,
-    'connection: close',
-    ...headers.map(([name, value]) => `${name}: ${value}`),
-    `content-length: ${Buffer.byteLength(body)}`,
-  ];
-  stream.on('error', () => stream.destroy());
-  // The stream is no longer read, so the client's FIN would never be noticed.
-  stream.end(`${head.join('\r\n')}\r\n\r\n${body}`, () => stream.destroy());
 }

@@ -118,7 +118,7 @@ test('every protocol status maps to an HTTP status with a reason phrase', () => 
   for (const { code, name, http } of STATUSES) {
     const reply = codeReply(code);
     expect(reply.status).toBe(http);
-    expect(JSON.parse(String(reply.body)).error).toBe(name);
+    expect(JSON.parse(String(reply.body)).code).toBe(name);
     expect(statusLine(reply.status)).not.toMatch(/Status$/);
   }
   expect(codeReply(99).status).toBe(500);

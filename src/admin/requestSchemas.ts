@@ -1,0 +1,48 @@
+/** The bodies of the admin API's POST requests. The export names appear in `/openapi.json`. */
+import { z } from 'zod';
+import { MAX_SPLIT_BYTES, MAX_WEIGHT } from '../cluster/topology/topology.js';
+import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../config/clusterSettings.js';
+
+export const NodeChangeRequest = z.union([
+  z.strictObject({
+    address: z.string().describe('`HOST:GOSSIP_PORT` of a standalone node, which then joins.'),
+  }),
+  z.strictObject({ id: z.string(), weight: z.int().min(0).max(MAX_WEIGHT) }),
+  z.strictObject({
+    id: z.string().describe('A standby.'),
+    replaces: z.string().describe('The dead member whose place and weight the standby takes.'),
+  }),
+]);
+
+export const RebalanceRequest = z.strictObject({
+  rate: z
+    .int()
+    .min(MIGRATION_RATE_MIN)
+    .max(MIGRATION_RATE_MAX)
+    .optional()
+    .describe('The rate limit of migrations, in bytes per second.'),
+  threshold: z
+    .int()
+    .min(1)
+    .max(1000)
+    .optional()
+    .describe('How far a node may exceed its fair share, in percent.'),
+});
+
+export const RecoverRequest = z.strictObject({
+  lost: z.array(z.string()).optional().describe('The members to remove without a majority.'),
+});
+
+const shard = z.int().min(0);
+
+export const ResetShardRequest = z.strictObject({
+  shard: z.union([shard, z.literal('all')]).describe('`all`: the shards without a majority.'),
+  confirm: z.array(shard).optional().describe('Exactly the selected shards.'),
+});
+
+export const SplitRequest = z.strictObject({
+  split: z
+    .string()
+    .min(1)
+    .describe(`The first key of the new range, at most ${MAX_SPLIT_BYTES} bytes.`),
+});

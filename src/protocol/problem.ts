@@ -1,0 +1,30 @@
+/** Problem details (RFC 9457): the body of every HTTP error. */
+
+export const PROBLEM_MEDIA_TYPE = 'application/problem+json';
+
+export interface Problem {
+  /** `urn:orlop:problem:` and the code. */
+  readonly type: string;
+  /** The code in words. */
+  readonly title: string;
+  /** The HTTP status. */
+  readonly status: number;
+  /** For people; the wording may change. */
+  readonly detail: string;
+  /** For programs: the name of a protocol status, or a code that only HTTP has. */
+  readonly code: string;
+}
+
+export function problemOf(status: number, code: string, detail: string): Problem {
+  const title = code.charAt(0) + code.slice(1).toLowerCase().replaceAll('_', ' ');
+  return { type: `urn:orlop:problem:${code}`, title, status, detail, code };
+}
+
+/**
+ * Reads the parsed body of an error response; undefined if no node wrote it. During a rolling
+ * upgrade, nodes of the previous version still respond with `error` and `message`.
+ */
+export function readProblem(body: unknown): Pick<Problem, 'code' | 'detail'> | undefined {
+  const { error, message, code = error, detail = message } = (body ?? {}) as Record<string, unknown>;
+  return typeof code === 'string' && typeof detail === 'string' ? { code, detail } : undefined;
+}

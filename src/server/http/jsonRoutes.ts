@@ -1,0 +1,112 @@
+/**
+ * The routes for keys that take a JSON body: batches, counters, clear and transactions. A thread
+ * loads this file, and zod with it, on the first such request; `keyRoutes.ts` reads the body.
+ */
+import type { z } from 'zod';
+import type { Limits } from '../../pipeline/limits.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import type { TokenState } from '../../pipeline/tokenState.js';
+import { InvalidArgumentError } from '../../protocol/errors.js';
+import type { Request } from '../../protocol/request.js';
+import { clearRequest } from '../../protocol/requestBuilders.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import { transactionRequest } from '../../protocol/transactionBuilder.js';
+import type { Principal } from '../../security/principal.js';
+import { OperationSession } from '../operations/operationSession.js';
+import { type Operation, requestOf, resultOf } from '../operations/operations.js';
+import { type BatchItem, batchResultText, operationOf } from './batchJson.js';
+import type { HttpExchange, Reply } from './exchange.js';
+import { parseBody } from './jsonBody.js';
+import { codeReply, jsonReply, jsonTextReply, statusReply } from './replies.js';
+import {
+  BatchDeleteRequest,
+  BatchGetRequest,
+  BatchSetRequest,
+  ClearRequest,
+  IncrementRequest,
+} from './requestSchemas.js';
+import { parseTransaction, transactionResultText } from './transactionJson.js';
+
+export interface JsonCall {
+  readonly exchange: HttpExchange;
+  readonly principal: Principal;
+  readonly level: number;
+  readonly tokenState: TokenState | undefined;
+  /** Only a counter has its key in the path. */
+  readonly key?: Uint8Array;
+  readonly body: Uint8Array;
+  /** Limits the values in a batch's response. */
+  readonly limitBytes: number;
+  readonly pipeline: Pipeline;
+  readonly limits: Limits;
+  /** Executes one request and replies with its translated response. */
+  readonly execute: (request: Request, translate: (response: ResponseReader) => Reply) => void;
+  readonly reply: (reply: Reply) => void;
+}
+
+/** Token updates arrive as responses, so they need an id that no operation has. */
+const TOKEN_UPDATE_ID = 2 ** 32 - 1;
+
+function batch(call: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ items: BatchItem[] }>) {
+  const { exchange, pipeline, limits, principal, level, tokenState } = call;
+  const operations = parseBody(schema, call.body).items.map((item) => operationOf(kind, item));
+  const session = new OperationSession(pipeline, limits, principal, 'http batch');
+  if (tokenState !== undefined) tokenState.id = TOKEN_UPDATE_ID;
+  session.tokenState = tokenState;
+  exchange.onAborted(() => session.close());
+  session.execute(operations, { level }, (results) => {
+    session.close();
+    call.reply(jsonTextReply(batchResultText(results, call.limitBytes)));
+  });
+  pipeline.flush();
+}
+
+function increment({ key = new Uint8Array(), body, execute }: JsonCall): void {
+  const { delta, initial, ttl_ms: ttlMs, if_present: ifPresent } = parseBody(IncrementRequest, body);
+  const request = requestOf({
+    kind: 'increment',
+    key,
+    delta: delta === undefined ? undefined : BigInt(delta),
+    initial: initial === undefined ? undefined : BigInt(initial),
+    ttlMs,
+    ifPresent,
+  });
+  execute(request, (response) => {
+    const { status, counter, version, ttlMs } = resultOf(response);
+    if (status !== STATUS.OK) return codeReply(status);
+    return jsonReply(200, { value: `${counter}`, version: `${version}`, ttl_ms: ttlMs });
+  });
+}
+
+function clear({ body, execute }: JsonCall): void {
+  parseBody(ClearRequest, body);
+  execute(clearRequest(), ({ status }) =>
+    status === STATUS.OK ? { status: 204, headers: [], body: '' } : codeReply(status),
+  );
+}
+
+/** A failed comparison is a result, and not an error: `on_failure` has run. */
+function transact({ body, execute }: JsonCall): void {
+  execute(transactionRequest(parseTransaction(body)), (response) =>
+    response.status === STATUS.OK
+      ? jsonTextReply(transactionResultText(response))
+      : codeReply(response.status),
+  );
+}
+
+/** The request must match a POST route of the `keys` handler. */
+export function handleJson(call: JsonCall): void {
+  const { path } = call.exchange;
+  try {
+    if (path === '/v1/batch/get') batch(call, 'get', BatchGetRequest);
+    else if (path === '/v1/batch/set') batch(call, 'set', BatchSetRequest);
+    else if (path === '/v1/batch/delete') batch(call, 'delete', BatchDeleteRequest);
+    else if (path === '/v1/clear') clear(call);
+    else if (path === '/v1/strong/txn') transact(call);
+    else increment(call);
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error;
+    call.reply(statusReply('BAD_REQUEST', error.message));
+  }
+}

@@ -1,0 +1,325 @@
+/** What `/openapi.json` says about each row of `HTTP_ROUTES`. */
+import type * as adminRequests from '../../../admin/requestSchemas.js';
+import { CONSISTENCY_LEVELS } from '../../../protocol/consistencyLevel.js';
+import type { Parameter } from '../../../protocol/openApi.js';
+import { DEFAULT_SCAN_LIMIT } from '../../../protocol/wire.js';
+import { MAX_PAGE_KEYS } from '../diagnosticRoutes.js';
+import type * as requests from '../requestSchemas.js';
+import type * as responses from './responseSchemas.js';
+
+type SchemaName = keyof (typeof adminRequests & typeof requests & typeof responses);
+
+/** A JSON body by the name of its schema, or the media types of another body. */
+export type Body = SchemaName | readonly string[];
+
+export type Outcome = readonly [description: string, body?: Body | undefined, ...headers: Header[]];
+type Header = keyof typeof RESPONSE_HEADERS;
+
+export interface Endpoint {
+  readonly id: string;
+  readonly summary: string;
+  readonly description?: string;
+  /** Without those in the path. */
+  readonly parameters?: readonly Parameter[];
+  readonly body?: Body;
+  /** By status. From 400 up, the body is a problem. */
+  readonly responses: Readonly<Record<number, Outcome>>;
+}
+
+export const RESPONSE_HEADERS = {
+  etag: 'The version in quotes.',
+  location: 'The path of the console.',
+  'orlop-missing-shards': 'With `incomplete`: the strong shards that are left out, or `all`.',
+  'orlop-session': 'The read-your-writes token, if the request had this header.',
+  'orlop-ttl-ms': 'The remaining TTL; absent without expiry.',
+};
+
+function query(name: string, description: string, schema: Parameter['schema'] = {}): Parameter {
+  return { name, in: 'query', description, schema: { type: 'string', ...schema } };
+}
+
+function header(name: string, description: string, schema?: Parameter['schema']): Parameter {
+  return { ...query(name, description, schema), in: 'header' };
+}
+
+const flag = (name: string, description: string) => query(name, description, { type: 'boolean' });
+
+const CLUSTER_HEADERS = [
+  header('orlop-level', 'The consistency level.', { enum: CONSISTENCY_LEVELS, default: 'one' }),
+  header('orlop-session', 'For read-your-writes: `new`, or the token of an earlier response.'),
+];
+const IF_MATCH = header('if-match', 'A version in quotes, or `*` for any.');
+const IF_ABSENT = header('if-none-match', '`*`: writes only if the key is absent.');
+const TTL = 'Milliseconds, or a duration such as `10s`';
+const CONTEXT = query('context', 'The context that the siblings were read with.');
+const SCOPE = query('scope', 'All members, or only this node.', {
+  enum: ['cluster', 'node'],
+  default: 'cluster',
+});
+const SINCE = query('since', 'Only later entries; in Unix milliseconds.', { type: 'integer' });
+
+const VALUE = [
+  'text/plain',
+  'application/json',
+  'application/vnd.msgpack',
+  'application/octet-stream',
+  '*/*',
+];
+const BACKUP = ['application/octet-stream'];
+
+const MISSING: Outcome = ['The key does not exist.'];
+const CONDITION_FAILED: Outcome = ['The condition does not hold.'];
+const TOO_LARGE: Outcome = ['The body is too large.'];
+const NO_SPACE: Outcome = ['There is no space for the value.'];
+const WRITTEN: Outcome = ['Written.', undefined, 'etag', 'orlop-ttl-ms'];
+
+/** The routes that the cache and the strong keyspace have in common. */
+function keyEndpoints(path: string, name: string, noun: string, common: readonly Parameter[]) {
+  const ifChanged = header('if-none-match', 'Versions in quotes, or `*`, that get a 304.');
+  const ttl = query('ttl', `${TTL}; \`keep\` keeps the expiry. Without it, no expiry.`);
+  return {
+    [`GET ${path}`]: {
+      id: `get${name}`,
+      summary: `Read a ${noun}`,
+      description: 'The content type tells the encoding of the value.',
+      parameters: [IF_MATCH, ifChanged, ...common],
+      responses: {
+        200: ['The value.', VALUE, 'etag', 'orlop-ttl-ms'],
+        304: ['The key has one of the given versions.', undefined, 'etag'],
+        404: MISSING,
+        406: ['The value cannot be converted to JSON.'],
+        412: CONDITION_FAILED,
+      },
+    },
+    [`PUT ${path}`]: {
+      id: `set${name}`,
+      summary: `Write a ${noun}`,
+      description: 'The body is stored byte for byte. Its content type selects the encoding.',
+      parameters: [ttl, IF_MATCH, IF_ABSENT, ...common],
+      body: VALUE,
+      responses: { 204: WRITTEN, 412: CONDITION_FAILED, 413: TOO_LARGE, 507: NO_SPACE },
+    },
+    [`DELETE ${path}`]: {
+      id: `delete${name}`,
+      summary: `Delete a ${noun}`,
+      parameters: [IF_MATCH, ...common],
+      responses: { 204: ['Deleted.'], 404: MISSING, 412: CONDITION_FAILED },
+    },
+  } satisfies Record<string, Endpoint>;
+}
+
+function read(id: string, summary: string, body: Body, ...parameters: Parameter[]): Endpoint {
+  return { id, summary, parameters, responses: { 200: ['Success.', body] } };
+}
+
+function batch(id: string, summary: string, body: Body): Endpoint {
+  return {
+    id,
+    summary,
+    description: 'A batch is not atomic. Each item has its own result, also if it fails.',
+    parameters: CLUSTER_HEADERS,
+    body,
+    responses: { 200: ['The results.', 'BatchResponse'], 413: TOO_LARGE },
+  };
+}
+
+function change(id: string, summary: string, body?: Body, result: Body = 'CommittedChange') {
+  return {
+    id,
+    summary,
+    ...(body && { body }),
+    responses: {
+      200: ['Done.', result],
+      202: ['The change is in progress.', 'PendingChange'],
+      409: ['The change was refused.'],
+    },
+  } satisfies Endpoint;
+}
+
+const KEYS: Record<string, Endpoint> = {
+  ...keyEndpoints('/v1/keys/{key}', 'Key', 'key', CLUSTER_HEADERS),
+  'PATCH /v1/keys/{key}': {
+    id: 'touchKey',
+    summary: 'Change the TTL of a key',
+    parameters: [
+      { ...query('ttl', `${TTL}, or \`never\`.`), required: true },
+      IF_MATCH,
+      ...CLUSTER_HEADERS,
+    ],
+    responses: { 204: WRITTEN, 404: MISSING, 412: CONDITION_FAILED },
+  },
+  'GET /v1/meta/{key}': {
+    id: 'getKeyMeta',
+    summary: 'Describe a key without its value',
+    parameters: CLUSTER_HEADERS,
+    responses: { 200: ['Success.', 'KeyMeta'], 404: MISSING },
+  },
+  'GET /v1/keys': read(
+    'scanKeys',
+    'List one page of the keys of the whole cluster',
+    'KeyPage',
+    query('prefix', 'Only keys that start with it.'),
+    query('limit', 'The most keys on a page.', {
+      type: 'integer',
+      minimum: 1,
+      maximum: MAX_PAGE_KEYS,
+      default: DEFAULT_SCAN_LIMIT,
+    }),
+    query('cursor', 'From the previous page. Any node accepts it.'),
+  ),
+  'POST /v1/counters/{key}': {
+    id: 'increment',
+    summary: 'Add to a counter',
+    description: 'A counter is a text value. Needs the `read` permission too.',
+    parameters: CLUSTER_HEADERS,
+    body: 'IncrementRequest',
+    responses: {
+      200: ['The new count.', 'Counter'],
+      404: ['With `if_present`: the key does not exist.'],
+      409: ['The value is not an integer, or the sum would overflow.'],
+    },
+  },
+  'POST /v1/batch/get': batch('batchGet', 'Read several keys', 'BatchGetRequest'),
+  'POST /v1/batch/set': batch('batchSet', 'Write several keys', 'BatchSetRequest'),
+  'POST /v1/batch/delete': batch('batchDelete', 'Delete several keys', 'BatchDeleteRequest'),
+  'POST /v1/clear': {
+    id: 'clear',
+    summary: 'Delete all keys of the cache, on all nodes',
+    description: 'Strong keys stay.',
+    parameters: CLUSTER_HEADERS,
+    body: 'ClearRequest',
+    responses: { 204: ['Cleared.'] },
+  },
+};
+
+const NOT_SIBLINGS: Outcome = ['The key has a plain value, or would have too many siblings.'];
+
+const SIBLINGS: Record<string, Endpoint> = {
+  'GET /v1/siblings/{key}': {
+    id: 'getSiblings',
+    summary: 'Read the concurrent values of a key',
+    parameters: CLUSTER_HEADERS,
+    responses: { 200: ['The siblings; none if the key is absent.', 'Siblings'], 409: NOT_SIBLINGS },
+  },
+  'PUT /v1/siblings/{key}': {
+    id: 'putSibling',
+    summary: 'Add a sibling, or replace those of a context',
+    parameters: [CONTEXT, query('ttl', `${TTL}.`), ...CLUSTER_HEADERS],
+    body: VALUE,
+    responses: { 204: ['Written.'], 409: NOT_SIBLINGS, 413: TOO_LARGE, 507: NO_SPACE },
+  },
+  'DELETE /v1/siblings/{key}': {
+    id: 'deleteSiblings',
+    summary: 'Delete the siblings of a context',
+    parameters: [{ ...CONTEXT, required: true }, ...CLUSTER_HEADERS],
+    responses: { 204: ['Deleted.'], 409: NOT_SIBLINGS },
+  },
+};
+
+const STRONG: Record<string, Endpoint> = {
+  ...keyEndpoints('/v1/strong/keys/{key}', 'StrongKey', 'strong key', []),
+  'POST /v1/strong/txn': {
+    id: 'transact',
+    summary: 'Run a transaction',
+    description: 'Runs `on_success` if all of `compare` hold, otherwise `on_failure`, atomically.',
+    body: 'TransactionRequest',
+    responses: {
+      200: ['One of the branches has run.', 'TransactionResponse'],
+      504: ['The transaction may or may not take effect.'],
+    },
+  },
+};
+
+const MONITORING: Record<string, Endpoint> = {
+  'GET /livez': read('getLiveness', 'Check that the process responds', 'Health'),
+  'GET /readyz': {
+    id: 'getReadiness',
+    summary: 'Check that the node can serve',
+    parameters: [query('exclude', 'A check to skip.', { enum: ['NO_MAJORITY'] })],
+    responses: { 200: ['Ready.', 'Health'], 503: ['Not ready; the code says why.'] },
+  },
+  'GET /metrics': read('getMetrics', 'Get the Prometheus metrics', ['text/plain'], {
+    ...SCOPE,
+    schema: { ...SCOPE.schema, default: 'node' },
+  }),
+  'GET /v1/stats': read('getStats', 'Get the statistics of this node', 'Stats'),
+  'GET /v1/whoami': read('whoAmI', 'Get the user and permissions of the client', 'WhoAmI'),
+  'GET /v1/diagnostics/history': read('getHistory', 'Get recent load', 'History', SCOPE, SINCE),
+  'GET /v1/diagnostics/hotkeys': read('getHotKeys', 'List the most used keys', 'HotKeys', SCOPE),
+  'GET /v1/diagnostics/bigkeys': read('getBigKeys', 'List the largest keys', 'BigKeys', SCOPE),
+  'GET /v1/diagnostics/slowlog': read('getSlowLog', 'List slow requests', 'SlowLog', SCOPE),
+  'GET /v1/diagnostics/clients': read('getClients', 'List connections', 'Clients', SCOPE),
+  'GET /v1/diagnostics/logs': read('getLogs', 'List recent log lines', 'Logs', SCOPE, SINCE),
+  'GET /v1/diagnostics/config': read('getSettings', 'List the settings', 'Settings', SCOPE),
+};
+
+const BACKUPS: Record<string, Endpoint> = {
+  'POST /cache/backup': {
+    id: 'backUp',
+    summary: 'Stream a backup of this node',
+    description: 'If the node aborts, the connection is broken and the backup has no footer.',
+    parameters: [
+      flag('plain', 'Does not encrypt the backup.'),
+      flag('incomplete', 'Accepts a backup that may lack keys.'),
+      flag('keys', 'Only the keys, for a cluster backup. Do not restore it.'),
+      flag('strong', 'Only the strong keyspace.'),
+    ],
+    responses: { 200: ['The backup.', BACKUP, 'orlop-missing-shards'] },
+  },
+  'GET /cache/backup/source': read(
+    'getBackupSource',
+    'Check whether a cluster backup may rely on this node',
+    'BackupSource',
+  ),
+  'POST /cache/restore': {
+    id: 'restore',
+    summary: 'Restore a backup',
+    parameters: [flag('merge', 'Keeps the versions of the items, so that newer values stay.')],
+    body: BACKUP,
+    responses: { 200: ['All items were processed.', 'RestoreSummary'] },
+  },
+};
+
+const CLUSTER: Record<string, Endpoint> = {
+  'GET /cache/cluster/status': read('getStatus', 'Get the status and health', 'ClusterStatus'),
+  'GET /cache/cluster/nodes': read('listNodes', 'List the members as this node sees them', 'Members'),
+  'POST /cache/cluster/nodes': change('changeNode', 'Add, reweight or replace a member', 'NodeChangeRequest'),
+  'DELETE /cache/cluster/nodes/{id}': change('removeNode', 'Decommission a live member, or remove one that is down'),
+  'POST /cache/cluster/rebalance': {
+    ...change('rebalance', 'Rebalance the cluster', 'RebalanceRequest', 'RebalanceResponse'),
+    description: 'With an empty object, resets each owner to the weight it was started with.',
+  },
+  'POST /cache/cluster/recover': {
+    ...change('recover', 'Continue with a surviving minority', 'RecoverRequest'),
+    description: 'Loses data if the removed members are still running.',
+  },
+  'POST /cache/cluster/reset-shard': {
+    ...change('resetShard', 'Reset strong shards without a majority', 'ResetShardRequest'),
+    description: 'Deletes all keys and locks of these shards.',
+  },
+  'GET /cache/partitioning': read('getPartitioning', 'Get the partition owners', 'Partitioning'),
+  'POST /cache/partitioning': change('splitRange', 'Split a range', 'SplitRequest'),
+  'GET /cache/replication': read('getReplication', 'Get lag, hints and repairs', 'Replication'),
+};
+
+const FILES: Record<string, Endpoint> = {
+  'GET /openapi.json': read('getOpenApi', 'Get this document', ['application/json']),
+  'GET /': {
+    id: 'getRoot',
+    summary: 'Go to the web console',
+    responses: { 302: ['A redirect.', undefined, 'location'] },
+  },
+  'GET /console': read('getConsole', 'Get the web console', ['text/html']),
+  'GET /console/{file}': read('getConsoleFile', 'Get a file of the web console', ['*/*']),
+};
+
+/** Each tag's endpoints are keyed by method and path. */
+export const TAGS = [
+  { name: 'Keys', description: 'Values and counters in the cache.', endpoints: KEYS },
+  { name: 'Siblings', description: 'Keys that keep concurrent writes.', endpoints: SIBLINGS },
+  { name: 'Strong keys', description: 'Linearizable, and never evicted.', endpoints: STRONG },
+  { name: 'Cluster', description: 'Members, partitions and replicas.', endpoints: CLUSTER },
+  { name: 'Backups', description: 'Backup and restore.', endpoints: BACKUPS },
+  { name: 'Monitoring', description: 'Health, metrics and diagnostics.', endpoints: MONITORING },
+  { name: 'Files', description: 'This document and the web console.', endpoints: FILES },
+];

@@ -1,0 +1,328 @@
+/**
+ * The JSON bodies of responses, under their names in `/openapi.json`. The server does not run these
+ * schemas; a test validates real responses against them.
+ */
+import { z } from 'zod';
+import { VALUE_ENCODINGS } from '../../../protocol/typedValue.js';
+
+const int = z.int();
+const number = z.number();
+const string = z.string();
+const strings = z.array(string);
+const version = string.describe('An unsigned 64-bit integer in decimal.');
+const ttlMs = int.optional().describe('The remaining TTL; absent without expiry.');
+const base64 = string.meta({ contentEncoding: 'base64' });
+
+/** Fields of one type, given as names separated by spaces. */
+function fields(type: z.ZodType, names: string): Record<string, z.ZodType> {
+  return Object.fromEntries(names.split(' ').map((name) => [name, type]));
+}
+
+const counts = (names: string) => z.object(fields(int, names));
+const listOf = (shape: z.ZodRawShape) => z.array(z.object(shape));
+
+export const Problem = z
+  .object({
+    type: string.describe('`urn:orlop:problem:` and the code.'),
+    title: string,
+    status: int,
+    detail: string.describe('For people; the wording may change.'),
+    code: string.describe('Stable, such as `VERSION_MISMATCH`.'),
+    percent: int.optional().describe('With `LOADING`: the part of the data log that is loaded.'),
+  })
+  .describe('Problem details (RFC 9457).');
+
+export const Value = z.union([
+  z.object({ encoding: z.literal('text'), data: string }),
+  z.object({ encoding: z.literal('json'), data: z.unknown() }),
+  z.object({
+    encoding: z.enum(VALUE_ENCODINGS).exclude(['text', 'json']),
+    base64,
+    type_name: string.optional(),
+  }),
+]);
+
+export const BatchResponse = z.object({
+  results: listOf({
+    code: string.describe('`OK`, or the code of a problem, such as `NOT_FOUND`.'),
+    detail: string.optional().describe('Unless the code is `OK`.'),
+    value: Value.optional(),
+    version: version.optional(),
+    ttl_ms: ttlMs,
+  }).describe('One for each item, in their order.'),
+});
+
+export const Counter = z.object({
+  value: string.describe('A signed 64-bit integer in decimal.'),
+  version,
+  ttl_ms: ttlMs,
+});
+
+const KEY = {
+  key: string.describe('Has U+FFFD in place of invalid UTF-8.'),
+  key_base64: base64.optional().describe('The bytes of a key that is not UTF-8.'),
+};
+
+export const KeyPage = z.object({
+  keys: listOf(KEY).describe('May be empty before the scan is complete.'),
+  cursor: string.nullable().describe('Null after the last page.'),
+});
+
+export const KeyMeta = z.object({
+  type: z.enum(['bytes', 'text', 'structured', 'siblings']),
+  bytes: int,
+  version,
+  ttl_ms: int.nullable(),
+  slot: int,
+  owners: strings,
+});
+
+export const Siblings = z.object({
+  context: string.describe('Pass it to a write that replaces these siblings.'),
+  siblings: z.array(
+    z.union([z.object({ text: string }), z.object({ json: z.unknown() }), z.object({ base64 })]),
+  ),
+});
+
+export const TransactionResponse = z.object({
+  succeeded: z.boolean().describe('Whether all comparisons held.'),
+  results: listOf({
+    ok: z.boolean().describe('False if the key did not exist.'),
+    value: z.unknown().optional(),
+    base64: base64.optional(),
+    version: version.optional(),
+    ttl_ms: ttlMs,
+  }),
+});
+
+export const Health = z.object({ status: z.literal('ok') });
+
+export const WhoAmI = z.object({
+  user: string.nullable(),
+  roles: strings,
+  operations: strings.describe('The operations that the client may use for at least some keys.'),
+  node: string,
+  cluster: string.nullable(),
+  version: string,
+});
+
+export const Stats = z.object({
+  server: z.object({ version: string, node: string, pid: int, uptime_ms: number }),
+  settings: z.object({
+    ...fields(string, 'listener policy'),
+    ...fields(int, 'threads memory_bytes max_value_bytes'),
+  }),
+  items: z.object({
+    ...fields(int, 'count bytes added removed expired relocated'),
+    evicted: counts('policy chain forced'),
+  }),
+  reads: z.object({ hits: int, misses: int, hit_ratio: number }),
+  operations: z.record(string, counts('ok miss error')).describe('By command.'),
+  memory: counts(
+    'store_bytes table_bytes ghost_bytes used_bytes dead_bytes min_store_bytes resident_bytes',
+  ),
+  arenas: z.array(counts('items bytes used_bytes')),
+  segments: counts('total free small main overflow pages stubs bytes reclaimed'),
+  busy: int,
+  connections: counts('open opened closed rejected frames_in messages_out bytes_in bytes_out'),
+  http: counts('ok redirected client_errors server_errors'),
+  batches: counts('executed memory_waits'),
+  tier: counts('items bytes demotions requested held promoted dropped hits lost failed reads').optional(),
+  log: z
+    .object({
+      ...fields(string, 'fsync state'),
+      ...fields(number, 'sync_ms sync_ms_max'),
+      ...fields(int, 'records bytes group_commits syncs files log_bytes pending_bytes'),
+      ...fields(int, 'disk_full_count compactions compacted_bytes dropped_bytes'),
+    })
+    .optional(),
+  incomplete: string.optional().describe('Why the node may lack keys.'),
+});
+
+function byNode(shape: z.ZodRawShape) {
+  return z.object({
+    now_ms: number,
+    nodes: listOf({ node: string, ...shape }),
+    unreachable: strings.describe('The members that did not respond.'),
+  });
+}
+
+const SAMPLED_KEY = {
+  ...KEY,
+  key_truncated: z.literal(true).optional().describe('The key is longer than 256 bytes.'),
+};
+
+export const History = byNode({
+  interval_ms: int,
+  samples: listOf({
+    ...fields(number, 'time_ms reads writes replicated hits misses evictions'),
+    ...fields(number.nullable(), 'p50_us p99_us p999_us'),
+    ...fields(number, 'items_bytes index_bytes dead_bytes free_bytes connections lag_ms'),
+  }).describe('The oldest first. Operations are per second.'),
+});
+
+export const HotKeys = byNode({
+  keys: listOf({ ...SAMPLED_KEY, per_second: number, write_share: number }),
+});
+
+export const BigKeys = byNode({ sampled: int, keys: listOf({ ...SAMPLED_KEY, bytes: int }) });
+
+export const SlowLog = byNode({
+  threshold_ms: number,
+  requests: listOf({
+    ...SAMPLED_KEY,
+    key: KEY.key.optional(),
+    ...fields(number, 'time_ms duration_ms'),
+    phase: z.enum(['execution', 'commit']),
+    command: string,
+    batch: int,
+    client: string,
+  }),
+});
+
+export const Clients = byNode({
+  total: int,
+  clients: listOf({
+    ...fields(string, 'name address'),
+    user: string.nullable(),
+    kind: z.enum(['client', 'peer']),
+    ...fields(number, 'age_ms frames buffered_bytes'),
+  }),
+});
+
+export const Logs = byNode({
+  lines: listOf({
+    time_ms: number,
+    ...fields(string, 'level message'),
+    fields: z.record(string, z.unknown()).describe('As in the log line.'),
+  }),
+});
+
+export const Settings = byNode({ settings: listOf(fields(string, 'name value origin')) });
+
+export const BackupSource = z.object({
+  node: string.describe('Empty if the node is standalone.'),
+  run: string.describe('Changes with every start of the node.'),
+  topology: string.nullable().describe('The digest of the topology.'),
+  encrypted: z.boolean(),
+  problem: string.nullable().describe('Why the node may lack acknowledged writes.'),
+});
+
+export const RestoreSummary = counts('items restored older expired refused');
+
+const algorithm = string.describe('`consistent-hashing` or `range`.');
+const distribution = z
+  .record(string, number)
+  .describe('The percentage of all partition replicas, by node.');
+const splitting = z
+  .object({
+    limits: z.object(fields(number, 'bytes requests_per_second')),
+    ranges: int,
+    ...fields(number, 'largest_bytes hottest_requests_per_second'),
+    splits: counts('size load'),
+  })
+  .optional();
+const REPLICATION = {
+  factor: int.describe('The configured number of replicas.'),
+  copies: int.describe('The effective number of replicas.'),
+  ...fields(string, 'strategy consistency'),
+};
+
+export const ClusterStatus = z.object({
+  cluster_name: string,
+  nodes: listOf({
+    ...fields(string, 'id host'),
+    port: int,
+    client_address: string.optional(),
+    status: string.describe('`alive`, `suspect`, `dead`, `left` or `unknown`.'),
+    role: string.describe('`owner`, `standby`, `leaving`, `joining` or `none`.'),
+    zone: string,
+    weight: int,
+    memory_usage: int.nullable().describe('In bytes; null if the node did not respond.'),
+    keys: int.nullable(),
+    uptime: int.nullable().describe('In seconds.'),
+  }),
+  partitioning: z.object({ algorithm, distribution, splitting }),
+  replication: z.object({ ...REPLICATION, sync_status: string }),
+  shards: listOf({
+    shard: int,
+    leader: string.nullable(),
+    ...fields(strings, 'voters learners'),
+    ...fields(int.nullable(), 'term commit_index keys bytes quota_bytes'),
+  }),
+  health: z.object({
+    overall: string.describe('`healthy`, `rebalancing`, `degraded` or `unavailable`.'),
+    issues: strings,
+  }),
+});
+
+export const Members = z.object({
+  ...fields(string, 'cluster self'),
+  nodes: listOf({
+    ...fields(string, 'id boot_id host zone version state'),
+    ...fields(int, 'port gossip_port weight incarnation state_age_ms'),
+    suspected_by: string.optional(),
+  }),
+  seeds: listOf({ address: string, id: string.optional(), endpoints: strings, self: z.boolean() }),
+  topology: z
+    .object({
+      cluster: string,
+      ...fields(int, 'version replicas'),
+      members: listOf({ id: string, weight: int }),
+      migrating: z.boolean(),
+    })
+    .optional(),
+});
+
+export const Partitioning = z.object({
+  algorithm,
+  ...fields(int, 'topology_version epoch partitions copies'),
+  migrating: z.boolean(),
+  distribution,
+  owners: listOf({ from: int, to: int.describe('Inclusive.'), owners: strings }),
+  ranges: listOf({
+    id: int,
+    from: string.describe('The first key, in hex.'),
+    ...fields(number.optional(), 'bytes requests_per_second'),
+  }).optional(),
+  splitting,
+  migration: counts('total done stuck bytes items').optional(),
+  rebalance: counts('rate threshold'),
+});
+
+export const Replication = z.object({
+  ...REPLICATION,
+  epoch: int,
+  demoted: strings,
+  recovering: z.boolean(),
+  peers: listOf({
+    id: string,
+    connected: z.boolean(),
+    lag: z.object({ records: int, seconds: number }),
+    hints: counts('count bytes'),
+    last_repair: z
+      .object({ ...fields(int, 'seconds_ago slots repaired'), complete: z.boolean() })
+      .optional(),
+  }),
+  repairs: counts('runs equal slots keys items item_bytes digest_bytes'),
+  cleanup: counts('dropped handed_over kept'),
+});
+
+export const CommittedChange = z.object({
+  topology_version: int,
+  migrating: z.boolean(),
+  message: string.optional(),
+  lost_shards: z.array(int).optional().describe('After a recovery: the shards that need a reset.'),
+  shards: z.array(int).optional().describe('The shards that were reset.'),
+});
+
+export const PendingChange = z.object({ message: string });
+
+export const RebalanceResponse = z.union([
+  CommittedChange,
+  z.object({ topology_version: int, changes: z.literal(0) }),
+  z.object({
+    ...fields(int, 'rate threshold'),
+    unconfirmed: strings.describe('The nodes that did not confirm the settings.'),
+  }),
+]);

@@ -1,0 +1,137 @@
+/**
+ * The JSON bodies of requests for keys. The export names appear in `/openapi.json`. Import this
+ * file only from modules that are loaded on first use, because zod is large.
+ */
+import { z } from 'zod';
+import { MAX_TRANSACTION_STEPS } from '../../protocol/transaction.js';
+import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
+import { MAX_TTL_MS } from '../../protocol/wire.js';
+import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
+
+/** zod checks the length last, after it has built an issue for each of millions of elements. */
+function boundedArray<Item extends z.ZodType>(item: Item, max: number) {
+  const cut = (list: unknown): unknown => (Array.isArray(list) ? list.slice(0, max + 1) : list);
+  return z.preprocess(cut, z.array(item).max(max, `must have at most ${max} entries`));
+}
+
+function isBase64(text: string): boolean {
+  // Buffer skips invalid characters, and a regular expression overflows the stack on long input.
+  return Buffer.from(text, 'base64').toString('base64') === text;
+}
+
+const base64 = z.string().refine(isBase64, 'must be padded base64').meta({ contentEncoding: 'base64' });
+const text = z.string().refine((it) => !/\p{Surrogate}/u.test(it), 'has a lone surrogate');
+const json = z.unknown().refine((it) => it !== undefined, 'is required');
+
+const VERSION_RULE = 'must be an unsigned 64-bit integer in a string';
+const version = z
+  .string(VERSION_RULE)
+  .regex(/^\d{1,20}$/, { error: VERSION_RULE, abort: true })
+  .refine((it) => BigInt(it) < 2n ** 64n, VERSION_RULE);
+
+const INTEGER_RULE = 'must be an integer; beyond 2^53, a string';
+const integer = z.union([z.int(), z.string().regex(/^-?\d{1,19}$/, INTEGER_RULE)], INTEGER_RULE);
+
+const ttlMs = z.int().optional().describe(`From 1 to ${MAX_TTL_MS}. Without it, no expiry.`);
+const ifVersion = version.optional().describe('Only if the key has this version.');
+
+export const ValueInput = z.union(
+  [
+    z.strictObject({ encoding: z.literal('text'), data: text }),
+    z.strictObject({
+      encoding: z.literal('json'),
+      data: json.describe('Stored without white space. Numbers must be within 2^53.'),
+    }),
+    z.strictObject({
+      encoding: z.enum(VALUE_ENCODINGS),
+      base64: base64.describe('Stored byte for byte.'),
+      type_name: z.string().optional().describe('Required for `protobuf` and `custom`.'),
+    }),
+  ],
+  'must have an encoding, and either data (for text and json) or base64',
+);
+
+const KEY = {
+  key: text.optional().describe('Required without `key_base64`.'),
+  key_base64: base64.optional().describe('A binary key. It takes precedence over `key`.'),
+};
+
+function batchOf<Item extends z.ZodType<{ key?: unknown; key_base64?: unknown }>>(item: Item) {
+  const keyed = item.refine((it) => (it.key ?? it.key_base64) !== undefined, 'needs a key');
+  return z.strictObject({ items: boundedArray(keyed, MAX_BATCH_OPERATIONS) });
+}
+
+export const BatchGetRequest = batchOf(z.strictObject(KEY));
+
+export const BatchSetRequest = batchOf(
+  z.strictObject({
+    ...KEY,
+    value: ValueInput,
+    ttl_ms: ttlMs,
+    keep_ttl: z.boolean().optional().describe('Keeps the expiry of the old value.'),
+    if_absent: z.boolean().optional(),
+    if_present: z.boolean().optional(),
+    if_version: ifVersion,
+  }),
+);
+
+export const BatchDeleteRequest = batchOf(z.strictObject({ ...KEY, if_version: ifVersion }));
+
+export const IncrementRequest = z.strictObject({
+  delta: integer.optional().describe('A signed 64-bit integer. Default: 1.'),
+  initial: integer.optional().describe('The value of a missing key before the addition. Default: 0.'),
+  ttl_ms: ttlMs.describe(`From 1 to ${MAX_TTL_MS}. Applies only if the counter is created.`),
+  if_present: z.boolean().optional().describe('Does not create the counter.'),
+});
+
+export const ClearRequest = z.strictObject({});
+
+const stepValue = {
+  value: z.unknown().optional().describe('A string is stored as text, anything else as JSON.'),
+  base64: base64.optional().describe('Bytes, in place of `value`.'),
+};
+const ttl = z
+  .union([z.number(), z.string()], 'must be a number or a string')
+  .describe('Milliseconds, or a duration such as `10s`.');
+
+export const TransactionComparison = z
+  .strictObject({
+    key: text,
+    version: version.optional(),
+    ...stepValue,
+    absent: z.boolean().optional(),
+  })
+  .refine(
+    (it) => Object.keys(it).length === 2,
+    'must have exactly one of version, value, base64 and absent',
+  )
+  .describe('Has exactly one of `version`, `value`, `base64` and `absent`.');
+
+export const TransactionOperation = z.discriminatedUnion('op', [
+  z.strictObject({ op: z.enum(['get', 'del']), key: text }),
+  z
+    .strictObject({
+      op: z.literal('set'),
+      key: text,
+      ...stepValue,
+      ttl: ttl.optional(),
+      keep_ttl: z.boolean().optional(),
+    })
+    .refine((it) => 'value' in it !== 'base64' in it, 'must have either value or base64'),
+  z.strictObject({
+    op: z.literal('incr'),
+    key: text,
+    by: integer.optional(),
+    initial: integer.optional(),
+    ttl: ttl.optional(),
+  }),
+  z.strictObject({ op: z.literal('touch'), key: text, ttl: ttl.describe('Also `never`.') }),
+]);
+
+export const TransactionRequest = z
+  .strictObject({
+    compare: boundedArray(TransactionComparison, MAX_TRANSACTION_STEPS).optional(),
+    on_success: boundedArray(TransactionOperation, MAX_TRANSACTION_STEPS).optional(),
+    on_failure: boundedArray(TransactionOperation, MAX_TRANSACTION_STEPS).optional(),
+  })
+  .describe(`1 to ${MAX_TRANSACTION_STEPS} comparisons and operations, with all keys in one slot.`);
