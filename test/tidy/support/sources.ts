@@ -15,7 +15,15 @@ export type Finding = string;
 /** Checks one file. Each finding says how to fix the violation. */
 export type Rule = (source: Source) => Finding[];
 
-const IGNORED_FOLDERS = new Set(['.git', 'node_modules', 'dist', 'build', 'coverage', 'results']);
+const IGNORED_FOLDERS = new Set([
+  '.git',
+  'node_modules',
+  'dist',
+  'build',
+  'coverage',
+  'results',
+  'gen-nodejs',
+]);
 
 function pathsUnder(folder: string): string[] {
   const entries = readdirSync(join(packageRoot(), folder), { withFileTypes: true });

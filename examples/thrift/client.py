@@ -1,0 +1,56 @@
+"""Uses Orlop over Thrift. With `pip install thrift` or Debian's python3-thrift:
+
+    orlop serve --thrift-port 9090
+    python3 client.py 127.0.0.1 9090
+
+Set ORLOP_TOKEN if the node requires a token.
+"""
+import os
+import sys
+from pathlib import Path
+
+from thrift.protocol.TCompactProtocol import TCompactProtocol
+from thrift.transport.TSocket import TSocket
+from thrift.transport.TTransport import TFramedTransport
+
+sys.path.insert(0, str(Path(__file__).parent / "gen-py"))
+from orlop import Cache
+from orlop.ttypes import (
+    CacheError,
+    Consistency,
+    Credentials,
+    Encoding,
+    IncrementRequest,
+    PutRequest,
+    Reason,
+    RemoveRequest,
+    Value,
+)
+
+host, port = sys.argv[1:] or ("127.0.0.1", "9090")
+transport = TFramedTransport(TSocket(host, int(port)))
+cache = Cache.Client(TCompactProtocol(transport))
+transport.open()
+if token := os.environ.get("ORLOP_TOKEN"):
+    cache.login(Credentials(token=token))
+
+ONE = Consistency.ONE
+value = Value(data=b"hello", encoding=Encoding.TEXT)
+cache.put(PutRequest(key=b"greeting", value=value, ttl_ms=60_000), Consistency.QUORUM)
+print("greeting:", cache.get(b"greeting", ONE).value.data.decode())
+
+second = cache.put(PutRequest(key=b"greeting", value=value, if_absent=True), ONE)
+print("written again:", str(second.applied).lower(), Reason._VALUES_TO_NAMES[second.reason])
+
+print("visits:", cache.increment(IncrementRequest(key=b"visits", delta=5), ONE).counter)
+
+results = cache.get_batch([b"greeting", b"missing"], ONE)
+print("found:", *(str(result.found).lower() for result in results))
+
+try:
+    cache.increment(IncrementRequest(key=b"greeting"), ONE)
+except CacheError as error:
+    print("error:", error.status)
+
+cache.remove_batch([RemoveRequest(key=b"greeting"), RemoveRequest(key=b"visits")], ONE)
+transport.close()

@@ -1,0 +1,138 @@
+/** Executes the calls of one Thrift connection, and keeps its login. */
+import { messageOf } from '../../base/errors.js';
+import { STATUS } from '../../protocol/status.js';
+import { Refusal } from '../../security/accessControl.js';
+import type { Principal } from '../../security/principal.js';
+import type { OperationSession } from '../operations/operationSession.js';
+import { type RpcConnection, type RpcHost, StatusError } from '../rpc/rpcServer.js';
+import { type Call, readCall } from './calls.js';
+import { APPLICATION_ERROR } from './library.js';
+import type { MessageReader } from './messageReader.js';
+import {
+  applicationErrorReply,
+  errorReply,
+  type Failure,
+  keyReply,
+  scanReply,
+  voidReply,
+} from './replies.js';
+
+/** Enough for the longest token. */
+export const MAX_UNAUTHENTICATED_FRAME_BYTES = 16 * 1024;
+
+/** A call whose header has been read. */
+export interface Request {
+  readonly reader: MessageReader;
+  readonly isOversized: boolean;
+  /** Takes the frame of the reply, once. With `isLast`, the connection is closed after it. */
+  readonly reply: (frame: Buffer, isLast?: boolean) => void;
+}
+
+type Login = Principal | Refusal;
+
+const OVERSIZED: Failure = {
+  status: STATUS.TOO_LARGE,
+  message: 'the frame exceeds the size limit',
+};
+const INTERNAL: Failure = { status: STATUS.INTERNAL };
+
+export class CallHandler {
+  readonly #host: RpcHost;
+  readonly #connection: RpcConnection;
+  readonly #session: OperationSession;
+  /** The token of the latest login, or its refusal, which must not fall back to another user. */
+  #credential: string | Refusal = '';
+  #isAuthenticated = false;
+
+  constructor(host: RpcHost, connection: RpcConnection, session: OperationSession) {
+    this.#host = host;
+    this.#connection = connection;
+    this.#session = session;
+  }
+
+  /** Whether a frame may exceed `MAX_UNAUTHENTICATED_FRAME_BYTES`. */
+  allowsLargeFrames(): boolean {
+    // A client that needs no login may begin with a large frame.
+    if (this.#isAuthenticated || this.#credential !== '') return this.#isAuthenticated;
+    const login = this.#connection.login('');
+    return !(login instanceof Promise || login instanceof Refusal);
+  }
+
+  /** Returns a promise while credentials are verified; the next call must wait for it. */
+  handle(request: Request): Promise<void> | void {
+    if (this.#host.isDraining) return this.#fail(request, { status: STATUS.SHUTTING_DOWN });
+    if (request.reader.header.name === 'login') return this.#decodeAndRun(request);
+    const credential = this.#credential;
+    const login = credential instanceof Refusal ? credential : this.#connection.login(credential);
+    if (login instanceof Promise) return login.then((result) => this.#runAs(result, request));
+    return this.#runAs(login, request);
+  }
+
+  #runAs(login: Login, request: Request): Promise<void> | void {
+    this.#isAuthenticated = !(login instanceof Refusal);
+    if (login instanceof Refusal) return this.#fail(request, { status: STATUS[login.status] });
+    this.#session.principal = login;
+    return this.#decodeAndRun(request);
+  }
+
+  #decodeAndRun(request: Request): Promise<void> | void {
+    const call = this.#decode(request);
+    const { header } = request.reader;
+    if (call?.type === 'keys') {
+      this.#session.execute(call.operations, call, (results) => {
+        const status = call.isBatch ? STATUS.OK : (results[0]?.status ?? STATUS.INTERNAL);
+        this.#finish(request, status, keyReply(header, call, results));
+      });
+    } else if (call?.type === 'scan') {
+      this.#host.scanPage(this.#session.principal, call.request).then(
+        (page) => this.#finish(request, STATUS.OK, scanReply(header, page)),
+        (error) => this.#fail(request, error instanceof StatusError ? error : INTERNAL),
+      );
+    }
+    return call?.type === 'login' ? this.#login(call.token, request) : undefined;
+  }
+
+  /** Undefined if the call cannot run, and has been given its reply. */
+  #decode(request: Request): Call | undefined {
+    const { reader, isOversized } = request;
+    try {
+      const call = isOversized ? undefined : readCall(reader);
+      if (call !== undefined) return call;
+      if (isOversized) this.#fail(request, OVERSIZED);
+      else {
+        const type = APPLICATION_ERROR.UNKNOWN_METHOD;
+        const reply = applicationErrorReply(reader.header, type, 'unknown method');
+        this.#finish(request, STATUS.UNSUPPORTED, reply);
+      }
+    } catch (error) {
+      if (error instanceof StatusError) this.#fail(request, error);
+      else this.#failMalformed(request, error);
+    }
+    return undefined;
+  }
+
+  async #login(token: string, request: Request): Promise<void> {
+    const login = await this.#connection.login(token);
+    this.#isAuthenticated = !(login instanceof Refusal);
+    this.#credential = login instanceof Refusal ? login : token;
+    if (login instanceof Refusal) this.#fail(request, { status: STATUS[login.status] });
+    else this.#finish(request, STATUS.OK, voidReply(request.reader.header));
+  }
+
+  #failMalformed(request: Request, error: unknown): void {
+    // The library's error for a message that ends too early has no text.
+    const message = `malformed message: ${messageOf(error) || 'it ends too early'}`;
+    const type = APPLICATION_ERROR.PROTOCOL_ERROR;
+    this.#host.countCall('thrift', STATUS.BAD_REQUEST);
+    request.reply(applicationErrorReply(request.reader.header, type, message), true);
+  }
+
+  #fail(request: Request, failure: Failure): void {
+    this.#finish(request, failure.status, errorReply(request.reader.header, failure));
+  }
+
+  #finish(request: Request, status: number, frame: Buffer): void {
+    this.#host.countCall('thrift', status);
+    request.reply(frame);
+  }
+}

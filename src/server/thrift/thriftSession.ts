@@ -1,0 +1,57 @@
+/** The session of a Thrift connection, which adds the connection's buffers and backpressure. */
+import { UNAUTHENTICATED } from '../../security/principal.js';
+import { OperationSession } from '../operations/operationSession.js';
+import type { RpcConnection, RpcHost } from '../rpc/rpcServer.js';
+
+export interface SessionOwner {
+  /** Bytes of calls and replies that it holds. */
+  readonly memoryBytes: number;
+  /** Closes the connection after the replies to the calls that have started. */
+  close(): void;
+}
+
+export class ThriftSession extends OperationSession {
+  readonly #host: RpcHost;
+  readonly #socket: RpcConnection['socket'];
+  readonly #owner: SessionOwner;
+
+  constructor(host: RpcHost, { socket, label }: RpcConnection, owner: SessionOwner) {
+    super(host.pipeline, host.limits, UNAUTHENTICATED, label);
+    this.#host = host;
+    this.#socket = socket;
+    this.#owner = owner;
+  }
+
+  override get memoryBytes(): number {
+    return super.memoryBytes + this.#owner.memoryBytes;
+  }
+
+  override get isBackpressured(): boolean {
+    return this.#socket.writableNeedDrain;
+  }
+
+  /**
+   * Pauses when the replies are large. Whether the client reads them shows only after they have
+   * been written, and a batch that is incomplete must go on, so the pause is checked again soon.
+   */
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
+    super.deliver(responses, closeCode);
+    if (this.memoryBytes < this.#host.limits.maxBackpressureBytes) return false;
+    this.#host.timers.soon(() => this.resumeIfWritable());
+    return true;
+  }
+
+  override resumeIfWritable(): void {
+    if (this.paused && !this.isBackpressured) this.#host.pipeline.resume(this);
+  }
+
+  override overflow(): void {
+    super.overflow();
+    this.#owner.close();
+  }
+
+  /** A graceful close would keep the unread replies in memory. */
+  override evict(): void {
+    this.#socket.destroy();
+  }
+}
