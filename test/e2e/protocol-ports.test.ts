@@ -1,4 +1,9 @@
 /** The gRPC and Thrift ports of a real node. `conformance/` tests what they serve. */
+import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { promisify } from 'node:util';
+import { transformSync } from 'rolldown/utils';
+import { packageFile } from '../../src/base/packageRoot.js';
 import { createServer } from 'node:net';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { listenOn } from '../../src/server/listeners/listenOn.js';
@@ -50,13 +55,23 @@ function withoutRpcModules(): Record<string, string> {
   return { NODE_OPTIONS: `--no-deprecation --import=${moduleUrl(setup)}` };
 }
 
-it('without these ports, a node loads none of their modules', async () => {
+async function runWebSocketExample({ url }: TestServer): Promise<string> {
+  const cwd = packageFile('examples', 'websocket');
+  // Node 20 cannot run TypeScript.
+  const { code } = transformSync('main.ts', readFileSync(`${cwd}/main.ts`, 'utf8'));
+  const args = ['--input-type=module', '--eval', code, 'main.ts', url];
+  const env = { ...process.env, FORCE_COLOR: '0' };
+  return (await promisify(execFile)(process.execPath, args, { cwd, env })).stdout;
+}
+
+it('without these ports, a node serves the WebSocket example and loads no RPC module', async () => {
   const environment = withoutRpcModules();
   const [server] = await Promise.all([
     start({ environment }),
     expect(start({ environment, flags: ['--thrift-port', '0'] })).rejects.toThrow('loaded an RPC'),
   ]);
   expect([server.grpcPort, server.thriftPort]).toEqual([0, 0]);
+  expect(await runWebSocketExample(server)).toBe('hello\n[ 1, 2 ]\n');
 });
 
 it('the ports follow a replaced thread and a renewed certificate, and drain', async () => {

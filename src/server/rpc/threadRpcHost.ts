@@ -8,6 +8,7 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { HTTP_ROUTES, type HttpRoute } from '../../protocol/httpRoutes.js';
+import type { Problem } from '../../protocol/problem.js';
 import { STATUS, STATUSES, type StatusName, statusOf } from '../../protocol/status.js';
 import { STATUS_BY_RULE } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
@@ -27,10 +28,10 @@ function statusError(name: StatusName): StatusError {
   return new StatusError(STATUS[name], statusOf(STATUS[name])?.message ?? name);
 }
 
-/** The error in the JSON body of an HTTP reply. */
+/** The error in the problem details of an HTTP reply. */
 function errorIn(body: unknown): StatusError {
-  const { error, message } = JSON.parse(String(body)) as { error: StatusName; message: string };
-  return new StatusError(STATUS[error] ?? STATUS.UNAVAILABLE, message);
+  const { code, detail } = JSON.parse(String(body)) as Problem;
+  return new StatusError(STATUS[code as StatusName] ?? STATUS.UNAVAILABLE, detail);
 }
 
 export class ThreadRpcHost implements RpcHost {
