@@ -1,0 +1,104 @@
+/** The service `Cache`. */
+import { STATUS } from '../../protocol/status.js';
+import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
+import type { Operation, OperationResult } from '../operations/operations.js';
+import { StatusError } from '../rpc/rpcServer.js';
+import type { GrpcCall } from './grpcCall.js';
+import { statusError, toStatusError } from './grpcStatus.js';
+import {
+  badRequest,
+  isError,
+  type KeyRequest,
+  type Kind,
+  levelOf,
+  METHODS,
+  messageOf,
+  operationOf,
+  responseOf,
+} from './operationMessages.js';
+import { PipelineStream } from './pipelineStream.js';
+import type { Reply, ServiceBuilder } from './serviceBuilder.js';
+
+interface BatchRequest {
+  /** Of `BatchGet`. The other batches have `requests`. */
+  readonly keys?: readonly Uint8Array[];
+  readonly requests?: readonly KeyRequest[];
+  readonly consistency: number;
+}
+
+interface ScanRequest {
+  readonly prefix: string;
+  readonly page_size: number;
+  readonly cursor: string;
+}
+
+/** Adds the five methods for a single key. */
+export function addKeyMethods(service: ServiceBuilder, isStrong: boolean): void {
+  for (const [name, kind] of METHODS) {
+    service.unary<KeyRequest>(name, (request, call, reply) => {
+      const level = levelOf(request.consistency);
+      call.execute([operationOf(kind, request)], level, isStrong, (results) => {
+        const result = results[0] as OperationResult;
+        if (isError(result)) reply(new StatusError(result.status, messageOf(result)));
+        else reply(responseOf(kind, result), result.status);
+      });
+    });
+  }
+}
+
+function runBatch(kind: Kind, batch: BatchRequest, call: GrpcCall, reply: Reply): void {
+  const requests: readonly KeyRequest[] =
+    batch.requests ?? batch.keys?.map((key) => ({ key })) ?? [];
+  if (requests.length > MAX_BATCH_OPERATIONS) {
+    const message = `a batch is limited to ${MAX_BATCH_OPERATIONS} operations`;
+    throw new StatusError(STATUS.TOO_LARGE, message);
+  }
+  const level = levelOf(batch.consistency);
+  const operations: Operation[] = [];
+  const refusals = requests.map((request) => {
+    try {
+      if (request.consistency && levelOf(request.consistency) !== level)
+        throw badRequest('an entry cannot have another consistency level than its batch');
+      operations.push(operationOf(kind, request));
+      return undefined;
+    } catch (error) {
+      return toStatusError(error);
+    }
+  });
+  call.execute(operations, level, false, (results) => {
+    let next = 0;
+    const responses = refusals.map((refusal) =>
+      responseOf(kind, refusal ?? (results[next++] as OperationResult)),
+    );
+    reply({ responses });
+  });
+}
+
+async function* scan(request: ScanRequest, call: GrpcCall): AsyncGenerator<object> {
+  const { host } = call.owner;
+  const [prefix, limit] = [request.prefix, request.page_size || undefined];
+  let cursor = request.cursor || undefined;
+  do {
+    const refusal = await new Promise((resolve) => call.login(resolve));
+    if (refusal !== undefined) throw refusal;
+    if (host.isDraining) throw statusError(STATUS.SHUTTING_DOWN);
+    const page = await host.scanPage(call.principal, { prefix, limit, cursor });
+    cursor = page.cursor ?? undefined;
+    const keys = page.keys.map(({ key, key_base64 }) =>
+      key_base64 === undefined ? Buffer.from(key) : Buffer.from(key_base64, 'base64'),
+    );
+    yield { keys, cursor };
+  } while (cursor !== undefined);
+}
+
+export function addCacheService(service: ServiceBuilder): void {
+  addKeyMethods(service, false);
+  for (const [name, kind] of METHODS) {
+    service.unary<BatchRequest>(`Batch${name}`, (batch, call, reply) =>
+      runBatch(kind, batch, call, reply),
+    );
+  }
+  service.serverStream('Scan', scan);
+  const types = service.typesOf('Pipeline');
+  service.duplex('Pipeline', (stream, call) => new PipelineStream(stream, call, types).start());
+}

@@ -1,0 +1,71 @@
+/**
+ * One HTTP/2 connection. It is a session without requests, so that the memory of its calls counts
+ * toward the thread's budget, and it is closed if it is among the largest when that is exceeded.
+ */
+import type { ServerHttp2Session } from 'node:http2';
+import { maxUnreadBytes } from '../../pipeline/limits.js';
+import { Session } from '../../pipeline/session.js';
+import { UNAUTHENTICATED } from '../../security/principal.js';
+import type { RpcConnection, RpcHost } from '../rpc/rpcServer.js';
+import type { CallOwner, GrpcCall } from './grpcCall.js';
+
+export class GrpcConnection extends Session implements CallOwner {
+  readonly host: RpcHost;
+  readonly calls = new Set<GrpcCall>();
+  readonly #connection: RpcConnection;
+  readonly #http2: ServerHttp2Session;
+  readonly #maxBytes: number;
+  #bytes = 0;
+
+  constructor(host: RpcHost, connection: RpcConnection, http2: ServerHttp2Session) {
+    super(UNAUTHENTICATED);
+    this.host = host;
+    this.#connection = connection;
+    this.#http2 = http2;
+    this.#maxBytes = maxUnreadBytes(host.limits);
+    host.pipeline.open(this);
+  }
+
+  override get label(): string {
+    return this.#connection.label;
+  }
+
+  login(token: string): ReturnType<RpcConnection['login']> {
+    return this.#connection.login(token);
+  }
+
+  hasRoomFor(bytes: number): boolean {
+    return this.#bytes + bytes <= this.#maxBytes;
+  }
+
+  charge(bytes: number): void {
+    this.#bytes += bytes;
+    if (bytes <= 0) return;
+    this.memory?.onBuffered(bytes);
+    // The response to a transaction or a scan cannot be refused in advance.
+    if (this.#bytes > 2 * this.#maxBytes) this.overflow();
+  }
+
+  /** Ends the streams, and closes the connection once its calls have finished. */
+  shutDown(): void {
+    for (const call of this.calls) call.onShutdown?.();
+    this.#http2.close();
+  }
+
+  override get memoryBytes(): number {
+    return this.#bytes;
+  }
+
+  override overflow(): void {
+    this.#http2.destroy();
+    this.#connection.socket.destroy();
+  }
+
+  override deliver(): boolean {
+    return false;
+  }
+
+  override resumeIfWritable(): void {
+    // It submits no requests.
+  }
+}

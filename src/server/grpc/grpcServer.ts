@@ -1,0 +1,227 @@
+/**
+ * The gRPC server of one thread. `@grpc/grpc-js` runs the calls, but each one is admitted here
+ * first, from its headers: the library would read a whole request before a handler could refuse it.
+ */
+import type {
+  Http2Server,
+  IncomingHttpHeaders,
+  ServerHttp2Session,
+  ServerHttp2Stream,
+} from 'node:http2';
+import {
+  type ConnectionInjector,
+  Server,
+  ServerCredentials,
+  type ServerInterceptingCall,
+  type ServerInterceptingCallInterface,
+  type ServerMethodDefinition,
+} from '@grpc/grpc-js';
+import { loadSync } from '@grpc/proto-loader';
+import { ReflectionService } from '@grpc/reflection';
+import { protoPath as HEALTH_PROTO, HealthImplementation } from 'grpc-health-check';
+import type { Timer } from '../../base/timers.js';
+import { STATUS } from '../../protocol/status.js';
+import { tokenIn } from '../http/authentication.js';
+import type { RpcConnection, RpcHost, RpcServer, RpcServerFactory } from '../rpc/rpcServer.js';
+import { addCacheService } from './cacheService.js';
+import { addClusterService } from './clusterService.js';
+import { FlowControl } from './flowControl.js';
+import { CONNECTION_FULL, GrpcCall } from './grpcCall.js';
+import { GrpcConnection } from './grpcConnection.js';
+import { statusError } from './grpcStatus.js';
+import { loadSchema, PROTO_DIRECTORY, PROTO_FILES } from './schema.js';
+import { type CallLookup, ServiceBuilder } from './serviceBuilder.js';
+import { addStrongService } from './strongService.js';
+
+const MAX_CONCURRENT_CALLS = 128;
+/** The limit on a request of the health and reflection services. */
+const MAX_STANDARD_MESSAGE_BYTES = 4096;
+const CHECK_PERIOD_MS = 250;
+
+const SERVICES = {
+  'orlop.v1.Cache': addCacheService,
+  'orlop.v1.Strong': addStrongService,
+  'orlop.v1.Cluster': addClusterService,
+};
+
+/** The metadata by which a handler finds its call. A client cannot set it. */
+const CALL_ID = 'orlop-call';
+
+const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
+const MAX_TIMEOUT_MS = 99_999_999;
+
+/** Leaves a deadline of over a day to the client: in the library, one of 25 days overflows. */
+function timeoutMsOf(header: string | string[] | undefined): number | undefined {
+  const match = typeof header === 'string' ? /^(\d{1,8})([HMSmun])$/.exec(header) : null;
+  if (match === null) return undefined;
+  const timeoutMs = Number(match[1]) * UNIT_MS[match[2] as keyof typeof UNIT_MS];
+  return timeoutMs <= MAX_TIMEOUT_MS ? timeoutMs : undefined;
+}
+
+type Dispatch = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
+
+/** The library has no public access to its HTTP/2 server, which is why its version is pinned. */
+function http2ServerOf(server: Server): Http2Server {
+  const { http2Servers } = server as unknown as { http2Servers: Map<Http2Server, unknown> };
+  return [...http2Servers.keys()][0] as Http2Server;
+}
+
+function ignore(): void {
+  // A stream that fails also closes.
+}
+
+class GrpcServer implements RpcServer {
+  readonly #host: RpcHost;
+  readonly #injector: ConnectionInjector;
+  readonly #http2: Http2Server;
+  readonly #dispatch: Dispatch;
+  readonly #health = new HealthImplementation();
+  readonly #connections = new Set<GrpcConnection>();
+  readonly #calls = new Map<number, GrpcCall>();
+  #nextId = 0;
+  #dispatching: GrpcCall | undefined;
+  #isServing: boolean | undefined;
+  #timer: Timer | undefined;
+
+  constructor(host: RpcHost) {
+    this.#host = host;
+    const server = new Server({
+      'grpc.enable_channelz': 0,
+      'grpc.max_concurrent_streams': MAX_CONCURRENT_CALLS,
+      'grpc.max_receive_message_length': host.limits.maxFrameBytes,
+      interceptors: [(method, next) => this.#intercept(method, next)],
+    });
+    this.#addServices(server);
+    this.#injector = server.createConnectionInjector(ServerCredentials.createInsecure());
+    this.#http2 = http2ServerOf(server);
+    this.#dispatch = this.#http2.listeners('stream')[0] as Dispatch;
+    this.#http2.removeAllListeners('stream');
+  }
+
+  #addServices(server: Server): void {
+    const schema = loadSchema();
+    const callOf: CallLookup = (metadata) => this.#calls.get(Number(metadata.get(CALL_ID)[0]));
+    for (const [name, add] of Object.entries(SERVICES))
+      add(new ServiceBuilder(server, schema.lookupService(name), callOf));
+    this.#health.addToServer(server);
+    const options = { keepCase: true, includeDirs: [PROTO_DIRECTORY] };
+    new ReflectionService(loadSync([...PROTO_FILES, HEALTH_PROTO], options)).addToServer(server);
+  }
+
+  #intercept(
+    { path, requestStream }: ServerMethodDefinition<unknown, unknown>,
+    next: ServerInterceptingCallInterface,
+  ): ServerInterceptingCall {
+    const call = this.#dispatching as GrpcCall;
+    if (path.startsWith('/grpc.'))
+      call.onShutdown = () => next.sendStatus(call.failure(statusError(STATUS.SHUTTING_DOWN)));
+    // Other calls are not wrapped, which would only cost time.
+    return requestStream ? new FlowControl(next, call) : (next as ServerInterceptingCall);
+  }
+
+  accept(accepted: RpcConnection): void {
+    // The event is emitted during the injection, unless the client has chosen HTTP/1.1 by ALPN.
+    const open = (session: ServerHttp2Session): void => this.#open(accepted, session);
+    this.#http2.on('session', open);
+    this.#injector.injectConnection(accepted.socket);
+    this.#http2.off('session', open);
+  }
+
+  #open(accepted: RpcConnection, session: ServerHttp2Session): void {
+    const connection = new GrpcConnection(this.#host, accepted, session);
+    this.#connections.add(connection);
+    this.#timer ??= this.#host.timers.every(CHECK_PERIOD_MS, () => this.#check()).unref();
+    session.on('stream', (stream, headers) => this.#admit(connection, stream, headers));
+    accepted.socket.once('close', () => {
+      this.#host.pipeline.close(connection);
+      this.#connections.delete(connection);
+      if (this.#connections.size > 0) return;
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    });
+  }
+
+  #check(): void {
+    this.#updateHealth();
+    const nowMs = this.#host.clock.monotonicMs();
+    for (const call of this.#calls.values()) call.checkTimeout(nowMs);
+  }
+
+  #updateHealth(): void {
+    const isServing = this.#host.isReady && !this.#host.isDraining;
+    if (isServing === this.#isServing) return;
+    this.#isServing = isServing;
+    for (const name of ['', ...Object.keys(SERVICES)])
+      this.#health.setStatus(name, isServing ? 'SERVING' : 'NOT_SERVING');
+  }
+
+  #admit(
+    connection: GrpcConnection,
+    stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+  ): void {
+    stream.on('error', ignore);
+    if (stream.destroyed) return;
+    const { limits, clock } = this.#host;
+    const path = headers[':path'] ?? '';
+    const timeoutMs = timeoutMsOf(headers['grpc-timeout']);
+    const call = new GrpcCall(connection, stream, {
+      token: tokenIn(headers.authorization ?? ''),
+      isDuplex: path.endsWith('/Pipeline') || path.endsWith('/ServerReflectionInfo'),
+      maxMessageBytes: path.startsWith('/orlop.')
+        ? limits.maxFrameBytes
+        : MAX_STANDARD_MESSAGE_BYTES,
+      deadlineMs: timeoutMs === undefined ? undefined : clock.monotonicMs() + timeoutMs,
+    });
+    const id = this.#nextId++;
+    this.#calls.set(id, call);
+    connection.calls.add(call);
+    stream.on('close', () => {
+      this.#calls.delete(id);
+      connection.calls.delete(call);
+      call.close();
+    });
+    const start = (): void => this.#start(id, call, stream, path, headers['content-type']);
+    if (call.isClosed) return;
+    if (!connection.hasRoomFor(0)) call.abort(CONNECTION_FULL);
+    else if (path.startsWith('/grpc.health.')) this.#admitHealth(call, path, start);
+    else call.login((refusal) => (refusal === undefined ? start() : call.abort(refusal)));
+  }
+
+  /** Like `/readyz`, it needs no credentials. A watch tries them, to keep its connection open. */
+  #admitHealth(call: GrpcCall, path: string, start: () => void): void {
+    this.#updateHealth();
+    if (path.endsWith('/Watch')) call.login(start);
+    else start();
+  }
+
+  #start(id: number, call: GrpcCall, stream: ServerHttp2Stream, path: string, type?: string): void {
+    // Other metadata has no meaning here, and the library would parse it and log what is invalid.
+    const headers: IncomingHttpHeaders = {
+      ':path': path,
+      'content-type': type,
+      [CALL_ID]: `${id}`,
+    };
+    const remainingMs = call.remainingMs();
+    if (remainingMs !== undefined && remainingMs <= 0) {
+      call.abort(statusError(STATUS.TIMEOUT));
+      return;
+    }
+    if (remainingMs !== undefined) headers['grpc-timeout'] = `${Math.ceil(remainingMs)}m`;
+    this.#dispatching = call;
+    this.#dispatch(stream, headers);
+    this.#dispatching = undefined;
+  }
+
+  get isIdle(): boolean {
+    for (const { inFlight } of this.#calls.values()) if (inFlight > 0) return false;
+    return true;
+  }
+
+  close(): void {
+    this.#updateHealth();
+    for (const connection of this.#connections) connection.shutDown();
+  }
+}
+
+export const createRpcServer: RpcServerFactory = (host) => new GrpcServer(host);

@@ -1,0 +1,37 @@
+/** The gRPC status of a failed call. */
+import { status as Code, Metadata, type StatusObject } from '@grpc/grpc-js';
+import { InvalidArgumentError } from '../../protocol/errors.js';
+import { STATUS, statusName, statusOf } from '../../protocol/status.js';
+import { StatusError } from '../rpc/rpcServer.js';
+
+/** The cluster rejected a change. Only the admin API has this status. */
+export class RefusedChange extends StatusError {
+  constructor(message: string) {
+    super(STATUS.BAD_REQUEST, message);
+  }
+}
+
+/** An error with the standard message of its status. */
+export function statusError(status: number): StatusError {
+  return new StatusError(status, statusOf(status)?.message ?? '');
+}
+
+export function toStatusError(error: unknown): StatusError {
+  if (error instanceof StatusError) return error;
+  if (error instanceof InvalidArgumentError)
+    return new StatusError(STATUS.BAD_REQUEST, error.message);
+  return new StatusError(STATUS.INTERNAL, 'internal error');
+}
+
+/** A message can quote the request, and clients limit the size of trailers. */
+const MAX_MESSAGE_BYTES = 1024;
+
+export function grpcStatusOf(error: StatusError): StatusObject {
+  const isRefused = error instanceof RefusedChange;
+  const name = isRefused ? 'FAILED_PRECONDITION' : (statusOf(error.status)?.grpc ?? 'UNKNOWN');
+  const metadata = new Metadata();
+  metadata.set('orlop-status', isRefused ? 'REFUSED' : statusName(error.status));
+  // This also replaces unpaired surrogates, for which `encodeURI` throws.
+  const details = Buffer.from(error.message).toString('utf8', 0, MAX_MESSAGE_BYTES);
+  return { code: Code[name as keyof typeof Code], details, metadata };
+}

@@ -1,0 +1,107 @@
+/** `Cache.Pipeline`. `FlowControl` limits the operations that are in progress. */
+import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { STATUS } from '../../protocol/status.js';
+import type { OperationResult } from '../operations/operations.js';
+import type { StatusError } from '../rpc/rpcServer.js';
+import type { GrpcCall } from './grpcCall.js';
+import { statusError, toStatusError } from './grpcStatus.js';
+import {
+  kindOf,
+  levelOf,
+  type OneOperation,
+  operationOf,
+  responseOf,
+} from './operationMessages.js';
+import { decode, encode, type Long } from './schema.js';
+import type { MessageTypes } from './serviceBuilder.js';
+
+type PipelineRequest = OneOperation & { readonly id: Long };
+
+export class PipelineStream {
+  readonly #stream: ServerDuplexStream<Buffer, Buffer>;
+  readonly #call: GrpcCall;
+  readonly #types: MessageTypes;
+  /** Requests that have been read and not answered. */
+  #pending = 0;
+  #isEnding = false;
+  #error: StatusError | undefined;
+
+  constructor(stream: ServerDuplexStream<Buffer, Buffer>, call: GrpcCall, types: MessageTypes) {
+    this.#stream = stream;
+    this.#call = call;
+    this.#types = types;
+  }
+
+  start(): void {
+    this.#stream.on('data', (bytes: Buffer) => this.#receive(bytes));
+    this.#stream.on('end', () => this.#end(undefined));
+    this.#call.onShutdown = () => this.#end(statusError(STATUS.SHUTTING_DOWN));
+  }
+
+  #receive(bytes: Buffer): void {
+    if (this.#isEnding) {
+      this.#call.inFlight--;
+      return;
+    }
+    this.#pending++;
+    let isWaiting = true;
+    this.#call.login((refusal) => {
+      isWaiting = false;
+      try {
+        if (refusal !== undefined) throw refusal;
+        if (this.#call.owner.host.isDraining) throw statusError(STATUS.SHUTTING_DOWN);
+        this.#run(decode(this.#types.request, bytes));
+      } catch (error) {
+        this.#call.inFlight--;
+        this.#end(toStatusError(error));
+        this.#finishOne();
+      }
+      if (this.#stream.isPaused()) this.#stream.resume();
+    });
+    // Later requests must not overtake this one.
+    if (isWaiting) this.#stream.pause();
+  }
+
+  /** Throws `StatusError` if the request has no operation, and so no kind of response. */
+  #run(request: PipelineRequest): void {
+    const kind = kindOf(request);
+    const { id, [kind]: message } = request;
+    const respond = ([result]: OperationResult[]): void => {
+      if (this.#call.isClosed) return;
+      const response = { id, [kind]: responseOf(kind, result as OperationResult) };
+      this.#stream.write(encode(this.#types.response, response));
+      this.#finishOne();
+    };
+    try {
+      const operation = operationOf(kind, message);
+      this.#call.execute([operation], levelOf(message.consistency), false, respond);
+    } catch (error) {
+      respond([toStatusError(error)]);
+    }
+  }
+
+  #finishOne(): void {
+    this.#pending--;
+    this.#endIfAnswered();
+  }
+
+  /** Runs no more requests. Every request that has run gets its response before the status. */
+  #end(error: StatusError | undefined): void {
+    if (this.#isEnding) {
+      if (this.#pending > 0) this.#error ??= error;
+      return;
+    }
+    this.#isEnding = true;
+    this.#error = error;
+    this.#endIfAnswered();
+  }
+
+  #endIfAnswered(): void {
+    if (!this.#isEnding || this.#pending > 0) return;
+    if (this.#error !== undefined) this.#stream.emit('error', this.#call.failure(this.#error));
+    else {
+      this.#call.owner.host.countCall('grpc', STATUS.OK);
+      this.#stream.end();
+    }
+  }
+}

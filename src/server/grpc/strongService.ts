@@ -1,0 +1,106 @@
+/** The service `Strong`. `protocol/transaction.ts` describes the request of a transaction. */
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest, type Request } from '../../protocol/request.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  MAX_STRONG_REQUEST_BYTES,
+  MAX_TRANSACTION_STEPS,
+  SECTION,
+} from '../../protocol/transaction.js';
+import { nestedResponses } from '../../protocol/transactionBuilder.js';
+import { toStoredValue } from '../../protocol/typedValue.js';
+import {
+  FLAG_IF_ABSENT,
+  FLAG_IF_PRESENT,
+  FLAG_VERSION,
+  NAMESPACE_STRONG,
+  OP_COMPARE,
+  OP_TXN,
+} from '../../protocol/wire.js';
+import { requestOf, resultOf } from '../operations/operations.js';
+import { addKeyMethods } from './cacheService.js';
+import type { GrpcCall } from './grpcCall.js';
+import { statusError } from './grpcStatus.js';
+import {
+  badRequest,
+  kindOf,
+  type OneOperation,
+  operationOf,
+  responseOf,
+  typedValueOf,
+  type ValueMessage,
+} from './operationMessages.js';
+import { type Long, toUnsigned } from './schema.js';
+import type { Reply, ServiceBuilder } from './serviceBuilder.js';
+
+interface Comparison {
+  readonly key: Uint8Array;
+  /** Names the field that is set. */
+  readonly condition?: 'version' | 'value' | 'absent';
+  readonly version: Long;
+  readonly value: ValueMessage;
+  readonly absent: boolean;
+}
+
+interface TransactRequest {
+  readonly compare: readonly Comparison[];
+  readonly on_success: readonly OneOperation[];
+  readonly on_failure: readonly OneOperation[];
+}
+
+function comparisonRequest({ key, condition, version, value, absent }: Comparison): Request {
+  if (key.length === 0) throw badRequest('the key must not be empty');
+  const request = { id: SECTION.compare, opcode: OP_COMPARE, key };
+  if (condition === 'value') return { ...request, ...toStoredValue(typedValueOf(value)) };
+  if (condition === 'version')
+    return { ...request, flags: FLAG_VERSION, version: toUnsigned(version) };
+  if (condition === undefined) throw badRequest('a comparison needs a version, a value or absent');
+  return { ...request, flags: absent ? FLAG_IF_ABSENT : FLAG_IF_PRESENT };
+}
+
+function stepRequest(step: OneOperation, section: number): Request {
+  const kind = kindOf(step);
+  const operation = operationOf(kind, step[kind]);
+  if (operation.ifAbsent || operation.ifPresent || operation.ifVersion !== undefined)
+    throw badRequest('an operation of a transaction cannot have a condition; use a comparison');
+  return { ...requestOf(operation), id: section };
+}
+
+function frameOf(requests: readonly Request[]): Uint8Array {
+  const writer = new FrameWriter(256);
+  for (const request of requests) encodeRequest(writer, request);
+  return writer.frame();
+}
+
+function transactionFrame({ compare, on_success, on_failure }: TransactRequest): Uint8Array {
+  const count = compare.length + on_success.length + on_failure.length;
+  if (count === 0 || count > MAX_TRANSACTION_STEPS)
+    throw badRequest(`a transaction has 1 to ${MAX_TRANSACTION_STEPS} comparisons and operations`);
+  const steps = [
+    ...compare.map(comparisonRequest),
+    ...on_success.map((step) => stepRequest(step, SECTION.onSuccess)),
+    ...on_failure.map((step) => stepRequest(step, SECTION.onFailure)),
+  ];
+  const value = frameOf(steps);
+  if (value.length > MAX_STRONG_REQUEST_BYTES) throw statusError(STATUS.TOO_LARGE);
+  const key = steps[0]?.key ?? '';
+  return frameOf([{ id: 0, opcode: OP_TXN, namespace: NAMESPACE_STRONG, key, value }]);
+}
+
+function transact(request: TransactRequest, call: GrpcCall, reply: Reply): void {
+  const { pipeline } = call.owner.host;
+  call.onClose = pipeline.call(call.principal, transactionFrame(request), (response) => {
+    if (response.status !== STATUS.OK) return reply(statusError(response.status));
+    const [succeeded, nested] = nestedResponses(response);
+    const results = (succeeded ? request.on_success : request.on_failure).map((step) => {
+      nested.next();
+      return { [kindOf(step)]: responseOf(kindOf(step), resultOf(nested)) };
+    });
+    reply({ succeeded, results });
+  });
+}
+
+export function addStrongService(service: ServiceBuilder): void {
+  addKeyMethods(service, true);
+  service.unary('Transact', transact);
+}
