@@ -44,6 +44,8 @@ const BENCHES = [
   'tls',
   'roles',
   'console',
+  'rpc',
+  'startup',
 ] as const;
 type Bench = (typeof BENCHES)[number];
 const DEFAULT_BENCHES: readonly Bench[] = ['micro', 'scale', 'load', 'http'];
@@ -140,6 +142,8 @@ async function runOne(bench: Bench, settings: Settings, target?: Target): Promis
   if (bench === 'values') return benchValues(settings);
   if (bench === 'roles') return (await import('./server/roles.js')).benchRoles(settings);
   if (bench === 'console') return (await import('./server/console.js')).benchConsole(settings);
+  if (bench === 'rpc') return (await import('./server/rpc.js')).benchRpc(settings);
+  if (bench === 'startup') return (await import('./server/startup.js')).benchStartup(settings);
   if (bench === 'tls') return (await import('./server/tls.js')).benchTls(settings);
   if (target === undefined) throw new Error(`${bench} needs a running node`);
   if (bench === 'load') return benchLoad(target, settings);
