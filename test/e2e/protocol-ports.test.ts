@@ -1,11 +1,11 @@
 /** The gRPC and Thrift ports of a real node. `conformance/` tests what they serve. */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { promisify } from 'node:util';
 import { transformSync } from 'rolldown/utils';
-import { packageFile } from '../../src/base/packageRoot.js';
-import { createServer } from 'node:net';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { packageFile } from '../../src/base/packageRoot.js';
 import { listenOn } from '../../src/server/listeners/listenOn.js';
 import { tier } from '../support/tier.js';
 import type { Target } from './conformance/adapter.js';

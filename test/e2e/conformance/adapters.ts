@@ -1,5 +1,10 @@
 import type { ProtocolAdapter } from './adapter.js';
+import { thriftBinaryAdapter, thriftCompactAdapter } from './thriftAdapter.js';
 import { webSocketAdapter } from './webSocketAdapter.js';
 
 /** WebSocket comes first: the suite uses it as the reference. */
-export const ADAPTERS: readonly ProtocolAdapter[] = [webSocketAdapter];
+export const ADAPTERS: readonly ProtocolAdapter[] = [
+  webSocketAdapter,
+  thriftBinaryAdapter,
+  thriftCompactAdapter,
+];

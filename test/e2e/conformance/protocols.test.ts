@@ -1,5 +1,5 @@
 /** Every protocol behaves alike, and reads what the others wrote, on one secured cluster. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { TypedValue } from '../../../src/protocol/typedValue.js';
 import { keyOf, POLL, untilLogged } from '../support/security.js';
 import type { TestServer } from '../support/server.js';
@@ -65,7 +65,7 @@ beforeAll(async () => {
   for (const node of range(3)) {
     const client = await open(ADAPTERS[0] as ProtocolAdapter, 'app', node);
     const distinct = async () => [...new Set(statuses(await client.batch(writes, 'all')))];
-    await expect.poll(distinct, POLL).toEqual(['OK']);
+    await vi.waitFor(async () => expect(await distinct()).toEqual(['OK']), POLL);
   }
 });
 

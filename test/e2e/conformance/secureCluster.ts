@@ -1,6 +1,6 @@
 /** Three nodes with every port, TLS, users and a firewall. Each key has two owners. */
 import { randomBytes } from 'node:crypto';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
 import { hashPassword } from '../../../src/security/credentialHashing.js';
 import {
@@ -79,7 +79,10 @@ export class SecureCluster {
       }),
     );
     for (const server of this.servers)
-      await expect.poll(() => this.#stateOf(server), POLL).toBe('3 members, stable, recovered');
+      await vi.waitFor(
+        async () => expect(await this.#stateOf(server)).toBe('3 members, stable, recovered'),
+        POLL,
+      );
   }
 
   async #stateOf(server: TestServer): Promise<string> {
