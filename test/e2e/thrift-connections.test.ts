@@ -61,7 +61,10 @@ afterAll(() => {
 });
 
 /** Returns both ends of a new connection, and what `attach` made of the client's. */
-async function open<T>(attach: (client: Socket) => T, login: RpcConnection['login'] = () => CLIENT) {
+async function open<T>(
+  attach: (client: Socket) => T,
+  login: RpcConnection['login'] = () => CLIENT,
+) {
   const client = connect((listener.address() as AddressInfo).port, '127.0.0.1');
   const attached = attach(client.on('error', () => {}));
   const [socket] = (await once(listener, 'connection')) as [Socket];
@@ -127,8 +130,12 @@ describe('pipelined Thrift calls', () => {
   it('all complete when their replies far exceed the backpressure limit', async () => {
     const { attached: cache } = await open(generated);
     await cache.put({ key, value: { data: Buffer.alloc(MIB - 100, 7) } });
-    const batches = await Promise.all(Array.from({ length: 12 }, () => cache.get_batch([key, key])));
-    expect(batches.flat().map(({ value }) => value?.data.length)).toEqual(Array(24).fill(MIB - 100));
+    const batches = await Promise.all(
+      Array.from({ length: 12 }, () => cache.get_batch([key, key])),
+    );
+    expect(batches.flat().map(({ value }) => value?.data.length)).toEqual(
+      Array(24).fill(MIB - 100),
+    );
   });
 });
 

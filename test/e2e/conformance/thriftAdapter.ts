@@ -2,7 +2,11 @@
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { GetResult, WriteResult } from '../../../examples/thrift/gen-nodejs/orlop_types.js';
+import type {
+  GetResult,
+  PutRequest,
+  WriteResult,
+} from '../../../examples/thrift/gen-nodejs/orlop_types.js';
 import { CONSISTENCY_LEVELS } from '../../../src/protocol/consistencyLevel.js';
 import type { StatusName } from '../../../src/protocol/status.js';
 import { VALUE_ENCODINGS, type ValueEncoding } from '../../../src/protocol/typedValue.js';
@@ -65,10 +69,14 @@ function outcomeOf(result: GetResult | WriteResult): Outcome {
 }
 
 const WRITES = { set: 'put', delete: 'remove', touch: 'touch', increment: 'increment' } as const;
+type Write = (typeof WRITES)[keyof typeof WRITES];
+/** The generated methods are overloaded, so a union of them cannot be called. */
+type Writes = Record<Write, (request: PutRequest, level: number) => Promise<WriteResult>> &
+  Record<`${Write}_batch`, (requests: PutRequest[], level: number) => Promise<WriteResult[]>>;
 
 function send(cache: CacheClient, call: Call, level: number): Promise<GetResult | WriteResult> {
   if (call.kind === 'get') return cache.get(Buffer.from(call.key), level);
-  return cache[WRITES[call.kind]](requestOf(call), level);
+  return (cache as Writes)[WRITES[call.kind]](requestOf(call), level);
 }
 
 function sendBatch(
@@ -78,7 +86,7 @@ function sendBatch(
 ): Promise<(GetResult | WriteResult)[]> {
   const kind = calls[0]?.kind ?? 'get';
   const requests = calls.map(requestOf);
-  if (kind !== 'get') return cache[`${WRITES[kind]}_batch`](requests, level);
+  if (kind !== 'get') return (cache as Writes)[`${WRITES[kind]}_batch`](requests, level);
   const keys = requests.map(({ key }) => key);
   return cache.get_batch(keys, level);
 }
