@@ -224,7 +224,7 @@ export class Client<V = unknown> {
    * `load` fails, its result is a value that `set` refuses, the stored value is that of another
    * serializer, or an argument is invalid.
    */
-  getOrSet<T extends V>(
+  getOrSet<T extends V | undefined>(
     key: Key,
     load: () => T | Promise<T>,
     options?: GetOrSetOptions,

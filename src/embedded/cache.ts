@@ -207,16 +207,16 @@ export class Cache<V = unknown> {
    * Read-through get: on a miss, calls `load` and returns its result, storing it if it fits and is
    * not undefined. Several threads may load a key concurrently; the first write wins.
    */
-  getOrSet<T extends V>(key: Key, load: () => T, options?: Expiry): T {
+  getOrSet<T extends V | undefined>(key: Key, load: () => T, options?: Expiry): T {
     checkOptions(options, EXPIRY_OPTIONS);
     // Validates the key and expiry before the loader runs.
     setRequest(key, '', options, false);
-    const found = this.get<T>(key);
-    if (found !== undefined) return found;
+    const found = this.get(key);
+    if (found !== undefined) return found as T;
     const value = load();
     if (value === undefined) return value;
     try {
-      this.set(key, value, { ...options, ifAbsent: true });
+      this.set(key, value as V, { ...options, ifAbsent: true });
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
     }

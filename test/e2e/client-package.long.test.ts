@@ -1,6 +1,16 @@
 /** Tests `@orlop/client` as a user gets it: packed, and installed into a fresh application. */
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -96,6 +106,38 @@ describe('the installed client', () => {
       await cache.close();`;
     const output = await run([NODE, '--conditions=browser', write('browser.mjs', program)]);
     expect(JSON.parse(output)).toEqual([[1, 2], 1]);
+  });
+
+  it('has the protobuf serializer for import and require, once its peer is installed', async () => {
+    const peer = join(application, 'node_modules', '@bufbuild');
+    expect(existsSync(peer)).toBe(false);
+    const program = `
+      const { connect } = require('@orlop/client');
+      const { TimestampSchema } = require('@bufbuild/protobuf/wkt');
+      import('@orlop/client/protobuf').then(async (imported) => {
+        const cache = connect('${server.url}', { timeoutMs: 60000 });
+        const [writer, reader] = [imported, require('@orlop/client/protobuf')].map(({ protobuf }) =>
+          cache.withSerializer(protobuf(TimestampSchema)));
+        await writer.set('time', { $typeName: TimestampSchema.typeName, seconds: 7n, nanos: 0 });
+        console.log(String((await reader.get('time')).seconds));
+        await cache.close();
+      });`;
+    const types = `
+      import { TimestampSchema } from '@bufbuild/protobuf/wkt';
+      import { connect } from '@orlop/client';
+      import { protobuf } from '@orlop/client/protobuf';
+      const times = connect('', { serializer: protobuf(TimestampSchema) });
+      export const seconds: Promise<bigint | undefined> = times.get('t').then((t) => t?.seconds);`;
+    symlinkSync(packageFile('node_modules', '@bufbuild'), peer);
+    try {
+      expect(await run([NODE, write('protobuf.cjs', program)])).toBe('7\n');
+      if (tier !== 'nightly') return;
+      const files = ['protobuf.mts', 'protobuf.cts'].map((name) => write(name, types));
+      const flags = ['--strict', '--noEmit', '--module', 'node16', '--skipDefaultLibCheck'];
+      expect(await run([...tool('typescript', 'bin', 'tsc'), ...flags, ...files])).toBe('');
+    } finally {
+      unlinkSync(peer);
+    }
   });
 
   it.each([

@@ -3,7 +3,7 @@ import type { KeyMeta } from '../../../src/protocol/diagnostics.js';
 
 vi.stubGlobal('sessionStorage', { getItem: () => null });
 afterAll(() => vi.unstubAllGlobals());
-const { updateItem } = await import('../../../src/console/keys/keyApi.js');
+const { readItem, updateItem } = await import('../../../src/console/keys/keyApi.js');
 
 const META: KeyMeta = { type: 'text', bytes: 0, version: '2', ttl_ms: null, slot: 0, owners: [] };
 
@@ -21,4 +21,17 @@ it.each([
   const item = { ...META, ...content, key: 'a', ttl_ms: loadedTtlMs };
   await updateItem(item, { format: 'Text', text: 'new' });
   expect(written).toEqual([expected]);
+});
+
+it('an edit keeps the encoding and the type name of a protobuf value', async () => {
+  const type = 'application/protobuf; messageType=a.B';
+  const written: unknown[] = [];
+  vi.stubGlobal('fetch', async (path: string, { method, headers }: RequestInit) => {
+    if (method === 'PUT') written.push(new Headers(headers).get('content-type'));
+    if (path.startsWith('/v1/meta/')) return Response.json({ ...META, type: 'protobuf' });
+    return new Response(Uint8Array.of(8, 1), { headers: { 'content-type': type } });
+  });
+  const item = await readItem('a', undefined, new AbortController().signal);
+  if (item !== null) await updateItem(item, { format: item.format, text: '08 02' });
+  expect(written).toEqual([type]);
 });

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import type { StoredValue } from '../../../../src/protocol/typedValue.js';
 import { encodeValue } from '../../../../src/protocol/value.js';
-import { ENCODING_MSGPACK } from '../../../../src/protocol/wire.js';
+import { ENCODING_CUSTOM, ENCODING_MSGPACK } from '../../../../src/protocol/wire.js';
 import { representationOf, storedValueOf } from '../../../../src/server/http/contentTypes.js';
 
 const JSON_TYPE = 'application/json';
@@ -71,4 +72,27 @@ test('a JSON body may be nested as deeply as a value of the client, and no deepe
   expect(storedValueOf(JSON_TYPE, Buffer.from(nested(201)))).toMatchObject({
     status: 'BAD_REQUEST',
   });
+});
+
+test.each([
+  ['Application/X-Protobuf; charset=x; MESSAGETYPE="a.B"', 'application/protobuf; messageType=a.B'],
+  ['application/x-msgpack', MSGPACK_TYPE],
+  ['application/json-seq', 'application/octet-stream'],
+])('a body of %s is served as %s', (given, type) => {
+  const stored = storedValueOf(given, Uint8Array.of(1)) as StoredValue;
+  expect(representationOf(stored, MSGPACK_TYPE)).toEqual({ type, body: Uint8Array.of(1) });
+});
+
+test.each([
+  ['application/protobuf', 'needs the parameter messageType'],
+  ['application/vnd.orlop.custom; name="a b"', 'needs a type name'],
+])('a body of %s is rejected', (type, message) => {
+  const rejection = { status: 'BAD_REQUEST', message: expect.stringContaining(message) };
+  expect(storedValueOf(type, Uint8Array.of(1))).toEqual(rejection);
+});
+
+test('a forged type name does not reach the content type', () => {
+  const value = Buffer.from('\x04a\r\nb');
+  const type = 'application/octet-stream';
+  expect(representationOf({ value, encoding: ENCODING_CUSTOM }, '')).toEqual({ type, body: value });
 });

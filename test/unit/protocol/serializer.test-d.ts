@@ -1,0 +1,42 @@
+/** The types that serializers give the API. `npm run check` compiles this file; it never runs. */
+import { create } from '@bufbuild/protobuf';
+import { expectTypeOf } from 'vitest';
+import {
+  type Order,
+  OrderSchema,
+  type User,
+  UserSchema,
+} from '../../../examples/serializers/shop/v1/shop_pb.js';
+import { type Client, connect, type Serializer } from '../../../src/client/index.js';
+import { createCache } from '../../../src/embedded/index.js';
+import { protobuf } from '../../../src/protocol/protobuf.js';
+
+declare const csv: Serializer<string[]>;
+const client = connect('');
+const cache = createCache();
+const users = createCache({ serializer: protobuf(UserSchema) });
+const typed = client.withSerializer(protobuf(UserSchema));
+expectTypeOf(await client.get('k')).toBeUnknown();
+expectTypeOf(await client.get<number>('k')).toEqualTypeOf<number | undefined>();
+expectTypeOf(await typed.get('k')).toEqualTypeOf<User | undefined>();
+expectTypeOf(await typed.getMany(['k'])).toEqualTypeOf<(User | undefined)[]>();
+expectTypeOf((await typed.getSiblings('k')).values[0]).toEqualTypeOf<User | undefined>();
+expectTypeOf(await typed.strong.get('k')).toEqualTypeOf<User | undefined>();
+expectTypeOf(await typed.withSerializer('msgpack').get('k')).toBeUnknown();
+expectTypeOf(connect('', { serializer: csv })).toEqualTypeOf<Client<string[]>>();
+expectTypeOf(connect('', { serializer: 'json' })).toEqualTypeOf<Client>();
+expectTypeOf(cache.withSerializer<Date>('msgpack').get('k')).toEqualTypeOf<Date | undefined>();
+expectTypeOf(users.get('k')).toEqualTypeOf<User | undefined>();
+const order = create(OrderSchema);
+// @ts-expect-error: another message type
+await typed.set('k', order);
+// @ts-expect-error: another message type
+await typed.get<Order>('k');
+// @ts-expect-error: another message type
+await typed.getOrSet('k', () => order);
+// @ts-expect-error: another message type
+await typed.strong.txn({ onSuccess: [{ op: 'set', key: 'k', value: order }] });
+// @ts-expect-error: not a message
+users.setMany([['k', { name: 'Ada' }]]);
+await typed.putSibling('k', undefined, '');
+await typed.getOrSet('k', async (): Promise<User | undefined> => undefined);
