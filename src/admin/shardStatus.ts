@@ -1,6 +1,7 @@
 /** The cluster's view of each shard of the strong keyspace, merged from its nodes' reports. */
 import { nodeOfRaftId, raftIdOf } from '../cluster/topology/shards.js';
 import type { Topology } from '../cluster/topology/topology.js';
+import type { StatusShard } from '../protocol/clusterStatus.js';
 import type { NodeStats, ShardReport } from './nodeStats.js';
 
 export interface ShardView {
@@ -16,18 +17,7 @@ export interface ShardView {
   readonly state: 'available' | 'electing' | 'stalled' | 'no majority';
 }
 
-/** One entry of `shards` in the status. All but `shard` are null or empty if no node knows it. */
-export interface StatusShard {
-  readonly shard: number;
-  readonly leader: string | null;
-  readonly term: number | null;
-  readonly commit_index: number | null;
-  readonly voters: readonly string[];
-  readonly learners: readonly string[];
-  readonly keys: number | null;
-  readonly bytes: number | null;
-  readonly quota_bytes: number | null;
-}
+export type { StatusShard };
 
 /** Several election timeouts, so that a split vote on a busy machine is not reported. */
 const STALLED_MS = 10_000;

@@ -17,6 +17,7 @@ import {
   membersOf,
   type Topology,
 } from '../cluster/topology/topology.js';
+import type { StatusNode } from '../protocol/clusterStatus.js';
 import type { NodeStats } from './nodeStats.js';
 import { type ShardView, type StatusShard, shardIssues, statusShardOf } from './shardStatus.js';
 
@@ -55,27 +56,7 @@ export interface StatusSources {
   readonly thresholdPercent: number;
 }
 
-/** One entry of `nodes`. */
-export interface StatusNode {
-  readonly id: string;
-  readonly host: string;
-  readonly port: number;
-  /** `HOST:PORT` for clients, if the member advertises a separate one. */
-  readonly client_address?: string;
-  /** The gossip state, or `unknown` for a member that gossip has never seen. */
-  readonly status: string;
-  /** `owner`, `standby` (weight 0), `joining`, `leaving`, or `none` for a former member. */
-  readonly role: string;
-  /** The failure domain. */
-  readonly zone: string;
-  /** The weight in the topology; 0 for a node that is not an owner. */
-  readonly weight: number;
-  /** Bytes in use; null if the node did not respond. */
-  readonly memory_usage: number | null;
-  readonly keys: number | null;
-  /** In seconds. */
-  readonly uptime: number | null;
-}
+export type { StatusNode };
 
 export interface StatusDocument {
   readonly cluster_name: string;

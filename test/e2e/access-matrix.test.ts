@@ -108,6 +108,11 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'PATCH /v1/keys/{key}': 'write',
   'GET /v1/meta/{key}': 'read',
   'GET /v1/keys': 'read',
+  'POST /v1/counters/{key}': 'read write',
+  'POST /v1/batch/get': 'read',
+  'POST /v1/batch/set': 'write',
+  'POST /v1/batch/delete': 'write',
+  'POST /v1/clear': 'admin',
   'GET /v1/siblings/{key}': 'read',
   'PUT /v1/siblings/{key}': 'write',
   'DELETE /v1/siblings/{key}': 'write',
@@ -140,10 +145,19 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /cache/partitioning': 'monitor',
   'POST /cache/partitioning': 'admin',
   'GET /cache/replication': 'monitor',
+  'GET /openapi.json': '',
   'GET /': '',
   'GET /console': '',
   'GET /console/{file}': '',
 };
+
+const jsonBodies = (key: string): Record<string, object> => ({
+  '/v1/strong/txn': { on_success: [{ op: 'del', key }] },
+  '/v1/counters/{key}': {},
+  '/v1/batch/get': { items: [{ key }] },
+  '/v1/batch/set': { items: [{ key, value: { encoding: 'text', data: '1' } }] },
+  '/v1/batch/delete': { items: [{ key }] },
+});
 
 function isGranted(role: string, key: number, needs: string): boolean {
   const granted = GRANTED[role] ?? [];
@@ -247,13 +261,14 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
           const search =
             method === 'PATCH' ? '?ttl=never' : path === '/v1/keys' ? `?prefix=${key}` : '';
           const target = path.replace('{key}', name).replace('{id}', 'absent') + search;
-          const isTxn = path === '/v1/strong/txn';
+          const json = jsonBodies(key)[path];
           // No other POST is valid, so an allowed one changes nothing.
-          const text = isTxn ? JSON.stringify({ onSuccess: [{ op: 'del', key }] }) : '1';
+          const text = json ? JSON.stringify(json) : '1';
           const body = method === 'GET' || method === 'DELETE' ? {} : { body: text };
-          const type = isTxn && { 'content-type': 'application/json' };
+          const type = json && { 'content-type': 'application/json' };
           const init = { method, headers: { 'orlop-level': level, ...type }, ...body };
-          const { status } = await request(server, keyOf(role), target, init);
+          const reply = await request(server, keyOf(role), target, init);
+          const status = reply.text.includes('[{"code":"FORBIDDEN"') ? 403 : reply.status;
           const permitted = isStrong ? [200, 204, 404, 503, 504] : allowed;
           const expected = isGranted(role, n, needs) ? permitted : [403];
           expect(expected, `${key} ${level}`).toContain(status);
@@ -267,7 +282,7 @@ it.each(HTTP_ROUTES)('$method $path needs credentials unless it is public', asyn
   const { method, path } = route;
   const target = path.replace('{file}', 'index.html').replace(/\{.*/, 'x');
   const { status } = await request(servers[0] as TestServer, '', target, { method });
-  const publicPaths = ['/livez', '/readyz', '/', '/console', '/console/{file}'];
+  const publicPaths = ['/livez', '/readyz', '/openapi.json', '/', '/console', '/console/{file}'];
   expect(status).toBe(publicPaths.includes(path) ? 200 : 401);
 });
 

@@ -4,6 +4,7 @@ import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { systemRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
+import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
 import { tier } from '../support/tier.js';
 import { freePorts, startMember } from './support/cluster.js';
@@ -232,6 +233,17 @@ it('shows the overview', async () => {
   await tab.goTo('overview');
   await tab.region('Operations').waitFor();
   await tab.inspect('overview');
+});
+
+it('shows the API reference', async () => {
+  await tab.goTo('api');
+  const keys = tab.region('Keys');
+  await keys.getByText('/v1/batch/set').click();
+  await tab.see('items[].if_version', keys);
+  expect(await tab.page.locator('details').count()).toBe(HTTP_ROUTES.length);
+  await tab.inspect('api');
+  await tab.page.getByLabel('Filter').fill('counter');
+  await expect.poll(() => tab.page.locator('details').count(), WAIT).toBe(1);
 });
 
 it('shows a killed node as dead, and as disconnected in its own console', async () => {

@@ -1,32 +1,10 @@
 /** The fields that the console reads from the admin API; see docs/guides/http.md. */
+import type { StatusShard as Shard, StatusNode } from '../../protocol/clusterStatus.js';
+
+export type { Shard, StatusNode };
 
 export const STATUS_PATH = '/cache/cluster/status';
 export const NODES_PATH = '/cache/cluster/nodes';
-
-export interface StatusNode {
-  readonly id: string;
-  readonly host: string;
-  readonly port: number;
-  readonly status: string;
-  readonly role: string;
-  readonly zone?: string | null;
-  readonly weight?: number | null;
-  readonly memory_usage: number | null;
-  readonly keys: number | null;
-  /** In seconds. */
-  readonly uptime: number | null;
-}
-
-export interface Shard {
-  readonly shard: number;
-  readonly leader: string | null;
-  readonly term: number | null;
-  readonly voters: readonly string[];
-  readonly learners: readonly string[];
-  readonly keys: number | null;
-  readonly bytes: number | null;
-  readonly quota_bytes: number | null;
-}
 
 export interface Status {
   readonly nodes: readonly StatusNode[];

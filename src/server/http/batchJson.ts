@@ -5,7 +5,7 @@ import { STATUS, statusName, statusOf } from '../../protocol/status.js';
 import { readText, textBytes } from '../../protocol/text.js';
 import type { TypedValue } from '../../protocol/typedValue.js';
 import { isJson, type Operation, type OperationResult } from '../operations/operations.js';
-import { documentOf } from './jsonBody.js';
+import { jsonBytesOf } from './jsonBody.js';
 import type { BatchSetRequest, ValueInput } from './requestSchemas.js';
 
 /** The items of a get and of a delete have some of these fields. */
@@ -15,7 +15,10 @@ function typedValueOf(value: z.infer<typeof ValueInput>): TypedValue {
   const { encoding } = value;
   if ('base64' in value)
     return { encoding, data: Buffer.from(value.base64, 'base64'), typeName: value.type_name };
-  return { encoding, data: value.encoding === 'text' ? textBytes(value.data) : documentOf(value.data) };
+  return {
+    encoding,
+    data: value.encoding === 'text' ? textBytes(value.data) : jsonBytesOf(value.data),
+  };
 }
 
 /** Throws `InvalidArgumentError`. */
@@ -37,7 +40,8 @@ export function operationOf(kind: Operation['kind'], item: BatchItem): Operation
  * anything, so it is checked first: a malformed one could forge the results after it.
  */
 function valueText({ encoding, data, typeName }: TypedValue): string {
-  if (encoding === 'text' && isUtf8(data)) return JSON.stringify({ encoding, data: readText(data) });
+  if (encoding === 'text' && isUtf8(data))
+    return JSON.stringify({ encoding, data: readText(data) });
   if (encoding === 'json' && isJson(data)) return `{"encoding":"json","data":${readText(data)}}`;
   return JSON.stringify({
     encoding: encoding === 'text' || encoding === 'json' ? 'bytes' : encoding,

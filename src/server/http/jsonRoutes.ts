@@ -63,7 +63,12 @@ function batch(call: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ item
 }
 
 function increment({ key = new Uint8Array(), body, execute }: JsonCall): void {
-  const { delta, initial, ttl_ms: ttlMs, if_present: ifPresent } = parseBody(IncrementRequest, body);
+  const {
+    delta,
+    initial,
+    ttl_ms: ttlMs,
+    if_present: ifPresent,
+  } = parseBody(IncrementRequest, body);
   const request = requestOf({
     kind: 'increment',
     key,

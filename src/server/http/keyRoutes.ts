@@ -48,7 +48,14 @@ import type { HttpExchange, Reply } from './exchange.js';
 import { META_PATH, metaReply } from './keyMeta.js';
 import { percentDecode } from './percentEncoding.js';
 import { parseCondition, type Rejection } from './preconditions.js';
-import { CONDITION_NOT_FOUND, codeReply, errorReply, NO_SNIFFING, NOT_FOUND, statusReply } from './replies.js';
+import {
+  CONDITION_NOT_FOUND,
+  codeReply,
+  errorReply,
+  NO_SNIFFING,
+  NOT_FOUND,
+  statusReply,
+} from './replies.js';
 import { parseContextParameter, SIBLINGS_PATH, siblingsReply } from './siblings.js';
 
 const KEYS_PATH = '/v1/keys/';

@@ -19,7 +19,10 @@ function isBase64(text: string): boolean {
   return Buffer.from(text, 'base64').toString('base64') === text;
 }
 
-const base64 = z.string().refine(isBase64, 'must be padded base64').meta({ contentEncoding: 'base64' });
+const base64 = z
+  .string()
+  .refine(isBase64, 'must be padded base64')
+  .meta({ contentEncoding: 'base64' });
 const text = z.string().refine((it) => !/\p{Surrogate}/u.test(it), 'has a lone surrogate');
 const json = z.unknown().refine((it) => it !== undefined, 'is required');
 
@@ -33,6 +36,7 @@ const INTEGER_RULE = 'must be an integer; beyond 2^53, a string';
 const integer = z.union([z.int(), z.string().regex(/^-?\d{1,19}$/, INTEGER_RULE)], INTEGER_RULE);
 
 const ttlMs = z.int().optional().describe(`From 1 to ${MAX_TTL_MS}. Without it, no expiry.`);
+const typeName = z.string().optional().describe('Required for `protobuf` and `custom`.');
 const ifVersion = version.optional().describe('Only if the key has this version.');
 
 export const ValueInput = z.union(
@@ -45,7 +49,7 @@ export const ValueInput = z.union(
     z.strictObject({
       encoding: z.enum(VALUE_ENCODINGS),
       base64: base64.describe('Stored byte for byte.'),
-      type_name: z.string().optional().describe('Required for `protobuf` and `custom`.'),
+      type_name: typeName,
     }),
   ],
   'must have an encoding, and either data (for text and json) or base64',
@@ -79,7 +83,9 @@ export const BatchDeleteRequest = batchOf(z.strictObject({ ...KEY, if_version: i
 
 export const IncrementRequest = z.strictObject({
   delta: integer.optional().describe('A signed 64-bit integer. Default: 1.'),
-  initial: integer.optional().describe('The value of a missing key before the addition. Default: 0.'),
+  initial: integer
+    .optional()
+    .describe('The value of a missing key before the addition. Default: 0.'),
   ttl_ms: ttlMs.describe(`From 1 to ${MAX_TTL_MS}. Applies only if the counter is created.`),
   if_present: z.boolean().optional().describe('Does not create the counter.'),
 });
@@ -88,8 +94,14 @@ export const ClearRequest = z.strictObject({});
 
 const stepValue = {
   value: z.unknown().optional().describe('A string is stored as text, anything else as JSON.'),
-  base64: base64.optional().describe('Bytes, in place of `value`.'),
+  base64: base64.optional().describe('In place of `value`.'),
+  encoding: z.enum(VALUE_ENCODINGS).optional().describe('Of `base64`. Default: `bytes`.'),
+  type_name: typeName,
 };
+const ENCODING_RULE = 'only base64 has an encoding and a type_name';
+const hasValidEncoding = (step: object): boolean =>
+  'base64' in step || !('encoding' in step || 'type_name' in step);
+
 const ttl = z
   .union([z.number(), z.string()], 'must be a number or a string')
   .describe('Milliseconds, or a duration such as `10s`.');
@@ -102,9 +114,10 @@ export const TransactionComparison = z
     absent: z.boolean().optional(),
   })
   .refine(
-    (it) => Object.keys(it).length === 2,
+    (it) => ['version', 'value', 'base64', 'absent'].filter((name) => name in it).length === 1,
     'must have exactly one of version, value, base64 and absent',
   )
+  .refine(hasValidEncoding, ENCODING_RULE)
   .describe('Has exactly one of `version`, `value`, `base64` and `absent`.');
 
 export const TransactionOperation = z.discriminatedUnion('op', [
@@ -117,7 +130,8 @@ export const TransactionOperation = z.discriminatedUnion('op', [
       ttl: ttl.optional(),
       keep_ttl: z.boolean().optional(),
     })
-    .refine((it) => 'value' in it !== 'base64' in it, 'must have either value or base64'),
+    .refine((it) => 'value' in it !== 'base64' in it, 'must have either value or base64')
+    .refine(hasValidEncoding, ENCODING_RULE),
   z.strictObject({
     op: z.literal('incr'),
     key: text,

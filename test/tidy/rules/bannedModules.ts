@@ -60,7 +60,8 @@ const BANS: readonly Ban[] = [
   },
   {
     modules: /^(zod|yaml)$/,
-    allowedIn: /^src\/(config\/|security\/\w+File\.ts|server\/http\/openApi\/|.+\/requestSchemas\.ts)/,
+    allowedIn:
+      /^src\/(config\/|security\/\w+File\.ts|server\/http\/openApi\/|.+\/requestSchemas\.ts)/,
     instead: 'parsing belongs in src/config, a src/security/*File.ts or a requestSchemas.ts',
   },
 ];

@@ -62,8 +62,9 @@ const VALUE = [
   'text/plain',
   'application/json',
   'application/vnd.msgpack',
+  'application/protobuf',
+  'application/vnd.orlop.custom',
   'application/octet-stream',
-  '*/*',
 ];
 const BACKUP = ['application/octet-stream'];
 
@@ -94,7 +95,9 @@ function keyEndpoints(path: string, name: string, noun: string, common: readonly
     [`PUT ${path}`]: {
       id: `set${name}`,
       summary: `Write a ${noun}`,
-      description: 'The body is stored byte for byte. Its content type selects the encoding.',
+      description:
+        'The body is stored byte for byte. Its content type selects the encoding. ' +
+        'Protobuf needs the parameter `messageType`, and a custom value `name`.',
       parameters: [ttl, IF_MATCH, IF_ABSENT, ...common],
       body: VALUE,
       responses: { 204: WRITTEN, 412: CONDITION_FAILED, 413: TOO_LARGE, 507: NO_SPACE },
@@ -282,9 +285,20 @@ const BACKUPS: Record<string, Endpoint> = {
 
 const CLUSTER: Record<string, Endpoint> = {
   'GET /cache/cluster/status': read('getStatus', 'Get the status and health', 'ClusterStatus'),
-  'GET /cache/cluster/nodes': read('listNodes', 'List the members as this node sees them', 'Members'),
-  'POST /cache/cluster/nodes': change('changeNode', 'Add, reweight or replace a member', 'NodeChangeRequest'),
-  'DELETE /cache/cluster/nodes/{id}': change('removeNode', 'Decommission a live member, or remove one that is down'),
+  'GET /cache/cluster/nodes': read(
+    'listNodes',
+    'List the members as this node sees them',
+    'Members',
+  ),
+  'POST /cache/cluster/nodes': change(
+    'changeNode',
+    'Add, reweight or replace a member',
+    'NodeChangeRequest',
+  ),
+  'DELETE /cache/cluster/nodes/{id}': change(
+    'removeNode',
+    'Decommission a live member, or remove one that is down',
+  ),
   'POST /cache/cluster/rebalance': {
     ...change('rebalance', 'Rebalance the cluster', 'RebalanceRequest', 'RebalanceResponse'),
     description: 'With an empty object, resets each owner to the weight it was started with.',
