@@ -28,15 +28,16 @@ import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
 import { DISCOVERY_MS } from '../cluster/repair/rejoin/recoveryGate.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
 import { type Change, ChangeError } from '../cluster/topology/change.js';
-import {
-  MAX_SPLIT_BYTES,
-  type Member,
-  memberOf,
-} from '../cluster/topology/topology.js';
+import { MAX_SPLIT_BYTES, type Member, memberOf } from '../cluster/topology/topology.js';
 import type { AdminResponse, ClusterRequest } from './messages.js';
 import { errorResponse, jsonResponse } from './messages.js';
 import { fetchNodeStats, type NodeStats } from './nodeStats.js';
-import { NodeChangeRequest, RebalanceRequest, RecoverRequest, SplitRequest } from './requestSchemas.js';
+import {
+  NodeChangeRequest,
+  RebalanceRequest,
+  RecoverRequest,
+  SplitRequest,
+} from './requestSchemas.js';
 import {
   nodesDocument,
   partitioningDocument,

@@ -232,7 +232,10 @@ const limits = {
     help: 'requests that take at least this long enter the slow log',
   } satisfies Setting<number>,
   'cors-origins': {
-    schema: textField(/./, ORIGINS_RULE).refine((it) => it.split(',').every(isOrigin), ORIGINS_RULE),
+    schema: textField(/./, ORIGINS_RULE).refine(
+      (it) => it.split(',').every(isOrigin),
+      ORIGINS_RULE,
+    ),
     defaultValue: () => undefined,
     format: showText,
     placeholder: 'origins',

@@ -35,7 +35,7 @@ function rejectRounded(_: string, value: unknown): unknown {
 }
 
 /** The bytes to store for a JSON value inside a body. Throws `InvalidArgumentError`. */
-export function documentOf(value: unknown): Uint8Array {
+export function jsonBytesOf(value: unknown): Uint8Array {
   try {
     return textBytes(JSON.stringify(value, rejectRounded));
   } catch (error) {

@@ -5,8 +5,7 @@
  * or data in the given `encoding`, with a `type_name` for protobuf and custom values.
  */
 import { isUtf8 } from 'node:buffer';
-import { messageOf } from '../../base/errors.js';
-import { InvalidArgumentError } from '../../protocol/errors.js';
+import type { z } from 'zod';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readBigCounter } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
@@ -17,120 +16,70 @@ import {
   type TypedValue,
   toStoredValue,
   typedValueOf,
+  type ValueEncoding,
 } from '../../protocol/typedValue.js';
 import { PackedValue } from '../../protocol/value.js';
 import { ENCODING_UTF8, OP_GET, OP_INCR } from '../../protocol/wire.js';
 import { checkValue } from '../operations/operations.js';
-import { storedValueOf } from './contentTypes.js';
+import { jsonBytesOf, parseBody } from './jsonBody.js';
+import {
+  type TransactionComparison,
+  type TransactionOperation,
+  TransactionRequest,
+} from './requestSchemas.js';
 import { base64Members, documentOf } from './valueJson.js';
-
-type JsonObject = Record<string, unknown>;
 
 /** msgpackr's record extension lets one byte repeat a key of any length. */
 const MAX_TEXT_PER_BYTE = 8;
 
-function reject(message: string): never {
-  throw new InvalidArgumentError(message);
+type Step = z.infer<typeof TransactionComparison> | z.infer<typeof TransactionOperation>;
+
+/** The fields that any step can have, and that the client names or types differently. */
+interface StepFields {
+  readonly value?: unknown;
+  readonly base64?: string | undefined;
+  readonly encoding?: ValueEncoding | undefined;
+  readonly type_name?: string | undefined;
+  readonly version?: string | undefined;
+  readonly by?: number | string | undefined;
+  readonly initial?: number | string | undefined;
+  readonly keep_ttl?: boolean | undefined;
 }
 
-function objectOf(value: unknown, name: string): JsonObject {
-  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
-  return isObject ? (value as JsonObject) : reject(`${name} must be a JSON object`);
+function stepValueOf({ value, base64, encoding = 'bytes', type_name }: StepFields): TypedValue {
+  if (base64 !== undefined)
+    return { encoding, typeName: type_name, data: Buffer.from(base64, 'base64') };
+  if (typeof value === 'string') return { encoding: 'text', data: textBytes(value) };
+  return { encoding: 'json', data: jsonBytesOf(value) };
 }
 
-/** Parsing has rounded such a number, so the stored document would differ from the one sent. */
-function rejectRounded(_: string, value: unknown): unknown {
-  const isRounded = typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER;
-  return isRounded ? reject('a number beyond 2^53 must be given as a string') : value;
-}
-
-function parseValue(value: unknown): unknown {
-  if (typeof value === 'string') return new PackedValue(textBytes(value), ENCODING_UTF8);
-  const stored = storedValueOf('application/json', textBytes(JSON.stringify(value, rejectRounded)));
-  return 'status' in stored
-    ? reject('it is nested too deeply')
-    : new PackedValue(stored.value, stored.encoding);
-}
-
-function parseBase64(text: unknown): Uint8Array {
-  const bytes = Buffer.from(typeof text === 'string' ? text : '', 'base64');
-  // Buffer skips invalid characters.
-  return bytes.toString('base64') === text ? bytes : reject('it must be padded base64');
-}
-
-function parseEncoded(text: unknown, { encoding = 'bytes', type_name }: JsonObject): PackedValue {
-  // `toStoredValue` validates the encoding and the type name.
-  const typed = { encoding, typeName: type_name, data: parseBase64(text) } as TypedValue;
+function packedValueOf(step: StepFields): PackedValue {
+  const typed = stepValueOf(step);
   checkValue(typed);
-  const stored = toStoredValue(typed);
-  return new PackedValue(stored.value, stored.encoding);
+  const { value, encoding } = toStoredValue(typed);
+  return new PackedValue(value, encoding);
 }
 
-function parseVersion(text: unknown): bigint {
-  const isValid = typeof text === 'string' && /^\d{1,20}$/.test(text) && BigInt(text) < 2n ** 64n;
-  return isValid ? BigInt(text) : reject('it must be an unsigned 64-bit integer in a string');
-}
-
-function parseInteger(value: unknown): bigint {
-  const isValid =
-    typeof value === 'string' ? /^-?\d{1,19}$/.test(value) : Number.isSafeInteger(value);
-  return isValid ? BigInt(value as string) : reject('it must be an integer; beyond 2^53, a string');
-}
-
-function oneOf(...types: readonly string[]): (value: unknown) => unknown {
-  return (value) =>
-    types.includes(typeof value) ? value : reject(`it must be a ${types.join(' or a ')}`);
-}
-
-/** `transactionRequest` checks which of these fields a step may have. */
-const FIELD_PARSERS = new Map<string, (value: unknown, step: JsonObject) => unknown>([
-  ['key', oneOf('string')],
-  ['value', parseValue],
-  ['base64', parseEncoded],
-  ['version', parseVersion],
-  ['absent', oneOf('boolean')],
-  ['ttl', oneOf('number', 'string')],
-  ['keepTtl', oneOf('boolean')],
-  ['by', parseInteger],
-  ['initial', parseInteger],
-]);
-
-function parseStep(json: unknown, path: string): JsonObject {
-  const step = objectOf(json, path);
-  const values = ['value', 'base64'].filter((name) => name in step).length;
-  if (values > 1 || (values === 0 && step.op === 'set'))
-    reject(`${path} must have either value or base64`);
-  const { encoding: _encoding, type_name: _typeName, ...withoutEncoding } = step;
-  const fields = Object.entries('base64' in step ? withoutEncoding : step).map(([name, value]) => {
-    const parse = FIELD_PARSERS.get(name);
-    try {
-      return [name === 'base64' ? 'value' : name, parse ? parse(value, step) : value];
-    } catch (error) {
-      const reason = error instanceof RangeError ? 'it is nested too deeply' : messageOf(error);
-      return reject(`invalid ${path}.${name}: ${reason}`);
-    }
-  });
-  return Object.fromEntries(fields);
-}
-
-function parseJson(body: Uint8Array): unknown {
-  if (!isUtf8(body)) reject('the transaction is not UTF-8');
-  try {
-    return JSON.parse(readText(body));
-  } catch (error) {
-    return reject(`the transaction is not JSON: ${messageOf(error)}`);
-  }
+function convertStep(step: Step & StepFields): object {
+  const { value, base64, encoding, type_name, version, by, initial, keep_ttl, ...same } = step;
+  return {
+    ...same,
+    ...((value !== undefined || base64 !== undefined) && { value: packedValueOf(step) }),
+    ...(version !== undefined && { version: BigInt(version) }),
+    ...(by !== undefined && { by: BigInt(by) }),
+    ...(initial !== undefined && { initial: BigInt(initial) }),
+    ...(keep_ttl !== undefined && { keepTtl: keep_ttl }),
+  };
 }
 
 /** Throws `InvalidArgumentError`. `transactionRequest` completes the validation. */
 export function parseTransaction(body: Uint8Array): Transaction {
-  const sections = Object.entries(objectOf(parseJson(body), 'the transaction'));
-  return Object.fromEntries(
-    sections.map(([name, steps]) => [
-      name,
-      Array.isArray(steps) ? steps.map((step, at) => parseStep(step, `${name}[${at}]`)) : steps,
-    ]),
-  );
+  const { compare, on_success, on_failure } = parseBody(TransactionRequest, body);
+  return {
+    compare: compare?.map(convertStep),
+    onSuccess: on_success?.map(convertStep),
+    onFailure: on_failure?.map(convertStep),
+  } as Transaction;
 }
 
 /** The members for a stored value: `value` if it has a JSON form, and otherwise `base64`. */
@@ -165,7 +114,7 @@ export function transactionResultText(response: ResponseReader): string {
       `"ok":${nested.status === STATUS.OK}`,
       valueMember(nested),
       version === undefined ? undefined : `"version":"${version}"`,
-      ttlMs === undefined ? undefined : `"ttlMs":${ttlMs}`,
+      ttlMs === undefined ? undefined : `"ttl_ms":${ttlMs}`,
     ];
     results.push(`{${members.filter(Boolean).join()}}`);
   }
