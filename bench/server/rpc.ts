@@ -13,8 +13,9 @@ import type { Settings } from '../lib/settings.js';
 import { isValueOf, keyText, VALUE_BYTES, writeValue } from '../lib/workload.js';
 import { GRPC } from './rpcGrpc.js';
 import type { RpcBenchProtocol, RpcClient } from './rpcProtocol.js';
+import { THRIFT_BINARY, THRIFT_COMPACT } from './rpcThrift.js';
 
-const PROTOCOLS: readonly RpcBenchProtocol[] = [GRPC];
+const PROTOCOLS: readonly RpcBenchProtocol[] = [GRPC, THRIFT_BINARY, THRIFT_COMPACT];
 
 const BATCH_KEYS = 64;
 const KEYS = Array.from({ length: 16 * BATCH_KEYS }, (_, index) => Buffer.from(keyText(index)));

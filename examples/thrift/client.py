@@ -1,7 +1,7 @@
 """Uses Orlop over Thrift. With `pip install thrift` or Debian's python3-thrift:
 
-    orlop serve --thrift-port 9090
-    python3 client.py 127.0.0.1 9090
+    orlop serve --thrift-port 7703
+    python3 client.py 127.0.0.1 7703
 
 Set ORLOP_TOKEN if the node requires a token.
 """
@@ -27,7 +27,7 @@ from orlop.ttypes import (
     Value,
 )
 
-host, port = sys.argv[1:] or ("127.0.0.1", "9090")
+host, port = sys.argv[1:] or ("127.0.0.1", "7703")
 transport = TFramedTransport(TSocket(host, int(port)))
 cache = Cache.Client(TCompactProtocol(transport))
 transport.open()

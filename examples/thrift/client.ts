@@ -1,8 +1,8 @@
 /**
  * Uses Orlop over Thrift. With Node 22.18 or later, and `npm install thrift`:
  *
- *   orlop serve --thrift-port 9090
- *   node client.ts 127.0.0.1 9090
+ *   orlop serve --thrift-port 7703
+ *   node client.ts 127.0.0.1 7703
  *
  * Set ORLOP_TOKEN if the node requires a token.
  */
@@ -17,7 +17,7 @@ const { fromBigInt, toBigInt } = thrift as unknown as {
 };
 const { Consistency, Encoding, Reason } = types;
 
-const [host = '127.0.0.1', port = '9090'] = process.argv.slice(2);
+const [host = '127.0.0.1', port = '7703'] = process.argv.slice(2);
 const connection = thrift.createConnection(host, Number(port), {
   transport: thrift.TFramedTransport,
   protocol: thrift.TCompactProtocol,

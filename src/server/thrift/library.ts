@@ -36,16 +36,16 @@ export interface Protocol<Transport> {
 
 interface Library {
   readonly Thrift: {
-    readonly Type: Record<'STOP' | 'BOOL' | 'I32' | 'I64' | 'STRING' | 'STRUCT' | 'LIST', number>;
+    readonly Type: Record<
+      'STOP' | 'BOOL' | 'I32' | 'I64' | 'STRING' | 'UUID' | 'STRUCT' | 'LIST',
+      number
+    >;
     readonly MessageType: Record<'CALL' | 'REPLY' | 'EXCEPTION', number>;
     readonly TApplicationExceptionType: Record<'UNKNOWN_METHOD' | 'PROTOCOL_ERROR', number>;
   };
-  /** The protocols are generic in their transport, which a subclass declares. */
-  readonly TBinaryProtocol: new (
-    transport: unknown,
-  ) => Protocol<unknown>;
+  readonly TBinaryProtocol: new (transport: unknown) => Protocol<unknown>;
   readonly TCompactProtocol: new (transport: unknown) => Protocol<unknown>;
-  readonly TFramedTransport: new (frame: Buffer) => object;
+  readonly TFramedTransport: new (frame: Buffer) => { read(bytes: number): Buffer };
   toBigInt(value: Int64): bigint;
 }
 

@@ -19,33 +19,33 @@ import {
 /** About three times what the largest batch has, which leaves room for fields of later versions. */
 const MAX_VALUES = 32_000;
 const MAX_NAME_LENGTH = 256;
+const UUID_BYTES = 16;
 
 class Input extends TFramedTransport {
   #values = 0;
 
-  countValues(count: number): void {
-    this.#values += count;
-    if (this.#values > MAX_VALUES) throw new ProtocolError(`more than ${MAX_VALUES} values`);
+  countValue(): void {
+    if (++this.#values > MAX_VALUES) throw new ProtocolError(`more than ${MAX_VALUES} values`);
   }
 }
 
-class BinaryReader extends TBinaryProtocol {
-  declare readonly trans: Input;
+/** A protocol whose `skip`, which calls itself for nested values, counts against the limit. */
+function withBoundedSkip(Base: typeof TBinaryProtocol): new (input: Input) => Protocol<Input> {
+  return class extends Base {
+    declare readonly trans: Input;
 
-  override skip(type: number, depth?: number): void {
-    this.trans.countValues(1);
-    super.skip(type, depth);
-  }
+    override skip(type: number, depth?: number): void {
+      this.trans.countValue();
+      // The library refuses some UUIDs: findings/thrift-node-refuses-some-uuids.sh.
+      if (type === TYPE.UUID) this.trans.read(UUID_BYTES);
+      else super.skip(type, depth);
+    }
+  };
 }
 
-class CompactReader extends TCompactProtocol {
-  declare readonly trans: Input;
+const BinaryReader = withBoundedSkip(TBinaryProtocol);
 
-  override skip(type: number, depth?: number): void {
-    this.trans.countValues(1);
-    super.skip(type, depth);
-  }
-
+class CompactReader extends withBoundedSkip(TCompactProtocol) {
   /** Overrides the library's method, which allocates a 64-bit integer for every length. */
   readVarint32(): number {
     let value = 0;
@@ -99,7 +99,7 @@ export class MessageReader {
 
   /** Advances to the struct's next field, which must be read or skipped. False at its end. */
   nextField(): boolean {
-    this.#protocol.trans.countValues(1);
+    this.#protocol.trans.countValue();
     const { ftype, fid } = this.#protocol.readFieldBegin();
     if (ftype === TYPE.STOP) {
       this.#protocol.readStructEnd();
@@ -142,7 +142,7 @@ export class MessageReader {
   /** A view of the frame. */
   binary(): Buffer {
     this.#expect(TYPE.STRING);
-    this.#protocol.trans.countValues(1);
+    this.#protocol.trans.countValue();
     return this.#protocol.readBinary();
   }
 

@@ -69,6 +69,16 @@ describe.each(PROTOCOL_NAMES)('the %s protocol', (protocol) => {
     expect(() => decode(withField(2))).toThrow('field 2 has the wrong type');
   });
 
+  it('skips a UUID of any variant', () => {
+    const frame = messageOf(protocol, 'get', (output) => {
+      output.writeFieldBegin('', 16 as never, 9);
+      output.getTransport().write(Buffer.from('0000000000000000c000000000000046', 'hex'));
+      output.writeFieldBegin('', Type.STRING, 1);
+      output.writeBinary(key);
+    });
+    expect(decode(frame)).toMatchObject({ operations: [{ key }] });
+  });
+
   it('does not trust the declared size of a list', () => {
     const listOf = (id: number, size: number): Buffer =>
       messageOf(protocol, 'get_batch', (output) => {
