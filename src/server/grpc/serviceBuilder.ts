@@ -63,14 +63,18 @@ export class ServiceBuilder {
         call.onSending(bytes.length);
         send(null, bytes);
       };
-      try {
-        if (host.isDraining) throw statusError(STATUS.SHUTTING_DOWN);
-        call.inFlight = 1;
-        const request = decode<Request>(types.request, unary.request);
-        handler(request, call, reply)?.catch((error) => reply(toStatusError(error)));
-      } catch (error) {
-        reply(toStatusError(error));
-      }
+      call.inFlight = 1;
+      // The credentials may have been revoked while the message arrived.
+      call.login((refusal) => {
+        try {
+          if (refusal !== undefined) throw refusal;
+          if (host.isDraining) throw statusError(STATUS.SHUTTING_DOWN);
+          const request = decode<Request>(types.request, unary.request);
+          handler(request, call, reply)?.catch((error) => reply(toStatusError(error)));
+        } catch (error) {
+          reply(toStatusError(error));
+        }
+      });
     };
     this.#server.register(this.#pathOf(name), handle, unchanged, unchanged, 'unary');
   }
