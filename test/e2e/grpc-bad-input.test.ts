@@ -23,14 +23,10 @@ const sessions: ClientHttp2Session[] = [];
 let server: TestServer;
 let bystander: GrpcClient;
 
-function start(...flags: string[]): Promise<TestServer> {
-  const environment = { ORLOP_AUTH_TOKEN: keyOf('root') };
-  const limits = ['--max-value', '1mb', '--max-backpressure', '1mb'];
-  return startServer({ flags: ['--grpc-port', '0', ...limits, ...flags], environment });
-}
-
 beforeAll(async () => {
-  server = await start('--frame-timeout', '1h');
+  const limits = ['--max-value', '1mb', '--max-backpressure', '1mb', '--frame-timeout', '1h'];
+  const environment = { ORLOP_AUTH_TOKEN: keyOf('root') };
+  server = await startServer({ flags: ['--grpc-port', '0', ...limits], environment });
   bystander = new GrpcClient(`127.0.0.1:${server.grpcPort}`, AUTHORIZATION);
   await bystander.call('Cache/Set', { key: BIG, value: { data: Buffer.alloc(MIB) } });
 });
@@ -177,13 +173,13 @@ describe('half-sent messages', () => {
   });
 
   test('they time out', async () => {
-    const impatient = await start('--frame-timeout', '500ms');
+    const impatient = await startServer({
+      flags: ['--grpc-port', '0', '--frame-timeout', '1500ms'],
+    });
     const refusals = ['Cache/Set', 'Cache/Scan', 'Cache/Pipeline'].map(async (method) => {
       const stream = request(method, {}, open(impatient.grpcPort));
       stream.write(frame(Buffer.of(1), 2));
-      // A stalled machine may instead close the connection, which has no login yet.
-      const closed = new Promise((resolve) => stream.session?.once('close', resolve));
-      return Promise.race([refusalOf(stream).catch(() => 'TIMEOUT'), closed.then(() => 'TIMEOUT')]);
+      return refusalOf(stream);
     });
     const statuses = await Promise.all(refusals);
     await impatient.stop('SIGKILL');

@@ -37,10 +37,11 @@ beforeAll(async () => {
   const users = folder.write('users.yaml', usersFile({ ...USERS, temporary: ['writer'] }));
   const flags = ['--grpc-port', '0', '--users-file', users, '--max-value', '1mb'];
   const [first = 0, second = 0] = await freePorts(2);
+  const environment = { ORLOP_CLUSTER_KEY: Buffer.alloc(32, 'test key').toString('base64') };
   otherGossipPort = second;
   [server, other] = await Promise.all([
-    startMember('a', first, [], flags),
-    startMember('b', second, [], flags),
+    startMember('a', first, [], flags, environment),
+    startMember('b', second, [], flags, environment),
   ]);
   root = connect('root');
   const read = () => failureOf(root.call('Strong/Get', { key: bytes('{t}') }));

@@ -1,5 +1,6 @@
 /** The service `Cluster`, which translates to and from the documents of the admin API. */
 import type { ClusterRequest } from '../../admin/messages.js';
+import { readProblem } from '../../protocol/problem.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
 import { StatusError } from '../rpc/rpcServer.js';
 import type { GrpcCall } from './grpcCall.js';
@@ -9,7 +10,6 @@ import { type Long, toNumber } from './schema.js';
 import type { ServiceBuilder } from './serviceBuilder.js';
 
 interface AdminDocument {
-  readonly error?: StatusName | 'REFUSED';
   readonly message?: string;
   readonly topology_version?: number;
   readonly unconfirmed?: readonly string[];
@@ -30,9 +30,9 @@ async function administer(
   const { status = 200, body } = await call.owner.host.administer(call.principal, operation, whole);
   const document = JSON.parse(body) as AdminDocument;
   if (status < 300) return { ...document, committed: status === 200 };
-  const { error = 'INTERNAL', message = '' } = document;
-  if (error === 'REFUSED') throw new RefusedChange(message);
-  throw new StatusError(STATUS[error] ?? STATUS.INTERNAL, message);
+  const { code = 'INTERNAL', detail = '' } = readProblem(document) ?? {};
+  if (code === 'REFUSED') throw new RefusedChange(detail);
+  throw new StatusError(STATUS[code as StatusName] ?? STATUS.INTERNAL, detail);
 }
 
 export function addClusterService(service: ServiceBuilder): void {

@@ -1,10 +1,12 @@
 import type { ProtocolAdapter } from './adapter.js';
+import { grpcAdapter } from './grpcAdapter.js';
 import { thriftBinaryAdapter, thriftCompactAdapter } from './thriftAdapter.js';
 import { webSocketAdapter } from './webSocketAdapter.js';
 
 /** WebSocket comes first: the suite uses it as the reference. */
 export const ADAPTERS: readonly ProtocolAdapter[] = [
   webSocketAdapter,
+  grpcAdapter,
   thriftBinaryAdapter,
   thriftCompactAdapter,
 ];
