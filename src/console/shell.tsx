@@ -8,6 +8,7 @@ import { ClusterPage } from './cluster/clusterPage.tsx';
 import { DiagnosticsPage } from './diagnostics/diagnosticsPage.tsx';
 import { KeysPage } from './keys/keysPage.tsx';
 import { OverviewPage } from './overview/overviewPage.tsx';
+import { ReferencePage } from './reference/referencePage.tsx';
 import { route } from './route.js';
 import { useStore } from './store.js';
 import { theme, toggleTheme } from './theme.js';
@@ -23,6 +24,7 @@ const PAGES = [
   { id: 'cluster', title: 'Cluster', Page: ClusterPage },
   KEYS,
   { id: 'diagnostics', title: 'Diagnostics', Page: DiagnosticsPage },
+  { id: 'api', title: 'API', Page: ReferencePage },
 ] as const;
 
 function Account({ user }: { user: WhoAmI }) {

@@ -25,6 +25,11 @@ export function problemOf(status: number, code: string, detail: string): Problem
  * upgrade, nodes of the previous version still respond with `error` and `message`.
  */
 export function readProblem(body: unknown): Pick<Problem, 'code' | 'detail'> | undefined {
-  const { error, message, code = error, detail = message } = (body ?? {}) as Record<string, unknown>;
+  const {
+    error,
+    message,
+    code = error,
+    detail = message,
+  } = (body ?? {}) as Record<string, unknown>;
   return typeof code === 'string' && typeof detail === 'string' ? { code, detail } : undefined;
 }

@@ -89,18 +89,18 @@ describe('/v1/strong/txn', () => {
         { key: '{t}a', value: 'old' },
         { key: '{t}n', absent: true },
       ],
-      onSuccess: [
+      on_success: [
         { op: 'set', key: '{t}a', value: 'new', ttl: '1h' },
         { op: 'incr', key: '{t}n', initial: 2 },
         { op: 'incr', key: '{t}n', by: '9007199254740992' },
         { op: 'del', key: '{t}none' },
       ],
-      onFailure: [{ op: 'get', key: '{t}a' }],
+      on_failure: [{ op: 'get', key: '{t}a' }],
     };
     expect((await txn(transaction)).body).toEqual({
       succeeded: true,
       results: [
-        { ok: true, version: VERSION, ttlMs: 3_600_000 },
+        { ok: true, version: VERSION, ttl_ms: 3_600_000 },
         { ok: true, value: 3, version: VERSION },
         { ok: true, value: '9007199254740995', version: VERSION },
         { ok: false },
@@ -115,7 +115,7 @@ describe('/v1/strong/txn', () => {
   it('stores and returns values as PUT and GET do', async () => {
     const values = [{ value: '' }, { value: { a: [1] } }, { value: null }, { base64: 'AP8=' }];
     const steps = values.map((value, n) => ({ key: `{v}${n}`, ...value }));
-    await txn({ onSuccess: steps.map((step) => ({ op: 'set', ...step })) });
+    await txn({ on_success: steps.map((step) => ({ op: 'set', ...step })) });
     const types = await Promise.all(steps.map((step) => key(step.key)));
     expect(types.map(({ headers }) => headers.get('content-type'))).toEqual([
       'text/plain; charset=utf-8',
@@ -126,8 +126,8 @@ describe('/v1/strong/txn', () => {
     await put('{v}1', '{"a":[1]}', JSON_TYPE);
     await put('{v}4', '[12345678901234567890]', JSON_TYPE);
     await client.strong.set('{v}5', { tags: new Set(['x']) });
-    const onSuccess = [0, 1, 2, 3, 4, 5].map((n) => ({ op: 'get', key: `{v}${n}` }));
-    const { body, text } = await txn({ compare: steps, onSuccess });
+    const on_success = [0, 1, 2, 3, 4, 5].map((n) => ({ op: 'get', key: `{v}${n}` }));
+    const { body, text } = await txn({ compare: steps, on_success });
     expect(body.results).toMatchObject([...values, {}, { value: { tags: ['x'] } }]);
     expect(text).toContain('[12345678901234567890]');
   });
@@ -142,36 +142,37 @@ describe('/v1/strong/txn', () => {
       { encoding: 'msgpack', data: Buffer.concat([wrapJson(one), forged]) },
     ] as const) {
       await client.withSerializer('raw').strong.set('forged', value);
-      const { body } = await txn({ onSuccess: [{ op: 'get', key: 'forged' }] });
+      const { body } = await txn({ on_success: [{ op: 'get', key: 'forged' }] });
       const base64 = document.toString('base64');
       expect(body.results).toEqual([{ ok: true, base64, encoding: 'json', version: VERSION }]);
     }
   });
 
   const write = { op: 'set', key: '{bad}', value: 'x' };
-  const withStep = (step: unknown) => ({ onSuccess: [write, step] });
+  const withStep = (step: unknown) => ({ on_success: [write, step] });
   const nested = (depth: number) =>
-    `{"onSuccess":[{"op":"set","key":"{bad}","value":${'['.repeat(depth)}${']'.repeat(depth)}}]}`;
+    `{"on_success":[{"op":"set","key":"{bad}","value":${'['.repeat(depth)}${']'.repeat(depth)}}]}`;
   it.each([
     ['is not JSON', '{'],
-    ['must be a JSON object', '[]'],
+    ['the body: Invalid input: expected object', '[]'],
     ['1 to 128', {}],
-    ['1 to 128', { onSuccess: Array(129).fill(write) }],
-    ['unknown option "else"', { onSuccess: [write], else: [] }],
-    ['compare must be an array', { compare: null, onSuccess: [write] }],
-    ['compare[0].version', { compare: [{ key: '{bad}', version: 1 }], onSuccess: [write] }],
-    ['exactly one of', { compare: [{ key: '{bad}' }], onSuccess: [write] }],
-    ['onSuccess[1] must be a JSON object', withStep(null)],
-    ['op must be one of', withStep({ op: 'put', key: '{bad}' })],
+    ['at most 128', { on_success: Array(129).fill(write) }],
+    ['Unrecognized key: "onSuccess"', { onSuccess: [write] }],
+    ['Unrecognized key: "else"', { on_success: [write], else: [] }],
+    ['compare: Invalid input: expected array', { compare: null, on_success: [write] }],
+    ['compare[0].version', { compare: [{ key: '{bad}', version: 1 }], on_success: [write] }],
+    ['exactly one of', { compare: [{ key: '{bad}' }], on_success: [write] }],
+    ['on_success[1]: Invalid input: expected object', withStep(null)],
+    ['on_success[1].op', withStep({ op: 'put', key: '{bad}' })],
     ['either value or base64', withStep({ op: 'set', key: '{bad}' })],
     ['either value or base64', withStep({ ...write, base64: '' })],
     ['padded base64', withStep({ op: 'set', key: '{bad}', base64: 'a b' })],
     ['beyond 2^53', withStep({ ...write, value: [2 ** 53] })],
-    ['onSuccess[1].ttl', withStep({ ...write, ttl: true })],
-    ['unknown option "expiresAt"', withStep({ ...write, expiresAt: 1 })],
-    ['onSuccess[1].by', withStep({ op: 'incr', key: '{bad}', by: 1.5 })],
+    ['on_success[1].ttl', withStep({ ...write, ttl: true })],
+    ['Unrecognized key: "expiresAt"', withStep({ ...write, expiresAt: 1 })],
+    ['on_success[1].by', withStep({ op: 'incr', key: '{bad}', by: 1.5 })],
     ['surrogate', withStep({ ...write, key: '{bad}\ud800' })],
-    ['nested too deeply', nested(201)],
+    ['200 levels deep', nested(201)],
     ['nested too deeply', nested(100_000)],
     ['one slot', withStep({ ...write, key: 'elsewhere' })],
   ])('responds with 400 "%s", and changes nothing (%#)', async (message, json) => {
@@ -181,7 +182,7 @@ describe('/v1/strong/txn', () => {
   });
 
   it('needs a content type that a web page cannot send without asking', async () => {
-    expect((await txn({ onSuccess: [write] }, TEXT_TYPE)).status).toBe(400);
+    expect((await txn({ on_success: [write] }, TEXT_TYPE)).status).toBe(400);
   });
 });
 
@@ -217,8 +218,8 @@ describe('orlop strong', () => {
   it('runs a transaction, and exits with 1 if a comparison fails', async () => {
     const json = JSON.stringify({
       compare: [{ key: 'once', absent: true }],
-      onSuccess: [{ op: 'set', key: 'once', base64: 'AP8=' }],
-      onFailure: [{ op: 'get', key: 'once' }],
+      on_success: [{ op: 'set', key: 'once', base64: 'AP8=' }],
+      on_failure: [{ op: 'get', key: 'once' }],
     });
     expect(await strong('txn', json)).toMatchObject({ code: 0 });
     const { code, stdout } = await run(['strong', 'txn', '-', '--timeout', '30s'], json);

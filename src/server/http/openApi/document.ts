@@ -50,7 +50,8 @@ function componentSchemas(): Record<string, JsonSchema> {
 
 function contentOf(body: Body): Content {
   if (typeof body === 'string') return { 'application/json': { schema: { $ref: uri(body) } } };
-  const schemaOf = (type: string): JsonSchema => (type.startsWith('text/') ? { type: 'string' } : {});
+  const schemaOf = (type: string): JsonSchema =>
+    type.startsWith('text/') ? { type: 'string' } : {};
   return Object.fromEntries(body.map((type) => [type, { schema: schemaOf(type) }]));
 }
 

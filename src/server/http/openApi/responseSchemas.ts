@@ -12,6 +12,12 @@ const strings = z.array(string);
 const version = string.describe('An unsigned 64-bit integer in decimal.');
 const ttlMs = int.optional().describe('The remaining TTL; absent without expiry.');
 const base64 = string.meta({ contentEncoding: 'base64' });
+const typeName = string.optional().describe('For `protobuf` and `custom`.');
+const ENCODED = {
+  base64,
+  encoding: z.enum(VALUE_ENCODINGS).optional().describe('Of `base64`; absent for bytes.'),
+  type_name: typeName,
+};
 
 /** Fields of one type, given as names separated by spaces. */
 function fields(type: z.ZodType, names: string): Record<string, z.ZodType> {
@@ -38,7 +44,7 @@ export const Value = z.union([
   z.object({
     encoding: z.enum(VALUE_ENCODINGS).exclude(['text', 'json']),
     base64,
-    type_name: string.optional(),
+    type_name: typeName,
   }),
 ]);
 
@@ -69,7 +75,8 @@ export const KeyPage = z.object({
 });
 
 export const KeyMeta = z.object({
-  type: z.enum(['bytes', 'text', 'structured', 'siblings']),
+  type: z.enum([...VALUE_ENCODINGS, 'siblings']),
+  type_name: typeName,
   bytes: int,
   version,
   ttl_ms: int.nullable(),
@@ -80,7 +87,7 @@ export const KeyMeta = z.object({
 export const Siblings = z.object({
   context: string.describe('Pass it to a write that replaces these siblings.'),
   siblings: z.array(
-    z.union([z.object({ text: string }), z.object({ json: z.unknown() }), z.object({ base64 })]),
+    z.union([z.object({ text: string }), z.object({ json: z.unknown() }), z.object(ENCODED)]),
   ),
 });
 
@@ -89,6 +96,7 @@ export const TransactionResponse = z.object({
   results: listOf({
     ok: z.boolean().describe('False if the key did not exist.'),
     value: z.unknown().optional(),
+    ...ENCODED,
     base64: base64.optional(),
     version: version.optional(),
     ttl_ms: ttlMs,
@@ -127,7 +135,9 @@ export const Stats = z.object({
   connections: counts('open opened closed rejected frames_in messages_out bytes_in bytes_out'),
   http: counts('ok redirected client_errors server_errors'),
   batches: counts('executed memory_waits'),
-  tier: counts('items bytes demotions requested held promoted dropped hits lost failed reads').optional(),
+  tier: counts(
+    'items bytes demotions requested held promoted dropped hits lost failed reads',
+  ).optional(),
   log: z
     .object({
       ...fields(string, 'fsync state'),

@@ -11,13 +11,24 @@ const policyOf = (users: Record<string, string[]>) => ({
   users: parseUsersFile(usersFile(users), 'f'),
 });
 
+const BODIES: Readonly<Record<string, object>> = {
+  '/v1/strong/txn': { on_success: [{ op: 'del', key: 'k' }] },
+  '/v1/batch/get': { items: [{ key: 'k' }] },
+  '/v1/batch/set': { items: [{ key: 'k', value: { encoding: 'text', data: '' } }] },
+  '/v1/batch/delete': { items: [{ key: 'k' }] },
+};
+
 function createRouter() {
   const harness = new AccessHarness(policyOf({ ann: ['admin'] }));
   const execute = vi.fn(() => new Promise(() => {}));
+  const open = (session: { slot: number }): void => {
+    session.slot = 0;
+  };
   const router = new HttpRouter({
     access: harness.access,
     limits: { maxValueBytes: 100, maxFrameBytes: 100 },
-    pipeline: { call: execute, flush() {} },
+    pipeline: { call: execute, submit: execute, open, flush() {} },
+    guard: (work: () => void) => work(),
     handleAdmin: execute,
     sharedState: {},
     counters: [],
@@ -42,7 +53,7 @@ function createRouter() {
       suspend: () => () => {},
       onAborted: () => {},
       collect: (_, done) => {
-        request.finish = () => done(Buffer.from('{"onSuccess": [{"op": "del", "key": "k"}]}'));
+        request.finish = () => done(Buffer.from(JSON.stringify(BODIES[path] ?? {})));
       },
       respond: ({ status }) => {
         request.status = status;
@@ -62,12 +73,13 @@ describe.each(ROUTES)('$method $path with a delayed body', (route) => {
   it.each([
     ['is executed if the user keeps the role', { ann: ['admin'] }, 0, 1],
     ['is refused if the user was removed', { bob: ['admin'] }, 401, 0],
-    ['is refused if the user has lost the role', { ann: ['reader'] }, 403, 0],
-  ])('%s', (_, users, status, executions) => {
+    ['is refused if the user has lost the role', { ann: ['monitor'] }, 403, 0],
+  ])('%s', async (_, users, status, executions) => {
     const { harness, execute, start } = createRouter();
     const request = start(route);
     harness.access.update(policyOf(users));
     request.finish();
+    await vi.dynamicImportSettled();
     expect([request.status, execute.mock.calls.length]).toEqual([status, executions]);
   });
 });
