@@ -133,14 +133,14 @@ describe('over HTTP', () => {
     expect((await (await http('siblings/http')).json()).siblings).toEqual([value]);
     const txn = (set: object): string =>
       JSON.stringify({
-        onSuccess: [
+        on_success: [
           { op: 'set', key: 'k', ...set },
           { op: 'get', key: 'k' },
         ],
       });
     const headers = { 'content-type': 'application/json' };
     const post = (set: object) => http('strong/txn', { method: 'POST', headers, body: txn(set) });
-    expect((await (await post(value)).json()).results[1]).toMatchObject(value);
+    expect(await (await post(value)).json()).toMatchObject({ results: [{ ok: true }, value] });
     expect(await users.strong.get('k')).toEqual(ada);
     const { stdout } = await orlop(['strong', 'txn', txn(value), '--url', server.url]);
     expect(JSON.parse(stdout).results[1]).toMatchObject(value);

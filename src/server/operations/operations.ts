@@ -8,7 +8,7 @@ import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
-import { type TypedValue, toStoredValue, toTypedValue } from '../../protocol/typedValue.js';
+import { type TypedValue, toStoredValue, typedValueOf } from '../../protocol/typedValue.js';
 import { MAX_VALUE_DEPTH } from '../../protocol/valueValidation.js';
 import {
   FLAG_DELTA,
@@ -158,15 +158,6 @@ export function requestOf(operation: Operation): Request {
   };
 }
 
-/** A client of the binary protocol can store anything, which is then returned as bytes. */
-function typedValueOf(data: Uint8Array, encoding: number): TypedValue {
-  try {
-    return toTypedValue({ value: data, encoding });
-  } catch {
-    return { encoding: 'bytes', data };
-  }
-}
-
 /** A copy for each value, from Node's pool if it is small: one must not retain a whole message. */
 function copyBody({ bytes, bodyAt, bodyEnd }: ResponseReader): Uint8Array {
   const copy = Buffer.allocUnsafe(bodyEnd - bodyAt);
@@ -184,6 +175,9 @@ export function resultOf(response: ResponseReader): OperationResult {
     version: response.version(),
     ttlMs: response.ttlMs(),
     counter: hasBody && isCounter ? BigInt(readText(bytes, bodyAt, bodyEnd)) : undefined,
-    value: hasBody && !isCounter ? typedValueOf(copyBody(response), response.encoding) : undefined,
+    value:
+      hasBody && !isCounter
+        ? typedValueOf({ value: copyBody(response), encoding: response.encoding })
+        : undefined,
   };
 }
