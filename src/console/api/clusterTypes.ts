@@ -1,4 +1,4 @@
-/** The fields that the console reads from the admin API; see docs/guides/http.md. */
+/** The fields that the console reads from the admin API; see docs/api/rest.md. */
 import type { StatusShard as Shard, StatusNode } from '../../protocol/clusterStatus.js';
 
 export type { Shard, StatusNode };

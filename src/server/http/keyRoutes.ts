@@ -74,6 +74,8 @@ const MAX_OPTIONS_BODY_BYTES = 4096;
 const KEEP_BYTES = 64 * 1024;
 /** Memory budget for the bodies being read on one thread, in multiples of the frame limit. */
 const BODY_BUDGET_FRAMES = 8;
+/** A JSON body of this size is admitted beyond the budget: a socket's headers may be as large. */
+const SMALL_BODY_BYTES = 16 * 1024;
 
 const NOT_CONVERTIBLE =
   'the value is too large to convert to JSON, or is malformed; accept application/vnd.msgpack';
@@ -325,12 +327,16 @@ export class KeyRoutes {
       return;
     }
     const reserved = contentLength === '' ? limitBytes : declared;
-    if (this.#bodyBytes + reserved > BODY_BUDGET_FRAMES * limits.maxFrameBytes) {
+    // Clients that may only read must not be able to block writes with bodies that they never send.
+    const frames = exchange.path === '/v1/batch/get' ? BODY_BUDGET_FRAMES / 2 : BODY_BUDGET_FRAMES;
+    const isSmall =
+      exchange.method === 'POST' && contentLength !== '' && declared <= SMALL_BODY_BYTES;
+    if (!isSmall && this.#bodyBytes + reserved > frames * limits.maxFrameBytes) {
       this.#reject(exchange, { status: 'BUSY', message: 'too many request bodies in progress' });
       return;
     }
-    this.#bodyBytes += reserved;
-    let held = true;
+    let held = !isSmall;
+    if (held) this.#bodyBytes += reserved;
     const release = (): void => {
       if (held) this.#bodyBytes -= reserved;
       held = false;
@@ -394,7 +400,9 @@ function jsonLimitBytes(path: string, { maxFrameBytes }: Limits): number {
   if (path === TXN_PATH) return Math.min(MAX_TXN_BODY_BYTES, maxFrameBytes);
   // Twice a frame leaves room for the largest value in base64.
   const batchBytes = Math.min(MAX_BATCH_BODY_BYTES, 2 * maxFrameBytes);
-  return path.startsWith('/v1/batch/') ? batchBytes : MAX_OPTIONS_BODY_BYTES;
+  return path.startsWith('/v1/batch/')
+    ? batchBytes
+    : Math.min(MAX_OPTIONS_BODY_BYTES, maxFrameBytes);
 }
 
 const BAD_LEVEL = badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.join(', ')}`);

@@ -38,9 +38,10 @@ function createRouter() {
   function start(
     { method, path }: Pick<HttpRoute, 'method' | 'path'>,
     authorization = `Bearer ${keyOf('ann')}`,
+    contentLength = '',
   ) {
     const request = { status: 0, finish: () => {} };
-    const given = { authorization, contentType: 'application/json' };
+    const given = { authorization, contentLength, contentType: 'application/json' };
     const exchange: Partial<HttpExchange> = {
       method,
       path: path.replace(/\{.*/, 'k'),
@@ -93,6 +94,15 @@ it('a refused body releases its share of the memory budget', () => {
   for (const request of requests) request.finish();
   harness.access.update(policyOf({ ann: ['admin'] }));
   expect(put().status).toBe(0);
+});
+
+it('unfinished batch reads leave room for writes and for small batches', () => {
+  const { start } = createRouter();
+  const read = (length: string) =>
+    start({ method: 'POST', path: '/v1/batch/get' }, undefined, length).status;
+  expect(['', '', ''].map(read)).toEqual([0, 0, 503]);
+  expect(new Set(Array(100).fill('50').map(read))).toEqual(new Set([0]));
+  expect(start({ method: 'PUT', path: '/v1/keys/k' }).status).toBe(0);
 });
 
 it('a request is counted and audited if too many wait for their login', () => {
