@@ -172,6 +172,18 @@ describe('a Thrift client that misbehaves', () => {
     expect(socket.destroyed).toBe(true);
   });
 
+  it('is charged for the part of a frame that it has sent, and can be evicted', async () => {
+    const { client, socket } = await open(silent);
+    const value = { data: Buffer.alloc(MIB) };
+    client.write(frameOf('binary', (cache) => cache.put({ key, value })).subarray(0, 100_000));
+    await expect.poll(() => socket.bytesRead, POLL).toBe(100_000);
+    const session = pipeline.sessions.find(Boolean);
+    expect(session?.memoryBytes).toBeGreaterThanOrEqual(100_000);
+    expect(session?.memoryBytes).toBeLessThanOrEqual(200_000);
+    session?.evict();
+    expect(socket.destroyed).toBe(true);
+  });
+
   it('may stay idle between calls', async () => {
     const { attached: cache, socket } = await open(generated);
     await cache.get(Buffer.from('missing'));

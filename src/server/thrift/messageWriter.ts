@@ -13,11 +13,17 @@ const MAX_VARINT_BYTES = 10;
 
 /** Shared by a thread's connections, because a message is written in one go. */
 const output = new FrameWriter();
-const transport = { write: (bytes: Uint8Array) => output.data(bytes), setCurrSeqId: () => {} };
+const transport = { setCurrSeqId: () => {} };
 
 function appendByte(value: number): void {
   output.reserve(1);
   output.bytes[output.at++] = value;
+}
+
+/** For the name in a header, which the library would copy with the slow `new Buffer`. */
+function appendName(protocol: { writeLength(length: number): void }, name: string): void {
+  protocol.writeLength(Buffer.byteLength(name));
+  output.data(name);
 }
 
 class BinaryWriter extends TBinaryProtocol {
@@ -45,6 +51,10 @@ class BinaryWriter extends TBinaryProtocol {
 
   writeLength(length: number): void {
     this.writeI32(length);
+  }
+
+  writeString(text: string): void {
+    appendName(this, text);
   }
 }
 
@@ -85,6 +95,10 @@ class CompactWriter extends TCompactProtocol {
 
   writeLength(length: number): void {
     appendVarint(0, length);
+  }
+
+  writeString(text: string): void {
+    appendName(this, text);
   }
 }
 
