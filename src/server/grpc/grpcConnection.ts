@@ -52,6 +52,11 @@ export class GrpcConnection extends Session implements CallOwner {
     this.#http2.close();
   }
 
+  /** Shutdown waits for its calls instead. */
+  override get isIdle(): boolean {
+    return true;
+  }
+
   override get memoryBytes(): number {
     return this.#bytes;
   }
