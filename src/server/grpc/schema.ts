@@ -11,21 +11,10 @@ import { StatusError } from '../rpc/rpcServer.js';
 export const PROTO_DIRECTORY = packageFile('proto');
 export const PROTO_FILES = ['cache', 'strong', 'cluster'].map((name) => `orlop/v1/${name}.proto`);
 
-/** `protobufjs` decodes an absent `optional` field as 0, which has a meaning of its own. */
-function clearOptionalDefaults(namespace: protobuf.NamespaceBase): void {
-  for (const nested of namespace.nestedArray) {
-    if (nested instanceof protobuf.Namespace) clearOptionalDefaults(nested);
-    if (!(nested instanceof protobuf.Type)) continue;
-    for (const { name, partOf } of nested.fieldsArray)
-      if (partOf) nested.ctor.prototype[name] = null;
-  }
-}
-
 export function loadSchema(): protobuf.Root {
   const root = new protobuf.Root();
   root.resolvePath = (_, file) => packageFile('proto', file);
   root.loadSync(PROTO_FILES, { keepCase: true }).resolveAll();
-  clearOptionalDefaults(root);
   return root;
 }
 
