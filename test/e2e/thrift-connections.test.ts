@@ -114,10 +114,10 @@ describe('pipelined Thrift calls', () => {
   });
 
   it('run as the user who was logged in when they were sent', async () => {
-    const nobody: Principal = { kind: 'client', permissions: 0 };
-    const login = (token: string) => (token === '' ? CLIENT : Promise.resolve(nobody));
+    const guest: Principal = { kind: 'client', permissions: 0 };
+    const login = (token: string) => (token === '' ? CLIENT : Promise.resolve(guest));
     const { attached: cache } = await open(generated, login);
-    const calls = [cache.get(key), cache.login({ token: 'nobody' }), cache.get(key)];
+    const calls = [cache.get(key), cache.login({ token: 'guest' }), cache.get(key)];
     expect(await Promise.allSettled(calls)).toMatchObject([
       { status: 'fulfilled' },
       { status: 'fulfilled' },

@@ -1,4 +1,4 @@
-/** What is particular to Thrift, on a real node. The conformance suite covers the semantics. */
+/** The behavior particular to Thrift, on a real node. The conformance suite has the rest. */
 import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {

@@ -8,7 +8,7 @@ interface Int64 {
   readonly buffer: Uint8Array;
 }
 
-/** What the binary and the compact protocol have in common. A `type` is one of `TYPE`. */
+/** The common methods of the binary and the compact protocol. A `type` is one of `TYPE`. */
 export interface Protocol<Transport> {
   readonly trans: Transport;
   readMessageBegin(): { fname: string; mtype: number; rseqid: number };

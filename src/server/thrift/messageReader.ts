@@ -58,7 +58,7 @@ class CompactReader extends withBoundedSkip(TCompactProtocol) {
   }
 }
 
-/** What a reply repeats of its call. */
+/** The parts of a call that its reply repeats. */
 export interface MessageHeader {
   readonly isCompact: boolean;
   readonly name: string;

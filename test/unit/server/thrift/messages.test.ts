@@ -144,7 +144,7 @@ describe('FrameSplitter', () => {
     return frame;
   }
 
-  it('finds the same frames however the bytes arrive, and only the head of an oversized one', () => {
+  it('finds the same frames however the bytes arrive, and the head of an oversized one', () => {
     const sizes = fc.array(fc.integer({ min: 1, max: 2 * LIMIT }), { maxLength: 6 });
     const steps = fc.array(fc.integer({ min: 1, max: 900 }), { minLength: 1 });
     const property = fc.property(sizes, steps, (frameSizes, chunkSizes) => {
