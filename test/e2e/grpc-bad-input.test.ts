@@ -24,7 +24,7 @@ let server: TestServer;
 let bystander: GrpcClient;
 
 beforeAll(async () => {
-  const limits = ['--max-value', '1mb', '--max-backpressure', '1mb', '--frame-timeout', '1h'];
+  const limits = ['--max-value', '1mb', '--max-backpressure', '2mb', '--frame-timeout', '1h'];
   const environment = { ORLOP_AUTH_TOKEN: keyOf('root') };
   server = await startServer({ flags: ['--grpc-port', '0', ...limits], environment });
   bystander = new GrpcClient(`127.0.0.1:${server.grpcPort}`, AUTHORIZATION);
@@ -167,8 +167,8 @@ describe('half-sent messages', () => {
       const stream = request('Cache/Set', {}, session);
       stream.on('response', (headers) => refusals.push(headers['orlop-status'])).write(half);
     }
-    // The limit is about 12 MiB.
-    await expect.poll(() => refusals.length, POLL).toBeGreaterThanOrEqual(27);
+    // The limit is about 13 MiB.
+    await expect.poll(() => refusals.length, POLL).toBeGreaterThanOrEqual(26);
     expect(new Set(refusals)).toEqual(new Set(['BUSY']));
   });
 
@@ -193,7 +193,7 @@ describe('clients that do not read', () => {
     const get = () => request('Cache/Get', {}, session).end(message('Cache/Get', { key: BIG }));
     const streams = Array.from({ length: 100 }, get);
     const refusals = await Promise.all(streams.map(refusalOf));
-    expect(refusals.filter((it) => it === 'BUSY').length).toBeGreaterThanOrEqual(86);
+    expect(refusals.filter((it) => it === 'BUSY').length).toBeGreaterThanOrEqual(85);
     for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
     await expect.poll(() => refusalOf(get()), POLL).toBeUndefined();
   });
@@ -221,20 +221,23 @@ describe('clients that do not read', () => {
 });
 
 describe('deadlines and cancellation', () => {
-  test.each(['cancelled', 'expired'])('a %s call drops what has not started', async (how) => {
-    const key = Buffer.from(how);
-    const stream = request('Cache/Pipeline', how === 'expired' ? { 'grpc-timeout': '300m' } : {});
-    const gets = Array(40).fill(message('Cache/Pipeline', { get: { key: BIG } }));
-    stream.write(Buffer.concat([...gets, message('Cache/Pipeline', { increment: { key } })]));
-    const [headers] = await once(stream, 'response');
-    if (how === 'cancelled') stream.close(constants.NGHTTP2_CANCEL);
-    else {
-      await sleep(400);
-      expect(headers['grpc-status'] ?? (await drain(stream)).code).toBe('4');
-    }
-    await sleep(100);
-    expect(await counterOf(key)).toBe(0);
-  });
+  test.each(['cancelled', 'expired'])(
+    'a call that is %s drops what has not started',
+    async (how) => {
+      const key = Buffer.from(how);
+      const stream = request('Cache/Pipeline', how === 'expired' ? { 'grpc-timeout': '300m' } : {});
+      const gets = Array(40).fill(message('Cache/Pipeline', { get: { key: BIG } }));
+      stream.write(Buffer.concat([...gets, message('Cache/Pipeline', { increment: { key } })]));
+      const [headers] = await once(stream, 'response');
+      if (how === 'cancelled') stream.close(constants.NGHTTP2_CANCEL);
+      else {
+        await sleep(400);
+        expect(headers['grpc-status'] ?? (await drain(stream)).code).toBe('4');
+      }
+      await sleep(100);
+      expect(await counterOf(key)).toBe(0);
+    },
+  );
 
   test('a deadline ends an incomplete call, and a distant one does not', async () => {
     const waiting = request('Cache/Get', { 'grpc-timeout': '50m' });

@@ -1,7 +1,7 @@
 /** What the conformance suite does not cover: streams, codes, `Strong`, `Cluster` and health. */
 import { once } from 'node:events';
 import { status as Code } from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { STATUSES } from '../../src/protocol/status.js';
 import { freePorts, startMember } from './support/cluster.js';
 import { GrpcClient, orlopStatusOf, type Response } from './support/grpcClient.js';
@@ -44,8 +44,7 @@ beforeAll(async () => {
     startMember('b', second, [], flags, environment),
   ]);
   root = connect('root');
-  const read = () => failureOf(root.call('Strong/Get', { key: bytes('{t}') }));
-  await expect.poll(read, POLL).toBe('no failure');
+  await vi.waitFor(() => root.call('Strong/Get', { key: bytes('{t}') }), POLL);
 });
 
 afterAll(async () => {

@@ -16,9 +16,7 @@ import {
   type ServerInterceptingCallInterface,
   type ServerMethodDefinition,
 } from '@grpc/grpc-js';
-import { loadSync } from '@grpc/proto-loader';
-import { ReflectionService } from '@grpc/reflection';
-import { protoPath as HEALTH_PROTO, HealthImplementation } from 'grpc-health-check';
+import { HealthImplementation } from 'grpc-health-check';
 import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
 import { tokenIn } from '../http/authentication.js';
@@ -29,7 +27,8 @@ import { FlowControl } from './flowControl.js';
 import { CONNECTION_FULL, GrpcCall } from './grpcCall.js';
 import { GrpcConnection } from './grpcConnection.js';
 import { statusError } from './grpcStatus.js';
-import { loadSchema, PROTO_DIRECTORY, PROTO_FILES } from './schema.js';
+import { addReflection } from './reflection.js';
+import { loadSchema } from './schema.js';
 import { type CallLookup, ServiceBuilder } from './serviceBuilder.js';
 import { addStrongService } from './strongService.js';
 
@@ -104,8 +103,7 @@ class GrpcServer implements RpcServer {
     for (const [name, add] of Object.entries(SERVICES))
       add(new ServiceBuilder(server, schema.lookupService(name), callOf));
     this.#health.addToServer(server);
-    const options = { keepCase: true, includeDirs: [PROTO_DIRECTORY] };
-    new ReflectionService(loadSync([...PROTO_FILES, HEALTH_PROTO], options)).addToServer(server);
+    addReflection(server);
   }
 
   #intercept(

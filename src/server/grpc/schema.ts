@@ -8,13 +8,18 @@ import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import { StatusError } from '../rpc/rpcServer.js';
 
-export const PROTO_DIRECTORY = packageFile('proto');
 export const PROTO_FILES = ['cache', 'strong', 'cluster'].map((name) => `orlop/v1/${name}.proto`);
 
+/** In decoded messages, an `optional` field that is absent is null, and not 0. */
 export function loadSchema(): protobuf.Root {
   const root = new protobuf.Root();
   root.resolvePath = (_, file) => packageFile('proto', file);
   root.loadSync(PROTO_FILES, { keepCase: true }).resolveAll();
+  for (const type of (root.lookup('orlop.v1') as protobuf.Namespace).nestedArray) {
+    if (!(type instanceof protobuf.Type)) continue;
+    for (const { name, options } of type.fieldsArray)
+      if (options?.proto3_optional) type.ctor.prototype[name] = null;
+  }
   return root;
 }
 
