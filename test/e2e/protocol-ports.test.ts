@@ -47,7 +47,8 @@ function readAll(server: TestServer, tls?: Target['tls']): Promise<string[]> {
 function withoutRpcModules(): Record<string, string> {
   const moduleUrl = (code: string): string => `data:text/javascript;base64,${btoa(code)}`;
   const hooks = `export function load(url, context, next) {
-    if (/\\/(server\\/(rpc|ports|protocolPorts)|@?grpc[^/]*|thrift)\\//.test(url.split(/\\/(?=dist|node_modules)/).pop()))
+    const path = url.split(/\\/(?=dist|node_modules)/).pop();
+    if (/\\/(server\\/(rpc|ports|protocolPorts)|@?grpc[^/]*|thrift)\\//.test(path))
       throw new Error('loaded an RPC module');
     return next(url, context);
   }`;

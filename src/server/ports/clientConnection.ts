@@ -14,7 +14,7 @@ export interface ClientConnection {
   readonly label: string;
   /**
    * Authenticates a token (see `tokenIn` and `passwordToken`), or with `''` the client certificate
-   * or nobody. Call it for every request: it caches the latest login, and notices expiry and
+   * or no user. Call it for every request: it caches the latest login, and notices expiry and
    * revocation. Never rejects. The result is a promise only when a password or a JWT is verified.
    */
   login(token: string): Principal | Refusal | Promise<Principal | Refusal>;

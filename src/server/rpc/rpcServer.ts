@@ -34,7 +34,7 @@ export interface ScanPageRequest {
   readonly cursor?: string | undefined;
 }
 
-/** What one thread offers to its RPC servers. */
+/** The services of one thread for its RPC servers. */
 export interface RpcHost {
   readonly pipeline: Pipeline;
   readonly limits: Limits;

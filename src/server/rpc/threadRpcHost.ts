@@ -1,4 +1,4 @@
-/** What a `ServerThread` offers to its RPC servers, under the same rules as the HTTP routes. */
+/** The `RpcHost` of a `ServerThread`, under the same rules as the HTTP routes. */
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';

@@ -1,5 +1,5 @@
 /**
- * What the conformance suite needs from a protocol. Each adapter is a thin test client that uses
+ * The conformance suite's interface to a protocol. Each adapter is a thin test client that uses
  * the protocol's own call for every method, and translates the response without judging it.
  */
 import type { StatusName } from '../../../src/protocol/status.js';

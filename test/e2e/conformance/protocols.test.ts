@@ -217,7 +217,7 @@ describe.each(ADAPTERS)('$name', (adapter) => {
   });
 
   it('requires valid credentials and TLS', async () => {
-    const wrong = [{ token: 'wrong' }, { user: 'nobody', password: PASSWORD }, undefined];
+    const wrong = [{ token: 'wrong' }, { user: 'unknown', password: PASSWORD }, undefined];
     for (const credentials of wrong) {
       const refused = await open(adapter, { credentials });
       expect(await statusOf(refused, get('k'))).toBe('UNAUTHENTICATED');

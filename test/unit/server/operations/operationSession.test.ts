@@ -144,7 +144,7 @@ describe('a session', () => {
     expect(session.isIdle).toBe(true);
   });
 
-  it('responds to everything when it is evicted, and does not promise that writes failed', async () => {
+  it('responds to everything when evicted, with an unknown outcome for writes', async () => {
     const { session, start } = setUp();
     const results = start([get('a'), set('a')]);
     session.evict();

@@ -32,12 +32,19 @@ async function setUp(policy?: SecurityPolicy, tls?: TlsCredentials) {
   timers.advance(Date.now() - timers.nowMs());
   const sharedState = SharedState.create(1);
   const thread = new ServerThread({
-    ...{ store, lane, sharedState, timers, clock: timers, random: seededRandom(1) },
+    store,
+    lane,
+    sharedState,
+    timers,
+    clock: timers,
+    random: seededRandom(1),
     limits: { ...LIMITS, maxConnections: 3, frameTimeoutMs: TIMEOUT_MS },
     security: policy && { policy, tables: createSharedTables(16, new Uint8Array(32)) },
     writeAudit: () => {},
     handleAdmin: () => Promise.reject(new Error('unexpected admin request')),
-    ...{ cluster: new ClusterView(), log: undefined, clusterState: undefined },
+    cluster: new ClusterView(),
+    log: undefined,
+    clusterState: undefined,
     onFailure: (error) => expect.fail(String(error)),
   });
   thread.stop();
@@ -143,7 +150,7 @@ it('a connection counts against the cap of the user of its latest login', async 
   expect(await userOf(second, keyOf('b'))).toBe('b');
 });
 
-it('TLS negotiates the protocol, and a required certificate is a login until it expires', async () => {
+it('TLS uses ALPN, and a required certificate is a login until it expires', async () => {
   const issuer = await makeAuthority();
   const { cert, key } = await makeCertificate({ name: 'a', issuer });
   const ca = issuer.cert;
