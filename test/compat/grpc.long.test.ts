@@ -73,6 +73,8 @@ describe('grpcurl, by reflection', () => {
     expect((await grpcurl([], 'list')).trim().split('\n')).toEqual(names);
     const description = await grpcurl([], 'describe', 'orlop.v1.SetRequest');
     expect(description).toContain('optional uint64 if_version = 7');
+    const pipeline = await grpcurl([], 'describe', 'orlop.v1.PipelineRequest');
+    expect(pipeline).toContain('.orlop.v1.GetRequest get = 2');
   });
 
   test('calls each service', async () => {

@@ -36,6 +36,8 @@ function failureOf(call: Promise<unknown>): Promise<string> {
 beforeAll(async () => {
   const users = folder.write('users.yaml', usersFile({ ...USERS, temporary: ['writer'] }));
   const flags = ['--grpc-port', '0', '--users-file', users, '--max-value', '1mb'];
+  // Idle connections and streams must not delay the shutdown until this timeout.
+  flags.push('--drain-timeout', '1h');
   const [first = 0, second = 0] = await freePorts(2);
   const environment = { ORLOP_CLUSTER_KEY: Buffer.alloc(32, 'test key').toString('base64') };
   otherGossipPort = second;

@@ -52,6 +52,11 @@ export class GrpcConnection extends Session implements CallOwner {
     this.#http2.close();
   }
 
+  /** The server reports whether calls are in progress. */
+  override get isIdle(): boolean {
+    return true;
+  }
+
   override get memoryBytes(): number {
     return this.#bytes;
   }

@@ -9,16 +9,22 @@ import { PROTO_FILES } from './schema.js';
 
 interface MessageDescriptor {
   name: string;
-  readonly field: { typeName?: string }[];
+  readonly field: { name: string; typeName?: string; proto3Optional?: boolean }[];
+  readonly oneofDecl: { name: string }[];
   readonly nestedType: MessageDescriptor[];
   readonly options?: { readonly mapEntry?: boolean } | null;
 }
 
-/** The loader omits the suffix `Entry` of a map's entry type, and Go then rejects the file. */
-function withValidMaps(bytes: Buffer): Uint8Array {
+/**
+ * The loader omits the suffix `Entry` of a map's entry type, for which Go rejects the file, and
+ * describes an `optional` field as an ordinary oneof.
+ */
+function corrected(bytes: Buffer): Uint8Array {
   const file = descriptor.FileDescriptorProto.decode(bytes);
   const { messageType } = file as unknown as { messageType: MessageDescriptor[] };
-  for (const { field: fields, nestedType } of messageType) {
+  for (const { field: fields, nestedType, oneofDecl } of messageType) {
+    for (const field of fields)
+      if (oneofDecl.some(({ name }) => name === `_${field.name}`)) field.proto3Optional = true;
     for (const entry of nestedType.filter(({ options }) => options?.mapEntry)) {
       for (const field of fields) if (field.typeName === entry.name) field.typeName += 'Entry';
       entry.name += 'Entry';
@@ -32,6 +38,6 @@ export function addReflection(server: Server): void {
   // Every message of a definition has the descriptors of all files.
   const message = loadSync([...PROTO_FILES, HEALTH_PROTO], options)['orlop.v1.Value'];
   const files = (message as { fileDescriptorProtos: Buffer[] }).fileDescriptorProtos;
-  const definition = { all: { ...message, fileDescriptorProtos: files.map(withValidMaps) } };
+  const definition = { all: { ...message, fileDescriptorProtos: files.map(corrected) } };
   new ReflectionService(definition as PackageDefinition).addToServer(server);
 }
