@@ -52,7 +52,7 @@ export class GrpcConnection extends Session implements CallOwner {
     this.#http2.close();
   }
 
-  /** Shutdown waits for its calls instead. */
+  /** The server reports whether calls are in progress. */
   override get isIdle(): boolean {
     return true;
   }
