@@ -66,11 +66,7 @@ async function runWebSocketExample({ url }: TestServer): Promise<string> {
 }
 
 it('without these ports, a node serves the WebSocket example and loads no RPC module', async () => {
-  const environment = withoutRpcModules();
-  const [server] = await Promise.all([
-    start({ environment }),
-    expect(start({ environment, flags: ['--thrift-port', '0'] })).rejects.toThrow('loaded an RPC'),
-  ]);
+  const server = await start({ environment: withoutRpcModules() });
   expect([server.grpcPort, server.thriftPort]).toEqual([0, 0]);
   expect(await runWebSocketExample(server)).toBe('hello\n[ 1, 2 ]\n');
 });
@@ -114,4 +110,9 @@ nightly('a port that is in use stops the start', async () => {
   await expect(start({ flags: ['--grpc-port', '0', '--thrift-port', `${port}`] })).rejects.toThrow(
     new RegExp(`exited with 2:[^]*cannot listen on 127.0.0.1:${port}: the port is in use`),
   );
+});
+
+nightly('the check for RPC modules notices those of a port that is on', async () => {
+  const options = { environment: withoutRpcModules(), flags: ['--thrift-port', '0'] };
+  await expect(start(options)).rejects.toThrow('loaded an RPC module');
 });

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { expect, vi } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
 import { hashPassword } from '../../../src/security/credentialHashing.js';
+import { tier } from '../../support/tier.js';
 import {
   fetchTls,
   makeAuthority,
@@ -75,6 +76,8 @@ export class SecureCluster {
     await Promise.all(
       gossipPorts.map(async (port, n) => {
         const own = ['--name', `node-${n}`, '--gossip-port', `${port}`];
+        // Without I/O threads a node starts faster, and that way of serving is covered too.
+        if (n > 0 && tier !== 'nightly') own.push('--threads', '0');
         this.servers[n] = await startServer({ flags: [...flags, ...own], tls: this.#tls });
       }),
     );
