@@ -1,4 +1,4 @@
-/** The part of OpenAPI 3.1 that `/openapi.json` uses. Only types, for the server and the console. */
+/** The part of OpenAPI 3.1 that `/openapi.json` uses. Only types, so the console shares it. */
 
 export interface JsonSchema {
   readonly $ref?: string;

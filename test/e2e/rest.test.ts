@@ -4,15 +4,24 @@
  */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { get as httpGet } from 'node:http';
 import { connect as connectTcp } from 'node:net';
 import { dirname, join } from 'node:path';
+import { json as readJson } from 'node:stream/consumers';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import type { OpenApiDocument } from '../../src/protocol/openApi.js';
-import { ENCODING_JSON, ENCODING_UTF8, LEVEL_ALL, OP_SET } from '../../src/protocol/wire.js';
+import {
+  ENCODING_JSON,
+  ENCODING_UTF8,
+  LEVEL_ALL,
+  OP_SET,
+  SUBPROTOCOL,
+} from '../../src/protocol/wire.js';
 import { TAGS } from '../../src/server/http/openApi/endpoints.js';
+import { openLoadingServer } from '../../src/server/listeners/loadingServer.js';
 import { ApiChecker } from './support/apiChecker.js';
 import { freePorts, startMember } from './support/cluster.js';
 import { LISTENER_NAMES } from './support/listeners.js';
@@ -351,6 +360,27 @@ it('an error is problem details, whose status is that of the response', async ()
     'BAD_REQUEST',
     'NOT_FOUND',
   ]);
+});
+
+it('a refused WebSocket upgrade gets problem details, also while the node loads', async () => {
+  const loading = await openLoadingServer('127.0.0.1', 0, () => 0.5);
+  onTestFinished(() => loading.close());
+  const refusal = async (url: string): Promise<unknown> => {
+    const headers = {
+      connection: 'upgrade',
+      upgrade: 'websocket',
+      'sec-websocket-protocol': SUBPROTOCOL,
+    };
+    const [response] = await once(httpGet(`${url}/v1`, { headers }), 'response');
+    expect(response.headers['content-type']).toBe('application/problem+json');
+    return readJson(response);
+  };
+  expect(await refusal(`http://127.0.0.1:${loading.port}`)).toMatchObject({
+    code: 'LOADING',
+    percent: 50,
+  });
+  // The handshake has no key.
+  expect(await refusal(b.httpUrl)).toMatchObject({ status: 400, code: 'BAD_REQUEST' });
 });
 
 describe('CORS', () => {

@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import { routesAt } from '../../../src/protocol/httpRoutes.js';
 import type { OpenApiDocument } from '../../../src/protocol/openApi.js';
 
-/** Forbids undocumented fields, which the published schemas allow for the sake of later versions. */
+/** Forbids undocumented fields, which the published schemas allow for later versions. */
 function close(_: string, value: unknown): unknown {
   const isObjectSchema = typeof value === 'object' && value !== null && 'properties' in value;
   return isObjectSchema ? { additionalProperties: false, ...value } : value;

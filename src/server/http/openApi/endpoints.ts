@@ -1,4 +1,4 @@
-/** What `/openapi.json` says about each row of `HTTP_ROUTES`. */
+/** The description of each row of `HTTP_ROUTES` in `/openapi.json`. */
 import type * as adminRequests from '../../../admin/requestSchemas.js';
 import { CONSISTENCY_LEVELS } from '../../../protocol/consistencyLevel.js';
 import type { Parameter } from '../../../protocol/openApi.js';
