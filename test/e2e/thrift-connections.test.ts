@@ -114,10 +114,10 @@ describe('pipelined Thrift calls', () => {
   });
 
   it('run as the user who was logged in when they were sent', async () => {
-    const nobody: Principal = { kind: 'client', permissions: 0 };
-    const login = (token: string) => (token === '' ? CLIENT : Promise.resolve(nobody));
+    const guest: Principal = { kind: 'client', permissions: 0 };
+    const login = (token: string) => (token === '' ? CLIENT : Promise.resolve(guest));
     const { attached: cache } = await open(generated, login);
-    const calls = [cache.get(key), cache.login({ token: 'nobody' }), cache.get(key)];
+    const calls = [cache.get(key), cache.login({ token: 'guest' }), cache.get(key)];
     expect(await Promise.allSettled(calls)).toMatchObject([
       { status: 'fulfilled' },
       { status: 'fulfilled' },
@@ -169,6 +169,18 @@ describe('a Thrift client that misbehaves', () => {
       await expect.poll(() => socket.bytesRead, POLL).toBe(sent);
       timers.advance(TIMEOUT_MS / 4);
     }
+    expect(socket.destroyed).toBe(true);
+  });
+
+  it('is charged for the part of a frame that it has sent, and can be evicted', async () => {
+    const { client, socket } = await open(silent);
+    const value = { data: Buffer.alloc(MIB) };
+    client.write(frameOf('binary', (cache) => cache.put({ key, value })).subarray(0, 100_000));
+    await expect.poll(() => socket.bytesRead, POLL).toBe(100_000);
+    const session = pipeline.sessions.find(Boolean);
+    expect(session?.memoryBytes).toBeGreaterThanOrEqual(100_000);
+    expect(session?.memoryBytes).toBeLessThanOrEqual(200_000);
+    session?.evict();
     expect(socket.destroyed).toBe(true);
   });
 

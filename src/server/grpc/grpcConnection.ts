@@ -52,7 +52,7 @@ export class GrpcConnection extends Session implements CallOwner {
     this.#http2.close();
   }
 
-  /** The server reports whether calls are in progress. */
+  /** Shutdown waits for its calls instead. */
   override get isIdle(): boolean {
     return true;
   }
