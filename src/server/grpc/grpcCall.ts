@@ -3,6 +3,7 @@
  * of a message, so this class accounts for all that the call buffers, and times out its request.
  */
 import { constants, type ServerHttp2Stream } from 'node:http2';
+import { status as Code, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
@@ -34,6 +35,12 @@ export interface CallOptions {
 const CALL_BYTES = 8 * 1024;
 /** A pipeline's operations stop running while it has this much to send. */
 const MAX_UNSENT_BYTES = 1024 * 1024;
+
+const OK = { code: Code.OK, details: '' };
+
+function ignore(): void {
+  // The memory of a unary response is released when its stream closes.
+}
 
 export const CONNECTION_FULL = new StatusError(
   STATUS.BUSY,
@@ -67,6 +74,8 @@ class CallSession extends OperationSession {
 export class GrpcCall {
   readonly owner: CallOwner;
   readonly options: CallOptions;
+  /** Unique in its thread. */
+  id = '';
   principal: Principal = UNAUTHENTICATED;
   /** Requests that have started, and whose responses have not been sent. */
   inFlight = 0;
@@ -74,6 +83,8 @@ export class GrpcCall {
   onClose: (() => void) | undefined;
   /** Ends a stream that would otherwise stay open. */
   onShutdown: (() => void) | undefined;
+  /** Set when the call has been admitted. */
+  libraryCall: ServerInterceptingCallInterface | undefined;
   readonly #stream: ServerHttp2Stream;
   readonly #framing: MessageFraming;
   #session: CallSession | undefined;
@@ -213,6 +224,13 @@ export class GrpcCall {
   onSending(bytes: number): void {
     this.#charge(bytes - this.#resultBytes);
     this.#resultBytes = 0;
+  }
+
+  /** Ends a unary call. The library would wait for the message to be written first. */
+  sendResponse(message: Buffer): void {
+    this.onSending(message.length);
+    this.libraryCall?.sendMessage(message, ignore);
+    this.libraryCall?.sendStatus(OK);
   }
 
   /** Releases a response of a stream that has been sent, and the oldest request. */

@@ -7,11 +7,10 @@ import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { Session } from '../../pipeline/session.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { RpcConnection, RpcHost } from '../rpc/rpcServer.js';
-import type { CallOwner, GrpcCall } from './grpcCall.js';
+import type { CallOwner } from './grpcCall.js';
 
 export class GrpcConnection extends Session implements CallOwner {
   readonly host: RpcHost;
-  readonly calls = new Set<GrpcCall>();
   readonly #connection: RpcConnection;
   readonly #http2: ServerHttp2Session;
   readonly #maxBytes: number;
@@ -46,9 +45,8 @@ export class GrpcConnection extends Session implements CallOwner {
     if (this.#bytes > 2 * this.#maxBytes) this.overflow();
   }
 
-  /** Ends the streams, and closes the connection once its calls have finished. */
+  /** Closes the connection once its calls have finished. */
   shutDown(): void {
-    for (const call of this.calls) call.onShutdown?.();
     this.#http2.close();
   }
 

@@ -76,8 +76,10 @@ class GrpcServer implements RpcServer {
   readonly #dispatch: Dispatch;
   readonly #health = new HealthImplementation();
   readonly #connections = new Set<GrpcConnection>();
-  readonly #calls = new Map<number, GrpcCall>();
-  #nextId = 0;
+  /** By slot, with gaps. The old tables of a busy `Map` would keep finished calls alive for long. */
+  readonly #calls: (GrpcCall | undefined)[] = [];
+  readonly #freeSlots: number[] = [];
+  #serial = 0;
   #dispatching: GrpcCall | undefined;
   #isServing: boolean | undefined;
   #timer: Timer | undefined;
@@ -99,7 +101,12 @@ class GrpcServer implements RpcServer {
 
   #addServices(server: Server): void {
     const schema = loadSchema();
-    const callOf: CallLookup = (metadata) => this.#calls.get(Number(metadata.get(CALL_ID)[0]));
+    const callOf: CallLookup = (metadata) => {
+      const id = metadata.get(CALL_ID)[0] as string;
+      const call = this.#calls[Number.parseInt(id, 10)];
+      // The slot of a closed call may already belong to another one.
+      return call?.id === id ? call : undefined;
+    };
     for (const [name, add] of Object.entries(SERVICES))
       add(new ServiceBuilder(server, schema.lookupService(name), callOf));
     this.#health.addToServer(server);
@@ -111,6 +118,7 @@ class GrpcServer implements RpcServer {
     next: ServerInterceptingCallInterface,
   ): ServerInterceptingCall {
     const call = this.#dispatching as GrpcCall;
+    call.libraryCall = next;
     if (path.startsWith('/grpc.'))
       call.onShutdown = () => next.sendStatus(call.failure(statusError(STATUS.SHUTTING_DOWN)));
     // Other calls are not wrapped, which would only cost time.
@@ -142,7 +150,7 @@ class GrpcServer implements RpcServer {
   #check(): void {
     this.#updateHealth();
     const nowMs = this.#host.clock.monotonicMs();
-    for (const call of this.#calls.values()) call.checkTimeout(nowMs);
+    for (const call of this.#calls) call?.checkTimeout(nowMs);
   }
 
   #updateHealth(): void {
@@ -171,15 +179,15 @@ class GrpcServer implements RpcServer {
         : MAX_STANDARD_MESSAGE_BYTES,
       deadlineMs: timeoutMs === undefined ? undefined : clock.monotonicMs() + timeoutMs,
     });
-    const id = this.#nextId++;
-    this.#calls.set(id, call);
-    connection.calls.add(call);
+    const slot = this.#freeSlots.pop() ?? this.#calls.length;
+    this.#calls[slot] = call;
+    call.id = `${slot}/${this.#serial++}`;
     stream.on('close', () => {
-      this.#calls.delete(id);
-      connection.calls.delete(call);
+      this.#calls[slot] = undefined;
+      this.#freeSlots.push(slot);
       call.close();
     });
-    const start = (): void => this.#start(id, call, stream, path, headers['content-type']);
+    const start = (): void => this.#start(call, stream, path, headers['content-type']);
     if (call.isClosed) return;
     if (!connection.hasRoomFor(0)) call.abort(CONNECTION_FULL);
     else if (path.startsWith('/grpc.health.')) this.#admitHealth(call, path, start);
@@ -193,12 +201,12 @@ class GrpcServer implements RpcServer {
     else start();
   }
 
-  #start(id: number, call: GrpcCall, stream: ServerHttp2Stream, path: string, type?: string): void {
+  #start(call: GrpcCall, stream: ServerHttp2Stream, path: string, type?: string): void {
     // Other metadata has no meaning here, and the library would parse it and log what is invalid.
     const headers: IncomingHttpHeaders = {
       ':path': path,
       'content-type': type,
-      [CALL_ID]: `${id}`,
+      [CALL_ID]: call.id,
     };
     const remainingMs = call.remainingMs();
     if (remainingMs !== undefined && remainingMs <= 0) {
@@ -212,12 +220,12 @@ class GrpcServer implements RpcServer {
   }
 
   get isIdle(): boolean {
-    for (const { inFlight } of this.#calls.values()) if (inFlight > 0) return false;
-    return true;
+    return this.#calls.every((call) => call === undefined || call.inFlight === 0);
   }
 
   close(): void {
     this.#updateHealth();
+    for (const call of this.#calls) call?.onShutdown?.();
     for (const connection of this.#connections) connection.shutDown();
   }
 }

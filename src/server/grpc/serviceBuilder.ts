@@ -60,8 +60,7 @@ export class ServiceBuilder {
         if (response instanceof StatusError) return send(call.failure(response));
         const bytes = encode(types.response, response);
         host.countCall('grpc', status);
-        call.onSending(bytes.length);
-        send(null, bytes);
+        call.sendResponse(bytes);
       };
       call.inFlight = 1;
       // The credentials may have been revoked while the message arrived.
