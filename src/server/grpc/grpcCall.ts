@@ -90,6 +90,7 @@ export class GrpcCall {
   #session: CallSession | undefined;
   #hasReads = false;
   #isClosed = false;
+  #isAborted = false;
   #chargedBytes = 0;
   #requestBytes = 0;
   #resultBytes = 0;
@@ -105,7 +106,7 @@ export class GrpcCall {
   }
 
   get isClosed(): boolean {
-    return this.#isClosed || this.#stream.closed;
+    return this.#isClosed || this.#isAborted || this.#stream.closed;
   }
 
   /** The memory of the request messages that have not been answered. */
@@ -268,7 +269,9 @@ export class GrpcCall {
         ...metadata.toHttp2Headers(),
       };
       stream.respond(headers, { endStream: true });
-      stream.close();
+      // On Node 26, a reset in the same tick replaces the headers.
+      this.#isAborted = true;
+      this.owner.host.timers.soon(() => stream.close());
     }
     stream.resume();
     this.#session?.close();
