@@ -1,4 +1,4 @@
-/** What the `rpc` benchmark needs from a protocol. */
+/** The interface of a protocol in the `rpc` benchmark. */
 
 export interface RpcClient {
   set(key: Buffer, value: Buffer): Promise<void>;

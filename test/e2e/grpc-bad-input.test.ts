@@ -188,7 +188,7 @@ describe('half-sent messages', () => {
 });
 
 describe('clients that do not read', () => {
-  test('unary reads are refused once the connection is full, until calls are cancelled', async () => {
+  test('reads are refused on a full connection, until calls are cancelled', async () => {
     const session = open();
     const get = () => request('Cache/Get', {}, session).end(message('Cache/Get', { key: BIG }));
     const streams = Array.from({ length: 100 }, get);

@@ -1,4 +1,4 @@
-/** What the conformance suite does not cover: streams, codes, `Strong`, `Cluster` and health. */
+/** Beyond the conformance suite: streams, codes, `Strong`, `Cluster` and health. */
 import { once } from 'node:events';
 import { status as Code } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
@@ -88,7 +88,7 @@ describe('Cache', () => {
       [connect('reader').call('Cache/Set', { key, value }), 'PERMISSION_DENIED FORBIDDEN'],
       [connect('reader').call('Cluster/GetStatus'), 'PERMISSION_DENIED FORBIDDEN'],
       [connect().call('Cache/Get', { key }), 'UNAUTHENTICATED UNAUTHENTICATED'],
-      [connect('nobody').pipeline().toArray(), 'UNAUTHENTICATED UNAUTHENTICATED'],
+      [connect('unknown').pipeline().toArray(), 'UNAUTHENTICATED UNAUTHENTICATED'],
       [root.stream('Cache/Scan', { cursor: 'x' }).toArray(), 'INVALID_ARGUMENT BAD_REQUEST'],
     ];
     const failures = await Promise.all(cases.map(([call]) => failureOf(call)));
@@ -126,7 +126,7 @@ describe('Cache', () => {
     expect(keysOf(rest)).toEqual(keysOf(pages.slice(1)));
   });
 
-  test('a pipeline runs the operations on a key in order, and survives one that fails', async () => {
+  test('a pipeline keeps the order for a key, and survives a failed operation', async () => {
     const stream = root.pipeline();
     stream.write({ id: 0, increment: {} });
     for (let id = 1; id <= 1000; id++) stream.write({ id, increment: { key: bytes('piped') } });

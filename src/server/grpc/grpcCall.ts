@@ -13,7 +13,7 @@ import { type RpcConnection, type RpcHost, StatusError } from '../rpc/rpcServer.
 import { grpcStatusOf, statusError, toStatusError } from './grpcStatus.js';
 import { MessageFraming } from './messageFraming.js';
 
-/** What a call needs from its connection. */
+/** The connection of a call. */
 export interface CallOwner extends Pick<RpcConnection, 'label' | 'login'> {
   readonly host: RpcHost;
   /** Whether the connection can buffer `bytes` more. */

@@ -76,7 +76,7 @@ class GrpcServer implements RpcServer {
   readonly #dispatch: Dispatch;
   readonly #health = new HealthImplementation();
   readonly #connections = new Set<GrpcConnection>();
-  /** By slot, with gaps. The old tables of a busy `Map` would keep finished calls alive for long. */
+  /** By slot, with gaps. The old tables of a busy `Map` could keep finished calls alive. */
   readonly #calls: (GrpcCall | undefined)[] = [];
   readonly #freeSlots: number[] = [];
   #serial = 0;

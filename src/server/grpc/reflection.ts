@@ -39,5 +39,5 @@ export function addReflection(server: Server): void {
   const message = loadSync([...PROTO_FILES, HEALTH_PROTO], options)['orlop.v1.Value'];
   const files = (message as { fileDescriptorProtos: Buffer[] }).fileDescriptorProtos;
   const definition = { all: { ...message, fileDescriptorProtos: files.map(corrected) } };
-  new ReflectionService(definition as PackageDefinition).addToServer(server);
+  new ReflectionService(definition as unknown as PackageDefinition).addToServer(server);
 }

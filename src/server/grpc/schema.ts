@@ -18,7 +18,7 @@ export function loadSchema(): protobuf.Root {
   for (const type of (root.lookup('orlop.v1') as protobuf.Namespace).nestedArray) {
     if (!(type instanceof protobuf.Type)) continue;
     for (const { name, options } of type.fieldsArray)
-      if (options?.proto3_optional) type.ctor.prototype[name] = null;
+      if (options?.proto3_optional) Reflect.set(type.ctor.prototype, name, null);
   }
   return root;
 }
