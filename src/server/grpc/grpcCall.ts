@@ -260,15 +260,17 @@ export class GrpcCall {
       const hasStarted = this.inFlight > 0 && error.status === STATUS.BUSY;
       const cause = hasStarted ? new StatusError(STATUS.OUTCOME_UNKNOWN, error.message) : error;
       const { code, details, metadata } = this.failure(cause);
+      metadata.set('grpc-accept-encoding', 'identity');
       const headers = {
         ':status': 200,
         'content-type': 'application/grpc+proto',
-        'grpc-accept-encoding': 'identity',
         'grpc-status': code,
         'grpc-message': encodeURI(details),
         ...metadata.toHttp2Headers(),
       };
-      stream.respond(headers, { endStream: true });
+      // The library must know that its call has ended, or it would respond again.
+      if (this.libraryCall === undefined) stream.respond(headers, { endStream: true });
+      else this.libraryCall.sendStatus({ code, details, metadata });
       // On Node 26, a reset in the same tick replaces the headers.
       this.#isAborted = true;
       this.owner.host.timers.soon(() => stream.close());
