@@ -294,7 +294,7 @@ async function measureGrowth(hasTier: boolean): Promise<{ saving: number; restor
   return { saving, restoring: hasTier ? Math.max(merging, restoring) : merging + restoring };
 }
 
-it.for(byTier({ quick: [], ci: [false], nightly: [false, true] }))(
+it.for(byTier({ ci: [], nightly: [false, true] }))(
   'backup and restore use under 5% extra memory (encrypted tier: %s)',
   { timeout: 600_000 },
   async (hasTier) => {
