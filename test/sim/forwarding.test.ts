@@ -97,3 +97,21 @@ it('a read with a token does not miss a write on an unreachable owner', () => {
   send('d', { opcode: OP_GET });
   expect(statuses).toEqual([STATUS.OK, STATUS.UNAVAILABLE]);
 });
+
+it('a forwarded write with a token succeeds if the owner pauses after it has responded', () => {
+  const cluster = new ScriptedCluster(...OWNERS, 'd');
+  const { world } = cluster;
+  world.run(SECOND_MS);
+  const key = cluster.keyWithOwners(...OWNERS);
+  let status: number | undefined;
+  cluster.node('d').sendWithToken(new SessionToken(), { opcode: OP_SET, key }, (response) => {
+    status = response.status;
+  });
+  for (let step = 0; step < 10_000 && cluster.nodesWith(key).length === 0; step++) world.run(0.01);
+  for (const id of OWNERS) world.host(id).pause(SECOND_MS);
+  world.run(SECOND_MS / 2);
+  // The request for the write's watermark is still unanswered.
+  expect(status).toBeUndefined();
+  world.run(SECOND_MS);
+  expect(status).toBe(STATUS.OK);
+});

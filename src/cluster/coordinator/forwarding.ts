@@ -152,7 +152,7 @@ export class Forwarding {
       respond(request, response);
       return;
     }
-    readYourWrites.fetchWatermark(target, (watermark) => {
+    readYourWrites.fetchWatermark(target, request.deadlineMs, (watermark) => {
       if (watermark === undefined) reject(request, STATUS.OUTCOME_UNKNOWN);
       else {
         tokenState.unsent.record(watermark);

@@ -241,6 +241,7 @@ export class ReadYourWrites {
     member: Member,
     watermark: Watermark | undefined,
     callback: (response?: ResponseReader) => void,
+    requestDeadlineMs = 0,
   ): void {
     const { forwarder, clock, progress, view } = this.#deps;
     const { version = 0 } = view.topology ?? {};
@@ -250,7 +251,7 @@ export class ReadYourWrites {
       watermark,
       topologyVersion: version,
     };
-    const deadlineMs = clock.monotonicMs() + WAIT_MS;
+    const deadlineMs = Math.max(requestDeadlineMs, clock.monotonicMs() + WAIT_MS);
     forwarder.request(member, watermarkRequest(check, WAIT_MS), deadlineMs, callback);
   }
 
@@ -272,11 +273,18 @@ export class ReadYourWrites {
     this.#endedRuns.add(runKeyOf(watermark));
   }
 
-  /** Fetches the watermark that covers a member's latest writes; `undefined` on failure. */
-  fetchWatermark(member: Member, done: (watermark: Watermark | undefined) => void): void {
-    this.#sendCheck(member, undefined, (response) =>
-      done(response && decodeWatermarkResponse(response)?.current),
-    );
+  /**
+   * Fetches the watermark that covers a member's latest writes; `undefined` on failure. Unlike a
+   * check, it has no fallback, so it may take until the write's monotonic `deadlineMs`.
+   */
+  fetchWatermark(
+    member: Member,
+    deadlineMs: number,
+    done: (watermark: Watermark | undefined) => void,
+  ): void {
+    const callback = (response?: ResponseReader): void =>
+      done(response && decodeWatermarkResponse(response)?.current);
+    this.#sendCheck(member, undefined, callback, deadlineMs);
   }
 
   /** Handles CHECK_WATERMARK: a peer asks whether it has reached a watermark of this node. */
