@@ -126,6 +126,12 @@ describe('over HTTP', () => {
     expect([meta.type, meta.type_name]).toEqual([encoding, typeName]);
   });
 
+  it('a sibling whose text is not UTF-8 keeps its bytes', async () => {
+    await raw.putSibling('malformed', { encoding: 'text', data: Uint8Array.of(0xff) }, '');
+    const { siblings } = await (await http('siblings/malformed')).json();
+    expect(siblings).toEqual([{ base64: '/w==', encoding: 'text' }]);
+  });
+
   it('siblings and transactions carry the encoding and the type name', async () => {
     const base64 = Buffer.from(toBinary(UserSchema, ada)).toString('base64');
     const value = { base64, encoding: 'protobuf', type_name: 'shop.v1.User' };

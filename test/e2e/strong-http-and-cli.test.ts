@@ -166,6 +166,7 @@ describe('/v1/strong/txn', () => {
     ['on_success[1].op', withStep({ op: 'put', key: '{bad}' })],
     ['either value or base64', withStep({ op: 'set', key: '{bad}' })],
     ['either value or base64', withStep({ ...write, base64: '' })],
+    ['both ttl and keep_ttl', withStep({ ...write, ttl: 1000, keep_ttl: true })],
     ['padded base64', withStep({ op: 'set', key: '{bad}', base64: 'a b' })],
     ['beyond 2^53', withStep({ ...write, value: [2 ** 53] })],
     ['on_success[1].ttl', withStep({ ...write, ttl: true })],

@@ -131,6 +131,7 @@ export const TransactionOperation = z.discriminatedUnion('op', [
       keep_ttl: z.boolean().optional(),
     })
     .refine((it) => 'value' in it !== 'base64' in it, 'must have either value or base64')
+    .refine((it) => !(it.keep_ttl && 'ttl' in it), 'must not have both ttl and keep_ttl')
     .refine(hasValidEncoding, ENCODING_RULE),
   z.strictObject({
     op: z.literal('incr'),

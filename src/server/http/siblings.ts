@@ -1,4 +1,5 @@
 /** The query parameter and the reply of `/v1/siblings/{key}`; `keyRoutes.ts` has the routes. */
+import { isUtf8 } from 'node:buffer';
 import { toBase64Url } from '../../protocol/base64Url.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { parseContext, splitRegister, storedValuesOf } from '../../protocol/siblings.js';
@@ -28,7 +29,8 @@ export function parseContextParameter({ method, query }: HttpExchange): Uint8Arr
 }
 
 function siblingJson(stored: StoredValue): string {
-  if (stored.encoding === ENCODING_UTF8) return JSON.stringify({ text: readText(stored.value) });
+  if (stored.encoding === ENCODING_UTF8 && isUtf8(stored.value))
+    return JSON.stringify({ text: readText(stored.value) });
   const json = documentOf(stored);
   return json === undefined
     ? JSON.stringify(base64Members(typedValueOf(stored)))
