@@ -18,6 +18,7 @@ import { startServer, type TestServer } from './support/server.js';
 const AUTHORIZATION = `Bearer ${keyOf('root')}`;
 const MIB = 1024 * 1024;
 const REFLECTION = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
+const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 const BIG = Buffer.from('big');
 const sessions: ClientHttp2Session[] = [];
 let server: TestServer;
@@ -46,8 +47,8 @@ function ignore(): void {
   // These clients expect to be cut off.
 }
 
-function open(port = server.grpcPort): ClientHttp2Session {
-  const session = connect(`http://127.0.0.1:${port}`, { maxSessionMemory: 1000 });
+function open(): ClientHttp2Session {
+  const session = connect(`http://127.0.0.1:${server.grpcPort}`, { maxSessionMemory: 1000 });
   sessions.push(session.on('error', ignore));
   return session;
 }
@@ -171,19 +172,51 @@ describe('half-sent messages', () => {
     await expect.poll(() => refusals.length, POLL).toBeGreaterThanOrEqual(26);
     expect(new Set(refusals)).toEqual(new Set(['BUSY']));
   });
+});
 
-  test('they time out', async () => {
-    const impatient = await startServer({
-      flags: ['--grpc-port', '0', '--frame-timeout', '1500ms'],
-    });
+describe.concurrent('the frame timeout', () => {
+  let impatient: TestServer;
+  const own: { destroy(): void }[] = [];
+
+  beforeAll(async () => {
+    impatient = await startServer({ flags: ['--grpc-port', '0', '--frame-timeout', '1500ms'] });
+  });
+
+  afterAll(async () => {
+    for (const connection of own) connection.destroy();
+    await impatient?.stop('SIGKILL');
+  });
+
+  /** Not among `sessions`, which the first of these tests to finish would destroy. */
+  function openOwn(): ClientHttp2Session {
+    const session = connect(`http://127.0.0.1:${impatient.grpcPort}`).on('error', ignore);
+    own.push(session);
+    return session;
+  }
+
+  test('ends half-sent messages', async () => {
     const refusals = ['Cache/Set', 'Cache/Scan', 'Cache/Pipeline'].map(async (method) => {
-      const stream = request(method, {}, open(impatient.grpcPort));
+      const stream = request(method, {}, openOwn());
       stream.write(frame(Buffer.of(1), 2));
       return refusalOf(stream);
     });
-    const statuses = await Promise.all(refusals);
-    await impatient.stop('SIGKILL');
-    expect(statuses).toEqual(['TIMEOUT', 'TIMEOUT', 'TIMEOUT']);
+    expect(await Promise.all(refusals)).toEqual(['TIMEOUT', 'TIMEOUT', 'TIMEOUT']);
+  });
+
+  test('closes a connection after an HTTP/2 protocol error', async () => {
+    const socket = connectTcp(impatient.grpcPort, '127.0.0.1').on('error', ignore).resume();
+    own.push(socket);
+    const settings = Buffer.of(0, 0, 0, 4, 0, 0, 0, 0, 0);
+    const dataOnStreamZero = Buffer.of(0, 0, 1, 0, 0, 0, 0, 0, 0, 1);
+    socket.write(Buffer.concat([Buffer.from(PREFACE), settings, dataOnStreamZero]));
+    await new Promise((resolve) => socket.once('close', resolve));
+  });
+
+  test('probes an idle connection', async () => {
+    let count = 0;
+    await new Promise<void>((resolve) => {
+      openOwn().on('remoteSettings', () => ++count === 2 && resolve());
+    });
   });
 });
 

@@ -15,6 +15,8 @@ export class GrpcConnection extends Session implements CallOwner {
   readonly #http2: ServerHttp2Session;
   readonly #maxBytes: number;
   #bytes = 0;
+  #bytesRead = 0;
+  #silentChecks = 0;
 
   constructor(host: RpcHost, connection: RpcConnection, http2: ServerHttp2Session) {
     super(UNAUTHENTICATED);
@@ -43,6 +45,21 @@ export class GrpcConnection extends Session implements CallOwner {
     this.memory?.onBuffered(bytes);
     // The response to a transaction or a scan cannot be refused in advance.
     if (this.#bytes > 2 * this.#maxBytes) this.overflow();
+  }
+
+  /**
+   * Probes a client that has been silent for `timeoutChecks` calls, and closes the connection after
+   * as many more. After some protocol errors, Node stops reading a socket without any event, and
+   * would keep it open even when the client has gone.
+   */
+  checkKeepalive(timeoutChecks: number): void {
+    const { bytesRead } = this.#connection.socket;
+    this.#silentChecks = bytesRead === this.#bytesRead ? this.#silentChecks + 1 : 0;
+    this.#bytesRead = bytesRead;
+    if (this.#silentChecks > 2 * timeoutChecks) this.overflow();
+    // Node sends no PING after the client's GOAWAY, although calls may continue.
+    else if (this.#silentChecks === timeoutChecks && !this.#http2.destroyed)
+      this.#http2.settings({});
   }
 
   /** Closes the connection once its calls have finished. */

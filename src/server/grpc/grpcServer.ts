@@ -151,6 +151,8 @@ class GrpcServer implements RpcServer {
     this.#updateHealth();
     const nowMs = this.#host.clock.monotonicMs();
     for (const call of this.#calls) call?.checkTimeout(nowMs);
+    const timeoutChecks = Math.ceil(this.#host.limits.frameTimeoutMs / CHECK_PERIOD_MS);
+    for (const connection of this.#connections) connection.checkKeepalive(timeoutChecks);
   }
 
   #updateHealth(): void {
