@@ -47,6 +47,7 @@ const SMOKE = filesIn(
   'http',
   'io-threads',
   'node-protocol',
+  'rpc',
   'strong-client',
   'durable/log-restart',
   'durable/backup',
