@@ -2,11 +2,10 @@
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
-import { StatusError } from '../rpc/rpcServer.js';
+import { badRequest, StatusError, statusError } from '../rpc/rpcServer.js';
 import type { GrpcCall } from './grpcCall.js';
-import { statusError, toStatusError } from './grpcStatus.js';
+import { toStatusError } from './grpcStatus.js';
 import {
-  badRequest,
   isError,
   type KeyRequest,
   type Kind,

@@ -2,10 +2,9 @@
 import type { ClusterRequest } from '../../admin/messages.js';
 import { readProblem } from '../../protocol/problem.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
-import { StatusError } from '../rpc/rpcServer.js';
+import { badRequest, StatusError } from '../rpc/rpcServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { RefusedChange } from './grpcStatus.js';
-import { badRequest } from './operationMessages.js';
 import { type Long, toNumber } from './schema.js';
 import type { ServiceBuilder } from './serviceBuilder.js';
 

@@ -9,8 +9,8 @@ import { Refusal } from '../../security/accessControl.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
-import { type RpcConnection, type RpcHost, StatusError } from '../rpc/rpcServer.js';
-import { grpcStatusOf, statusError, toStatusError } from './grpcStatus.js';
+import { type RpcConnection, type RpcHost, StatusError, statusError } from '../rpc/rpcServer.js';
+import { grpcStatusOf, toStatusError } from './grpcStatus.js';
 import { MessageFraming } from './messageFraming.js';
 
 /** The connection of a call. */

@@ -20,13 +20,18 @@ import { HealthImplementation } from 'grpc-health-check';
 import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
 import { tokenIn } from '../http/authentication.js';
-import type { RpcConnection, RpcHost, RpcServer, RpcServerFactory } from '../rpc/rpcServer.js';
+import {
+  type RpcConnection,
+  type RpcHost,
+  type RpcServer,
+  type RpcServerFactory,
+  statusError,
+} from '../rpc/rpcServer.js';
 import { addCacheService } from './cacheService.js';
 import { addClusterService } from './clusterService.js';
 import { FlowControl } from './flowControl.js';
 import { CONNECTION_FULL, GrpcCall } from './grpcCall.js';
 import { GrpcConnection } from './grpcConnection.js';
-import { statusError } from './grpcStatus.js';
 import { addReflection } from './reflection.js';
 import { loadSchema } from './schema.js';
 import { type CallLookup, ServiceBuilder } from './serviceBuilder.js';

@@ -11,11 +11,6 @@ export class RefusedChange extends StatusError {
   }
 }
 
-/** An error with the standard message of its status. */
-export function statusError(status: number): StatusError {
-  return new StatusError(status, statusOf(status)?.message ?? '');
-}
-
 export function toStatusError(error: unknown): StatusError {
   if (error instanceof StatusError) return error;
   if (error instanceof InvalidArgumentError)

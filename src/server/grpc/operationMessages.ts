@@ -3,7 +3,7 @@ import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
 import { STATUS, statusName, statusOf } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
-import { StatusError } from '../rpc/rpcServer.js';
+import { badRequest } from '../rpc/rpcServer.js';
 import { type Long, toLong, toNumber, toSigned, toUnsigned } from './schema.js';
 
 export type Kind = Operation['kind'];
@@ -39,10 +39,6 @@ export interface KeyRequest {
 
 /** A message with the oneof `operation`, which names the field that is set. */
 export type OneOperation = { readonly operation?: Kind } & Readonly<Record<Kind, KeyRequest>>;
-
-export function badRequest(message: string): StatusError {
-  return new StatusError(STATUS.BAD_REQUEST, message);
-}
 
 /** Throws `StatusError`. */
 export function kindOf({ operation }: OneOperation): Kind {

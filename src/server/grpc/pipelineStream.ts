@@ -2,9 +2,9 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { STATUS } from '../../protocol/status.js';
 import type { OperationResult } from '../operations/operations.js';
-import type { StatusError } from '../rpc/rpcServer.js';
+import { type StatusError, statusError } from '../rpc/rpcServer.js';
 import type { GrpcCall } from './grpcCall.js';
-import { statusError, toStatusError } from './grpcStatus.js';
+import { toStatusError } from './grpcStatus.js';
 import {
   kindOf,
   levelOf,

@@ -9,9 +9,9 @@ import type {
 } from '@grpc/grpc-js';
 import type protobuf from 'protobufjs';
 import { STATUS } from '../../protocol/status.js';
-import { StatusError } from '../rpc/rpcServer.js';
+import { StatusError, statusError } from '../rpc/rpcServer.js';
 import type { GrpcCall } from './grpcCall.js';
-import { statusError, toStatusError } from './grpcStatus.js';
+import { toStatusError } from './grpcStatus.js';
 import { decode, encode } from './schema.js';
 
 /** Ends a unary call. `status` is the result that the metrics count; by default `OK`. */

@@ -18,11 +18,10 @@ import {
   OP_TXN,
 } from '../../protocol/wire.js';
 import { requestOf, resultOf } from '../operations/operations.js';
+import { badRequest, statusError } from '../rpc/rpcServer.js';
 import { addKeyMethods } from './cacheService.js';
 import type { GrpcCall } from './grpcCall.js';
-import { statusError } from './grpcStatus.js';
 import {
-  badRequest,
   kindOf,
   type OneOperation,
   operationOf,

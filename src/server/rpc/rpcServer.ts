@@ -9,6 +9,7 @@ import type { Timers } from '../../base/timers.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
+import { STATUS, statusOf } from '../../protocol/status.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 
@@ -25,6 +26,15 @@ export class StatusError extends Error {
     super(message);
     this.status = status;
   }
+}
+
+/** An error with the standard message of its status. */
+export function statusError(status: number): StatusError {
+  return new StatusError(status, statusOf(status)?.message ?? '');
+}
+
+export function badRequest(message: string): StatusError {
+  return new StatusError(STATUS.BAD_REQUEST, message);
 }
 
 export interface ScanPageRequest {

@@ -9,24 +9,26 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { HTTP_ROUTES, type HttpRoute } from '../../protocol/httpRoutes.js';
 import type { Problem } from '../../protocol/problem.js';
-import { STATUS, STATUSES, type StatusName, statusOf } from '../../protocol/status.js';
+import { STATUS, STATUSES, type StatusName } from '../../protocol/status.js';
 import { STATUS_BY_RULE } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { parseKeyList } from '../http/diagnosticRoutes.js';
 import type { AdminRequest } from '../http/router.js';
 import type { ServerThread } from '../serverThread.js';
-import { type RpcHost, type RpcProtocol, type ScanPageRequest, StatusError } from './rpcServer.js';
+import {
+  type RpcHost,
+  type RpcProtocol,
+  type ScanPageRequest,
+  StatusError,
+  statusError,
+} from './rpcServer.js';
 
 function countersOf(protocol: RpcProtocol): ReadonlyMap<number, number> {
   return new Map(STATUSES.map(({ code, name }) => [code, COUNTER[`calls_${protocol}_${name}`]]));
 }
 
 const CALL_COUNTERS = { grpc: countersOf('grpc'), thrift: countersOf('thrift') };
-
-function statusError(name: StatusName): StatusError {
-  return new StatusError(STATUS[name], statusOf(STATUS[name])?.message ?? name);
-}
 
 /** The error in the problem details of an HTTP reply. */
 function errorIn(body: unknown): StatusError {
@@ -97,10 +99,10 @@ export class ThreadRpcHost implements RpcHost {
   /** Returns the operation's route. Throws `StatusError` if the operation is refused. */
   #authorize(principal: Principal, name: string): HttpRoute {
     const route = HTTP_ROUTES.find((candidate) => candidate.name === name);
-    if (route === undefined) throw statusError('UNSUPPORTED');
+    if (route === undefined) throw statusError(STATUS.UNSUPPORTED);
     const rule = principal instanceof ClientPrincipal ? principal.authorize(route) : undefined;
-    if (rule !== undefined) throw statusError(STATUS_BY_RULE[rule]);
-    if (this.isDraining) throw statusError('SHUTTING_DOWN');
+    if (rule !== undefined) throw statusError(STATUS[STATUS_BY_RULE[rule]]);
+    if (this.isDraining) throw statusError(STATUS.SHUTTING_DOWN);
     return route;
   }
 

@@ -9,7 +9,7 @@ import { STATUS } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import type { Operation } from '../operations/operations.js';
-import { type ScanPageRequest, StatusError } from '../rpc/rpcServer.js';
+import { badRequest, type ScanPageRequest, StatusError } from '../rpc/rpcServer.js';
 import type { MessageReader } from './messageReader.js';
 
 type Kind = Operation['kind'];
@@ -28,10 +28,6 @@ export type Call =
   | KeyCall
   | { readonly type: 'login'; readonly token: string }
   | { readonly type: 'scan'; readonly request: ScanPageRequest };
-
-function badRequest(message: string): StatusError {
-  return new StatusError(STATUS.BAD_REQUEST, message);
-}
 
 function readValue(reader: MessageReader): TypedValue {
   let data: Uint8Array | undefined;
