@@ -7,7 +7,7 @@ import { GrpcClient, orlopStatusOf } from './support/grpcClient.js';
 import { RPC_PORT_FLAGS, startServer } from './support/server.js';
 
 it('Thrift reads what gRPC wrote, and open connections do not hold the shutdown', async () => {
-  const flags = [...RPC_PORT_FLAGS, '--threads', '1', '--drain-timeout', '1h'];
+  const flags = [...RPC_PORT_FLAGS, '--drain-timeout', '1h'];
   const server = await startServer({ flags });
   onTestFinished(async () => void (await server.stop('SIGKILL')));
   const grpc = new GrpcClient(`127.0.0.1:${server.grpcPort}`);
