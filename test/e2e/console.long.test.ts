@@ -247,6 +247,7 @@ it('shows the API reference', async () => {
 });
 
 it('shows a killed node as dead, and as disconnected in its own console', async () => {
+  await tab.goTo('overview');
   const victim = servers[2] as TestServer;
   const own = await logInWithKey(victim, 'ada');
   await own.see('The cluster is');
