@@ -90,6 +90,23 @@ fsync: everysec
 # join-file: /etc/orlop/nodes
 # join-dns: 10.0.0.53
 
+# The provider of seeds: static, file, dns, consul, kubernetes or multicast.
+# discovery: consul
+
+# kubernetes-service: orlop-headless
+# kubernetes-namespace: cache
+# kubernetes-statefulset: orlop
+# kubernetes-account-dir: /var/run/secrets/kubernetes.io/serviceaccount
+
+# Prefer ORLOP_CONSUL_TOKEN or a file to a token in this file.
+# consul-url: https://127.0.0.1:8501
+# consul-service: orlop
+# consul-token-file: /run/secrets/orlop-consul
+# consul-ca: /etc/consul.d/consul-agent-ca.pem
+
+# multicast-group: 239.255.77.1:7699
+# multicast-interface: eth0
+
 # The name must be unique and stable across restarts. Default: host name and port.
 # name: node-1
 # gossip-port: 7701
@@ -102,6 +119,10 @@ fsync: everysec
 # Failure domain, and relative share of the data (0 stores none).
 # zone: rack-1
 # weight: 1
+
+# For nodes that find each other through one DNS name or a discovery provider: they form a cluster
+# once this many are present. Use the initial number of nodes. A member of a cluster ignores it.
+# bootstrap-expect: 3
 
 # Bootstrap settings: the node that bootstraps the cluster sets them, and joining nodes adopt them.
 # replicas is the replication factor: copies of each key in total, limited by the number of nodes.

@@ -17,6 +17,8 @@ export interface RunningNode {
   readonly failure: Promise<Error>;
   /** Resolves when the node has been decommissioned. */
   readonly decommissioned: Promise<void>;
+  /** Decommissions the node if its StatefulSet was scaled down. Never rejects. */
+  leaveIfScaledDown(): Promise<void>;
   /** Drains in-flight requests, closes client connections and releases all resources. */
   close(): Promise<void>;
 }

@@ -103,8 +103,11 @@ export async function serveUntilSignal(
   const left = node.decommissioned.then(() => 'decommissioned' as const);
   const cause: ShutdownCause = await Promise.race([signal, parentExit(), left, node.failure]);
   void nextSignal(FORCE_SIGNALS).then((signal) => exitBySignal(signal, context));
-  const failed = cause instanceof Error;
-  if (!failed) warn(context, shutdownMessage(cause));
+  let failure = cause instanceof Error ? cause : undefined;
+  if (!(cause instanceof Error)) warn(context, shutdownMessage(cause));
+  if (cause === 'SIGTERM') {
+    failure = await Promise.race([node.leaveIfScaledDown().then(() => undefined), node.failure]);
+  }
   await close(node, drainMs, timers, context);
-  if (failed) throw cause;
+  if (failure !== undefined) throw failure;
 }

@@ -15,7 +15,7 @@ import { bindHost, isLoopback } from '../config/bindAddress.js';
 import type { ClusterConfig, Config } from '../config/config.js';
 import { readFile } from '../config/readFile.js';
 import type { SendRequest } from '../pipeline/scan.js';
-import { advertisedAddress } from './discovery/advertisedAddress.js';
+import { advertisedAddress, type NodeAddress } from './discovery/advertisedAddress.js';
 import {
   Discovery,
   normalizeAddress,
@@ -24,6 +24,7 @@ import {
   textSource,
 } from './discovery/discovery.js';
 import { resolveAt, resolveHost, systemResolve } from './discovery/dns.js';
+import { isDynamic, loadProvider } from './discovery/loadProvider.js';
 import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
 import { endpointOfMember, type MemberState } from './membership/member.js';
@@ -187,6 +188,8 @@ export interface ClusterOptions {
   readonly progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerRecovering'>;
   /** The node has no state for its cluster, so any data it once held may be lost. */
   readonly onEmptyState: () => void;
+  /** Called when the reason why the node has no cluster changes. */
+  readonly onWaitReason?: (reason: string) => void;
   /** Scans another node's keys and pulls those that are missing or older here. */
   readonly stream: (request: StreamRequest) => void;
   /** Scans the local keys and rolls back the writes that no in-sync owner has. */
@@ -199,6 +202,8 @@ export interface ClusterOptions {
   readonly recoveryGate: Pick<RecoveryGate, 'needsRepairFrom' | 'onMigrationStreamed'>;
   /** Whether a Raft group still counts on this node's vote. */
   readonly isRaftVoter?: (() => boolean) | undefined;
+  /** Whether the node is ready for clients, as reported to Consul. */
+  readonly isReady?: (() => boolean) | undefined;
   /** Called when the key file changes. */
   readonly rekey: (keys: readonly Uint8Array[]) => void;
   /** The shared buffer of sampled client requests. */
@@ -283,11 +288,13 @@ function announceShutdown(
   { config, view, runtime: { timers } }: ClusterOptions,
   done: () => void,
 ): void {
-  const { join, joinFile } = config.cluster;
+  const { join, joinFile, discovery } = config.cluster;
   // A node without seeds finds its cluster after a restart only as long as it is a member there.
   const own = gossip.seeds().flatMap(({ address, self }) => (self ? [address] : []));
   const hasSeeds =
-    joinFile !== undefined || join.some((address) => !own.includes(normalizeAddress(address)));
+    joinFile !== undefined ||
+    isDynamic(discovery) ||
+    join.some((address) => !own.includes(normalizeAddress(address)));
   if (config.dataDir !== undefined || !hasSeeds) gossip.leave(done);
   else resign({ gossip, view, controller, timers }, () => gossip.leave(done));
 }
@@ -301,8 +308,28 @@ export interface Network extends Pick<OpenChannel, 'channel'> {
   close(): Promise<void>;
 }
 
+function providerSources(
+  { config: { cluster: config }, runtime, log, isReady = () => true }: ClusterOptions,
+  boundHost: string,
+  advertised: NodeAddress,
+  keys: () => readonly Uint8Array[],
+): Promise<SeedSource[]> {
+  const { host, port, gossipPort } = advertised;
+  return loadProvider(config.discovery, {
+    runtime,
+    log,
+    environment: process.env,
+    cluster: config.cluster,
+    boundHost,
+    gossipAddress: endpointOf(host, gossipPort),
+    clientAddress: { host, port, ...config.advertiseClient },
+    isReady,
+    keys,
+  });
+}
+
 async function openNetwork(options: ClusterOptions): Promise<Network> {
-  const { config: nodeConfig, port, log, view, rekey } = options;
+  const { config: nodeConfig, port, log, view } = options;
   const config = nodeConfig.cluster;
   const id = resolveNodeName(nodeConfig, port);
   const host = await resolveHost(bindHost(nodeConfig));
@@ -310,6 +337,11 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   const isExposed = !isLoopback(host) || !isLoopback(config.advertise?.host ?? host);
   const socket = await openUdp(host, gossipPort, throttledErrorLogger(log, systemClock), isExposed);
   const bootId = Buffer.from(systemRandom.bytes(8)).toString('hex');
+  let keys = config.keys ?? [];
+  const rekey = (next: readonly Uint8Array[]): void => {
+    keys = next;
+    options.rekey(next);
+  };
   const { channel, watch } = openChannel({ config, socket, bootId, log, rekey });
   const facts = {
     id,
@@ -320,7 +352,12 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
     version: VERSION,
   };
   const resolve = config.joinDns === undefined ? systemResolve : resolveAt(config.joinDns);
-  const discovery = new Discovery(sourcesOf(config, view), resolve, systemTimers);
+  const provided = await providerSources(options, host, facts, () => keys).catch(async (error) => {
+    watch?.cancel();
+    await socket.close();
+    throw error;
+  });
+  const discovery = new Discovery([...sourcesOf(config, view), ...provided], resolve, systemTimers);
   const shared = { clock: systemClock, timers: systemTimers, random: systemRandom };
   // Peer links and clients resolve advertised names with the system resolver, so gossip does too.
   const resolving = new ResolvingChannel({
@@ -332,9 +369,9 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   const gossip = new Gossip({ info: facts, channel: resolving, discovery, ...shared });
   logChanges(gossip, log);
   view.identify(gossip.self.id);
-  const close = (): Promise<void> => {
+  const close = async (): Promise<void> => {
     watch?.cancel();
-    return socket.close();
+    await Promise.all([socket.close(), discovery.close()]);
   };
   return { gossip, channel, discovery, gossipPort: socket.port, close };
 }
@@ -358,6 +395,7 @@ function createController(
     onFailure,
     hasCaughtUp,
     onEmptyState,
+    onWaitReason: options.onWaitReason,
   });
 }
 

@@ -123,6 +123,13 @@ export const clusterSettings = {
     placeholder: 'number',
     help: 'relative share of the data; 0 stores none',
   } satisfies Setting<number>,
+  'bootstrap-expect': {
+    schema: integerField(1, 64),
+    defaultValue: () => undefined,
+    format: String,
+    placeholder: 'number',
+    help: 'form a new cluster once this many nodes have found each other, unless one exists',
+  } satisfies Setting<number | undefined>,
   replicas: {
     schema: integerField(1, 7),
     defaultValue: () => 3,

@@ -42,6 +42,58 @@ export type Strategy = (typeof STRATEGIES)[number];
 export const PARTITIONERS = ['hash', 'range'] as const;
 export type Partitioner = (typeof PARTITIONERS)[number];
 
+/** Where seed nodes come from. */
+export const DISCOVERY_PROVIDERS = [
+  'static',
+  'file',
+  'dns',
+  'consul',
+  'kubernetes',
+  'multicast',
+] as const;
+
+export interface KubernetesConfig {
+  readonly provider: 'kubernetes';
+  readonly service: string;
+  /** By default the service account's. */
+  readonly namespace: string | undefined;
+  /** Contains the files `token`, `ca.crt` and `namespace`. */
+  readonly accountDir: string;
+  /** The StatefulSet whose scale-down decommissions this node. */
+  readonly statefulSet?: StatefulSetPod;
+}
+
+export interface StatefulSetPod {
+  /** Of the StatefulSet. */
+  readonly name: string;
+  readonly ordinal: number;
+}
+
+export interface ConsulConfig {
+  readonly provider: 'consul';
+  /** The agent's URL, without a trailing slash. */
+  readonly url: string;
+  readonly service: string;
+  readonly token: string | undefined;
+  /** The file the token came from, read again for each request. */
+  readonly tokenFile: string | undefined;
+  readonly caFile: string | undefined;
+}
+
+export interface MulticastConfig {
+  readonly provider: 'multicast';
+  readonly group: Required<HostPort>;
+  /** The name or an address of a network interface. */
+  readonly interface: string | undefined;
+}
+
+/** The seeds of `static`, `file` and `dns` are in `ClusterConfig.join` and `joinFile`. */
+export type DiscoveryConfig =
+  | { readonly provider: 'static' | 'file' | 'dns' }
+  | KubernetesConfig
+  | ConsulConfig
+  | MulticastConfig;
+
 export interface ClusterConfig {
   /** False if the node is reachable from other machines but has no cluster key. */
   readonly gossipEnabled: boolean;
@@ -54,6 +106,8 @@ export interface ClusterConfig {
   readonly joinFile?: string;
   /** DNS server for resolving seed names, as `IP` or `IP:PORT`. */
   readonly joinDns?: string;
+  /** The provider of seeds. A node that has one never forms a cluster for lack of seeds. */
+  readonly discovery?: DiscoveryConfig;
   /** UDP port; by default the client port plus one. */
   readonly gossipPort?: number;
   /** The host and TCP port at which other nodes reach this one. */
@@ -66,6 +120,8 @@ export interface ClusterConfig {
   readonly zone: string;
   /** Share of the data relative to other nodes. */
   readonly weight: number;
+  /** The number of nodes that must find each other to bootstrap a cluster without a seed list. */
+  readonly bootstrapExpect?: number;
   /** Replication factor. Applies only if this node bootstraps the cluster. */
   readonly replicas: number;
   /** Applies only if this node bootstraps the cluster. */

@@ -6,6 +6,7 @@ import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
 import type { ClusterConfig, Config } from './config.js';
 import { PORT_PROTOCOLS, type ProtocolPorts } from './config.js';
+import { toDiscoveryConfig } from './discoverySettings.js';
 import { deriveClusterKey, parseKeys, readKeyFile } from './keys.js';
 import {
   type Environment,
@@ -123,7 +124,7 @@ function resolveSettings(
  */
 function resolveSecret(
   resolved: Map<SettingName, EffectiveSetting>,
-  name: 'auth-token' | 'cluster-key' | 'log-loki-token',
+  name: 'auth-token' | 'cluster-key' | 'consul-token' | 'log-loki-token',
   read: (path: string) => string,
 ): void {
   const file = resolved.get(`${name}-file`);
@@ -177,10 +178,12 @@ function toClusterConfig(values: Values): ClusterConfig {
     ...optional('name', values.name),
     ...optional('joinFile', values['join-file']),
     ...optional('joinDns', values['join-dns']),
+    ...optional('discovery', toDiscoveryConfig(values)),
     ...optional('gossipPort', values['gossip-port']),
     ...optional('advertise', parseHostPort(values.advertise ?? '')),
     ...optional('advertiseGossipPort', advertisedGossipPort(values)),
     ...optional('advertiseClient', parseHostPort(values['advertise-client'] ?? '')),
+    ...optional('bootstrapExpect', values['bootstrap-expect']),
     ...optional('keys', keys),
     ...optional('keyFile', values['cluster-key-file']),
   };
@@ -239,6 +242,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   const resolved = resolveSettings(layers, plan);
   resolveSecret(resolved, 'auth-token', readTokenFile);
   resolveSecret(resolved, 'cluster-key', readSecretFile);
+  resolveSecret(resolved, 'consul-token', readTokenFile);
   resolveSecret(resolved, 'log-loki-token', readTokenFile);
   const settings = [...resolved.values()];
   const values = Object.fromEntries(settings.map(({ name, value }) => [name, value]));

@@ -14,6 +14,7 @@ import {
   LOG_LEVELS,
   POLICIES,
 } from './config.js';
+import { discoverySettings } from './discoverySettings.js';
 import {
   choiceField,
   durationField,
@@ -269,6 +270,7 @@ const SETTINGS = {
   ...access,
   ...securitySettings,
   ...clusterSettings,
+  ...discoverySettings,
   ...limits,
   ...log,
   ...logOutputSettings,

@@ -98,9 +98,11 @@ const CLUSTER_ONLY = [
   'join',
   'join-file',
   'gossip-port',
+  'discovery',
   'advertise',
   'advertise-gossip-port',
   'advertise-client',
+  'bootstrap-expect',
 ] as const;
 
 function checkGossip(values: Values): void {

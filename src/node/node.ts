@@ -77,6 +77,11 @@ export interface Node {
   readonly failure: Promise<Error>;
   /** Resolves when the node has been decommissioned. Call `close` afterwards. */
   readonly decommissioned: Promise<void>;
+  /**
+   * Decommissions the node if `kubernetes-statefulset` no longer includes its pod, which takes as
+   * long as the migration. Otherwise does nothing. Call it before `close`. Never rejects.
+   */
+  leaveIfScaledDown(): Promise<void>;
   /** Drains in-flight requests for at most `drainMs`, closes connections and frees resources. */
   close(): Promise<void>;
 }
@@ -266,6 +271,8 @@ class RunningNode implements Node {
   get status(): NodeStatus {
     const { state } = this.#sharedState;
     if (state === DRAINING) return 'draining';
+    const waitReason = this.#view.topology === undefined ? this.#sharedState.waitReason : '';
+    if (waitReason !== '') return `waiting for the cluster: ${waitReason}`;
     if (state !== SERVING || this.#view.isInMinority) return 'waiting for the cluster';
     const reason = recoveryReason(this.#clusterState?.progress, this.#view);
     return reason === undefined && !this.#sharedState.isRaftCatchingUp ? 'serving' : 'recovering';
@@ -412,6 +419,9 @@ class RunningNode implements Node {
     const view = this.#view;
     return startCluster({
       config: this.#config,
+      onWaitReason: (reason) => {
+        this.#sharedState.waitReason = reason;
+      },
       runtime: systemRuntime,
       port: this.port,
       log: this.#log,
@@ -433,6 +443,7 @@ class RunningNode implements Node {
       hasDelivered: (id, version) => replicator.failover.hasDelivered(id, version),
       recoveryGate: replicator.repairs.recoveryGate,
       isRaftVoter: () => this.#strong.groups.isVoter,
+      isReady: () => this.status === 'serving',
     });
   }
 
@@ -514,6 +525,19 @@ class RunningNode implements Node {
         this.#thread.guard(() => this.#lane.recoverLane(lane, this.#clock.nowMs())),
     });
     await this.#supervisor.start(this.threads);
+  }
+
+  async leaveIfScaledDown(): Promise<void> {
+    const { discovery: config } = this.#config.cluster;
+    const decommission = this.#cluster?.decommission;
+    if (config?.provider !== 'kubernetes' || config.statefulSet === undefined) return;
+    // A node without a cluster has nothing to hand over.
+    if (decommission === undefined || this.#view.topology === undefined) return;
+    const { leaveIfScaledDown, readPodFate } = await import('./scaleDown.js');
+    const { statefulSet } = config;
+    const timers = this.#timers;
+    const readFate = () => readPodFate(config, statefulSet, process.env, timers);
+    await leaveIfScaledDown({ readFate, decommission, timers, log: this.#log });
   }
 
   close(): Promise<void> {

@@ -16,6 +16,7 @@ import type { Environment } from '../config/layers.js';
 export type NodeStatus =
   | 'loading'
   | 'waiting for the cluster'
+  | `waiting for the cluster: ${string}`
   | 'recovering'
   | 'serving'
   | 'draining';

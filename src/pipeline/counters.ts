@@ -3,11 +3,11 @@
  * number of open connections, the counter of the siblings' dots, and one block of counters per lane
  * that only its thread writes.
  *
- *    0            4             8            16       64
- *   +------------+-------------+------------+--------+-----------------+-----------------+ …
- *   | state      | connections | last dot   | flags  | lane 0 counters | lane 1 counters |
- *   | i32 atomic | i32 atomic  | u64 atomic |        | f64 each        | f64 each        |
- *   +------------+-------------+------------+--------+-----------------+-----------------+ …
+ *    0            4             8            16       20                   576
+ *   +------------+-------------+------------+--------+--------------------+-----------------+ …
+ *   | state      | connections | last dot   | flags  | wait reason        | lane 0 counters |
+ *   | i32 atomic | i32 atomic  | u64 atomic |        | i32 length, UTF-8  | f64 each        |
+ *   +------------+-------------+------------+--------+--------------------+-----------------+ …
  *
  * Each block has a single writer and needs no atomics. A reader on another thread may see two
  * counters from different moments, but never a torn value (they are aligned 8-byte words).
@@ -26,7 +26,9 @@ const STATE = 0;
 const CONNECTIONS = 1;
 const LAST_DOT_AT = 8;
 const RAFT_CATCHING_UP = 4;
-const HEADER_BYTES = 64;
+const WAIT_REASON_LENGTH = 5;
+const WAIT_REASON_AT = 24;
+const HEADER_BYTES = 576;
 
 /** The per-thread counters and gauges, in storage order. */
 export const COUNTER_NAMES = [
@@ -151,6 +153,20 @@ export class SharedState {
 
   set isRaftCatchingUp(isCatchingUp: boolean) {
     Atomics.store(this.#words, RAFT_CATCHING_UP, Number(isCatchingUp));
+  }
+
+  /**
+   * Why the node has no cluster yet; empty if that is not known. A long text is truncated, and a
+   * read during a write may mix two texts, so it is only for display.
+   */
+  get waitReason(): string {
+    const length = Atomics.load(this.#words, WAIT_REASON_LENGTH);
+    return Buffer.from(this.buffer, WAIT_REASON_AT, length).toString();
+  }
+
+  set waitReason(reason: string) {
+    const bytes = Buffer.from(this.buffer, WAIT_REASON_AT, HEADER_BYTES - WAIT_REASON_AT);
+    Atomics.store(this.#words, WAIT_REASON_LENGTH, bytes.write(reason));
   }
 
   /** Open connections across all threads. */

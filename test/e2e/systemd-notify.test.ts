@@ -17,13 +17,16 @@ describe.runIf(existsSync('/usr/bin/systemd-notify'))('systemd notification', ()
     running.push(first);
     await socket.waitFor('READY=1');
     await socket.waitFor('WATCHDOG=1');
+    const reason = 'STATUS=waiting for the cluster: waiting for a majority of the 2 nodes';
+    const hasReason = (): boolean => socket.received.some((line) => line.startsWith(reason));
+    await expect.poll(hasReason, { timeout: 60_000 }).toBe(true);
     expect((await fetch(`${first.httpUrl}/readyz`)).status).toBe(503);
     running.push(await startMember('b', ports[1] ?? 0, ports));
     await socket.waitFor('STATUS=serving');
     expect(await first.stop()).toEqual({ code: 0, signal: null });
     await socket.waitFor('STATUS=draining');
     const states = socket.received.filter((line) => !/^(WATCHDOG|EXTEND)|recovering/.test(line));
-    expect([...new Set(states)]).toEqual([
+    expect([...new Set(states.map((line) => line.replace(/: .*/, '')))]).toEqual([
       'STATUS=loading',
       'READY=1',
       'STATUS=waiting for the cluster',

@@ -12,10 +12,11 @@ import { freeWorlds } from './world.js';
 
 const RERUN_EVERY = 100;
 const MINUTE_MS = 60_000;
-/** Relative numbers of seeds. The first two scenarios are fast. */
+/** Relative numbers of seeds. The first three scenarios are fast. */
 const SHARES = {
   membership: 8,
   consensus: 8,
+  bootstrap: 8,
   rebalance: 1,
   replication: 1,
   failover: 1,

@@ -10,6 +10,7 @@ import { type Controller, startController } from '../../src/cluster/metadata/con
 import { Decommission } from '../../src/cluster/metadata/decommission.js';
 import { JoinService } from '../../src/cluster/metadata/join.js';
 import type { HardStateStore } from '../../src/cluster/metadata/metadataService.js';
+import type { DynamicBootstrap } from '../../src/cluster/topology/bootstrap.js';
 import type { Strategy } from '../../src/cluster/topology/topology.js';
 import { ClusterView } from '../../src/cluster/topology/view.js';
 import { AdminRpc } from '../../src/cluster/transport/adminRpc.js';
@@ -19,7 +20,9 @@ import { addressOf, createMemberNode, type MemberOptions } from './memberNode.js
 const FILE = 'cluster.memory';
 const COMMIT_INTERVAL_MS = 500;
 
-export interface MetadataNodeOptions extends Partial<MemberOptions> {
+export interface MetadataNodeOptions extends Partial<MemberOptions>, DynamicBootstrap {
+  /** Defaults to the host's disk. */
+  readonly store?: HardStateStore;
   readonly strategy?: Strategy;
   readonly replaceAfterMs?: number;
   readonly isRecovering?: (id: string) => boolean;
@@ -57,9 +60,18 @@ function watchLiveness(gossip: Gossip, view: ClusterView): void {
   view.onTopology(updateDown);
 }
 
+/** With `hasDynamicSeeds`, `join` stands for the provider's listing. */
+function bootstrapOf({ random }: Host, gossip: Gossip, options: MetadataNodeOptions) {
+  const { join = [], strategy = 'multi-master', expect, hasDynamicSeeds = false } = options;
+  const cluster = Buffer.from(random.bytes(8)).toString('hex');
+  const settings = { name: 'sim', strategy, partitioner: 'hash', replicas: 3 } as const;
+  const seeds = hasDynamicSeeds ? [] : join.length > 0 ? join : undefined;
+  return bootstrapFor(gossip, seeds, cluster, settings, { expect, hasDynamicSeeds });
+}
+
 /** Starts a node. Without a join list, it bootstraps a one-node cluster. */
 export function startMetadataNode(host: Host, options: MetadataNodeOptions = {}): MetadataNode {
-  const { join = [], strategy = 'multi-master', replaceAfterMs = 600_000 } = options;
+  const { join = [], replaceAfterMs = 600_000 } = options;
   let node: MetadataNode | undefined;
   host.start(() => {
     const { gossip, discovery } = createMemberNode(host, { ...options, join });
@@ -70,15 +82,13 @@ export function startMetadataNode(host: Host, options: MetadataNodeOptions = {})
     const waitReasons: string[] = [];
     const recoveringIn: string[] = [];
     let isRecovering = false;
-    const cluster = Buffer.from(random.bytes(8)).toString('hex');
-    const settings = { name: 'sim', strategy, partitioner: 'hash', replicas: 3 } as const;
     const controller = startController({
       gossip,
-      bootstrap: bootstrapFor(gossip, join.length > 0 ? join : undefined, cluster, settings),
+      bootstrap: bootstrapOf(host, gossip, options),
       clock,
       timers,
       random,
-      store: hardStateStoreOf(host),
+      store: options.store ?? hardStateStoreOf(host),
       policy: { replaceAfterMs, hasCaughtUp: () => true },
       onEmptyState: () => {
         isRecovering = true;

@@ -10,6 +10,8 @@ export const PINNED_SEEDS: Readonly<Record<string, number>> = {
   'no-rejoin': 26,
   'no-replay-window': 1,
   'unverified-peer-accepted': 1,
+  'bootstrap-by-majority': 1,
+  'bootstrap-beside-cluster': 11,
   'migration-committed-early': 1,
   'ring-from-gossip': 2,
   'acknowledged-early': 1,

@@ -1,3 +1,4 @@
+import { runBootstrap } from './bootstrapScenario.js';
 import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
 import { runFailover } from './failoverScenario.js';
@@ -14,6 +15,7 @@ import { runStrong } from './strongScenario.js';
 export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   membership: runMembership,
   consensus: runConsensus,
+  bootstrap: runBootstrap,
   rebalance: runRebalance,
   replication: runReplication,
   failover: runFailover,

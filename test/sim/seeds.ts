@@ -9,6 +9,7 @@ import { freeWorlds } from './world.js';
 const SEEDS: Readonly<Record<string, number>> = {
   membership: byTier({ ci: 4, nightly: 100 }),
   consensus: byTier({ ci: 4, nightly: 100 }),
+  bootstrap: byTier({ ci: 8, nightly: 400 }),
   rebalance: byTier({ ci: 2, nightly: 60 }),
   replication: byTier({ ci: 2, nightly: 40 }),
   raft: byTier({ ci: 6, nightly: 300 }),

@@ -8,6 +8,10 @@ import type { Timer, Timers } from '../../base/timers.js';
 /** Provides the current seed addresses. */
 export interface SeedSource {
   addresses(): readonly string[];
+  /** Starts background work. `onChange` has the addresses read before the next poll. */
+  start?(onChange: () => void): void;
+  /** Ends background work. Takes at most about a second, and never rejects. */
+  stop?(): Promise<void>;
 }
 
 /** Resolves a host name. `callback` runs once, with no addresses on failure. */
@@ -77,6 +81,7 @@ export class Discovery {
   #seeds = new Map<string, ResolvedSeed>();
   readonly #added = new Set<string>();
   #timer: Timer | undefined;
+  #stopped: Promise<unknown> | undefined;
 
   constructor(sources: readonly SeedSource[], resolve: Resolve, timers: Timers) {
     this.#sources = sources;
@@ -110,13 +115,21 @@ export class Discovery {
 
   /** Refreshes now and then periodically. */
   start(): void {
+    for (const source of this.#sources) source.start?.(() => this.#refresh());
     this.#refresh();
     this.#timer = this.#timers.every(REFRESH_INTERVAL_MS, () => this.#refresh());
   }
 
-  /** Stops refreshing. */
+  /** Stops refreshing, and starts to stop the sources. */
   stop(): void {
     this.#timer?.cancel();
+    this.#stopped ??= Promise.all(this.#sources.map((source) => source.stop?.()));
+  }
+
+  /** Like `stop`, but resolves when the sources have stopped. */
+  async close(): Promise<void> {
+    this.stop();
+    await this.#stopped;
   }
 
   #refresh(): void {

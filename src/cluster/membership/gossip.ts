@@ -191,6 +191,11 @@ export class Gossip {
     return this.#joiner.seeds();
   }
 
+  /** The seed endpoints at which no live node is known, and the names that do not resolve. */
+  silentSeeds(): string[] {
+    return this.#joiner.silentSeeds();
+  }
+
   /** RPC to other nodes. */
   get rpc(): Rpc {
     return this.#rpc;

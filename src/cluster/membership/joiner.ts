@@ -74,15 +74,27 @@ export class Joiner {
     });
   }
 
+  /** The seed endpoints at which no live node is known, and the names that do not resolve. */
+  silentSeeds(): string[] {
+    const isKnown = (endpoint: string): boolean =>
+      this.#own.has(endpoint) || this.#isLive(endpoint);
+    return this.#deps.discovery.seeds().flatMap(({ address, endpoints }) => {
+      if (isKnown(address)) return [];
+      return endpoints.length === 0 ? [address] : endpoints.filter((one) => !isKnown(one));
+    });
+  }
+
   /** Where to send to an address. Of several endpoints, one with a live member is preferred. */
   endpointAt(address: string): string | undefined {
-    const { discovery, memberList } = this.#deps;
+    const { discovery } = this.#deps;
     const endpoints = discovery.seeds().find((seed) => seed.address === address)?.endpoints ?? [];
-    const isLive = (endpoint: string): boolean => {
-      const member = memberList.get(this.#idAt([endpoint]) ?? '');
-      return member !== undefined && isPresent(member);
-    };
-    return [address, ...endpoints].find(isLive) ?? discovery.endpointAt(address);
+    const live = [address, ...endpoints].find((endpoint) => this.#isLive(endpoint));
+    return live ?? discovery.endpointAt(address);
+  }
+
+  #isLive(endpoint: string): boolean {
+    const member = this.#deps.memberList.get(this.#idAt([endpoint]) ?? '');
+    return member !== undefined && isPresent(member);
   }
 
   #isAdvertised(address: string): boolean {
@@ -114,11 +126,20 @@ export class Joiner {
 
   #round(): void {
     this.#pingDeadMember();
+    this.#forgetUnlisted();
     for (const { address, endpoints } of this.#deps.discovery.seeds()) {
       // The endpoints of an advertised name need no contact while its member is alive.
       const isKnown = this.#isAdvertised(address) || this.#memberAt(address) !== undefined;
       if (isKnown && !endpoints.includes(address)) continue;
       for (const endpoint of endpoints) this.#joinIfDue(endpoint);
+    }
+  }
+
+  /** A provider lists ever new addresses, and may reuse one for another node. */
+  #forgetUnlisted(): void {
+    const listed = new Set(this.#deps.discovery.seeds().flatMap(({ endpoints }) => endpoints));
+    for (const endpoint of this.#attempts.keys()) {
+      if (!listed.has(endpoint)) this.#attempts.delete(endpoint);
     }
   }
 

@@ -6,7 +6,8 @@
  * itself, each would be a majority of the list and bootstrap its own cluster. Counting addresses
  * does not help, because DNS may return partial or different results to each node. So an entry
  * identifies a node only if no other node is behind it, and a join list that consists of a single
- * DNS name never bootstraps: such nodes wait for an existing cluster.
+ * DNS name never bootstraps: such nodes wait for an existing cluster, unless they have
+ * `--bootstrap-expect` (`bootstrapGate.ts`).
  */
 
 import { isIp } from '../../base/hosts.js';
@@ -14,7 +15,13 @@ import { clusterSettings } from '../../config/clusterSettings.js';
 import { normalizeAddress, splitAddress } from '../discovery/discovery.js';
 import type { Gossip } from '../membership/gossip.js';
 import { endpointOfMember, type Seed } from '../membership/member.js';
-import { type Bootstrap, type BootstrapSettings, createBootstrap } from '../topology/bootstrap.js';
+import {
+  type Bootstrap,
+  type BootstrapSettings,
+  createBootstrap,
+  type DynamicBootstrap,
+  withDynamicSettings,
+} from '../topology/bootstrap.js';
 import type { Topology } from '../topology/topology.js';
 
 const BOOTSTRAP_SETTINGS = ['strategy', 'partitioner', 'replicas', 'strong-shards'] as const;
@@ -59,10 +66,12 @@ export function bootstrapFor(
   join: readonly string[] | undefined,
   cluster: string,
   settings: BootstrapSettings,
+  dynamic: DynamicBootstrap = {},
 ): Bootstrap {
   const own = `@${endpointOfMember(gossip.self)}`;
   const list = join?.map((address) => `@${normalizeAddress(address)}`) ?? [own];
-  return createBootstrap(list, list.includes(own) ? own : undefined, cluster, settings);
+  const bootstrap = createBootstrap(list, list.includes(own) ? own : undefined, cluster, settings);
+  return withDynamicSettings(bootstrap, dynamic);
 }
 
 /** The seed list entry that identifies this node, if known. */
@@ -79,7 +88,14 @@ const formatAddresses = (seeds: readonly Seed[]): string =>
   seeds.map(({ address }) => address).join(', ');
 
 /** Explains to operators why the cluster has not been bootstrapped yet. */
-export function bootstrapWaitReason(seedList: readonly string[], gossip: Gossip): string {
+export function bootstrapWaitReason(bootstrap: Bootstrap, gossip: Gossip): string {
+  const { seeds: seedList, hasDynamicSeeds } = bootstrap;
+  if (hasDynamicSeeds) {
+    return (
+      'waiting for an existing cluster: with this --discovery, a node only joins. To form a new ' +
+      'cluster, start the initial nodes with --bootstrap-expect'
+    );
+  }
   const [first] = seedList;
   if (first === undefined) return 'the join list is empty';
   const isAlone = seedList.length === 1 && first === `@${endpointOfMember(gossip.self)}`;
@@ -88,8 +104,7 @@ export function bootstrapWaitReason(seedList: readonly string[], gossip: Gossip)
   if (isSingleDnsName(seedList)) {
     return (
       `${first.slice(1)} is the only entry in --join, and a DNS name may resolve to any ` +
-      'number of nodes: list every initial node in --join, or start one of them without ' +
-      '--join'
+      'number of nodes: set --bootstrap-expect, or list every initial node in --join'
     );
   }
   const seeds = gossip.seeds().filter(({ address }) => seedList.includes(`@${address}`));

@@ -10,7 +10,9 @@
  *
  * Bootstrap is a Paxos instance too. Its acceptors are the seeds, identified by address, and it
  * needs a majority of them, so it cannot succeed twice. The seeds that promised become the first
- * members; the others join later. A node without seeds is its own only seed.
+ * members; the others join later. A node without seeds is its own only seed. With
+ * `--bootstrap-expect`, the acceptors are the nodes that `bootstrapGate.ts` has found, identified
+ * by id. Proposers may have found different ones, so a quorum is all of them.
  *
  * A node that lost its hard state has a new instance id, so it is not an acceptor under its old
  * name until it is readmitted. (During bootstrap no instance ids are known yet, so a diskless seed
@@ -29,16 +31,18 @@ import {
   type ProposerRules,
   startRound,
 } from '../consensus/paxos/paxos.js';
-import { INITIAL_VERSION, initialTopology } from '../topology/bootstrap.js';
+import { INITIAL_VERSION, initialTopology, isListedSeed } from '../topology/bootstrap.js';
 import { applyChange, type Change, ChangeError } from '../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../topology/topology.js';
 import { decodeTopology, encodeTopology } from '../topology/topologyCodec.js';
 import {
   type Attempt,
+  bootstrapVoters,
   type ConsensusState,
   type Effects,
   type Event,
   excludingSelf,
+  hasLostMajority,
   isAlone,
   isJoinTarget,
   isValidRequest,
@@ -85,11 +89,12 @@ class MetadataConsensus {
     return { state, persist, sends: this.#sends, learned, rejected: this.#rejected };
   }
 
-  /** This node's id as a voter: its seed address during bootstrap, otherwise its member id. */
+  /** This node's id as a voter: its address when it bootstraps as a seed, otherwise its id. */
   #voterIdFor(local: Message): string {
     const { bootstrap, self, hardState } = this.state;
     const isBootstrap = 'instance' in local && local.instance.group !== hardState.current?.cluster;
-    return isBootstrap && bootstrap?.self !== undefined ? bootstrap.self : self.id;
+    const seed = bootstrap !== undefined && isListedSeed(bootstrap) ? bootstrap.self : undefined;
+    return isBootstrap && seed !== undefined ? seed : self.id;
   }
 
   #send(to: string, message: Message): void {
@@ -194,18 +199,33 @@ class MetadataConsensus {
       : undefined;
   }
 
+  #rules({ voters }: Attempt, promisers: readonly Member[]): ProposerRules<EncodedTopology> {
+    const { hardState, bootstrap } = this.state;
+    if (hardState.current !== undefined || bootstrap?.expect === undefined) {
+      return {
+        isQuorum: (responders) => isMajority(responders, voters),
+        change: (found) => found ?? this.#valueToPropose(promisers),
+      };
+    }
+    return {
+      isQuorum: (responders) => voters.every((id) => responders.has(id)),
+      change: (found) => {
+        const isUsable = found !== undefined && !hasLostMajority(found, promisers);
+        return isUsable ? found : this.#valueToPropose(promisers);
+      },
+    };
+  }
+
   #onResponse(from: string, { response, instance, member }: Message & { kind: 'response' }): void {
     const { attempt } = this.state;
     if (attempt === undefined || !isSamePaxosInstance(attempt.instance, instance)) return;
     if (!attempt.voters.includes(from)) return;
+    // A node that has taken over a voter's address must not be counted for both.
+    if (member !== undefined && !from.startsWith('@') && member.id !== from) return;
     const isNewPromise = response.kind === 'promised' && !attempt.round.votes.has(from);
     const promisers =
       isNewPromise && member !== undefined ? [...attempt.promisers, member] : attempt.promisers;
-    const rules: ProposerRules<EncodedTopology> = {
-      isQuorum: (responders) => isMajority(responders, attempt.voters),
-      change: (found) => found ?? this.#valueToPropose(promisers),
-    };
-    const round = handleResponse(attempt.round, from, response, rules);
+    const round = handleResponse(attempt.round, from, response, this.#rules(attempt, promisers));
     const next = { ...attempt, round, promisers };
     this.state = { ...this.state, attempt: next };
     if (round.phase !== attempt.round.phase) this.#onPhaseChange(next);
@@ -242,12 +262,11 @@ class MetadataConsensus {
     }
   }
 
-  /** Whether this node has no topology and is a seed of this bootstrap instance. */
+  /** Whether this node has no topology and may vote in this bootstrap instance. */
   #isBootstrapVoter(instance: PaxosInstanceId): boolean {
-    const { hardState, bootstrap } = this.state;
-    const isSeed = bootstrap?.self !== undefined;
+    const { bootstrap } = this.state;
     const isSameInstance = bootstrap?.group === instance.group && instance.version === 1;
-    return hardState.current === undefined && isSeed && isSameInstance;
+    return isSameInstance && bootstrapVoters(this.state).length > 0;
   }
 
   #acceptorOf(instance: PaxosInstanceId): HardState['acceptor'] {
@@ -359,9 +378,7 @@ class MetadataConsensus {
     this.state = { ...this.state, attempt: undefined };
     this.proposeNext();
     if (current !== undefined && !isDissolved(hardState) && isVoter(this.state, current)) return;
-    if (current === undefined && bootstrap?.self !== undefined) {
-      this.#startRound({ group: bootstrap.group, version: 1 }, bootstrap.seeds);
-    }
+    this.#proposeBootstrap();
     const seeds = current === undefined ? (bootstrap?.seeds ?? []) : [];
     // A dissolved node contacts only its join targets. Other peers may be about to dissolve too,
     // and joining one of them could form a second cluster.
@@ -370,6 +387,15 @@ class MetadataConsensus {
       : new Set([...peers, ...seeds])) {
       if (to !== bootstrap?.self) this.#sendJoin(to);
     }
+  }
+
+  #proposeBootstrap(): void {
+    const { bootstrap, self } = this.state;
+    const voters = bootstrapVoters(this.state);
+    if (bootstrap === undefined || voters.length === 0) return;
+    // Any refusal ends a round that needs all voters, so only one of them proposes.
+    if (bootstrap.expect !== undefined && voters[0] !== self.id) return;
+    this.#startRound({ group: bootstrap.group, version: 1 }, voters);
   }
 
   onMembersAlive(ids: readonly string[]): void {
@@ -416,6 +442,9 @@ export function consensusStep(state: ConsensusState, event: Event): Effects {
       break;
     case 'seedsResolved':
       machine.onSeedsResolved(event);
+      break;
+    case 'votersDiscovered':
+      machine.state = { ...state, discoveredVoters: event.voters };
       break;
     case 'dissolve':
       machine.dissolve(event.peers);

@@ -6,7 +6,7 @@
 import { tryDecode } from '../../base/fields.js';
 import type { Ballot } from '../consensus/paxos/ballot.js';
 import type { Round } from '../consensus/paxos/paxos.js';
-import type { Bootstrap } from '../topology/bootstrap.js';
+import { type Bootstrap, isListedSeed } from '../topology/bootstrap.js';
 import type { Change } from '../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../topology/topology.js';
 import { decodeTopology, topologyDigest } from '../topology/topologyCodec.js';
@@ -21,7 +21,7 @@ import type { Message } from './message.js';
 /** A Paxos round that this node is running as the proposer. */
 export interface Attempt {
   readonly instance: PaxosInstanceId;
-  /** Member ids or, during bootstrap, seed addresses (`@host:port`). */
+  /** Member ids or, during a bootstrap by seed list, seed addresses (`@host:port`). */
   readonly voters: readonly string[];
   readonly round: Round<EncodedTopology>;
   /** The acceptors that have promised, as they describe themselves. */
@@ -35,6 +35,8 @@ export interface ConsensusState {
   readonly hardState: HardState;
   /** The cluster this node may bootstrap with its seeds. */
   readonly bootstrap?: Bootstrap | undefined;
+  /** With `bootstrap.expect`: the sorted ids of the voters, while the bootstrap gate is open. */
+  readonly discoveredVoters?: readonly string[];
   /** Ordered changes derived from member liveness. Discarded when the topology changes. */
   readonly reconcileActions: readonly Change[];
   /** Requested changes, in order. */
@@ -56,6 +58,8 @@ export type Event =
   | { readonly kind: 'alive'; readonly ids: readonly string[] }
   /** Identifies this node and the preferred seed in the seed list. `self` is never unset. */
   | ({ readonly kind: 'seedsResolved' } & Pick<Bootstrap, 'firstSeed' | 'self'>)
+  /** The bootstrap gate has opened with these voters or, if there are none, closed. */
+  | { readonly kind: 'votersDiscovered'; readonly voters: readonly string[] }
   /** Dissolves a one-node cluster and sends join requests to `peers`. */
   | { readonly kind: 'dissolve'; readonly peers: readonly string[] };
 
@@ -97,6 +101,25 @@ export function initialState(
 /** Whether this node, with its current instance id, is a member of the topology. */
 export function isVoter({ self }: ConsensusState, { target }: Topology): boolean {
   return memberOf(target, self.id)?.instanceId === self.instanceId;
+}
+
+/** The voters of the bootstrap; empty if this node may not vote in it now. */
+export function bootstrapVoters(state: ConsensusState): readonly string[] {
+  const { bootstrap, hardState, discoveredVoters = [] } = state;
+  if (bootstrap === undefined || hardState.current !== undefined) return [];
+  return isListedSeed(bootstrap) ? bootstrap.seeds : discoveredVoters;
+}
+
+/**
+ * Whether half or more of the members of a first topology have restarted without their state, as
+ * the promisers show. Such a cluster could never change its topology, not even to readmit them.
+ */
+export function hasLostMajority(value: EncodedTopology, promisers: readonly Member[]): boolean {
+  const { members } = decodeTopology(value).target;
+  const lost = members.filter((member) =>
+    promisers.some(({ id, instanceId }) => id === member.id && instanceId !== member.instanceId),
+  );
+  return 2 * lost.length >= members.length;
 }
 
 /** Rejects an accept request whose value is not a direct successor of the current topology. */
@@ -158,7 +181,8 @@ export function excludingSelf(
 /** Whether this node is alone although it was started with other seeds. */
 export function isAloneWithSeeds(state: ConsensusState): boolean {
   const { bootstrap } = state;
-  return isAlone(state) && (bootstrap?.seeds.some((entry) => entry !== bootstrap.self) ?? false);
+  if (bootstrap === undefined || !isAlone(state)) return false;
+  return bootstrap.hasDynamicSeeds || bootstrap.seeds.some((entry) => entry !== bootstrap.self);
 }
 
 /**

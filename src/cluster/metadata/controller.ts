@@ -18,6 +18,8 @@ import { type Member, memberOf, type Topology } from '../topology/topology.js';
 import { topologyDigest } from '../topology/topologyCodec.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
 import { bootstrapWaitReason, findOwnSeed } from './bootstrap.js';
+import { BootstrapGate, type GateState, ownStatus } from './bootstrapGate.js';
+import { encodeStatus } from './bootstrapStatus.js';
 import { type HardStateStore, MetadataService } from './metadataService.js';
 import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
 import { Successors } from './successors.js';
@@ -38,6 +40,8 @@ export interface ControllerDeps {
   readonly onRejected: (change: Change, reason: string) => void;
   /** Called periodically, with the reason, while this node has no cluster. */
   readonly onWaiting?: (reason: string) => void;
+  /** Called when that reason changes. `isConflict`: nodes have different bootstrap settings. */
+  readonly onWaitReason?: (reason: string, isConflict: boolean) => void;
   readonly onFailure: (error: Error) => void;
 }
 
@@ -108,12 +112,17 @@ class GossipController implements Controller {
   #ticks = 0;
   /** Whether gossip has shown that a cluster exists. */
   #clusterExists = false;
+  readonly #gate: BootstrapGate | undefined;
+  #gateState: GateState | undefined;
+  #reportedReason: string | undefined;
 
   constructor(deps: ControllerDeps) {
     this.#deps = deps;
     const { gossip, bootstrap, timers } = deps;
     this.#seeds = bootstrap.seeds;
     this.#successors = new Successors(deps.policy.replaceAfterMs);
+    if (bootstrap.expect !== undefined)
+      this.#gate = new BootstrapGate(gossip, bootstrap, bootstrap.expect);
     const { rpc } = gossip;
     const topic = RPC_TOPICS.metadata;
     let cluster: string | undefined;
@@ -133,11 +142,17 @@ class GossipController implements Controller {
       selfOf(deps),
       bootstrap,
     );
+    rpc.serve(RPC_TOPICS.bootstrap, (_from, _body, reply) => {
+      const hasCluster = this.metadata.topology !== undefined;
+      const self = findOwnSeed(this.#seeds, gossip);
+      reply(encodeStatus(ownStatus(gossip, { ...bootstrap, self }, hasCluster)));
+    });
     gossip.onAppState(topic, (version, bytes, from) => {
       const announcement = decodeAnnouncement(bytes);
-      this.#clusterExists ||= announcement !== undefined;
-      if (announcement !== undefined)
-        this.metadata.onAnnouncement(announcement.cluster, version, announcement.digest, from);
+      if (announcement === undefined) return;
+      this.#clusterExists = true;
+      this.#gate?.onAnnouncement(from);
+      this.metadata.onAnnouncement(announcement.cluster, version, announcement.digest, from);
     });
     gossip.onChange((member, before) => {
       const isBack = before !== undefined && before !== 'alive' && member.state === 'alive';
@@ -163,8 +178,7 @@ class GossipController implements Controller {
     const { topology, isMember } = this.metadata;
     const tick = this.#ticks++;
     if (topology === undefined) {
-      if (tick % WARN_EVERY_TICKS === WARN_AFTER_TICKS)
-        this.#deps.onWaiting?.(this.waitReason ?? '');
+      this.#tickWithoutCluster(tick);
       return;
     }
     if (tick % POLL_EVERY_TICKS === 0) this.#pollRandomPeer();
@@ -178,6 +192,16 @@ class GossipController implements Controller {
       ...reconcile(gossip.self.id, topology, liveness, nowMs, policy),
       ...this.#successors.removals(liveness, nowMs),
     ]);
+  }
+
+  #tickWithoutCluster(tick: number): void {
+    this.#gateState = this.#gate?.tick();
+    if (this.#gateState !== undefined) this.metadata.setDiscoveredVoters(this.#gateState.voters);
+    const reason = this.waitReason ?? '';
+    if (reason !== this.#reportedReason)
+      this.#deps.onWaitReason?.(reason, this.#gateState?.isConflict ?? false);
+    this.#reportedReason = reason;
+    if (tick % WARN_EVERY_TICKS === WARN_AFTER_TICKS) this.#deps.onWaiting?.(reason);
   }
 
   #pollRandomPeer(): void {
@@ -238,10 +262,11 @@ class GossipController implements Controller {
 
   get waitReason(): string | undefined {
     if (this.metadata.topology !== undefined) return undefined;
+    if (this.#gate !== undefined) return this.#gateState?.reason ?? 'looking for other nodes';
     // Do not give bootstrap advice here: a second cluster would be a mistake.
     if (this.#clusterExists)
       return 'a cluster already exists; waiting for a majority of its members to admit this node';
-    return bootstrapWaitReason(this.#seeds, this.#deps.gossip);
+    return bootstrapWaitReason(this.#deps.bootstrap, this.#deps.gossip);
   }
 
   get isActive(): boolean {

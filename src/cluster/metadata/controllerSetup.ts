@@ -11,6 +11,7 @@ import type { Config } from '../../config/config.js';
 import { encryptedDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
 import { advertisedClientAddress } from '../discovery/advertisedAddress.js';
+import { isDynamic } from '../discovery/loadProvider.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import type { Bootstrap } from '../topology/bootstrap.js';
@@ -36,6 +37,8 @@ export interface ControllerSetupDeps {
   readonly onFailure: (error: Error) => void;
   /** The node has no state for its cluster, so any data it once held may be lost. */
   readonly onEmptyState: () => void;
+  /** Called when the reason why the node has no cluster changes. */
+  readonly onWaitReason?: ((reason: string) => void) | undefined;
   /** Whether a demoted member has caught up with the in-sync owners. */
   readonly hasCaughtUp: (id: string) => boolean;
 }
@@ -45,11 +48,16 @@ function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
   const { gossip, joinFileSeeds, config, runtime } = deps;
   const { cluster: name, join, joinFile, strategy, partitioner, replicas } = config.cluster;
   const others = [...join, ...joinFileSeeds];
-  const isAlone = others.length === 0 && joinFile === undefined;
+  const isAlone =
+    others.length === 0 && joinFile === undefined && config.cluster.discovery === undefined;
   const id = Buffer.from(runtime.random.bytes(8)).toString('hex');
   const shards = { count: config.cluster.strongShards, generation: runtime.clock.nowMs() };
   const settings = { name, strategy, partitioner, replicas, shards };
-  return bootstrapFor(gossip, isAlone ? undefined : others, id, settings);
+  const { bootstrapExpect, discovery } = config.cluster;
+  // A single node with nowhere to look for others has nothing to wait for.
+  const expect = isAlone && bootstrapExpect === 1 ? undefined : bootstrapExpect;
+  const dynamic = { expect, hasDynamicSeeds: isDynamic(discovery) };
+  return bootstrapFor(gossip, isAlone ? undefined : others, id, settings, dynamic);
 }
 
 function storeFor({ dataDir, dataKeys = [] }: Config): HardStateStore {
@@ -149,6 +157,12 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
       onRejected: (change, reason) =>
         log.warn({ change: change.kind, reason }, 'topology change rejected'),
       onWaiting: (reason) => log.warn({ reason }, 'waiting to join a cluster'),
+      onWaitReason: (reason, isConflict) => {
+        deps.onWaitReason?.(reason);
+        if (isConflict) log.error({ reason }, 'nodes disagree on the bootstrap settings');
+        else if (config.cluster.bootstrapExpect !== undefined)
+          log.info({ reason }, 'waiting to bootstrap or join a cluster');
+      },
       onFailure: (error) => {
         log.error({ reason: error.message }, 'metadata consensus stopped');
         deps.onFailure(error);

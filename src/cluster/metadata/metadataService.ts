@@ -173,6 +173,11 @@ export class MetadataService {
     this.#enqueue({ event: { kind: 'seedsResolved', self, firstSeed: first } });
   }
 
+  /** Sets the voters of a bootstrap with `expect`. With none, this node does not vote in it. */
+  setDiscoveredVoters(voters: readonly string[]): void {
+    this.#enqueue({ event: { kind: 'votersDiscovered', voters } });
+  }
+
   /** Requests a newer topology from `peer`, an id or an address. */
   fetchTopology(peer: string): void {
     const { current } = this.#state.hardState;

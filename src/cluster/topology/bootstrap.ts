@@ -1,7 +1,7 @@
 /**
  * Cluster bootstrap: the first topology and the seeds that vote on it. Nodes started with the same
  * seed list form one cluster regardless of start order. Bootstrap needs a majority of the list, so
- * it cannot succeed twice.
+ * it cannot succeed twice. Nodes without such a list use `metadata/bootstrapGate.ts`.
  */
 
 import { digestOf } from './murmur.js';
@@ -25,8 +25,16 @@ export interface BootstrapSettings {
   readonly shards?: { readonly count: number; readonly generation: number };
 }
 
+/** Settings for nodes that have no fixed seed list in common. Either disables voting by list. */
+export interface DynamicBootstrap {
+  /** `--bootstrap-expect`: the least number of nodes that bootstrap together. */
+  readonly expect?: number | undefined;
+  /** Whether seeds come from a discovery provider. Without `expect`, the node then only joins. */
+  readonly hasDynamicSeeds?: boolean;
+}
+
 /** One node's bootstrap parameters. */
-export interface Bootstrap {
+export interface Bootstrap extends DynamicBootstrap {
   /** Seed addresses as `@host:port`, deduplicated and sorted. */
   readonly seeds: readonly string[];
   /** Digest of the seeds and settings. Only nodes with the same digest bootstrap together. */
@@ -54,6 +62,24 @@ export function createBootstrap(
   const text = JSON.stringify([seeds, settings.name, settings.strategy, settings.partitioner]);
   const group = digestOf(new TextEncoder().encode(text));
   return { seeds, group, self, firstSeed: seeds[0], cluster, settings };
+}
+
+/**
+ * Adds the dynamic settings. All nodes with `expect` share one Paxos instance, so that none forgets
+ * its vote when it restarts with other seeds or settings.
+ */
+export function withDynamicSettings(bootstrap: Bootstrap, dynamic: DynamicBootstrap): Bootstrap {
+  const shared = digestOf(new TextEncoder().encode(bootstrap.settings.name));
+  return {
+    ...bootstrap,
+    ...dynamic,
+    group: dynamic.expect === undefined ? bootstrap.group : shared,
+  };
+}
+
+/** Whether this node votes in the bootstrap as an entry of its seed list. */
+export function isListedSeed({ self, expect, hasDynamicSeeds }: Bootstrap): boolean {
+  return self !== undefined && expect === undefined && !hasDynamicSeeds;
 }
 
 /** The version of a cluster's first topology. */

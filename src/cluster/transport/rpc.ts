@@ -12,6 +12,7 @@ export const RPC_TOPICS = {
   rebalance: 4,
   admin: 5,
   failover: 6,
+  bootstrap: 7,
 } as const;
 
 /** Maximum request or response body, in bytes. */

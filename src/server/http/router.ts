@@ -233,8 +233,10 @@ export class HttpRouter {
     if (excluded !== null && excluded !== 'NO_MAJORITY')
       return statusReply('BAD_REQUEST', 'exclude must be NO_MAJORITY');
     if (sharedState.state === DRAINING) return statusReply('SHUTTING_DOWN');
-    if (sharedState.state !== SERVING)
-      return errorReply(503, 'STARTING', 'the node is not ready yet');
+    if (sharedState.state !== SERVING) {
+      const waitReason = cluster.topology === undefined ? sharedState.waitReason : '';
+      return errorReply(503, 'STARTING', waitReason || 'the node is not ready yet');
+    }
     if (log?.walState.status === FAILED) {
       return errorReply(503, 'DISK_FAILED', statusText('DISK_FAILED'));
     }

@@ -1,4 +1,3 @@
-import { createSocket, type Socket } from 'node:dgram';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,46 +16,12 @@ import {
 import { resolveAt, resolveHost } from '../../../../src/cluster/discovery/dns.js';
 import { openUdp } from '../../../../src/cluster/transport/udp.js';
 import { World } from '../../../sim/world.js';
+import { dnsServer } from '../../../support/dnsServer.js';
 
 const closers: (() => void)[] = [];
 afterEach(() => {
   for (const close of closers.splice(0)) close();
 });
-
-/** Builds the response to a DNS A query: header, question and address records. */
-function responseTo(query: Buffer, hosts: readonly string[]): Buffer {
-  let end = 12;
-  while (query[end] !== 0) end += (query[end] ?? 0) + 1;
-  const question = query.subarray(12, end + 5);
-  const isA = question.readUInt16BE(question.length - 4) === 1;
-  const records = isA ? hosts : [];
-  const header = Buffer.from(query.subarray(0, 12));
-  header.writeUInt16BE(0x8180, 2);
-  header.writeUInt16BE(1, 4);
-  header.writeUInt16BE(records.length, 6);
-  header.writeUInt32BE(0, 8);
-  const responses = records.map((host) => {
-    const record = Buffer.from([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0]);
-    host.split('.').forEach((byte, at) => {
-      record[12 + at] = Number(byte);
-    });
-    return record;
-  });
-  return Buffer.concat([header, question, ...responses]);
-}
-
-/** A DNS server that responds to every A query with `hosts.now`. */
-async function dnsServer(hosts: { now: readonly string[] }) {
-  const socket: Socket = createSocket('udp4');
-  let queries = 0;
-  socket.on('message', (query, from) => {
-    queries++;
-    socket.send(responseTo(query, hosts.now), from.port, from.address);
-  });
-  await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve));
-  closers.push(() => socket.close());
-  return { server: `127.0.0.1:${socket.address().port}`, asked: () => queries };
-}
 
 async function until(done: () => boolean): Promise<void> {
   for (let waitedMs = 0; !done() && waitedMs < 15_000; waitedMs += 20) await wait(20);
