@@ -10,6 +10,7 @@ import { tier } from './test/support/tier.js';
 //   npm run test:ci        smoke, e2e, durable, sim, long
 //   npm run test:versions  smoke, on each version of Node
 //   npm run test:nightly   unit, isolated, model, smoke, e2e, durable, sim, long
+//   npm run test:deploy    deploy, deploy-static (the second also runs in .ci/run)
 //
 // How much a test tries in each tier is set in the test, with `byTier` of test/support/tier.ts.
 
@@ -100,7 +101,12 @@ export default defineConfig({
       project('durable', 300_000, tier === 'ci' ? DURABLE_IN_CI : [DURABLE], [LONG, ...SMOKE]),
       project('sim', 600_000, ['test/sim/**/*.test.ts']),
       project('long', 1_800_000, [LONG], []),
-      project('ansible', 900_000, ['test/ansible/**/*.test.ts']),
+      project('ansible', 900_000, ['test/ansible/playbooks.test.ts']),
+      // A project of its own, because it needs new hosts, which one run of run.sh provides once.
+      project('ansible-aws', 900_000, ['test/ansible/aws.test.ts']),
+      project('deploy', 900_000, ['test/deploy/*.test.ts']),
+      // These run while `npm run check` builds, so they must not use dist/ or build/.
+      project('deploy-static', 300_000, ['test/deploy/static/*.test.ts']),
     ],
     maxWorkers: 2,
     sequence: { sequencer: LongestFirst },

@@ -69,7 +69,7 @@ export TEST_IMAGE=$IMAGE TEST_WORK=$work TEST_DEVICE=$device
 # The shell stays as process 1, to reap orphans.
 unshare --pid --fork --kill-child --mount-proc --net \
   bash -c 'node_modules/.bin/vitest run "$@"; exit' \
-  bash --project ansible --bail "${BAIL:-1}" --reporter verbose "$@" &
+  bash --project "${PROJECT:-ansible}" --bail "${BAIL:-1}" --reporter verbose "$@" &
 tests=$!
 status=0
 wait "$tests" || status=$?

@@ -1,0 +1,44 @@
+# The Orlop server; see docs/deployment/docker.md.
+#
+# Node 22 is the newest version for which npm has the native listener, which also needs glibc.
+ARG BASE_IMAGE=docker.io/library/node:22-bookworm-slim
+
+# Only this stage runs commands, and it runs on the builder's own CPU. Building for another
+# architecture therefore needs no emulator.
+FROM --platform=$BUILDPLATFORM $BASE_IMAGE AS build
+WORKDIR /src
+COPY package.json package-lock.json ./
+RUN --mount=type=cache,target=/root/.npm npm ci --ignore-scripts --no-audit --no-fund
+COPY . .
+RUN npm run build
+ARG TARGETARCH
+RUN --mount=type=cache,target=/root/.npm \
+    cpu=$(echo "$TARGETARCH" | sed s/amd64/x64/) \
+    && tarball=$(node scripts/packServer.mjs --cpu "$cpu") \
+    && mkdir -p /out/opt/orlop /out/bin /out/data \
+    && tar -xzf "$tarball" -C /out/opt/orlop --strip-components=1 --no-same-owner \
+    && install -m 755 deploy/image/healthcheck.mjs /out/opt/orlop/ \
+    && chmod -R a+rX /out \
+    && ln -s /opt/orlop/dist/src/main.js /out/bin/orlop \
+    && ln -s /opt/orlop/healthcheck.mjs /out/bin/orlop-healthcheck
+
+FROM $BASE_IMAGE
+COPY --from=build /out/opt/orlop /opt/orlop
+COPY --from=build /out/bin /usr/local/bin
+COPY --from=build --chown=10001:10001 /out/data /var/lib/orlop
+
+# The release workflow adds the version, revision and source.
+LABEL org.opencontainers.image.title="Orlop" \
+      org.opencontainers.image.description="A multi-threaded distributed cache for Node.js" \
+      org.opencontainers.image.licenses="Apache-2.0"
+
+# On this address a node refuses to start without credentials, and without TLS or allow-plaintext.
+ENV NODE_ENV=production ORLOP_HOST=0.0.0.0
+# Numeric, so that Kubernetes can verify runAsNonRoot.
+USER 10001:10001
+WORKDIR /var/lib/orlop
+EXPOSE 7700/tcp 7701/udp
+HEALTHCHECK --interval=10s --timeout=10s --start-period=60s CMD ["orlop-healthcheck"]
+# The node handles signals itself, also as process 1, so it needs no init process.
+ENTRYPOINT ["orlop"]
+CMD ["serve"]

@@ -1,0 +1,228 @@
+# Alerts for Orlop. They need the target labels job="orlop", cluster, and instance, which is the
+# node's name. docs/guides/runbook.md says what to do about each.
+groups:
+  - name: orlop-availability
+    rules:
+      - alert: OrlopNodeDown
+        expr: up{job="orlop"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }} of {{ $labels.cluster }}."
+          runbook_url: docs/guides/runbook.md#orlopnodedown
+
+      # Without targets, no other alert can fire.
+      - alert: OrlopTargetsMissing
+        expr: absent(up{job="orlop"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus has no Orlop nodes to scrape."
+          runbook_url: docs/guides/runbook.md#orloptargetsmissing
+
+      - alert: OrlopNoMajority
+        expr: max by (cluster) (orlop_cluster_has_majority) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.cluster }} reaches a majority of the members."
+          runbook_url: docs/guides/runbook.md#orlopnomajority
+
+      - alert: OrlopNodeIsolated
+        expr: |
+          orlop_cluster_has_majority == 0
+          and on (cluster) max by (cluster) (orlop_cluster_has_majority) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }} is cut off from the majority."
+          runbook_url: docs/guides/runbook.md#orlopnodeisolated
+
+      # A node that is cut off takes all others for dead, so only the view of the majority counts.
+      - alert: OrlopPartitionsUnavailable
+        expr: |
+          max by (cluster) (
+            orlop_cluster_degraded_partitions{state="unavailable"}
+            and on (cluster, instance) orlop_cluster_has_majority == 1
+          ) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.cluster }} have no reachable owner."
+          runbook_url: docs/guides/runbook.md#orloppartitionsunavailable
+
+      - alert: OrlopUnderReplicated
+        expr: |
+          max by (cluster) (
+            orlop_cluster_degraded_partitions{state="under_replicated"}
+            and on (cluster, instance) orlop_cluster_has_majority == 1
+          ) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.cluster }} are under-replicated."
+          runbook_url: docs/guides/runbook.md#orlopunderreplicated
+
+      # After a dead node is forgotten, all remaining owners are reachable, but there are too few.
+      - alert: OrlopTooFewOwners
+        expr: max by (cluster) (orlop_cluster_lost_copies) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Each key of {{ $labels.cluster }} lacks {{ $value }} of its copies."
+          runbook_url: docs/guides/runbook.md#orloptoofewowners
+
+      - alert: OrlopNodeRecovering
+        expr: orlop_replica_recovering == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }} is still recovering."
+          runbook_url: docs/guides/runbook.md#orlopnoderecovering
+
+      # Writes for a peer that is down wait as hints, and OrlopNodeDown reports that peer.
+      - alert: OrlopReplicationLag
+        expr: |
+          max by (cluster, peer) (orlop_replication_lag_seconds) > 30
+          unless on (cluster, peer)
+            label_replace(up{job="orlop"} == 0, "peer", "$1", "instance", "(.*)")
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.peer }} of {{ $labels.cluster }} is
+            {{ $value | humanizeDuration }} behind.
+          runbook_url: docs/guides/runbook.md#orlopreplicationlag
+
+      # Counts the shards that do have a leader: one whose voters are all down has no series.
+      - alert: OrlopShardWithoutLeader
+        expr: |
+          max by (cluster) (orlop_strong_shards) - (
+            sum by (cluster) (max by (cluster, shard) (orlop_strong_has_leader))
+            or 0 * max by (cluster) (orlop_strong_shards)
+          ) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} shards of {{ $labels.cluster }} have no leader."
+          runbook_url: docs/guides/runbook.md#orlopshardwithoutleader
+
+  - name: orlop-node
+    rules:
+      # The counter reveals a disk that fills up and is freed again between scrapes.
+      - alert: OrlopDiskFull
+        expr: |
+          max without (state) (orlop_log_state{state=~"short|full"}) == 1
+          or increase(orlop_log_full_total[5m]) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} of {{ $labels.cluster }} is full."
+          runbook_url: docs/guides/runbook.md#orlopdiskfull
+
+      # The state lasts until a restart, so there is nothing to wait for.
+      - alert: OrlopDiskFailed
+        expr: max without (state) (orlop_log_state{state="failed"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} of {{ $labels.cluster }} has failed."
+          runbook_url: docs/guides/runbook.md#orlopdiskfailed
+
+      - alert: OrlopClockSkew
+        expr: orlop_clock_skew_exceeded == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} of {{ $labels.cluster }} is off."
+          runbook_url: docs/guides/runbook.md#orlopclockskew
+
+      # The only sign of clock skew between two nodes, neither of which can tell that it is wrong.
+      - alert: OrlopFutureWritesRejected
+        expr: rate(orlop_replication_future_writes_rejected_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} of {{ $labels.cluster }} rejects writes of a peer
+            whose clock is ahead.
+          runbook_url: docs/guides/runbook.md#orlopfuturewritesrejected
+
+  - name: orlop-workload
+    rules:
+      # A full cache always evicts, so this compares with an earlier hour. The last condition
+      # ensures that the whole hour was recorded, and that the node has not restarted since.
+      - alert: OrlopEvictionSurge
+        expr: |
+          sum without (cause) (rate(orlop_evictions_total[10m])) > 100
+          and sum without (cause) (rate(orlop_evictions_total[10m]))
+            > 3 * sum without (cause) (rate(orlop_evictions_total[1h] offset 30m))
+          and process_start_time_seconds{job="orlop"}
+            == process_start_time_seconds{job="orlop"} offset 90m
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} of {{ $labels.cluster }} evicts
+            {{ $value | humanize }} items per second, over three times as many as before.
+          runbook_url: docs/guides/runbook.md#orlopevictionsurge
+
+      # The ratio of a few reads is noise, so both periods need more than ten reads per second.
+      - alert: OrlopHitRatioFalling
+        expr: |
+          sum by (cluster) (rate(orlop_hits_total[10m])) / (
+            sum by (cluster) (rate(orlop_hits_total[10m]) + rate(orlop_misses_total[10m])) > 10
+          )
+          < 0.8 * sum by (cluster) (rate(orlop_hits_total[1h] offset 30m)) / (
+            sum by (cluster) (
+              rate(orlop_hits_total[1h] offset 30m) + rate(orlop_misses_total[1h] offset 30m)
+            ) > 10
+          )
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The hit ratio of {{ $labels.cluster }} has fallen to
+            {{ $value | humanizePercentage }}.
+          runbook_url: docs/guides/runbook.md#orlophitratiofalling
+
+  - name: orlop-security
+    rules:
+      # Scrapes fail once the certificate has expired. The last known value keeps the alert firing,
+      # unless the node is no longer a target.
+      - alert: OrlopCertificateExpiresSoon
+        expr: |
+          last_over_time(orlop_tls_certificate_expiry_timestamp_seconds[1d]) - time()
+            < 21 * 86400
+          and on (cluster, instance) up{job="orlop"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The certificate of {{ $labels.instance }} of {{ $labels.cluster }} has
+            less than 21 days left.
+          runbook_url: docs/guides/runbook.md#orlopcertificateexpiressoon
+
+      - alert: OrlopCertificateExpiryImminent
+        expr: |
+          last_over_time(orlop_tls_certificate_expiry_timestamp_seconds[1d]) - time()
+            < 3 * 86400
+          and on (cluster, instance) up{job="orlop"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The certificate of {{ $labels.instance }} of {{ $labels.cluster }} has
+            less than 3 days left.
+          runbook_url: docs/guides/runbook.md#orlopcertificateexpiryimminent
+
+      # During a back-off, further guesses are counted under login_backoff.
+      - alert: OrlopFailedLogins
+        expr: |
+          sum by (cluster) (increase(
+            orlop_refusals_total{rule=~"authentication|client_certificate|login_backoff"}[5m]
+          )) > 30
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanize }} logins to {{ $labels.cluster }} failed in five minutes."
+          runbook_url: docs/guides/runbook.md#orlopfailedlogins

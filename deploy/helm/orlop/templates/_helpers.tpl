@@ -1,0 +1,149 @@
+{{- define "orlop.name" -}}
+{{ .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" }}
+{{- end }}
+
+{{/* Leaves room for "-backup" in the 52 characters of a CronJob's name. */}}
+{{- define "orlop.fullname" -}}
+{{- $name := include "orlop.name" . }}
+{{- $default := contains $name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $name) }}
+{{- .Values.fullnameOverride | default $default | replace "." "-" | trunc 45 | trimSuffix "-" }}
+{{- end }}
+
+{{- define "orlop.headless" -}}
+{{ include "orlop.fullname" . }}-headless
+{{- end }}
+
+{{- define "orlop.serviceHost" -}}
+{{ include "orlop.fullname" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* A pod's DNS name is its name in this domain. */}}
+{{- define "orlop.podDomain" -}}
+{{ include "orlop.headless" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "orlop.scheme" -}}
+{{ .Values.tls.enabled | ternary "wss" "ws" }}
+{{- end }}
+
+{{- define "orlop.serviceAccount" -}}
+{{ .Values.serviceAccount.name | default (include "orlop.fullname" .) }}
+{{- end }}
+
+{{- define "orlop.image" -}}
+{{- with .Values.image }}
+{{- if .digest }}{{ .repository }}@{{ .digest }}
+{{- else }}{{ .repository }}:{{ .tag | default $.Chart.AppVersion }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "orlop.releaseLabels" -}}
+app.kubernetes.io/name: {{ include "orlop.name" . | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "orlop.nodeLabels" -}}
+{{ include "orlop.releaseLabels" . }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{- define "orlop.backupLabels" -}}
+{{ include "orlop.releaseLabels" . }}
+app.kubernetes.io/component: backup
+{{- end }}
+
+{{- define "orlop.labels" -}}
+{{ include "orlop.releaseLabels" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | replace "+" "_" | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{/* The ports for clients, by name. */}}
+{{- define "orlop.clientPorts" -}}
+client: 7700
+{{- range $name := list "grpc" "thrift" }}
+{{- $protocol := get $.Values $name }}
+{{- if $protocol.enabled }}
+{{ $name }}: {{ int $protocol.port }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+The configuration file. Orlop's own default for `memory` is for a shared machine: a quarter of the
+limit, and at most 1 GiB.
+*/}}
+{{- define "orlop.config" -}}
+{{- $limit := .Values.resources.limits.memory }}
+{{- $limitMib := mul (regexFind "^[0-9]+" $limit) (hasSuffix "Gi" $limit | ternary 1024 1) }}
+{{- if lt $limitMib 256 }}
+{{- fail "resources.limits.memory must be at least 256Mi" }}
+{{- end }}
+{{- $memory := printf "%dmb" (div (mul (sub $limitMib 192) 2) 3) }}
+{{- $defaults := dict "memory" $memory "cluster" (include "orlop.fullname" .) }}
+{{- mergeOverwrite $defaults .Values.config | toYaml }}
+{{- end }}
+
+{{/* The variables with which the `orlop` command verifies nodes and identifies itself. */}}
+{{- define "orlop.clientTlsEnv" -}}
+- name: ORLOP_CLIENT_TLS_CA
+  value: /etc/orlop/secrets/ca.crt
+{{- if eq .Values.tls.clientAuth "required" }}
+- name: ORLOP_CLIENT_TLS_CERT
+  value: /etc/orlop/secrets/client.crt
+- name: ORLOP_CLIENT_TLS_KEY
+  value: /etc/orlop/secrets/client.key
+{{- end }}
+{{- end }}
+
+{{/* The files of those variables, as sources of a projected volume. */}}
+{{- define "orlop.clientTlsSources" -}}
+- secret:
+    name: {{ .Values.tls.secretName | quote }}
+    items:
+      - {key: ca.crt, path: ca.crt}
+{{- if eq .Values.tls.clientAuth "required" }}
+- secret:
+    name: {{ .Values.tls.clientSecretName | quote }}
+    items:
+      - {key: tls.crt, path: client.crt}
+      - {key: tls.key, path: client.key}
+{{- end }}
+{{- end }}
+
+{{/* Takes (list SECRET PATH), and gives a source of a projected volume. */}}
+{{- define "orlop.secretSource" -}}
+- secret:
+    name: {{ (first .).name | quote }}
+    items:
+      - {key: {{ (first .).key | quote }}, path: {{ last . }}}
+{{- end }}
+
+{{/* Takes (list $ PATH). The kubelet cannot present a client certificate. */}}
+{{- define "orlop.probe" -}}
+{{- $tls := (first .).Values.tls }}
+{{- if eq $tls.clientAuth "required" -}}
+exec:
+  command: [orlop-healthcheck, {{ last . }}]
+{{- else -}}
+httpGet:
+  path: {{ last . }}
+  port: client
+  scheme: {{ $tls.enabled | ternary "HTTPS" "HTTP" }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that the pods of the nodes and of the backup job share. */}}
+{{- define "orlop.podDefaults" -}}
+enableServiceLinks: false
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- with get $.Values $field }}
+{{ $field }}:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,64 @@
+{{/* Rejects combinations of values that the schema cannot explain. */}}
+{{- define "orlop.validate" -}}
+{{- $problems := list }}
+{{- with .Values }}
+
+{{- if not .secrets.clusterKey.name }}
+{{- $problems = append $problems "secrets.clusterKey.name must name a Secret with a key from `openssl rand -base64 32`" }}
+{{- end }}
+{{- if not (or .secrets.authToken.name .secrets.users.name (get .config "jwt-issuer")) }}
+{{- $problems = append $problems "clients must authenticate: set secrets.authToken.name, secrets.users.name or config.jwt-issuer" }}
+{{- end }}
+{{- if and .secrets.dataKey.name (not .persistence.enabled) }}
+{{- $problems = append $problems "secrets.dataKey needs persistence.enabled" }}
+{{- end }}
+
+{{- if and .tls.enabled (not .tls.secretName) }}
+{{- $hosts := printf "%s and *.%s" (include "orlop.serviceHost" $) (include "orlop.podDomain" $) }}
+{{- $problems = append $problems (printf "tls.secretName must name a Secret with a certificate for %s; tls.enabled=false sends tokens and data in plaintext instead" $hosts) }}
+{{- end }}
+{{- if and (not .tls.enabled) (ne .tls.clientAuth "none") }}
+{{- $problems = append $problems "tls.clientAuth needs tls.enabled" }}
+{{- end }}
+{{- if and (eq .tls.clientAuth "required") (not .tls.clientSecretName) }}
+{{- $problems = append $problems "tls.clientAuth=required needs tls.clientSecretName, because the probes must present a certificate too" }}
+{{- end }}
+
+{{- if and .replicaCount (lt (int .replicaCount) (int .replicationFactor)) }}
+{{- $problems = append $problems (printf "replicaCount must be 0 or at least replicationFactor (%d), because a node holds one copy of a key" (int .replicationFactor)) }}
+{{- end }}
+{{- if le (int .terminationGracePeriodSeconds) (add .preStopSleepSeconds 20) }}
+{{- $problems = append $problems "terminationGracePeriodSeconds must exceed preStopSleepSeconds by more than 20, or nodes are killed while they stop" }}
+{{- end }}
+{{- $ports := include "orlop.clientPorts" $ | fromYaml | values }}
+{{- if ne (len $ports) (len (uniq $ports)) }}
+{{- $problems = append $problems "grpc.port and thrift.port must differ from each other and from 7700" }}
+{{- end }}
+{{- if not (or .serviceAccount.create .serviceAccount.name) }}
+{{- $problems = append $problems "serviceAccount.create=false needs serviceAccount.name" }}
+{{- end }}
+
+{{- if and .serviceMonitor.enabled (not .serviceMonitor.tokenSecret.name) }}
+{{- $problems = append $problems "serviceMonitor.tokenSecret.name must name a Secret with the API key of a user with the role monitor" }}
+{{- end }}
+{{- if and .backup.enabled (not .backup.existingClaim) }}
+{{- $problems = append $problems "backup.existingClaim must name the PersistentVolumeClaim for the backups" }}
+{{- end }}
+{{- if and .backup.enabled (not (or .backup.tokenSecret.name .secrets.authToken.name)) }}
+{{- $problems = append $problems "backups need an administrator: set backup.tokenSecret.name or secrets.authToken.name" }}
+{{- end }}
+
+{{- $managed := "^(name|host|replicas|data-dir|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|users)-file)$" }}
+{{- range $name, $_ := .config }}
+{{- if regexMatch "^(auth-token|cluster-key|.+-token)$" $name }}
+{{- $problems = append $problems (printf "config.%s would put a secret into a ConfigMap: use secrets or extraEnv" $name) }}
+{{- else if regexMatch $managed $name }}
+{{- $problems = append $problems (printf "config.%s is set by the chart: use the chart's own values" $name) }}
+{{- end }}
+{{- end }}
+
+{{- end }}
+{{- if $problems }}
+{{- fail (printf "\n- %s\nSee docs/deployment/kubernetes.md." (join "\n- " $problems)) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,16 @@
+{{- if .Values.prometheusRule.enabled -}}
+{{- $runbook := "docs/guides/runbook.md" -}}
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "orlop.fullname" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "orlop.labels" . | nindent 4 }}
+    {{- with .Values.prometheusRule.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  {{- .Files.Get "files/alerts.yml" | replace $runbook (.Values.prometheusRule.runbookUrl
+      | default $runbook) | fromYaml | toYaml | nindent 2 }}
+{{- end }}

@@ -1,0 +1,169 @@
+# docs/deployment/kubernetes.md explains these values. The chart creates no Secrets.
+
+# Number of nodes. Lowering it decommissions the highest ones; 0 stops all and keeps the cluster.
+replicaCount: 3
+# Copies of each key, in total. Fixed when the cluster forms.
+replicationFactor: 3
+
+image:
+  repository: orlop
+  # By default the chart's appVersion.
+  tag: ""
+  # sha256:…; takes precedence over the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+nameOverride: ""
+fullnameOverride: ""
+clusterDomain: cluster.local
+# "::" where pods have IPv6 addresses.
+listenAddress: 0.0.0.0
+
+# Existing Secrets, and the key of the file in each. They may all be the same Secret.
+secrets:
+  # Required. Encrypts the traffic between nodes.
+  clusterKey: {name: "", key: cluster-key}
+  # An administrator's token. This, users, or config.jwt-issuer is required.
+  authToken: {name: "", key: auth-token}
+  # A file written by `orlop user`.
+  users: {name: "", key: users.yaml}
+  # Encrypts the volumes and the backups.
+  dataKey: {name: "", key: data-key}
+
+tls:
+  # With false, tokens and data cross the network in plaintext.
+  enabled: true
+  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it.
+  secretName: ""
+  # none, optional or required. Client certificates are verified with the same ca.crt.
+  clientAuth: none
+  # With clientAuth required: a Secret with tls.crt and tls.key for probes, backups and Prometheus.
+  clientSecretName: ""
+
+# Settings of the nodes, as in docs/guides/configuration.md. A change restarts them one by one.
+# `memory` defaults to two thirds of what resources.limits.memory has beyond 192 MiB, and `threads`
+# to resources.requests.cpu, rounded up.
+config:
+  # Set here because Orlop's own default follows the memory limit, and a node does not load values
+  # above its maximum.
+  max-value: 1mb
+
+resources:
+  requests:
+    cpu: 1
+  limits:
+    # Required, in Mi or Gi. The request defaults to it.
+    memory: 1Gi
+
+persistence:
+  # Without volumes, the data lasts as long as one copy of it runs.
+  enabled: true
+  # About three times config.memory, plus the size of a disk tier.
+  size: 8Gi
+  # By default the cluster's default class.
+  storageClass: ""
+  annotations: {}
+
+grpc:
+  enabled: false
+  port: 7702
+thrift:
+  enabled: false
+  port: 7703
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+# The time for a node to hand over its data in a scale-down. A restart takes only seconds of it.
+terminationGracePeriodSeconds: 600
+# The time for Services to stop sending new connections before a node stops; 0 disables.
+preStopSleepSeconds: 5
+minReadySeconds: 10
+updateStrategy:
+  type: RollingUpdate
+
+# Timing of the probes. A node responds to /livez also while it loads its data.
+startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 60}
+livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+readinessProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2}
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# A constraint without a labelSelector gets that of the nodes. In production, use DoNotSchedule.
+topologySpreadConstraints:
+  - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
+  - {topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
+affinity: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Both apply to the nodes and to the backup job, and meet the restricted Pod Security Standard.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+serviceAccount:
+  create: true
+  # By default the name of the StatefulSet.
+  name: ""
+  annotations: {}
+rbac:
+  create: true
+
+networkPolicy:
+  enabled: true
+  # The peers that may connect, besides the nodes and the backup job. By default the pods of this
+  # namespace; an empty list admits none.
+  clients:
+    - podSelector: {}
+  # Further peers for port 7700 only, such as a Prometheus in another namespace.
+  monitoring: []
+
+serviceMonitor:
+  enabled: false
+  # Required: the API key of a user with the role monitor.
+  tokenSecret: {name: "", key: api-key}
+  interval: 15s
+  labels: {}
+
+prometheusRule:
+  # The alerts cover every Orlop cluster that a Prometheus scrapes: enable them in one release.
+  enabled: false
+  # Where you publish docs/guides/runbook.md.
+  runbookUrl: ""
+  labels: {}
+
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  timeZone: Etc/UTC
+  # Required: the PersistentVolumeClaim that receives the files.
+  existingClaim: ""
+  # Number of files to keep.
+  keep: 7
+  # An administrator's token or API key; by default secrets.authToken.
+  tokenSecret: {name: "", key: api-key}
+  activeDeadlineSeconds: 3600
+  resources:
+    requests:
+      cpu: 250m
+    limits:
+      memory: 512Mi
