@@ -1,0 +1,64 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  suites:
+    name: ${{ matrix.command }}
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - npm run test:nightly
+          - npm run test:cluster
+          - npm run test:crash -- --small
+          - TIER=nightly npm run test:versions
+    runs-on: ubuntu-24.04
+    # As in ci.yml.
+    container:
+      image: node:22-bookworm
+      options: --privileged --init --shm-size 1g
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/run --install-only
+      - run: ${{ matrix.command }}
+
+  # These start containers themselves, so they run directly on the machine.
+  deployment:
+    name: ${{ matrix.command }}
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - npm run test:deploy
+          - npm run test:ansible
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: sudo apt-get update
+      - run: >-
+          sudo apt-get install --yes --no-install-recommends
+          buildah podman runc debootstrap debian-archive-keyring iproute2 prometheus
+      - run: npm ci
+      - run: sudo env "PATH=$PATH" ${{ matrix.command }}
