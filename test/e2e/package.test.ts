@@ -59,11 +59,10 @@ describe('the package', () => {
 
   it('has type declarations for every entry point', () => {
     const { exports } = JSON.parse(readFileSync(packageFile('package.json'), 'utf8'));
-    const types = Object.values(exports).flatMap((entry) =>
-      typeof entry === 'object' && entry !== null && 'types' in entry ? [String(entry.types)] : [],
-    );
-    expect(types).toHaveLength(4);
-    for (const path of types) expect(readFileSync(packageFile(path), 'utf8')).toContain('export');
+    const names = Object.keys(exports).filter((name) => name !== './package.json');
+    expect(names).toEqual(expect.arrayContaining(['.', './server', './client', './embedded']));
+    for (const name of names)
+      expect(readFileSync(packageFile(exports[name].types), 'utf8')).toContain('export');
   });
 
   it.each([

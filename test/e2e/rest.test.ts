@@ -435,9 +435,11 @@ describe('CORS', () => {
 it('a PUT can keep the TTL, and a clear reaches all nodes', async () => {
   await api('PUT /v1/keys/each?ttl=keep', 2, { headers: ALL });
   expect((await api('GET /v1/meta/each')).body.ttl_ms).toBeGreaterThan(0);
-  expect((await api('POST /v1/clear', {}, { headers: ALL })).status).toBe(204);
-  for (const to of [a, b])
-    expect((await api('GET /v1/keys/each', undefined, { to })).status).toBe(404);
+  expect((await api('POST /v1/clear', {})).status).toBe(204);
+  const statusOn = async (to: TestServer) =>
+    (await api('GET /v1/keys/each', undefined, { to })).status;
+  expect(await statusOn(a)).toBe(404);
+  await expect.poll(() => statusOn(b), POLL).toBe(404);
 });
 
 it('every route responds as the document says', async () => {

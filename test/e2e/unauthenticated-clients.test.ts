@@ -47,13 +47,13 @@ describe.each(LISTENERS.slice(0, 3))('unauthenticated clients ($name)', ({ flags
   });
 
   it('cannot exhaust the file descriptors of the node', async () => {
-    const { url, pid, port, output } = await start({ openFiles: 200 });
+    const { url, pid, port, output } = await start({ openFiles: 300 });
     expect(output()).toContain('raise ulimit -n');
     const authenticated = await RawSocket.connect(url, TOKEN);
-    const sockets = repeat(300, () => silentSocket(port));
+    const sockets = repeat(400, () => silentSocket(port));
     await pause(1000);
     expect(sockets.filter(({ closed }) => closed).length).toBeGreaterThan(100);
-    expect(readdirSync(`/proc/${pid}/fd`).length).toBeLessThan(190);
+    expect(readdirSync(`/proc/${pid}/fd`).length).toBeLessThan(290);
     expect((await authenticated.request(get(1, 'k'))).status).toBe(1);
     for (const socket of sockets) socket.destroy();
     await pause(100);

@@ -101,10 +101,11 @@ describe('a full disk', () => {
 describe('too many connections', () => {
   it('do not exhaust the file descriptors that the log needs', async () => {
     const flags = ['--data-dir', temp.dataDir, '--data-file-size', '1mb', '--max-value', '1mb'];
-    const server = await startServer({ openFiles: 150, flags });
+    // Node opens modules concurrently, so a much lower limit can fail the start.
+    const server = await startServer({ openFiles: 300, flags });
     const socket = await RawSocket.connect(server.url);
     const value = Buffer.alloc(100_000, 'x');
-    const idle = Array.from({ length: 200 }, () => connect(server.port, '127.0.0.1'));
+    const idle = Array.from({ length: 400 }, () => connect(server.port, '127.0.0.1'));
     for (const each of idle) each.on('error', () => undefined);
     for (let compactions = 0; compactions === 0; ) {
       for (let writes = 0; writes < 50; writes++) {
