@@ -44,6 +44,7 @@ jobs:
         command:
           - npm run test:deploy
           - npm run test:ansible
+          - npm run test:ansible:aws
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
