@@ -347,6 +347,17 @@ describe('a release with everything switched on', () => {
     expect(readFileSync(join(backups, files[1] ?? ''), 'latin1')).not.toContain('saved');
   });
 
+  it('restores that backup from standard input in a Pod', async () => {
+    const backups = join(release.kubelet.folder, 'backups', 'orlop');
+    const file = join(backups, readdirSync(backups).sort()[1] ?? '');
+    const keys = keysOf('saved');
+    await release.change('DELETE', keys);
+    const restore = 'orlop restore - --data-key-file /etc/orlop/secrets/data-key';
+    const script = `echo ${readFileSync(file, 'base64')} | base64 -d | ${restore}`;
+    await release.kubelet.pod('orlop-0').container.exec('sh', '-c', script);
+    expect(await release.stored(keys)).toEqual(keys);
+  });
+
   it('is in a namespace that rejects a Pod below the restricted standard', async () => {
     await expect(release.kubectl('run root --image orlop')).rejects.toThrow('restricted');
   });
@@ -374,5 +385,16 @@ describe('the API server accepts', () => {
     const selector = `app.kubernetes.io/instance=${name}`;
     const pods = () => kubernetes.kubectl(['get', 'pods', '-o', 'name', '-l', selector]);
     await expect.poll(pods, { timeout: 120_000, interval: 1000 }).toContain('-0\n');
+  });
+});
+
+describe('an upgrade', () => {
+  it('cannot change the replication factor, which the nodes would ignore', async () => {
+    const target = ['grown', CHART, '--kubeconfig', kubernetes.kubeconfig, '-f', QUICK_START];
+    const apply = (replicaCount: number, replicationFactor: number): Promise<string> =>
+      helm(['upgrade', '--install', ...target], { replicaCount, replicationFactor });
+    await apply(1, 1);
+    await expect(apply(3, 3)).rejects.toThrow('replicationFactor must stay 1');
+    await apply(3, 1);
   });
 });

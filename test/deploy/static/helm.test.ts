@@ -94,6 +94,13 @@ describe('the chart', () => {
     for (const message of messages) expect(failure).toContain(message);
   });
 
+  it.each(['authToken', 'auth_token', 'ORLOP_AUTH_TOKEN', '--policy'])(
+    'rejects config.%s, with which no node would start',
+    async (name) => {
+      await expect(render({ config: { [name]: 'x' } })).rejects.toThrow(`config.${name} is not`);
+    },
+  );
+
   it('rejects unknown and malformed values by its schema', async () => {
     const failure = await render({ replicas: 5, persistence: { size: 8 } }).catch(String);
     expect(failure).toContain("'replicas' not allowed");

@@ -27,6 +27,13 @@
 {{- if and .replicaCount (lt (int .replicaCount) (int .replicationFactor)) }}
 {{- $problems = append $problems (printf "replicaCount must be 0 or at least replicationFactor (%d), because a node holds one copy of a key" (int .replicationFactor)) }}
 {{- end }}
+{{- /* `lookup` finds nothing in `helm template`. */}}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace (include "orlop.fullname" $) }}
+{{- $installed := regexFind "--replicas=[0-9]+" (toJson .spec.template.spec.containers) | trimPrefix "--replicas=" }}
+{{- if and $installed (ne (int $installed) (int $.Values.replicationFactor)) }}
+{{- $problems = append $problems (printf "replicationFactor must stay %s, because it is fixed when the cluster forms: install another release, and restore a backup into it" $installed) }}
+{{- end }}
+{{- end }}
 {{- if le (int .terminationGracePeriodSeconds) (add .preStopSleepSeconds 20) }}
 {{- $problems = append $problems "terminationGracePeriodSeconds must exceed preStopSleepSeconds by more than 20, or nodes are killed while they stop" }}
 {{- end }}
@@ -50,7 +57,9 @@
 
 {{- $managed := "^(name|host|replicas|data-dir|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|users)-file)$" }}
 {{- range $name, $_ := .config }}
-{{- if regexMatch "^(auth-token|cluster-key|.+-token)$" $name }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
+{{- $problems = append $problems (printf "config.%s is not a setting: names are in lower case with hyphens, such as max-value" $name) }}
+{{- else if regexMatch "^(auth-token|cluster-key|.+-token)$" $name }}
 {{- $problems = append $problems (printf "config.%s would put a secret into a ConfigMap: use secrets or extraEnv" $name) }}
 {{- else if regexMatch $managed $name }}
 {{- $problems = append $problems (printf "config.%s is set by the chart: use the chart's own values" $name) }}
