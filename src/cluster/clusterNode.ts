@@ -13,7 +13,6 @@ import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { bindHost, isLoopback } from '../config/bindAddress.js';
 import type { ClusterConfig, Config } from '../config/config.js';
-import { readFile } from '../config/readFile.js';
 import type { SendRequest } from '../pipeline/scan.js';
 import { advertisedAddress, type NodeAddress } from './discovery/advertisedAddress.js';
 import {
@@ -21,9 +20,9 @@ import {
   normalizeAddress,
   type SeedSource,
   staticSource,
-  textSource,
 } from './discovery/discovery.js';
-import { resolveAt, resolveHost, systemResolve } from './discovery/dns.js';
+import { resolveAt, resolveHost, systemResolve, withFailureLog } from './discovery/dns.js';
+import { joinFileSource, readJoinFile } from './discovery/joinFile.js';
 import { isDynamic, loadProvider } from './discovery/loadProvider.js';
 import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
@@ -115,19 +114,10 @@ function knownMembersSource(view: ClusterView): SeedSource {
   };
 }
 
-function fileSource(path: string): SeedSource {
-  return textSource(() => {
-    try {
-      return readFile(path, 'join file');
-    } catch {
-      return undefined;
-    }
-  });
-}
-
-function sourcesOf({ join, joinFile }: ClusterConfig, view: ClusterView): SeedSource[] {
-  const sources = [staticSource(join.map(normalizeAddress)), knownMembersSource(view)];
-  return joinFile === undefined ? sources : [...sources, fileSource(joinFile)];
+function sourcesOf(options: ClusterOptions): SeedSource[] {
+  const { join, joinFile } = options.config.cluster;
+  const sources = [staticSource(join.map(normalizeAddress)), knownMembersSource(options.view)];
+  return joinFile === undefined ? sources : [...sources, joinFileSource(joinFile, options)];
 }
 
 const WARN_STATES: readonly MemberState[] = ['dead', 'suspect'];
@@ -357,7 +347,8 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
     await socket.close();
     throw error;
   });
-  const discovery = new Discovery([...sourcesOf(config, view), ...provided], resolve, systemTimers);
+  const sources = [...sourcesOf(options), ...provided];
+  const discovery = new Discovery(sources, withFailureLog(resolve, options), systemTimers);
   const shared = { clock: systemClock, timers: systemTimers, random: systemRandom };
   // Peer links and clients resolve advertised names with the system resolver, so gossip does too.
   const resolving = new ResolvingChannel({
@@ -383,7 +374,7 @@ function createController(
 ): Controller {
   const { config, log, view, failed: onFailure, onEmptyState } = options;
   const { joinFile } = config.cluster;
-  const joinFileSeeds = joinFile === undefined ? [] : fileSource(joinFile).addresses();
+  const joinFileSeeds = joinFile === undefined ? [] : readJoinFile(joinFile).addresses;
   return setUpController({
     gossip,
     config,

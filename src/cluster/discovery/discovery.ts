@@ -52,26 +52,6 @@ export function staticSource(addresses: readonly string[]): SeedSource {
   return { addresses: () => addresses };
 }
 
-/**
- * Addresses from a text that is reread on every poll, separated by whitespace or commas, with `#`
- * comments. If a read fails, the last list is kept.
- */
-export function textSource(read: () => string | undefined): SeedSource {
-  let last: readonly string[] = [];
-  return {
-    addresses: () => {
-      const text = read();
-      if (text !== undefined) last = parseAddresses(text);
-      return last;
-    },
-  };
-}
-
-function parseAddresses(text: string): string[] {
-  const bare = text.replace(/#.*/g, '');
-  return bare.split(/[\s,]+/).filter((address) => splitAddress(address) !== undefined);
-}
-
 /** Polls seed sources and resolves their addresses. */
 export class Discovery {
   readonly #sources: readonly SeedSource[];
@@ -80,6 +60,8 @@ export class Discovery {
   /** Keyed by address. The last result is kept if resolution fails. */
   #seeds = new Map<string, ResolvedSeed>();
   readonly #added = new Set<string>();
+  /** Addresses with a lookup in progress. Further ones would queue up while DNS is down. */
+  readonly #resolving = new Set<string>();
   #timer: Timer | undefined;
   #stopped: Promise<unknown> | undefined;
 
@@ -145,9 +127,11 @@ export class Discovery {
 
   #resolveAddress(address: string): void {
     const parts = splitAddress(address);
-    if (parts === undefined) return;
+    if (parts === undefined || this.#resolving.has(address)) return;
+    this.#resolving.add(address);
     const { host, port } = parts;
     const onResolved = (hosts: readonly string[]): void => {
+      this.#resolving.delete(address);
       if (hosts.length === 0 || !this.#seeds.has(address)) return;
       const endpoints = hosts.slice(0, HOSTS_MAX).map((host) => endpointOf(host, port));
       this.#seeds.set(address, { address, endpoints });

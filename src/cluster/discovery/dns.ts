@@ -4,6 +4,7 @@ import { Resolver } from 'node:dns/promises';
 import { InputError } from '../../base/errors.js';
 import { canonicalHost, isIp } from '../../base/hosts.js';
 import type { Resolve } from './discovery.js';
+import { type ProviderDeps, throttledWarning } from './provider.js';
 
 /** Resolves names with the system resolver, including the hosts file. */
 export const systemResolve: Resolve = (name, callback) => {
@@ -22,6 +23,24 @@ export function resolveAt(server: string): Resolve {
       found.then((hosts) => hosts.sort()).catch(() => []);
     const lookups = [resolver.resolve4(name), resolver.resolve6(name)].map(sorted);
     void Promise.all(lookups).then((hosts) => callback(hosts.flat()));
+  };
+}
+
+/** Logs a name that does not resolve, at most one per minute, and the recovery of that name. */
+export function withFailureLog(resolve: Resolve, deps: ProviderDeps): Resolve {
+  const warn = throttledWarning(deps);
+  let logged: string | undefined;
+  return (host, callback) => {
+    resolve(host, (addresses) => {
+      if (addresses.length === 0) {
+        if (warn({ host }, 'cannot resolve a seed; retrying, with its last known addresses'))
+          logged = host;
+      } else if (host === logged) {
+        logged = undefined;
+        deps.log.info({ host }, 'the seed resolves again');
+      }
+      callback(addresses);
+    });
   };
 }
 

@@ -21,7 +21,7 @@ export interface ApiRequest {
   readonly timeoutMs: number;
   readonly timers: Timers;
   readonly signal?: AbortSignal | undefined;
-  /** What an operator should check after status 401 or 403. */
+  /** Advice for the operator, added to the error for status 401 or 403. */
   readonly accessHint: string;
 }
 

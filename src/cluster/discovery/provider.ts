@@ -1,7 +1,7 @@
 /**
- * What the Kubernetes, Consul and multicast providers share. A provider consists of tasks that are
- * repeated until the node stops. A task that fails is retried with exponential backoff, and the
- * last list of seeds stays in use meanwhile.
+ * The retry loop of the Kubernetes, Consul and multicast providers. A provider consists of tasks
+ * that are repeated until the node stops. A task that fails is retried with exponential backoff,
+ * and the last list of seeds stays in use meanwhile.
  */
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';

@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
@@ -11,12 +11,13 @@ import {
   type Resolve,
   splitAddress,
   staticSource,
-  textSource,
 } from '../../../../src/cluster/discovery/discovery.js';
-import { resolveAt, resolveHost } from '../../../../src/cluster/discovery/dns.js';
+import { resolveAt, resolveHost, withFailureLog } from '../../../../src/cluster/discovery/dns.js';
+import { joinFileSource } from '../../../../src/cluster/discovery/joinFile.js';
 import { openUdp } from '../../../../src/cluster/transport/udp.js';
 import { World } from '../../../sim/world.js';
 import { dnsServer } from '../../../support/dnsServer.js';
+import { ProviderHarness } from '../../../support/providerHarness.js';
 
 const closers: (() => void)[] = [];
 afterEach(() => {
@@ -77,31 +78,56 @@ describe('discovery', () => {
     discovery.stop();
   });
 
-  it('rereads a seed file and keeps its last contents if it is missing', () => {
+  it('rereads a seed file, and keeps its last seeds and logs while it is broken', () => {
     const folder = mkdtempSync(join(tmpdir(), 'orlop-seeds-'));
     closers.push(() => rmSync(folder, { recursive: true }));
     const path = join(folder, 'seeds');
-    const read = (): string | undefined => {
-      try {
-        return readFileSync(path, 'utf8');
-      } catch {
-        return undefined;
-      }
-    };
-    const world = new World(1);
-    const discovery = new Discovery([textSource(read)], never, world.addHost().timers);
-    const addresses = (): string[] => discovery.seeds().map(({ address }) => address);
-    discovery.start();
-    expect(addresses()).toEqual([]);
+    const harness = new ProviderHarness();
+    const source = joinFileSource(path, harness.deps);
+    expect(source.addresses()).toEqual([]);
     writeFileSync(path, '10.0.0.1:7701 # the first\n10.0.0.2:7701, 10.0.0.3:7701\nnonsense\n');
-    world.run(REFRESH_INTERVAL_MS);
-    expect(addresses()).toEqual(['10.0.0.1:7701', '10.0.0.2:7701', '10.0.0.3:7701']);
+    expect(source.addresses()).toEqual(['10.0.0.1:7701', '10.0.0.2:7701', '10.0.0.3:7701']);
     rmSync(path);
-    world.run(REFRESH_INTERVAL_MS);
-    expect(addresses().length).toBe(3);
+    expect(source.addresses()).toHaveLength(3);
+    harness.nowMs += 60_000;
+    writeFileSync(path, '<html>Bad Gateway</html>');
+    expect(source.addresses()).toHaveLength(3);
     writeFileSync(path, '10.0.0.9:7701\n');
+    expect(source.addresses()).toEqual(['10.0.0.9:7701']);
+    writeFileSync(path, '# none\n');
+    expect(source.addresses()).toEqual([]);
+    expect(harness.lines).toEqual([
+      expect.stringMatching(/^warn file discovery failed.*no such file/),
+      expect.stringMatching(/^warn file discovery failed.*not HOST:GOSSIP_PORT/),
+      'info file discovery recovered {}',
+    ]);
+  });
+
+  it('logs a name that does not resolve once a minute, and its recovery', () => {
+    const harness = new ProviderHarness();
+    let hosts: string[] = [];
+    const resolve = withFailureLog((_, callback) => callback(hosts), harness.deps);
+    const results: (readonly string[])[] = [];
+    for (hosts of [[], [], ['10.0.0.1'], ['10.0.0.2']]) resolve('a', (one) => results.push(one));
+    expect(results).toEqual([[], [], ['10.0.0.1'], ['10.0.0.2']]);
+    expect(harness.lines).toEqual([
+      expect.stringMatching(/^warn cannot resolve a seed.*"host":"a"/),
+      'info the seed resolves again {"host":"a"}',
+    ]);
+  });
+
+  it('does not queue lookups behind one that hangs', () => {
+    const world = new World(1);
+    const pending: ((hosts: string[]) => void)[] = [];
+    const resolve: Resolve = (_, callback) => void pending.push(callback);
+    const discovery = new Discovery([staticSource(['a:7701'])], resolve, world.addHost().timers);
+    discovery.start();
+    world.run(10 * REFRESH_INTERVAL_MS);
+    expect(pending).toHaveLength(1);
+    pending[0]?.([]);
     world.run(REFRESH_INTERVAL_MS);
-    expect(addresses()).toEqual(['10.0.0.9:7701']);
+    pending[1]?.(['10.0.0.1']);
+    expect(discovery.seeds()).toEqual([{ address: 'a:7701', endpoints: ['10.0.0.1:7701'] }]);
   });
 
   it('limits the number of addresses', () => {
