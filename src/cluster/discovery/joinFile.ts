@@ -2,7 +2,7 @@
 import { messageOf } from '../../base/errors.js';
 import { readFile } from '../../config/readFile.js';
 import { type SeedSource, splitAddress } from './discovery.js';
-import { type ProviderDeps, throttledWarning } from './provider.js';
+import { failureLog, type ProviderDeps } from './provider.js';
 
 interface JoinFile {
   readonly addresses: readonly string[];
@@ -26,19 +26,14 @@ export function readJoinFile(path: string): JoinFile {
 
 /** Reads the file on every poll. The last list is kept if a problem leaves no address. */
 export function joinFileSource(path: string, deps: ProviderDeps): SeedSource {
-  const warn = throttledWarning(deps);
+  const log = failureLog(deps);
   let last: readonly string[] = [];
-  let hasWarned = false;
   return {
     addresses: () => {
       const { addresses, problem } = readJoinFile(path);
       if (problem === undefined || addresses.length > 0) last = addresses;
-      if (problem === undefined) {
-        if (hasWarned) deps.log.info({}, 'file discovery recovered');
-        hasWarned = false;
-      } else if (warn({ reason: problem }, 'file discovery failed; retrying')) {
-        hasWarned = true;
-      }
+      if (problem === undefined) log.succeeded({}, 'file discovery recovered');
+      else log.failed({ reason: problem }, 'file discovery failed; retrying');
       return last;
     },
   };

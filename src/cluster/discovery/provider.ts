@@ -26,6 +26,8 @@ export interface ProviderDeps {
   readonly log: Pick<Logger, 'info' | 'warn'>;
 }
 
+type LogFields = Readonly<Record<string, string | number>>;
+
 export interface TaskContext {
   /** Aborted when the node stops. */
   readonly signal: AbortSignal;
@@ -45,12 +47,27 @@ export interface ProviderTask {
 /** Returns a function that logs the first warning, then at most one per minute. */
 export function throttledWarning({ log, runtime }: ProviderDeps) {
   let dueMs = Number.NEGATIVE_INFINITY;
-  return (fields: Readonly<Record<string, string | number>>, message: string): boolean => {
+  return (fields: LogFields, message: string): boolean => {
     const nowMs = runtime.clock.monotonicMs();
     if (nowMs < dueMs) return false;
     dueMs = nowMs + LOG_INTERVAL_MS;
     log.warn(fields, message);
     return true;
+  };
+}
+
+/** Logs failures like `throttledWarning`, and a recovery only after a failure that was logged. */
+export function failureLog(deps: ProviderDeps) {
+  const warn = throttledWarning(deps);
+  let hasWarned = false;
+  return {
+    failed(fields: LogFields, message: string): void {
+      if (warn(fields, message)) hasWarned = true;
+    },
+    succeeded(fields: LogFields, message: string): void {
+      if (hasWarned) deps.log.info(fields, message);
+      hasWarned = false;
+    },
   };
 }
 
@@ -75,16 +92,14 @@ function reasonOf(error: unknown): string {
 
 async function repeat(task: ProviderTask, context: TaskContext, deps: ProviderDeps): Promise<void> {
   const { clock, timers, random } = deps.runtime;
-  const warn = throttledWarning(deps);
+  const log = failureLog(deps);
   let failures = 0;
-  let hasWarned = false;
   while (!context.signal.aborted) {
     const startMs = clock.monotonicMs();
     let delayMs: number;
     try {
       await task.run(context);
-      if (hasWarned) deps.log.info({ failures }, `${task.name} recovered`);
-      hasWarned = false;
+      log.succeeded({ failures }, `${task.name} recovered`);
       failures = 0;
       delayMs = Math.max(0, startMs + task.intervalMs - clock.monotonicMs());
     } catch (error) {
@@ -92,8 +107,7 @@ async function repeat(task: ProviderTask, context: TaskContext, deps: ProviderDe
       const limitMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MIN_MS * 2 ** failures++);
       delayMs = (limitMs * (1 + random.fraction())) / 2;
       const fields = { reason: reasonOf(error), failures };
-      if (warn(fields, `${task.name} failed; retrying, with the last known seeds`))
-        hasWarned = true;
+      log.failed(fields, `${task.name} failed; retrying, with the last known seeds`);
     }
     await pause(timers, delayMs, context.signal);
   }
