@@ -1,7 +1,7 @@
 /**
  * The command table: everything that code outside the core has to know about a client's command.
  * Validation, authorization, routing, durability and the client all read it, so a new command is
- * classified in one place. Commands between nodes (0x33 and up) are handled by the coordinator.
+ * classified in one place. Commands between nodes (such as FENCE) are not listed.
  */
 import {
   FLAG_CURSOR,
@@ -13,13 +13,17 @@ import {
   FLAG_KEEP_TTL,
   FLAG_LIMIT,
   FLAG_NO_VALUE,
+  FLAG_PATTERN,
   FLAG_PEEK,
   FLAG_RETURN_OLD,
+  FLAG_SHARDED,
   FLAG_TOMBSTONE,
   FLAG_TTL,
   FLAG_VERSION,
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
+  OP_CALL,
+  OP_CHANNELS,
   OP_CLEAR,
   OP_DELETE,
   OP_GET,
@@ -29,13 +33,16 @@ import {
   OP_JOIN_SIBLINGS,
   OP_MERGE,
   OP_PING,
+  OP_PUBLISH,
   OP_PUT_SIBLING,
   OP_SCAN,
   OP_SESSION,
   OP_SET,
+  OP_SUBSCRIBE,
   OP_TOPOLOGY,
   OP_TOUCH,
   OP_TXN,
+  OP_UNSUBSCRIBE,
   OP_WATCH_TOPOLOGY,
 } from './wire.js';
 
@@ -61,7 +68,7 @@ export interface Command {
   /** Lower case, as in documents, metrics and messages. */
   readonly name: string;
   /** The part of a node that executes it. */
-  readonly handler: 'handshake' | 'core' | 'service' | 'siblings' | 'strong';
+  readonly handler: 'handshake' | 'core' | 'service' | 'calls' | 'siblings' | 'strong';
   /** Its effect on stored data. A write with a condition flag is a read-modify-write too. */
   readonly access: 'none' | 'read' | 'write' | 'read-modify-write';
   /** Whether the coordinator sends it to the owners of its key. */
@@ -158,6 +165,14 @@ export const COMMANDS: readonly Command[] = [
     permission: PERMISSION.clear,
     flags: FLAG_VERSION,
   }),
+  command(OP_CALL, 'call', {
+    handler: 'calls',
+    access: 'read-modify-write',
+    routed: true,
+    // Either category admits it; each command is then authorized (`security/callLimits.ts`).
+    category: 'write',
+    value: true,
+  }),
   command(OP_PUT_SIBLING, 'put_sibling', {
     handler: 'siblings',
     // It depends on the stored item, but its results on several owners can be joined.
@@ -180,6 +195,24 @@ export const COMMANDS: readonly Command[] = [
   command(OP_TOPOLOGY, 'topology', { handler: 'service', flags: FLAG_VERSION }),
   command(OP_WATCH_TOPOLOGY, 'watch_topology', { handler: 'service', flags: FLAG_VERSION }),
   command(OP_SESSION, 'session', { handler: 'service', value: true }),
+  command(OP_PUBLISH, 'publish', {
+    handler: 'service',
+    category: 'write',
+    flags: FLAG_SHARDED,
+    key: 'optional',
+    value: true,
+  }),
+  command(OP_SUBSCRIBE, 'subscribe', {
+    handler: 'service',
+    category: 'read',
+    flags: FLAG_PATTERN | FLAG_SHARDED,
+    key: 'optional',
+  }),
+  command(OP_UNSUBSCRIBE, 'unsubscribe', {
+    handler: 'service',
+    flags: FLAG_PATTERN | FLAG_SHARDED,
+    key: 'optional',
+  }),
   command(OP_TXN, 'txn', {
     handler: 'strong',
     access: 'read-modify-write',
@@ -209,6 +242,11 @@ export function requiredPermissions(opcode: number, flags: number): number {
 export function isKeyed(opcode: number): boolean {
   const found = BY_OPCODE[opcode];
   return found?.handler === 'core' && found.key === 'required';
+}
+
+/** Whether it is a pub/sub request, which no request of another kind may precede in its frame. */
+export function isPubSub(opcode: number): boolean {
+  return opcode >= OP_PUBLISH && opcode <= OP_CHANNELS;
 }
 
 export function isRouted(opcode: number): boolean {

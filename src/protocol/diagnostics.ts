@@ -2,6 +2,7 @@
  * The bodies of the HTTP routes that the console and the diagnostic commands read. Times are Unix
  * milliseconds. This file has only types, so that the browser can import it.
  */
+import type { CollectionType } from './collections.js';
 import type { ValueEncoding } from './typedValue.js';
 
 /** `GET /v1/whoami`, for any authenticated client. */
@@ -35,7 +36,7 @@ export interface KeyPage {
 
 /** `GET /v1/meta/{key}`. `PATCH /v1/keys/{key}?ttl=10s` or `?ttl=never` changes the TTL. */
 export interface KeyMeta {
-  readonly type: ValueEncoding | 'siblings';
+  readonly type: ValueEncoding | CollectionType | 'siblings';
   /** Only for `protobuf` and `custom`. */
   readonly type_name?: string;
   readonly bytes: number;
@@ -119,6 +120,8 @@ export interface Diagnostics {
       readonly age_ms: number;
       readonly frames: number;
       readonly buffered_bytes: number;
+      /** For a connection to the Redis port, its line in CLIENT LIST. `frames` counts commands. */
+      readonly resp?: string | undefined;
     }[];
   };
   /** The most recent lines, the newest first; with `?since=TIME_MS` only later ones. */
@@ -139,3 +142,5 @@ export interface Diagnostics {
     }[];
   };
 }
+
+export type ClientDescription = Diagnostics['clients']['clients'][number];

@@ -104,6 +104,20 @@ export class UnsafeIntegerError extends OrlopError {
   }
 }
 
+/**
+ * `COMMAND_FAILED`: a Redis command replied with an error, which is the message. The outcome is
+ * `unknown`, because a script keeps the writes that it made before its error.
+ */
+export class CommandError extends OrlopError {
+  override readonly name = 'CommandError';
+  /** The first word of the reply, such as `ERR` or `WRONGTYPE`. */
+  readonly prefix: string;
+  constructor(reply: string) {
+    super('COMMAND_FAILED', reply, { outcome: 'unknown' });
+    this.prefix = reply.split(' ', 1)[0] ?? '';
+  }
+}
+
 /** `TIMEOUT`: the deadline passed. With outcome `none`, the call was not and will not be run. */
 export class TimeoutError extends OrlopError {
   override readonly name = 'TimeoutError';

@@ -37,6 +37,7 @@ const ROWS: readonly Row[] = [
   ['DELETE', '/v1/keys/{key}', 'delete', 'write', 'keys'],
   ['PATCH', '/v1/keys/{key}', 'touch', 'write', 'keys'],
   ['GET', '/v1/meta/{key}', 'get', 'read', 'keys'],
+  ['GET', '/v1/collections/{key}', 'get', 'read', 'keys'],
   ['GET', '/v1/keys', 'scan', 'read', 'diagnostics'],
   ['POST', '/v1/counters/{key}', 'incr', 'write', 'keys'],
   ['POST', '/v1/batch/get', 'get', 'read', 'keys'],

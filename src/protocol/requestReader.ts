@@ -44,7 +44,8 @@ import {
   REQUEST_NAMESPACE_AT,
   REQUEST_OPCODE_AT,
   REQUEST_RESERVED_AT,
-  TYPE_SIBLINGS,
+  TYPE_MASK,
+  TYPE_SORTED_SET,
 } from './wire.js';
 
 /** The flags, key and value that a command accepts. */
@@ -213,7 +214,8 @@ export class RequestReader {
 
   #isHeaderValid(syntax: RequestSyntax): boolean {
     const { opcode, encoding } = this;
-    const isTyped = encoding === TYPE_SIBLINGS && (opcode === OP_GET || opcode === OP_MERGE);
+    const isType = (encoding & ~TYPE_MASK) === 0 && encoding <= TYPE_SORTED_SET;
+    const isTyped = isType && (opcode === OP_GET || opcode === OP_MERGE);
     if (this.reserved !== 0 || (encoding > ENCODING_CUSTOM && !isTyped)) return false;
     return (this.flags & ~syntax.flags) === 0;
   }

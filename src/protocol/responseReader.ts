@@ -43,7 +43,8 @@ export class ResponseReader {
   bodyAt = 0;
   bodyEnd = 0;
 
-  #view: DataView = new DataView(EMPTY.buffer);
+  /** A view of `bytes`. */
+  view: DataView = new DataView(EMPTY.buffer);
   #fieldsAt = 0;
   #next = 0;
   #end = 0;
@@ -52,7 +53,7 @@ export class ResponseReader {
   reset(bytes: Uint8Array, at = 0, length = bytes.length - at): void {
     if (bytes !== this.bytes) {
       this.bytes = bytes;
-      this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+      this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     }
     this.#next = at;
     this.#end = at + length;
@@ -68,7 +69,7 @@ export class ResponseReader {
     const at = this.#next;
     if (at >= this.#end) return false;
     this.at = at;
-    const view = this.#view;
+    const view = this.view;
     const remaining = this.#end - at;
     const size = remaining >= RESPONSE_HEADER_BYTES ? view.getUint32(at, true) : 0;
     if (size < RESPONSE_HEADER_BYTES || size > remaining) this.#throwMalformed(size, remaining);
@@ -103,28 +104,28 @@ export class ResponseReader {
   /** The item's version, if the response carries it. */
   version(): bigint | undefined {
     if ((this.flags & RESPONSE_VERSION) === 0) return undefined;
-    return this.#view.getBigUint64(this.#fieldsAt, true);
+    return this.view.getBigUint64(this.#fieldsAt, true);
   }
 
   /** Remaining TTL in milliseconds, or undefined if the response carries none. */
   ttlMs(): number | undefined {
     if ((this.flags & RESPONSE_TTL) === 0) return undefined;
     const at = this.#fieldsAt + FIELD_BYTES * (this.flags & RESPONSE_VERSION);
-    return this.#view.getUint32(at, true) + this.#view.getUint32(at + 4, true) * TWO_32;
+    return this.view.getUint32(at, true) + this.view.getUint32(at + 4, true) * TWO_32;
   }
 
   /** The next scan cursor (0 when the scan is complete); undefined for other commands. */
   cursor(): bigint | undefined {
     if ((this.flags & RESPONSE_CURSOR) === 0) return undefined;
     const before = countFields(this.flags & (RESPONSE_VERSION | RESPONSE_TTL));
-    return this.#view.getBigUint64(this.#fieldsAt + FIELD_BYTES * before, true);
+    return this.view.getBigUint64(this.#fieldsAt + FIELD_BYTES * before, true);
   }
 
   /** The absolute expiry in Unix milliseconds, or 0 if the response carries none. */
   expiryMs(): number {
     if ((this.flags & RESPONSE_EXPIRY) === 0) return 0;
     const at = this.bodyAt - FIELD_BYTES;
-    return this.#view.getUint32(at, true) + this.#view.getUint32(at + 4, true) * TWO_32;
+    return this.view.getUint32(at, true) + this.view.getUint32(at + 4, true) * TWO_32;
   }
 
   /** A copy of the body. */

@@ -87,6 +87,8 @@ export const OP_MERGE = 0x15;
 export const OP_SCAN = 0x16;
 /** Deletes all keys. */
 export const OP_CLEAR = 0x17;
+/** Runs Redis commands on the owner of their keys: see `resp/call.ts`. */
+export const OP_CALL = 0x18;
 /** Adds a sibling, which replaces the siblings that its context covers. */
 export const OP_PUT_SIBLING = 0x19;
 /** Joins a whole register of siblings, such as one from a backup, with the stored one. */
@@ -108,6 +110,15 @@ export const OP_FENCE = 0x35;
 export const OP_RAFT = 0x36;
 /** For backups, in the strong namespace: returns all keys of one shard. */
 export const OP_DUMP_SHARD = 0x37;
+
+/** Sends a message to the subscribers of a channel on all nodes. */
+export const OP_PUBLISH = 0x40;
+/** Subscribes the connection to a channel or pattern: see `pubsub.ts`. */
+export const OP_SUBSCRIBE = 0x41;
+/** Ends a subscription. */
+export const OP_UNSUBSCRIBE = 0x42;
+/** Node to node: counts or lists the receiver's subscriptions. */
+export const OP_CHANNELS = 0x43;
 
 /** In the strong namespace: compares keys of one slot, then runs one of two lists of operations. */
 export const OP_TXN = 0x50;
@@ -146,6 +157,10 @@ export const FIELD_FLAGS = 0x00ff;
 export const FLAG_IF_ABSENT = 1 << 8;
 /** Modifier: only if the key is present. */
 export const FLAG_IF_PRESENT = 1 << 9;
+/** The bit of `FLAG_IF_ABSENT` in pub/sub: the key is a glob pattern. */
+export const FLAG_PATTERN = FLAG_IF_ABSENT;
+/** The bit of `FLAG_IF_PRESENT` in pub/sub: the key is one of Redis' sharded channels. */
+export const FLAG_SHARDED = FLAG_IF_PRESENT;
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
 /** The same bit in a GET: return the absolute expiry along with the remaining TTL. */
@@ -173,6 +188,8 @@ export const RESPONSE_EXPIRY = 1 << 3;
 export const RESPONSE_FIELD_FLAGS = 0x000f;
 /** The response body is a value, possibly an empty one. */
 export const RESPONSE_HAS_VALUE = 1 << 4;
+/** All commands of the CALL only read, so its response acknowledges no write. */
+export const RESPONSE_READ_ONLY = 1 << 5;
 
 /** The low four bits of the encoding byte: the value encoding. */
 export const ENCODING_MASK = 0x0f;
@@ -180,6 +197,16 @@ export const ENCODING_MASK = 0x0f;
 export const TYPE_MASK = 0xf0;
 /** The whole encoding byte of a register of siblings, and of a GET that asks for one. */
 export const TYPE_SIBLINGS = 0x10;
+/** The whole encoding byte of a hash. Collections are described in `services/datatypes/`. */
+export const TYPE_HASH = 0x20;
+/** The whole encoding byte of a list. */
+export const TYPE_LIST = 0x30;
+/** The whole encoding byte of a set. */
+export const TYPE_SET = 0x40;
+/** The whole encoding byte of a sorted set. */
+export const TYPE_SORTED_SET = 0x50;
+/** The encoding byte of a GET for an item of any type. Rejected from the network. */
+export const TYPE_ANY = 0xf0;
 /** The value is opaque bytes. */
 export const ENCODING_RAW = 0;
 /** The value is UTF-8 text. */

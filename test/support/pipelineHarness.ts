@@ -66,7 +66,7 @@ export class PipelineHarness {
     const memoryBytes = arenas * 64 * MIB;
     const feedBytes = log && 4 * MIB;
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
-    this.store = Store.create({ memoryBytes, arenas, lanes: 1, maxValueBytes, tier, feedBytes });
+    this.store = Store.create({ memoryBytes, arenas, lanes: 2, maxValueBytes, tier, feedBytes });
     this.lane = this.store.openLane(0);
     this.counters = SharedState.create(1).counters(0);
     const { lane, timers, counters } = this;

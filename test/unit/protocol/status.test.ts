@@ -63,7 +63,8 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
   });
 
   test('opcodes and their allowed flags', () => {
-    const flags = named('FLAG_');
+    // Pub/sub is a service, and gives two bits another meaning.
+    const flags = named('FLAG_').filter(([name]) => name !== 'PATTERN' && name !== 'SHARDED');
     for (const command of COMMANDS.filter(({ handler }) => handler !== 'service')) {
       const code = `0x${command.opcode.toString(16).padStart(2, '0')}`;
       const row = new RegExp(`^\\| \`${code}\` \\| \\[${command.name}\\].*\\|(.*)\\|$`, 'm').exec(

@@ -1,0 +1,66 @@
+/**
+ * The bodies of pub/sub responses. A message reaches a subscriber as a response with `MESSAGE_ID`,
+ * the publisher's encoding, and this body:
+ *
+ *   flags u16 | pattern length u16 | channel length u16 | pattern | channel | payload
+ *
+ * The flags are those of the SUBSCRIBE that it matched.
+ */
+import { u32At } from './bytes.js';
+import { errorOfStatus, ProtocolError } from './errors.js';
+import type { FrameWriter } from './frameWriter.js';
+import { encodeResponse } from './response.js';
+import type { ResponseReader } from './responseReader.js';
+import { STATUS } from './status.js';
+import { FLAG_PATTERN, FLAG_SHARDED, OP_SUBSCRIBE, RESPONSE_HAS_VALUE, SIZE_AT } from './wire.js';
+
+/** The id of every response that carries a message. */
+export const MESSAGE_ID = 0xffff_fffd;
+
+export interface Message {
+  readonly channel: Uint8Array;
+  readonly isSharded: boolean;
+  readonly payload: Uint8Array;
+  /** The `ENCODING_…` of the payload. */
+  readonly encoding: number;
+}
+
+const FIXED_BYTES = 6;
+
+/** Appends the response for a subscriber of the channel, or of `pattern`. */
+export function encodeMessage(writer: FrameWriter, message: Message, pattern?: Uint8Array): void {
+  const { channel, isSharded, payload, encoding } = message;
+  const start = writer.at;
+  const flags = RESPONSE_HAS_VALUE;
+  const status = STATUS.OK;
+  encodeResponse(writer, { id: MESSAGE_ID, opcode: OP_SUBSCRIBE, status, flags, encoding });
+  writer.u16((pattern ? FLAG_PATTERN : 0) | (isSharded ? FLAG_SHARDED : 0));
+  writer.u16(pattern?.length ?? 0);
+  writer.u16(channel.length);
+  if (pattern !== undefined) writer.data(pattern);
+  writer.data(channel);
+  writer.data(payload);
+  writer.view.setUint32(start + SIZE_AT, writer.at - start, true);
+}
+
+/** Returns views on the response. Throws `ProtocolError` if it is malformed. */
+export function readMessage(response: ResponseReader): Message & { pattern?: Uint8Array } {
+  const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+  const u16 = (at: number): number => (body[at] ?? 0) | ((body[at + 1] ?? 0) << 8);
+  const channelAt = FIXED_BYTES + u16(2);
+  const payloadAt = channelAt + u16(4);
+  if (payloadAt > body.length) throw new ProtocolError('the node sent a truncated message');
+  return {
+    channel: body.subarray(channelAt, payloadAt),
+    isSharded: (u16(0) & FLAG_SHARDED) !== 0,
+    payload: body.subarray(payloadAt),
+    encoding: response.encoding,
+    ...(u16(0) & FLAG_PATTERN && { pattern: body.subarray(FIXED_BYTES, channelAt) }),
+  };
+}
+
+/** The number of subscriptions in the response to a PUBLISH. Throws the error for its status. */
+export function readReceivers(response: ResponseReader): number {
+  if (response.status !== STATUS.OK) throw errorOfStatus(response.status);
+  return u32At(response.bytes, response.bodyAt);
+}

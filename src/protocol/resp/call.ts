@@ -1,0 +1,144 @@
+/**
+ * The value of a CALL request: Redis commands that run as one unit on one node. The request's key
+ * is the first key of the commands; it decides which node runs them.
+ *
+ *   value     [limits] | RESP version u8 | number of watched keys u32 | watched keys | commands
+ *   limits    0 u8 | length u32 | JSON, added by the receiving node: `security/callLimits.ts`
+ *   watched   version u64 | length u32 | key
+ *   command   number of arguments u32 | for each, including the name: length u32 | bytes
+ */
+import { u32At, u64Of } from '../bytes.js';
+import { FrameWriter } from '../frameWriter.js';
+import type { RespVersion } from './reply.js';
+
+export interface WatchedKey {
+  readonly key: Uint8Array;
+  /** 0n if the key was absent. */
+  readonly version: bigint;
+}
+
+/**
+ * The response has the status OK and one encoded reply for each command, error replies included,
+ * or VERSION_MISMATCH if a watched key has changed and nothing was run. The replies are plain RESP,
+ * back to back. After an error status nothing was stored, except after OUTCOME_UNKNOWN.
+ */
+export interface Call {
+  readonly version: RespVersion;
+  /** The name and the arguments of each command. */
+  readonly commands: readonly (readonly Uint8Array[])[];
+  readonly watched: readonly WatchedKey[];
+}
+
+/** Its byte arrays are views on the encoded value, and of the same class. */
+export interface DecodedCall<Bytes extends Uint8Array> extends Call {
+  readonly commands: readonly (readonly Bytes[])[];
+  readonly watched: readonly (WatchedKey & { readonly key: Bytes })[];
+  readonly limits: Bytes | undefined;
+}
+
+const LIMITS_TAG = 0;
+const LENGTH_BYTES = 4;
+const VERSION_BYTES = 8;
+
+function writeLength(writer: FrameWriter, length: number): void {
+  writer.reserve(LENGTH_BYTES);
+  writer.view.setUint32(writer.at, length, true);
+  writer.at += LENGTH_BYTES;
+}
+
+function writeBytes(writer: FrameWriter, bytes: Uint8Array): void {
+  writeLength(writer, bytes.length);
+  writer.data(bytes);
+}
+
+function writeByte(writer: FrameWriter, byte: number): void {
+  writer.reserve(1);
+  writer.bytes[writer.at++] = byte;
+}
+
+/** Appends the value of a CALL. After `encodeRequest`, the caller must correct its size. */
+export function writeCall(writer: FrameWriter, { version, commands, watched }: Call): void {
+  writeByte(writer, version);
+  writeLength(writer, watched.length);
+  for (const { key, version } of watched) {
+    writer.reserve(VERSION_BYTES);
+    writer.bigU64(version);
+    writeBytes(writer, key);
+  }
+  for (const args of commands) {
+    writeLength(writer, args.length);
+    for (const argument of args) writeBytes(writer, argument);
+  }
+}
+
+/** Returns the value of a CALL in a new buffer. `writeCall` saves that allocation. */
+export function encodeCall(call: Call): Uint8Array<ArrayBuffer> {
+  const writer = new FrameWriter(64);
+  writeCall(writer, call);
+  return writer.frame();
+}
+
+/** The bytes that go in front of a CALL's value to restrict it. */
+export function encodeLimits(json: Uint8Array): Uint8Array {
+  const writer = new FrameWriter(1 + LENGTH_BYTES + json.length);
+  writeByte(writer, LIMITS_TAG);
+  writeBytes(writer, json);
+  return writer.frame();
+}
+
+/** Reading beyond the end sets `isTruncated` and yields zeros. */
+class Cursor<Bytes extends Uint8Array> {
+  at: number;
+  isTruncated = false;
+  readonly #bytes: Bytes;
+
+  constructor(bytes: Bytes, at: number) {
+    this.#bytes = bytes;
+    this.at = at;
+  }
+
+  #skip(length: number): number {
+    const { at } = this;
+    this.isTruncated ||= length > this.#bytes.length - at;
+    this.at = this.isTruncated ? this.#bytes.length : at + length;
+    return at;
+  }
+
+  u8(): number {
+    return this.#bytes[this.#skip(1)] ?? 0;
+  }
+
+  u32(): number {
+    const at = this.#skip(LENGTH_BYTES);
+    return this.isTruncated ? 0 : u32At(this.#bytes, at);
+  }
+
+  bytes(): Bytes {
+    const at = this.#skip(this.u32());
+    return this.#bytes.subarray(at, this.at) as Bytes;
+  }
+}
+
+/** Decodes `bytes` from `at` to their end. Returns undefined if they are malformed. */
+export function decodeCall<Bytes extends Uint8Array>(
+  bytes: Bytes,
+  at = 0,
+): DecodedCall<Bytes> | undefined {
+  const hasLimits = bytes[at] === LIMITS_TAG;
+  const cursor = new Cursor(bytes, hasLimits ? at + 1 : at);
+  const limits = hasLimits ? cursor.bytes() : undefined;
+  const version = cursor.u8();
+  if (version !== 2 && version !== 3) return undefined;
+  const watched: (WatchedKey & { key: Bytes })[] = [];
+  for (let left = cursor.u32(); left > 0 && !cursor.isTruncated; left--)
+    watched.push({ version: u64Of(cursor.u32(), cursor.u32()), key: cursor.bytes() });
+  const commands: Bytes[][] = [];
+  while (cursor.at < bytes.length) {
+    const args: Bytes[] = [];
+    for (let left = cursor.u32(); left > 0 && !cursor.isTruncated; left--)
+      args.push(cursor.bytes());
+    if (args.length === 0) return undefined;
+    commands.push(args);
+  }
+  return cursor.isTruncated ? undefined : { version, commands, watched, limits };
+}

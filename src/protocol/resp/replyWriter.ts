@@ -1,0 +1,187 @@
+/** Encodes replies in RESP2 or RESP3, byte for byte as Redis does. */
+import { FrameWriter } from '../frameWriter.js';
+import type { Reply, RespVersion } from './reply.js';
+
+const CRLF = 0x0d0a;
+const ZERO = 0x30;
+const INTEGER = 0x3a;
+const BULK = 0x24;
+const ARRAY = 0x2a;
+const VERBATIM = 0x3d;
+const AGGREGATES = { map: 0x25, set: 0x7e, push: 0x3e } as const;
+/** A type byte, ten digits and CRLF. */
+const MAX_HEADER_BYTES = 13;
+/** Up to this length a loop copies faster than `set`, which needs a view. */
+const SHORT_BYTES = 128;
+/** Redis prints integral doubles up to this magnitude as integers. */
+const MAX_PLAIN_INTEGER = 2 ** 62;
+
+const utf8 = new TextEncoder();
+
+/**
+ * A double as Redis prints a score: the shortest digits that parse back to it, in Redis' layout.
+ * For about one double in a thousand, Redis' Grisu2 finds other digits for the same value.
+ */
+export function formatDouble(value: number): string {
+  if (Number.isNaN(value)) return 'nan';
+  if (Object.is(value, -0)) return '-0';
+  if (value < 0) return `-${formatDouble(-value)}`;
+  if (value === Number.POSITIVE_INFINITY) return 'inf';
+  if (Number.isInteger(value) && value <= MAX_PLAIN_INTEGER) return BigInt(value).toString();
+  const scientific = value.toExponential();
+  const [mantissa = '', power = ''] = scientific.split('e');
+  const digits = mantissa.replace('.', '');
+  const exponent = Number(power);
+  const lastDigitExponent = exponent - digits.length + 1;
+  if (lastDigitExponent >= 0)
+    return lastDigitExponent < 8 ? digits + '0'.repeat(lastDigitExponent) : scientific;
+  return lastDigitExponent > -7 || Math.abs(exponent) < 4 ? String(value) : scientific;
+}
+
+/** A growable buffer of encoded replies. */
+export class ReplyWriter extends FrameWriter {
+  version: RespVersion;
+
+  constructor(version: RespVersion, capacity = 256) {
+    super(capacity);
+    this.version = version;
+  }
+
+  write(reply: Reply): void {
+    if (reply === null) this.null();
+    else if (typeof reply === 'number' || typeof reply === 'bigint') this.integer(reply);
+    else if (typeof reply === 'string') this.bulk(utf8.encode(reply));
+    else if (reply instanceof Uint8Array) this.bulk(reply);
+    else if ('type' in reply) this.#writeTagged(reply);
+    else this.#writeItems(ARRAY, reply.length, reply);
+  }
+
+  #writeTagged(reply: Extract<Reply, { type: string }>): void {
+    const isResp3 = this.version === 3;
+    switch (reply.type) {
+      case 'status':
+      case 'error':
+        this.#line(reply.type === 'status' ? '+' : '-', reply.text);
+        break;
+      case 'verbatim':
+        if (isResp3) this.#blob(VERBATIM, utf8.encode(`txt:${reply.text}`));
+        else this.write(reply.text);
+        break;
+      case 'double':
+        if (isResp3) this.ascii(`,${reply.text ?? formatDouble(reply.value)}\r\n`);
+        else this.write(reply.text ?? formatDouble(reply.value));
+        break;
+      case 'boolean':
+        if (isResp3) this.ascii(reply.value ? '#t\r\n' : '#f\r\n');
+        else this.integer(Number(reply.value));
+        break;
+      case 'nullArray':
+        this.ascii(isResp3 ? '_\r\n' : '*-1\r\n');
+        break;
+      default:
+        if (isResp3) this.#writeAggregate(reply.type, reply.items);
+        else this.write(reply.items);
+    }
+  }
+
+  #writeAggregate(type: 'pairs' | keyof typeof AGGREGATES, items: readonly Reply[]): void {
+    if (type !== 'pairs') {
+      this.#writeItems(AGGREGATES[type], type === 'map' ? items.length / 2 : items.length, items);
+      return;
+    }
+    this.arrayHeader(items.length / 2);
+    for (let at = 0; at < items.length; at++) {
+      if (at % 2 === 0) this.arrayHeader(2);
+      this.write(items[at] as Reply);
+    }
+  }
+
+  #writeItems(type: number, count: number, items: readonly Reply[]): void {
+    this.#header(type, count);
+    for (const item of items) this.write(item);
+  }
+
+  /** A line break in the text would end the reply early, so it becomes a space. */
+  #line(type: string, text: string): void {
+    this.data(utf8.encode(`${type}${text.replace(/[\r\n]/g, ' ')}\r\n`));
+  }
+
+  /** Starts an array; `count` replies must follow. */
+  arrayHeader(count: number): void {
+    this.#header(ARRAY, count);
+  }
+
+  null(): void {
+    this.ascii(this.version === 3 ? '_\r\n' : '$-1\r\n');
+  }
+
+  integer(value: number | bigint): void {
+    if (typeof value === 'number' && value >= 0 && value < 2 ** 31) this.#header(INTEGER, value);
+    else this.ascii(`:${BigInt(value)}\r\n`);
+  }
+
+  bulk(bytes: Uint8Array): void {
+    this.#blob(BULK, bytes);
+  }
+
+  /** Appends `source[at, end)` as a bulk string. */
+  bulkRange(source: DataView, at: number, end: number): void {
+    this.reserve(MAX_HEADER_BYTES + end - at + 2);
+    this.#header(BULK, end - at);
+    copyRange(source, at, end, this);
+    this.#endLine();
+  }
+
+  #blob(type: number, bytes: Uint8Array): void {
+    this.reserve(MAX_HEADER_BYTES + bytes.length + 2);
+    this.#header(type, bytes.length);
+    this.data(bytes);
+    this.#endLine();
+  }
+
+  #endLine(): void {
+    this.view.setUint16(this.at, CRLF);
+    this.at += 2;
+  }
+
+  /** Appends text that is already encoded. */
+  ascii(text: string): void {
+    this.reserve(text.length);
+    const { bytes, at } = this;
+    for (let n = 0; n < text.length; n++) bytes[at + n] = text.charCodeAt(n);
+    this.at = at + text.length;
+  }
+
+  #header(type: number, value: number): void {
+    this.reserve(MAX_HEADER_BYTES);
+    const { view, at } = this;
+    let end = at + 2;
+    for (let limit = 10; value >= limit; limit *= 10) end++;
+    view.setUint8(at, type);
+    for (let to = end - 1, rest = value | 0; to > at; to--, rest = (rest / 10) | 0)
+      view.setUint8(to, ZERO + (rest % 10));
+    view.setUint16(end, CRLF);
+    this.at = end + 2;
+  }
+}
+
+/** Appends `source[at, end)` to `target`, whose caller has reserved the space. */
+export function copyRange(source: DataView, at: number, end: number, target: FrameWriter): void {
+  const length = end - at;
+  const { view, at: to } = target;
+  target.at = to + length;
+  if (length > SHORT_BYTES) {
+    target.bytes.set(new Uint8Array(source.buffer, source.byteOffset + at, length), to);
+    return;
+  }
+  let n = 0;
+  for (; n + 4 <= length; n += 4) view.setInt32(to + n, source.getInt32(at + n, true), true);
+  for (; n < length; n++) view.setUint8(to + n, source.getUint8(at + n));
+}
+
+/** Encodes one reply into new memory. */
+export function encodeReply(reply: Reply, version: RespVersion): Uint8Array {
+  const writer = new ReplyWriter(version, 64);
+  writer.write(reply);
+  return writer.frame();
+}

@@ -1,0 +1,38 @@
+/** Collections as JSON, for the HTTP API and the command line. */
+import { isUtf8 } from 'node:buffer';
+import type {
+  CollectionPage,
+  CollectionType,
+  JsonBytes,
+  JsonElement,
+} from '../../protocol/collections.js';
+import { formatDouble } from '../../protocol/resp/replyWriter.js';
+import { asBuffer, Cursor } from './packed.js';
+import { EntryCursor } from './sortedSetEntries.js';
+
+function jsonBytes(cursor: Cursor): JsonBytes {
+  const bytes = cursor.bytes();
+  return isUtf8(bytes) ? bytes.toString() : { base64: bytes.toString('base64') };
+}
+
+function readElement(type: CollectionType, cursor: Cursor): JsonElement {
+  const value = jsonBytes(cursor);
+  if (cursor instanceof EntryCursor) return { value, score: formatDouble(cursor.score()) };
+  return type === 'hash' ? { field: value, value: jsonBytes(cursor.advance()) } : { value };
+}
+
+/** At most `limit` elements from position `offset`. Throws `ReplyError` if `value` is corrupt. */
+export function collectionPage(
+  type: CollectionType,
+  value: Uint8Array,
+  offset = 0,
+  limit = Infinity,
+): CollectionPage {
+  const packed = asBuffer(value);
+  const cursor = type === 'zset' ? new EntryCursor(packed) : new Cursor(packed);
+  const stride = type === 'hash' ? 2 : 1;
+  cursor.seek(offset * stride - 1);
+  const elements: JsonElement[] = [];
+  while (elements.length < limit && cursor.next()) elements.push(readElement(type, cursor));
+  return { type, length: Math.floor(cursor.count / stride), elements };
+}

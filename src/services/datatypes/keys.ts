@@ -1,0 +1,121 @@
+/** The commands on keys of any type. */
+import { OK, type Reply, ReplyError, SYNTAX_ERROR, status } from '../../protocol/resp/reply.js';
+import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET } from '../../protocol/wire.js';
+import { argument, keyword, parseInteger } from './arguments.js';
+import type { Keyspace } from './keyspace.js';
+import { ALL_KEYS, type Arguments, commandsOfGroup, TWO_KEYS } from './redisCommand.js';
+
+export const NO_SUCH_KEY = 'ERR no such key';
+
+const TYPE_NAMES = new Map([
+  [0, 'string'],
+  [TYPE_HASH, 'hash'],
+  [TYPE_LIST, 'list'],
+  [TYPE_SET, 'set'],
+  [TYPE_SORTED_SET, 'zset'],
+]);
+/** The short header of an item in the store: see `assembly/memory/item.ts`. */
+const ITEM_HEADER_BYTES = 18;
+const INT32_LIMIT = 2 ** 31;
+
+/**
+ * The reply of TYPE for an encoding byte. A type that Redis lacks, such as siblings, is `orlop`.
+ */
+export function typeName(kind: number): string {
+  return TYPE_NAMES.get(kind & TYPE_MASK) ?? 'orlop';
+}
+
+function del(keyspace: Keyspace, args: Arguments): Reply {
+  return args.slice(1).filter((key) => keyspace.delete(key)).length;
+}
+
+function exists(keyspace: Keyspace, args: Arguments): Reply {
+  return args.slice(1).filter((key) => keyspace.get(key) !== undefined).length;
+}
+
+function type(keyspace: Keyspace, args: Arguments): Reply {
+  const item = keyspace.get(argument(args, 1));
+  return status(item === undefined ? 'none' : typeName(item.kind));
+}
+
+/** Returns whether the item moved. */
+function move(keyspace: Keyspace, args: Arguments, replaces: boolean): boolean {
+  const source = argument(args, 1);
+  const destination = argument(args, 2);
+  const item = keyspace.get(source);
+  if (item === undefined) throw new ReplyError(NO_SUCH_KEY);
+  if (source.equals(destination)) return false;
+  if (!replaces && keyspace.get(destination) !== undefined) return false;
+  keyspace.set(destination, item);
+  return keyspace.delete(source);
+}
+
+function rename(keyspace: Keyspace, args: Arguments): Reply {
+  move(keyspace, args, true);
+  return OK;
+}
+
+function renameNx(keyspace: Keyspace, args: Arguments): Reply {
+  return Number(move(keyspace, args, false));
+}
+
+/** There is only database 0. */
+function checkDatabase(bytes: Buffer): void {
+  const index = parseInteger(bytes);
+  if (index < -INT32_LIMIT || index >= INT32_LIMIT) {
+    throw new ReplyError(
+      `ERR value is out of range, value must between ${-INT32_LIMIT} and ${INT32_LIMIT - 1}`,
+    );
+  }
+  if (index !== 0) throw new ReplyError('ERR DB index is out of range');
+}
+
+function copy(keyspace: Keyspace, args: Arguments): Reply {
+  let replaces = false;
+  for (let at = 3; at < args.length; at++) {
+    const option = keyword(args[at]);
+    if (option === 'REPLACE') replaces = true;
+    else if (option === 'DB' && at + 1 < args.length) checkDatabase(argument(args, ++at));
+    else throw new ReplyError(SYNTAX_ERROR);
+  }
+  const source = argument(args, 1);
+  const destination = argument(args, 2);
+  if (source.equals(destination)) {
+    throw new ReplyError('ERR source and destination objects are the same');
+  }
+  const item = keyspace.get(source);
+  if (item === undefined || (!replaces && keyspace.get(destination) !== undefined)) return 0;
+  keyspace.set(destination, item);
+  return 1;
+}
+
+/** SAMPLES is checked but not needed: the size of a packed collection is known. */
+function memoryUsage(keyspace: Keyspace, args: Arguments): Reply {
+  for (let at = 3; at < args.length; at += 2) {
+    const isSamples = keyword(args[at]) === 'SAMPLES' && at + 1 < args.length;
+    if (!isSamples || parseInteger(argument(args, at + 1)) < 0) throw new ReplyError(SYNTAX_ERROR);
+  }
+  const key = argument(args, 2);
+  const item = keyspace.get(key);
+  return item === undefined ? null : ITEM_HEADER_BYTES + key.length + item.value.length;
+}
+
+const { read, write } = commandsOfGroup('generic');
+
+export const KEY_COMMANDS = [
+  write('del', -2, del, 'Deletes keys.', ALL_KEYS),
+  write('unlink', -2, del, 'The same as DEL.', ALL_KEYS),
+  read('exists', -2, exists, 'Counts the keys that exist.', ALL_KEYS),
+  read('touch', -2, exists, 'Counts the keys that exist, and marks them as used.', ALL_KEYS),
+  read('type', 2, type, "Returns a key's type."),
+  write('rename', 3, rename, 'Renames a key.', TWO_KEYS),
+  write('renamenx', 3, renameNx, 'Renames a key if the new one does not exist.', TWO_KEYS),
+  write('copy', -3, copy, "Copies a key's value and expiry to another key.", TWO_KEYS),
+  commandsOfGroup('server').read(
+    'memory|usage',
+    -3,
+    memoryUsage,
+    "Returns the bytes of a key, its value and the item's header.",
+    { first: 2, last: 2, step: 1 },
+  ),
+];

@@ -1,0 +1,36 @@
+/** The view of the store that Redis commands run on. */
+import type { Random } from '../../base/random.js';
+
+/** Ends the whole call, so that none of its writes is stored. The message is the error reply. */
+export class CallAborted extends Error {
+  override readonly name = 'CallAborted';
+}
+
+export interface Item {
+  /** The encoding byte: an `ENCODING_…` for a string, or a `TYPE_…` of `wire.ts`. */
+  readonly kind: number;
+  /** Must not be modified: a write builds a new value. */
+  readonly value: Uint8Array;
+  /** Unix milliseconds; undefined if the item does not expire. */
+  readonly expiryMs: number | undefined;
+}
+
+/**
+ * Writes are buffered, visible to later reads, and stored when the whole call has run. A call may
+ * run again after a conflict, so a command must have no other effects. Any method may throw
+ * `ReplyError`, for example for a value that is too large.
+ */
+export interface Keyspace {
+  /** Unix milliseconds; constant during a call. */
+  readonly nowMs: number;
+  readonly random: Random;
+  /** Check it before building a value whose size the client chooses. */
+  readonly maxValueBytes: number;
+  /** `runCommand` calls it first, with the name from the table. Throws if it is not permitted. */
+  beginCommand?(name: string, args: readonly Buffer[]): void;
+  get(key: Buffer): Item | undefined;
+  /** An expiry that is not after `nowMs` deletes the key. One above the longest TTL is lowered. */
+  set(key: Buffer, item: Item): void;
+  /** Returns whether the key existed. */
+  delete(key: Buffer): boolean;
+}

@@ -1,0 +1,216 @@
+/**
+ * The value of a hash, list, set or sorted set: the number of elements as a little-endian u32, then
+ * each element as its length (an unsigned LEB128 varint) and its bytes. Commands edit these bytes
+ * directly, because decoding a collection into objects is many times slower.
+ *
+ * A merged backup can store any bytes under a collection's type, so every read checks its bounds.
+ */
+import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
+import type { Item, Keyspace } from './keyspace.js';
+
+/** The offset of the first element. */
+export const HEADER_BYTES = 4;
+export const CORRUPT = 'ERR the stored collection is corrupt';
+export const TOO_LARGE = 'ERR the value would exceed the maximum value size';
+
+const MAX_LENGTH_BYTES = 5;
+/** Below this length, a loop is faster than a call into the runtime. */
+const SHORT_BYTES = 48;
+
+/** A collection without elements. It is never stored. */
+export const EMPTY_PACKED: Buffer = Buffer.alloc(HEADER_BYTES);
+
+/** A view of the same memory. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** The number of elements, in constant time. */
+export function countOf(packed: Buffer): number {
+  if (packed.length < HEADER_BYTES) throw new ReplyError(CORRUPT);
+  const count = packed.readUInt32LE(0);
+  if (count > packed.length - HEADER_BYTES) throw new ReplyError(CORRUPT);
+  return count;
+}
+
+/** Iterates over the elements without allocating. It starts before the first one. */
+export class Cursor {
+  readonly packed: Buffer;
+  readonly count: number;
+  /** The position of the current element. */
+  index = -1;
+  /** The offset of the current element's length prefix. */
+  offset = HEADER_BYTES;
+  /** The offset of the current element's bytes. */
+  start = HEADER_BYTES;
+  /** The offset of the next element. */
+  end = HEADER_BYTES;
+
+  constructor(packed: Buffer) {
+    this.packed = packed;
+    this.count = countOf(packed);
+  }
+
+  /** Returns false after the last element, where all three offsets are the length of the value. */
+  next(): boolean {
+    const { packed } = this;
+    let at = this.end;
+    this.offset = at;
+    if (at === packed.length) {
+      if (this.index < this.count - 1) throw new ReplyError(CORRUPT);
+      this.index = this.count;
+      this.start = at;
+      return false;
+    }
+    let byte = packed[at++] as number;
+    let length = byte & 0x7f;
+    for (let scale = 0x80; byte >= 0x80; scale *= 0x80) {
+      if (at === packed.length || at - this.offset === MAX_LENGTH_BYTES) {
+        throw new ReplyError(CORRUPT);
+      }
+      byte = packed[at++] as number;
+      length += (byte & 0x7f) * scale;
+    }
+    if (at + length > packed.length || ++this.index >= this.count) throw new ReplyError(CORRUPT);
+    this.start = at;
+    this.end = at + length;
+    return true;
+  }
+
+  /** Moves to an element that must exist, such as the value after a field. */
+  advance(): this {
+    if (!this.next()) throw new ReplyError(CORRUPT);
+    return this;
+  }
+
+  /** Moves forward to `index`, which may be `count`. */
+  seek(index: number): this {
+    while (this.index < index && this.next());
+    return this;
+  }
+
+  /** Moves to the next element that equals `bytes`, comparing the first of every `stride`. */
+  find(bytes: Uint8Array, stride = 1): boolean {
+    while (this.next()) {
+      if (this.equals(bytes)) return true;
+      for (let skipped = 1; skipped < stride; skipped++) this.advance();
+    }
+    return false;
+  }
+
+  equals(bytes: Uint8Array): boolean {
+    const { packed, start, end } = this;
+    if (end - start !== bytes.length) return false;
+    // Names tend to share a prefix, so compare from the end.
+    const stop = Math.max(0, bytes.length - SHORT_BYTES);
+    for (let at = bytes.length - 1; at >= stop; at--) {
+      if (packed[start + at] !== bytes[at]) return false;
+    }
+    return stop === 0 || packed.compare(bytes, 0, stop, start, start + stop) === 0;
+  }
+
+  /** A view of the current element. */
+  bytes(): Buffer {
+    return this.packed.subarray(this.start, this.end);
+  }
+
+  /** The current element as Latin-1, for use as the key of a `Map`. */
+  text(): string {
+    return this.packed.toString('latin1', this.start, this.end);
+  }
+}
+
+/** Views of the elements at the positions `from` up to but excluding `to`. */
+export function unpack(packed: Buffer, from = 0, to = Infinity): Buffer[] {
+  const cursor = new Cursor(packed).seek(from - 1);
+  const elements: Buffer[] = [];
+  while (cursor.index + 1 < to && cursor.next()) elements.push(cursor.bytes());
+  return elements;
+}
+
+export function pack(elements: readonly Uint8Array[]): Buffer {
+  return splice(EMPTY_PACKED, HEADER_BYTES, HEADER_BYTES, 0, elements);
+}
+
+/** Replaces the `removed` elements between the byte offsets `from` and `to` with `inserted`. */
+export interface Edit {
+  readonly from: number;
+  readonly to: number;
+  readonly removed: number;
+  readonly inserted: readonly Uint8Array[];
+}
+
+/** A copy with one `Edit`. */
+export function splice(
+  packed: Buffer,
+  from: number,
+  to: number,
+  removed: number,
+  inserted: readonly Uint8Array[] = [],
+): Buffer {
+  return applyEdits(packed, [{ from, to, removed, inserted }]);
+}
+
+/** A copy with all `edits`, which are in ascending order and do not overlap. */
+export function applyEdits(packed: Buffer, edits: readonly Edit[]): Buffer {
+  let count = countOf(packed);
+  let size = packed.length;
+  for (const { from, to, removed, inserted } of edits) {
+    count += inserted.length - removed;
+    size -= to - from;
+    for (const { length } of inserted) size += prefixBytes(length) + length;
+  }
+  const result = Buffer.allocUnsafe(size);
+  let written = result.writeUInt32LE(count, 0);
+  let read = HEADER_BYTES;
+  for (const { from, to, inserted } of edits) {
+    written += packed.copy(result, written, read, from);
+    for (const element of inserted) written = writeElement(result, written, element);
+    read = to;
+  }
+  written += packed.copy(result, written, read);
+  // Uninitialized memory must never reach a client.
+  if (written !== size) throw new RangeError('edits of a collection overlap or are out of order');
+  return result;
+}
+
+function prefixBytes(length: number): number {
+  let bytes = 1;
+  for (let rest = length; rest >= 0x80; rest >>>= 7) bytes++;
+  return bytes;
+}
+
+function writeElement(target: Buffer, offset: number, element: Uint8Array): number {
+  let at = offset;
+  let rest = element.length;
+  for (; rest >= 0x80; rest >>>= 7) target[at++] = (rest & 0x7f) | 0x80;
+  target[at++] = rest;
+  target.set(element, at);
+  return at + element.length;
+}
+
+export interface Collection extends Item {
+  readonly value: Buffer;
+}
+
+/**
+ * The collection of the type `kind` under `key`. A missing key reads as an empty collection whose
+ * value is `EMPTY_PACKED`. Throws WRONGTYPE for an item of another type.
+ */
+export function readCollection(keyspace: Keyspace, key: Buffer, kind: number): Collection {
+  const item = keyspace.get(key);
+  if (item === undefined) return { kind, value: EMPTY_PACKED, expiryMs: undefined };
+  if (item.kind !== kind) throw new ReplyError(WRONG_TYPE);
+  return { kind, value: asBuffer(item.value), expiryMs: item.expiryMs };
+}
+
+/** Stores `packed` with the type and expiry of `previous`, or deletes the key if it is empty. */
+export function writeCollection(
+  keyspace: Keyspace,
+  key: Buffer,
+  previous: Pick<Item, 'kind' | 'expiryMs'>,
+  packed: Buffer,
+): void {
+  if (countOf(packed) === 0) keyspace.delete(key);
+  else keyspace.set(key, { kind: previous.kind, value: packed, expiryMs: previous.expiryMs });
+}

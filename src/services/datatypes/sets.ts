@@ -1,0 +1,166 @@
+/** Sets. Each element is a member, and they are in the order in which they were added. */
+import { type Reply, ReplyError, SYNTAX_ERROR, set } from '../../protocol/resp/reply.js';
+import { TYPE_SET } from '../../protocol/wire.js';
+import { argument, parseAtLeast, parseNegatable } from './arguments.js';
+import {
+  checkScanCursor,
+  lookUp,
+  parseScanFilter,
+  sample,
+  scanReply,
+  withoutMembers,
+} from './elements.js';
+import type { Keyspace } from './keyspace.js';
+import {
+  type Collection,
+  Cursor,
+  countOf,
+  readCollection,
+  splice,
+  unpack,
+  writeCollection,
+} from './packed.js';
+import { type Arguments, type KeyspaceCommand, ONE_KEY, TWO_KEYS } from './redisCommand.js';
+
+function readSet(keyspace: Keyspace, args: Arguments, at = 1): Collection {
+  return readCollection(keyspace, argument(args, at), TYPE_SET);
+}
+
+const append = (packed: Buffer, members: readonly Buffer[]): Buffer =>
+  splice(packed, packed.length, packed.length, 0, members);
+
+const byteLength = (member: Buffer): number => member.length;
+
+function sadd(keyspace: Keyspace, args: Arguments): Reply {
+  const stored = readSet(keyspace, args);
+  const members = args.slice(2);
+  const isPresent = lookUp(new Cursor(stored.value), members, () => true);
+  const added = new Map<string, Buffer>();
+  for (const [at, member] of members.entries()) {
+    if (!isPresent[at]) added.set(member.toString('latin1'), member);
+  }
+  if (added.size > 0) {
+    writeCollection(keyspace, argument(args, 1), stored, append(stored.value, [...added.values()]));
+  }
+  return added.size;
+}
+
+/** Returns how many of `members` were in the set at position 1. */
+function remove(keyspace: Keyspace, args: Arguments, members: readonly Buffer[]): number {
+  const stored = readSet(keyspace, args);
+  const rest = withoutMembers(new Cursor(stored.value), members);
+  if (rest !== stored.value) writeCollection(keyspace, argument(args, 1), stored, rest);
+  return countOf(stored.value) - countOf(rest);
+}
+
+function smove(keyspace: Keyspace, args: Arguments): Reply {
+  const source = readSet(keyspace, args);
+  if (countOf(source.value) === 0) return 0;
+  const target = readSet(keyspace, args, 2);
+  const member = argument(args, 3);
+  if (!new Cursor(source.value).find(member)) return 0;
+  if (argument(args, 1).equals(argument(args, 2))) return 1;
+  // The destination is written first: if it would grow too large, the member is not lost.
+  if (!new Cursor(target.value).find(member)) {
+    writeCollection(keyspace, argument(args, 2), target, append(target.value, [member]));
+  }
+  return remove(keyspace, args, [member]);
+}
+
+/** Moves to a random element; undefined if there is none. */
+function seekRandom({ random }: Keyspace, packed: Buffer): Cursor | undefined {
+  const cursor = new Cursor(packed);
+  return cursor.count === 0 ? undefined : cursor.seek(random.below(cursor.count));
+}
+
+function spop(keyspace: Keyspace, args: Arguments): Reply {
+  if (args.length > 3) throw new ReplyError(SYNTAX_ERROR);
+  if (args.length === 2) {
+    const member = seekRandom(keyspace, readSet(keyspace, args).value)?.bytes();
+    if (member !== undefined) remove(keyspace, args, [member]);
+    return member ?? null;
+  }
+  const count = parseAtLeast(argument(args, 2), 0);
+  const members = sample(keyspace, unpack(readSet(keyspace, args).value), count, byteLength);
+  remove(keyspace, args, members);
+  return set(members);
+}
+
+function srandmember(keyspace: Keyspace, args: Arguments): Reply {
+  if (args.length > 3) throw new ReplyError(SYNTAX_ERROR);
+  if (args.length === 2)
+    return seekRandom(keyspace, readSet(keyspace, args).value)?.bytes() ?? null;
+  const count = parseNegatable(argument(args, 2));
+  return sample(keyspace, unpack(readSet(keyspace, args).value), count, byteLength);
+}
+
+function smismember(keyspace: Keyspace, args: Arguments): number[] {
+  const cursor = new Cursor(readSet(keyspace, args).value);
+  return lookUp(cursor, args.slice(2), () => 1).map((found) => found ?? 0);
+}
+
+function sscan(keyspace: Keyspace, args: Arguments): Reply {
+  checkScanCursor(argument(args, 2));
+  const members = unpack(readSet(keyspace, args).value);
+  // Redis ignores the options if the key is missing.
+  return scanReply(members.length === 0 ? [] : members.filter(parseScanFilter(args)));
+}
+
+const READ = { group: 'set', category: 'read', keys: ONE_KEY } as const;
+const WRITE = { ...READ, category: 'write' } as const;
+
+export const SET_COMMANDS: readonly KeyspaceCommand[] = [
+  { ...WRITE, name: 'sadd', arity: -3, summary: 'Adds members to a set.', run: sadd },
+  {
+    ...WRITE,
+    name: 'srem',
+    arity: -3,
+    summary: 'Removes members from a set.',
+    run: (keyspace, args) => remove(keyspace, args, args.slice(2)),
+  },
+  {
+    ...WRITE,
+    name: 'smove',
+    arity: 4,
+    keys: TWO_KEYS,
+    summary: 'Moves a member from one set to another.',
+    run: smove,
+  },
+  { ...WRITE, name: 'spop', arity: -2, summary: 'Removes and returns random members.', run: spop },
+  { ...READ, name: 'srandmember', arity: -2, summary: 'Returns random members.', run: srandmember },
+  {
+    ...READ,
+    name: 'scard',
+    arity: 2,
+    summary: 'Returns the number of members.',
+    run: (keyspace, args) => countOf(readSet(keyspace, args).value),
+  },
+  {
+    ...READ,
+    name: 'smembers',
+    arity: 2,
+    summary: 'Returns all members.',
+    run: (keyspace, args) => set(unpack(readSet(keyspace, args).value)),
+  },
+  {
+    ...READ,
+    name: 'sismember',
+    arity: 3,
+    summary: 'Tells whether a set has a member.',
+    run: (keyspace, args) => smismember(keyspace, args)[0] as number,
+  },
+  {
+    ...READ,
+    name: 'smismember',
+    arity: -3,
+    summary: 'Tells which of several members a set has.',
+    run: smismember,
+  },
+  {
+    ...READ,
+    name: 'sscan',
+    arity: -3,
+    summary: 'Returns all matching members in one page.',
+    run: sscan,
+  },
+];

@@ -1,0 +1,272 @@
+/** The commands on single members of a sorted set, and those that pop, sample and scan. */
+import {
+  double,
+  NULL_ARRAY,
+  type Reply,
+  ReplyError,
+  SYNTAX_ERROR,
+} from '../../protocol/resp/reply.js';
+import { formatDouble } from '../../protocol/resp/replyWriter.js';
+import { TYPE_SORTED_SET } from '../../protocol/wire.js';
+import {
+  argument,
+  INT64_MAX,
+  keyword,
+  parseAtLeast,
+  parseDouble,
+  parseInt64,
+  parseNegatable,
+} from './arguments.js';
+import {
+  checkScanCursor,
+  lookUp,
+  parseScanFilter,
+  sample,
+  scanReply,
+  withoutMembers,
+} from './elements.js';
+import type { Keyspace } from './keyspace.js';
+import { type Collection, countOf, readCollection, writeCollection } from './packed.js';
+import { type Arguments, arityError, type KeyspaceCommand, ONE_KEY } from './redisCommand.js';
+import {
+  type Entry,
+  EntryCursor,
+  entriesReply,
+  replaceEntries,
+  unpackEntries,
+} from './sortedSetEntries.js';
+import { removeRanks } from './sortedSetRanges.js';
+
+const ADD_OPTIONS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
+
+function readSortedSet(keyspace: Keyspace, args: Arguments): Collection {
+  return readCollection(keyspace, argument(args, 1), TYPE_SORTED_SET);
+}
+
+/** Adds the options of ZADD to `options`, and returns the entries that follow them. */
+function parseAdd(args: Arguments, options: Set<string>): Entry[] {
+  let at = 2;
+  while (ADD_OPTIONS.has(keyword(args[at]))) options.add(keyword(args[at++]));
+  const remaining = args.length - at;
+  if (remaining === 0 || remaining % 2 === 1) throw new ReplyError(SYNTAX_ERROR);
+  if (options.has('NX') && options.has('XX')) {
+    throw new ReplyError('ERR XX and NX options at the same time are not compatible');
+  }
+  if (['GT', 'LT', 'NX'].filter((option) => options.has(option)).length > 1) {
+    throw new ReplyError('ERR GT, LT, and/or NX options at the same time are not compatible');
+  }
+  if (options.has('INCR') && remaining > 2) {
+    throw new ReplyError('ERR INCR option supports a single increment-element pair');
+  }
+  const entries: Entry[] = [];
+  for (; at < args.length; at += 2) {
+    entries.push({ score: parseDouble(argument(args, at)), member: argument(args, at + 1) });
+  }
+  return entries;
+}
+
+/** The member's new score, or undefined if the options rule the write out. */
+function nextScore(options: Set<string>, old: number | undefined, given: number) {
+  if (old === undefined) return options.has('XX') ? undefined : given;
+  if (options.has('NX')) return undefined;
+  const score = options.has('INCR') ? old + given : given;
+  if (Number.isNaN(score)) throw new ReplyError('ERR resulting score is not a number (NaN)');
+  const isRefused = (options.has('GT') && score <= old) || (options.has('LT') && score >= old);
+  return isRefused ? undefined : score;
+}
+
+function add(keyspace: Keyspace, args: Arguments, options: Set<string>): Reply {
+  const entries = parseAdd(args, options);
+  const stored = readSortedSet(keyspace, args);
+  const found = lookUp(
+    new EntryCursor(stored.value),
+    entries.map(({ member }) => member),
+    (cursor) => ({ offset: cursor.offset, score: cursor.score() }),
+  );
+  const written = new Map<string, Entry>();
+  const replaced = new Set<number>();
+  let counted = 0;
+  let score: number | undefined;
+  for (const [at, { member, score: given }] of entries.entries()) {
+    const name = member.toString('latin1');
+    const current = found[at];
+    // A member may be named more than once.
+    const old = (written.get(name) ?? current)?.score;
+    score = nextScore(options, old, given);
+    if (score === undefined || score === old) continue;
+    if (old === undefined || options.has('CH')) counted++;
+    if (current !== undefined) replaced.add(current.offset);
+    written.set(name, { member, score });
+  }
+  if (written.size > 0) {
+    const packed = replaceEntries(stored.value, replaced, [...written.values()]);
+    writeCollection(keyspace, argument(args, 1), stored, packed);
+  }
+  if (!options.has('INCR')) return counted;
+  return score === undefined ? null : double(score);
+}
+
+function zrem(keyspace: Keyspace, args: Arguments): Reply {
+  const stored = readSortedSet(keyspace, args);
+  const rest = withoutMembers(new EntryCursor(stored.value), args.slice(2));
+  if (rest !== stored.value) writeCollection(keyspace, argument(args, 1), stored, rest);
+  return countOf(stored.value) - countOf(rest);
+}
+
+function zmscore(keyspace: Keyspace, args: Arguments): Reply[] {
+  const cursor = new EntryCursor(readSortedSet(keyspace, args).value);
+  return lookUp(cursor, args.slice(2), () => double(cursor.score())).map((score) => score ?? null);
+}
+
+function rank(keyspace: Keyspace, args: Arguments, isReversed: boolean): Reply {
+  if (args.length > 4) throw new ReplyError(arityError({ name: keyword(args[0]).toLowerCase() }));
+  const withScore = args.length === 4;
+  if (withScore && keyword(args[3]) !== 'WITHSCORE') throw new ReplyError(SYNTAX_ERROR);
+  const cursor = new EntryCursor(readSortedSet(keyspace, args).value);
+  if (!cursor.find(argument(args, 2))) return withScore ? NULL_ARRAY : null;
+  const position = isReversed ? cursor.count - 1 - cursor.index : cursor.index;
+  return withScore ? [position, double(cursor.score())] : position;
+}
+
+function popEntries(keyspace: Keyspace, key: Buffer, count: number, isMax: boolean): Entry[] {
+  const stored = readCollection(keyspace, key, TYPE_SORTED_SET);
+  const size = countOf(stored.value);
+  const popped = Math.min(size, count);
+  if (popped === 0) return [];
+  const from = isMax ? size - popped : 0;
+  const entries = unpackEntries(stored.value, from, from + popped);
+  writeCollection(keyspace, key, stored, removeRanks(stored.value, from, from + popped));
+  return isMax ? entries.reverse() : entries;
+}
+
+const pairOf = ({ member, score }: Entry): Reply[] => [member, double(score)];
+
+function pop(keyspace: Keyspace, args: Arguments, isMax: boolean): Reply {
+  if (args.length > 3) throw new ReplyError(SYNTAX_ERROR);
+  const hasCount = args.length === 3;
+  const count = hasCount ? parseAtLeast(argument(args, 2), 0) : 1;
+  const entries = popEntries(keyspace, argument(args, 1), count, isMax);
+  return hasCount ? entriesReply(entries, true) : entries.flatMap(pairOf);
+}
+
+function zmpop(keyspace: Keyspace, args: Arguments): Reply {
+  const sideAt = 2 + parseAtLeast(argument(args, 1), 1, 'ERR numkeys should be greater than 0');
+  const side = keyword(args[sideAt]);
+  if (side !== 'MIN' && side !== 'MAX') throw new ReplyError(SYNTAX_ERROR);
+  const [option, countText] = [args[sideAt + 1], args[sideAt + 2]];
+  const hasCount = keyword(option) === 'COUNT' && countText !== undefined;
+  const count = hasCount ? parseAtLeast(countText, 1, 'ERR count should be greater than 0') : 1;
+  if (args.length > sideAt + (hasCount ? 3 : 1)) throw new ReplyError(SYNTAX_ERROR);
+  for (const key of args.slice(2, sideAt)) {
+    const entries = popEntries(keyspace, key, count, side === 'MAX');
+    if (entries.length > 0) return [key, entries.map(pairOf)];
+  }
+  return NULL_ARRAY;
+}
+
+function zrandmember(keyspace: Keyspace, args: Arguments): Reply {
+  if (args.length === 2) {
+    const cursor = new EntryCursor(readSortedSet(keyspace, args).value);
+    return cursor.count === 0 ? null : cursor.seek(keyspace.random.below(cursor.count)).bytes();
+  }
+  const count = parseNegatable(argument(args, 2));
+  const withScores = args.length === 4 && keyword(args[3]) === 'WITHSCORES';
+  if (args.length > 3 && !withScores) throw new ReplyError(SYNTAX_ERROR);
+  if (withScores && parseInt64(argument(args, 2)) * BigInt(Math.sign(count)) > INT64_MAX / 2n) {
+    throw new ReplyError('ERR value is out of range');
+  }
+  const entries = unpackEntries(readSortedSet(keyspace, args).value);
+  const picked = sample(keyspace, entries, count, ({ member }) => member.length);
+  return entriesReply(picked, withScores);
+}
+
+function zscan(keyspace: Keyspace, args: Arguments): Reply {
+  checkScanCursor(argument(args, 2));
+  const entries = unpackEntries(readSortedSet(keyspace, args).value);
+  // Redis ignores the options if the key is missing.
+  if (entries.length === 0) return scanReply([]);
+  const matches = parseScanFilter(args);
+  return scanReply(
+    entries.flatMap(({ member, score }) => (matches(member) ? [member, formatDouble(score)] : [])),
+  );
+}
+
+const READ = { group: 'sorted-set', category: 'read', keys: ONE_KEY } as const;
+const WRITE = { ...READ, category: 'write' } as const;
+
+export const SORTED_SET_COMMANDS: readonly KeyspaceCommand[] = [
+  {
+    ...WRITE,
+    name: 'zadd',
+    arity: -4,
+    summary: 'Adds members to a sorted set, or changes their scores.',
+    run: (keyspace, args) => add(keyspace, args, new Set()),
+  },
+  {
+    ...WRITE,
+    name: 'zincrby',
+    arity: 4,
+    summary: "Adds to a member's score.",
+    run: (keyspace, args) => add(keyspace, args, new Set(['INCR'])),
+  },
+  { ...WRITE, name: 'zrem', arity: -3, summary: 'Removes members from a sorted set.', run: zrem },
+  {
+    ...READ,
+    name: 'zcard',
+    arity: 2,
+    summary: 'Returns the number of members.',
+    run: (keyspace, args) => countOf(readSortedSet(keyspace, args).value),
+  },
+  {
+    ...READ,
+    name: 'zscore',
+    arity: 3,
+    summary: "Returns a member's score.",
+    run: (keyspace, args) => zmscore(keyspace, args)[0] ?? null,
+  },
+  { ...READ, name: 'zmscore', arity: -3, summary: 'Returns the scores of members.', run: zmscore },
+  {
+    ...READ,
+    name: 'zrank',
+    arity: -3,
+    summary: "Returns a member's position, counted from the lowest score.",
+    run: (keyspace, args) => rank(keyspace, args, false),
+  },
+  {
+    ...READ,
+    name: 'zrevrank',
+    arity: -3,
+    summary: "Returns a member's position, counted from the highest score.",
+    run: (keyspace, args) => rank(keyspace, args, true),
+  },
+  {
+    ...WRITE,
+    name: 'zpopmin',
+    arity: -2,
+    summary: 'Removes and returns the members with the lowest scores.',
+    run: (keyspace, args) => pop(keyspace, args, false),
+  },
+  {
+    ...WRITE,
+    name: 'zpopmax',
+    arity: -2,
+    summary: 'Removes and returns the members with the highest scores.',
+    run: (keyspace, args) => pop(keyspace, args, true),
+  },
+  {
+    ...WRITE,
+    name: 'zmpop',
+    arity: -4,
+    keys: { countAt: 1 },
+    summary: 'Pops members from the first of several sorted sets that exists.',
+    run: zmpop,
+  },
+  { ...READ, name: 'zrandmember', arity: -2, summary: 'Returns random members.', run: zrandmember },
+  {
+    ...READ,
+    name: 'zscan',
+    arity: -3,
+    summary: 'Returns all matching members and their scores in one page.',
+    run: zscan,
+  },
+];

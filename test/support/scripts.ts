@@ -1,0 +1,39 @@
+import { type Clock, systemClock } from '../../src/base/clock.js';
+import { seededRandom } from '../../src/base/random.js';
+import { error, ReplyError, type RespVersion } from '../../src/protocol/resp/reply.js';
+import { encodeReply } from '../../src/protocol/resp/replyWriter.js';
+import type { Keyspace } from '../../src/services/datatypes/keyspace.js';
+import { ScriptEngine } from '../../src/services/scripting/scriptEngine.js';
+import { MemoryKeyspace } from './memoryKeyspace.js';
+import { seed } from './seed.js';
+
+export interface ScriptOptions {
+  readonly keyspace?: Keyspace;
+  readonly keys?: readonly string[];
+  readonly values?: readonly (string | Uint8Array)[];
+  readonly isReadOnly?: boolean;
+  readonly version?: RespVersion;
+}
+
+/** Returns the encoded reply as Latin-1. Throws `CallAborted`. */
+export type RunScript = (script: string | Uint8Array, options?: ScriptOptions) => string;
+
+const STOPPED_CLOCK: Clock = { ...systemClock, monotonicMs: () => 0 };
+
+/** By default the clock stands still, so that a loaded machine cannot end a script. */
+export async function scriptRunner(clock = STOPPED_CLOCK): Promise<RunScript> {
+  const engine = await ScriptEngine.load(clock, seededRandom(seed));
+  const bytesOf = (word: string | Uint8Array): Buffer => Buffer.from(word);
+  return (script, options = {}) => {
+    const { keyspace = new MemoryKeyspace(), isReadOnly = false, version = 2 } = options;
+    const keys = (options.keys ?? []).map(bytesOf);
+    const values = (options.values ?? []).map(bytesOf);
+    try {
+      const reply = engine.run(keyspace, { script: bytesOf(script), keys, values, isReadOnly });
+      return Buffer.from(encodeReply(reply, version)).toString('latin1');
+    } catch (thrown) {
+      if (!(thrown instanceof ReplyError)) throw thrown;
+      return Buffer.from(encodeReply(error(thrown.message), version)).toString('latin1');
+    }
+  };
+}
