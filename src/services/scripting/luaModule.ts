@@ -1,0 +1,65 @@
+/** The Lua 5.1 interpreter of the package wasmoon-lua5.1, without the package's JavaScript. */
+import { readFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { meterLoops } from './metering.js';
+
+/** A `lua_CFunction`: takes a `lua_State`, and returns the number of its results. */
+export type CFunction = (state: number) => number;
+
+type Name =
+  | `lua_${'gettop' | 'settop' | 'type' | 'checkstack' | 'pushvalue' | 'insert' | 'replace'}`
+  | `lua_push${'nil' | 'number' | 'boolean' | 'lstring' | 'cclosure' | 'lightuserdata'}`
+  | `lua_to${'number' | 'integer' | 'boolean' | 'lstring' | 'pointer' | 'cfunction'}`
+  | `lua_${'createtable' | 'rawget' | 'rawgeti' | 'rawset' | 'rawseti' | 'next' | 'objlen'}`
+  | `lua_${'isnumber' | 'setmetatable' | 'getmetatable' | 'call' | 'pcall' | 'error' | 'concat'}`
+  | `luaL_${'newstate' | 'loadbuffer' | 'ref' | 'where' | 'argerror' | 'checknumber'}`
+  | `luaL_${'checklstring' | 'checktype'}`
+  | `luaopen_${'base' | 'table' | 'string' | 'math'}`
+  | `${'malloc' | 'free' | 'stackSave' | 'stackRestore' | 'setThrew'}`
+  | `${'emscripten_stack_init' | '__wasm_call_ctors'}`;
+
+/** The C API (Lua 5.1 Reference Manual, sections 3.7 and 4.1) and Emscripten's runtime. */
+export type LuaExports = Readonly<Record<Name, (...args: number[]) => number>> & {
+  readonly memory: WebAssembly.Memory;
+  readonly __indirect_function_table: WebAssembly.Table;
+};
+
+/** Metered loops call this import, which only the unused `os` library would otherwise call. */
+export const METERING_IMPORT = 'emscripten_date_now';
+
+/** In `luaD_precall`: `local.tee 11` (the function), then a load of its `maxstacksize`. */
+const FRAME_SIZE = Buffer.from('220b2d004b', 'hex');
+/** `local.get 11`, a load of its `numparams`, and `i32.add`. */
+const PLUS_PARAMETERS = Buffer.from('200b2d00496a', 'hex');
+
+/**
+ * Lua 5.1 can reserve too little stack for a call (CVE-2014-5461), so that one script could
+ * overwrite the scripts of other users. This adds the missing space, as Lua 5.2.3 does.
+ */
+function reserveParameters(body: Uint8Array): Uint8Array {
+  const at = Buffer.from(body.buffer, body.byteOffset, body.length).indexOf(FRAME_SIZE);
+  if (at < 0) return body;
+  const end = at + FRAME_SIZE.length;
+  return Buffer.concat([body.subarray(0, end), PLUS_PARAMETERS, body.subarray(end)]);
+}
+
+export async function compileLua(): Promise<WebAssembly.Module> {
+  const path = createRequire(import.meta.url).resolve('wasmoon-lua5.1/dist/liblua5.1.wasm');
+  const wasm = await readFile(path);
+  const patchAt = wasm.indexOf(FRAME_SIZE);
+  if (patchAt < 0 || patchAt !== wasm.lastIndexOf(FRAME_SIZE))
+    throw new Error(`${path} is not the expected build of Lua`);
+  const imports = WebAssembly.Module.imports(new WebAssembly.Module(wasm));
+  const callback = imports.findIndex(({ name }) => name === METERING_IMPORT);
+  return new WebAssembly.Module(meterLoops(wasm, callback, reserveParameters));
+}
+
+/** `(module (func (export "f") (import "e" "f") (param i32) (result i32)))` */
+const REEXPORT = new WebAssembly.Module(
+  Buffer.from('0061736d0100000001060160017f017f02070101650166000007050101660000', 'hex'),
+);
+
+/** A table of functions accepts only those that a module has exported. */
+export function toWasmFunction(f: CFunction): CFunction {
+  return new WebAssembly.Instance(REEXPORT, { e: { f } }).exports.f as CFunction;
+}

@@ -1,0 +1,151 @@
+import { beforeAll, describe, expect, it } from 'vitest';
+import { ReplyError } from '../../../../src/protocol/resp/reply.js';
+import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
+import { type RunScript, scriptRunner } from '../../../support/scripts.js';
+
+let run: RunScript;
+/** Its clock advances by 5 ms whenever it is read. */
+let runHurried: RunScript;
+
+beforeAll(async () => {
+  let nowMs = 0;
+  run = await scriptRunner();
+  runHurried = await scriptRunner({ nowMs: () => 0, monotonicMs: () => (nowMs += 5) });
+});
+
+describe('commands', () => {
+  it('passes any bytes and large integers through', () => {
+    const script =
+      "redis.call('mset', 'a', ARGV[1], 'b', 2^53-1) return redis.call('mget','a','b')";
+    expect(run(script, { values: [Uint8Array.of(0, 0xff)] })).toBe(
+      '*2\r\n$2\r\n\0\xff\r\n$16\r\n9007199254740991\r\n',
+    );
+  });
+
+  it("takes TIME from the call's clock", () => {
+    const keyspace = new MemoryKeyspace();
+    keyspace.nowMs = 1_800_000_000_123;
+    expect(run("return table.concat(redis.call('time'), ' ')", { keyspace })).toContain(
+      '1800000000 123000',
+    );
+  });
+
+  it('refuses the writes of a read-only script', () => {
+    const keyspace = new MemoryKeyspace();
+    expect(run("redis.call('set', 'k', 1)", { keyspace, isReadOnly: true })).toMatch(/read-only/);
+    expect(keyspace.writes).toBe(0);
+  });
+
+  it('asks for permission before each command', () => {
+    const keyspace = Object.assign(new MemoryKeyspace(), {
+      beginCommand(_name: string, args: readonly Buffer[]) {
+        if (`${args[1]}` !== 'mine') throw new ReplyError('NOPERM no');
+      },
+    });
+    const script = "redis.call('set', 'mine', 1) redis.call('set', 'other', 1)";
+    expect(run(script, { keyspace })).toMatch(/^-NOPERM/);
+    expect([...keyspace.items.keys()]).toEqual(['mine']);
+  });
+});
+
+describe('the sandbox', () => {
+  it.each(
+    'io os debug package require dofile loadfile load print getfenv setfenv newproxy'.split(' '),
+  )('has no %s', (name) => {
+    expect(run(`return ${name}`)).toContain(`nonexistent global variable '${name}'`);
+    expect(run(`return loadstring('return ${name}')()`)).toContain('nonexistent global');
+  });
+
+  it.each([
+    'x = 1',
+    "loadstring('x = 1')()",
+    'coroutine.wrap(function() x = 1 end)()',
+    'redis.call = nil',
+    'cjson.null = 1',
+    "rawset(string, 'x', 1)",
+    'table.insert(_G, 1)',
+    'setmetatable(math, nil)',
+    "getmetatable('').__index.rep = nil",
+  ])('refuses %s', (script) => {
+    expect(run(script)).toContain('Attempt to modify a readonly table');
+  });
+
+  it('hides the tables behind the read-only ones', () => {
+    expect(run('return {getmetatable(_G), getmetatable(redis)}')).toBe('*2\r\n$-1\r\n$-1\r\n');
+  });
+
+  it('does not load bytecode', () => {
+    const dump = 'string.dump(function() return 1 end)';
+    expect(run(`return select(2, loadstring(${dump}))`)).toContain('bytecode cannot be loaded');
+    const reply = run(`return ${dump}`);
+    const bytecode = Buffer.from(reply.slice(reply.indexOf('\n') + 1, -2), 'latin1');
+    expect(run(bytecode)).toContain('bytecode cannot be loaded');
+  });
+
+  it('limits the number of results of unpack', () => {
+    expect(run("return select('#', unpack({}, 1, 7000))")).toBe(':7000\r\n');
+    expect(run('return unpack({}, 1, 8001)')).toContain('too many results to unpack');
+  });
+
+  it('calls a vararg function with missing arguments, through the patched stack check', () => {
+    expect(run("return (function(a, b, ...) return a + select('#', ...) end)(1)")).toBe(':1\r\n');
+  });
+
+  it('does not let a script stop the collector', () => {
+    expect(run("collectgarbage('stop')")).toContain('cannot configure the collector');
+  });
+});
+
+describe('limits', () => {
+  const LONG_LOOP = 'for i = 1, 1e7 do end';
+  const MATRIX = 'local row, rows = {}, {} for i = 1, 700 do row[i] = i rows[i] = row end';
+
+  it.each([
+    LONG_LOOP,
+    `pcall(function() ${LONG_LOOP} end)`,
+    `xpcall(error, function() ${LONG_LOOP} end)`,
+    `coroutine.resume(coroutine.create(function() ${LONG_LOOP} end))`,
+    "return ('a'):rep(4e6):find('%d')",
+    "return #('a'):rep(1e7)",
+    `${MATRIX} return rows`,
+    `${MATRIX} return cjson.encode(rows)`,
+  ])('ends %s, and then runs the next script', (script) => {
+    expect(() => runHurried(script)).toThrow('time limit of 250 ms');
+    expect(runHurried('return 1')).toBe(':1\r\n');
+  });
+
+  it('shares the time limit among the scripts of one call', () => {
+    const keyspace = new MemoryKeyspace();
+    const runMany = (): void => {
+      for (let n = 0; n < 100; n++) runHurried('return 1', { keyspace });
+    };
+    expect(runMany).toThrow('time limit');
+  });
+
+  it.each([
+    'pcall(function() local s = ARGV[1] for i = 1, 7 do s = s .. s end end)',
+    'local t = {} for i = 1, 100 do t[i] = ARGV[1] end return t',
+    "local t = {} for i = 1, 100 do t[i] = ARGV[1] end redis.pcall('del', unpack(t))",
+    'local t = {} for i = 1, 100 do t[i] = ARGV[1] end cmsgpack.pack(t)',
+  ])('bounds the memory of %s', (script) => {
+    expect(() => run(script, { values: [Buffer.alloc(2 ** 20)] })).toThrow(
+      'memory limit of 64 MiB',
+    );
+    expect(run('return 1')).toBe(':1\r\n');
+  });
+
+  it('reports deep recursion', () => {
+    expect(run('local function f() return 1 + f() end f()')).toContain('stack overflow');
+    expect(run("local function f() ('a'):gsub('a', f) end f()")).toContain('C stack overflow');
+    expect(run('local t = {} t[1] = t return t')).toContain('reached lua stack limit');
+    expect(run('return 1')).toBe(':1\r\n');
+  });
+
+  it('refuses a script over 1 MiB', () => {
+    expect(run(' '.repeat(2 ** 20 + 1))).toContain('exceeds the size limit');
+  });
+
+  it('runs more scripts than it keeps compiled', () => {
+    for (let n = 0; n < 2100; n++) expect(run(`return ${n}`)).toBe(`:${n}\r\n`);
+  });
+});
