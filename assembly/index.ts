@@ -57,6 +57,7 @@ export {
   CURSOR_COMPACT_STUB, CURSORS, CURSOR_BYTES, CURSOR_NEXT, CURSOR_END, CURSOR_SEGMENT,
   CURSOR_COMMITTED,
 } from "./memory/allocator";
+export { closeGate, haveLanesLeft, openGate } from "./memory/gate";
 export {
   ITEM_HEADER_BYTES, ITEM_LONG_HEADER_BYTES, ITEM_ALIGN, STATE_MASK, STATE_PENDING, STATE_LIVE,
   STATE_DEAD, ITEM_TOMBSTONE, ITEM_PAGED, ITEM_INTENT, ITEM_LOCATED, ITEM_MERGED, ITEM_UNLINKED,
@@ -78,8 +79,8 @@ export {
 export { highestVersion, versionOfClear } from "./memory/version";
 export { WATERMARK_SLOTS } from "./table/evictionWatermark";
 export {
-  setFeedConsumers, FEED_FRONT_BYTES, RECORD_FILLER, RECORD_PUT, RECORD_REMOVE, RECORD_CLEAR,
-  RECORD_PURGE,
+  setFeedConsumers, feedFreeBytes, FEED_FRONT_BYTES, RECORD_FILLER, RECORD_PUT, RECORD_REMOVE,
+  RECORD_CLEAR, RECORD_PURGE,
 } from "./table/feed";
 export { REGION_SHIFT } from "./table/regionCounts";
 export {
@@ -102,6 +103,7 @@ export {
 } from "./commands/pendingReads";
 export { TTL_MS_MAX } from "./commands/request";
 export { MESSAGE_HEADER_BYTES } from "./commands/response";
+export { checkFits } from "./commands/write";
 export {
   attach, observe, inboxAt, inboxBytes, outboxAt, outboxBytes, countersAt, feedAt, feedBytes,
   feedHeadAt, feedTailAt, feedPeersTailAt,

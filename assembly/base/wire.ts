@@ -60,6 +60,12 @@ export const ENCODING_CUSTOM: u32 = 5;
 /** The item type is the high nibble of the encoding byte; a plain value has type 0. */
 export const TYPE_MASK: u32 = 0xf0;
 export const TYPE_SIBLINGS: u32 = 0x10;
+export const TYPE_HASH: u32 = 0x20;
+export const TYPE_LIST: u32 = 0x30;
+export const TYPE_SET: u32 = 0x40;
+export const TYPE_SORTED_SET: u32 = 0x50;
+/** Internal to a node: a GET of an item of any type. */
+export const TYPE_ANY: u32 = 0xf0;
 
 export const STATUS_OK: u32 = 0;
 export const STATUS_NOT_FOUND: u32 = 1;

@@ -15,7 +15,7 @@ import {
   FLAG_TOMBSTONE, FLAG_TTL, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_CLEAR, OP_DELETE,
   OP_GET, OP_HELLO, OP_INCR, OP_MERGE, OP_PING, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX,
   STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT,
-  STATUS_UNSUPPORTED, TYPE_SIBLINGS,
+  STATUS_UNSUPPORTED, TYPE_ANY, TYPE_MASK, TYPE_SORTED_SET,
 } from "../base/wire";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { setOrigin } from "../table/feed";
@@ -134,14 +134,15 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
 }
 
 /**
- * Only the node itself may SET siblings (`src/pipeline/siblings/`). A peer may not, because it
- * forwards the requests of clients with its own permissions.
+ * Only the node itself may SET siblings and collections, whose format it relies on. A peer may not,
+ * because it forwards the requests of clients with its own permissions.
  */
 @inline
 function isKindValid(op: u32, permissions: u32): bool {
   if (kind() <= KIND_MAX) return true;
-  if (kind() != TYPE_SIBLINGS) return false;
   const isOwn = (permissions & (PERMISSION_PEER | (1 << COMMAND_MERGE))) == 1 << COMMAND_MERGE;
+  if (kind() == TYPE_ANY) return op == OP_GET && isOwn;
+  if ((kind() & ~TYPE_MASK) != 0 || kind() > TYPE_SORTED_SET) return false;
   return op == OP_GET || op == OP_MERGE || (op == OP_SET && isOwn);
 }
 

@@ -3,7 +3,7 @@ import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../b
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
-  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, TYPE_MASK,
+  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, TYPE_ANY, TYPE_MASK,
 } from "../base/wire";
 import { itemType } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
@@ -26,7 +26,8 @@ export function get(hash: u64): u32 {
   if (!findAtHint(keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
   const item = entryItem(foundEntry);
   if (!isAlive(item)) return miss(hash, item);
-  if (itemType(item) != (kind() & TYPE_MASK) && !has(FLAG_PEEK | FLAG_NO_VALUE)) {
+  const isOtherType = itemType(item) != (kind() & TYPE_MASK) && kind() != TYPE_ANY;
+  if (isOtherType && !has(FLAG_PEEK | FLAG_NO_VALUE)) {
     return rejectWrongType(COUNTER_GET_ERROR);
   }
   const isPeek = has(FLAG_PEEK);

@@ -24,6 +24,7 @@ import {
 import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
 import { pin, safeEpoch, unpin } from "../memory/epoch";
+import { isGateClosed } from "../memory/gate";
 import { blockedEpoch, clearBlockedEpoch } from "../memory/pendingItem";
 import { growFreeReserve } from "../memory/segment";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
@@ -68,8 +69,8 @@ let responsesEnd: u32 = 0;
  * Runs the requests in the inbox up to `inboxEnd`, at host time `now` (Unix ms). Returns:
  * - DONE when all have run;
  * - MORE when the outbox is full or the work budget is spent: drain the outbox and call again;
- * - WAIT when other threads pin the needed memory, a feed consumer is behind, or a value must be
- *   read from disk: call again in a later tick.
+ * - WAIT when other threads pin the needed memory, a feed consumer is behind, a value must be
+ *   read from disk, or another lane is in its exclusive section: call again in a later tick.
  *
  * The disk reads needed are listed at `pendingReadsAt`.
  */
@@ -106,6 +107,13 @@ function waitForEpoch(): u32 {
   return WAIT;
 }
 
+/** Ends the call before the first request of the decoded batch. */
+function waitAtGate(): u32 {
+  frameAt = load<u32>(slotAt(0), SLOT_FRAME);
+  cursor = load<u32>(slotAt(0));
+  return WAIT;
+}
+
 function runBatches(inboxEnd: u32): u32 {
   let tries: u32 = 0;
   while (true) {
@@ -119,6 +127,7 @@ function runBatches(inboxEnd: u32): u32 {
       frameAt = 0;
       return DONE;
     }
+    if (isGateClosed()) return waitAtGate();
     hashBatch(n);
     prefetchBatch(n);
     const ran = runBatch(n);

@@ -1,13 +1,14 @@
 /**
- * Recovers the lane of a thread that has exited. The core has no locks, so only memory needs to be
- * released: the lane is unpinned, its taken pages and prepared feed record are resolved against the
- * table, its active segments are sealed, and the segment it was cleaning is put back.
+ * Recovers the lane of a thread that has exited. The lane is unpinned, its taken pages and
+ * prepared feed record are resolved against the table, its active segments are sealed, the segment
+ * it was cleaning is put back, and the gate is opened if it held it.
  */
 import {
   H_LANES_ATTACHED, L_ATTACHED, PAGES_PER_SEGMENT, laneBlock, pageShift, segments,
 } from "../base/layout";
 import { sealLane } from "../memory/allocator";
 import { advanceEpoch, pin, unpin, unpinLane } from "../memory/epoch";
+import { openGate } from "../memory/gate";
 import { hashOfItem } from "../memory/hash";
 import {
   ITEM_PAGED, STATE_DEAD, STATE_PENDING, decideItem, itemFlags, itemInlineAt, itemKeyAt,
@@ -41,6 +42,7 @@ export function recoverLane(n: u32, now: f64): void {
   abandonCleaning(n);
   for (let s: u32 = 0; s < segments; s++) releaseSegment(segmentHeader(s), n);
   unpinLane(n);
+  openGate(n);
   if (atomic.xchg<u32>(laneBlock(n), 0, L_ATTACHED) != 0) atomic.sub<u32>(H_LANES_ATTACHED, 1);
   unpin();
 }

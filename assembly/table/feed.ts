@@ -27,6 +27,7 @@ import {
   L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_, feedBytes_, feedRing, laneAt,
   laneBlock,
 } from "../base/layout";
+import { holdsGate } from "../memory/gate";
 import { hashKey } from "../memory/hash";
 import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
@@ -118,17 +119,24 @@ export function fitsFeed(keyLength: u32, length: u32): bool {
   return !feedEnabled || recordBytes(keyLength, length) <= feedBytes_ / 2;
 }
 
+/** The free bytes of this lane's ring, or -1 if writes are not published. */
+export function feedFreeBytes(): i32 {
+  if (atomic.load<u32>(H_FEED_CONSUMERS) == 0) return -1;
+  const head = load<u32>(laneAt, L_FEED_HEAD);
+  return feedBytes_ - min<u32>(head - slowerTail(head), feedBytes_);
+}
+
 /**
  * Reserves `bytes` for a record; returns its offset, or 0 if a consumer is too far behind.
  *
  * An empty ring restarts at its front, so while consumers keep up only the front is used and it
- * stays in the CPU cache.
+ * stays in the CPU cache. It does not in an exclusive section, which relies on `feedFreeBytes`.
  */
 function reserveRecord(bytes: u32): u32 {
   let head = load<u32>(laneAt, L_FEED_HEAD);
   const tail = slowerTail(head);
   const at = head & (feedBytes_ - 1);
-  const restarts = head == tail && at >= FEED_FRONT_BYTES && bytes <= at;
+  const restarts = head == tail && at >= FEED_FRONT_BYTES && bytes <= at && !holdsGate();
   const filler = restarts || at + bytes > feedBytes_ ? feedBytes_ - at : 0;
   if (head - tail + filler + bytes > feedBytes_) {
     count(COUNTER_FEED_DEFERRED);

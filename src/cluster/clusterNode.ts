@@ -171,6 +171,8 @@ export interface ClusterOptions {
   readonly hardStateStore?: HardStateStore | undefined;
   /** The client port. */
   readonly port: number;
+  /** The port for Redis Cluster clients. */
+  readonly respPort?: number | undefined;
   readonly log: Logger;
   /** Kept up to date by the cluster services. */
   readonly view: ClusterView;
@@ -337,6 +339,7 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
     id,
     bootId,
     ...advertisedAddress(config, { host, port, gossipPort: socket.port }),
+    ...(options.respPort !== undefined && { respPort: options.respPort }),
     zone: config.zone,
     weight: config.weight,
     version: VERSION,

@@ -4,14 +4,16 @@
  * with the permissions of the forwarding node. The core checks the permission mask again for the
  * requests that it executes.
  */
-import { commandOf, requiredPermissions } from '../protocol/commands.js';
+import { commandOf, isPubSub, requiredPermissions } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
+import { encodeLimits } from '../protocol/resp/call.js';
 import { responseMessage } from '../protocol/response.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { validateStrongRequest } from '../protocol/transaction.js';
-import { NAMESPACE_STRONG, OP_SCAN, SIZE_AT } from '../protocol/wire.js';
+import { NAMESPACE_STRONG, OP_CALL, OP_PUBLISH, OP_SCAN, SIZE_AT } from '../protocol/wire.js';
 import { STATUS_BY_RULE } from '../security/accessControl.js';
+import type { CallLimits } from '../security/callLimits.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import { CLIENT } from '../security/principal.js';
 import { type KeyScope, viewOf } from '../security/roles.js';
@@ -35,7 +37,9 @@ export function authorize(session: Session, frame: Uint8Array): Uint8Array | und
 function checkMask(session: Session, frame: Uint8Array): Uint8Array | undefined {
   const { permissions } = session.principal;
   return filter(session, frame, ({ opcode, flags }) =>
-    (requiredPermissions(opcode, flags) & ~permissions) === 0 ? STATUS.OK : STATUS.FORBIDDEN,
+    opcode !== OP_CALL && (requiredPermissions(opcode, flags) & ~permissions) === 0
+      ? STATUS.OK
+      : STATUS.FORBIDDEN,
   );
 }
 
@@ -59,10 +63,13 @@ function checkEach(
   principal: ClientPrincipal,
 ): Uint8Array | undefined {
   const { privileges } = principal;
-  return filter(session, frame, (request) => {
+  let hasCalls = false;
+  const allowed = filter(session, frame, (request) => {
+    hasCalls ||= request.opcode === OP_CALL;
     const command = commandOf(request.opcode);
-    // A client cannot route or keep its consistency guarantees without the services.
-    const isWithinRate = command?.handler === 'service' || principal.takeRequests(1) === 1;
+    // Without the services a client cannot route, keep its consistency guarantees or resubscribe.
+    const isExempt = command?.handler === 'service' && request.opcode !== OP_PUBLISH;
+    const isWithinRate = isExempt || principal.takeRequests(1) === 1;
     const rule = isWithinRate ? privileges.checkRequest(frame, request) : principal.exceededRate;
     if (rule !== undefined) {
       principal.recordRefusal(rule, command?.name);
@@ -75,6 +82,27 @@ function checkEach(
       session.scanScope = privileges.readable.hasAllKeys ? undefined : privileges.readable;
     return STATUS.OK;
   });
+  const limits = hasCalls ? principal.callLimits : undefined;
+  return allowed && limits ? withLimits(allowed, limits) : allowed;
+}
+
+const encodedLimits = new WeakMap<CallLimits, Uint8Array>();
+
+/** Puts the limits in front of the value of each CALL. */
+function withLimits(frame: Uint8Array, limits: CallLimits): Uint8Array {
+  const prefix = encodedLimits.get(limits) ?? encodeLimits(Buffer.from(JSON.stringify(limits)));
+  encodedLimits.set(limits, prefix);
+  const parts: Uint8Array[] = [];
+  let from = 0;
+  for (const reader = new RequestReader(frame); reader.next(); ) {
+    const { opcode, at, valueAt, end } = reader;
+    if (opcode !== OP_CALL) continue;
+    const head = Buffer.from(frame.subarray(at, valueAt));
+    head.writeUInt32LE(end - at + prefix.length, SIZE_AT);
+    parts.push(frame.subarray(from, at), head, prefix);
+    from = valueAt;
+  }
+  return Buffer.concat([...parts, frame.subarray(from)]);
 }
 
 /** Responds to the requests for which `check` returns an error status, and returns the others. */
@@ -95,7 +123,8 @@ function filter(
     from = end;
     // Like the core, report an invalid request before a missing permission.
     const isStrong = reader.namespace === NAMESPACE_STRONG;
-    const invalid = isStrong ? validateStrongRequest(frame, reader) : reader.validate();
+    const syntax = isPubSub(opcode) ? commandOf(opcode) : undefined;
+    const invalid = isStrong ? validateStrongRequest(frame, reader) : reader.validate(syntax);
     responses.push(responseMessage({ id, opcode, status: invalid || refusal }));
     if (responses.length === RESPONSES_PER_MESSAGE)
       session.send(Buffer.concat(responses.splice(0)));

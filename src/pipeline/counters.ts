@@ -3,16 +3,16 @@
  * number of open connections, the counter of the siblings' dots, and one block of counters per lane
  * that only its thread writes.
  *
- *    0            4             8            16       20                   576
+ *    0            4             8            16       24                   576
  *   +------------+-------------+------------+--------+--------------------+-----------------+ …
- *   | state      | connections | last dot   | flags  | wait reason        | lane 0 counters |
- *   | i32 atomic | i32 atomic  | u64 atomic |        | i32 length, UTF-8  | f64 each        |
+ *   | state      | connections | last dot   | flags, | wait reason        | lane 0 counters |
+ *   | i32 atomic | i32 atomic  | u64 atomic | counts | i32 length, UTF-8  | f64 each        |
  *   +------------+-------------+------------+--------+--------------------+-----------------+ …
  *
  * Each block has a single writer and needs no atomics. A reader on another thread may see two
  * counters from different moments, but never a torn value (they are aligned 8-byte words).
  */
-import { PORT_PROTOCOLS } from '../config/config.js';
+import { RPC_PROTOCOLS } from '../config/config.js';
 import { STATUSES } from '../protocol/status.js';
 import { RULES } from '../security/audit.js';
 import { COMMANDS } from '../store/stats.js';
@@ -26,8 +26,9 @@ const STATE = 0;
 const CONNECTIONS = 1;
 const LAST_DOT_AT = 8;
 const RAFT_CATCHING_UP = 4;
-const WAIT_REASON_LENGTH = 5;
-const WAIT_REASON_AT = 24;
+const SCRIPT_FLUSHES = 5;
+const WAIT_REASON_LENGTH = 6;
+const WAIT_REASON_AT = 28;
 const HEADER_BYTES = 576;
 
 /** The per-thread counters and gauges, in storage order. */
@@ -61,7 +62,7 @@ export const COUNTER_NAMES = [
   'tierReads',
   'topologyVersion',
   ...RULES.map((rule) => `refused_${rule}` as const),
-  ...PORT_PROTOCOLS.flatMap((protocol) =>
+  ...RPC_PROTOCOLS.flatMap((protocol) =>
     STATUSES.map(({ name }) => `calls_${protocol}_${name}` as const),
   ),
 ] as const;
@@ -167,6 +168,15 @@ export class SharedState {
   set waitReason(reason: string) {
     const bytes = Buffer.from(this.buffer, WAIT_REASON_AT, HEADER_BYTES - WAIT_REASON_AT);
     Atomics.store(this.#words, WAIT_REASON_LENGTH, bytes.write(reason));
+  }
+
+  /** How often SCRIPT FLUSH has emptied the node's script cache. */
+  get scriptFlushes(): number {
+    return Atomics.load(this.#words, SCRIPT_FLUSHES);
+  }
+
+  countScriptFlush(): void {
+    Atomics.add(this.#words, SCRIPT_FLUSHES, 1);
   }
 
   /** Open connections across all threads. */

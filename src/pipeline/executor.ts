@@ -74,6 +74,8 @@ export interface ExecutorDeps {
   readonly deliver: Deliver;
   /** Called after each call of the core, before its responses are delivered. */
   readonly onExecuted: () => void;
+  /** Called when a paused session may run again. */
+  readonly onResumed?: (session: Session) => void;
   /** Called on a fatal error in the lane or the executor; nothing is executed afterwards. */
   readonly onFailure: (error: unknown) => void;
 }
@@ -105,6 +107,7 @@ export class Executor {
   #scheduled = false;
   #failed = false;
   #running = false;
+  #isLending = false;
   readonly #tier: TierReads | undefined;
   readonly #logWaker: LogWaker | undefined;
   readonly #task = (): void => this.#tick();
@@ -213,6 +216,30 @@ export class Executor {
     this.#running = false;
   }
 
+  /**
+   * Executes the inbox, then lets `task` use the empty lane directly. `task` must leave it empty
+   * and deliver nothing. Returns undefined, without calling it, if the inbox has to wait.
+   */
+  lendLane<T>(task: () => T): T | undefined {
+    if (this.#failed || this.#running) return undefined;
+    this.#isLending = true;
+    // A delivery can submit further frames.
+    for (let n = 0; n < ROUNDS_PER_TICK && this.#lane.queuedBytes > 0; n++) this.run();
+    this.#isLending = false;
+    if (!this.idle) this.#schedule();
+    if (this.#failed || this.#lane.queuedBytes > 0) return undefined;
+    try {
+      const result = task();
+      this.#logWaker?.wakeIfNeeded();
+      this.#deps.onExecuted();
+      return result;
+    } catch (error) {
+      this.#failed = true;
+      this.#deps.onFailure(error);
+      return undefined;
+    }
+  }
+
   /** Unpauses a session, unless it still waits for too many tier reads. */
   resume(session: Session): void {
     if (!session.paused || session.slot < 0 || this.#tier?.holds(session)) return;
@@ -220,6 +247,7 @@ export class Executor {
     if (session.queue.length === 0) session.held = false;
     else this.#addToBacklog(session);
     this.#schedule();
+    this.#deps.onResumed?.(session);
   }
 
   #schedule(): void {
@@ -351,7 +379,7 @@ export class Executor {
     this.#markDueWaiters();
     for (const slot of this.#closedSlots) this.#freeSlots.push(slot);
     if (this.#closedSlots.length > 0) this.#closedSlots = [];
-    if (this.#backlog.length > 0) this.#submitBacklog();
+    if (this.#backlog.length > 0 && !this.#isLending) this.#submitBacklog();
   }
 
   /** Submits queued frames round-robin until the inbox is full or the backlog is empty. */

@@ -47,6 +47,16 @@ export class LocalClient extends Session {
   }
 }
 
+/**
+ * For requests on behalf of other sessions, which have limits of their own. An overflow would fail
+ * the requests of all of them, although their queued writes still run.
+ */
+export class UnlimitedClient extends LocalClient {
+  override overflow(): void {
+    // The frame stays queued.
+  }
+}
+
 /** Receives some of a frame's responses, in any order. The bytes are valid only during the call. */
 export type FrameCallback = (responses: Uint8Array) => void;
 

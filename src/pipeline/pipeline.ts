@@ -10,12 +10,13 @@
  * and only if their feature is on. Frames and responses are passed as views, so a request that no
  * stage diverts allocates nothing here.
  *
- * Every frame for the executor, also from `submitLocal`, passes the siblings stage, so that no
- * MERGE of siblings can reach the core without being joined.
+ * Every frame for the executor, also from `submitLocal`, passes the host stage, which runs CALLs
+ * and lets no MERGE of siblings reach the core without being joined.
  */
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
 import { Executor, type ExecutorDeps } from './executor.js';
+import { HostStage, type HostStageDeps } from './hostStage.js';
 import type { HotKeys } from './hotKeys.js';
 import {
   FrameCall,
@@ -26,14 +27,13 @@ import {
 } from './localClient.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
-import { SiblingStage, type SiblingStageDeps } from './siblings/siblingStage.js';
 import type { SlowLog } from './slowLog.js';
 import type { Deliver, Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
-  extends Omit<ExecutorDeps, 'deliver' | 'onExecuted'>,
-    Pick<SiblingStageDeps, 'store' | 'view' | 'nextDot'> {
+  extends Omit<ExecutorDeps, 'deliver' | 'onExecuted' | 'onResumed'>,
+    Pick<HostStageDeps, 'store' | 'view' | 'nextDot'> {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly hotKeys?: HotKeys | undefined;
@@ -46,7 +46,7 @@ const toSession: Deliver = (session, responses, closeCode) => {
 
 export class Pipeline {
   readonly #executor: Executor;
-  readonly #siblings: SiblingStage;
+  readonly #host: HostStage;
   readonly #memory: SessionMemory | undefined;
   readonly #hotKeys: HotKeys | undefined;
   readonly #slowLog: SlowLog | undefined;
@@ -63,12 +63,13 @@ export class Pipeline {
     this.#executor = new Executor({
       ...deps,
       deliver: this.#responsePathFrom(0),
+      onResumed: (session) => this.#host.wake(session),
       onExecuted: () => {
         for (const stage of this.#stages) stage.executed?.();
       },
     });
     const executor = this.#executor;
-    this.#siblings = this.use((deliver) => new SiblingStage({ ...deps, executor, deliver }));
+    this.#host = this.use((deliver) => new HostStage({ ...deps, executor, deliver }));
   }
 
   /**
@@ -114,6 +115,7 @@ export class Pipeline {
   /** Drops the session's queued frames. Those already in the inbox run without a response. */
   close(session: Session): void {
     this.#executor.close(session);
+    this.#host.wake(session);
     for (const stage of this.#requestStages) stage.close?.(session);
   }
 
@@ -122,17 +124,17 @@ export class Pipeline {
     const authorized = authorize(session, frame);
     if (authorized !== undefined) this.#hotKeys?.sample(session.principal, authorized);
     const local = this.#runRequestStages(session, authorized);
-    if (local !== undefined) this.#siblings.submit(session, local);
+    if (local !== undefined) this.#host.submit(session, local);
   }
 
   /** Executes a frame on this node's store. Only the core's permission mask checks it. */
   submitLocal(session: Session, frame: Uint8Array): void {
-    this.#siblings.submit(session, frame);
+    this.#host.submit(session, frame);
   }
 
   /** See `Executor.whenExecuted`. */
   whenExecuted(session: Session, deadlineMs: number, callback: () => void): void {
-    this.#siblings.whenExecuted(session, deadlineMs, callback);
+    this.#host.whenExecuted(session, deadlineMs, callback);
   }
 
   #runRequestStages(session: Session, authorized: Uint8Array | undefined): Uint8Array | undefined {
@@ -199,17 +201,18 @@ export class Pipeline {
   }
 
   /**
-   * Routes the queued frames of paused sessions again after a topology change: they may have waited
-   * for long, and their keys may have other owners now.
+   * Routes the frames of paused sessions and of the host stage again after a topology change: they
+   * may have waited for long, and their keys may have other owners now.
    */
   reroute(): void {
     for (const session of [...this.sessions]) {
-      if (session === undefined || !session.paused || session.principal.kind === 'node') continue;
+      if (session === undefined || session.principal.kind === 'node') continue;
       session.isReroutingEarlierFrames = session.forwardedBytes > 0;
-      for (const { bytes, arrivalMs } of session.queue.takeAll()) {
+      for (const { bytes, arrivalMs } of session.paused ? session.queue.takeAll() : []) {
         const local = this.#runRequestStages(session, bytes);
         if (local !== undefined && session.slot >= 0) session.queue.push(local, arrivalMs);
       }
+      this.#host.reroute(session, (frame) => this.#runRequestStages(session, frame));
       session.isReroutingEarlierFrames = false;
     }
   }

@@ -9,8 +9,10 @@ import type { ResponseReader } from '../protocol/responseReader.js';
 import { FIRST_ERROR } from '../protocol/status.js';
 import {
   ID_AT,
+  RESPONSE_FLAGS_AT,
   RESPONSE_HEADER_BYTES,
   RESPONSE_OPCODE_AT,
+  RESPONSE_READ_ONLY,
   RESPONSE_STATUS_AT,
   SIZE_AT,
 } from '../protocol/wire.js';
@@ -21,7 +23,8 @@ import {
  */
 function isWriteOutcome(responses: Uint8Array, at: number): boolean {
   if ((responses[at + RESPONSE_STATUS_AT] ?? 0) >= FIRST_ERROR) return false;
-  return isWrite(responses[at + RESPONSE_OPCODE_AT] ?? 0);
+  if (!isWrite(responses[at + RESPONSE_OPCODE_AT] ?? 0)) return false;
+  return ((responses[at + RESPONSE_FLAGS_AT] ?? 0) & RESPONSE_READ_ONLY) === 0;
 }
 
 export function acknowledgesWrite(responses: Uint8Array): boolean {

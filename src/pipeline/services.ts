@@ -10,8 +10,10 @@ import type { Stage } from './stage.js';
 export interface Service {
   readonly opcodes: readonly number[];
   /** Handles the reader's current request, and responds with `Session.send`. */
-  handle(session: Session, request: RequestReader): void;
+  handle(session: Session, request: RequestReader, frame: Uint8Array): void;
   close?(session: Session): void;
+  /** False while it still owes a response. */
+  readonly idle?: boolean;
 }
 
 export class Services implements Stage {
@@ -25,6 +27,10 @@ export class Services implements Stage {
     }
   }
 
+  get idle(): boolean {
+    return this.#services.every(({ idle }) => idle !== false);
+  }
+
   /** A malformed request stays in the returned remainder, for the core to report. */
   request(session: Session, frame: Uint8Array): Uint8Array | undefined {
     if (this.#byOpcode[frame[REQUEST_OPCODE_AT] ?? 0] === undefined) return frame;
@@ -32,7 +38,7 @@ export class Services implements Stage {
     while (reader.next()) {
       const service = this.#byOpcode[reader.opcode];
       if (service === undefined) break;
-      service.handle(session, reader);
+      service.handle(session, reader, frame);
     }
     return reader.at === frame.length ? undefined : frame.subarray(reader.at);
   }

@@ -3,6 +3,7 @@
  * HTTP request, a backup or the node's own client. A protocol subclasses it and passes frames to
  * `Pipeline.submit`. Stages keep their own per-session state, keyed by the session.
  */
+import type { ClientDescription } from '../protocol/diagnostics.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import type { Principal } from '../security/principal.js';
 import type { KeyScope } from '../security/roles.js';
@@ -14,10 +15,14 @@ import type { TokenState } from './tokenState.js';
 export abstract class Session {
   /** Replaced when a connection authenticates. */
   principal: Principal;
+  /** Its access has ended: it gets no messages, and new frames are dropped until it is closed. */
+  isRevoked = false;
   /** Set by a scan of a principal that may read only these keys. */
   scanScope: KeyScope | undefined;
   /** Set when the client has asked for read-your-writes consistency. */
   tokenState: TokenState | undefined;
+  /** All its requests for keys run where CALLs do, so that a GET sees every earlier INCR. */
+  routesToLeader = false;
   /** Bytes of responses that wait for replica acknowledgements or for an fsync. */
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */
@@ -56,6 +61,11 @@ export abstract class Session {
   get label(): string {
     const { principal } = this;
     return principal instanceof ClientPrincipal ? `http ${principal.caller.address}` : 'http';
+  }
+
+  /** Its entry in the list of connections, if it has one. `nowMs` is monotonic. */
+  describe(_nowMs: number): ClientDescription | undefined {
+    return undefined;
   }
 
   get isPeer(): boolean {

@@ -1,5 +1,6 @@
 import type { AuditEvent, AuditLog, Rule } from './audit.js';
 import type { Identity } from './authenticator.js';
+import type { CallLimits } from './callLimits.js';
 import type { ClientLimits, Firewall } from './firewall.js';
 import type { IpAddress } from './ipAddresses.js';
 import type { Principal } from './principal.js';
@@ -39,6 +40,7 @@ export class ClientPrincipal implements Principal {
   readonly #addressLimits: ClientLimits;
   readonly #userLimits: ClientLimits;
   readonly #hasRateLimit: boolean;
+  #callLimits: CallLimits | undefined;
 
   constructor(
     deps: ClientPrincipalDeps,
@@ -64,6 +66,13 @@ export class ClientPrincipal implements Principal {
   get userName(): string | null {
     const { method, user } = this.identity;
     return method === 'anonymous' || method === 'auth-token' ? null : user;
+  }
+
+  /** Undefined if its CALLs may run every command on every key. */
+  get callLimits(): CallLimits | undefined {
+    if (this.privileges.restrictsCalls)
+      this.#callLimits ??= this.privileges.callLimits(this.userName ?? 'default');
+    return this.#callLimits;
   }
 
   /** Returns how many of `count` requests the rate limits allow. */

@@ -10,13 +10,17 @@ import {
 import { RequestReader } from '../protocol/requestReader.js';
 import {
   FIELD_BYTES,
+  FLAG_PATTERN,
   FLAG_PEEK,
   FLAG_RETURN_OLD,
   fieldsIn,
+  OP_CALL,
   OP_COMPARE,
   OP_GET,
   OP_INCR,
+  OP_PUBLISH,
   OP_SCAN,
+  OP_SUBSCRIBE,
   OP_TXN,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
@@ -25,6 +29,7 @@ import {
   SIZE_AT,
 } from '../protocol/wire.js';
 import type { Rule } from './audit.js';
+import { CallLimits, NATIVE_COMMANDS } from './callLimits.js';
 import type { FirewallRules } from './firewallFile.js';
 import { type KeyScope, type Roles, scopeOf, viewOf } from './roles.js';
 
@@ -61,6 +66,8 @@ export class Privileges {
   readonly permissions: number;
   readonly readable: KeyScope;
   readonly roles: readonly string[];
+  /** Whether some commands or keys are forbidden within a CALL. */
+  readonly restrictsCalls: boolean;
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
   readonly #readableAndWritable: KeyScope;
   readonly #deniedCommands: readonly string[];
@@ -81,6 +88,10 @@ export class Privileges {
       Math.min(NO_LIMIT, ...names.map((name) => firewall.roles.get(name)?.[limit] ?? NO_LIMIT));
     this.#maxKeyBytes = lowest('max-key');
     this.#maxValueBytes = lowest('max-value');
+    this.restrictsCalls =
+      !this.#readableAndWritable.hasAllKeys ||
+      Math.min(this.#maxKeyBytes, this.#maxValueBytes) < NO_LIMIT ||
+      NATIVE_COMMANDS.some((name) => this.#deniedCommands.includes(name));
     const allowed = COMMANDS.filter((command) => this.checkOperation(command) === undefined);
     // A merge chooses the version of its item, so no client may send one.
     this.permissions =
@@ -90,6 +101,18 @@ export class Privileges {
       if (command.routed && command.category !== 'admin')
         this.#keyScopes[command.opcode] = this.#scopeFor(command, 0);
     }
+    if (this.restrictsCalls) this.#keyScopes[OP_CALL] = undefined;
+  }
+
+  callLimits(user: string): CallLimits {
+    return new CallLimits({
+      user,
+      read: this.#scopes.read.prefixes,
+      write: this.#scopes.write.prefixes,
+      denied: NATIVE_COMMANDS.filter((name) => this.#deniedCommands.includes(name)),
+      maxKeyBytes: this.#maxKeyBytes,
+      maxValueBytes: this.#maxValueBytes,
+    });
   }
 
   /** A write that returns the stored value is a read too. */
@@ -113,6 +136,10 @@ export class Privileges {
     // A comparison reveals as much as a read.
     const command = commandOf(opcode === OP_COMPARE ? OP_GET : opcode);
     if (command === undefined) return 'role';
+    if (opcode === OP_CALL) {
+      const category = this.readable.isEmpty ? 'write' : 'read';
+      return this.checkOperation({ name: command.name, category });
+    }
     const rule = this.checkOperation(command);
     if (rule !== undefined) return rule;
     if ((requiredPermissions(opcode, flags) & ~this.permissions) !== 0) return 'role';
@@ -120,7 +147,10 @@ export class Privileges {
     if (opcode === OP_SCAN && !this.readable.hasKeysUnder(frame.subarray(keyAt, valueAt)))
       return 'role';
     if (opcode === OP_TXN) return this.#checkSteps(frame.subarray(valueAt, end));
-    if (!command.routed) return undefined;
+    // A channel is checked like a key. For a pattern, the channel of each message is.
+    const namesChannel =
+      opcode === OP_PUBLISH || (opcode === OP_SUBSCRIBE && (flags & FLAG_PATTERN) === 0);
+    if (!command.routed && !namesChannel) return undefined;
     if (!this.#scopeFor(command, flags).includes(viewOf(frame), keyAt, valueAt)) return 'role';
     const isTooLarge =
       valueAt - keyAt > this.#maxKeyBytes || (command.value && end - valueAt > this.#maxValueBytes);
@@ -130,7 +160,8 @@ export class Privileges {
   /** Every step of a transaction must be permitted, whichever branch would run. */
   #checkSteps(body: Uint8Array): Rule | undefined {
     for (const step = new RequestReader(body); step.next(); ) {
-      const rule = step.opcode === OP_TXN ? 'role' : this.checkRequest(body, step);
+      const isNested = step.opcode === OP_TXN || step.opcode === OP_CALL;
+      const rule = isNested ? 'role' : this.checkRequest(body, step);
       if (rule !== undefined) return rule;
     }
     return undefined;

@@ -50,6 +50,12 @@ export interface CoreFunctions {
   sweptExpiry(): number;
   changeCount(): number;
   recoverLane(lane: number, nowMs: number): void;
+  /** These two return 0 or 1. */
+  closeGate(): number;
+  haveLanesLeft(): number;
+  openGate(lane: number): void;
+  checkFits(keyLength: number, valueLength: number): number;
+  feedFreeBytes(): number;
   collectGauges(): number;
   countersAt(lane: number): number;
   /** The version a CLEAR would get now, as a signed 64-bit integer. */

@@ -1,6 +1,7 @@
 /**
  * A lane is one thread's context in an arena: a core instance, an inbox of request frames and an
- * outbox of response messages. At most one thread holds a lane, and lanes never block each other.
+ * outbox of response messages. At most one thread holds a lane. Lanes block each other only in an
+ * exclusive section (`exclusiveSection.ts`).
  *
  *   inbox    frames back to back    | descriptor 16 | requests …  | padded to 8 |
  *   outbox   messages back to back  | descriptor 16 | responses … | padded to 8 |
@@ -79,7 +80,7 @@ export type ExecuteResult = typeof DONE | typeof MORE | typeof WAIT;
 export const DONE = 0;
 /** The outbox is full or the work budget is spent: drain the outbox and execute again. */
 export const MORE = 1;
-/** Other threads hold the memory needed: drain the outbox and execute again on the next tick. */
+/** Other threads hold the memory or the gate: drain the outbox and execute on the next tick. */
 export const WAIT = 2;
 
 /** Size of an inbox or outbox descriptor. */
@@ -367,6 +368,30 @@ export class Lane implements StoreLane {
   /** Releases the resources of a lane whose thread died, so that it can be opened again. */
   recoverLane(lane: number, nowMs: number): void {
     this.#guard(() => this.#core.recoverLane(lane, nowMs));
+  }
+
+  /** For `ExclusiveSection`. Returns whether this lane holds the gate. */
+  closeGate(): boolean {
+    return this.#core.closeGate() !== 0;
+  }
+
+  haveLanesLeft(): boolean {
+    return this.#core.haveLanesLeft() !== 0;
+  }
+
+  openGate(): void {
+    this.#core.openGate(this.index);
+  }
+
+  /** The status with which a SET of this size would be refused, or 0. */
+  checkFits(keyLength: number, valueLength: number): number {
+    return this.#core.checkFits(keyLength, valueLength);
+  }
+
+  /** Free bytes in this lane's feed; Infinity if writes are not published. */
+  get feedFreeBytes(): number {
+    const bytes = this.#core.feedFreeBytes();
+    return bytes < 0 ? Number.POSITIVE_INFINITY : bytes;
   }
 
   #guard<T>(work: () => T): T {

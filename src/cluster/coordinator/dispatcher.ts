@@ -17,7 +17,7 @@ import { commandOf, isReadModifyWrite } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_NO_VALUE, FLAG_WITH_META, ID_AT } from '../../protocol/wire.js';
+import { FLAG_NO_VALUE, FLAG_WITH_META, ID_AT, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
 import type { Member } from '../topology/topology.js';
 import { writeDirectly } from './directWrite.js';
@@ -251,14 +251,16 @@ export class Dispatcher {
     // The common case of `routeMultiMaster`, without hashing the key again after each wait.
     const { level, isRead, opcode, flags } = request;
     const isPlain = isRead || !(isReadModifyWrite(opcode, flags) || progress.isSkewExceeded);
-    if (level !== 'one' && isPlain && this.#ownerSets.ofRequest(request).isHeld)
+    const mayRunOnAnyOwner = isPlain && !request.session.routesToLeader;
+    if (level !== 'one' && mayRunOnAnyOwner && this.#ownerSets.ofRequest(request).isHeld)
       return LOCAL_WITH_LEVEL;
     return routeMultiMaster({ view, progress, reachable: this.#reachable }, request);
   }
 
   #dispatch(request: KeyRequest): boolean {
-    // With primaries, the siblings stage of this node refuses it, whichever nodes are reachable.
-    const usesSiblings = request.type !== 0 || commandOf(request.opcode)?.handler === 'siblings';
+    // With primaries, the host stage of this node refuses it, whichever nodes are reachable.
+    const usesSiblings =
+      request.type === TYPE_SIBLINGS || commandOf(request.opcode)?.handler === 'siblings';
     if (usesSiblings && this.#deps.view.hasPrimaries) return true;
     if (request.isRead && this.#readWithToken(request)) return false;
     const route = this.#routeOf(request);

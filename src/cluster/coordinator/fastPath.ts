@@ -50,11 +50,15 @@ export function detectTimeJumps({ view, clock, progress }: FastPathDeps): number
 /** `ownsAll` means that this node is a replica of every key. */
 export function isLocalFrame(
   deps: FastPathDeps,
-  { isPeer, tokenState }: Session,
+  { isPeer, tokenState, routesToLeader }: Session,
   frame: Uint8Array,
   ownsAll: boolean,
 ): boolean {
   const { view, progress } = deps;
+  if (routesToLeader) {
+    detectTimeJumps(deps);
+    return false;
+  }
   const hasUnmetWatermarks = tokenState !== undefined && tokenState.unmet.length > 0;
   const { hasPrimaries } = view;
   // Reads do not depend on the time, and reading the clock costs more than all the rest.

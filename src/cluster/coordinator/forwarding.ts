@@ -52,15 +52,16 @@ export class Forwarding {
     // At level `one`, only a node that may not be counter leader rejects a read-modify-write, and
     // then all coordinators fail over to the same next owner.
     const mayFailOver = request.level === 'one' || !isReadModifyWrite(opcode, flags);
+    const mayReadAnyOwner = isRead && !request.session.routesToLeader;
     sendWithFailover({
       targets,
       timers,
-      hedgeMs: isRead ? HEDGE_MS : undefined,
+      hedgeMs: mayReadAnyOwner ? HEDGE_MS : undefined,
       send: (target, callback) => this.#send(request, target, callback),
       shouldRetry: (response) => {
         const isRejected = response?.status === STATUS.UNAVAILABLE && mayFailOver;
         const isAwaited = request.session.slot >= 0 && clock.monotonicMs() < deadlineMs;
-        return (response ? isRejected : isRead) && isAwaited;
+        return (response ? isRejected : mayReadAnyOwner) && isAwaited;
       },
       done: (response, target) => {
         if (response === undefined) this.#failUnanswered(request);
@@ -125,6 +126,8 @@ export class Forwarding {
     const self = view.memberOf(view.self);
     // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
     if (self === undefined || !view.holds(request.key) || progress.isSkewExceeded) done();
+    // Such a session neither writes nor reads this node's copy.
+    else if (request.session.routesToLeader) done();
     else {
       const groups = [[self, other]];
       syncKey(this.#deps, { request, groups, level: 'all', target: to, deadlineMs }, done);

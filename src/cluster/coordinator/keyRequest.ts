@@ -1,4 +1,5 @@
 /** A request for one key that has left the local fast path, and its progress in the coordinator. */
+import { slotOf } from '../../base/slot.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRead } from '../../protocol/commands.js';
@@ -98,7 +99,9 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
     this.length = end - at;
     this.keyAt = reader.keyAt - copier.offset;
     this.keyEnd = reader.valueAt - copier.offset;
-    this.keyHash = hashKey(this.buffer, this.keyAt, this.keyEnd);
+    // A CALL can use every key of its slot, so the sessions that send them are ordered by slot.
+    const hash = session.routesToLeader ? slotOf : hashKey;
+    this.keyHash = hash(this.buffer, this.keyAt, this.keyEnd);
     this.timeoutMs = reader.deadlineMs || DEFAULT_TIMEOUT_MS;
     this.deadlineMs = nowMs + this.timeoutMs;
   }

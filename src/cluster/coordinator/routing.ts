@@ -52,7 +52,7 @@ export function routeMultiMaster(
   const isSkewedWrite = isRoutedWrite(opcode) && progress.isSkewExceeded;
   if (isSkewedWrite && session.isPeer) return UNAVAILABLE;
   const isEligible = ({ id }: Member): boolean => !isSkewedWrite || id !== view.self;
-  if (isReadModifyWrite(opcode, flags)) {
+  if (session.routesToLeader || isReadModifyWrite(opcode, flags)) {
     return routeToCounterLeader(
       deps,
       session.isPeer,
@@ -96,6 +96,9 @@ export function routePrimary(
   const role = isRead(opcode) ? 'read' : 'write';
   const isChain = view.topology?.strategy === 'chain';
   const { token, unmet = [] } = session.tokenState ?? {};
+  // The tail of a chain has every acknowledged write, but another replica may not.
+  if (session.routesToLeader && !isChain && !view.canServe('write', key))
+    return forwardTo(view, 'write', request);
   if (!view.canServe(role, key)) {
     const hasWritten = token !== undefined && token.watermarks.length > 0;
     return forwardTo(view, hasWritten && !isChain ? 'write' : role, request);

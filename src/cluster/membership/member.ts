@@ -31,6 +31,8 @@ export interface NodeInfo {
   readonly port: number;
   /** The advertised UDP port for gossip. */
   readonly gossipPort: number;
+  /** The port for Redis Cluster clients, if the node has one. */
+  readonly respPort?: number;
   /** Failure domain; may be empty. */
   readonly zone: string;
   /** Relative share of the data: 0 to 1000. */

@@ -6,6 +6,8 @@
  *   |state |incarnation |boot |port |gossip port |weight |id, host, zone, version, suspector |
  *   +------+------------+-----+-----+------------+-------+-----------------------------------+
  *    u8     u32          8     u16   u16          u16      strings: u8 length, then ASCII
+ *
+ * A node with a Redis port appends it as a u16. A record always ends where its container does.
  */
 import { type FieldReader, type FieldWriter, FormatError } from '../../base/fields.js';
 import { ID_PATTERN } from '../../base/memberId.js';
@@ -35,6 +37,7 @@ export function writeRecord(to: FieldWriter, record: MemberRecord): void {
   to.text(record.zone);
   to.text(record.version);
   to.text(record.suspectedBy);
+  if (record.respPort !== undefined) to.u16(record.respPort);
 }
 
 /** Reads a member record. Throws `FormatError`. */
@@ -66,5 +69,6 @@ export function readRecord(from: FieldReader): MemberRecord {
     incarnation,
     state,
     suspectedBy,
+    ...(from.remaining >= 2 && { respPort: from.u16() }),
   };
 }

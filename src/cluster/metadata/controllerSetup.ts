@@ -85,7 +85,7 @@ function ignoredSettingsLogger({ cluster }: Config, log: Logger): (topology: Top
   };
 }
 
-/** Keeps the view's set of down members up to date. */
+/** Keeps the view's down members and Redis ports up to date. */
 function watchLiveness(gossip: Gossip, view: ClusterView): void {
   const update = (): void => {
     const present = new Set(
@@ -95,6 +95,8 @@ function watchLiveness(gossip: Gossip, view: ClusterView): void {
         .map(({ id }) => id),
     );
     const ids = membersOf(view.topology).map(({ id }) => id);
+    const ports = gossip.members().map(({ id, respPort = 0 }) => [id, respPort] as const);
+    view.setRespPorts(new Map(ports.filter(([, port]) => port > 0)));
     view.setDown(ids.filter((id) => !present.has(id)));
   };
   gossip.onChange(update);

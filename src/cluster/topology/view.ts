@@ -106,6 +106,7 @@ export class ClusterView {
   /** The layouts since then. A role lost in any of them needs confirmation again. */
   #unconfirmed: Owners[] = [];
   #down: ReadonlySet<string> = new Set();
+  #respPorts: ReadonlyMap<string, number> = new Map();
   #isInMinority = false;
   readonly #onTopology = new Set<() => void>();
   readonly #onLiveness = new Set<() => void>();
@@ -359,6 +360,20 @@ export class ClusterView {
     if (ids.length === this.#down.size && ids.every((id) => this.#down.has(id))) return;
     this.#down = new Set(ids);
     this.#updateMinority();
+    for (const listener of [...this.#onLiveness]) listener();
+  }
+
+  /** By node id, the ports for Redis Cluster clients. A change replaces the map. */
+  get respPorts(): ReadonlyMap<string, number> {
+    return this.#respPorts;
+  }
+
+  /** Notifies liveness listeners of a change. */
+  setRespPorts(ports: ReadonlyMap<string, number>): void {
+    const known = this.#respPorts;
+    if (ports.size === known.size && [...ports].every(([id, port]) => known.get(id) === port))
+      return;
+    this.#respPorts = ports;
     for (const listener of [...this.#onLiveness]) listener();
   }
 

@@ -14,7 +14,8 @@ export type AdminMethod =
   | 'pace'
   | 'join'
   | 'leave'
-  | 'ranges';
+  | 'ranges'
+  | 'resp';
 
 /** Handles one method; `from` is the caller's node id. A rejected promise is sent as null. */
 export type AdminHandler = (from: string, args: unknown) => unknown;

@@ -9,6 +9,7 @@ import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { u32At } from '../../protocol/bytes.js';
+import { isPubSub } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { responseMessage } from '../../protocol/response.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
@@ -42,6 +43,8 @@ interface PeerConnection {
   readonly link: Link;
   /** The frame being built. Finished frames wait in `waiting` until the link is up. */
   readonly frame: FrameWriter;
+  /** Whether the last request was for pub/sub, so that another such may follow in its frame. */
+  endsWithPubSub: boolean;
   waiting: Uint8Array[];
   waitingBytes: number;
   /** The peer's frame limit, from its last handshake. */
@@ -121,7 +124,10 @@ export class Forwarder {
   /** Copies requests to the end of the current frame. If it cannot, calls `reject` later. */
   #append(peer: PeerConnection, requests: Uint8Array, reject: ResponseCallback): boolean {
     const { frame } = peer;
-    if (frame.at + requests.length > FRAME_BYTES) this.#finishFrame(peer);
+    const isPubSubRequest = isPubSub(requests[REQUEST_OPCODE_AT] ?? 0);
+    if (frame.at + requests.length > FRAME_BYTES || (isPubSubRequest && !peer.endsWithPubSub))
+      this.#finishFrame(peer);
+    peer.endsWithPubSub = isPubSubRequest;
     const heldBytes = peer.waitingBytes + frame.at;
     const shareBytes = (this.#deps.maxBufferedBytes ?? Number.POSITIVE_INFINITY) / this.#peers.size;
     const maxBytes = Math.min(UNSENT_MAX, Math.max(2 * FRAME_BYTES, shareBytes));
@@ -165,6 +171,7 @@ export class Forwarder {
         onResponses: (responses) => this.#onResponses(peer, responses),
       }),
       frame: new FrameWriter(),
+      endsWithPubSub: false,
       waiting: [],
       waitingBytes: 0,
       maxFrameBytes: Number.POSITIVE_INFINITY,

@@ -18,7 +18,7 @@ import {
 } from '../../protocol/wire.js';
 import { LOCAL_REPLICA, LOCAL_WRITER } from '../../security/principal.js';
 import type { Executor } from '../executor.js';
-import { LocalClient } from '../localClient.js';
+import { type LocalClient, UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
 import { decodeRegister } from './register.js';
 import type { StoredItem, Update } from './siblingWrites.js';
@@ -42,16 +42,6 @@ const KEEP_BYTES = 4096;
  * this much, the writer lets the thread serve its sockets before it starts another update.
  */
 const YIELD_BYTES = 4 * 1024 * 1024;
-
-/**
- * Its queue has at most one request per key, and their senders have limits of their own. An
- * overflow would fail the updates of all sessions, although their queued writes still run.
- */
-class UnlimitedClient extends LocalClient {
-  override overflow(): void {
-    // The frame stays queued.
-  }
-}
 
 export class SiblingWriter {
   readonly #executor: Executor;

@@ -125,7 +125,7 @@ describe('a write', () => {
     expect(node.meta().version).toBe(version);
   });
 
-  test('that is refused with primaries holds back no request, which could not be rerouted', () => {
+  test('that is refused with primaries lets the requests behind it be rerouted', () => {
     const node = new Node();
     node.view.setTopology(topologyOf([new World(1).addHost()], 1, 'primary-replica'));
     const session = node.session();
@@ -133,8 +133,14 @@ describe('a write', () => {
     const plain = [set(1, 'a', 'v'), set(3, 'b', 'v')] as const;
     node.pipeline.submit(session, frameOf(plain[0], put('k', 1, ''), plain[1]));
     node.timers.runUntilIdle();
-    expect(session.responses.map(({ status }) => status)).toEqual([STATUS.WRONG_STRATEGY]);
-    expect(session.queue.bytes).toBe(frameOf(...plain).length);
+    const routed: Uint8Array[] = [];
+    node.pipeline.use(() => ({
+      request: (_session: unknown, frame: Uint8Array) => void routed.push(Buffer.from(frame)),
+    }));
+    node.pipeline.reroute();
+    expect(Buffer.concat(routed)).toEqual(
+      Buffer.from(frameOf(plain[0], put('k', 1, ''), plain[1])),
+    );
   });
 
   test('sets the expiry, but does not shorten that of siblings which stay', () => {

@@ -1,55 +1,56 @@
 /**
- * The pipeline stage in front of the executor. It takes the writes of siblings out of each frame,
- * including every MERGE of that type, and responds to each once its result is stored. Other frames
- * pass through after a look at their headers.
+ * The pipeline stage in front of the executor, for the requests that the host executes instead of
+ * the core: CALLs (`calls/`) and the writes of siblings, including every MERGE of that type
+ * (`siblings/`). It takes them out of each frame and responds to each once its result is stored.
+ * Other frames pass through after a look at their headers.
  *
- * A client's requests keep their order: a batch of such writes starts when its earlier requests
+ * A client's requests keep their order: a batch of such requests starts when its earlier requests
  * have run, and its later requests wait for the batch. Those of nodes need no order, because merges
  * commute and a coordinator orders the requests that it forwards.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Timers } from '../../base/timers.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
-import { copyBytes, u32At } from '../../protocol/bytes.js';
-import { requiredPermissions } from '../../protocol/commands.js';
-import { RequestReader } from '../../protocol/requestReader.js';
-import { responseMessage } from '../../protocol/response.js';
-import { STATUS } from '../../protocol/status.js';
-import * as wire from '../../protocol/wire.js';
-import type { Store } from '../../store/store.js';
-import type { Executor } from '../executor.js';
-import { FrameQueue } from '../frameQueue.js';
-import type { Session } from '../session.js';
-import type { Deliver, Stage } from '../stage.js';
-import type { Dot } from './register.js';
-import { SiblingWriter } from './siblingWriter.js';
-import { type Update, type UpdateDeps, updateOf } from './siblingWrites.js';
+import { copyBytes, u32At } from '../protocol/bytes.js';
+import { requiredPermissions } from '../protocol/commands.js';
+import { RequestReader } from '../protocol/requestReader.js';
+import { responseMessage } from '../protocol/response.js';
+import { STATUS } from '../protocol/status.js';
+import * as wire from '../protocol/wire.js';
+import type { Store } from '../store/store.js';
+import type { CallQueue, CallRunner, CallRunnerDeps } from './calls/callRunner.js';
+import { FrameQueue } from './frameQueue.js';
+import type { Session } from './session.js';
+import type { Dot } from './siblings/register.js';
+import { SiblingWriter } from './siblings/siblingWriter.js';
+import { type Update, type UpdateDeps, updateOf } from './siblings/siblingWrites.js';
+import type { Deliver, Stage } from './stage.js';
 
-export interface SiblingStageDeps {
-  readonly executor: Executor;
-  readonly store: Pick<Store, 'clearVersion' | 'geometry'>;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly view: Pick<ClusterView, 'hasPrimaries'>;
+export interface HostStageDeps extends CallRunnerDeps {
+  readonly store: Pick<Store, 'clearVersion' | 'geometry' | 'arenaOf'>;
   readonly nextDot: () => Dot;
   readonly maxPipelinedBytes: number;
   readonly deliver: Deliver;
+  readonly onFailure: (error: unknown) => void;
 }
 
-/** A session that has unfinished writes of siblings. */
-class Backlog {
+/** A session that has unfinished requests in this stage. */
+class Backlog implements CallQueue {
   readonly session: Session;
   /** A client's requests that have not started. */
   readonly frames = new FrameQueue();
+  /** The calls of the current batch. They come before `frames`. */
+  readonly calls = new FrameQueue();
+  first: CallQueue['first'];
+  isWaiting = false;
+  readonly wake: () => void;
   /** The total size of the frames that were queued. */
   receivedBytes = 0;
-  /** Writes that have started and not finished; also 1 while they wait for the executor. */
+  /** Unfinished writes of siblings; also 1 while a batch waits for the executor. */
   running = 0;
   readonly responses: Uint8Array[] = [];
-  readonly waiters: { readonly untilBytes: number; readonly callback: () => void }[] = [];
+  readonly waiters: { untilBytes: number; readonly callback: () => void }[] = [];
 
-  constructor(session: Session) {
+  constructor(session: Session, wake: (backlog: Backlog) => void) {
     this.session = session;
+    this.wake = () => wake(this);
   }
 
   /** Removes and returns the start of the first frame. */
@@ -61,26 +62,32 @@ class Backlog {
   }
 }
 
-/** These two limit the work for one client in one tick. */
-const BATCH_WRITES = 256;
+/** These limit the work for one client in one tick. */
+const BATCH_REQUESTS = 256;
 const BATCHES_PER_TICK = 16;
+const CALLS_MS_PER_TICK = 4;
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const HEADER_BYTES = wire.REQUEST_HEADER_BYTES;
 const OPCODE_AT = wire.REQUEST_OPCODE_AT;
 const ENCODING_AT = wire.REQUEST_ENCODING_AT;
-const { OP_GET, OP_MERGE, OP_PUT_SIBLING, OP_JOIN_SIBLINGS, TYPE_SIBLINGS } = wire;
+const { OP_CALL, OP_GET, OP_MERGE, OP_JOIN_SIBLINGS, TYPE_SIBLINGS } = wire;
 
-export class SiblingStage implements Stage {
-  readonly #deps: SiblingStageDeps;
+export class HostStage implements Stage {
+  readonly #deps: HostStageDeps;
   readonly #updateDeps: UpdateDeps;
   readonly #writer: SiblingWriter;
   readonly #backlogs = new Map<Session, Backlog>();
   /** The backlogs that may be able to advance. */
   #ready = new Set<Backlog>();
   #isScheduled = false;
+  #calls: CallRunner | undefined;
+  #loadingCalls: Promise<void> | undefined;
+  /** On the monotonic clock; set by the first call of a tick. */
+  #callsEndMs: number | undefined;
+  readonly #wake = (backlog: Backlog): void => this.wake(backlog.session);
 
-  constructor(deps: SiblingStageDeps) {
+  constructor(deps: HostStageDeps) {
     this.#deps = deps;
     const { store, clock, nextDot } = deps;
     const clearVersion = (): bigint => store.clearVersion;
@@ -116,12 +123,37 @@ export class SiblingStage implements Stage {
     });
   }
 
+  /** Tells the stage that a session was resumed or closed. */
+  wake(session: Session): void {
+    const backlog = this.#backlogs.get(session);
+    if (backlog !== undefined) this.#markReady(backlog);
+  }
+
+  /**
+   * Passes the session's requests that have not started through `route`, and keeps those that it
+   * returns. A call has no effect until it finishes, so one that waits counts as not started.
+   */
+  reroute(session: Session, route: (frame: Uint8Array) => Uint8Array | undefined): void {
+    const backlog = this.#backlogs.get(session);
+    if (backlog === undefined) return;
+    const frames = [...backlog.calls.takeAll(), ...backlog.frames.takeAll()];
+    if (session.principal.kind === 'client')
+      for (const { bytes } of frames) backlog.receivedBytes -= bytes.length;
+    for (const { bytes } of frames) {
+      const local = route(bytes);
+      if (local !== undefined && session.slot >= 0) this.#divert(session, local);
+    }
+    for (const waiter of backlog.waiters)
+      waiter.untilBytes = Math.min(waiter.untilBytes, backlog.receivedBytes);
+    this.#markReady(backlog);
+  }
+
   /** The size of the leading requests that are for the core. It also reports malformed ones. */
   #plainLength(frame: Uint8Array): number {
     const { length } = frame;
     for (let at = 0; at + HEADER_BYTES <= length; ) {
       const opcode = frame[at + OPCODE_AT] as number;
-      const isCandidate = opcode >= OP_PUT_SIBLING || frame[at + ENCODING_AT] === TYPE_SIBLINGS;
+      const isCandidate = opcode >= OP_CALL || frame[at + ENCODING_AT] === TYPE_SIBLINGS;
       if (isCandidate && this.#takes(frame.subarray(at), opcode)) return at;
       const size = u32At(frame, at);
       if (size < HEADER_BYTES) break;
@@ -132,18 +164,18 @@ export class SiblingStage implements Stage {
 
   /** With primaries, a read is taken to refuse it, and a replica makes no writes of its own. */
   #takes(request: Uint8Array, opcode: number): boolean {
-    const isWrite = opcode === OP_PUT_SIBLING || opcode === OP_JOIN_SIBLINGS;
-    const isTaken = isWrite || opcode === (this.#deps.view.hasPrimaries ? OP_GET : OP_MERGE);
+    const isTaken =
+      (opcode >= OP_CALL && opcode <= OP_JOIN_SIBLINGS) ||
+      opcode === (this.#deps.view.hasPrimaries ? OP_GET : OP_MERGE);
     return isTaken && new RequestReader(request).next();
   }
 
   #divert(session: Session, frame: Uint8Array): void {
-    const backlog = this.#backlogs.get(session) ?? new Backlog(session);
+    const backlog = this.#backlogs.get(session) ?? new Backlog(session, this.#wake);
     this.#backlogs.set(session, backlog);
     this.#markReady(backlog);
     backlog.frames.push(frame, this.#deps.clock.nowMs());
-    // With primaries they are all refused, and a request behind them would miss a rerouting.
-    if (session.principal.kind !== 'client' || this.#deps.view.hasPrimaries) {
+    if (session.principal.kind !== 'client') {
       while (this.#submitPlain(backlog)) this.#startBatch(backlog);
       return;
     }
@@ -166,7 +198,10 @@ export class SiblingStage implements Stage {
       this.#ready = new Set();
       for (const backlog of ready) this.#advance(backlog);
       this.#writer.flush();
+      if (this.#callsEndMs !== undefined && this.#deps.clock.monotonicMs() > this.#callsEndMs)
+        break;
     }
+    this.#callsEndMs = undefined;
     this.#isScheduled = false;
     for (const backlog of this.#ready) this.#markReady(backlog);
   }
@@ -175,7 +210,8 @@ export class SiblingStage implements Stage {
     const { session, frames, responses, waiters } = backlog;
     const { executor } = this.#deps;
     if (responses.length > 0) executor.respond(session, Buffer.concat(responses.splice(0)));
-    if (backlog.running > 0 || responses.length > 0) return;
+    if (backlog.calls.length > 0) this.#runCalls(backlog);
+    if (backlog.running > 0 || responses.length > 0 || backlog.calls.length > 0) return;
     const hasMore = this.#submitPlain(backlog);
     session.deferredBytes = frames.bytes;
     const finishedBytes = backlog.receivedBytes - frames.bytes;
@@ -187,7 +223,29 @@ export class SiblingStage implements Stage {
     }
   }
 
-  /** Submits the requests ahead of the next write of siblings. Returns false if there is none. */
+  /** The replies of calls can be large, so those of a paused session wait. */
+  #runCalls(backlog: Backlog): void {
+    const { session, calls } = backlog;
+    const { executor, clock } = this.#deps;
+    if (session.slot < 0) calls.clear();
+    if (session.slot < 0 || session.paused || backlog.isWaiting) return;
+    if (this.#calls === undefined) {
+      this.#loadingCalls ??= this.#loadCalls().catch(this.#deps.onFailure);
+      return;
+    }
+    this.#callsEndMs ??= clock.monotonicMs() + CALLS_MS_PER_TICK;
+    const responses = this.#calls.run(backlog);
+    if (responses.length > 0) executor.respond(session, responses);
+    if (calls.length > 0 && !backlog.isWaiting) this.#markReady(backlog);
+  }
+
+  async #loadCalls(): Promise<void> {
+    const { CallRunner } = await import('./calls/callRunner.js');
+    this.#calls = new CallRunner(this.#deps);
+    for (const backlog of this.#backlogs.values()) this.#markReady(backlog);
+  }
+
+  /** Submits the requests ahead of the next one for this stage. Returns false if there is none. */
   #submitPlain(backlog: Backlog): boolean {
     const { session, frames } = backlog;
     for (let frame = frames.peek(); frame !== undefined; frame = frames.peek()) {
@@ -214,17 +272,21 @@ export class SiblingStage implements Stage {
     else start();
   }
 
+  /** A batch has either calls or writes of siblings, because the two run independently. */
   #startBatch(backlog: Backlog): void {
-    for (let n = 0; n < BATCH_WRITES; n++) {
+    const isCalls = backlog.frames.peek()?.bytes[OPCODE_AT] === OP_CALL;
+    for (let n = 0; n < BATCH_REQUESTS; n++) {
       const frame = backlog.frames.peek();
       if (!frame?.bytes.length || this.#plainLength(frame.bytes) > 0) return;
-      const request = new RequestReader(backlog.take(u32At(frame.bytes, 0)));
-      request.next();
-      this.#start(backlog, request, frame.arrivalMs);
+      if (isCalls !== (frame.bytes[OPCODE_AT] === OP_CALL)) return;
+      const request = backlog.take(u32At(frame.bytes, 0));
+      if (isCalls) backlog.calls.push(request, frame.arrivalMs);
+      else this.#start(backlog, new RequestReader(request), frame.arrivalMs);
     }
   }
 
   #start(backlog: Backlog, request: RequestReader, arrivalMs: number): void {
+    request.next();
     const { id, opcode } = request;
     const done = (status: number): void => {
       backlog.running--;

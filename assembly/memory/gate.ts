@@ -1,0 +1,47 @@
+/**
+ * The gate of the exclusive section, in which one lane executes requests and the others wait. It is
+ * the only lock in the core, and only calls on several keys take it (`src/pipeline/calls/`).
+ *
+ * A lane pins the epoch and then reads the gate; the holder closes the gate and then reads each
+ * lane's epoch. All four accesses are sequentially consistent, so a lane that was seen unpinned
+ * after the gate closed starts no further batch.
+ */
+import { H_GATE, L_EPOCH, lane, laneBlock, lanes } from "../base/layout";
+import { UNPINNED } from "./epoch";
+
+/** Otherwise the word is the holder's lane plus 1. */
+const OPEN: u32 = 0;
+
+/** The first lane that has not been seen unpinned since this lane closed the gate. */
+let awaitedLane: u32 = 0;
+
+/** Whether another lane holds the gate. The caller must be pinned. */
+@inline
+export function isGateClosed(): bool {
+  const word = atomic.load<u32>(H_GATE);
+  return word != OPEN && word != lane + 1;
+}
+
+@inline
+export function holdsGate(): bool {
+  return atomic.load<u32>(H_GATE) == lane + 1;
+}
+
+/** Closes the gate unless another lane holds it. Returns whether this lane holds it. */
+export function closeGate(): bool {
+  if (atomic.cmpxchg<u32>(H_GATE, OPEN, lane + 1) == OPEN) awaitedLane = 0;
+  return holdsGate();
+}
+
+/** After `closeGate`: whether all other lanes have finished the batches that they had started. */
+export function haveLanesLeft(): bool {
+  for (; awaitedLane < lanes; awaitedLane++) {
+    if (atomic.load<u64>(laneBlock(awaitedLane), L_EPOCH) != UNPINNED) return false;
+  }
+  return true;
+}
+
+/** Opens the gate if lane `n` holds it. */
+export function openGate(n: u32): void {
+  atomic.cmpxchg<u32>(H_GATE, n + 1, OPEN);
+}

@@ -1,0 +1,187 @@
+/** One attempt at a call: reads each key from the store once, and buffers the writes. */
+import type { Random } from '../../base/random.js';
+import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
+import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
+import type { Item, Keyspace } from '../../services/datatypes/keyspace.js';
+import { MUST_WAIT, type StoreAccess, type StoredItem, type Write } from './storeAccess.js';
+
+/**
+ * Why an attempt has to be repeated: the core had to wait, a value is only on disk, or a second key
+ * was used outside the exclusive section.
+ */
+export type Interruption = 'wait' | 'disk' | 'exclusive';
+
+export interface KeyspaceOptions {
+  readonly access: StoreAccess;
+  readonly nowMs: number;
+  readonly random: Random;
+  readonly maxValueBytes: number;
+  /** The limit on the keys and values that it holds. */
+  readonly maxBytes: number;
+  readonly isExclusive: boolean;
+  readonly isReadOnly: boolean;
+  /** Values that were read from disk for this call, by key as Latin-1. */
+  readonly fetched: ReadonlyMap<string, StoredItem> | undefined;
+  /** These two return the error reply if the command or the key must not be used. */
+  readonly refuseCommand: (name: string, args: readonly Buffer[]) => string | undefined;
+  readonly refuseKey: (key: Buffer) => string | undefined;
+}
+
+export interface Entry extends Write {
+  item: Item | undefined;
+  /** Of the stored item: 0n if there is none, undefined if the key was written without a read. */
+  version: bigint | undefined;
+  isWritten: boolean;
+}
+
+const ENTRY_OVERHEAD_BYTES = 256;
+
+const sizeOf = (item: Item | undefined): number => item?.value.length ?? 0;
+
+export class BufferedKeyspace implements Keyspace {
+  readonly nowMs: number;
+  readonly random: Random;
+  readonly maxValueBytes: number;
+  /** Once it is set, every method throws. A script can catch that, but its result is discarded. */
+  interruption: Interruption | undefined;
+  /** The keys whose values have to be fetched. */
+  readonly keysOnDisk: Buffer[] = [];
+  readonly #options: KeyspaceOptions;
+  /** By key as Latin-1. */
+  readonly #entries = new Map<string, Entry>();
+  /** The entries that the current command has written, as they were before. */
+  #undoLog: (readonly [Entry, Item | undefined, boolean])[] = [];
+  #bytes = 0;
+
+  constructor(options: KeyspaceOptions) {
+    this.#options = options;
+    this.nowMs = options.nowMs;
+    this.random = options.random;
+    this.maxValueBytes = options.maxValueBytes;
+  }
+
+  /** Deletes come last, so that a RENAME which is cut short leaves a copy rather than nothing. */
+  get writes(): Entry[] {
+    const writes: Entry[] = [];
+    for (const entry of this.#entries.values()) if (entry.isWritten) writes.push(entry);
+    return writes.sort((a, b) => Number(a.item === undefined) - Number(b.item === undefined));
+  }
+
+  beginCommand(name: string, args: readonly Buffer[]): void {
+    if (this.#undoLog.length > 0) this.#undoLog = [];
+    const refusal = this.#options.refuseCommand(name, args);
+    if (refusal !== undefined) this.#fail(refusal);
+  }
+
+  get(key: Buffer): Item | undefined {
+    return this.#read(key).item;
+  }
+
+  /** Call it before any write. */
+  versionOf(key: Buffer): bigint | undefined {
+    return this.#read(key).version;
+  }
+
+  set(key: Buffer, item: Item): void {
+    const { kind, value, expiryMs } = item;
+    if (value.length > this.maxValueBytes)
+      this.#fail(`ERR the value exceeds the size limit of ${this.maxValueBytes} bytes`);
+    // Their contexts are valid for one key only.
+    if (kind === TYPE_SIBLINGS) this.#fail(WRONG_TYPE);
+    const latestMs = this.nowMs + MAX_TTL_MS;
+    if (expiryMs !== undefined && expiryMs <= this.nowMs) this.delete(key);
+    else if (expiryMs === undefined || expiryMs <= latestMs) this.#write(this.#entryOf(key), item);
+    else this.#write(this.#entryOf(key), { kind, value, expiryMs: latestMs });
+  }
+
+  /** An absent key is deleted too: after an eviction, the log or a peer may still have it. */
+  delete(key: Buffer): boolean {
+    const entry = this.#read(key);
+    const existed = entry.item !== undefined;
+    this.#write(entry, undefined);
+    return existed;
+  }
+
+  /** After the interruption `disk`: adds those of `keys` that are on disk too to `keysOnDisk`. */
+  findKeysOnDisk(keys: readonly Buffer[]): void {
+    const { access, fetched } = this.#options;
+    for (const key of keys) {
+      const name = key.toString('latin1');
+      if (this.#entries.has(name) || fetched?.has(name) || !isStorable(key)) continue;
+      this.#entries.set(name, { key, item: undefined, version: undefined, isWritten: false });
+      const stored = access.read(key, true, this.nowMs);
+      if (typeof stored === 'object' && stored.value === undefined) this.keysOnDisk.push(key);
+    }
+  }
+
+  #entryOf(key: Buffer): Entry {
+    if (this.interruption !== undefined) this.#interrupt(this.interruption);
+    if (!isStorable(key)) this.#fail(`ERR a key must have 1 to ${MAX_KEY_BYTES} bytes`);
+    const name = key.toString('latin1');
+    const known = this.#entries.get(name);
+    if (known !== undefined) return known;
+    const refusal = this.#options.refuseKey(key);
+    if (refusal !== undefined) this.#fail(refusal);
+    if (this.#entries.size > 0 && !this.#options.isExclusive) this.#interrupt('exclusive');
+    this.#charge(ENTRY_OVERHEAD_BYTES + key.length);
+    // A script's arguments may be views on memory that it reuses.
+    const entry = { key: Buffer.from(key), item: undefined, version: undefined, isWritten: false };
+    this.#entries.set(name, entry);
+    return entry;
+  }
+
+  #read(key: Buffer): Entry {
+    const entry = this.#entryOf(key);
+    if (entry.isWritten || entry.version !== undefined) return entry;
+    const { access, isReadOnly, fetched } = this.#options;
+    let stored = access.read(key, !isReadOnly, this.nowMs);
+    if (stored === MUST_WAIT) this.#interrupt('wait');
+    if (stored !== undefined && stored.value === undefined) {
+      // The value may have been evicted again since it was fetched.
+      const copy = fetched?.get(key.toString('latin1'));
+      if (copy?.version !== stored.version) {
+        this.keysOnDisk.push(entry.key);
+        this.#interrupt('disk');
+      }
+      stored = copy;
+    }
+    this.#charge(sizeOf(stored));
+    entry.item = stored;
+    entry.version = stored?.version ?? 0n;
+    return entry;
+  }
+
+  #write(entry: Entry, item: Item | undefined): void {
+    if (this.#options.isReadOnly) this.#fail('ERR a read-only command must not write');
+    this.#charge(sizeOf(item) - sizeOf(entry.item));
+    this.#undoLog.push([entry, entry.item, entry.isWritten]);
+    entry.item = item;
+    entry.isWritten = true;
+  }
+
+  #charge(bytes: number): void {
+    const { maxBytes } = this.#options;
+    if (this.#bytes + bytes > maxBytes)
+      this.#fail(`ERR the keys and values of one call exceed ${maxBytes} bytes`);
+    this.#bytes += bytes;
+  }
+
+  #interrupt(reason: Interruption): never {
+    this.interruption = reason;
+    throw new ReplyError('ERR the call was interrupted');
+  }
+
+  /** Undoes the command's writes: LMOVE must not lose the element that its target cannot take. */
+  #fail(text: string): never {
+    for (const [entry, item, isWritten] of this.#undoLog.splice(0).reverse()) {
+      this.#bytes += sizeOf(item) - sizeOf(entry.item);
+      entry.item = item;
+      entry.isWritten = isWritten;
+    }
+    throw new ReplyError(text);
+  }
+}
+
+function isStorable({ length }: Uint8Array): boolean {
+  return length > 0 && length <= MAX_KEY_BYTES;
+}

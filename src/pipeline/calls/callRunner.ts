@@ -1,0 +1,359 @@
+/**
+ * Runs CALL requests on this thread's lane. The first one loads it and the Redis commands.
+ *
+ * An attempt is synchronous: it runs the commands on a `BufferedKeyspace` and then commits their
+ * writes. An attempt that would have to wait stores nothing and is repeated from the start.
+ *
+ *   one key        run ─▶ write if the version is unchanged ─▶ after several conflicts ─┐
+ *   several keys   close the gate ─▶ run ─▶ check for room ─▶ write ─▶ open the gate ◀──┘
+ */
+import type { Clock } from '../../base/clock.js';
+import { messageOf } from '../../base/errors.js';
+import { seededRandom, systemRandom } from '../../base/random.js';
+import type { Timers } from '../../base/timers.js';
+import { u32At } from '../../protocol/bytes.js';
+import { requestFrame } from '../../protocol/request.js';
+import { error, ReplyError } from '../../protocol/resp/reply.js';
+import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { encodeResponse } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import * as wire from '../../protocol/wire.js';
+import { LOCAL_WRITER } from '../../security/principal.js';
+import { runCommand } from '../../services/datatypes/commandTable.js';
+import { CallAborted } from '../../services/datatypes/keyspace.js';
+import { callCommandOf } from '../../services/scripting/evalCommands.js';
+import { ExclusiveSection } from '../../store/exclusiveSection.js';
+import { LaneTrap, type StoreLane } from '../../store/lane.js';
+import type { Store } from '../../store/store.js';
+import type { Executor, LogLink } from '../executor.js';
+import type { FrameQueue, QueuedFrame } from '../frameQueue.js';
+import { UnlimitedClient } from '../localClient.js';
+import type { Session } from '../session.js';
+import { BufferedKeyspace, type Entry } from './bufferedKeyspace.js';
+import { type CallView, PreparedCall } from './preparedCall.js';
+import { itemOf, MUST_WAIT, StoreAccess, type StoredItem } from './storeAccess.js';
+
+export interface CallRunnerDeps {
+  readonly executor: Executor;
+  readonly lane: StoreLane;
+  readonly store: Pick<Store, 'arenaOf' | 'geometry'>;
+  readonly view: CallView;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: LogLink | undefined;
+}
+
+/** The CALLs of one session that have not finished. */
+export interface CallQueue {
+  readonly session: Session;
+  /** One request per frame. */
+  readonly calls: FrameQueue;
+  /** The state of the first call while it waits. */
+  first: { readonly frame: QueuedFrame; readonly prepared: PreparedCall } | undefined;
+  /** Set until the runner calls `wake`. */
+  isWaiting: boolean;
+  readonly wake: () => void;
+}
+
+/** `again`: repeat at once. `stalled`: repeat later. `disk`: fetch values first. */
+type Outcome = number | 'again' | 'stalled' | 'disk';
+
+const MIB = 1024 * 1024;
+/** One `run` ends after this much time or output, so that other sessions get their turn. */
+const SLICE_MS = 1;
+const SLICE_BYTES = MIB;
+/** After this many, the exclusive section guarantees progress. */
+const MAX_CONFLICTS = 4;
+/** A call is repeated in every tick at first, then once per millisecond, and at last gets BUSY. */
+const EAGER_MS = 2;
+const BUSY_AFTER_MS = 5000;
+/** After a section this long, the thread starts none for as long, up to the limit. */
+const LONG_SECTION_MS = 1;
+const MAX_PAUSE_MS = 10;
+/** Other lanes are outside the section, so only a sweep can hold memory back from a commit. */
+const COMMIT_ATTEMPTS = 100_000;
+/** The limit on the values, and on the replies, of one call, unless a few values are larger. */
+const MIN_CALL_BYTES = 64 * MIB;
+const MAX_CALL_BYTES = 512 * MIB;
+const KEEP_BYTES = 64 * 1024;
+const CONCURRENT_FETCHES = 16;
+/** A peek for a client, which brings the value back into memory. */
+const FETCH_FLAGS =
+  wire.FLAG_PEEK | wire.FLAG_VERSION | wire.FLAG_WITH_META | wire.FLAG_WITH_EXPIRY;
+
+export class CallRunner {
+  readonly #deps: CallRunnerDeps;
+  readonly #access: StoreAccess;
+  readonly #section: ExclusiveSection;
+  readonly #maxCallBytes: number;
+  readonly #random = seededRandom(systemRandom.below(2 ** 32));
+  readonly #output = new ReplyWriter(2);
+  readonly #fetcher = new UnlimitedClient(LOCAL_WRITER);
+  #keysOnDisk: readonly Buffer[] = [];
+  /** Counts the attempts to enter the section. */
+  #entries = 0;
+  #isPausing = false;
+
+  constructor(deps: CallRunnerDeps) {
+    this.#deps = deps;
+    this.#access = new StoreAccess(deps.lane, deps.store);
+    this.#section = new ExclusiveSection(deps.lane);
+    const severalValues = 4 * deps.store.geometry.maxValueBytes;
+    this.#maxCallBytes = Math.min(Math.max(MIN_CALL_BYTES, severalValues), MAX_CALL_BYTES);
+  }
+
+  /**
+   * Runs and removes leading calls, and returns their responses, which are valid until the next
+   * `run`. If calls remain and `isWaiting` is not set, the caller runs it again.
+   */
+  run(queue: CallQueue): Uint8Array {
+    this.#output.clear(KEEP_BYTES);
+    const hasRun = this.#deps.executor.lendLane(() => {
+      const { clock } = this.#deps;
+      const endMs = clock.monotonicMs() + SLICE_MS;
+      while (this.#runFirst(queue) && queue.calls.length > 0)
+        if (this.#output.at >= SLICE_BYTES || clock.monotonicMs() >= endMs) break;
+      return true;
+    });
+    if (hasRun === undefined) this.#deps.timers.soon(beginWait(queue));
+    return this.#output.frame();
+  }
+
+  /** Returns false if the call has to wait. */
+  #runFirst(queue: CallQueue): boolean {
+    const frame = queue.calls.peek() as QueuedFrame;
+    const prepared = queue.first?.frame === frame ? queue.first.prepared : this.#prepare(queue);
+    const output = this.#output;
+    const start = output.at;
+    const id = u32At(frame.bytes, wire.ID_AT);
+    const flags = typeof prepared !== 'number' && prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0;
+    encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
+    const status = typeof prepared === 'number' ? prepared : this.#advance(queue, prepared);
+    if (status === STATUS.OK) output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
+    else output.at = start;
+    if (status === undefined) {
+      queue.first = { frame, prepared: prepared as PreparedCall };
+      return false;
+    }
+    if (status !== STATUS.OK) encodeResponse(output, { id, opcode: wire.OP_CALL, status });
+    queue.first = undefined;
+    queue.calls.drop();
+    return true;
+  }
+
+  #prepare({ calls, session }: CallQueue): PreparedCall | number {
+    const { bytes } = calls.peek() as QueuedFrame;
+    const request = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    return PreparedCall.of(request, session.principal, this.#deps.view);
+  }
+
+  /** Returns the status, with the replies in the output, or undefined if the call now waits. */
+  #advance(queue: CallQueue, prepared: PreparedCall): number | undefined {
+    const { deadlineMs, failure } = prepared;
+    if (failure !== undefined) return failure;
+    const { arrivalMs } = queue.calls.peek() as QueuedFrame;
+    if (deadlineMs !== 0 && this.#deps.clock.nowMs() - arrivalMs > deadlineMs)
+      return STATUS.TIMEOUT;
+    for (const command of prepared.commands) {
+      const loading = command.load?.();
+      if (loading !== undefined) return waitFor(queue, prepared, loading);
+    }
+    const start = this.#output.at;
+    let outcome: Outcome = 'again';
+    while (outcome === 'again') {
+      this.#output.at = start;
+      outcome = prepared.isExclusive ? this.#attemptExclusively(prepared) : this.#attempt(prepared);
+    }
+    if (outcome === 'disk') return waitFor(queue, prepared, this.#fetch(prepared));
+    return outcome === 'stalled' ? this.#stall(queue, prepared) : outcome;
+  }
+
+  #stall(queue: CallQueue, prepared: PreparedCall): number | undefined {
+    const { clock, timers, log } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    prepared.stalledSinceMs ??= nowMs;
+    const stalledMs = nowMs - prepared.stalledSinceMs;
+    if (stalledMs > BUSY_AFTER_MS) return STATUS.BUSY;
+    // It may be waiting for the log thread to drain the feed.
+    log?.walState.wake();
+    if (stalledMs < EAGER_MS) timers.soon(beginWait(queue));
+    else timers.after(1, beginWait(queue));
+    return undefined;
+  }
+
+  #attemptExclusively(prepared: PreparedCall): Outcome {
+    const { clock, timers } = this.#deps;
+    if (this.#isPausing) return 'stalled';
+    const entry = this.#section.enter();
+    const entries = ++this.#entries;
+    if (entry === 'closing') {
+      // The gate stays closed while the call keeps trying, which it may stop doing at any time.
+      timers.after(MAX_PAUSE_MS, () => {
+        if (this.#entries === entries) this.#section.leave();
+      });
+    }
+    if (entry !== 'entered') return 'stalled';
+    const startMs = clock.monotonicMs();
+    try {
+      return this.#attempt(prepared);
+    } finally {
+      this.#section.leave();
+      this.#pauseAfter(clock.monotonicMs() - startMs);
+    }
+  }
+
+  /** Without a pause, one client's slow scripts would starve the other threads. */
+  #pauseAfter(sectionMs: number): void {
+    if (sectionMs < LONG_SECTION_MS) return;
+    this.#isPausing = true;
+    this.#deps.timers.after(Math.min(Math.floor(sectionMs), MAX_PAUSE_MS), () => {
+      this.#isPausing = false;
+    });
+  }
+
+  #attempt(prepared: PreparedCall): Outcome {
+    const { store, clock } = this.#deps;
+    const { maxValueBytes } = store.geometry;
+    const keyspace = new BufferedKeyspace({
+      access: this.#access,
+      nowMs: clock.nowMs(),
+      random: this.#random,
+      maxValueBytes: Math.min(maxValueBytes, prepared.limits?.maxValueBytes ?? maxValueBytes),
+      maxBytes: this.#maxCallBytes,
+      isExclusive: prepared.isExclusive,
+      isReadOnly: prepared.isReadOnly,
+      fetched: prepared.fetched,
+      refuseCommand: prepared.refuseCommand,
+      refuseKey: prepared.refuseKey,
+    });
+    const start = this.#output.at;
+    this.#output.version = prepared.call.version;
+    const { refusal } = prepared;
+    if (refusal !== undefined) return this.#refuse(prepared, refusal);
+    let status: number = STATUS.OK;
+    try {
+      status = this.#runCommands(prepared, keyspace);
+    } catch (thrown) {
+      if (thrown instanceof LaneTrap) throw thrown;
+      this.#output.at = start;
+      // Any other exception is a bug or a damaged collection; nothing is committed.
+      const isReply = thrown instanceof ReplyError || thrown instanceof CallAborted;
+      const code = isReply ? '' : 'ERR internal error: ';
+      if (keyspace.interruption === undefined)
+        return this.#refuse(prepared, `${code}${messageOf(thrown)}`);
+    }
+    if (keyspace.interruption !== undefined) return this.#onInterrupted(prepared, keyspace);
+    if (status !== STATUS.OK || prepared.isReadOnly) return status;
+    const { writes, nowMs } = keyspace;
+    if (prepared.isExclusive) return this.#commitAll(writes, nowMs);
+    return writes[0] === undefined ? status : this.#commitOne(prepared, writes[0], nowMs);
+  }
+
+  #refuse({ call }: PreparedCall, text: string): number {
+    for (let n = 0; n < call.commands.length; n++) this.#output.write(error(text));
+    return STATUS.OK;
+  }
+
+  #runCommands({ call }: PreparedCall, keyspace: BufferedKeyspace): number {
+    for (const { key, version } of call.watched)
+      if (keyspace.versionOf(key) !== version) return STATUS.VERSION_MISMATCH;
+    const output = this.#output;
+    const limit = output.at + this.#maxCallBytes;
+    for (const args of call.commands) {
+      output.write(runCommand(keyspace, args, callCommandOf(args)));
+      if (output.at > limit) return STATUS.TOO_LARGE;
+      if (keyspace.interruption !== undefined) break;
+    }
+    return STATUS.OK;
+  }
+
+  #onInterrupted(prepared: PreparedCall, keyspace: BufferedKeyspace): Outcome {
+    if (keyspace.interruption === 'wait') return 'stalled';
+    if (keyspace.interruption === 'exclusive') {
+      prepared.isExclusive = true;
+      return 'again';
+    }
+    keyspace.findKeysOnDisk(prepared.keys);
+    this.#keysOnDisk = keyspace.keysOnDisk;
+    return 'disk';
+  }
+
+  #commitOne(prepared: PreparedCall, write: Entry, nowMs: number): Outcome {
+    // A conditional delete of an absent key leaves no tombstone for the replicas.
+    prepared.isExclusive = prepared.hasPeers && write.item === undefined && write.version === 0n;
+    if (prepared.isExclusive) return 'again';
+    const status = this.#access.write(write, write.version, nowMs);
+    if (status !== STATUS.VERSION_MISMATCH) return status === MUST_WAIT ? 'stalled' : status;
+    prepared.isExclusive = ++prepared.conflicts >= MAX_CONFLICTS;
+    return 'again';
+  }
+
+  /** A write can still fail if the disk fails or memory runs out while the others are stored. */
+  #commitAll(writes: readonly Entry[], nowMs: number): Outcome {
+    const room = this.#access.checkRoom(writes);
+    if (room !== STATUS.OK) return room === MUST_WAIT ? 'stalled' : room;
+    for (const [n, write] of writes.entries()) {
+      let status = this.#access.write(write, undefined, nowMs);
+      if (n === 0 && status !== STATUS.OK) return status === MUST_WAIT ? 'stalled' : status;
+      for (let attempt = 1; status === MUST_WAIT && attempt < COMMIT_ATTEMPTS; attempt++)
+        status = this.#access.write(write, undefined, nowMs);
+      if (status !== STATUS.OK) return STATUS.OUTCOME_UNKNOWN;
+    }
+    return STATUS.OK;
+  }
+
+  /** The call keeps the values, because they may be evicted again before it runs. */
+  async #fetch(prepared: PreparedCall): Promise<void> {
+    const keys = this.#keysOnDisk;
+    // The lane is still lent.
+    await Promise.resolve();
+    const fetched = prepared.fetched ?? new Map<string, StoredItem>();
+    prepared.fetched = fetched;
+    let bytes = 0;
+    for (const { value } of fetched.values()) bytes += value.length;
+    const fetchNext = async (remaining: Buffer[]): Promise<void> => {
+      for (let key = remaining.pop(); key && !prepared.failure; key = remaining.pop()) {
+        const item = await this.#fetchOne(key);
+        if (typeof item === 'object') fetched.set(key.toString('latin1'), item);
+        else if (item !== STATUS.NOT_FOUND) prepared.failure = item;
+        bytes += typeof item === 'object' ? item.value.length : 0;
+        if (bytes > this.#maxCallBytes) prepared.failure = STATUS.TOO_LARGE;
+      }
+    };
+    const remaining = [...keys];
+    await Promise.all(keys.slice(0, CONCURRENT_FETCHES).map(() => fetchNext(remaining)));
+    prepared.stalledSinceMs = undefined;
+  }
+
+  #fetchOne(key: Buffer): Promise<StoredItem | number> {
+    const { executor } = this.#deps;
+    const fetcher = this.#fetcher;
+    if (fetcher.slot < 0) executor.open(fetcher);
+    return new Promise((resolve) => {
+      const request = requestFrame({ id: 0, opcode: wire.OP_GET, flags: FETCH_FLAGS, key });
+      const frame = fetcher.expect(request, (response) => {
+        if (response?.status === STATUS.OK) resolve(itemOf(response));
+        else resolve(response?.status ?? STATUS.INTERNAL);
+      });
+      executor.submit(fetcher, frame);
+    });
+  }
+}
+
+/** Returns the function that ends the wait. */
+function beginWait(queue: CallQueue): () => void {
+  queue.isWaiting = true;
+  return () => {
+    queue.isWaiting = false;
+    queue.wake();
+  };
+}
+
+function waitFor(queue: CallQueue, prepared: PreparedCall, work: Promise<void>): undefined {
+  const endWait = beginWait(queue);
+  work.then(endWait, () => {
+    prepared.failure = STATUS.INTERNAL;
+    endWait();
+  });
+  return undefined;
+}

@@ -1,0 +1,150 @@
+/** Synchronous reads and writes on a lane that the executor has lent (`Executor.lendLane`). */
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest, type Request } from '../../protocol/request.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import * as wire from '../../protocol/wire.js';
+import { LOCAL_WRITER } from '../../security/principal.js';
+import type { Item } from '../../services/datatypes/keyspace.js';
+import { DONE, type Lane, type StoreLane, WAIT } from '../../store/lane.js';
+import { takePendingReads } from '../../store/pendingReads.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
+import type { Store } from '../../store/store.js';
+
+export interface StoredItem extends Item {
+  readonly version: bigint;
+}
+
+/** An item whose value is only on disk. */
+export type Stub = Omit<StoredItem, 'value'> & { readonly value: undefined };
+
+export interface Write {
+  readonly key: Buffer;
+  /** Undefined deletes the key. */
+  readonly item: Item | undefined;
+}
+
+/** The core had to wait for memory, the feed or the gate, and did nothing. */
+export const MUST_WAIT = -1;
+
+const READ_FLAGS = wire.FLAG_WITH_META | wire.FLAG_WITH_EXPIRY;
+/** No session has this slot. */
+const CONNECTION = 0xffff_ffff;
+const KEEP_BYTES = 64 * 1024;
+/** The header of a feed record, and the most padding. */
+const RECORD_OVERHEAD_BYTES = 32 + 7;
+
+/** Copies the item out of the response to a GET with metadata. */
+export function itemOf(response: ResponseReader): StoredItem {
+  const { bytes, bodyAt, bodyEnd, encoding } = response;
+  const value = Buffer.allocUnsafe(bodyEnd - bodyAt);
+  copyShared(value, 0, bytes.subarray(bodyAt, bodyEnd));
+  const expiryMs = response.expiryMs() || undefined;
+  return { kind: encoding, value, expiryMs, version: response.version() ?? 0n };
+}
+
+export class StoreAccess {
+  readonly #lanes: readonly Lane[];
+  readonly #store: Pick<Store, 'arenaOf' | 'geometry'>;
+  readonly #frame = new FrameWriter();
+  readonly #response = new ResponseReader();
+
+  constructor({ arenaLanes }: StoreLane, store: Pick<Store, 'arenaOf' | 'geometry'>) {
+    this.#lanes = arenaLanes;
+    this.#store = store;
+  }
+
+  #laneOf(key: Uint8Array): Lane {
+    return this.#lanes[this.#lanes.length === 1 ? 0 : this.#store.arenaOf(key)] as Lane;
+  }
+
+  /** Leaves the response in the outbox, unless it returns false. */
+  #execute(lane: Lane, request: Request, nowMs: number): boolean {
+    encodeRequest(this.#frame, request);
+    const isPushed = lane.push(CONNECTION, LOCAL_WRITER.permissions, nowMs, this.#frame.frame());
+    this.#frame.clear(KEEP_BYTES);
+    if (!isPushed) throw new Error('a request does not fit in the empty inbox');
+    // With one request, MORE means that it has not run.
+    for (let result = lane.execute(nowMs); result !== DONE; result = lane.execute(nowMs)) {
+      if (result !== WAIT) continue;
+      lane.takeUnexecuted(nowMs);
+      return false;
+    }
+    return true;
+  }
+
+  #readResponse(lane: Lane): ResponseReader {
+    this.#response.reset(lane.memory, lane.messageAt, lane.messageLength);
+    this.#response.next();
+    return this.#response;
+  }
+
+  /** A peek counts neither as a hit nor as an access. Returns undefined for an absent key. */
+  read(
+    key: Buffer,
+    isPeek: boolean,
+    nowMs: number,
+  ): StoredItem | Stub | undefined | typeof MUST_WAIT {
+    const lane = this.#laneOf(key);
+    const flags = isPeek ? READ_FLAGS | wire.FLAG_PEEK : READ_FLAGS;
+    const request = { id: 0, opcode: wire.OP_GET, flags, encoding: wire.TYPE_ANY, key };
+    if (!this.#execute(lane, request, nowMs)) return MUST_WAIT;
+    if (lane.next()) {
+      const response = this.#readResponse(lane);
+      return response.status === STATUS.OK ? itemOf(response) : undefined;
+    }
+    const [pending] = takePendingReads(lane);
+    if (pending === undefined) throw new Error('the core produced no response');
+    const { kind, expiryMs, version } = pending;
+    return { kind, value: undefined, expiryMs: expiryMs || undefined, version };
+  }
+
+  /**
+   * Returns the status or `MUST_WAIT`. With a `version`, 0n for an absent key, it returns
+   * VERSION_MISMATCH if the key has changed.
+   */
+  write({ key, item }: Write, version: bigint | undefined, nowMs: number): number {
+    const request: Request = { id: 0, opcode: wire.OP_DELETE, key, version: version ?? 0n };
+    let flags = version === undefined ? 0 : wire.FLAG_VERSION;
+    if (item !== undefined) {
+      if (version === 0n) flags = wire.FLAG_IF_ABSENT;
+      if (item.expiryMs !== undefined) flags |= wire.FLAG_EXPIRY;
+      request.opcode = wire.OP_SET;
+      request.encoding = item.kind;
+      request.value = item.value;
+      request.expiryMs = item.expiryMs ?? 0;
+    }
+    request.flags = flags;
+    const lane = this.#laneOf(key);
+    if (!this.#execute(lane, request, nowMs)) return MUST_WAIT;
+    lane.next();
+    const { status } = this.#readResponse(lane);
+    if (status === STATUS.NOT_FOUND) return version ? STATUS.VERSION_MISMATCH : STATUS.OK;
+    return status === STATUS.EXISTS ? STATUS.VERSION_MISMATCH : status;
+  }
+
+  /**
+   * In the exclusive section: returns OK if the arenas and their feeds can take all the writes now,
+   * `MUST_WAIT` if a feed's consumers are behind, and otherwise the error status.
+   */
+  checkRoom(writes: readonly Write[]): number {
+    const records = new Map<Lane, { total: number; largest: number }>();
+    for (const { key, item } of writes) {
+      const lane = this.#laneOf(key);
+      const valueBytes = item?.value.length ?? 0;
+      const status = item === undefined ? STATUS.OK : lane.checkFits(key.length, valueBytes);
+      if (status !== STATUS.OK) return status;
+      const bytes = RECORD_OVERHEAD_BYTES + key.length + valueBytes;
+      const { total = 0, largest = 0 } = records.get(lane) ?? {};
+      records.set(lane, { total: total + bytes, largest: Math.max(largest, bytes) });
+    }
+    let status: number = STATUS.OK;
+    for (const [lane, { total, largest }] of records) {
+      // Records do not wrap, so the end of the ring can waste almost one.
+      if (total + largest <= lane.feedFreeBytes) continue;
+      if (total + largest > this.#store.geometry.feedBytes) return STATUS.NO_SPACE;
+      status = MUST_WAIT;
+    }
+    return status;
+  }
+}

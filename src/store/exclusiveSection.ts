@@ -1,0 +1,38 @@
+/**
+ * One lane's exclusive access to all arenas of a store; see `assembly/memory/gate.ts`. Gates close
+ * in arena order and open in reverse, so threads compete only for the first one.
+ */
+import type { Lane, StoreLane } from './lane.js';
+
+/** Tens of microseconds, which is how long a running thread takes to finish its batch. */
+const SPINS = 4000;
+
+/** `taken`: another lane holds the gate. `closing`: this one does, but others are still inside. */
+export type Entry = 'entered' | 'taken' | 'closing';
+
+export class ExclusiveSection {
+  readonly #lanes: readonly Lane[];
+  #holdsGate = false;
+
+  constructor({ arenaLanes }: Pick<StoreLane, 'arenaLanes'>) {
+    this.#lanes = arenaLanes;
+  }
+
+  /** After `closing` the gate stays closed: call again later, or call `leave`. */
+  enter(): Entry {
+    this.#holdsGate = true;
+    if (!this.#lanes.every((lane) => lane.closeGate())) {
+      this.leave();
+      return 'taken';
+    }
+    for (let spins = 0; spins < SPINS; spins++)
+      if (this.#lanes.every((lane) => lane.haveLanesLeft())) return 'entered';
+    return 'closing';
+  }
+
+  leave(): void {
+    if (!this.#holdsGate) return;
+    this.#holdsGate = false;
+    for (let n = this.#lanes.length - 1; n >= 0; n--) this.#lanes[n]?.openGate();
+  }
+}

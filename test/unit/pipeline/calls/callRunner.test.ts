@@ -1,0 +1,260 @@
+import { describe, expect, test } from 'vitest';
+import { WalState } from '../../../../src/persistence/wal/walState.js';
+import type { LogLink } from '../../../../src/pipeline/executor.js';
+import { PERMISSION } from '../../../../src/protocol/commands.js';
+import type { Request } from '../../../../src/protocol/request.js';
+import { STATUS } from '../../../../src/protocol/status.js';
+import * as wire from '../../../../src/protocol/wire.js';
+import { PEER } from '../../../../src/security/principal.js';
+import { ExclusiveSection } from '../../../../src/store/exclusiveSection.js';
+import { frameOf, get, set } from '../../../e2e/support/rawSocket.js';
+import { callRequest, outcomeOf } from '../../../support/calls.js';
+import { PipelineHarness } from '../../../support/pipelineHarness.js';
+
+const MIB = 1024 * 1024;
+const call = (...commands: (string | string[])[]): Request => callRequest(0, commands);
+
+class Fixture extends PipelineHarness {
+  readonly client = this.session();
+
+  /** Two arenas, and the call runner loaded, so that all further work is synchronous. */
+  static async start(log?: LogLink): Promise<Fixture> {
+    const fixture = new Fixture(2, undefined, undefined, log);
+    fixture.run(call('exists none'));
+    await expect.poll(() => fixture.run(), { timeout: 30_000, interval: 5 }).toEqual([':0']);
+    return fixture;
+  }
+
+  /** Submits one frame, lets `ms` pass, and returns the outcomes that have arrived. */
+  runFor(ms: number, requests: readonly Request[] = [], session = this.client): string[] {
+    if (requests.length > 0) this.pipeline.submit(session, frameOf(...requests));
+    // A waiting request is repeated in every tick.
+    for (let left = ms; left >= 0; left--) {
+      for (let n = 0; n < 20; n++) this.timers.tick();
+      if (left > 0) this.timers.advance(1);
+    }
+    expect(this.failures).toEqual([]);
+    return session.responses.splice(0).map(outcomeOf);
+  }
+
+  run(...requests: Request[]): string[] {
+    return this.runFor(0, requests);
+  }
+
+  /** Another lane enters its exclusive section. */
+  closeGate(): ExclusiveSection {
+    const section = new ExclusiveSection(this.store.openLane(1));
+    expect(section.enter()).toBe('entered');
+    return section;
+  }
+
+  versionOf(key: string): bigint {
+    const frame = frameOf({ ...get(0, key), flags: wire.FLAG_WITH_META | wire.FLAG_NO_VALUE });
+    this.pipeline.submit(this.client, frame);
+    this.timers.runUntilIdle();
+    return this.client.responses.pop()?.version ?? 0n;
+  }
+}
+
+test('calls and native requests of one frame run in order', async () => {
+  const f = await Fixture.start();
+  const incr = { id: 0, opcode: wire.OP_INCR, key: 'n' };
+  expect(f.run(set(0, 'n', '1'), call('append n 0'), incr, call('get n'), get(0, 'n'))).toEqual([
+    '',
+    ':2',
+    '11',
+    '$2 11',
+    '11',
+  ]);
+});
+
+test('native requests touch, replace and delete a collection, but nothing else', async () => {
+  const f = await Fixture.start();
+  const key = 'h';
+  f.run(call('hset h a 1'));
+  const forged = { ...set(0, key, 'x'), encoding: wire.TYPE_HASH };
+  const anyType = { ...get(0, key), encoding: wire.TYPE_ANY };
+  expect(f.run(get(0, key), { id: 0, opcode: wire.OP_INCR, key }, forged, anyType)).toEqual([
+    'WRONG_TYPE',
+    'WRONG_TYPE',
+    'BAD_REQUEST',
+    'BAD_REQUEST',
+  ]);
+  expect(f.runFor(0, [forged], f.session(PEER))).toEqual(['BAD_REQUEST']);
+  const touch = { id: 0, opcode: wire.OP_TOUCH, flags: wire.FLAG_TTL, ttlMs: 5000, key };
+  expect(f.run(touch, call('hset h b 2', 'pttl h', 'hget h a'))[1]).toBe(':1 :5000 $1 1');
+  expect(f.run(set(0, key, 'x'), call('type h', 'del h', 'sadd h x'))[1]).toBe('+string :1 :1');
+  expect(f.run({ id: 0, opcode: wire.OP_DELETE, key }, call('type h'))[1]).toBe('+none');
+});
+
+test('a failed command changes nothing, and the others of its call still run', async () => {
+  const f = await Fixture.start();
+  const large = 'x'.repeat(0.6 * MIB);
+  f.run(call(['rpush', 'from', large]), call(['rpush', 'to', large]));
+  expect(f.run(call('incr n', 'lmove from to left left', 'incr n', 'llen from'))).toEqual([
+    `:1 -ERR the value exceeds the size limit of ${MIB} bytes :2 :1`,
+  ]);
+});
+
+test.each([
+  ['hset', ['f'], 'hlen'],
+  ['rpush', [], 'llen'],
+  ['sadd', [], 'scard'],
+  ['zadd', ['1'], 'zcard'],
+])('%s grows a collection to the size limit and no further', async (name, prefix, length) => {
+  const f = await Fixture.start();
+  const add = (id: string, bytes: number): string[] => {
+    const args = prefix.map((word) => (word === 'f' ? id : word));
+    return f.run(call([name, 'k', ...args, id.padEnd(bytes, 'x')]));
+  };
+  let added = 0;
+  for (let bytes = MIB / 4; bytes >= 4; bytes /= 2) {
+    while (/^:/.test(add(String(added), bytes).join())) added++;
+    expect(add(String(added), bytes)).toEqual([
+      `-ERR the value exceeds the size limit of ${MIB} bytes`,
+    ]);
+    expect(f.run(call(`${length} k`))).toEqual([`:${added}`]);
+  }
+  const encoding = { hset: wire.TYPE_HASH, rpush: wire.TYPE_LIST, sadd: wire.TYPE_SET }[name];
+  f.pipeline.submit(
+    f.client,
+    frameOf({ ...get(0, 'k'), encoding: encoding ?? wire.TYPE_SORTED_SET }),
+  );
+  f.timers.runUntilIdle();
+  expect(f.client.responses.pop()?.body.length).toBeGreaterThan(MIB - 16);
+  expect(f.run(call('rename k other', `${length} other`))).toEqual([`+OK :${added}`]);
+});
+
+test('a call runs only if its watched keys are unchanged', async () => {
+  const f = await Fixture.start();
+  const watching = (version: bigint): Request =>
+    callRequest(0, ['incr n'], [{ key: Buffer.from('w'), version }]);
+  expect(f.run(watching(0n), call('sadd w x'), watching(0n))).toEqual([
+    ':1',
+    ':1',
+    'VERSION_MISMATCH',
+  ]);
+  const version = f.versionOf('w');
+  expect(f.run(watching(version), call('sadd w y'), watching(version), get(0, 'n'))).toEqual([
+    ':2',
+    ':1',
+    'VERSION_MISMATCH',
+    '2',
+  ]);
+});
+
+test('a malformed call is refused, and the session continues', async () => {
+  const f = await Fixture.start();
+  const valid = call('set k v');
+  const value = valid.value as Uint8Array;
+  const truncated = [0, 1, 4, value.length - 1].map((n) => ({
+    ...valid,
+    value: value.subarray(0, n),
+  }));
+  expect(f.run(...truncated, valid)).toEqual([...truncated.map(() => 'BAD_REQUEST'), '+OK']);
+});
+
+test('a principal without key limits to pass on may not call', async () => {
+  const f = await Fixture.start();
+  const reader = f.session({ kind: 'client', permissions: PERMISSION.get });
+  expect(f.runFor(0, [call('set k v')], reader)).toEqual(['FORBIDDEN']);
+});
+
+test('a store that rejects writes still answers calls that read', async () => {
+  const f = await Fixture.start();
+  f.run(call('set a 1'));
+  f.store.rejectWrites(STATUS.NO_SPACE);
+  expect(f.run(call('incr a'), call('mset a 2 b 2'), call('mget a b'))).toEqual([
+    'NO_SPACE',
+    'NO_SPACE',
+    '*2 $1 1 $-1',
+  ]);
+});
+
+describe('while another lane holds the gate', () => {
+  test.each([
+    ['a native read', get(0, 'a'), '1'],
+    ['a call on one key', call('incr a'), ':2'],
+    ['a call on two keys', call('rename a b'), '+OK'],
+  ])('%s waits', async (_, request, outcome) => {
+    const f = await Fixture.start();
+    f.run(set(0, 'a', '1'));
+    const section = f.closeGate();
+    expect(f.runFor(20, [request])).toEqual([]);
+    section.leave();
+    expect(f.runFor(20)).toEqual([outcome]);
+  });
+
+  test('a call ends at its deadline, or with BUSY, and has no effect', async () => {
+    const f = await Fixture.start();
+    const section = f.closeGate();
+    const hurried = { ...call('mset a 1 b 1'), deadlineMs: 10 };
+    expect(f.runFor(20, [hurried, call('mset a 2 b 2')])).toEqual(['TIMEOUT']);
+    expect(f.runFor(5100)).toEqual(['BUSY']);
+    section.leave();
+    expect(f.run(call('exists a b'))).toEqual([':0']);
+  });
+
+  test('the call of a closed session is dropped', async () => {
+    const f = await Fixture.start();
+    const section = f.closeGate();
+    const other = f.session();
+    f.runFor(5, [call('mset a 1 b 1')], other);
+    f.pipeline.close(other);
+    section.leave();
+    expect(f.runFor(20, [call('exists a b')])).toEqual([':0']);
+    expect(f.pipeline.idle).toBe(true);
+  });
+});
+
+describe('with a change feed of 4 MiB', () => {
+  const large = 'x'.repeat(0.9 * MIB);
+
+  /** Nothing reads the feed until `drain`, which returns the keys of its records. */
+  async function startWithFeed(): Promise<{ f: Fixture; drain: () => string[] }> {
+    const f = await Fixture.start({ walState: WalState.create(), fsync: 'everysec', secrets: [] });
+    const feeds = f.store.openFeeds(0);
+    f.store.publish(true);
+    const drain = (): string[] =>
+      feeds.flatMap((feed) => {
+        const keys: string[] = [];
+        while (feed.next()) keys.push(Buffer.from(feed.key()).toString());
+        feed.release();
+        return keys;
+      });
+    return { f, drain };
+  }
+
+  /** Keys of one arena, which share a feed. */
+  function neighbours(f: Fixture): string[] {
+    const keys = Array.from({ length: 100 }, (_, n) => `k${n}`);
+    return keys.filter((key) => f.store.arenaOf(Buffer.from(key)) === 0);
+  }
+
+  test.each([1, 2])('a call on %i keys waits while it is full, and runs once', async (count) => {
+    const { f, drain } = await startWithFeed();
+    const [filler = '', ...others] = neighbours(f);
+    for (let n = 0; n < 4; n++) expect(f.run(call(['set', filler, large]))).toEqual(['+OK']);
+    // Only the last write is too large for the remaining space.
+    const keys = others.slice(0, count);
+    const pushes = keys.map((key, n) => ['rpush', key, n === count - 1 ? large : 'small']);
+    expect(f.runFor(20, [call(...pushes)])).toEqual([]);
+    expect(f.runFor(5, [call(['exists', ...keys])], f.session())).toEqual([':0']);
+    expect(drain()).toEqual(Array(4).fill(filler));
+    expect(f.runFor(20)).toEqual([keys.map(() => ':1').join(' ')]);
+    expect(drain()).toEqual(keys);
+  });
+
+  test('a call that can never fit, or that waits too long, writes nothing', async () => {
+    const { f, drain } = await startWithFeed();
+    const keys = neighbours(f).slice(0, 5);
+    const [source = '', ...targets] = keys;
+    const copies = targets.map((key) => `copy ${source} ${key}`);
+    for (let n = 0; n < 3; n++) f.run(call(['set', source, large]));
+    expect(f.runFor(20, [call(...copies)])).toEqual(['NO_SPACE']);
+    const hurried = { ...call(...copies.slice(0, 2)), deadlineMs: 10 };
+    expect(f.runFor(20, [hurried])).toEqual(['TIMEOUT']);
+    expect(f.runFor(20, [call(['exists', ...targets])])).toEqual([':0']);
+    expect(drain()).toEqual([source, source, source]);
+  });
+});
