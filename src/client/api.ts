@@ -22,6 +22,8 @@ export type {
   CredentialsProvider,
   TlsOptions,
 } from './options.js';
+export type { MessageListener, PublishOptions, SubscribeOptions, Subscription } from './pubSub.js';
 export type { GetOrSetOptions } from './readThrough.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';
+export type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';
 export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';

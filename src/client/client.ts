@@ -25,7 +25,8 @@ import type {
 } from '../protocol/apiTypes.js';
 import { type Codec, codecOf, DEFAULT_CODEC } from '../protocol/codec.js';
 import { isRead } from '../protocol/commands.js';
-import { InvalidArgumentError } from '../protocol/errors.js';
+import { ClosedError, InvalidArgumentError } from '../protocol/errors.js';
+import { readReceivers } from '../protocol/pubsub.js';
 import type { Request } from '../protocol/request.js';
 import {
   clearRequest,
@@ -55,7 +56,7 @@ import {
 import type { SerializerOption } from '../protocol/serializer.js';
 import { readText } from '../protocol/text.js';
 import type { TypedValue } from '../protocol/typedValue.js';
-import { LEVEL_ONE } from '../protocol/wire.js';
+import { FLAG_PATTERN, LEVEL_ONE } from '../protocol/wire.js';
 import { parseAddress, requireTls } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
@@ -70,8 +71,23 @@ import {
   resolveOptions,
   type Settings,
 } from './options.js';
+import {
+  type MessageListener,
+  type PublishOptions,
+  PubSubConnection,
+  publishRequest,
+  type SubscribeOptions,
+  type Subscription,
+} from './pubSub.js';
 import { type GetOrSetOptions, ReadThrough } from './readThrough.js';
 import { type ReadYourWritesSession, SessionTracker } from './readYourWrites.js';
+import {
+  type CommandArgument,
+  type CommandOptions,
+  type CommandReply,
+  parseCall,
+  readReply,
+} from './redisCall.js';
 import type { Peer } from './routing/peer.js';
 import { Router } from './routing/router.js';
 import { scanCluster } from './routing/scan.js';
@@ -113,6 +129,8 @@ export class Client<V = unknown> {
   readonly #runtime: Runtime;
   readonly #readThrough: ReadThrough;
   readonly #lockDeps: LockDeps;
+  /** Shared with the views of this client. It connects on first use. */
+  readonly #pubSub: { connection?: PubSubConnection };
   /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
   readonly strong: StrongClient<V>;
   /** The read-your-writes session; undefined unless the `session` option is set. */
@@ -128,6 +146,7 @@ export class Client<V = unknown> {
     this.#runtime = runtime;
     this.#clock = runtime.clock;
     this.strong = this.#createStrong(this.#codec);
+    this.#pubSub = source instanceof Client ? source.#pubSub : {};
     if (source instanceof Client) {
       this.#settings = source.#settings;
       this.session = source.session;
@@ -411,6 +430,76 @@ export class Client<V = unknown> {
     return acquireLock(this.#lockDeps, name, options);
   }
 
+  /**
+   * Runs a Redis command on keys, such as `call('HSET', 'user:7', 'name', 'Ada')`, and resolves to
+   * its reply. Options may follow the last argument. The serializer does not apply. Rejects with
+   * `CommandError` for an error reply. A command that may have run is never sent again.
+   */
+  call<T = CommandReply>(
+    name: string,
+    ...rest: CommandArgument[] | [...CommandArgument[], CommandOptions]
+  ): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const { args, request, options } = parseCall(name, rest);
+      const read: ReadResult<T> = (response) => readReply(response, options?.bytes === true) as T;
+      const policy = this.#policy({ ...options, retryWrites: false }, false);
+      // Any argument may be a key that the command writes.
+      for (const argument of args) this.#readThrough.invalidate(argument);
+      this.#submit(request, read, options, policy, resolve, reject);
+    });
+  }
+
+  /**
+   * Sends a message to the current subscribers of `channel` on all nodes, at most once and in the
+   * order of this client's calls. Resolves to the number of subscriptions that it was sent to. It
+   * may overtake this client's pending writes, so await a write before announcing it.
+   */
+  async publish(channel: string, message: V, options?: PublishOptions): Promise<number> {
+    const request = publishRequest(channel, this.#codec.encode(message), options);
+    return this.#connectPubSub().submit(request, readReceivers, this.#timeoutMs(options));
+  }
+
+  /**
+   * Calls `listener` with each message of `channel` that is published after the promise resolves.
+   * The client subscribes again after a reconnect or failover; messages in between are lost. A
+   * subscription keeps the process alive. Rejects with `NoSpaceError` at the node's limit.
+   */
+  subscribe<T extends V = V>(
+    channel: string,
+    listener: MessageListener<T>,
+    options?: SubscribeOptions,
+  ): Promise<Subscription> {
+    return this.#subscribe(0, channel, listener, options);
+  }
+
+  /**
+   * Like `subscribe`, for the channels that match a glob pattern (`*`, `?`, `[a-z]`) and that the
+   * client's roles may read.
+   */
+  psubscribe<T extends V = V>(
+    pattern: string,
+    listener: MessageListener<T>,
+    options?: SubscribeOptions,
+  ): Promise<Subscription> {
+    return this.#subscribe(FLAG_PATTERN, pattern, listener, options);
+  }
+
+  async #subscribe(
+    flags: number,
+    key: string,
+    listener: MessageListener<never>,
+    options: SubscribeOptions | undefined,
+  ): Promise<Subscription> {
+    const target = { flags, key, timeoutMs: this.#timeoutMs(options) };
+    return this.#connectPubSub().subscribe(target, this.#codec.decode, listener, options);
+  }
+
+  #connectPubSub(): PubSubConnection {
+    if (this.#router.closed) throw new ClosedError();
+    this.#pubSub.connection ??= new PubSubConnection(this.#router, this.#settings, this.#runtime);
+    return this.#pubSub.connection;
+  }
+
   /** Deletes all keys of the cache. */
   clear(options?: CallOptions): Promise<void> {
     return this.#write(() => clearRequest(options), readOk, options);
@@ -424,12 +513,14 @@ export class Client<V = unknown> {
   }
 
   /**
-   * Releases the client's locks, stops accepting calls, waits up to `drainMs` for pending ones, and
-   * closes all connections. Calls still pending are rejected with `ClosedError`. Never rejects.
+   * Ends the client's locks and subscriptions, stops accepting calls, waits up to `drainMs` for
+   * pending ones, rejects the rest with `ClosedError`, and closes all connections. Never rejects.
    */
   close(options?: CloseOptions): Promise<void> {
     for (const lock of this.#lockDeps.held) void lock.release();
-    return this.#router.close(Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS));
+    const drainMs = Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS);
+    const closing = this.#router.close(drainMs);
+    return this.#pubSub.connection?.close(drainMs).then(() => closing) ?? closing;
   }
 
   /** Supports `await using`: closes the client at the end of the block. */

@@ -3,6 +3,7 @@
  * tick or when it reaches the target frame size. The buffer is reused, because a socket has copied
  * the data by the time `send` returns.
  */
+import { isPubSub } from '../protocol/commands.js';
 import { TooLargeError } from '../protocol/errors.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import type { HelloResponse } from '../protocol/hello.js';
@@ -34,6 +35,7 @@ export class FrameBuilder {
   #frameBytes: number;
   readonly #send: (frame: Uint8Array<ArrayBuffer>) => void;
   #limits: Limits | undefined;
+  #lastOpcode = 0;
 
   /** The view passed to `send` is valid only until it returns. */
   constructor(frameBytes: number, send: (frame: Uint8Array<ArrayBuffer>) => void) {
@@ -66,6 +68,9 @@ export class FrameBuilder {
    * requests are sent first. Throws `InvalidArgumentError` or `TooLargeError` without appending.
    */
   append(request: Request): number {
+    const { opcode } = request;
+    if (isPubSub(opcode) && !isPubSub(this.#lastOpcode)) this.flush();
+    this.#lastOpcode = opcode;
     const start = this.#writer.at;
     const size = encodeRequest(this.#writer, request);
     const error = this.#limitError(request, start, size);

@@ -108,6 +108,12 @@ export class Router implements CallRouter, PeerOwner {
     return this.#routingTable.topology;
   }
 
+  /** The seed URLs, then those of the members. */
+  get urls(): string[] {
+    const members = this.#single === undefined ? this.#routingTable.members : [];
+    return [...new Set([...this.#seeds, ...members.map((member) => this.#urlOf(member))])];
+  }
+
   /** The only peer, as long as no multi-node cluster is known. */
   get single(): Peer | undefined {
     return this.#single;
@@ -229,6 +235,14 @@ export class Router implements CallRouter, PeerOwner {
     if (peer !== this.#seedPeer) return { ...sameCluster, node: peer.id };
     if ([...this.#peers.values()].some(({ failed }) => !failed)) return sameCluster;
     return { clusterName: known.name, allowsStandalone: peer === this.#single && cluster === '' };
+  }
+
+  /** For a connection that may reach any node of the cluster, also of a new one with its name. */
+  expectedIdentityOfAnyNode(): ExpectedIdentity | undefined {
+    const { cluster } = this.#settings;
+    const clusterName = this.#routingTable.topology?.name ?? cluster;
+    const allowsStandalone = this.#single !== undefined && cluster === '';
+    return clusterName === '' ? undefined : { clusterName, allowsStandalone };
   }
 
   onPeerConnected(peer: Peer, { node, cluster }: HelloResponse): void {

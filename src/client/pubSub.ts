@@ -1,0 +1,241 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+/**
+ * The client side of pub/sub. It has one connection of its own, to any node: one connection keeps
+ * the client's messages in order, and a backlog of messages does not delay other calls. When the
+ * node fails, the connection moves on to the next URL or member, and subscribes again.
+ */
+import type { Timer } from '../base/timers.js';
+import { checkOptions, optionNames } from '../protocol/arguments.js';
+import { errorOfStatus, InvalidArgumentError } from '../protocol/errors.js';
+import { MESSAGE_ID, readMessage } from '../protocol/pubsub.js';
+import type { Request } from '../protocol/request.js';
+import { checkKey } from '../protocol/requestBuilders.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import { readOk } from '../protocol/results.js';
+import { STATUS } from '../protocol/status.js';
+import { readText } from '../protocol/text.js';
+import type { Decode } from '../protocol/value.js';
+import { encodeValue, encodingOf } from '../protocol/value.js';
+import {
+  FLAG_PATTERN,
+  LEVEL_ONE,
+  OP_PUBLISH,
+  OP_SUBSCRIBE,
+  OP_UNSUBSCRIBE,
+} from '../protocol/wire.js';
+import { type ConnectionObserver, Dispatcher } from './dispatcher.js';
+import type { ClientEvent } from './events.js';
+import type { ExpectedIdentity } from './nodeIdentity.js';
+import { type CallOptions, MAX_TIMER_MS, type Settings } from './options.js';
+import type { Router } from './routing/router.js';
+import type { Runtime } from './runtime.js';
+import { type ReadResult, SingleCall } from './singleCall.js';
+
+/** Receives a message and the name of its channel. A returned promise is not awaited. */
+export type MessageListener<T> = (message: T, channel: string) => unknown;
+
+/** Options of `publish`. */
+export type PublishOptions = Pick<CallOptions, 'timeoutMs'>;
+
+/** Options of `subscribe` and `psubscribe`. */
+export interface SubscribeOptions extends PublishOptions {
+  /** Called when the subscription works again after a lost connection, which may lose messages. */
+  readonly onResubscribe?: (() => unknown) | undefined;
+  /**
+   * Receives what the listener throws, the errors of messages that cannot be decoded, and the error
+   * with which a node refuses to subscribe again; only that ends the subscription. By default they
+   * are ignored.
+   */
+  readonly onError?: ((error: unknown) => unknown) | undefined;
+}
+
+/** A subscription of one listener. `await using` ends it at the end of the block. */
+export interface Subscription extends AsyncDisposable {
+  /** The listener is not called after this call. Never rejects. */
+  unsubscribe(): Promise<void>;
+}
+
+interface Listener extends SubscribeOptions {
+  readonly decode: Decode;
+  readonly onMessage: MessageListener<unknown>;
+  isConfirmed: boolean;
+}
+
+/** A channel or pattern. The node knows one subscription for all of its listeners. */
+interface Topic {
+  readonly flags: number;
+  readonly key: string;
+  readonly listeners: Set<Listener>;
+}
+
+const RESUBSCRIBE_ID = 0xffff_fffc;
+const PUBLISH_OPTIONS = optionNames<PublishOptions>({ timeoutMs: true });
+const SUBSCRIBE_OPTIONS = optionNames<SubscribeOptions>({
+  timeoutMs: true,
+  onResubscribe: true,
+  onError: true,
+});
+
+const topicId = (flags: number, name: string): string => `${flags} ${name}`;
+const ignore = (): void => undefined;
+
+function checkName(name: string): string {
+  if (typeof name !== 'string' || name === '')
+    throw new InvalidArgumentError('a channel or pattern must be a non-empty string');
+  return checkKey(name) as string;
+}
+
+export function publishRequest(channel: string, message: unknown, options?: object): Request {
+  checkOptions(options, PUBLISH_OPTIONS);
+  const encoding = encodingOf(message);
+  const value = encodeValue(message, encoding);
+  return { id: 0, opcode: OP_PUBLISH, key: checkName(channel), encoding, value };
+}
+
+/** Runs an application's callback, whose exception or rejection must not break the connection. */
+async function run(callback: (() => unknown) | undefined, { onError }: SubscribeOptions) {
+  try {
+    await callback?.();
+  } catch (error) {
+    void run(() => onError?.(error), {});
+  }
+}
+
+export class PubSubConnection implements ConnectionObserver {
+  /** There is no other connection to fail over to. */
+  readonly isOnlyNode = true;
+  readonly #router: Router;
+  readonly #settings: Settings;
+  readonly #runtime: Runtime;
+  readonly #dispatcher: Dispatcher;
+  /** The connection reads it for every attempt. */
+  readonly #urls: string[];
+  readonly #topics = new Map<string, Topic>();
+  /** The topics whose SUBSCRIBE after a reconnect has no response yet, the oldest last. */
+  #resubscribing: Topic[] = [];
+  /** Keeps the process alive between two connections. */
+  #keepAlive: Timer | undefined;
+
+  constructor(router: Router, settings: Settings, runtime: Runtime) {
+    this.#router = router;
+    this.#settings = settings;
+    this.#runtime = runtime;
+    this.#urls = router.urls;
+    const onEvent = (event: ClientEvent): void => {
+      if (event.type !== 'failed') return;
+      for (const topic of this.#topics.values()) this.#end(topic, event.error);
+    };
+    this.#dispatcher = new Dispatcher(this.#urls, { ...settings, onEvent }, runtime, this);
+  }
+
+  /** A PUBLISH that may have run is never sent again. */
+  submit<T>(request: Request, read: ReadResult<T>, timeoutMs: number): Promise<T> {
+    const policy = { level: LEVEL_ONE, idempotent: request.opcode !== OP_PUBLISH };
+    const nowMs = this.#runtime.clock.monotonicMs();
+    return new Promise((resolve, reject) => {
+      const deadlineMs = nowMs + timeoutMs;
+      const call = new SingleCall(request, read, deadlineMs, timeoutMs, policy, resolve, reject);
+      this.#dispatcher.submit(call, nowMs);
+    });
+  }
+
+  async subscribe(
+    target: { readonly flags: number; readonly key: string; readonly timeoutMs: number },
+    decode: Decode,
+    onMessage: MessageListener<never>,
+    options: SubscribeOptions | undefined,
+  ): Promise<Subscription> {
+    const { flags, key, timeoutMs } = target;
+    checkOptions(options, SUBSCRIBE_OPTIONS);
+    if (typeof onMessage !== 'function')
+      throw new InvalidArgumentError('the listener must be a function');
+    const id = topicId(flags, checkName(key));
+    const topic = this.#topics.get(id) ?? { flags, key, listeners: new Set() };
+    const listener = { ...options, decode, onMessage, isConfirmed: false } as Listener;
+    this.#topics.set(id, topic);
+    topic.listeners.add(listener);
+    this.#keepAlive ??= this.#runtime.timers.every(MAX_TIMER_MS, ignore);
+    const unsubscribe = (): Promise<void> => this.#unsubscribe(topic, listener);
+    const confirm = (response: ResponseReader): void => {
+      readOk(response);
+      listener.isConfirmed = true;
+    };
+    try {
+      await this.submit({ id: 0, opcode: OP_SUBSCRIBE, flags, key }, confirm, timeoutMs);
+    } catch (error) {
+      void unsubscribe();
+      throw error;
+    }
+    return { unsubscribe, [Symbol.asyncDispose]: unsubscribe };
+  }
+
+  async #unsubscribe(topic: Topic, listener: Listener): Promise<void> {
+    if (!topic.listeners.delete(listener) || topic.listeners.size > 0) return;
+    this.#end(topic);
+    if (!this.#dispatcher.connected) return;
+    const request = { id: 0, opcode: OP_UNSUBSCRIBE, flags: topic.flags, key: topic.key };
+    // After a failure the node may send further messages, which are dropped.
+    await this.submit(request, readOk, this.#settings.timeoutMs).catch(ignore);
+  }
+
+  /** A listener that is not confirmed yet gets the error from its own call. */
+  #end(topic: Topic, error?: unknown): void {
+    const id = topicId(topic.flags, topic.key);
+    for (const listener of topic.listeners) {
+      if (!listener.isConfirmed) continue;
+      topic.listeners.delete(listener);
+      if (error !== undefined) void run(() => listener.onError?.(error), {});
+    }
+    if (topic.listeners.size === 0 && this.#topics.get(id) === topic) this.#topics.delete(id);
+    if (this.#topics.size > 0) return;
+    this.#keepAlive?.cancel();
+    this.#keepAlive = undefined;
+  }
+
+  expectedIdentity(): ExpectedIdentity | undefined {
+    return this.#router.expectedIdentityOfAnyNode();
+  }
+
+  onConnected(): void {
+    const topics = [...this.#topics.values()].filter(({ listeners }) =>
+      [...listeners].some(({ isConfirmed }) => isConfirmed),
+    );
+    for (const { flags, key } of topics)
+      this.#dispatcher.sendControl({ id: RESUBSCRIBE_ID, opcode: OP_SUBSCRIBE, flags, key });
+    this.#resubscribing = topics.reverse();
+  }
+
+  onDisconnected(): void {
+    this.#urls.splice(0, this.#urls.length, ...this.#router.urls);
+  }
+
+  onControlResponse(response: ResponseReader): void {
+    if (response.id === MESSAGE_ID) {
+      this.#onMessage(response);
+      return;
+    }
+    const topic = this.#resubscribing.pop();
+    if (topic === undefined) return;
+    if (response.status !== STATUS.OK) this.#end(topic, errorOfStatus(response.status));
+    for (const listener of topic.listeners)
+      if (listener.isConfirmed) void run(listener.onResubscribe, listener);
+  }
+
+  #onMessage(response: ResponseReader): void {
+    const { pattern, payload, encoding, channel } = readMessage(response);
+    const name = readText(channel);
+    const id = pattern === undefined ? topicId(0, name) : topicId(FLAG_PATTERN, readText(pattern));
+    for (const listener of this.#topics.get(id)?.listeners ?? []) {
+      const { decode, onMessage, isConfirmed } = listener;
+      const notify = (): unknown => onMessage(decode(payload, 0, payload.length, encoding), name);
+      if (isConfirmed) void run(notify, listener);
+    }
+  }
+
+  /** Ends all subscriptions, and waits up to `drainMs` for pending calls. */
+  async close(drainMs: number): Promise<void> {
+    for (const topic of this.#topics.values()) this.#end(topic);
+    await this.#dispatcher.close(drainMs);
+    for (const topic of this.#topics.values()) this.#end(topic);
+  }
+}
