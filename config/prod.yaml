@@ -19,6 +19,10 @@ port: 7700
 # grpc-port: 7702
 # thrift-port: 7703
 
+# The Redis protocol, likewise. The second port redirects Redis Cluster clients.
+# resp-port: 6379
+# resp-cluster-port: 6380
+
 # I/O threads. Default: the number of CPUs minus one, at least one.
 # threads: 3
 

@@ -21,8 +21,9 @@ export type LogFormat = (typeof LOG_FORMATS)[number];
 export const LISTENERS = ['auto', 'native', 'portable'] as const;
 export type ListenerKind = (typeof LISTENERS)[number];
 
+export const RPC_PROTOCOLS = ['grpc', 'thrift', 'resp'] as const;
 /** The protocols that have a port of their own, the setting `NAME-port`. */
-export const PORT_PROTOCOLS = ['grpc', 'thrift'] as const;
+export const PORT_PROTOCOLS = [...RPC_PROTOCOLS, 'resp-cluster'] as const;
 export type PortProtocol = (typeof PORT_PROTOCOLS)[number];
 /** Has only the protocols that are on. */
 export type ProtocolPorts = { readonly [Name in PortProtocol]?: number };

@@ -72,6 +72,8 @@ const network = {
   } satisfies Setting<number>,
   'grpc-port': protocolPort('gRPC'),
   'thrift-port': protocolPort('Thrift'),
+  'resp-port': protocolPort('the Redis protocol'),
+  'resp-cluster-port': protocolPort('redirecting Redis Cluster clients'),
   threads: {
     schema: integerField(0, 63),
     defaultValue: (plan) => plan.threads,

@@ -4,7 +4,7 @@
  */
 
 import { X509Certificate } from 'node:crypto';
-import { PORT_PROTOCOLS } from '../config/config.js';
+import { RPC_PROTOCOLS } from '../config/config.js';
 import {
   COUNTER,
   HISTOGRAM_WORDS,
@@ -158,13 +158,13 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
 
 /** A status appears with its first call, so a node without these ports has no samples. */
 function rpcCalls({ sums }: Snapshot): Family {
-  const samples = PORT_PROTOCOLS.flatMap((protocol) =>
+  const samples = RPC_PROTOCOLS.flatMap((protocol) =>
     STATUSES.map(({ name }) => ({
       value: sums[`calls_${protocol}_${name}`],
       labels: { protocol, status: name },
     })),
   ).filter(({ value }) => value > 0);
-  const help = 'gRPC and Thrift calls by status';
+  const help = 'gRPC and Thrift calls and Redis commands on keys, by status';
   return { name: 'orlop_rpc_calls_total', help, type: 'counter', samples };
 }
 

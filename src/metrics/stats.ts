@@ -2,7 +2,7 @@
 import type { MemoryUse } from '../store/stats.js';
 import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
 
-function memorySection(memory: MemoryUse): object {
+function memorySection(memory: MemoryUse) {
   return {
     store_bytes: memory.storeBytes,
     table_bytes: memory.tableBytes,
@@ -14,7 +14,7 @@ function memorySection(memory: MemoryUse): object {
   };
 }
 
-function logSection({ fsync, state, stats }: LogSnapshot): object {
+function logSection({ fsync, state, stats }: LogSnapshot) {
   return {
     fsync,
     state,
@@ -34,8 +34,10 @@ function logSection({ fsync, state, stats }: LogSnapshot): object {
   };
 }
 
+export type StatsDocument = ReturnType<typeof statsDocument>;
+
 /** Reads all sources once and builds the document. */
-export function statsDocument(sources: MetricSources): object {
+export function statsDocument(sources: MetricSources) {
   const { store, arenas, connections, uptimeMs, sums, log, tiered } = takeSnapshot(sources);
   const { info } = sources;
   const reads = store.hits + store.misses;
@@ -50,6 +52,7 @@ export function statsDocument(sources: MetricSources): object {
     },
     items: {
       count: store.items,
+      tombstones: store.tombstones,
       bytes: store.itemBytes,
       added: store.itemsAdded,
       removed: store.itemsRemoved,

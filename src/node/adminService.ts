@@ -11,6 +11,7 @@ import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
 import { statsDocument } from '../metrics/stats.js';
 import type { AdminRequest } from '../server/http/router.js';
+import { NodeScripts } from '../services/scripting/scriptCache.js';
 import type { DiagnosticsService } from './diagnosticsService.js';
 
 interface NodeSources extends MetricSources {
@@ -18,6 +19,7 @@ interface NodeSources extends MetricSources {
 }
 
 export class AdminService {
+  readonly #scripts = new NodeScripts();
   readonly #diagnostics: DiagnosticsService;
   #sources: NodeSources;
   #admin: ClusterAdmin | undefined;
@@ -37,7 +39,7 @@ export class AdminService {
   attachCluster(cluster: ClusterNode, admin: ClusterAdmin): void {
     this.#sources = { ...this.#sources, cluster };
     this.#admin = admin;
-    this.#diagnostics.attachCluster(cluster.rpc);
+    this.#diagnostics.attachCluster(cluster);
   }
 
   async handle(adminRequest: AdminRequest): Promise<AdminResponse> {
@@ -46,10 +48,20 @@ export class AdminService {
       return renderMetrics(await collectClusterMetrics(this.localMetrics(), node));
     }
     if (adminRequest.name === 'stats') return jsonResponse(200, this.#stats());
+    if (adminRequest.name === 'scripts') {
+      const body = this.#scripts.handle(adminRequest.request);
+      return {
+        status: body === undefined ? 204 : 200,
+        contentType: 'text/plain',
+        body: body ?? '',
+      };
+    }
     if (adminRequest.name === 'diagnostics')
       return (await this.#diagnostics.load()).collect(adminRequest.request);
     if (adminRequest.name === 'keyList')
       return (await this.#diagnostics.load()).keyList.page(adminRequest.request);
+    if (adminRequest.name === 'resp')
+      return (await this.#diagnostics.loadResp()).handle(adminRequest.request);
     if (this.#admin !== undefined) return this.#admin.handle(adminRequest.request);
     const message = 'this node is standalone and not part of a cluster';
     return errorResponse(503, 'UNAVAILABLE', message);

@@ -2,12 +2,13 @@
 import type { DiagnosticsDeps, NodeDiagnostics } from '../admin/diagnostics/diagnostics.js';
 import { History } from '../admin/diagnostics/history.js';
 import type { InspectThreads } from '../admin/diagnostics/messages.js';
+import type { RespService } from '../admin/resp/respService.js';
 import { systemClock } from '../base/clock.js';
 import { systemTimers } from '../base/timers.js';
+import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason } from '../cluster/replication/completeness.js';
 import { maxLagMs, type PeerLag } from '../cluster/replication/peerLag.js';
-import type { ReplicaState } from '../cluster/replication/replicaState.js';
-import type { AdminRpc } from '../cluster/transport/adminRpc.js';
+import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { Config } from '../config/config.js';
 import type { SharedState } from '../pipeline/counters.js';
 import type { ServerThread } from '../server/serverThread.js';
@@ -21,14 +22,16 @@ export interface DiagnosticsServiceDeps extends Pick<DiagnosticsDeps, 'view' | '
   readonly thread: ServerThread;
   readonly inspectIoThreads: InspectThreads;
   /** Absent on a standalone node. */
-  readonly replicaState: ReplicaState | undefined;
+  readonly progress: ReplicationProgress | undefined;
   readonly lags: () => readonly PeerLag[];
 }
 
 export class DiagnosticsService {
   readonly #deps: DiagnosticsServiceDeps;
   readonly #history: History;
-  #rpc: AdminRpc | undefined;
+  readonly #startedMs = systemClock.monotonicMs();
+  #cluster: ClusterNode | undefined;
+  #loadingResp: Promise<RespService> | undefined;
   #loading: Promise<NodeDiagnostics> | undefined;
 
   constructor(deps: DiagnosticsServiceDeps) {
@@ -42,8 +45,10 @@ export class DiagnosticsService {
     });
   }
 
-  attachCluster(rpc: AdminRpc): void {
-    this.#rpc = rpc;
+  attachCluster(cluster: ClusterNode): void {
+    this.#cluster = cluster;
+    const { rpc } = cluster;
+    rpc.serve('resp', async (_, args) => (await this.loadResp()).serve(args));
     rpc.serve('diagnostics', async (_, args) => (await this.load()).serve(args));
   }
 
@@ -54,7 +59,7 @@ export class DiagnosticsService {
 
   async #create(): Promise<NodeDiagnostics> {
     const { NodeDiagnostics } = await import('../admin/diagnostics/diagnostics.js');
-    const { config, store, thread, view, logLines, inspectIoThreads, replicaState } = this.#deps;
+    const { config, store, thread, view, logLines, inspectIoThreads, progress } = this.#deps;
     return new NodeDiagnostics({
       view,
       logLines,
@@ -66,8 +71,32 @@ export class DiagnosticsService {
       slowlogThresholdMs: config.slowlogThresholdMs,
       send: (request, callback) => thread.pipeline.callLocal(request, callback),
       inspectThreads: async (topic) => [thread.inspect(topic), ...(await inspectIoThreads(topic))],
-      incompleteReason: () => incompleteReason(replicaState, view),
-      rpc: () => this.#rpc,
+      incompleteReason: () => incompleteReason(progress?.replicaState, view),
+      rpc: () => this.#cluster?.rpc,
+    });
+  }
+
+  /** Also on a node without a Redis port, when a peer asks. */
+  loadResp(): Promise<RespService> {
+    this.#loadingResp ??= this.#createResp();
+    return this.#loadingResp;
+  }
+
+  async #createResp(): Promise<RespService> {
+    const { RespService } = await import('../admin/resp/respService.js');
+    const { store, thread, view, progress } = this.#deps;
+    const { forwarder } = thread;
+    return new RespService({
+      view,
+      store,
+      clock: systemClock,
+      startedMs: this.#startedMs,
+      scan: (await this.load()).keyList,
+      send: (request, callback) => thread.pipeline.callLocal(request, callback),
+      incompleteReason: () => incompleteReason(progress?.replicaState, view),
+      replication: progress && forwarder && { progress, forwarder },
+      rpc: () => this.#cluster?.rpc,
+      gossipMembers: () => this.#cluster?.gossip.members() ?? [],
     });
   }
 

@@ -24,6 +24,7 @@ import type { ThreadListener } from '../server/listeners/listener.js';
 import type { ThreadPorts, ThreadPortsFactory } from '../server/protocolPorts/threadPorts.js';
 import { type DrainScope, ServerThread } from '../server/serverThread.js';
 import { CLOSE_OUTCOME_UNKNOWN } from '../server/websocket/closeCodes.js';
+import type { BrokerMessage } from '../services/pubsub/broker.js';
 import { Store } from '../store/store.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
@@ -47,6 +48,7 @@ export class IoThread {
   #nextRequestId = 1;
   #hasFailed = false;
   #deliverStrong: ((responses: Uint8Array<ArrayBuffer>) => void) | undefined;
+  #deliverPubSub: ((message: BrokerMessage) => void) | undefined;
 
   private constructor(
     port: MessagePort,
@@ -69,6 +71,11 @@ export class IoThread {
       connectStrong: (deliver) => {
         this.#deliverStrong = deliver;
         return (bytes) => this.#post({ kind: 'strong', bytes });
+      },
+      connectBroker: (deliver) => {
+        this.#deliverPubSub = deliver;
+        const send = (message: BrokerMessage): void => this.#post({ kind: 'pubsub', message });
+        return { subscriptions: data.subscriptions, send };
       },
       cluster: this.#cluster,
       clusterState: data.clusterState && deserializeClusterState(data.clusterState),
@@ -118,6 +125,7 @@ export class IoThread {
 
   #receive(message: ToIoThread): void {
     if (message.kind === 'strong') this.#deliverStrong?.(message.bytes);
+    else if (message.kind === 'pubsub') this.#deliverPubSub?.(message.message);
     else if (message.kind === 'adminResponse')
       this.#takePending(message.id)?.resolve(message.response);
     else if (message.kind === 'adminError')

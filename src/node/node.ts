@@ -44,6 +44,7 @@ import {
 import type { Listener } from '../server/listeners/listener.js';
 import type { PortListeners } from '../server/protocolPorts/portListeners.js';
 import { ServerThread } from '../server/serverThread.js';
+import { Broker } from '../services/pubsub/broker.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { AdminService } from './adminService.js';
@@ -67,7 +68,7 @@ export interface Node {
   readonly name: string;
   /** The TCP port actually bound, also when port 0 was configured. */
   readonly port: number;
-  /** The ports bound for gRPC and Thrift, if they are on. */
+  /** The ports bound for gRPC, Thrift and RESP, if they are on. */
   readonly protocolPorts: ProtocolPorts;
   /** The UDP gossip port, or 0 if gossip is disabled. */
   readonly gossipPort: number;
@@ -180,6 +181,7 @@ class RunningNode implements Node {
   readonly #sharedState: SharedState;
   readonly #lane: StoreLane;
   readonly #view = new ClusterView();
+  readonly #broker = new Broker();
   readonly #thread: ServerThread;
   readonly #clusterState: SharedClusterState | undefined;
   #replicator: Replicator | undefined;
@@ -294,6 +296,7 @@ class RunningNode implements Node {
       clusterState: this.#clusterState,
       handleAdmin: (request) => this.#adminService.handle(request),
       connectStrong: this.#strong.connect,
+      connectBroker: this.#broker.connect,
       cluster: this.#view,
       log: this.#dataLog,
       onFailure: (error) => this.#onFailure(error),
@@ -308,7 +311,7 @@ class RunningNode implements Node {
       view: this.#view,
       thread: this.#thread,
       inspectIoThreads: async (topic) => this.#supervisor?.inspect(topic) ?? [],
-      replicaState: this.#clusterState?.progress.replicaState,
+      progress: this.#clusterState?.progress,
       lags: () => this.#replicator?.lags() ?? [],
       logLines: () => this.#recentLogs.lines(),
     });
@@ -380,6 +383,8 @@ class RunningNode implements Node {
       port: this.port,
       grpcPort: this.protocolPorts.grpc,
       thriftPort: this.protocolPorts.thrift,
+      respPort: this.protocolPorts.resp,
+      respClusterPort: this.protocolPorts['resp-cluster'],
       listener: this.#listenerFactory.name,
       threads: this.threads,
       arenas: this.#store.arenas.length,
@@ -424,6 +429,7 @@ class RunningNode implements Node {
       },
       runtime: systemRuntime,
       port: this.port,
+      respPort: this.protocolPorts['resp-cluster'] ?? this.protocolPorts.resp,
       log: this.#log,
       view,
       stream: (order) => replicator.repairs.stream(order),
@@ -501,7 +507,10 @@ class RunningNode implements Node {
     const { PortListeners } = await import('../server/protocolPorts/portListeners.js');
     this.#ports = await PortListeners.load(protocolPorts, this.#thread, this.#tls);
     if (this.threads > 0 && this.#ports.threadProtocols.length === 0)
-      this.#log.warn({}, 'serving gRPC and Thrift on the main thread: I/O threads need koffi');
+      this.#log.warn(
+        {},
+        'serving gRPC, Thrift and RESP on the main thread: I/O threads need koffi',
+      );
   }
 
   async #startThreads(listener: Listener): Promise<void> {
@@ -517,6 +526,7 @@ class RunningNode implements Node {
       security: this.#security,
       handleAdmin: (request) => this.#adminService.handle(request),
       connectStrong: this.#strong.connect,
+      broker: this.#broker,
       timers: this.#timers,
       log: this.#log,
       cluster: this.#view,

@@ -26,6 +26,7 @@ import type { HandOffTarget, Listener, ListenerName } from '../server/listeners/
 import type { PortListeners } from '../server/protocolPorts/portListeners.js';
 import type { PortTargets } from '../server/protocolPorts/threadPorts.js';
 import type { DrainScope } from '../server/serverThread.js';
+import type { Broker, BrokerLink } from '../services/pubsub/broker.js';
 import type { StoreHandle } from '../store/store.js';
 import type { NodeSecurity } from './nodeSecurity.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
@@ -46,6 +47,7 @@ export interface SupervisorDeps {
   readonly clusterState: SharedClusterState | undefined;
   readonly handleAdmin: AdminHandler;
   readonly connectStrong: ConnectStrong;
+  readonly broker: Broker;
   readonly timers: Timers;
   readonly log: Logger;
   /** Changes to this view are broadcast to the threads. */
@@ -72,6 +74,7 @@ interface Thread {
   readonly lane: number;
   readonly worker: Worker;
   readonly submitStrong: SubmitStrong;
+  readonly broker: BrokerLink;
   target: HandOffTarget | undefined;
   portTargets?: PortTargets;
   drained: boolean;
@@ -129,6 +132,9 @@ export class Supervisor {
       secrets: dataLog.secrets,
       tier: dataLog.tier,
     };
+    const broker = this.#deps.broker.connect((message) =>
+      this.#post(thread, { kind: 'pubsub', message }),
+    );
     const workerData: IoThreadData = {
       store,
       lane,
@@ -136,6 +142,7 @@ export class Supervisor {
       protocols: this.#deps.ports?.threadProtocols ?? [],
       tls: this.#deps.tls?.current,
       sharedState: sharedState.buffer,
+      subscriptions: broker.subscriptions,
       limits,
       security: security.state,
       log,
@@ -151,15 +158,24 @@ export class Supervisor {
     const submitStrong = this.#deps.connectStrong((bytes) =>
       this.#post(thread, { kind: 'strong', bytes }),
     );
-    const thread: Thread = { lane, worker, submitStrong, target: undefined, drained: false };
+    const thread: Thread = {
+      lane,
+      worker,
+      submitStrong,
+      broker,
+      target: undefined,
+      drained: false,
+    };
     this.#threads.set(lane, thread);
     worker.on('message', (message: FromIoThread) => this.#receive(thread, message));
     worker.on('error', (error) => this.#logFailure(thread, messageOf(error), error.stack));
+    worker.on('exit', broker.close);
     worker.on('exit', () => this.#onExit(thread));
   }
 
   #receive(thread: Thread, message: FromIoThread): void {
     if (message.kind === 'strong') thread.submitStrong(message.bytes);
+    else if (message.kind === 'pubsub') thread.broker.send(message.message);
     else if (message.kind === 'ready') this.#onReady(thread, message.target, message.portTargets);
     else if (message.kind === 'retarget') this.#retarget(thread, message.target);
     else if (message.kind === 'adminRequest')

@@ -16,6 +16,7 @@ import type { AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';
 import type { PortTargets } from '../server/protocolPorts/threadPorts.js';
 import type { DrainScope } from '../server/serverThread.js';
+import type { BrokerMessage } from '../services/pubsub/broker.js';
 import type { StoreHandle } from '../store/store.js';
 
 /** The `workerData` of an I/O thread. */
@@ -27,6 +28,8 @@ export interface IoThreadData {
   readonly protocols: readonly PortProtocol[];
   readonly tls: TlsCredentials | undefined;
   readonly sharedState: SharedArrayBuffer;
+  /** See `BrokerLink`. */
+  readonly subscriptions: Int32Array;
   readonly limits: Limits;
   readonly security: SecurityState | undefined;
   /** Absent on a standalone node. */
@@ -50,6 +53,7 @@ export interface ViewUpdate {
   readonly topology: Uint8Array | undefined;
   /** Ids of the unreachable members. */
   readonly down: readonly string[];
+  readonly respPorts: ReadonlyMap<string, number>;
   /** The topology version under which the node took up its roles, or 0. */
   readonly confirmedVersion: number;
 }
@@ -63,6 +67,7 @@ export type FromIoThread =
   | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }
   /** A frame of requests for the strong keyspace. */
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
+  | { readonly kind: 'pubsub'; readonly message: BrokerMessage }
   /** The response to `inspect`. */
   | { readonly kind: 'report'; readonly id: number; readonly report: ThreadReports[ThreadTopic] }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
@@ -79,6 +84,7 @@ export type ToIoThread =
   | { readonly kind: 'adminError'; readonly id: number; readonly reason: string }
   /** Responses from the strong keyspace. */
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
+  | { readonly kind: 'pubsub'; readonly message: BrokerMessage }
   | { readonly kind: 'drain'; readonly drainMs: number; readonly scope: DrainScope }
   | { readonly kind: 'cluster'; readonly update: ViewUpdate }
   | { readonly kind: 'inspect'; readonly id: number; readonly topic: ThreadTopic }
@@ -94,16 +100,17 @@ export type ToIoThread =
 
 /** Captures the main thread's view for an I/O thread. */
 export function createViewUpdate(view: ClusterView, withTopology: boolean): ViewUpdate {
-  const { self, instanceId, topology, down, confirmedVersion } = view;
+  const { self, instanceId, topology, down, respPorts, confirmedVersion } = view;
   const include = withTopology && topology !== undefined;
   const encoded = include ? encodeTopology(topology) : undefined;
-  return { self, instanceId, topology: encoded, down, confirmedVersion };
+  return { self, instanceId, topology: encoded, down, respPorts, confirmedVersion };
 }
 
 export function applyViewUpdate(view: ClusterView, update: ViewUpdate): void {
   const { self, instanceId, topology, down, confirmedVersion } = update;
   view.identify(self, instanceId);
   if (topology !== undefined) view.setTopology(decodeTopology(topology));
+  view.setRespPorts(update.respPorts);
   view.setDown(down);
   if (confirmedVersion > 0) view.confirm(confirmedVersion);
 }

@@ -9,6 +9,7 @@ import { type Random, seededRandom } from '../base/random.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
 import type { ConnectStrong } from '../cluster/linearizable/keyspace.js';
 import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
+import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { SharedClusterState } from '../cluster/sharedClusterState.js';
 import type { ClusterView } from '../cluster/topology/view.js';
 import { Forwarder } from '../cluster/transport/forwarder.js';
@@ -39,6 +40,9 @@ import { AccessControl, Refusal, type SecurityState } from '../security/accessCo
 import type { AuditEvent, Rule } from '../security/audit.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import type { SecurityPolicy } from '../security/securityPolicy.js';
+import { Broker, type ConnectBroker } from '../services/pubsub/broker.js';
+import { PubSub } from '../services/pubsub/pubSub.js';
+import { PubSubService } from '../services/pubsub/pubSubService.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { admitRequest, refusalReply } from './http/authentication.js';
@@ -76,6 +80,8 @@ export interface ServerThreadDeps {
   readonly clusterState: SharedClusterState | undefined;
   /** The way to the strong keyspace, which is on the main thread. */
   readonly connectStrong?: ConnectStrong | undefined;
+  /** The way to the subscribers on other threads. Without it, the thread has its own broker. */
+  readonly connectBroker?: ConnectBroker | undefined;
   /** Replaces the WebSocket links to peers. */
   readonly makeLink?: LinkFactory;
   /** Called once, after an error that leaves this thread unable to serve. */
@@ -96,9 +102,12 @@ export class ServerThread implements ExchangeHost {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly handleAdmin: AdminHandler;
+  readonly view: ClusterView;
   readonly pendingReplies = new Set<HttpExchange>();
   /** Absent on a standalone node. */
   readonly forwarder: Forwarder | undefined;
+  readonly progress: ReplicationProgress | undefined;
+  readonly pubSub: PubSub;
   readonly #deps: ServerThreadDeps;
   readonly pipeline: Pipeline;
   readonly #connectionDeps: ConnectionDeps;
@@ -120,6 +129,8 @@ export class ServerThread implements ExchangeHost {
     this.clock = clock;
     this.timers = timers;
     this.handleAdmin = deps.handleAdmin;
+    this.view = cluster;
+    this.progress = clusterState?.progress;
     this.counters = sharedState.counters(lane.index);
     this.access = this.#createAccessControl();
     this.forwarder =
@@ -133,6 +144,8 @@ export class ServerThread implements ExchangeHost {
         maxBufferedBytes: limits.budget?.forwardingBytes,
         ...(deps.makeLink && { makeLink: deps.makeLink }),
       });
+    const connect = deps.connectBroker ?? new Broker().connect;
+    this.pubSub = new PubSub({ connect, view: cluster, forwarder: this.forwarder, clock, timers });
     this.#hotKeys = new HotKeys(clock, seededRandom(lane.index));
     this.#slowLog = new SlowLog(clock, limits.slowlogThresholdMs ?? Number.POSITIVE_INFINITY);
     this.pipeline = this.#createPipeline();
@@ -277,6 +290,7 @@ export class ServerThread implements ExchangeHost {
       hotKeys: this.#hotKeys,
       slowLog: this.#slowLog,
       connectStrong,
+      pubSub: new PubSubService(this.pubSub, limits, timers),
       onFailure,
     });
   }
@@ -313,6 +327,10 @@ export class ServerThread implements ExchangeHost {
     if (caller instanceof Refusal) return { reply: refusalReply(caller) };
     const refusal = access.checkConnectionCap(caller);
     return refusal ? { reply: refusalReply(refusal) } : { initiator: caller };
+  }
+
+  get sharedState(): SharedState {
+    return this.#deps.sharedState;
   }
 
   /** New connections and requests must be refused. */

@@ -10,12 +10,14 @@ import type { ClusterView } from '../cluster/topology/view.js';
 import { Durability } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
-import { Services } from '../pipeline/services.js';
+import { type Service, Services } from '../pipeline/services.js';
 
 export interface StagesDeps extends PipelineDeps {
   readonly view: ClusterView;
   /** Without it, requests for the strong keyspace get BAD_NAMESPACE. */
   readonly connectStrong?: ConnectStrong | undefined;
+  /** Without it, pub/sub requests get UNSUPPORTED. */
+  readonly pubSub?: Service | undefined;
   /** Absent on a node that can never have peers. */
   readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
 }
@@ -26,7 +28,8 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
   if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
   const topology = new TopologyService(view);
-  pipeline.use(() => new Services(cluster ? [topology, tokenService] : [topology]));
+  const services = [topology, cluster && tokenService, deps.pubSub];
+  pipeline.use(() => new Services(services.filter((service) => service !== undefined)));
   const { connectStrong: connect } = deps;
   if (connect) pipeline.use(() => new StrongStage({ ...deps, connect }));
   const acks =

@@ -10,6 +10,8 @@ import type { Request } from '../../src/protocol/request.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
 import { type Transaction, transactionRequest } from '../../src/protocol/transactionBuilder.js';
 import * as wire from '../../src/protocol/wire.js';
+import { callRequest, outcomeOf } from '../support/calls.js';
+import { byTier } from '../support/tier.js';
 import { freePorts, startMember } from './support/cluster.js';
 import { RawSocket } from './support/rawSocket.js';
 import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
@@ -42,6 +44,8 @@ interface Case {
   readonly needs: string;
   readonly request?: Partial<Request>;
   readonly transaction?: (key: string) => Transaction;
+  /** The Redis command of a CALL. */
+  readonly call?: (key: string) => string;
 }
 
 /** Also a register without siblings. */
@@ -80,11 +84,20 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
     { needs: 'admin' },
     { needs: 'node', request: { flags: wire.FLAG_VERSION, version: 1n } },
   ],
+  call: [
+    { needs: 'read', call: (key) => `strlen ${key}` },
+    { needs: 'write', call: (key) => `set ${key} 1` },
+    { needs: 'read write', call: (key) => `set ${key} 1 get` },
+    { needs: 'read write', call: (key) => `getdel ${key}` },
+  ],
   put_sibling: [{ needs: 'write', request: { value: NO_CONTEXT } }],
   join_siblings: [{ needs: 'admin', request: { value: NO_CONTEXT } }],
   topology: [{ needs: '' }],
   watch_topology: [{ needs: '' }],
   session: [{ needs: '' }],
+  publish: [{ needs: 'write', request: { value: '1' } }],
+  subscribe: [{ needs: 'read', request: { flags: wire.FLAG_SHARDED } }],
+  unsubscribe: [{ needs: '' }],
   txn: [
     { needs: 'write', transaction: (key) => ({ onSuccess: [{ op: 'set', key, value: '1' }] }) },
     { needs: 'read write', transaction: (key) => ({ onFailure: [{ op: 'incr', key }] }) },
@@ -101,12 +114,16 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
 
 const STRONG_COMMANDS = ['get', 'set', 'delete', 'touch', 'incr'];
 
+/** The commands are tried at both levels in every tier. */
+const HTTP_LEVELS = byTier({ ci: ['one'], nightly: ['one', 'quorum'] });
+
 const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/keys/{key}': 'read',
   'PUT /v1/keys/{key}': 'write',
   'DELETE /v1/keys/{key}': 'write',
   'PATCH /v1/keys/{key}': 'write',
   'GET /v1/meta/{key}': 'read',
+  'GET /v1/collections/{key}': 'read',
   'GET /v1/keys': 'read',
   'POST /v1/counters/{key}': 'read write',
   'POST /v1/batch/get': 'read',
@@ -203,7 +220,7 @@ it('has an entry for every command and route', () => {
 function* commandCases(role: string): Generator<[string, Request, boolean]> {
   let id = 1;
   for (const { opcode, name, handler, key: keyRule } of COMMANDS) {
-    for (const { needs, request, transaction } of COMMAND_CASES[name] ?? []) {
+    for (const { needs, request, transaction, call } of COMMAND_CASES[name] ?? []) {
       const hasSiblings = handler === 'siblings' || request?.encoding === wire.TYPE_SIBLINGS;
       for (const [n, key] of (hasSiblings ? SIBLING_KEYS : KEYS).entries()) {
         const cache = [{ level: wire.LEVEL_ONE }, { level: wire.LEVEL_QUORUM }];
@@ -213,6 +230,7 @@ function* commandCases(role: string): Generator<[string, Request, boolean]> {
           : [...cache, ...(isStrongToo ? [{ namespace: wire.NAMESPACE_STRONG }] : [])];
         for (const [at, variant] of variants.entries()) {
           const base = { opcode, ...(keyRule !== 'none' && { key }), ...request };
+          if (call) Object.assign(base, callRequest(id, [call(key)]));
           const label = `${name} ${key} variant ${at} needs ${needs}`;
           yield [label, { ...base, ...variant, id: id++ }, isGranted(role, n, needs)];
         }
@@ -221,12 +239,19 @@ function* commandCases(role: string): Generator<[string, Request, boolean]> {
   }
 }
 
+/** A CALL refuses a command with an error reply, under the status OK. */
+function statusNameOf({ opcode }: Request, response: { status: number; body: Uint8Array }): string {
+  const outcome = opcode === wire.OP_CALL ? outcomeOf(response) : '';
+  if (outcome.startsWith('-')) return outcome.startsWith('-NOPERM') ? 'FORBIDDEN' : outcome;
+  return statusName(response.status);
+}
+
 describe.each(Object.keys(GRANTED))('the role %s', (role) => {
   it('may send exactly its commands', async () => {
     for (const server of servers) {
       const socket = await RawSocket.connect(server.url, keyOf(role));
       for (const [label, request, isAllowed] of commandCases(role)) {
-        const status = statusName((await socket.request(request)).status);
+        const status = statusNameOf(request, await socket.request(request));
         const cacheRuns = commandOf(request.opcode)?.routed
           ? /^(OK|NOT_FOUND|TOO_MANY_SIBLINGS)$/
           : /^(?!FORB|UNAUTH)/;
@@ -256,7 +281,7 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
     const isStrong = path.startsWith('/v1/strong/');
     for (const server of servers) {
       for (const [n, key] of isKeyed ? KEYS.entries() : [[0, ''] as const]) {
-        for (const level of isKeyed && !isStrong ? ['one', 'quorum'] : ['one']) {
+        for (const level of isKeyed && !isStrong ? HTTP_LEVELS : ['one']) {
           const name = path.includes('siblings') ? `${key}-http${query}` : key;
           const search =
             method === 'PATCH' ? '?ttl=never' : path === '/v1/keys' ? `?prefix=${key}` : '';

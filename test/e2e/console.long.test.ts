@@ -186,6 +186,27 @@ it('creates, expires and deletes a key that looks like markup and a path', async
   await expect.poll(() => client.get(key), WAIT).toBeUndefined();
 });
 
+it.each([
+  ['hash', ['HSET', 'name', '<b>Ada</b>'], ['name', '<b>Ada</b>']],
+  ['list', ['RPUSH', 'first', Uint8Array.of(0xff)], ['0', 'first', '1', 'base64:/w==']],
+  ['set', ['SADD', 'red', 'blue'], ['red', 'blue']],
+  ['zset', ['ZADD', 'inf', 'last', '1.5', 'first'], ['first', '1.5', 'last', 'inf']],
+] as const)(
+  'shows and deletes a %s, and does not edit it',
+  async (type, [name, ...args], cells) => {
+    const key = `collection:${type}`;
+    await client.call(name, key, ...args);
+    await openKey(key);
+    await tab.see(new RegExp(`^${type}$`), tab.region('Selected key'));
+    const shown = tab.region('Selected key').getByRole('cell');
+    await expect.poll(() => shown.allTextContents(), WAIT).toEqual(cells);
+    expect(await tab.button('Edit').isDisabled()).toBe(true);
+    if (type === 'zset') await tab.inspect('collection');
+    await tab.act('Delete');
+    await expect.poll(() => client.call('EXISTS', key), WAIT).toBe(0);
+  },
+);
+
 it('does not open a key that no URL can name', async () => {
   await client.set('..', 'dots');
   await tab.page.getByLabel('Key prefix').fill('..');

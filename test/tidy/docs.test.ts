@@ -1,11 +1,13 @@
 import ts from 'typescript';
 import { describe, expect, it } from 'vitest';
-import { markdownTable, withTables } from '../../bench/tables/page.js';
+import { markdownTable, tablesOf, withTables } from '../../bench/tables/page.js';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { EXIT } from '../../src/cli/exitCodes.js';
 import { Client } from '../../src/client/client.js';
 import { SETTING_NAMES, type SettingName } from '../../src/config/settings.js';
 import { STATUS, STATUSES } from '../../src/protocol/status.js';
+import { describeCommands } from '../../src/server/resp/admin/commandCommands.js';
+import { SERVER_COMMANDS } from '../../src/server/resp/serverCommands.js';
 import { linksResolve, oneTitle } from './rules/markdown.js';
 import { settingsTable } from './support/settingsTable.js';
 import { findings, sourceAt, sourcesMatching } from './support/sources.js';
@@ -126,6 +128,24 @@ describe('the overview of the protocols', () => {
     await expect(withTables(sourceAt(page).text, () => table)).toMatchFileSnapshot(
       packageFile(page),
     );
+  });
+});
+
+describe('the page on the Redis port', () => {
+  it('has the current command table (npm run docs:redis regenerates it)', async () => {
+    const page = 'docs/api/redis.md';
+    const rows = describeCommands(SERVER_COMMANDS)
+      .sort((a, b) => a.group.localeCompare(b.group, 'en'))
+      .map(({ name, group, category, summary }) => [
+        group,
+        `\`${name.replace('|', ' ').toUpperCase()}\``,
+        category ?? '–',
+        summary,
+      ]);
+    const table = markdownTable(['group', 'command', 'permission', 'what it does'], rows);
+    const { text } = sourceAt(page);
+    expect(tablesOf(text)).toEqual(['commands']);
+    await expect(withTables(text, () => table)).toMatchFileSnapshot(packageFile(page));
   });
 });
 

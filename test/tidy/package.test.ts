@@ -50,8 +50,8 @@ describe('the package', () => {
     expect(looseVersions(manifest)).toEqual([]);
   });
 
-  it('has a lockfile without registry URLs', () => {
-    const lockfile = readFileSync(packageFile('package-lock.json'), 'utf8');
+  it.each(['.', 'test/compat/redis'])('has a lockfile without registry URLs in %s', (folder) => {
+    const lockfile = readFileSync(packageFile(folder, 'package-lock.json'), 'utf8');
     expect(registryHosts(lockfile)).toEqual([]);
   });
 });

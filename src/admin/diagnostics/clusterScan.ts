@@ -12,7 +12,7 @@ import { decodeRawScanPage } from '../../protocol/scanPage.js';
 import { KeyScope, viewOf } from '../../security/roles.js';
 import { type AdminResponse, errorResponse, jsonResponse } from '../messages.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
-import { scanLocally } from './localScan.js';
+import { keysOfTypes, scanLocally } from './localScan.js';
 import { type KeyListRequest, STANDALONE } from './messages.js';
 
 /** SCAN requests for one page of one node. The core bounds the work of each. */
@@ -25,11 +25,20 @@ const MAX_PAGE_BYTES = 96 * 1024;
 export interface NodePageRequest extends KeyCursor {
   readonly prefix: string;
   readonly limit: number;
+  /** Selects the keys whose kind has one of these `TYPE_…` values; 0 is a string. */
+  readonly types?: readonly number[] | undefined;
+  /** The page has `count` in place of keys, and `limit` only sets the size of each step. */
+  readonly isCount?: boolean;
 }
 
 export type NodePage =
   /** `keys` are in base64, and `position` is 0 after the node's last page. */
-  | { readonly keys: readonly string[]; readonly run: string; readonly position: string }
+  | {
+      readonly keys: readonly string[];
+      readonly count?: number;
+      readonly run: string;
+      readonly position: string;
+    }
   | { readonly refusal: 'incomplete' | 'topology' | 'cursor' };
 
 export interface ClusterScanDeps {
@@ -74,7 +83,7 @@ export class ClusterScan {
     for (let n = 0; n < MAX_NODE_PAGES && cursor !== undefined && keys.length < limit; n++) {
       const refusal = this.#check(cursor);
       if (refusal !== undefined) return refusal;
-      const page = await this.#fetch({ ...cursor, prefix, limit: limit - keys.length });
+      const page = await this.fetch({ ...cursor, prefix, limit: limit - keys.length });
       if (page === undefined || 'refusal' in page) {
         if (page?.refusal === 'cursor') return BAD_CURSOR;
         if (page?.refusal === 'topology') return unavailable('the topology is changing; try again');
@@ -95,7 +104,7 @@ export class ClusterScan {
   }
 
   /** The members that hold keys and are not skipped, in the order in which they are scanned. */
-  #owners(skipped: readonly string[]): string[] {
+  owners(skipped: readonly string[]): string[] {
     const { topology } = this.#deps.view;
     const members = (topology?.previous ?? topology?.target)?.members;
     const ids = members?.filter(({ weight }) => weight > 0).map(({ id }) => id) ?? [this.#self];
@@ -104,30 +113,37 @@ export class ClusterScan {
 
   #start(failed: readonly string[]): KeyCursor {
     const skipped = [...new Set([...failed, ...this.#deps.view.down])];
-    const node = this.#owners(skipped)[0] ?? '';
+    const node = this.owners(skipped)[0] ?? '';
     return { version: this.#version, skipped, node, run: '', position: '0' };
   }
 
   #nextNode(cursor: KeyCursor): KeyCursor | undefined {
-    const node = this.#owners(cursor.skipped).find((id) => id > cursor.node);
+    const node = this.owners(cursor.skipped).find((id) => id > cursor.node);
     return node === undefined ? undefined : { ...cursor, node, run: '', position: '0' };
   }
 
-  #check({ skipped, node }: KeyCursor): AdminResponse | undefined {
+  /** Why a scan without these members would miss keys, if it would. */
+  gapOf(skipped: readonly string[]): string | undefined {
     const { view, incompleteReason } = this.#deps;
-    const owners = this.#owners(skipped);
-    if (view.topology === undefined && owners.length === 0)
-      return unavailable(incompleteReason() ?? 'this node was not ready; start again');
+    if (view.topology === undefined && this.owners(skipped).length === 0)
+      return incompleteReason() ?? 'this node was not ready; start again';
     for (const holders of skipped.length === 0 ? [] : view.holders()) {
       const ids = holders.map(({ id }) => id);
       if (ids.every((id) => skipped.includes(id)))
-        return unavailable(`all owners of some keys are down or recovering (${ids.join(', ')})`);
+        return `all owners of some keys are down or recovering (${ids.join(', ')})`;
     }
-    // This also keeps a forged cursor from naming an address for the RPC.
-    return owners.includes(node) ? undefined : BAD_CURSOR;
+    return undefined;
   }
 
-  async #fetch(request: NodePageRequest): Promise<NodePage | undefined> {
+  #check({ skipped, node }: KeyCursor): AdminResponse | undefined {
+    const gap = this.gapOf(skipped);
+    if (gap !== undefined) return unavailable(gap);
+    // This also keeps a forged cursor from naming an address for the RPC.
+    return this.owners(skipped).includes(node) ? undefined : BAD_CURSOR;
+  }
+
+  /** The page of the member that the request names; undefined if it does not respond. */
+  async fetch(request: NodePageRequest): Promise<NodePage | undefined> {
     const { view, call } = this.#deps;
     if (request.node === this.#self) return this.nodePage(request);
     return view.isAlive(request.node) ? call(request.node, request) : undefined;
@@ -137,9 +153,10 @@ export class ClusterScan {
   async nodePage(request: NodePageRequest): Promise<NodePage> {
     const { send, runId, incompleteReason } = this.#deps;
     if (incompleteReason() !== undefined) return { refusal: 'incomplete' };
+    const { skipped, types, isCount } = request;
     const keys: string[] = [];
     let cursor = request.run === runId ? BigInt(request.position) : 0n;
-    let [limit, bytes] = [request.limit, 0];
+    let [limit, bytes, count] = [request.limit, 0, 0];
     for (let n = 0; n < MAX_SCANS && limit > 0; n++) {
       const page = await scanLocally(send, { key: request.prefix, cursor, limit });
       if (page === undefined) return { refusal: 'cursor' };
@@ -149,8 +166,11 @@ export class ClusterScan {
         limit = Math.ceil(limit / 2);
         continue;
       }
-      for (const key of decodeRawScanPage(page.body)) {
-        if (!this.#isResponsible(key, request.skipped)) continue;
+      const own = decodeRawScanPage(page.body).filter((key) => this.#isResponsible(key, skipped));
+      const selected = types === undefined ? own : await keysOfTypes(send, own, types);
+      if (selected === undefined) return { refusal: 'incomplete' };
+      count += selected.length;
+      for (const key of isCount ? [] : selected) {
         keys.push(Buffer.from(key).toString('base64'));
         bytes += key.length;
       }
@@ -158,7 +178,7 @@ export class ClusterScan {
       if (cursor === 0n) break;
       limit = Math.min(limit, request.limit - keys.length);
     }
-    return { keys, run: runId, position: String(cursor) };
+    return { keys, ...(isCount && { count }), run: runId, position: String(cursor) };
   }
 
   #isResponsible(key: Uint8Array, skipped: readonly string[]): boolean {

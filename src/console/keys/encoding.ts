@@ -19,7 +19,10 @@ export function addressProblem({ key, key_base64, key_truncated }: JsonKey): str
 }
 
 /** Throws if the key cannot be addressed, so that no request reaches another key. */
-export function keyUrl(resource: 'keys' | 'meta' | 'siblings', key: string): string {
+export function keyUrl(
+  resource: 'keys' | 'meta' | 'siblings' | 'collections',
+  key: string,
+): string {
   const problem = addressProblem({ key });
   if (problem !== undefined) throw new Error(problem);
   return `/v1/${resource}/${encodeURIComponent(key)}`;

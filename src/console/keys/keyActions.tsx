@@ -80,7 +80,8 @@ export function CreateKey({ onCreated }: { onCreated: (key: string, session: str
   );
 }
 
-function editProblem({ isTruncated, type, format }: Item): string | undefined {
+function editProblem({ isTruncated, type, format, collection }: Item): string | undefined {
+  if (collection !== undefined) return 'Collections are edited with a Redis client.';
   if (isTruncated) return `Values above ${formatBytes(MAX_VALUE_BYTES)} cannot be edited here.`;
   if (type === 'siblings') return 'Siblings are resolved with a client library or the HTTP API.';
   return type === 'msgpack' && format !== 'JSON' ? 'This value has no JSON form.' : undefined;

@@ -1,10 +1,12 @@
 /** Reads and writes keys over the HTTP API. */
+import { COLLECTION_TYPES, type CollectionPage } from '../../protocol/collections.js';
 import type { JsonKey, KeyMeta, KeyPage } from '../../protocol/diagnostics.js';
 import { ApiError, type RequestOptions, request, requestJson } from '../api/http.js';
 import { keyUrl, parseHex } from './encoding.js';
 
 /** The most that is read of a value. */
 export const MAX_VALUE_BYTES = 64 * 1024;
+const MAX_ELEMENTS = 1000;
 const PAGE_KEYS = 50;
 /** Bounds the work of one search for a rare prefix. The user can continue with the next page. */
 const MAX_SCANS_PER_PAGE = 50;
@@ -49,6 +51,19 @@ export interface Item extends KeyMeta {
   readonly format: Format;
   /** Set for protobuf and custom values: an edit must keep their encoding and type name. */
   readonly fixedContentType?: string | undefined;
+  /** Set for a collection, whose `value` is empty. */
+  readonly collection?: CollectionPage;
+}
+
+/** An edit or a deletion must name the version that the user saw. */
+const versionOf = ({ headers }: Response, meta: KeyMeta): string =>
+  /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? meta.version;
+
+async function readCollection(key: string, meta: KeyMeta, options: RequestOptions): Promise<Item> {
+  const response = await request(`${keyUrl('collections', key)}?limit=${MAX_ELEMENTS}`, options);
+  const collection = (await response.json()) as CollectionPage;
+  const noValue = { value: new Uint8Array(0), isTruncated: false, format: 'JSON' } as const;
+  return { ...meta, ...noValue, key, collection, version: versionOf(response, meta) };
 }
 
 async function readPrefix({ body }: Response): Promise<Pick<Item, 'value' | 'isTruncated'>> {
@@ -74,18 +89,18 @@ export async function readItem(
   const options = { signal, headers: session ? { 'orlop-session': session } : {} };
   try {
     const meta = await requestJson<KeyMeta>(keyUrl('meta', key), options);
+    if (COLLECTION_TYPES.some((type) => type === meta.type))
+      return await readCollection(key, meta, options);
     const isSiblings = meta.type === 'siblings';
     const response = await request(keyUrl(isSiblings ? 'siblings' : 'keys', key), options);
-    const { headers } = response;
-    const type = headers.get('content-type') ?? '';
+    const type = response.headers.get('content-type') ?? '';
     return {
       ...meta,
       ...(await readPrefix(response)),
       key,
       format: FORMATS.find((format) => type.startsWith(CONTENT_TYPES[format])) ?? 'Hex',
       fixedContentType: HAS_TYPE_NAME.test(type) ? type : undefined,
-      // An edit must name the version of the value that the user saw.
-      version: /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? meta.version,
+      version: versionOf(response, meta),
     };
   } catch (error) {
     if (error instanceof ApiError && error.status === 404) return null;

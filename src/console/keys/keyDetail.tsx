@@ -1,11 +1,12 @@
 import { useCallback, useMemo, useState } from 'react';
 import { useResource } from '../api/resource.js';
-import { formatBytes, formatDuration, printable } from '../format.js';
+import { formatBytes, formatCount, formatDuration, printable } from '../format.js';
 import { Button } from '../ui/button.tsx';
 import { Choice } from '../ui/form.tsx';
 import { Icon } from '../ui/icon.tsx';
 import { Facts, Scrollable } from '../ui/layout.tsx';
 import { Loaded, Notice, Placeholder } from '../ui/states.tsx';
+import { Elements } from './elements.tsx';
 import { hexDump, indentJson } from './encoding.js';
 import { DeleteKey, EditKey, ExpireKey } from './keyActions.tsx';
 import { FORMATS, type Format, type Item, MAX_VALUE_BYTES, readItem } from './keyApi.js';
@@ -42,6 +43,7 @@ function Value({ item }: { item: Item }) {
 function factsOf(item: Item): Record<string, string> {
   return {
     Type: item.type_name === undefined ? item.type : `${item.type} ${item.type_name}`,
+    ...(item.collection && { Elements: formatCount(item.collection.length) }),
     Size: formatBytes(item.bytes),
     Expires: item.ttl_ms === null ? 'never' : `in ${formatDuration(item.ttl_ms)}`,
     Slot: `${item.slot}`,
@@ -88,7 +90,7 @@ export function KeyDetail({ name, session, onDeleted }: KeyDetailProps) {
           ) : (
             <>
               <Facts facts={factsOf(item)} />
-              <Value item={item} />
+              {item.collection ? <Elements page={item.collection} /> : <Value item={item} />}
             </>
           )
         }

@@ -3,6 +3,7 @@
 import { STANDALONE } from '../../admin/diagnostics/messages.js';
 import { slotOf } from '../../base/slot.js';
 import type { ClusterView } from '../../cluster/topology/view.js';
+import { collectionTypeOf } from '../../protocol/collections.js';
 import type { KeyMeta } from '../../protocol/diagnostics.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -19,7 +20,10 @@ export function metaReply(key: Uint8Array, response: ResponseReader, view: Clust
   const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
   const { encoding, typeName } = typedValueOf({ value, encoding: response.encoding });
   const body: KeyMeta = {
-    type: response.encoding === TYPE_SIBLINGS ? 'siblings' : encoding,
+    type:
+      response.encoding === TYPE_SIBLINGS
+        ? 'siblings'
+        : (collectionTypeOf(response.encoding) ?? encoding),
     ...(typeName !== undefined && { type_name: typeName }),
     bytes: value.length,
     version: String(response.version() ?? 0n),

@@ -3,6 +3,7 @@
  * protocol request and passes through the same pipeline, with the same permissions, as a WebSocket
  * request. An item's version is its entity tag. `/v1/siblings/{key}` and `/v1/strong/keys/{key}`
  * work in the same way. PATCH changes the TTL of a value, and `GET /v1/meta/{key}` describes it.
+ * `GET /v1/collections/{key}` lists the elements of a hash, list, set or sorted set.
  * A POST has a JSON body, which is read here and handled by `jsonRoutes.ts`.
  */
 
@@ -37,11 +38,13 @@ import {
   OP_PUT_SIBLING,
   OP_SET,
   OP_TOUCH,
+  TYPE_MASK,
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
 import type { AccessControl } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
 import { readAuthorizedBody } from './authorizedBody.js';
+import { collectionReply, parsePageQuery } from './collections.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply } from './exchange.js';
@@ -61,7 +64,14 @@ import { parseContextParameter, SIBLINGS_PATH, siblingsReply } from './siblings.
 const KEYS_PATH = '/v1/keys/';
 const STRONG_KEYS_PATH = '/v1/strong/keys/';
 const COUNTERS_PATH = '/v1/counters/';
-const OTHER_KEY_PATHS = [STRONG_KEYS_PATH, SIBLINGS_PATH, META_PATH, COUNTERS_PATH];
+const COLLECTIONS_PATH = '/v1/collections/';
+const OTHER_KEY_PATHS = [
+  STRONG_KEYS_PATH,
+  SIBLINGS_PATH,
+  META_PATH,
+  COUNTERS_PATH,
+  COLLECTIONS_PATH,
+];
 const TXN_PATH = '/v1/strong/txn';
 
 /** Leaves room for base64, escapes and white space. */
@@ -77,6 +87,12 @@ const BODY_BUDGET_FRAMES = 8;
 /** A JSON body of this size is admitted beyond the budget: a socket's headers may be as large. */
 const SMALL_BODY_BYTES = 16 * 1024;
 
+/** A key may change its type between two reads. */
+const MAX_TYPED_READS = 4;
+
+const NOT_A_VALUE =
+  'the key holds another type of item: /v1/meta/{key} names it, ' +
+  'and /v1/collections/{key} or /v1/siblings/{key} reads it';
 const NOT_CONVERTIBLE =
   'the value is too large to convert to JSON, or is malformed; accept application/vnd.msgpack';
 
@@ -152,6 +168,7 @@ export class KeyRoutes {
     const { method } = call.exchange;
     if (call.exchange.path.startsWith(SIBLINGS_PATH)) this.#siblings(call);
     else if (call.exchange.path.startsWith(META_PATH)) this.#meta(call);
+    else if (call.exchange.path.startsWith(COLLECTIONS_PATH)) this.#collection(call);
     else if (method === 'PATCH') this.#touch(call);
     else if (method === 'GET' || method === 'HEAD') this.#get(call);
     else if (method === 'PUT') this.#put(call);
@@ -232,17 +249,37 @@ export class KeyRoutes {
     this.#execute(call, request, (response) => writeReply(response, condition.flags));
   }
 
-  /** Only a GET with the value tells its size, and it must name the type of the item. */
-  #meta(call: KeyRequest, encoding = 0): void {
-    const { exchange, key } = call;
-    if (!this.#checkQuery(exchange, [])) return;
-    const request = { id: 0, opcode: OP_GET, flags: FLAG_WITH_META, encoding, key };
-    this.#execute(call, request, (response) => {
-      if (response.status !== STATUS.WRONG_TYPE || encoding === TYPE_SIBLINGS)
-        return metaReply(key, response, this.#deps.cluster);
-      this.#deps.timers.soon(() => this.#meta(call, TYPE_SIBLINGS));
-      return undefined;
-    });
+  /** Only a GET with the value tells its size. */
+  #meta(call: KeyRequest): void {
+    if (!this.#checkQuery(call.exchange, [])) return;
+    this.#getAnyType(call, (response) => metaReply(call.key, response, this.#deps.cluster));
+  }
+
+  #collection(call: KeyRequest): void {
+    const { exchange } = call;
+    if (!this.#checkQuery(exchange, ['offset', 'limit'])) return;
+    const page = parsePageQuery(exchange.query);
+    if ('status' in page) this.#reject(exchange, page);
+    else this.#getAnyType(call, (response) => collectionReply(response, page));
+  }
+
+  /** A GET must name the type of the item, which a GET without the value tells. */
+  #getAnyType(call: KeyRequest, translate: (response: ResponseReader) => Reply): void {
+    const { timers } = this.#deps;
+    const get = { id: 0, opcode: OP_GET, key: call.key };
+    const read = (encoding: number, attempts: number): void =>
+      this.#execute(call, { ...get, flags: FLAG_WITH_META, encoding }, (response) => {
+        if (response.status !== STATUS.WRONG_TYPE || attempts === 1) return translate(response);
+        timers.soon(() => findType(attempts - 1));
+        return undefined;
+      });
+    const findType = (attempts: number): void =>
+      this.#execute(call, { ...get, flags: FLAG_NO_VALUE }, ({ status, encoding }) => {
+        if (status !== STATUS.OK) return codeReply(status);
+        timers.soon(() => read(encoding & TYPE_MASK, attempts));
+        return undefined;
+      });
+    read(0, MAX_TYPED_READS);
   }
 
   #siblings(call: KeyRequest): void {
@@ -453,6 +490,7 @@ function failureReply(status: number, isConditional: boolean): Reply {
 /** Builds the reply to GET or HEAD, evaluating the conditional headers. */
 function readReply(exchange: HttpExchange, response: ResponseReader): Reply {
   const { ifMatch, ifNoneMatch } = exchange.headers;
+  if (response.status === STATUS.WRONG_TYPE) return statusReply('WRONG_TYPE', NOT_A_VALUE);
   if (response.status !== STATUS.OK) return failureReply(response.status, ifMatch !== '');
   const version = response.version() ?? 0n;
   const required = ifMatch === '' ? undefined : parseEtags(ifMatch);

@@ -28,9 +28,11 @@ import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
+import { collectionTypeOf, RESTORE_COLLECTION } from '../../protocol/collections.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
+import { encodeCall } from '../../protocol/resp/call.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
 import {
@@ -39,6 +41,7 @@ import {
   FLAG_TTL,
   FLAG_VERSION,
   NAMESPACE_STRONG,
+  OP_CALL,
   OP_JOIN_SIBLINGS,
   OP_MERGE,
   OP_SET,
@@ -51,6 +54,7 @@ import { STRONG_DEADLINE_MS } from './strongShards.js';
 
 const RETRY_DELAY_MS = 10;
 const MAX_RETRIES = 300;
+const RESP_ERROR = '-'.charCodeAt(0);
 
 /** Transient statuses, with the error message to report when the retries run out. */
 const RETRYABLE: Readonly<Record<number, string>> = {
@@ -73,7 +77,10 @@ export interface RestoreSummary {
   /** Not merged because the stored version is the same or newer, or a strong key that was kept. */
   readonly older: number;
   readonly expired: number;
-  /** Too large, siblings without multi-master or, when merging, carrying a future timestamp. */
+  /**
+   * Too large, malformed, siblings without multi-master or, when merging, carrying a future
+   * timestamp.
+   */
   readonly refused: number;
 }
 
@@ -325,7 +332,7 @@ export class Restore extends Session {
     }
     this.#reader.reset(responses);
     while (!this.#ended && this.#reader.next())
-      this.#onResponse(this.#reader.id, this.#reader.status);
+      this.#onResponse(this.#reader.id, outcomeOf(this.#reader));
     this.#reader.release();
     if (!this.#ended && this.#pendingResponses === 0) this.#onFrameDone();
     return false;
@@ -379,8 +386,24 @@ export class Restore extends Session {
   }
 }
 
+/** A CALL has the status OK even if its command replies with an error. */
+function outcomeOf({ status, bytes, bodyAt, bodyEnd }: ResponseReader): number {
+  const isErrorReply = status === STATUS.OK && bodyAt < bodyEnd && bytes[bodyAt] === RESP_ERROR;
+  return isErrorReply ? STATUS.BAD_REQUEST : status;
+}
+
+function collectionRequest(id: number, record: RecordCursor): Request {
+  const text = (word: string | number): Buffer => Buffer.from(String(word));
+  const { encoding, expiryMs } = record;
+  const key = record.key();
+  const command = [text(RESTORE_COLLECTION), key, text(encoding), text(expiryMs), record.value()];
+  const value = encodeCall({ version: 2, commands: [command], watched: [] });
+  return { id, opcode: OP_CALL, key, value };
+}
+
 function cacheRequest(id: number, record: RecordCursor, merge: boolean): Request {
   const { expiryMs, encoding } = record;
+  if (!merge && collectionTypeOf(encoding) !== undefined) return collectionRequest(id, record);
   const flags = (expiryMs === 0 ? 0 : FLAG_EXPIRY) | (merge ? FLAG_VERSION : 0);
   const isJoin = !merge && encoding === TYPE_SIBLINGS;
   const opcode = merge ? OP_MERGE : isJoin ? OP_JOIN_SIBLINGS : OP_SET;

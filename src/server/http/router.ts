@@ -11,6 +11,7 @@ import {
   RAFT_CATCHING_UP_REASON,
   recoveryReason,
 } from '../../admin/readiness.js';
+import type { RespRequest } from '../../admin/resp/messages.js';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
@@ -35,6 +36,7 @@ import { SOCKET_PATH } from '../../protocol/wire.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principal.js';
+import type { ScriptRequest } from '../../services/scripting/scriptCache.js';
 import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentication.js';
 import { BackupRoutes } from './backupRoutes.js';
 import { ClusterRoutes } from './clusterRoutes.js';
@@ -54,7 +56,9 @@ import { errorReply, jsonReply, methodNotAllowed, statusReply, statusText } from
 export type AdminRequest =
   | { readonly name: 'metrics'; readonly scope?: 'cluster' | undefined }
   | { readonly name: 'stats' }
+  | { readonly name: 'scripts'; readonly request: ScriptRequest }
   | DiagnosticAdminRequest
+  | { readonly name: 'resp'; readonly request: RespRequest }
   | { readonly name: 'cluster'; readonly request: ClusterRequest };
 
 /** May take several seconds if other nodes are involved. */

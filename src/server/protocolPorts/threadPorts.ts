@@ -5,18 +5,26 @@ import type { PortProtocol } from '../../config/config.js';
 import type { TlsCredentials } from '../../security/tlsFiles.js';
 import { receiveSockets, type SocketReceiver } from '../listeners/socketHandOff.js';
 import { PortAcceptor } from '../ports/portAcceptor.js';
-import type { RpcServer, RpcServerFactory } from '../rpc/rpcServer.js';
+import type { RpcHost, RpcServer } from '../rpc/rpcServer.js';
 import { ThreadRpcHost } from '../rpc/threadRpcHost.js';
 import type { ServerThread } from '../serverThread.js';
 
+type ServerFactory = (host: RpcHost, thread: ServerThread) => RpcServer;
+
 interface Protocol {
-  readonly load: () => Promise<{ readonly createRpcServer: RpcServerFactory }>;
+  readonly load: () => Promise<{ readonly createRpcServer: ServerFactory }>;
   readonly alpnProtocols?: readonly string[];
 }
 
 const PROTOCOLS: Readonly<Record<PortProtocol, Protocol>> = {
   grpc: { load: () => import('../grpc/grpcServer.js'), alpnProtocols: ['h2'] },
   thrift: { load: () => import('../thrift/thriftServer.js') },
+  resp: { load: () => import('../resp/respServer.js') },
+  'resp-cluster': {
+    load: async () => ({
+      createRpcServer: (await import('../resp/respServer.js')).createClusterServer,
+    }),
+  },
 };
 
 /** Where the main thread sends an I/O thread's sockets of each port. */
@@ -26,7 +34,7 @@ export type ThreadPortsFactory = (thread: ServerThread, tls?: TlsCredentials) =>
 
 /** Imports the servers of these protocols, and of no others. */
 export async function loadThreadPorts(names: readonly PortProtocol[]): Promise<ThreadPortsFactory> {
-  const factories = new Map<PortProtocol, RpcServerFactory>();
+  const factories = new Map<PortProtocol, ServerFactory>();
   for (const name of names) factories.set(name, (await PROTOCOLS[name].load()).createRpcServer);
   return (thread, tls) => new ThreadPorts(thread, factories, tls);
 }
@@ -40,13 +48,13 @@ export class ThreadPorts {
 
   constructor(
     thread: ServerThread,
-    factories: ReadonlyMap<PortProtocol, RpcServerFactory>,
+    factories: ReadonlyMap<PortProtocol, ServerFactory>,
     tls: TlsCredentials | undefined,
   ) {
     this.#thread = thread;
     const host = new ThreadRpcHost(thread);
     for (const [name, create] of factories) {
-      const server = create(host);
+      const server = create(host, thread);
       const serve: RpcServer['accept'] = (connection) => {
         // Its handshake may have begun before the drain.
         if (this.#isClosed) connection.socket.destroy();

@@ -17,6 +17,7 @@ import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters
 import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
+import type { ClientDescription } from '../../protocol/diagnostics.js';
 import {
   CLOSE_FRAME_TIMEOUT,
   CLOSE_GOING_AWAY,
@@ -27,6 +28,7 @@ import {
   CLOSE_TOO_MUCH_PIPELINED,
   CLOSE_UNAUTHENTICATED,
 } from '../../protocol/wire.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { closeCounter, closeReason } from './closeCodes.js';
 import type { Handshake, HandshakeResult, Initiator } from './handshake.js';
@@ -59,8 +61,6 @@ export class Connection extends Session {
   pingPending = false;
   /** Size of the output buffer at the last timeout check. */
   bufferedBytes = 0;
-  /** Its access has ended: new frames are dropped until it is closed. */
-  isRevoked = false;
   /** From its HELLO. */
   name = '';
   /** The number of frames received. */
@@ -93,6 +93,19 @@ export class Connection extends Session {
 
   override get label(): string {
     return `${this.name} ${this.address}`;
+  }
+
+  override describe(nowMs: number): ClientDescription {
+    const { name, address, principal, frames } = this;
+    return {
+      name,
+      address,
+      user: principal instanceof ClientPrincipal ? principal.userName : null,
+      kind: this.isPeer ? 'peer' : 'client',
+      age_ms: Math.round(nowMs - this.openedMs),
+      frames,
+      buffered_bytes: this.memoryBytes,
+    };
   }
 
   /** Undefined once the connection has ended. */

@@ -21,6 +21,8 @@ export interface TestServer {
   readonly grpcPort: number;
   /** With `--thrift-port`; otherwise 0. */
   readonly thriftPort: number;
+  /** With `--resp-port`; otherwise 0. */
+  readonly respPort: number;
   readonly pid: number;
   readonly process: ChildProcess;
   /** Returns stdout and stderr so far, interleaved. */
@@ -214,6 +216,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
     port,
     grpcPort: parsePort(text, 'grpcPort') ?? 0,
     thriftPort: parsePort(text, 'thriftPort') ?? 0,
+    respPort: parsePort(text, 'respPort') ?? 0,
   };
   return { url, httpUrl, ...ports, pid, process: child, output, exited, stop, freeze };
 }

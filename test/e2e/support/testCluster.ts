@@ -1,4 +1,4 @@
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { fetchNodes, freePorts, startMember } from './cluster.js';
 import type { TestServer } from './server.js';
 
@@ -43,6 +43,13 @@ export class TestCluster {
     this.servers[n] = server;
   }
 
+  /** Adds a node, and waits until it has received its partitions. */
+  async addNode(): Promise<void> {
+    this.#ports.push(...(await freePorts(1)));
+    await this.launch(this.#ports.length - 1);
+    await this.waitUntilStable();
+  }
+
   at(n: number): TestServer {
     return this.servers[n] as TestServer;
   }
@@ -65,11 +72,18 @@ export class TestCluster {
         const { topology } = await fetchNodes(server);
         return `${topology?.members.length} ${topology?.migrating}`;
       };
-      await expect.poll(topologyState, LIMIT).toBe(`${this.#ports.length} false`);
+      const stable = `${this.#ports.length} false`;
+      await vi.waitFor(async () => expect(await topologyState()).toBe(stable), LIMIT);
     }
     for (const n of this.#ports.keys()) {
-      await expect.poll(() => this.put(n, `settled ${n}`, '1', 'all'), LIMIT).toBe(204);
+      const write = (): Promise<number> => this.put(n, `settled ${n}`, '1', 'all');
+      await vi.waitFor(async () => expect(await write()).toBe(204), LIMIT);
     }
+  }
+
+  async waitUntilRecovered(): Promise<void> {
+    for (const n of this.#ports.keys())
+      await vi.waitFor(async () => expect(await this.isRecovered(n)).toBe(true), LIMIT);
   }
 
   async put(n: number, key: string, body: string, level = 'one'): Promise<number> {

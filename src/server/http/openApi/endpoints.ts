@@ -3,6 +3,7 @@ import type * as adminRequests from '../../../admin/requestSchemas.js';
 import { CONSISTENCY_LEVELS } from '../../../protocol/consistencyLevel.js';
 import type { Parameter } from '../../../protocol/openApi.js';
 import { DEFAULT_SCAN_LIMIT } from '../../../protocol/wire.js';
+import { DEFAULT_PAGE_ELEMENTS, MAX_PAGE_ELEMENTS } from '../collections.js';
 import { MAX_PAGE_KEYS } from '../diagnosticRoutes.js';
 import type * as requests from '../requestSchemas.js';
 import type * as responses from './responseSchemas.js';
@@ -156,6 +157,25 @@ const KEYS: Record<string, Endpoint> = {
     summary: 'Describe a key without its value',
     parameters: CLUSTER_HEADERS,
     responses: { 200: ['Success.', 'KeyMeta'], 404: MISSING },
+  },
+  'GET /v1/collections/{key}': {
+    id: 'getCollection',
+    summary: 'List the elements of a hash, list, set or sorted set',
+    parameters: [
+      query('offset', 'The position of the first element.', { type: 'integer', minimum: 0 }),
+      query('limit', 'The most elements on a page.', {
+        type: 'integer',
+        minimum: 1,
+        maximum: MAX_PAGE_ELEMENTS,
+        default: DEFAULT_PAGE_ELEMENTS,
+      }),
+      ...CLUSTER_HEADERS,
+    ],
+    responses: {
+      200: ['Success.', 'CollectionPage', 'etag'],
+      404: MISSING,
+      409: ['The key holds no collection.'],
+    },
   },
   'GET /v1/keys': read(
     'scanKeys',

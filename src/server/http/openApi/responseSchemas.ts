@@ -3,6 +3,7 @@
  * schemas; a test validates real responses against them.
  */
 import { z } from 'zod';
+import { COLLECTION_TYPES } from '../../../protocol/collections.js';
 import { VALUE_ENCODINGS } from '../../../protocol/typedValue.js';
 
 const int = z.int();
@@ -75,13 +76,25 @@ export const KeyPage = z.object({
 });
 
 export const KeyMeta = z.object({
-  type: z.enum([...VALUE_ENCODINGS, 'siblings']),
+  type: z.enum([...VALUE_ENCODINGS, ...COLLECTION_TYPES, 'siblings']),
   type_name: typeName,
   bytes: int,
   version,
   ttl_ms: int.nullable(),
   slot: int,
   owners: strings,
+});
+
+const textOrBase64 = z.union([string, z.object({ base64 })]);
+
+export const CollectionPage = z.object({
+  type: z.enum(COLLECTION_TYPES),
+  length: int.describe('The number of elements in the whole collection.'),
+  elements: listOf({
+    field: textOrBase64.optional().describe('In a hash.'),
+    value: textOrBase64.describe('The value of a field, an element of a list, or a member.'),
+    score: string.optional().describe('In a sorted set: a number, `inf` or `-inf`.'),
+  }),
 });
 
 export const Siblings = z.object({
@@ -197,6 +210,9 @@ export const Clients = byNode({
     user: string.nullable(),
     kind: z.enum(['client', 'peer']),
     ...fields(number, 'age_ms frames buffered_bytes'),
+    resp: string
+      .optional()
+      .describe('For a connection to the Redis port, its line in CLIENT LIST.'),
   }),
 });
 

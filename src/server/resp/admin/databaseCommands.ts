@@ -1,0 +1,222 @@
+/** The commands on all keys of the cluster. */
+import type { ScanRequest, ScanResult } from '../../../admin/resp/messages.js';
+import { sleep } from '../../../base/timers.js';
+import { membersOf } from '../../../cluster/topology/topology.js';
+import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
+import { STATUS } from '../../../protocol/status.js';
+import { OP_CLEAR, TYPE_MASK } from '../../../protocol/wire.js';
+import { viewOf } from '../../../security/roles.js';
+import { argument, keyword, parseInteger } from '../../../services/datatypes/arguments.js';
+import { checkPattern, matchesGlob } from '../../../services/datatypes/glob.js';
+import { typeName } from '../../../services/datatypes/keys.js';
+import type { Arguments } from '../../../services/datatypes/redisCommand.js';
+import { statusError } from '../../rpc/rpcServer.js';
+import type { RespClient, ServerCommand } from '../serverCommand.js';
+import { askCluster, readableKeys } from './mainThread.js';
+import { SlotRouting } from './slotRouting.js';
+
+const DEFAULT_COUNT = 10;
+const MAX_COUNT = 1000;
+const MAX_KEYS = 100_000;
+const MAX_KEYS_BYTES = 16 * 2 ** 20;
+/** KEYS and DBSIZE give up if the cluster changes this often while they run. */
+const MAX_RESTARTS = 3;
+const WAIT_POLL_MS = 50;
+const TYPES = Array.from({ length: 16 }, (_, nibble) => (nibble << 4) & TYPE_MASK);
+
+interface Filter extends Pick<ScanRequest, 'limit' | 'types' | 'isCount'> {
+  readonly pattern?: Buffer | undefined;
+}
+
+interface Page extends Omit<ScanResult, 'keys'> {
+  readonly keys: Buffer[];
+}
+
+/** The start of a pattern that matches only itself, as far as it is printable ASCII. */
+function literalPrefixOf(pattern: Buffer | undefined): string {
+  checkPattern(pattern);
+  return (pattern?.toString('latin1') ?? '').split(/[*?[\\]|[^ -~]/, 1)[0] ?? '';
+}
+
+/**
+ * On the cluster port, a node lists only its own share, because its clients visit every master.
+ * The first master adds the members without a Redis port, which those clients do not know.
+ */
+function membersFor(client: RespClient): string[] | undefined {
+  if (client.redirect === undefined || !client.host.hasPeers) return undefined;
+  const { self, masters } = SlotRouting.of(client).mapFor(client);
+  if (masters.find(({ isAlive }) => isAlive) !== self) return [self.name];
+  const ids = membersOf(client.host.thread.view.topology).map(({ id }) => id);
+  return ids.filter((id) => id === self.name || !masters.some(({ name }) => name === id));
+}
+
+async function scanPage(client: RespClient, cursor: number, filter: Filter): Promise<Page> {
+  const { pattern, ...rest } = filter;
+  const prefix = literalPrefixOf(pattern);
+  const scope = readableKeys(client);
+  // The cursor would reveal whether any key has the prefix.
+  if (!scope.hasKeysUnder(Buffer.from(prefix)))
+    return { keys: [], count: 0, cursor: 0, isRestarted: false };
+  const request = { ...rest, cursor, prefix, members: membersFor(client) };
+  const page = await askCluster(client, 'scan', request);
+  const keys = page.keys
+    .map((key) => Buffer.from(key, 'base64'))
+    .filter((key) => scope.includes(viewOf(key), 0, key.length))
+    .filter((key) => pattern === undefined || matchesGlob(pattern, key));
+  return { ...page, keys, count: filter.isCount ? page.count : keys.length };
+}
+
+async function* allPages(client: RespClient, filter: Filter): AsyncGenerator<Page> {
+  let [cursor, restarts] = [0, 0];
+  do {
+    const page = await scanPage(client, cursor, filter);
+    if (page.isRestarted && ++restarts > MAX_RESTARTS)
+      throw new ReplyError('TRYAGAIN the cluster is changing');
+    yield page;
+    cursor = page.cursor;
+  } while (cursor !== 0 && !client.isClosed);
+}
+
+function parseScanOptions(args: Arguments): Filter {
+  let filter: Filter = { limit: DEFAULT_COUNT };
+  for (let at = 2; at < args.length; at += 2) {
+    const [option, value] = [keyword(args[at]), args[at + 1]];
+    if (value === undefined) throw new ReplyError(SYNTAX_ERROR);
+    if (option === 'MATCH') filter = { ...filter, pattern: value };
+    else if (option === 'COUNT') {
+      filter = { ...filter, limit: Math.min(MAX_COUNT, parseInteger(value)) };
+      if (filter.limit < 1) throw new ReplyError(SYNTAX_ERROR);
+    } else if (option === 'TYPE') {
+      const name = keyword(value).toLowerCase();
+      filter = { ...filter, types: TYPES.filter((type) => typeName(type) === name) };
+    } else throw new ReplyError(SYNTAX_ERROR);
+  }
+  return filter;
+}
+
+async function scan(client: RespClient, args: Arguments): Promise<Reply> {
+  const text = argument(args, 1).toString('latin1', 0, 32);
+  if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text)))
+    throw new ReplyError('ERR invalid cursor');
+  const { cursor, keys } = await scanPage(client, Number(text), parseScanOptions(args));
+  return [String(cursor), keys];
+}
+
+async function keys(client: RespClient, args: Arguments): Promise<Reply> {
+  // A key that is written during the scan may be listed twice.
+  const found = new Map<string, Buffer>();
+  let bytes = 0;
+  for await (const page of allPages(client, { limit: MAX_COUNT, pattern: argument(args, 1) })) {
+    if (page.isRestarted) bytes = 0;
+    for (const key of page.keys) {
+      found.set(key.toString('latin1'), key);
+      bytes += key.length;
+    }
+    if (found.size > MAX_KEYS || bytes > MAX_KEYS_BYTES) {
+      const limits = `${MAX_KEYS} keys or ${MAX_KEYS_BYTES / 2 ** 20} MiB`;
+      throw new ReplyError(`ERR the reply of KEYS would exceed ${limits}; use SCAN`);
+    }
+  }
+  return [...found.values()];
+}
+
+async function countKeys(client: RespClient): Promise<Reply> {
+  const filter = { limit: MAX_COUNT, isCount: readableKeys(client).hasAllKeys };
+  let count = 0;
+  for await (const page of allPages(client, filter))
+    count = page.count + (page.isRestarted ? 0 : count);
+  return count;
+}
+
+async function flush(client: RespClient, args: Arguments): Promise<Reply> {
+  const hasValidMode = args.length === 2 && ['SYNC', 'ASYNC'].includes(keyword(args[1]));
+  if (args.length > 1 && !hasValidMode) throw new ReplyError(SYNTAX_ERROR);
+  const { status } = await client.request({ opcode: OP_CLEAR });
+  if (status !== STATUS.OK) throw statusError(status);
+  if (client.host.hasPeers) await askCluster(client, 'spreadClear', null);
+  return OK;
+}
+
+/** When each connection's latest WAIT began, on the monotonic clock. */
+const LAST_WAIT_MS = new WeakMap<RespClient, number>();
+
+/**
+ * Covers the writes since the connection's previous WAIT. If a node has started or stopped since
+ * then, the others cannot tell which writes it lost, so none count as acknowledged.
+ */
+async function wait(client: RespClient, args: Arguments): Promise<Reply> {
+  const wanted = parseInteger(argument(args, 1));
+  const timeoutMs = parseInteger(
+    argument(args, 2),
+    'ERR timeout is not an integer or out of range',
+  );
+  if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative');
+  const { thread } = client.host;
+  const { clock, timers } = thread;
+  const sinceMs = LAST_WAIT_MS.get(client) ?? client.openedMs;
+  LAST_WAIT_MS.set(client, clock.monotonicMs());
+  const deadlineMs = clock.monotonicMs() + (timeoutMs || Number.POSITIVE_INFINITY);
+  const isWaiting = (): boolean =>
+    clock.monotonicMs() < deadlineMs && !client.isClosed && !thread.isDraining;
+  let replicas = 0;
+  while (isWaiting()) {
+    let hasResponse = false;
+    const asked = askCluster(client, 'acks', null).finally(() => {
+      hasResponse = true;
+    });
+    while (!hasResponse && isWaiting()) await Promise.race([asked, sleep(timers, WAIT_POLL_MS)]);
+    if (!hasResponse) break;
+    const acks = await asked;
+    if (acks.stableMs < clock.monotonicMs() - sinceMs) return 0;
+    replicas = Math.max(replicas, acks.replicas);
+    if (replicas >= wanted) break;
+    await sleep(timers, Math.min(WAIT_POLL_MS, deadlineMs - clock.monotonicMs()));
+  }
+  return replicas;
+}
+
+const FLUSH = {
+  arity: -1,
+  group: 'server',
+  category: 'admin',
+  isAuthorizedByPipeline: true,
+  run: flush,
+} as const;
+
+export const DATABASE_COMMANDS: readonly ServerCommand[] = [
+  {
+    name: 'scan',
+    arity: -2,
+    group: 'generic',
+    category: 'read',
+    summary: 'Lists keys page by page, with `MATCH`, `COUNT` and `TYPE`.',
+    run: scan,
+  },
+  {
+    name: 'keys',
+    arity: 2,
+    group: 'generic',
+    category: 'read',
+    summary: 'Lists the keys that match a pattern, up to 100 000.',
+    run: keys,
+  },
+  {
+    name: 'dbsize',
+    arity: 1,
+    group: 'server',
+    category: 'read',
+    summary: 'Counts the keys by scanning them.',
+    run: countKeys,
+  },
+  { ...FLUSH, name: 'flushall', summary: 'Removes all keys of the cluster.' },
+  { ...FLUSH, name: 'flushdb', summary: 'The same as `FLUSHALL`.' },
+  {
+    name: 'wait',
+    arity: 3,
+    group: 'generic',
+    category: 'write',
+    inTransaction: 'refused',
+    summary: 'Waits until replicas have the earlier writes of the connection.',
+    run: wait,
+  },
+];

@@ -1,0 +1,130 @@
+/**
+ * The cluster as Redis Cluster clients see it: each slot has one master, the node on which the
+ * requests for its keys run. Every node is a master, so none is listed as a replica.
+ */
+import { createHash } from 'node:crypto';
+import { parseHostPort } from '../../../base/hosts.js';
+import { SLOTS } from '../../../base/slot.js';
+import type { ReplicationProgress } from '../../../cluster/replication/replicationProgress.js';
+import { ownersFor } from '../../../cluster/topology/roles.js';
+import { type Member, membersOf } from '../../../cluster/topology/topology.js';
+import type { ClusterView } from '../../../cluster/topology/view.js';
+
+export interface Master {
+  /** The node's name. */
+  readonly name: string;
+  /** 40 hex digits, as in Redis. */
+  readonly id: string;
+  readonly host: string;
+  readonly port: number;
+  readonly gossipPort: number;
+  readonly isAlive: boolean;
+}
+
+export interface SlotRange {
+  readonly first: number;
+  /** Inclusive. */
+  readonly last: number;
+  readonly master: Master;
+}
+
+export interface SlotMap {
+  readonly self: Master;
+  /** The members that have a Redis port. */
+  readonly masters: readonly Master[];
+  readonly bySlot: readonly Master[];
+  readonly ranges: readonly SlotRange[];
+  /** The number of slots whose owners are all down. */
+  readonly failedSlots: number;
+  readonly epoch: number;
+}
+
+export function nodeIdOf(name: string): string {
+  return createHash('sha1').update(name).digest('hex');
+}
+
+function rangesOf(bySlot: readonly Master[]): SlotRange[] {
+  const ranges: SlotRange[] = [];
+  let first = 0;
+  for (const [slot, master] of bySlot.entries()) {
+    if (bySlot[slot + 1] === master) continue;
+    ranges.push({ first, last: slot, master });
+    first = slot + 1;
+  }
+  return ranges;
+}
+
+export function standaloneSlotMap(name: string, host: string, port: number): SlotMap {
+  const self = { name, id: nodeIdOf(name), host, port, gossipPort: 0, isAlive: true };
+  const bySlot = new Array<Master>(SLOTS).fill(self);
+  return { self, masters: [self], bySlot, ranges: rangesOf(bySlot), failedSlots: 0, epoch: 0 };
+}
+
+function mastersOf(view: ClusterView): Map<string, Master> {
+  const masters = new Map<string, Master>();
+  for (const { id: name, host, clientAddress, gossipPort } of membersOf(view.topology)) {
+    const port = view.respPorts.get(name);
+    if (port === undefined) continue;
+    const clientHost = parseHostPort(clientAddress ?? '')?.host ?? host;
+    const isAlive = view.isAlive(name);
+    masters.set(name, { name, id: nodeIdOf(name), host: clientHost, port, gossipPort, isAlive });
+  }
+  return masters;
+}
+
+/**
+ * Prefers the owners as `routing.ts` does. If none is alive and has a Redis port, any other node
+ * stands in for them and forwards. Undefined until this node is a member.
+ */
+function buildSlotMap(view: ClusterView, catchingUp: readonly string[]): SlotMap | undefined {
+  const masters = mastersOf(view);
+  const self = masters.get(view.self);
+  if (self === undefined || view.topology === undefined) return undefined;
+  const { strategy, version } = view.topology;
+  const substitute = [...masters.values()].find(({ isAlive }) => isAlive) ?? self;
+  const isListed = ({ id }: Member): boolean => masters.get(id)?.isAlive === true;
+  const bySlot: Master[] = [];
+  let failedSlots = 0;
+  for (const holders of view.holders()) {
+    const owners = ownersFor('write', strategy, holders).filter(isListed);
+    const leader = owners.find(({ id }) => !catchingUp.includes(id)) ?? owners[0];
+    bySlot.push(masters.get(leader?.id ?? '') ?? substitute);
+    if (!holders.some(({ id }) => view.isAlive(id))) failedSlots++;
+  }
+  const ranges = rangesOf(bySlot);
+  return { self, masters: [...masters.values()], bySlot, ranges, failedSlots, epoch: version };
+}
+
+/** Rebuilds one thread's slot map only after one of its inputs has changed. */
+export class SlotMapCache {
+  readonly #view: ClusterView;
+  readonly #progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerCatchingUp'>;
+  #map: SlotMap | undefined;
+  #catchingUp: string | undefined;
+
+  constructor(
+    view: ClusterView,
+    progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerCatchingUp'>,
+  ) {
+    this.#view = view;
+    this.#progress = progress;
+    const invalidate = (): void => {
+      this.#catchingUp = undefined;
+    };
+    view.onTopology(invalidate);
+    view.onLiveness(invalidate);
+  }
+
+  /** Undefined until this node is a member, and under the range partitioner. */
+  current(): SlotMap | undefined {
+    const [view, progress] = [this.#view, this.#progress];
+    if (view.topology?.partitioner !== 'hash') return undefined;
+    const isCatchingUp = (id: string): boolean =>
+      id === view.self ? progress.replicaState.isCatchingUp : progress.isPeerCatchingUp(id);
+    const ids = membersOf(view.topology).map(({ id }) => id);
+    const catchingUp = ids.filter(isCatchingUp);
+    if (catchingUp.join() !== this.#catchingUp) this.#map = buildSlotMap(view, catchingUp);
+    this.#catchingUp = catchingUp.join();
+    return this.#map;
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * One thread's slot map, and the MOVED replies of the cluster port. Cluster clients fetch the map
+ * on connections of their own, so only the port tells their data connections from a plain client's.
+ * See docs/adr/0056-a-second-port-for-redis-cluster-clients.md.
+ */
+import { STANDALONE } from '../../../admin/diagnostics/messages.js';
+import { slotOf } from '../../../base/slot.js';
+import { ReplyError } from '../../../protocol/resp/reply.js';
+import type { ServerThread } from '../../serverThread.js';
+import type { Redirect, RespClient } from '../serverCommand.js';
+import { type SlotMap, SlotMapCache, standaloneSlotMap } from './slotMap.js';
+
+const REFRESH_MS = 250;
+/**
+ * A map is used for redirects once it has not changed for this many refreshes. Before that, the
+ * nodes may disagree, and two of them would send a client back and forth.
+ */
+const SETTLED_REFRESHES = 4;
+
+const RANGE_PARTITIONER =
+  'ERR this cluster uses the range partitioner and has no hash slots; ' +
+  'connect with a client that is not in cluster mode';
+
+export class SlotRouting {
+  static readonly #byThread = new WeakMap<ServerThread, SlotRouting>();
+  readonly #thread: ServerThread;
+  readonly #cache: SlotMapCache | undefined;
+  #latest: SlotMap | undefined;
+  #unchangedRefreshes = 0;
+  #isRefreshing = false;
+
+  static of({ host: { thread } }: RespClient): SlotRouting {
+    const routing = SlotRouting.#byThread.get(thread) ?? new SlotRouting(thread);
+    SlotRouting.#byThread.set(thread, routing);
+    return routing;
+  }
+
+  private constructor(thread: ServerThread) {
+    this.#thread = thread;
+    this.#cache = thread.progress && new SlotMapCache(thread.view, thread.progress);
+  }
+
+  /** Throws `ReplyError` if there is none. */
+  mapFor({ socket }: RespClient): SlotMap {
+    if (this.#cache === undefined) {
+      const host = (socket.localAddress ?? '').replace(/^::ffff:(?=\d+\.)/, '');
+      return standaloneSlotMap(STANDALONE, host, socket.localPort ?? 0);
+    }
+    const map = this.#cache.current();
+    if (map !== undefined) return map;
+    const isRange = this.#thread.view.topology?.partitioner === 'range';
+    throw new ReplyError(isRange ? RANGE_PARTITIONER : 'CLUSTERDOWN The cluster is down');
+  }
+
+  /** For `RespClient.redirect`. Without a settled map, it leaves the command to be forwarded. */
+  redirectFor(client: RespClient): Redirect {
+    this.#startRefreshing();
+    return (bytes, at, end) => {
+      const map = this.#latest;
+      if (map === undefined || this.#unchangedRefreshes < SETTLED_REFRESHES) return undefined;
+      const slot = slotOf(bytes, at, end);
+      const master = map.bySlot[slot] ?? map.self;
+      if (master === map.self || READ_ONLY.get(client)) return undefined;
+      return `MOVED ${slot} ${master.host}:${master.port}`;
+    };
+  }
+
+  /** Polls, because no event reports that a peer has caught up. */
+  #startRefreshing(): void {
+    if (this.#isRefreshing) return;
+    this.#isRefreshing = true;
+    const { view, timers } = this.#thread;
+    const unsettle = (): void => {
+      this.#unchangedRefreshes = 0;
+    };
+    view.onTopology(unsettle);
+    view.onLiveness(unsettle);
+    const refresh = (): void => {
+      const map = this.#cache?.current();
+      this.#unchangedRefreshes = map === this.#latest ? this.#unchangedRefreshes + 1 : 0;
+      this.#latest = map;
+    };
+    timers.every(REFRESH_MS, () => this.#thread.guard(refresh)).unref();
+  }
+}
+
+/** True after READONLY and false after READWRITE; absent if the client has not sent READONLY. */
+export const READ_ONLY = new WeakMap<RespClient, boolean>();

@@ -1,0 +1,59 @@
+/** The state that handshake and transaction commands need beyond `RespClient`. */
+import type { WatchedKey } from '../../protocol/resp/call.js';
+import type { Refusal } from '../../security/accessControl.js';
+import type { Arguments, KeyspaceCommand } from '../../services/datatypes/redisCommand.js';
+import type { ReplyQueue } from './replyQueue.js';
+import type { RespSession } from './respSession.js';
+import type { Outcome, RespClient, RewrittenCommand, ServerCommand } from './serverCommand.js';
+
+export interface QueuedCommand {
+  readonly command: KeyspaceCommand | RewrittenCommand | ServerCommand;
+  readonly args: Arguments;
+}
+
+/** EXEC and DISCARD replace it. */
+export class Transaction {
+  /** Undefined before MULTI. */
+  queued: QueuedCommand[] | undefined;
+  /** By key, as Latin-1. */
+  readonly watched = new Map<string, WatchedKey>();
+  /** A command was refused while it was being queued, or a WATCH failed. */
+  hasErrors = false;
+  /** A queued server command that uses the keyspace, which no command on keys may follow. */
+  keyspaceCommand: string | undefined;
+  memoryBytes = 0;
+}
+
+export interface ConnectionState extends RespClient {
+  readonly session: RespSession;
+  readonly replies: ReplyQueue;
+  transaction: Transaction;
+  /** Parts of replies that are being collected. */
+  collectedBytes: number;
+  libraryName: string;
+  libraryVersion: string;
+  /** The connection's line in CLIENT LIST. */
+  readonly info: string;
+  /** Whether it has a login. Tries the client certificate, or no credentials, if it has none. */
+  isAuthenticated(): boolean;
+  /** After a refusal the previous login remains, as in Redis. */
+  logIn(token: string): Promise<Refusal | undefined>;
+  /** Submits the requests that were added to the session, unless that will happen anyway. */
+  submit(): void;
+  /** Calls `start` once all earlier commands have their replies. Later commands wait until then. */
+  afterEarlierCommands(start: () => void): void;
+  /** Later commands wait until `work` has resolved. It must not reject. */
+  holdUntil(work: Promise<void>): void;
+  /** Sends a reserved reply. */
+  complete(sequence: number, outcome: Outcome): void;
+  reset(): void;
+  /** Starts no more commands, and closes after the replies to those that have started. */
+  close(): void;
+  destroy(): void;
+}
+
+export interface ConnectionCommand extends ServerCommand {
+  /** If true, it neither waits for earlier commands nor holds up later ones. */
+  isPipelined?(client: ConnectionState): boolean;
+  run(client: ConnectionState, args: Arguments): Outcome | Promise<Outcome>;
+}

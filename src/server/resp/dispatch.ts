@@ -1,0 +1,166 @@
+/** Starts a command that has no native form. The checks come in Redis' order. */
+import { error, ReplyError } from '../../protocol/resp/reply.js';
+import { STATUS } from '../../protocol/status.js';
+import { STATUS_BY_RULE } from '../../security/accessControl.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { KEYSPACE_COMMANDS, unknownCommandError } from '../../services/datatypes/commandTable.js';
+import {
+  type Arguments,
+  arityError,
+  hasValidArity,
+  type KeyspaceCommand,
+  keysOf,
+} from '../../services/datatypes/redisCommand.js';
+import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
+import { errorReplyOf, NO_AUTH, noPermissionError, statusErrorText } from './errorReplies.js';
+import { startKeyedCommand } from './keyedCommands.js';
+import type { Outcome, RewrittenCommand } from './serverCommand.js';
+import { SERVER_COMMANDS } from './serverCommands.js';
+import { queueCommand } from './transactionCommands.js';
+
+type Command = KeyspaceCommand | RewrittenCommand | ConnectionCommand;
+
+const COMMANDS = new Map<string, Command>(
+  [...KEYSPACE_COMMANDS, ...SERVER_COMMANDS].map((command) => [command.name, command]),
+);
+const PARENTS = new Set(
+  [...COMMANDS.keys()].filter((name) => name.includes('|')).map((name) => name.split('|')[0]),
+);
+/** Redis quotes at most this much of a name in an error. */
+const MAX_NAME_BYTES = 128;
+
+const nameOf = (bytes: Buffer | undefined): string =>
+  bytes?.toString('latin1', 0, MAX_NAME_BYTES).toLowerCase() ?? '';
+
+function findCommand(name: string, args: Arguments): Command {
+  const isSubcommand = PARENTS.has(name) && args.length > 1;
+  const command = COMMANDS.get(isSubcommand ? `${name}|${nameOf(args[1])}` : name);
+  if (command !== undefined && !name.includes('|')) return command;
+  if (!PARENTS.has(name)) throw new ReplyError(unknownCommandError(args));
+  if (!isSubcommand) throw new ReplyError(arityError({ name }));
+  const subcommand = args[1]?.toString('utf8', 0, MAX_NAME_BYTES);
+  throw new ReplyError(`ERR unknown subcommand '${subcommand}'. Try ${name.toUpperCase()} HELP.`);
+}
+
+/**
+ * The pipeline authorizes it again. Checking here refuses it as a whole, and before it is queued.
+ */
+function authorizeKeyed(principal: ClientPrincipal, command: Command, args: Arguments): void {
+  if (!('keys' in command)) return;
+  const { name, group, category } = command;
+  if (category !== 'read' && category !== 'write') return;
+  const keys = keysOf(command.keys, args);
+  const refusal = principal.callLimits?.check({ name, group, category }, args, keys);
+  if (refusal === undefined) return;
+  principal.recordRefusal(refusal.rule, name);
+  throw new ReplyError(refusal.text);
+}
+
+function authorize(principal: ClientPrincipal, command: ConnectionCommand): void {
+  if (command.isAuthorizedByPipeline || command.isAllowedBeforeLogin) return;
+  const rule = principal.authorize(command);
+  if (rule === undefined) {
+    if (command.category === 'admin')
+      principal.record({ event: 'admin', outcome: 'allowed', action: command.name });
+    return;
+  }
+  const status = STATUS[STATUS_BY_RULE[rule]];
+  const isForbidden = status === STATUS.FORBIDDEN;
+  throw new ReplyError(
+    isForbidden ? noPermissionError(principal, command.name) : statusErrorText(status),
+  );
+}
+
+function check(client: ConnectionState, command: Command, args: Arguments): void {
+  if (!hasValidArity(command, args)) throw new ReplyError(arityError(command));
+  const local = 'keys' in command ? undefined : command;
+  if (!local?.isAllowedBeforeLogin && !client.isAuthenticated()) throw new ReplyError(NO_AUTH);
+  if (local?.inTransaction === 'refused' && client.transaction.queued !== undefined)
+    throw new ReplyError('ERR Command not allowed inside a transaction');
+  const { principal } = client;
+  if (principal instanceof ClientPrincipal) {
+    if (local !== undefined) authorize(principal, local);
+    else if (principal.privileges.restrictsCalls) authorizeKeyed(principal, command, args);
+  }
+  if (client.subscriptionCount > 0 && client.version === 2 && !local?.isAllowedWhenSubscribed) {
+    const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
+    throw new ReplyError(
+      `ERR Can't execute '${command.name}': only ${allowed} are allowed in this context`,
+    );
+  }
+}
+
+function reply(client: ConnectionState, outcome: Outcome): void {
+  client.complete(client.replies.reserve(), outcome);
+}
+
+/** A refused command spoils an open transaction, and a refused EXEC discards it. */
+function refuse(client: ConnectionState, name: string, thrown: unknown): void {
+  if (name === 'exec' && thrown instanceof ReplyError) {
+    client.transaction = new Transaction();
+    const reason = thrown.message.replace(/^ERR /, '');
+    reply(client, error(`EXECABORT Transaction discarded because of: ${reason}`));
+    return;
+  }
+  if (client.transaction.queued !== undefined) client.transaction.hasErrors = true;
+  reply(client, errorReplyOf(thrown));
+}
+
+/** Returns a promise if the command has not finished. */
+function run(
+  client: ConnectionState,
+  command: ConnectionCommand,
+  args: Arguments,
+): Promise<void> | undefined {
+  const sequence = client.replies.reserve();
+  const complete = (outcome: Outcome): void => client.complete(sequence, outcome);
+  let outcome: Outcome | Promise<Outcome>;
+  try {
+    outcome = command.run(client, args);
+  } catch (thrown) {
+    outcome = errorReplyOf(thrown);
+  }
+  if (outcome instanceof Promise) return outcome.catch(errorReplyOf).then(complete);
+  complete(outcome);
+  return undefined;
+}
+
+function startRewritten(client: ConnectionState, command: RewrittenCommand, args: Arguments): void {
+  const start = (rewritten: Arguments): void => startKeyedCommand(client, command, rewritten);
+  const result = command.rewrite(client, args);
+  if (result instanceof Promise)
+    client.holdUntil(result.then(start).catch((thrown) => reply(client, errorReplyOf(thrown))));
+  else start(result);
+}
+
+function start(client: ConnectionState, command: Command, args: Arguments): void {
+  const isImmediate = !('keys' in command) && command.inTransaction === 'immediate';
+  if (client.transaction.queued !== undefined && !isImmediate)
+    reply(client, queueCommand(client, { command, args }));
+  else if ('rewrite' in command) startRewritten(client, command, args);
+  else if ('keys' in command) startKeyedCommand(client, command, args);
+  else if (command.isPipelined?.(client)) void run(client, command, args);
+  else {
+    client.afterEarlierCommands(() => {
+      const work = run(client, command, args);
+      if (work !== undefined) client.holdUntil(work);
+    });
+  }
+}
+
+export function dispatch(client: ConnectionState, args: Arguments): void {
+  const name = nameOf(args[0]);
+  // A web page can make a browser send an HTTP request whose body lines would be commands.
+  if (name === 'post' || name === 'host:') {
+    client.host.thread.count('closedMalformed');
+    client.destroy();
+    return;
+  }
+  try {
+    const command = findCommand(name, args);
+    check(client, command, args);
+    start(client, command, args);
+  } catch (thrown) {
+    refuse(client, name, thrown);
+  }
+}

@@ -1,0 +1,56 @@
+/** The error replies for statuses and for refused commands. */
+import { messageOf } from '../../base/errors.js';
+import { error, type Reply, ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
+import { type StatusName, statusName, statusOf } from '../../protocol/status.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import type { Principal } from '../../security/principal.js';
+import { NOT_AN_INTEGER } from '../../services/datatypes/arguments.js';
+import { StatusError } from '../rpc/rpcServer.js';
+
+export const NO_AUTH = 'NOAUTH Authentication required.';
+export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot";
+
+/** The statuses that have an equivalent in Redis. */
+const REDIS_ERRORS: Readonly<Partial<Record<string, string>>> = {
+  NOT_A_NUMBER: NOT_AN_INTEGER,
+  OVERFLOW: 'ERR increment or decrement would overflow',
+  WRONG_TYPE,
+  UNAUTHENTICATED: NO_AUTH,
+  FORBIDDEN: 'NOPERM No permissions to access a key',
+  CROSS_SLOT,
+} satisfies Partial<Record<StatusName, string>>;
+
+/** Cluster clients resend after TRYAGAIN and CLUSTERDOWN, so these must mean that nothing ran. */
+const ERROR_CODES: Readonly<Partial<Record<string, string>>> = {
+  BUSY: 'TRYAGAIN',
+  TIMEOUT: 'TRYAGAIN',
+  SHUTTING_DOWN: 'TRYAGAIN',
+  UNAVAILABLE: 'CLUSTERDOWN',
+  NO_SPACE: 'OOM',
+  DISK_FULL: 'MISCONF',
+  DISK_FAILED: 'MISCONF',
+} satisfies Partial<Record<StatusName, string>>;
+
+/** The text of the error reply for a `STATUS` code. */
+export function statusErrorText(status: number, message = statusOf(status)?.message): string {
+  const name = statusName(status);
+  return REDIS_ERRORS[name] ?? `${ERROR_CODES[name] ?? 'ERR'} ${message ?? name}`;
+}
+
+/**
+ * The reply for an error that a command threw. A defect in one command must not fail the thread.
+ */
+export function errorReplyOf(thrown: unknown): Reply {
+  if (thrown instanceof ReplyError) return error(thrown.message);
+  if (thrown instanceof StatusError) return error(statusErrorText(thrown.status, thrown.message));
+  return error(`ERR internal error: ${messageOf(thrown)}`);
+}
+
+/** Redis calls a client without a user name `default`. */
+export function userNameOf(principal: Principal): string {
+  return (principal instanceof ClientPrincipal ? principal.userName : null) ?? 'default';
+}
+
+export function noPermissionError(principal: Principal, command: string): string {
+  return `NOPERM User ${userNameOf(principal)} has no permissions to run the '${command}' command`;
+}

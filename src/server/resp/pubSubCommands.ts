@@ -1,0 +1,213 @@
+/** Redis' pub/sub commands. PUBLISH is a native request; subscriptions use the thread's table. */
+import { type Message, readReceivers } from '../../protocol/pubsub.js';
+import { push, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
+import { encodeReply } from '../../protocol/resp/replyWriter.js';
+import { STATUS } from '../../protocol/status.js';
+import { FLAG_SHARDED, MAX_KEY_BYTES, OP_PUBLISH } from '../../protocol/wire.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import type { Arguments } from '../../services/datatypes/redisCommand.js';
+import {
+  type Kind,
+  MAX_NAME_BYTES,
+  mayRead,
+  nameOf,
+  type Subscriber,
+} from '../../services/pubsub/subscriptions.js';
+import {
+  EncodedReplies,
+  type RespClient,
+  type ServerCommand,
+  SeveralReplies,
+} from './serverCommand.js';
+
+const PREFIXES = { channel: '', pattern: 'p', sharded: 's' } as const;
+const NO_PERMISSION = 'NOPERM No permissions to access a channel';
+const CONCURRENT_COUNTS = 64;
+/**
+ * A cluster client adds up the PUBSUB NUMSUB of all nodes, and a plain client asks one node. So the
+ * subscribers of a cluster client count only on their own node. ioredis names them this way.
+ */
+const CLUSTER_CLIENT_NAME = /^(io)?redis-cluster/;
+
+const subscribers = new WeakMap<RespClient, Subscriber>();
+/** The subscribers of a channel or pattern are served in a row, and share the encoded message. */
+let last: { message: Message; pattern: unknown; byVersion: EncodedReplies[] } | undefined;
+
+function encode(client: RespClient, message: Message, pattern?: Uint8Array): EncodedReplies {
+  if (last?.message !== message || last.pattern !== pattern)
+    last = { message, pattern, byVersion: [] };
+  const { channel, payload, isSharded } = message;
+  const head = pattern ? ['pmessage', pattern] : [isSharded ? 'smessage' : 'message'];
+  last.byVersion[client.version] ??= new EncodedReplies(
+    encodeReply(push([...head, channel, payload]), client.version),
+  );
+  return last.byVersion[client.version] as EncodedReplies;
+}
+
+function subscriberOf(client: RespClient): Subscriber {
+  const known = subscribers.get(client);
+  if (known !== undefined) return known;
+  const subscriber: Subscriber = {
+    principal: () => client.principal,
+    isCountedLocally: () => CLUSTER_CLIENT_NAME.test(client.name),
+    send: (message, pattern) => client.push(encode(client, message, pattern)),
+  };
+  subscribers.set(client, subscriber);
+  client.onReset(() => {
+    subscribers.delete(client);
+    client.host.thread.pubSub.subscriptions.removeAll(subscriber);
+    client.subscriptionCount = 0;
+  });
+  return subscriber;
+}
+
+const bytesOf = (name: string): Buffer => Buffer.from(name, 'latin1');
+
+/** Channels and patterns share the count in the reply; sharded channels have their own. */
+function confirmation(client: RespClient, command: string, kind: Kind, name?: string): Reply {
+  const { subscriptions } = client.host.thread.pubSub;
+  const sizeOf = (of: Kind): number => subscriptions.of(subscriberOf(client), of).size;
+  const [plain, sharded] = [sizeOf('channel') + sizeOf('pattern'), sizeOf('sharded')];
+  client.subscriptionCount = plain + sharded;
+  const count = kind === 'sharded' ? sharded : plain;
+  return push([command, name === undefined ? null : bytesOf(name), count]);
+}
+
+function checkLengths(names: Arguments, maxBytes: number): void {
+  if (names.some(({ length }) => length > maxBytes))
+    throw new ReplyError(`ERR channel name or pattern is longer than ${maxBytes} bytes`);
+}
+
+function checkReadable({ principal }: RespClient, command: string, channels: Arguments): void {
+  if (channels.every((channel) => mayRead(principal, channel))) return;
+  if (principal instanceof ClientPrincipal) principal.recordRefusal('role', command);
+  throw new ReplyError(NO_PERMISSION);
+}
+
+/** Denying `subscribe` in the firewall denies all of its forms. */
+function checkNotDenied({ principal }: RespClient, command: string): void {
+  if (!(principal instanceof ClientPrincipal)) return;
+  const rule = principal.privileges.checkOperation({ name: 'subscribe', category: 'read' });
+  if (rule === undefined) return;
+  principal.recordRefusal(rule, command);
+  const { user } = principal.identity;
+  throw new ReplyError(`NOPERM User ${user} has no permissions to run the '${command}' command`);
+}
+
+function subscribeCommand(kind: Kind, summary: string): ServerCommand {
+  const command = `${PREFIXES[kind]}subscribe`;
+  const run = (client: RespClient, args: Arguments): SeveralReplies => {
+    const { subscriptions } = client.host.thread.pubSub;
+    checkNotDenied(client, command);
+    checkLengths(args.slice(1), MAX_NAME_BYTES[kind]);
+    if (kind !== 'pattern') checkReadable(client, command, args.slice(1));
+    // Its subscriptions would never be removed.
+    if (client.isClosed) return new SeveralReplies([]);
+    const [subscriber, names] = [subscriberOf(client), args.slice(1).map(nameOf)];
+    if (!subscriptions.hasRoom(subscriber, kind, names))
+      throw new ReplyError('ERR too many subscriptions');
+    const replies = names.map((name) => {
+      subscriptions.add(subscriber, kind, name);
+      return confirmation(client, command, kind, name);
+    });
+    return new SeveralReplies(replies);
+  };
+  const traits = { group: 'pubsub', category: 'read', isAllowedWhenSubscribed: true } as const;
+  return { name: command, arity: -2, ...traits, summary, run };
+}
+
+function unsubscribeCommand(kind: Kind, summary: string): ServerCommand {
+  const command = `${PREFIXES[kind]}unsubscribe`;
+  const run = (client: RespClient, args: Arguments): Reply | SeveralReplies => {
+    const { subscriptions } = client.host.thread.pubSub;
+    const subscriber = subscriberOf(client);
+    const names =
+      args.length > 1 ? args.slice(1).map(nameOf) : [...subscriptions.of(subscriber, kind)];
+    if (names.length === 0) return confirmation(client, command, kind);
+    const replies = names.map((name) => {
+      subscriptions.remove(subscriber, kind, name);
+      return confirmation(client, command, kind, name);
+    });
+    return new SeveralReplies(replies);
+  };
+  const traits = { group: 'pubsub', category: undefined, isAllowedWhenSubscribed: true } as const;
+  return { name: command, arity: -1, ...traits, summary, run };
+}
+
+function publishCommand(name: string, flags: number, summary: string): ServerCommand {
+  const run = async (client: RespClient, args: Arguments): Promise<number> => {
+    const [, key, value] = args as [Buffer, Buffer, Buffer];
+    checkLengths([key], MAX_KEY_BYTES);
+    const response = await client.request({ opcode: OP_PUBLISH, flags, key, value });
+    if (response.status === STATUS.FORBIDDEN) throw new ReplyError(NO_PERMISSION);
+    return readReceivers(response);
+  };
+  const traits = { group: 'pubsub', category: 'write', isAuthorizedByPipeline: true } as const;
+  return { name, arity: 3, ...traits, summary, run };
+}
+
+const QUERY = { group: 'pubsub', category: 'read' } as const;
+
+function channelsCommand(name: string, kind: Kind, summary: string): ServerCommand {
+  const run = async (client: RespClient, args: Arguments): Promise<Reply> => {
+    if (args.length > 3) {
+      const problem = `unknown subcommand or wrong number of arguments for '${args[1]}'`;
+      throw new ReplyError(`ERR ${problem}. Try PUBSUB HELP.`);
+    }
+    checkLengths(args.slice(2), MAX_NAME_BYTES.pattern);
+    const names = await client.host.thread.pubSub.list(kind, args[2] ?? '*');
+    return names.map(bytesOf).filter((channel) => mayRead(client.principal, channel));
+  };
+  return { name: `pubsub|${name}`, arity: -2, ...QUERY, summary, run };
+}
+
+function countCommand(name: string, kind: Kind, summary: string): ServerCommand {
+  const run = async (client: RespClient, args: Arguments): Promise<Reply> => {
+    const channels = args.slice(2);
+    checkLengths(channels, MAX_NAME_BYTES[kind]);
+    checkReadable(client, 'pubsub', channels);
+    const reply: Reply[] = [];
+    // A slice at a time bounds the requests that one command has between threads and nodes.
+    for (let at = 0; at < channels.length && !client.isClosed; at += CONCURRENT_COUNTS) {
+      const counts = channels
+        .slice(at, at + CONCURRENT_COUNTS)
+        .map(async (channel) => [channel, await client.host.thread.pubSub.count(kind, channel)]);
+      reply.push(...(await Promise.all(counts)).flat());
+    }
+    return reply;
+  };
+  return { name: `pubsub|${name}`, arity: -2, ...QUERY, summary, run };
+}
+
+export const PUBSUB_COMMANDS: readonly ServerCommand[] = [
+  subscribeCommand('channel', 'Listens for the messages of channels.'),
+  subscribeCommand('pattern', 'Listens for the messages of channels that match patterns.'),
+  subscribeCommand('sharded', 'Listens for the messages of sharded channels.'),
+  unsubscribeCommand('channel', 'Stops listening to some or all channels.'),
+  unsubscribeCommand('pattern', 'Stops listening to some or all patterns.'),
+  unsubscribeCommand('sharded', 'Stops listening to some or all sharded channels.'),
+  publishCommand('publish', 0, 'Sends a message to a channel on all nodes.'),
+  publishCommand('spublish', FLAG_SHARDED, 'Sends a message to a sharded channel on all nodes.'),
+  channelsCommand('channels', 'channel', 'Lists the channels that have subscribers.'),
+  channelsCommand('shardchannels', 'sharded', 'Lists the sharded channels that have subscribers.'),
+  countCommand('numsub', 'channel', 'Counts the subscribers of channels.'),
+  countCommand('shardnumsub', 'sharded', 'Counts the subscribers of sharded channels.'),
+  {
+    name: 'pubsub|numpat',
+    arity: 2,
+    ...QUERY,
+    summary: 'Counts the distinct patterns that have subscribers.',
+    run: async ({ host }) => (await host.thread.pubSub.list('pattern', '*')).length,
+  },
+  {
+    name: 'pubsub|help',
+    arity: 2,
+    group: 'pubsub',
+    category: undefined,
+    summary: 'Lists the subcommands.',
+    run: (): Reply =>
+      PUBSUB_COMMANDS.filter(({ name }) => name.includes('|')).map(({ name, summary }) =>
+        status(`${name.replace('|', ' ').toUpperCase()}: ${summary}`),
+      ),
+  },
+];

@@ -1,0 +1,145 @@
+/**
+ * Sends the replies of one connection in the order of its commands. Each command takes a sequence
+ * number. A reply is encoded straight into the output if it is the next one, and is otherwise kept
+ * until the replies before it have been written.
+ */
+import type { Socket } from 'node:net';
+import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
+import type { RespVersion } from '../../protocol/resp/reply.js';
+import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { descriptorOf, writeDirectly } from '../listeners/directSocket.js';
+import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
+
+/**
+ * Sequence numbers wrap around, so that a request id has room for one and stays a small integer.
+ */
+export const SEQUENCE_MASK = 2 ** 26 - 1;
+
+/** Output of this size is written without waiting for more. */
+const FLUSH_BYTES = 128 * 1024;
+const MAX_SPARE_WRITERS = 4;
+/** The memory of an early reply besides its bytes. */
+const EARLY_OVERHEAD_BYTES = 192;
+
+/** Shared by a thread's connections, which hold one only between a reply and the next `flush`. */
+const spareWriters: ReplyWriter[] = [];
+const earlyWriter = new ReplyWriter(2);
+
+export function writeOutcome(writer: ReplyWriter, outcome: Outcome): void {
+  if (outcome instanceof EncodedReplies) writer.data(outcome.bytes);
+  else if (outcome instanceof SeveralReplies)
+    for (const reply of outcome.replies) writer.write(reply);
+  else writer.write(outcome);
+}
+
+export class ReplyQueue {
+  version: RespVersion = 2;
+  /** The memory of the replies that wait for earlier ones. */
+  earlyBytes = 0;
+  /** All bytes that the socket has been given. */
+  sentBytes = 0;
+  readonly #socket: Socket;
+  readonly #descriptor: number;
+  readonly #counters: ThreadCounters;
+  readonly #onBuffered: (bytes: number) => void;
+  readonly #early = new Map<number, Uint8Array>();
+  #output: ReplyWriter | undefined;
+  #nextToReserve = 0;
+  #nextToWrite = 0;
+  #isFlushScheduled = false;
+
+  constructor(socket: Socket, counters: ThreadCounters, onBuffered: (bytes: number) => void) {
+    this.#socket = socket;
+    this.#descriptor = descriptorOf(socket);
+    this.#counters = counters;
+    this.#onBuffered = onBuffered;
+  }
+
+  /** The number of replies that have been reserved and not written. */
+  get length(): number {
+    return (this.#nextToReserve - this.#nextToWrite) & SEQUENCE_MASK;
+  }
+
+  /** The bytes of replies that the kernel has not taken. */
+  get unsentBytes(): number {
+    return this.earlyBytes + (this.#output?.at ?? 0) + this.#socket.writableLength;
+  }
+
+  /** Returns the sequence number of the next reply. */
+  reserve(): number {
+    const sequence = this.#nextToReserve;
+    this.#nextToReserve = (sequence + 1) & SEQUENCE_MASK;
+    return sequence;
+  }
+
+  /** Returns the writer for a reserved reply. `commit` must follow. */
+  begin(sequence: number): ReplyWriter {
+    let writer = earlyWriter;
+    if (sequence === this.#nextToWrite) {
+      this.#output ??= spareWriters.pop() ?? new ReplyWriter(2, 4096);
+      writer = this.#output;
+    }
+    writer.version = this.version;
+    return writer;
+  }
+
+  commit(sequence: number, writer: ReplyWriter): void {
+    if (writer === earlyWriter) {
+      this.#keepEarly(sequence);
+      return;
+    }
+    this.#nextToWrite = (sequence + 1) & SEQUENCE_MASK;
+    if (this.earlyBytes > 0) this.#writeEarly(writer);
+    if (writer.at >= FLUSH_BYTES) this.flush();
+  }
+
+  put(sequence: number, outcome: Outcome): void {
+    const writer = this.begin(sequence);
+    writeOutcome(writer, outcome);
+    this.commit(sequence, writer);
+  }
+
+  #keepEarly(sequence: number): void {
+    const bytes = Buffer.from(earlyWriter.frame());
+    earlyWriter.clear(FLUSH_BYTES);
+    this.#early.set(sequence, bytes);
+    this.earlyBytes += bytes.length + EARLY_OVERHEAD_BYTES;
+    this.#onBuffered(bytes.length + EARLY_OVERHEAD_BYTES);
+  }
+
+  #writeEarly(writer: ReplyWriter): void {
+    for (;;) {
+      const bytes = this.#early.get(this.#nextToWrite);
+      if (bytes === undefined) return;
+      this.#early.delete(this.#nextToWrite);
+      this.earlyBytes -= bytes.length + EARLY_OVERHEAD_BYTES;
+      this.#nextToWrite = (this.#nextToWrite + 1) & SEQUENCE_MASK;
+      writer.data(bytes);
+    }
+  }
+
+  /** Replies that are added before the current task ends share one write. */
+  flushSoon(): void {
+    if (this.#isFlushScheduled || this.#output === undefined) return;
+    this.#isFlushScheduled = true;
+    queueMicrotask(() => {
+      this.#isFlushScheduled = false;
+      this.flush();
+    });
+  }
+
+  flush(): void {
+    const writer = this.#output;
+    if (writer === undefined) return;
+    this.#output = undefined;
+    const socket = this.#socket;
+    if (socket.writable && writer.at > 0) {
+      writeDirectly(socket, this.#descriptor, [writer.frame()]);
+      this.sentBytes += writer.at;
+      increment(this.#counters, COUNTER.bytesOut, writer.at);
+      if (socket.writableLength > 0) this.#onBuffered(writer.at);
+    }
+    writer.clear(2 * FLUSH_BYTES);
+    if (spareWriters.length < MAX_SPARE_WRITERS) spareWriters.push(writer);
+  }
+}

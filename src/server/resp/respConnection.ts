@@ -1,0 +1,435 @@
+/**
+ * One RESP connection: its input loop, login and flow control.
+ *
+ *   socket ─▶ parser ─┬▶ native request ──────────┬▶ pipeline ─▶ reply queue ─▶ socket
+ *                     └▶ dispatch ─┬▶ CALL ───────┘                ▲
+ *                                  └▶ server command ──────────────┘
+ *
+ * No command starts while too many are unanswered or the client does not read its replies. Input
+ * then collects in the parser up to a limit, beyond which the socket is no longer read.
+ */
+import type { Socket } from 'node:net';
+import { COUNTER, increment } from '../../pipeline/counters.js';
+import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
+import type { ClientDescription } from '../../protocol/diagnostics.js';
+import type { Request } from '../../protocol/request.js';
+import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import { Refusal } from '../../security/accessControl.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
+import { DirectSocket } from '../listeners/directSocket.js';
+import type { ClientConnection } from '../ports/clientConnection.js';
+import type { ServerThread } from '../serverThread.js';
+import { CommandParser, RespProtocolError } from './commandParser.js';
+import { type ConnectionState, Transaction } from './connectionState.js';
+import { dispatch } from './dispatch.js';
+import { userNameOf } from './errorReplies.js';
+import type { NativeRequest } from './nativeCommands.js';
+import { ReplyQueue } from './replyQueue.js';
+import { RespSession, type SessionOwner } from './respSession.js';
+import type { EncodedReplies, Outcome, Redirect, RespHost } from './serverCommand.js';
+
+export interface ConnectionHost extends RespHost {
+  readonly nativeRequest: NativeRequest;
+}
+
+const MAX_UNANSWERED_COMMANDS = 4096;
+/** A pause does not hold back the replies of other nodes, so fewer are requested at once. */
+const MAX_UNANSWERED_WHEN_FORWARDING = 128;
+/** No command starts while requests of this total size wait in the pipeline. */
+const MAX_WAITING_BYTES = 256 * 1024;
+/** The input that is read ahead while no command can start. */
+const READ_AHEAD_BYTES = 64 * 1024;
+/** How often `check` must be called within the frame timeout. */
+export const CHECKS_PER_TIMEOUT = 8;
+
+export class RespConnection implements ConnectionState, SessionOwner {
+  readonly host: ConnectionHost;
+  readonly id: number;
+  readonly socket: Socket;
+  readonly session: RespSession;
+  readonly replies: ReplyQueue;
+  name = '';
+  libraryName = '';
+  libraryVersion = '';
+  subscriptionCount = 0;
+  redirect: Redirect | undefined;
+  transaction = new Transaction();
+  collectedBytes = 0;
+  readonly #thread: ServerThread;
+  readonly #connection: ClientConnection;
+  readonly #parser: CommandParser;
+  readonly openedMs: number;
+  #resetListeners: (() => void)[] = [];
+  /** The token of the login, if there is one. */
+  #token: string | undefined;
+  /** Starts the command that waits for the replies to earlier ones. */
+  #waiting: (() => void) | undefined;
+  #holds = 0;
+  #commands = 0;
+  #isProcessing = false;
+  #isScheduled = false;
+  /** The last pass stopped for another reason than a lack of input. */
+  #isStalled = false;
+  #isPaused = false;
+  #hasInputEnded = false;
+  #isClosing = false;
+  /** The progress at the last check, and the number of checks without any while some was due. */
+  #progress = 0;
+  #idleChecks = 0;
+
+  constructor(host: ConnectionHost, connection: ClientConnection, id: number) {
+    const { thread } = host;
+    const { socket } = connection;
+    this.host = host;
+    this.id = id;
+    this.socket = socket;
+    this.#thread = thread;
+    this.#connection = connection;
+    this.openedMs = thread.clock.monotonicMs();
+    this.#parser = new CommandParser({
+      maxCommandBytes: thread.limits.maxFrameBytes,
+      isAuthenticated: () => this.isAuthenticated(),
+    });
+    const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
+    this.replies = new ReplyQueue(socket, thread.counters, onBuffered);
+    this.session = new RespSession(thread, this.replies, this);
+    if (socket instanceof DirectSocket) socket.reader = (bytes) => this.#onData(bytes);
+    socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
+      this.#onData(new Uint8Array(buffer, byteOffset, length)),
+    );
+    // A client such as netcat ends its side first, and then reads the replies.
+    socket.allowHalfOpen = true;
+    socket.on('end', () => {
+      this.#hasInputEnded = true;
+      this.#process();
+    });
+    socket.on('drain', () => this.onProgress());
+    socket.on('close', () => this.#onClose());
+    socket.resume();
+  }
+
+  get version(): RespVersion {
+    return this.replies.version;
+  }
+
+  set version(version: RespVersion) {
+    this.replies.version = version;
+  }
+
+  get principal(): Principal {
+    return this.session.principal;
+  }
+
+  get isClosed(): boolean {
+    return this.session.slot < 0;
+  }
+
+  get isIdle(): boolean {
+    return this.replies.length === 0 && this.replies.unsentBytes === 0;
+  }
+
+  get label(): string {
+    return this.name === '' ? this.#connection.label : `${this.name} ${this.socket.remoteAddress}`;
+  }
+
+  get memoryBytes(): number {
+    return this.#parser.memoryBytes + this.transaction.memoryBytes + this.collectedBytes;
+  }
+
+  get info(): string {
+    const { socket, transaction } = this;
+    const ageSeconds = Math.floor((this.#thread.clock.monotonicMs() - this.openedMs) / 1000);
+    const flags = (this.subscriptionCount > 0 ? 'P' : '') + (transaction.queued ? 'x' : '');
+    return [
+      `id=${this.id} addr=${socket.remoteAddress}:${socket.remotePort}`,
+      `laddr=${socket.localAddress}:${socket.localPort} name=${this.name} age=${ageSeconds}`,
+      `flags=${flags || 'N'} db=0 multi=${transaction.queued?.length ?? -1}`,
+      `watch=${transaction.watched.size} qbuf=${this.#parser.unreadBytes}`,
+      `omem=${this.replies.unsentBytes} user=${userNameOf(this.principal)} resp=${this.version}`,
+      `lib-name=${this.libraryName} lib-ver=${this.libraryVersion} tot-cmds=${this.#commands}`,
+    ].join(' ');
+  }
+
+  describe(nowMs: number): ClientDescription {
+    const { principal } = this;
+    return {
+      name: this.name,
+      address: this.socket.remoteAddress ?? '',
+      user: principal instanceof ClientPrincipal ? principal.userName : null,
+      kind: 'client',
+      age_ms: Math.round(nowMs - this.openedMs),
+      frames: this.#commands,
+      buffered_bytes: this.session.memoryBytes,
+      resp: this.info,
+    };
+  }
+
+  #onData(bytes: Uint8Array): void {
+    // Input is still read, because closing a socket with unread input discards its output.
+    if (this.#isClosing) return;
+    increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
+    this.#parser.push(bytes);
+    this.#process();
+    if (this.#parser.unreadBytes > 0) this.session.memory?.onBuffered(2 * bytes.length);
+  }
+
+  #process(): void {
+    this.#isProcessing = true;
+    try {
+      this.#startCommands();
+      this.session.submit();
+    } catch (thrown) {
+      this.#thread.fail(thrown);
+    }
+    this.#isProcessing = false;
+    if (this.#isClosing) this.#parser.clear();
+    else this.#parser.release();
+    this.replies.flush();
+    if (this.#hasInputEnded && !this.#isStalled) this.#isClosing = true;
+    this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput);
+    if (this.#isClosing && this.replies.length === 0 && this.#holds === 0) this.socket.end();
+  }
+
+  /** Some clients send a whole pipeline before they read, so unread replies allow more input. */
+  get #hasEnoughInput(): boolean {
+    const isWriting = this.#token !== undefined && this.socket.writableLength > 0;
+    const { maxPipelinedBytes } = this.#thread.limits;
+    return this.#parser.unreadBytes >= (isWriting ? maxPipelinedBytes : READ_AHEAD_BYTES);
+  }
+
+  #setPaused(isPaused: boolean): void {
+    if (isPaused === this.#isPaused) return;
+    this.#isPaused = isPaused;
+    if (isPaused) this.socket.pause();
+    else this.socket.resume();
+  }
+
+  #startCommands(): void {
+    this.#isStalled = true;
+    this.#refreshLogin();
+    if (this.#isClosing || this.#holds > 0 || this.#thread.isDraining) return;
+    const waiting = this.#waiting;
+    if (waiting !== undefined) {
+      if (this.replies.length > 0) return;
+      this.#waiting = undefined;
+      waiting();
+    }
+    const maxUnanswered = this.#isForwarding
+      ? MAX_UNANSWERED_WHEN_FORWARDING
+      : MAX_UNANSWERED_COMMANDS;
+    while (this.#canStartCommand(maxUnanswered)) {
+      if (!this.#nextCommand()) {
+        this.#isStalled = false;
+        return;
+      }
+      this.#commands++;
+      if (!this.#startNative()) dispatch(this, this.#parser.arguments());
+    }
+  }
+
+  get #isForwarding(): boolean {
+    return this.redirect === undefined && this.host.hasPeers;
+  }
+
+  #canStartCommand(maxUnanswered: number): boolean {
+    const { replies, session } = this;
+    if (this.#isClosing || this.#holds > 0 || this.#waiting !== undefined) return false;
+    if (replies.length + session.callbackCount >= maxUnanswered) return false;
+    if (session.waitingBytes >= MAX_WAITING_BYTES) return false;
+    const { maxBackpressureBytes } = this.#thread.limits;
+    const maxBytes = this.#token === undefined ? MAX_HANDSHAKE_UNREAD_BYTES : maxBackpressureBytes;
+    return replies.unsentBytes < maxBytes;
+  }
+
+  #nextCommand(): boolean {
+    try {
+      return this.#parser.next();
+    } catch (thrown) {
+      if (!(thrown instanceof RespProtocolError)) throw thrown;
+      this.#thread.count('closedMalformed');
+      this.replies.put(this.replies.reserve(), error(thrown.message));
+      this.#isClosing = true;
+      return false;
+    }
+  }
+
+  /** A command that would be refused or queued is left to `dispatch`. */
+  #startNative(): boolean {
+    const parser = this.#parser;
+    const { nativeRequest } = this.host;
+    const command = nativeRequest.translate(parser);
+    if (command === undefined || (this.principal.permissions & command.permission) === 0)
+      return false;
+    if (this.transaction.queued !== undefined || this.subscriptionCount > 0) return false;
+    const { bytes, bounds } = parser;
+    if (this.redirect?.(bytes, bounds[2] as number, bounds[3] as number) !== undefined)
+      return false;
+    this.session.addNative(nativeRequest, parser, command);
+    return true;
+  }
+
+  isAuthenticated(): boolean {
+    if (this.#token !== undefined) return true;
+    const login = this.#connection.login('');
+    if (login instanceof Promise || login instanceof Refusal) return false;
+    this.#token = '';
+    this.session.principal = login;
+    return true;
+  }
+
+  async logIn(token: string): Promise<Refusal | undefined> {
+    const login = await this.#connection.login(token);
+    if (login instanceof Refusal) return login;
+    this.#token = token;
+    this.session.principal = login;
+    return undefined;
+  }
+
+  /** Applies a changed policy. Clients log in again when their connection closes. */
+  #refreshLogin(): void {
+    const isChecked = this.#token === undefined || this.#thread.access === undefined;
+    if (isChecked || this.#isClosing || this.#holds > 0) return;
+    const login = this.#connection.login(this.#token as string);
+    if (login instanceof Promise) this.holdUntil(login.then((result) => this.#applyLogin(result)));
+    else this.#applyLogin(login);
+  }
+
+  #applyLogin(login: Principal | Refusal): void {
+    if (!(login instanceof Refusal)) this.session.principal = login;
+    else {
+      this.#thread.count('closedUnauthenticated');
+      this.close();
+    }
+  }
+
+  submit(): void {
+    if (!this.#isProcessing) this.session.submit();
+  }
+
+  request(request: Omit<Request, 'id'>): Promise<ResponseReader> {
+    return new Promise((resolve, reject) => {
+      this.session.addRequest(request, (response) => {
+        if (response === undefined) return reject(new ReplyError('ERR the connection is closed'));
+        const copy = new ResponseReader();
+        copy.reset(new Uint8Array(response.bytes.subarray(response.at, response.bodyEnd)));
+        copy.next();
+        resolve(copy);
+      });
+      this.submit();
+    });
+  }
+
+  afterEarlierCommands(start: () => void): void {
+    if (this.replies.length === 0) start();
+    else this.#waiting = start;
+  }
+
+  holdUntil(work: Promise<void>): void {
+    this.#holds++;
+    work.then(
+      () => {
+        this.#holds--;
+        this.#process();
+      },
+      (thrown) => this.#thread.fail(thrown),
+    );
+  }
+
+  complete(sequence: number, outcome: Outcome): void {
+    this.replies.put(sequence, outcome);
+    if (this.#isProcessing) return;
+    this.replies.flushSoon();
+    if (this.#isStalled || this.#isClosing) this.#processSoon();
+  }
+
+  push(message: Reply | EncodedReplies): void {
+    if (this.#isClosing) return;
+    if (this.replies.unsentBytes >= maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
+    else this.complete(this.replies.reserve(), message);
+  }
+
+  onProgress(): void {
+    const { replies } = this;
+    if (replies.length === 0) replies.flush();
+    else if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
+    else replies.flushSoon();
+    if (this.#isStalled || this.#isClosing || this.session.paused) this.#processSoon();
+  }
+
+  /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
+  #processSoon(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#thread.timers.soon(() => {
+      this.#isScheduled = false;
+      // Replies overtake each other all the time then, so this cannot wait for `check`.
+      if (this.#isForwarding) this.#resumeIfAllSent();
+      this.session.resumeIfWritable();
+      this.#process();
+    });
+  }
+
+  /** The reply that the early ones wait for may belong to a request that the pause holds back. */
+  #resumeIfAllSent(): void {
+    const { session, socket } = this;
+    if (session.paused && socket.writableLength === 0) this.#thread.pipeline.resume(session);
+  }
+
+  onReset(listener: () => void): void {
+    if (this.isClosed) listener();
+    else this.#resetListeners.push(listener);
+  }
+
+  reset(): void {
+    this.#callResetListeners();
+    this.transaction = new Transaction();
+    this.version = 2;
+    this.name = '';
+    this.#token = undefined;
+    this.session.principal = UNAUTHENTICATED;
+  }
+
+  #callResetListeners(): void {
+    for (const listener of this.#resetListeners.splice(0)) listener();
+  }
+
+  /** Notices a revoked login, and a command, reply or close that makes no progress. */
+  check(): void {
+    const { socket, replies } = this;
+    this.#refreshLogin();
+    this.#resumeIfAllSent();
+    if (this.#isStalled) this.#processSoon();
+    const isUnread = socket.writableLength > 0;
+    const awaitsInput = !this.#isStalled && this.#parser.unreadBytes > 0;
+    const progress = isUnread ? replies.sentBytes - socket.writableLength : this.#commands;
+    const isDue = isUnread || awaitsInput || socket.writableEnded;
+    this.#idleChecks = isDue && progress === this.#progress ? this.#idleChecks + 1 : 0;
+    this.#progress = progress;
+    if (this.#idleChecks < CHECKS_PER_TIMEOUT) return;
+    this.#thread.count(isUnread ? 'closedSlow' : 'closedFrameTimeout');
+    this.destroy();
+  }
+
+  #dropSlowReader(): void {
+    this.#thread.count('closedSlow');
+    this.destroy();
+  }
+
+  close(): void {
+    this.#isClosing = true;
+    this.#processSoon();
+  }
+
+  destroy(): void {
+    this.#isClosing = true;
+    this.session.close();
+    this.socket.destroy();
+  }
+
+  #onClose(): void {
+    this.destroy();
+    this.#callResetListeners();
+  }
+}

@@ -1,0 +1,198 @@
+/** The pipeline session of a RESP connection: batches requests and turns responses into replies. */
+import { COUNTER, increment } from '../../pipeline/counters.js';
+import { Session } from '../../pipeline/session.js';
+import { isShared } from '../../protocol/bytes.js';
+import type { ClientDescription } from '../../protocol/diagnostics.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest, type Request } from '../../protocol/request.js';
+import { type Call, writeCall } from '../../protocol/resp/call.js';
+import { ReplyError } from '../../protocol/resp/reply.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUSES } from '../../protocol/status.js';
+import { OP_CALL, SIZE_AT } from '../../protocol/wire.js';
+import { UNAUTHENTICATED } from '../../security/principal.js';
+import type { ServerThread } from '../serverThread.js';
+import type { CommandParser } from './commandParser.js';
+import {
+  type NativeCommand,
+  type NativeRequest,
+  REPLY_KIND,
+  REPLY_KIND_BITS,
+  writeNativeReply,
+} from './nativeCommands.js';
+import { type ReplyQueue, SEQUENCE_MASK } from './replyQueue.js';
+
+/** Gets a response that is valid during the call, or undefined if the session has closed. */
+export type ResponseCallback = (response: ResponseReader | undefined) => void;
+
+export interface SessionOwner {
+  readonly label: string;
+  /** The input that it buffers. */
+  readonly memoryBytes: number;
+  describe(nowMs: number): ClientDescription;
+  /** Replies were added, or the session may take requests again. Must not submit any. */
+  onProgress(): void;
+  destroy(): void;
+}
+
+export const COMMAND_TOO_LARGE = 'ERR the command or transaction exceeds the size limit';
+
+/** A frame is submitted before it exceeds this size, unless it has a single request. */
+const FRAME_BYTES = 64 * 1024;
+/** Room for a request's header and for what the pipeline adds to a CALL. */
+const CALL_MARGIN_BYTES = 1024;
+const KIND_MASK = (1 << REPLY_KIND_BITS) - 1;
+
+const STATUS_COUNTERS = new Uint16Array(256).fill(COUNTER.calls_resp_INTERNAL);
+for (const { code, name } of STATUSES) STATUS_COUNTERS[code] = COUNTER[`calls_resp_${name}`];
+
+/** Shared by a thread's sessions. Each submits its requests before another one adds any. */
+const frame = new FrameWriter(2 * FRAME_BYTES);
+
+function sizeOf({ commands, watched }: Call): number {
+  let bytes = 0;
+  for (const { key } of watched) bytes += 12 + key.length;
+  for (const args of commands) {
+    bytes += 4;
+    for (const { length } of args) bytes += 4 + length;
+  }
+  return bytes;
+}
+
+export class RespSession extends Session {
+  readonly #thread: ServerThread;
+  readonly #replies: ReplyQueue;
+  readonly #owner: SessionOwner;
+  readonly #reader = new ResponseReader();
+  readonly #callbacks = new Map<number, ResponseCallback>();
+  #nextCallback = 0;
+
+  constructor(thread: ServerThread, replies: ReplyQueue, owner: SessionOwner) {
+    super(UNAUTHENTICATED);
+    this.#thread = thread;
+    this.#replies = replies;
+    this.#owner = owner;
+    this.routesToLeader = true;
+    thread.pipeline.open(this);
+  }
+
+  override get label(): string {
+    return this.#owner.label;
+  }
+
+  override describe(nowMs: number): ClientDescription {
+    return this.#owner.describe(nowMs);
+  }
+
+  override get isIdle(): boolean {
+    return this.#replies.length === 0;
+  }
+
+  get callbackCount(): number {
+    return this.#callbacks.size;
+  }
+
+  /** The bytes of requests that wait in the pipeline. */
+  get waitingBytes(): number {
+    return this.queue.bytes + this.blockedBytes + this.deferredBytes;
+  }
+
+  override get memoryBytes(): number {
+    return this.waitingBytes + this.heldBytes + this.#replies.unsentBytes + this.#owner.memoryBytes;
+  }
+
+  override get isBackpressured(): boolean {
+    return this.#replies.unsentBytes >= this.#thread.limits.maxBackpressureBytes;
+  }
+
+  /** Adds the request for the parser's current command. `submit` must follow in the same task. */
+  addNative(request: NativeRequest, parser: CommandParser, command: NativeCommand): void {
+    const { bounds, count } = parser;
+    this.#makeRoom((bounds[2 * count - 1] as number) - (bounds[0] as number));
+    const id = (this.#replies.reserve() << REPLY_KIND_BITS) | command.replyKind;
+    request.encode(frame, parser, command, id);
+  }
+
+  /** Like `addNative`. Without a callback, the result is the next reply. Throws `ReplyError`. */
+  addCall(key: Uint8Array, call: Call, callback?: ResponseCallback): void {
+    const bytes = CALL_MARGIN_BYTES + key.length + sizeOf(call);
+    if (bytes > this.#thread.limits.maxFrameBytes) throw new ReplyError(COMMAND_TOO_LARGE);
+    this.#makeRoom(bytes);
+    const id = callback
+      ? this.#register(callback)
+      : (this.#replies.reserve() << REPLY_KIND_BITS) | REPLY_KIND.encoded;
+    const start = frame.at;
+    encodeRequest(frame, { id, opcode: OP_CALL, key });
+    writeCall(frame, call);
+    frame.view.setUint32(start + SIZE_AT, frame.at - start, true);
+  }
+
+  /** Like `addNative`, for a valid request that fits in a frame. */
+  addRequest(request: Omit<Request, 'id'>, callback: ResponseCallback): void {
+    this.#makeRoom((request.key?.length ?? 0) + (request.value?.length ?? 0));
+    encodeRequest(frame, { ...request, id: this.#register(callback) });
+  }
+
+  #register(callback: ResponseCallback): number {
+    this.#nextCallback = (this.#nextCallback + 1) & SEQUENCE_MASK;
+    if (this.slot < 0) callback(undefined);
+    else this.#callbacks.set(this.#nextCallback, callback);
+    return (this.#nextCallback << REPLY_KIND_BITS) | REPLY_KIND.callback;
+  }
+
+  #makeRoom(bytes: number): void {
+    if (frame.at + bytes > FRAME_BYTES) this.submit();
+  }
+
+  submit(): void {
+    const { at } = frame;
+    if (at === 0) return;
+    try {
+      if (this.slot >= 0) this.#thread.pipeline.submit(this, frame.frame());
+    } finally {
+      frame.clear(16 * FRAME_BYTES);
+    }
+    if (this.held) this.memory?.onBuffered(at);
+  }
+
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
+    const reader = this.#reader;
+    const replies = this.#replies;
+    const { counters } = this.#thread;
+    reader.reset(responses);
+    while (reader.next()) {
+      increment(counters, STATUS_COUNTERS[reader.status] as number);
+      const kind = reader.id & KIND_MASK;
+      const sequence = reader.id >>> REPLY_KIND_BITS;
+      if (kind === REPLY_KIND.callback) {
+        const callback = this.#callbacks.get(sequence);
+        this.#callbacks.delete(sequence);
+        callback?.(reader);
+        continue;
+      }
+      const writer = replies.begin(sequence);
+      writeNativeReply(writer, kind, reader);
+      replies.commit(sequence, writer);
+    }
+    if (!isShared(responses)) reader.release();
+    this.#owner.onProgress();
+    if (closeCode !== 0) this.overflow();
+    return this.isBackpressured;
+  }
+
+  override resumeIfWritable(): void {
+    if (this.paused && !this.isBackpressured) this.#thread.pipeline.resume(this);
+  }
+
+  override overflow(): void {
+    if (this.slot >= 0) this.#thread.count('closedPipelined');
+    this.#owner.destroy();
+  }
+
+  close(): void {
+    this.#thread.pipeline.close(this);
+    const callbacks = [...this.#callbacks.values()];
+    this.#callbacks.clear();
+    for (const callback of callbacks) callback(undefined);
+  }
+}

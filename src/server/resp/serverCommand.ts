@@ -1,0 +1,107 @@
+/** The Redis commands that run on the thread of the client's connection, and their context. */
+import type { Socket } from 'node:net';
+import type { Request } from '../../protocol/request.js';
+import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import type { Principal } from '../../security/principal.js';
+import type { Arguments, CommandInfo, KeySpec } from '../../services/datatypes/redisCommand.js';
+import type { RpcHost } from '../rpc/rpcServer.js';
+import type { ServerThread } from '../serverThread.js';
+
+/**
+ * Reported by HELLO and INFO, as Valkey does, because libraries check it before they use a command.
+ */
+export const REDIS_VERSION = '7.2.4';
+
+/** Returns the error that redirects a command on the key `bytes[at, end)`, such as `MOVED …`. */
+export type Redirect = (bytes: Uint8Array, at: number, end: number) => string | undefined;
+
+/** The RESP server of one thread. */
+export interface RespHost {
+  /** Has the pipeline, the limits, the clock, the cluster view and the admin handler. */
+  readonly thread: ServerThread;
+  readonly rpc: RpcHost;
+  /** The thread's open connections. */
+  readonly clients: ReadonlySet<RespClient>;
+  /** Whether the node has peers, so that a command's keys must share a slot. */
+  readonly hasPeers: boolean;
+}
+
+/** One connection. */
+export interface RespClient {
+  readonly host: RespHost;
+  /** Unique on the node. */
+  readonly id: number;
+  /** For its addresses. Do not read or write it. */
+  readonly socket: Socket;
+  /** Replaced by a login and by a reload of the policy. */
+  readonly principal: Principal;
+  /** On the monotonic clock. */
+  readonly openedMs: number;
+  readonly isClosed: boolean;
+  version: RespVersion;
+  name: string;
+  /** While it is above 0, a RESP2 client may send only commands with `isAllowedWhenSubscribed`. */
+  subscriptionCount: number;
+  /** If set, it is asked about the first key of every keyed command and transaction. */
+  redirect: Redirect | undefined;
+  /**
+   * Sends a message that is not a reply: a `push`, or its bytes encoded for `version`. It never
+   * precedes the reply of a command that is running. A client that does not read is disconnected.
+   */
+  push(message: Reply | EncodedReplies): void;
+  /** Calls back once, at the next RESET or when the connection closes. */
+  onReset(listener: () => void): void;
+  /**
+   * Submits a native request to the pipeline as this client. Resolves to a reader that is
+   * positioned on a copy of the response. Rejects with `ReplyError` if the connection closes.
+   */
+  request(request: Omit<Request, 'id'>): Promise<ResponseReader>;
+}
+
+/** Bytes that are sent as they are. */
+export class EncodedReplies {
+  readonly bytes: Uint8Array;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+  }
+}
+
+/** Several replies to one command, as SUBSCRIBE sends. */
+export class SeveralReplies {
+  readonly replies: readonly Reply[];
+
+  constructor(replies: readonly Reply[]) {
+    this.replies = replies;
+  }
+}
+
+export type Outcome = Reply | SeveralReplies | EncodedReplies;
+
+/**
+ * Starts when the connection's earlier commands have their replies; later commands wait for it. By
+ * then the arity, the login, `category` and the rate limit have been checked. A subcommand is a row
+ * of its own, named `parent|name`; a row for the parent, if any, runs when it has no arguments.
+ */
+export interface ServerCommand extends CommandInfo {
+  readonly isAllowedBeforeLogin?: boolean;
+  readonly isAllowedWhenSubscribed?: boolean;
+  /** By default it is `queued` after MULTI, and EXEC runs it. */
+  readonly inTransaction?: 'queued' | 'immediate' | 'refused';
+  /** `run` only submits pipeline requests, which are authorized and rate limited there. */
+  readonly isAuthorizedByPipeline?: boolean;
+  /** `args` includes the names, and may be kept. Throws `ReplyError` or `StatusError`. */
+  run(client: RespClient, args: Arguments): Outcome | Promise<Outcome>;
+}
+
+/**
+ * A command that travels in a CALL after its arguments have been rewritten, as EVALSHA becomes
+ * EVAL. It does not wait for earlier commands; later ones wait only while a promise is pending.
+ */
+export interface RewrittenCommand extends CommandInfo {
+  /** The same before and after the rewrite. */
+  readonly keys: KeySpec;
+  /** Throws `ReplyError`. */
+  rewrite(client: RespClient, args: Arguments): Arguments | Promise<Arguments>;
+}

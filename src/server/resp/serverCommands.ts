@@ -1,0 +1,23 @@
+/** The table of the commands that are not `KeyspaceCommand`s. It takes precedence over theirs. */
+import { CLUSTER_COMMANDS } from './admin/clusterCommands.js';
+import { commandCommands } from './admin/commandCommands.js';
+import { DATABASE_COMMANDS } from './admin/databaseCommands.js';
+import { MONITORING_COMMANDS } from './admin/monitoringCommands.js';
+import { CLIENT_COMMANDS } from './clientCommands.js';
+import { CONNECTION_COMMANDS } from './connectionCommands.js';
+import { PUBSUB_COMMANDS } from './pubSubCommands.js';
+import { SCRIPT_COMMANDS } from './scriptCommands.js';
+import type { RewrittenCommand, ServerCommand } from './serverCommand.js';
+import { TRANSACTION_COMMANDS } from './transactionCommands.js';
+
+export const SERVER_COMMANDS: readonly (ServerCommand | RewrittenCommand)[] = [
+  ...CONNECTION_COMMANDS,
+  ...CLIENT_COMMANDS,
+  ...TRANSACTION_COMMANDS,
+  ...PUBSUB_COMMANDS,
+  ...SCRIPT_COMMANDS,
+  ...CLUSTER_COMMANDS,
+  ...DATABASE_COMMANDS,
+  ...MONITORING_COMMANDS,
+  ...commandCommands(() => SERVER_COMMANDS),
+];

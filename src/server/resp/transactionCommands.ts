@@ -1,0 +1,229 @@
+/**
+ * MULTI, EXEC and WATCH. The queued commands on keys travel as one CALL. Queued server commands run
+ * after it, on this thread, and their replies are put in their places.
+ */
+import type { WatchedKey } from '../../protocol/resp/call.js';
+import {
+  error,
+  NULL_ARRAY,
+  OK,
+  type Reply,
+  ReplyError,
+  status,
+} from '../../protocol/resp/reply.js';
+import { replyEnd } from '../../protocol/resp/replyBounds.js';
+import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
+import { FLAG_NO_VALUE, OP_GET } from '../../protocol/wire.js';
+import { type Arguments, keysOf } from '../../services/datatypes/redisCommand.js';
+import { statusError } from '../rpc/rpcServer.js';
+import {
+  type ConnectionCommand,
+  type ConnectionState,
+  type QueuedCommand,
+  Transaction,
+} from './connectionState.js';
+import { errorReplyOf } from './errorReplies.js';
+import { checkKey, routingKeyOf } from './keyedCommands.js';
+import { writeOutcome } from './replyQueue.js';
+import { COMMAND_TOO_LARGE } from './respSession.js';
+import { EncodedReplies, type Outcome, type ServerCommand } from './serverCommand.js';
+
+const QUEUED = status('QUEUED');
+/** The memory of a kept argument besides its bytes. */
+const ARGUMENT_OVERHEAD_BYTES = 112;
+/** Server commands that would see or delete the writes of commands that were queued after them. */
+const USES_KEYSPACE = /^(flushall|flushdb|dbsize|keys|scan)$/;
+
+function charge(client: ConnectionState, args: Arguments): void {
+  const bytes = args.reduce((sum, { length }) => sum + length + ARGUMENT_OVERHEAD_BYTES, 0);
+  const { transaction, session, host } = client;
+  if (transaction.memoryBytes + bytes > host.thread.limits.maxPipelinedBytes)
+    throw new ReplyError(COMMAND_TOO_LARGE);
+  transaction.memoryBytes += bytes;
+  session.memory?.onBuffered(bytes);
+}
+
+/** Adds a command to the open transaction. Throws `ReplyError`. */
+export function queueCommand(client: ConnectionState, entry: QueuedCommand): Reply {
+  const { transaction } = client;
+  const { command, args } = entry;
+  if ('keys' in command && transaction.keyspaceCommand !== undefined) {
+    const name = transaction.keyspaceCommand;
+    throw new ReplyError(`ERR '${name}' must follow all commands on keys in a transaction`);
+  }
+  charge(client, args);
+  if (USES_KEYSPACE.test(command.name)) transaction.keyspaceCommand = command.name;
+  transaction.queued?.push(entry);
+  return QUEUED;
+}
+
+/** Resolves to the encoded replies, or to undefined if a watched key has changed. */
+function call(
+  client: ConnectionState,
+  keyed: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+): Promise<Buffer | undefined> {
+  if (keyed.length + watched.length === 0) return Promise.resolve(Buffer.alloc(0));
+  const keys = keyed.flatMap(({ command, args }) =>
+    'keys' in command ? keysOf(command.keys, args) : [],
+  );
+  const key = routingKeyOf(client, [...keys, ...watched.map((entry) => entry.key)]);
+  const commands = keyed.map(({ args }) => args);
+  return new Promise((resolve, reject) => {
+    client.session.addCall(key, { version: client.version, commands, watched }, (response) => {
+      if (response?.status === STATUS.OK) resolve(Buffer.from(response.body().buffer));
+      else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
+      else reject(statusError(response?.status ?? STATUS.OUTCOME_UNKNOWN));
+    });
+    client.submit();
+  });
+}
+
+const isKeyspaceCommand = ({ command }: QueuedCommand): boolean =>
+  'keys' in command && 'run' in command;
+
+/** Returns a command that replies with the error if the rewrite fails. */
+async function rewritten(client: ConnectionState, entry: QueuedCommand): Promise<QueuedCommand> {
+  const { command, args } = entry;
+  if (!('rewrite' in command)) return entry;
+  try {
+    return { command, args: await command.rewrite(client, args) };
+  } catch (thrown) {
+    const { keys: _keys, rewrite: _rewrite, ...info } = command;
+    return { command: { ...info, run: () => errorReplyOf(thrown) }, args };
+  }
+}
+
+async function runQueued(client: ConnectionState, entry: QueuedCommand): Promise<Outcome> {
+  // Redis queues it and refuses it here, although it allows SUBSCRIBE and PSUBSCRIBE.
+  if (entry.command.name === 'ssubscribe')
+    return error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
+  try {
+    return await (entry.command as ServerCommand).run(client, entry.args);
+  } catch (thrown) {
+    return errorReplyOf(thrown);
+  }
+}
+
+/** With only `KeyspaceCommand`s, the CALL is added before this returns, so it keeps its order. */
+async function exec(client: ConnectionState): Promise<Outcome> {
+  const { queued, watched, hasErrors } = client.transaction;
+  if (queued === undefined) throw new ReplyError('ERR EXEC without MULTI');
+  client.transaction = new Transaction();
+  if (hasErrors)
+    throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
+  for (const [at, entry] of queued.entries())
+    if ('rewrite' in entry.command) queued[at] = await rewritten(client, entry);
+  const keyed = queued.filter(({ command }) => 'keys' in command);
+  const replies = await call(client, keyed, [...watched.values()]);
+  if (replies === undefined) return NULL_ARRAY;
+  const writer = new ReplyWriter(client.version, replies.length + 16);
+  writer.arrayHeader(queued.length);
+  if (keyed.length === queued.length) {
+    writer.data(replies);
+    return new EncodedReplies(writer.frame());
+  }
+  const maxBytes = replies.length + client.host.thread.limits.maxFrameBytes;
+  let at = 0;
+  for (const entry of queued) {
+    const start = at;
+    if ('keys' in entry.command) {
+      at = replyEnd(replies, start);
+      writer.data(replies.subarray(start, at));
+    } else if (writer.at > maxBytes) writer.write(errorReplyOf(new ReplyError(COMMAND_TOO_LARGE)));
+    else writeOutcome(writer, await runQueued(client, entry));
+  }
+  return new EncodedReplies(writer.frame());
+}
+
+async function addWatches(client: ConnectionState, named: Buffer[]): Promise<void> {
+  const { watched } = client.transaction;
+  named.forEach(checkKey);
+  routingKeyOf(client, named);
+  const keys = named.filter((key) => !watched.has(key.toString('latin1')));
+  charge(client, keys);
+  const responses = await Promise.all(
+    keys.map((key) => client.request({ opcode: OP_GET, flags: FLAG_NO_VALUE, key })),
+  );
+  const failed = responses.find((response) => response.status >= FIRST_ERROR);
+  if (failed !== undefined) throw statusError(failed.status);
+  for (const [at, key] of keys.entries())
+    watched.set(key.toString('latin1'), { key, version: responses[at]?.version() ?? 0n });
+}
+
+async function watch(client: ConnectionState, args: Arguments): Promise<Reply> {
+  const { transaction } = client;
+  if (transaction.queued !== undefined)
+    throw new ReplyError('ERR WATCH inside MULTI is not allowed');
+  try {
+    await addWatches(client, args.slice(1));
+  } catch (thrown) {
+    // Clients pipeline MULTI behind WATCH, and the transaction must not run unguarded. A redirected
+    // client continues on another node, and its next transaction here is a different one.
+    const isRedirected = thrown instanceof ReplyError && thrown.message.startsWith('MOVED ');
+    if (!isRedirected) transaction.hasErrors = true;
+    throw thrown;
+  }
+  return OK;
+}
+
+const TRAITS = {
+  arity: 1,
+  group: 'transactions',
+  category: undefined,
+  inTransaction: 'immediate',
+  isAuthorizedByPipeline: true,
+  isPipelined: () => true,
+} as const;
+
+export const TRANSACTION_COMMANDS: readonly ConnectionCommand[] = [
+  {
+    ...TRAITS,
+    name: 'multi',
+    summary: 'Starts a transaction.',
+    run({ transaction }) {
+      if (transaction.queued !== undefined)
+        throw new ReplyError('ERR MULTI calls can not be nested');
+      transaction.queued = [];
+      return OK;
+    },
+  },
+  {
+    ...TRAITS,
+    name: 'exec',
+    summary: 'Runs the queued commands, unless a watched key has changed.',
+    isPipelined: ({ transaction }) => transaction.queued?.every(isKeyspaceCommand) ?? true,
+    run: exec,
+  },
+  {
+    ...TRAITS,
+    name: 'discard',
+    summary: 'Discards a transaction.',
+    run(client) {
+      if (client.transaction.queued === undefined)
+        throw new ReplyError('ERR DISCARD without MULTI');
+      client.transaction = new Transaction();
+      return OK;
+    },
+  },
+  {
+    ...TRAITS,
+    name: 'watch',
+    arity: -2,
+    category: 'read',
+    summary: 'Makes the next transaction conditional on keys staying unchanged.',
+    isPipelined: () => false,
+    run: watch,
+  },
+  {
+    ...TRAITS,
+    name: 'unwatch',
+    inTransaction: 'queued',
+    summary: 'Forgets the watched keys.',
+    run(client) {
+      client.transaction = new Transaction();
+      return OK;
+    },
+  },
+];

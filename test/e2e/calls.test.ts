@@ -1,0 +1,101 @@
+/** CALL requests on the I/O threads of one node. Consecutive connections use different threads. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { connect } from '../../src/client/index.js';
+import type { Request } from '../../src/protocol/request.js';
+import { NAMESPACE_STRONG, OP_INCR } from '../../src/protocol/wire.js';
+import { callRequest, outcomeOf, sendCall } from '../support/calls.js';
+import { byTier } from '../support/tier.js';
+import { get, RawSocket } from './support/rawSocket.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const ROUNDS = byTier({ ci: 40, nightly: 1000 });
+const DEPTH = 50;
+const THREADS = 3;
+
+let server: TestServer;
+let sockets: RawSocket[];
+beforeAll(async () => {
+  server = await startServer({ flags: ['--threads', String(THREADS), '--arenas', '2'] });
+  sockets = [];
+  for (let n = 0; n < THREADS; n++) sockets.push(await RawSocket.connect(server.url));
+});
+afterAll(async () => void (await server.stop('SIGKILL')));
+
+const at = (n: number): RawSocket => sockets[n] as RawSocket;
+
+/** Sends `ROUNDS` frames of `DEPTH` steps, and returns the outcomes of all requests in order. */
+async function repeat(socket: RawSocket, step: (n: number) => Request[]): Promise<string[]> {
+  const outcomes: string[] = [];
+  for (let round = 0; round < ROUNDS; round++) {
+    const requests = Array.from({ length: DEPTH }, (_, n) => step(round * DEPTH + n)).flat();
+    socket.send(...requests.map((request, id) => ({ ...request, id })));
+    const responses = await socket.take(requests.length);
+    outcomes.push(...responses.sort((a, b) => a.id - b.id).map(outcomeOf));
+  }
+  return outcomes;
+}
+
+it('no update of one key is lost between calls and native increments', async () => {
+  const incr = { id: 0, opcode: OP_INCR, key: 'n' };
+  const results = await Promise.all([
+    repeat(at(0), () => [callRequest(0, ['incr n']), callRequest(0, ['hincrby h f 1'])]),
+    repeat(at(1), () => [callRequest(0, ['incr n', 'hincrby h f 1'])]),
+    repeat(at(2), () => [incr, callRequest(0, ['hincrby h f 1'])]),
+  ]);
+  expect(results.flat().filter((outcome) => !/^[:\d ]+$/.test(outcome))).toEqual([]);
+  const total = 3 * ROUNDS * DEPTH;
+  expect(await sendCall(at(0), 'incrby n 0', 'hincrby h f 0')).toBe(`:${total} :${total}`);
+});
+
+it('transfers between accounts keep their sum, also beside native writes', async () => {
+  const accounts = Array.from({ length: 8 }, (_, n) => `account${n}`);
+  const account = (n: number): string => accounts[n % accounts.length] as string;
+  const audit = callRequest(
+    0,
+    accounts.map((key) => `incrby ${key} 0`),
+  );
+  const sumOf = (outcome: string): number =>
+    outcome.split(' ').reduce((sum, reply) => sum + Number(reply.slice(1)), 0);
+  const transfer = (n: number): Request =>
+    callRequest(0, [`decrby ${account(n)} ${n}`, `incrby ${account(3 * n + 1)} ${n}`]);
+  const [, mixed] = await Promise.all([
+    repeat(at(0), (n) => [transfer(n)]),
+    repeat(at(1), (n) => [transfer(n), { id: 0, opcode: OP_INCR, key: account(n) }, audit]),
+  ]);
+  // Only the auditing session deposits, one unit before each audit.
+  const sums = mixed.filter((_, n) => n % 3 === 2).map(sumOf);
+  expect(sums).toEqual(sums.map((_, n) => n + 1));
+});
+
+it('native reads never see part of an MSET', async () => {
+  const keys = Array.from({ length: 20 }, (_, n) => `part${n}`);
+  const mset = (n: number) => callRequest(0, [`mset ${keys.map((k) => `${k} ${n}`).join(' ')}`]);
+  await at(0).request(mset(0));
+  const firstAndLast = Array.from({ length: 10 }, () => [get(0, 'part0'), get(0, 'part19')]).flat();
+  const [, reads] = await Promise.all([
+    repeat(at(0), (n) => [mset(n)]),
+    repeat(at(1), () => firstAndLast),
+  ]);
+  // The keys are written in order, so within a section the last would be behind the first.
+  const values = reads.map(Number);
+  expect(values.filter((value, n) => !(value >= (values[n - 1] ?? 0)))).toEqual([]);
+});
+
+it('the strong keyspace refuses calls', async () => {
+  const request = { ...callRequest(1, ['set strong 1']), namespace: NAMESPACE_STRONG };
+  expect(outcomeOf(await at(0).request(request))).toBe('BAD_NAMESPACE');
+  expect(await sendCall(at(0), 'exists strong')).toBe(':0');
+});
+
+it('a register of siblings can be deleted by a call, but not read, changed or moved', async () => {
+  const client = connect(server.url);
+  await client.putSibling('cart', 'a', '');
+  for (const command of ['get cart', 'append cart x', 'sadd cart x', 'rename cart other'])
+    expect(await sendCall(at(0), command)).toMatch(/^-WRONGTYPE/);
+  expect((await client.getSiblings('cart')).values).toEqual(['a']);
+  expect(await sendCall(at(0), 'del cart', 'sadd cart x')).toBe(':1 :1');
+  await expect(client.putSibling('cart', 'b', '')).rejects.toMatchObject({
+    name: 'WrongTypeError',
+  });
+  await client.close();
+});

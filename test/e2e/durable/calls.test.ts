@@ -1,0 +1,146 @@
+/** CALL requests with the data log, the disk tier, replication and access control. */
+import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { LEVEL_QUORUM } from '../../../src/protocol/wire.js';
+import { callRequest, outcomeOf, sendCall } from '../../support/calls.js';
+import { byTier } from '../../support/tier.js';
+import { freePorts, startMember } from '../support/cluster.js';
+import { get, RawSocket, set } from '../support/rawSocket.js';
+import { keyOf, POLL, request, SecretFolder, usersFile } from '../support/security.js';
+import { startServer, type TestServer } from '../support/server.js';
+import { stopClusters, TestCluster } from '../support/testCluster.js';
+import { useTempDir } from './support/fixtures.js';
+
+const temp = useTempDir();
+const servers: TestServer[] = [];
+afterEach(async () => {
+  await Promise.all([stopClusters(), ...servers.splice(0).map((server) => server.stop('SIGKILL'))]);
+});
+
+async function startDurable(...flags: string[]): Promise<[TestServer, RawSocket]> {
+  const server = await startServer({
+    flags: ['--data-dir', temp.dataDir, '--fsync', 'always', ...flags],
+  });
+  servers.push(server);
+  return [server, await RawSocket.connect(server.url)];
+}
+
+it('acknowledged calls survive a kill', async () => {
+  const [server, before] = await startDurable();
+  await sendCall(before, 'hset h f v', 'rpush old a b', 'sadd s x', 'zadd z 1.5 m');
+  await sendCall(before, 'rename old new', 'pexpireat h 4000000000000', 'srem s x');
+  const reads = ['hget h f', 'pexpiretime h', 'lindex new 1', 'zscore z m', 'exists old s'];
+  const expected = await sendCall(before, ...reads);
+  expect(expected).toMatch(/^\$1 v :\d{13} \$1 b \$3 1.5 :0$/);
+  await server.stop('SIGKILL');
+  const [, after] = await startDurable();
+  expect(await sendCall(after, ...reads)).toBe(expected);
+});
+
+it('calls read and change collections that are only on disk', async () => {
+  const memory = ['--memory', '32mb', '--max-value', '1mb', '--data-file-size', '4mb'];
+  const [server, socket] = await startDurable('--tier', 'ssd:256mb', ...memory);
+  const padding = 'x'.repeat(3000);
+  for (const key of ['a', 'b', 'c', 'd']) await sendCall(socket, `rpush ${key} ${padding} ${key}`);
+  for (let from = 0; from < 24_000; from += 250) {
+    socket.send(...Array.from({ length: 250 }, (_, n) => set(n, `filler ${from + n}`, padding)));
+    await socket.take(250);
+  }
+  expect(await sendCall(socket, 'rpush a more')).toBe(':3');
+  expect(await sendCall(socket, 'lmove b c right right', 'llen c')).toBe('$1 b :3');
+  expect(await sendCall(socket, 'lindex d 1')).toBe('$1 d');
+  const stats = JSON.parse((await request(server, '', '/v1/stats')).text);
+  expect(stats.tier.hits).toBeGreaterThanOrEqual(4);
+});
+
+it.each(byTier({ ci: ['multi-master'], nightly: ['multi-master', 'primary-replica', 'chain'] }))(
+  'with %s, calls through all nodes lose no update, and are replicated',
+  async (strategy) => {
+    const cluster = await TestCluster.start(['--strategy', strategy, '--replicas', '3']);
+    const sockets = await Promise.all(cluster.servers.map(({ url }) => RawSocket.connect(url)));
+    const [first] = sockets as [RawSocket];
+    await Promise.all(
+      sockets.map(async (socket) => {
+        for (let n = 0; n < 50; n++)
+          expect(await sendCall(socket, 'rpush {t}list x', 'incr {t}n')).toMatch(/^(:\d+) \1$/);
+      }),
+    );
+    for (const socket of sockets) {
+      expect(await sendCall(socket, 'llen {t}list')).toBe(':150');
+      const count = async (): Promise<string> => outcomeOf(await socket.request(get(1, '{t}n')));
+      await expect.poll(count, POLL).toBe('150');
+    }
+    expect(await sendCall(first, 'mset a 1 b 2')).toBe('CROSS_SLOT');
+    const atQuorum = { ...callRequest(1, ['rpush {t}list y']), level: LEVEL_QUORUM };
+    expect(outcomeOf(await first.request(atQuorum))).toBe(':151');
+  },
+);
+
+it('a failover runs no call twice, and loses none that a quorum acknowledged', async () => {
+  const cluster = await TestCluster.start(['--replicas', '3']);
+  await cluster.waitUntilRecovered();
+  await sendCall(await RawSocket.connect(cluster.at(0).url), 'rpush list first');
+  const meta = async () => JSON.parse((await request(cluster.at(0), '', '/v1/meta/list')).text);
+  await expect.poll(meta, POLL).toHaveProperty('owners');
+  const leader = 'abc'.indexOf((await meta()).owners[0]);
+  const acknowledged: string[] = [];
+  let target = Number.POSITIVE_INFINITY;
+  const atQuorum = async (socket: RawSocket, command: string): Promise<string> =>
+    outcomeOf(await socket.request({ ...callRequest(1, [command]), level: LEVEL_QUORUM }));
+  const survivor = (n: number) => RawSocket.connect(cluster.at((leader + 1 + (n % 2)) % 3).url);
+  const writers = Array.from({ length: 4 }, async (_, writer) => {
+    const socket = await survivor(writer);
+    for (let n = 0; acknowledged.length < target; n++) {
+      const outcome = await atQuorum(socket, `rpush list e${writer}.${n}`);
+      expect(outcome).toMatch(/^(:\d+|OUTCOME_UNKNOWN|UNAVAILABLE|TIMEOUT|BUSY)$/);
+      if (outcome.startsWith(':')) acknowledged.push(`e${writer}.${n}`);
+    }
+  });
+  await expect.poll(() => acknowledged.length, POLL).toBeGreaterThan(100);
+  await cluster.at(leader).stop('SIGKILL');
+  target = acknowledged.length + 100;
+  await Promise.all(writers);
+  const stored = (await atQuorum(await survivor(0), 'lrange list 0 -1')).match(/e\d\.\d+/g) ?? [];
+  const distinct = new Set(stored);
+  expect(distinct.size).toBe(stored.length);
+  expect(acknowledged.filter((element) => !distinct.has(element))).toEqual([]);
+});
+
+it('a forwarded call has the privileges of its user', async () => {
+  const folder = new SecretFolder();
+  onTestFinished(() => folder.remove());
+  const shop = [
+    { allow: ['read', 'write'], prefixes: ['cart:'] },
+    { allow: ['read'], prefixes: ['product:'] },
+  ];
+  const users = folder.write(
+    'users.yaml',
+    usersFile({ shop: ['shop'], root: ['admin'] }, { shop }),
+  );
+  const flags = ['--users-file', users, '--cluster-key', 'ab'.repeat(32)];
+  const ports = await freePorts(2);
+  servers.push(
+    ...(await Promise.all(ports.map((port, n) => startMember(`n${n}`, port, ports, flags)))),
+  );
+  const noAccess = '-NOPERM No permissions to access a key';
+  // One of the two nodes is not the leader of the slot, and forwards.
+  for (const server of servers) {
+    const root = await RawSocket.connect(server.url, keyOf('root'));
+    await expect.poll(() => sendCall(root, 'mset a 1 b 2'), POLL).toBe('CROSS_SLOT');
+    await expect.poll(() => sendCall(root, 'mset product:{t} p secret:{t} s'), POLL).toBe('+OK');
+    const socket = await RawSocket.connect(server.url, keyOf('shop'));
+    const commands = [
+      'copy product:{t} cart:{t} replace',
+      'copy secret:{t} cart:{t} replace',
+      'del product:{t}',
+      'get secret:{t}',
+      'get cart:{t}',
+    ];
+    expect(await sendCall(socket, ...commands)).toBe(`:1 ${noAccess} ${noAccess} ${noAccess} $1 p`);
+    const watch = callRequest(
+      1,
+      ['get cart:{t}'],
+      [{ key: Buffer.from('secret:{t}'), version: 0n }],
+    );
+    expect(outcomeOf(await socket.request(watch))).toBe('FORBIDDEN');
+  }
+});

@@ -1,0 +1,236 @@
+/** Hashes, lists, sets and sorted sets are items like any other. */
+import { join } from 'node:path';
+import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { RespClient, type RespValue } from '../../support/respClient.js';
+import { orlop } from '../support/cli.js';
+import { startServer, type TestServer } from '../support/server.js';
+import { stopClusters, TestCluster } from '../support/testCluster.js';
+import { useTempDir } from './support/fixtures.js';
+
+const LIMIT = { timeout: 30_000, interval: 50 };
+const RESP = ['--resp-port', '0'];
+const EXPIRY_MS = Date.now() + 3_600_000;
+
+/** For each type: the command that adds an element, and the one that reads all. */
+const TYPES = {
+  hash: { add: ['HSET', 'f'], read: ['HVALS'] },
+  list: { add: ['RPUSH'], read: ['LRANGE', 0, -1] },
+  set: { add: ['SADD'], read: ['SMEMBERS'] },
+  zset: { add: ['ZADD', 1.5], read: ['ZRANGE', 0, -1] },
+} as const;
+type Type = keyof typeof TYPES;
+const NAMES = Object.keys(TYPES) as Type[];
+
+/** The JSON of the collections that `fill` writes. */
+const ELEMENTS = {
+  hash: [{ field: 'f', value: 'é' }],
+  list: [{ value: 'é' }],
+  set: [{ value: 'é' }],
+  zset: [{ value: 'é', score: '1.5' }],
+};
+
+const temp = useTempDir();
+afterEach(stopClusters);
+
+async function connect(server: TestServer): Promise<RespClient> {
+  const client = await RespClient.connect(server.respPort);
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function start(...flags: string[]): Promise<[TestServer, RespClient]> {
+  const server = await startServer({ flags: [...RESP, ...flags] });
+  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  return [server, await connect(server)];
+}
+
+function add(redis: RespClient, type: Type, key: string, element: string): Promise<RespValue> {
+  const [name, ...rest] = TYPES[type].add;
+  return redis.call(name, key, ...rest, element);
+}
+
+function read(redis: RespClient, type: Type, key: string): Promise<RespValue> {
+  const [name, ...rest] = TYPES[type].read;
+  return redis.call(name, key, ...rest);
+}
+
+/** Writes a collection of each type, under the name of the type. */
+async function fill(redis: RespClient): Promise<void> {
+  for (const type of NAMES) {
+    expect(await add(redis, type, type, 'é')).toBe(1);
+    expect(await redis.call('PEXPIREAT', type, EXPIRY_MS)).toBe(1);
+  }
+}
+
+async function expectFilled(redis: RespClient): Promise<void> {
+  for (const type of NAMES) {
+    await expect.poll(() => read(redis, type, type), LIMIT).toEqual(['é']);
+    expect(await redis.call('PEXPIRETIME', type)).toBe(EXPIRY_MS);
+  }
+}
+
+async function getJson({ httpUrl }: TestServer, path: string): Promise<Record<string, unknown>> {
+  return (await fetch(httpUrl + path)).json() as Promise<Record<string, unknown>>;
+}
+
+it('shows them over HTTP and on the command line, and expires them', async () => {
+  const [server, redis] = await start();
+  await fill(redis);
+  for (const type of NAMES) {
+    const elements = ELEMENTS[type];
+    expect(await getJson(server, `/v1/collections/${type}`)).toEqual({ type, length: 1, elements });
+    expect(await getJson(server, `/v1/meta/${type}`)).toMatchObject({ type });
+    expect(await getJson(server, `/v1/keys/${type}`)).toMatchObject({ code: 'WRONG_TYPE' });
+    const { stdout } = await orlop(['get', type, '--json', '--url', server.url]);
+    expect(JSON.parse(stdout)).toMatchObject({ type, value: elements, ttl_ms: expect.any(Number) });
+  }
+
+  await redis.call('HSET', 'hash', 'g', Uint8Array.of(0xff), 'h', 'last');
+  expect(await getJson(server, '/v1/collections/hash?offset=1&limit=1')).toEqual({
+    type: 'hash',
+    length: 3,
+    elements: [{ field: 'g', value: { base64: '/w==' } }],
+  });
+  await redis.call('SET', 'string', 'x');
+  const problems = { string: 409, absent: 404, 'hash?limit=1001': 400, 'hash?offset=-1': 400 };
+  for (const [path, status] of Object.entries(problems)) {
+    expect(await getJson(server, `/v1/collections/${path}`)).toMatchObject({ status });
+  }
+
+  for (const type of NAMES) expect(await redis.call('PEXPIRE', type, 20)).toBe(1);
+  await expect.poll(() => redis.call('EXISTS', ...NAMES), LIMIT).toBe(0);
+  for (const type of NAMES) {
+    await add(redis, type, type, 'new');
+    expect([await read(redis, type, type), await redis.call('TTL', type)]).toEqual([['new'], -1]);
+  }
+});
+
+it('recovers them from the log after a crash, and from a backup', async () => {
+  const flags = ['--data-dir', temp.dataDir, '--fsync', 'always', '--max-value', '64kb'];
+  const [crashed, before] = await start(...flags);
+  await fill(before);
+  await before.call('SADD', 'emptied', 'a');
+  await before.call('SREM', 'emptied', 'a');
+  // This list is exactly as large as a value may be.
+  for (let n = 0; n < 6; n++) await before.call('RPUSH', 'full', ...Array(5461).fill('x'));
+  await crashed.stop('SIGKILL');
+  const [server, redis] = await start(...flags);
+  await expectFilled(redis);
+  expect(await redis.call('EXISTS', 'emptied')).toBe(0);
+
+  const file = join(temp.root, 'node.orlop');
+  expect(await orlop(['backup', file, '--url', server.url])).toMatchObject({ code: 0 });
+  expect(await redis.call('DEL', 'hash', 'full')).toBe(2);
+  await redis.call('RPUSH', 'list', 'later');
+  await redis.call('SET', 'set', 'another type');
+  expect(await orlop(['restore', file, '--url', server.url])).toMatchObject({ code: 0 });
+  await expectFilled(redis);
+  expect(await redis.call('LLEN', 'full')).toBe(6 * 5461);
+
+  const [small, merged] = await start('--max-value', '32kb');
+  for (const mode of [['--merge'], []]) {
+    const { stdout } = await orlop(['restore', file, '--url', small.url, '--json', ...mode]);
+    expect(JSON.parse(stdout)).toMatchObject({ restored: 4, refused: 1 });
+    await expectFilled(merged);
+  }
+});
+
+/** 3 times the memory of a node with `SMALL`, for all types together. */
+const LARGE_KEYS = 200;
+const SMALL = ['--memory', '16mb', '--max-value', '64kb'];
+const largeElement = (n: number): string => `${n} `.padEnd(60_000, 'x');
+
+/** Returns the numbers of the keys that exist, and checks that each is complete. */
+async function survivors(redis: RespClient, type: Type): Promise<number[]> {
+  const found: number[] = [];
+  for (let n = 0; n < LARGE_KEYS; n++) {
+    const elements = (await read(redis, type, `${type}:${n}`)) as string[];
+    if (elements.length === 0) continue;
+    expect(elements).toEqual([largeElement(n)]);
+    found.push(n);
+  }
+  return found;
+}
+
+async function overfill(redis: RespClient): Promise<void> {
+  for (let n = 0; n < LARGE_KEYS; n++) {
+    for (const type of NAMES)
+      expect(await add(redis, type, `${type}:${n}`, largeElement(n))).toBe(1);
+  }
+}
+
+it('evicts them whole', async () => {
+  const [, redis] = await start(...SMALL);
+  await overfill(redis);
+  for (const type of NAMES) {
+    const { length } = await survivors(redis, type);
+    expect(length).toBeGreaterThan(0);
+    expect(length).toBeLessThan(LARGE_KEYS);
+  }
+});
+
+it('reads, backs up, recovers and edits them on the disk tier', async () => {
+  const tier = ['--data-dir', temp.dataDir, '--tier', 'ssd:256mb', '--data-file-size', '4mb'];
+  const [stopped, before] = await start(...SMALL, ...tier);
+  await overfill(before);
+  const file = join(temp.root, 'tier.orlop');
+  expect(await orlop(['backup', file, '--url', stopped.url])).toMatchObject({ code: 0 });
+  await stopped.stop('SIGTERM');
+  const [, redis] = await start(...SMALL, ...tier);
+  const [large, restored] = await start('--memory', '128mb');
+  expect(await orlop(['restore', file, '--url', large.url])).toMatchObject({ code: 0 });
+  for (const type of NAMES) {
+    // Memory holds a third at most. A few may be evicted before they are logged.
+    for (const client of [redis, restored])
+      expect((await survivors(client, type)).length).toBeGreaterThan(0.8 * LARGE_KEYS);
+  }
+  let extended = 0;
+  for (let n = 0; n < LARGE_KEYS; n++) {
+    if ((await redis.call('RPUSH', `list:${n}`, 'second')) === 2) extended++;
+  }
+  expect(extended).toBeGreaterThan(0.8 * LARGE_KEYS);
+});
+
+/** At level `one`, an owner reads its own copy. */
+async function expectOwnCopies(server: TestServer): Promise<void> {
+  for (const type of NAMES) {
+    const elements = async () => (await getJson(server, `/v1/collections/${type}`)).elements;
+    await expect.poll(elements, LIMIT).toEqual(ELEMENTS[type]);
+    const ttl = async () => (await getJson(server, `/v1/meta/${type}`)).ttl_ms;
+    await expect.poll(ttl, LIMIT).toBeGreaterThan(0);
+  }
+}
+
+it('replicates, restores, streams and repairs them in a cluster', async () => {
+  const cluster = await TestCluster.start([...RESP, '--replicas', '3'], 2);
+  await cluster.waitUntilRecovered();
+  const redis = await connect(cluster.at(0));
+  await fill(redis);
+  for (const server of cluster.servers) await expectOwnCopies(server);
+
+  const file = join(temp.root, 'cluster.orlop');
+  const backup = ['backup', '--cluster', file, '--url', cluster.at(0).url, '--timeout', '30s'];
+  expect(await orlop(backup)).toMatchObject({ code: 0, stderr: '' });
+  // Each key is restored once by its counter leader, and once through the other node.
+  for (const { url } of cluster.servers) {
+    for (const type of NAMES) expect(await add(redis, type, type, 'later')).toBeTypeOf('number');
+    const { stdout } = await orlop(['restore', file, '--url', url, '--json']);
+    expect(JSON.parse(stdout)).toMatchObject({ refused: 0 });
+    await expectFilled(redis);
+    for (const server of cluster.servers) await expectOwnCopies(server);
+  }
+
+  await cluster.addNode();
+  await cluster.waitUntilRecovered();
+  await expectOwnCopies(cluster.at(2));
+
+  // The node restarts empty and has missed no write, so only anti-entropy can refill it.
+  await cluster.at(0).stop('SIGKILL');
+  await cluster.launch(0);
+  await cluster.waitUntilStable();
+  await cluster.waitUntilRecovered();
+  await cluster.at(1).stop('SIGKILL');
+  await expectFilled(await connect(cluster.at(2)));
+  await cluster.at(2).stop('SIGKILL');
+  await expectOwnCopies(cluster.at(0));
+});

@@ -1,0 +1,206 @@
+/** Pub/sub and `call` with the native client, raw frames and RESP, on node processes. */
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { FLAG_PATTERN, OP_SUBSCRIBE } from '../../src/protocol/wire.js';
+import { plainValue, RespClient } from '../support/respClient.js';
+import { byTier } from '../support/tier.js';
+import { orlop } from './support/cli.js';
+import { RawSocket } from './support/rawSocket.js';
+import { keyOf, POLL, SecretFolder, untilLogged, usersFile } from './support/security.js';
+import { startServer, type TestServer } from './support/server.js';
+import { stopClusters, TestCluster } from './support/testCluster.js';
+
+const RESP_PORT = ['--resp-port', '0'];
+const cleanups: (() => unknown)[] = [];
+
+const folder = new SecretFolder();
+/** All tests share these. The last test on each kills a thread or a node. */
+let server: TestServer;
+/** Its third node has no Redis port. */
+let cluster: TestCluster;
+
+/** The user `ann` may read only `prefix` and `end`. */
+function writeUsers(prefix: string): string {
+  const roles = { some: [{ allow: ['read'], prefixes: [prefix, 'end'] }] };
+  return folder.write('users.yaml', usersFile({ ann: ['some'], bob: ['writer'] }, roles));
+}
+
+beforeAll(async () => {
+  const limits = ['--max-value', '1mb', '--max-backpressure', '2mb'];
+  const flags = [...RESP_PORT, ...limits, '--threads', '2', '--users-file', writeUsers('a:')];
+  const clusterKey = ['--cluster-key', 'ab'.repeat(32)];
+  [server, cluster] = await Promise.all([
+    startServer({ flags, environment: { ORLOP_FAULT_INJECTION: '1' } }),
+    TestCluster.start((name) => [...clusterKey, ...(name === 'c' ? [] : RESP_PORT)]),
+  ]);
+});
+
+afterEach(async () => {
+  for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp();
+});
+
+afterAll(async () => {
+  await Promise.all([server?.stop('SIGKILL'), stopClusters()]);
+  folder.remove();
+});
+
+function clientOf({ url }: TestServer, options: ClientOptions = {}): Client {
+  const client = connect(url, { timeoutMs: 60_000, ...options });
+  cleanups.push(() => client.close({ drainMs: 0 }));
+  return client;
+}
+
+async function respClientOf({ respPort }: TestServer, ...first: string[]): Promise<RespClient> {
+  const client = await RespClient.connect(respPort);
+  cleanups.push(() => client.close());
+  expect(await client.call(...first)).not.toBeInstanceOf(Error);
+  return client;
+}
+
+async function listen(client: Client, name: string) {
+  const state = { messages: [] as unknown[], resubscribed: 0 };
+  const subscription = await client[name.includes('*') ? 'psubscribe' : 'subscribe'](
+    name,
+    (message) => state.messages.push(message),
+    { onResubscribe: () => state.resubscribed++ },
+  );
+  return Object.assign(state, { subscription });
+}
+
+const BOB = { token: keyOf('bob') };
+const NUMBERS = Array.from({ length: byTier({ ci: 200, nightly: 2000 }) }, (_, n) => ({ n }));
+
+it('disconnects a subscriber that does not read, and limits subscriptions', async () => {
+  const slow = await RawSocket.connect(server.url, BOB.token);
+  const patterns = Array.from({ length: 1001 }, (_, id) => ({ id, key: `${id}*` }));
+  slow.send(...patterns.map((one) => ({ ...one, opcode: OP_SUBSCRIBE, flags: FLAG_PATTERN })));
+  const statuses = (await slow.take(patterns.length)).map(({ status }) => status);
+  expect(statuses.slice(-2)).toEqual([STATUS.OK, STATUS.NO_SPACE]);
+  slow.stream.pause();
+  cleanups.push(() => slow.stream.destroy());
+  const slowRedis = await respClientOf(server, 'AUTH', BOB.token);
+  expect(await slowRedis.call('SUBSCRIBE', '0')).toEqual(['subscribe', '0', 1]);
+  slowRedis.socket.pause();
+  const client = clientOf(server, BOB);
+  const fast = await listen(client, '0');
+  let sent = 1;
+  while ((await client.publish('0', new Uint8Array(500_000))) > 1 && sent < 500) sent++;
+  expect(sent).toBeGreaterThan(10);
+  expect(sent).toBeLessThan(500);
+  await expect.poll(() => fast.messages.length, POLL).toBe(sent);
+});
+
+it('treats a channel like a key, also through a pattern and after a reload', async () => {
+  const ann = clientOf(server, { token: keyOf('ann') });
+  const bob = clientOf(server, BOB);
+  await expect(listen(ann, 'b:1')).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  await expect(ann.publish('a:1', 0)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  const redis = await respClientOf(server, 'AUTH', keyOf('ann'));
+  for (const command of ['SUBSCRIBE a:1 b:1', 'PUBLISH a:1 0', 'PUBSUB NUMSUB b:1'])
+    expect(await redis.raw(...command.split(' '))).toMatch(/^-NOPERM/);
+  const [one, all] = [await listen(ann, 'a:1'), await listen(ann, '*')];
+  expect([await bob.publish('a:1', 'a'), await bob.publish('b:1', 'hidden')]).toEqual([2, 0]);
+  await untilLogged(server, 'users file reloaded', () => writeUsers('b:'));
+  await expect.poll(() => bob.publish('b:1', 'b'), POLL).toBe(1);
+  expect(await bob.publish('a:1', 'hidden')).toBe(0);
+  await bob.publish('end', 'end');
+  await expect.poll(() => all.messages, POLL).toEqual(['a', 'b', 'end']);
+  expect(one.messages).toEqual(['a']);
+  expect(await redis.call('PUBSUB', 'CHANNELS')).toEqual([]);
+});
+
+it('delivers in order across I/O threads, and after one has failed', async () => {
+  const publisher = clientOf(server, BOB);
+  const names = ['news:1', 'news:*', 'news:1', '*:1', 'news:1', 'news:1'];
+  const listeners = [];
+  for (const name of names) listeners.push(await listen(clientOf(server, BOB), name));
+  await expect.poll(() => publisher.publish('other', 0), POLL).toBe(0);
+  const counts = await Promise.all(NUMBERS.map((value) => publisher.publish('news:1', value)));
+  expect(new Set(counts)).toEqual(new Set([names.length]));
+  for (const { messages } of listeners) await expect.poll(() => messages, POLL).toEqual(NUMBERS);
+  await listeners[0]?.subscription.unsubscribe();
+  expect(await publisher.publish('news:1', 0)).toBe(names.length - 1);
+  await untilLogged(server, 'I/O thread failed', () => process.kill(server.pid, 'SIGUSR2'));
+  await expect.poll(() => publisher.publish('news:1', 0), POLL).toBe(names.length - 1);
+});
+
+it('serves Redis clients on three nodes, and counts their subscribers', async () => {
+  const subscribers = [];
+  for (const n of [0, 1, 1])
+    subscribers.push(await respClientOf(cluster.at(n), 'SUBSCRIBE', 'news'));
+  const sharded = await respClientOf(cluster.at(1), 'SSUBSCRIBE', 'news');
+  const native = await listen(clientOf(cluster.at(2)), 'n*');
+  const publisher = await respClientOf(cluster.at(0), 'PING');
+  expect(await publisher.call('PUBSUB', 'NUMSUB', 'news', 'x')).toEqual(['news', 3, 'x', 0]);
+  expect(await publisher.call('PUBSUB', 'SHARDCHANNELS')).toEqual(['news']);
+  expect(await publisher.call('PUBSUB', 'NUMPAT')).toBe(1);
+  const texts = NUMBERS.map(({ n }) => `${n}`);
+  await publisher.pipeline(texts.map((text) => ['PUBLISH', 'news', text]));
+  for (const subscriber of subscribers) {
+    for (const text of texts)
+      expect(plainValue(await subscriber.read())).toEqual(['message', 'news', text]);
+  }
+  await expect.poll(() => native.messages.map(String), POLL).toEqual(texts);
+  await publisher.call('SPUBLISH', 'news', 'one');
+  expect(plainValue(await sharded.read())).toEqual(['smessage', 'news', 'one']);
+  const named = await respClientOf(
+    cluster.at(1),
+    'CLIENT',
+    'SETNAME',
+    'ioredis-cluster(subscriber)',
+  );
+  await named.call('SUBSCRIBE', 'own');
+  const neighbor = await respClientOf(cluster.at(1), 'PING');
+  expect(await neighbor.call('PUBSUB', 'NUMSUB', 'own')).toEqual(['own', 1]);
+  expect(await publisher.call('PUBSUB', 'NUMSUB', 'own')).toEqual(['own', 0]);
+  await subscribers[2]?.close();
+  await expect.poll(() => publisher.call('PUBSUB', 'NUMSUB', 'news'), POLL).toEqual(['news', 2]);
+  for (const n of [0, 1, 2])
+    expect(await clientOf(cluster.at(n)).call('RPUSH', 'l', n)).toBe(n + 1);
+});
+
+it('runs Redis commands from the client and the command line, without a Redis port', async () => {
+  const node = cluster.at(2);
+  const client = clientOf(node);
+  expect(await client.call('HSET', 'user', 'name', 'Ada', 'visits', 1)).toBe(2);
+  expect(await client.call('HGETALL', 'user')).toEqual({ name: 'Ada', visits: '1' });
+  await expect(client.call('LPOP', 'user')).rejects.toMatchObject({ prefix: 'WRONGTYPE' });
+  await expect(client.call('INFO')).rejects.toMatchObject({ code: 'COMMAND_FAILED' });
+  await client.call('RPUSH', 'jobs', 'a', 'b');
+  const call = (...args: string[]) => orlop(['call', '--url', node.url, ...args]);
+  const [list, found, absent, wrong] = await Promise.all([
+    call('LRANGE', 'jobs', '0', '-1'),
+    call('HGET', 'user', 'name'),
+    call('HGET', 'user', 'age'),
+    call('LPOP', 'user'),
+  ]);
+  expect(JSON.parse(list.stdout)).toEqual(['a', 'b']);
+  expect(found).toMatchObject({ code: 0, stdout: 'Ada\n' });
+  expect(absent).toMatchObject({ code: 1 });
+  expect(wrong.stderr).toContain('WRONGTYPE');
+  expect(wrong.code).toBeGreaterThan(1);
+});
+
+it('delivers on three nodes, and subscribes again when a node fails and restarts', async () => {
+  const clients = [0, 1, 2].map((n) => clientOf(cluster.at(n)));
+  const listeners = await Promise.all(clients.map((client) => listen(client, 'news')));
+  const publisher = clients[0] as Client;
+  // Quorum writes put other requests on the same peer links.
+  const send = (value: object): Promise<unknown> =>
+    Promise.all([publisher.set('k', value, { level: 'quorum' }), publisher.publish('news', value)]);
+  await Promise.all(NUMBERS.map(send));
+  for (const { messages } of listeners) await expect.poll(() => messages, POLL).toEqual(NUMBERS);
+  await cluster.at(1).stop('SIGKILL');
+  await expect.poll(() => listeners[1]?.resubscribed, POLL).toBe(1);
+  await publisher.publish('news', 'later');
+  for (const { messages } of listeners)
+    await expect.poll(() => messages.at(-1), POLL).toBe('later');
+  await cluster.launch(1);
+  const subscriber = await respClientOf(cluster.at(1), 'SUBSCRIBE', 'back');
+  await expect.poll(() => publisher.publish('back', 'in'), POLL).toBe(1);
+  expect(plainValue(await subscriber.read())).toEqual(['message', 'back', 'in']);
+  const restarted = clientOf(cluster.at(1));
+  await expect.poll(() => restarted.publish('news', 'out'), POLL).toBe(listeners.length);
+  for (const { messages } of listeners) await expect.poll(() => messages.at(-1), POLL).toBe('out');
+});

@@ -1,0 +1,188 @@
+/** Both Redis ports of a cluster of three nodes with two copies of each key. */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { slotOf } from '../../src/base/slot.js';
+import { encodeCommand, RespClient } from '../support/respClient.js';
+import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from './support/respPorts.js';
+import { stopClusters, TestCluster } from './support/testCluster.js';
+
+type Three = [RespClient, RespClient, RespClient];
+type Range = [first: number, last: number, master: [host: string, port: number, id: string]];
+
+const POLL = { timeout: 60_000, interval: 50 };
+const KEYS = Array.from({ length: 200 }, (_, n) => `key:${n}`).sort();
+
+let cluster: TestCluster;
+let plain: Three;
+let redirecting: Three;
+
+beforeAll(async () => {
+  const limits = ['--max-value', '1mb', '--max-backpressure', '2mb', '--frame-timeout', '1h'];
+  cluster = await TestCluster.start([...RESP_PORT_FLAGS, '--replicas', '2', ...limits]);
+  const connect = (ports: number[]) => Promise.all(ports.map((port) => RespClient.connect(port)));
+  await cluster.waitUntilRecovered();
+  plain = (await connect(cluster.servers.map(({ respPort }) => respPort))) as Three;
+  redirecting = (await connect(cluster.servers.map(respClusterPortOf))) as Three;
+});
+
+afterAll(async () => {
+  await Promise.all([...plain, ...redirecting].map((client) => client.close()));
+  await stopClusters();
+});
+
+async function masterPortOf(client: RespClient, key: string): Promise<number | undefined> {
+  const slot = slotOf(Buffer.from(key));
+  const ranges = (await client.call('CLUSTER', 'SLOTS')) as Range[];
+  return ranges.find(([first, last]) => first <= slot && slot <= last)?.[2][1];
+}
+
+// Of the three nodes one leads a key, one has its replica, and one has no copy.
+describe.each([0, 1, 2] as const)('through node %i', (n) => {
+  const send = async (client: RespClient, ...commands: string[]): Promise<string[]> => {
+    const frames = await client.pipeline(commands.map((text) => text.split(' ')));
+    return frames.map(({ raw }) => raw.replaceAll('\r\n', ' ').trim());
+  };
+  const next = (): RespClient => plain[(n + 1) % 3] as RespClient;
+
+  it('a GET sees the INCR before it, also one through another node', async () => {
+    const counts = Array.from({ length: 100 }, (_, at) => at + 1);
+    const commands = counts.flatMap(() => ['INCR {t}n', 'GET {t}n']);
+    const replies = await send(plain[n], 'SET {t}n 0', ...commands);
+    expect(replies.slice(1)).toEqual(
+      counts.flatMap((at) => [`:${at}`, `$${`${at}`.length} ${at}`]),
+    );
+    for (let round = 0; round < 20; round++) {
+      const count = await next().call('INCR', '{t}n');
+      expect(await plain[n].call('GET', '{t}n')).toBe(`${count}`);
+    }
+  });
+
+  it('a transaction keeps its place in a pipeline', async () => {
+    const transaction = ['MULTI', 'INCR {t}a', 'RENAME {t}a {t}b', 'EXEC'];
+    const replies = await send(plain[n], 'SET {t}a 1', ...transaction, 'GET {t}b', 'EXISTS {t}a');
+    expect(replies.slice(-3)).toEqual(['*2 :2 +OK', '$1 2', ':0']);
+  });
+
+  it('WATCH notices a write through another node', async () => {
+    const transaction = ['MULTI', 'SET {t}b watched', 'EXEC', 'GET {t}b'];
+    await send(plain[n], 'MSET {t}a 1 {t}b old', 'WATCH {t}a {t}absent');
+    await next().call('SET', '{t}a', 1);
+    expect((await send(plain[n], ...transaction)).slice(-2)).toEqual(['*-1', '$3 old']);
+    const replies = await send(plain[n], 'WATCH {t}a {t}absent', ...transaction);
+    expect(replies.slice(-2)).toEqual(['*1 +OK', '$7 watched']);
+  });
+
+  it.each([
+    ['PING', 'SET {u}c 1', /^-CROSSSLOT/],
+    ['WATCH {u}c', 'PING', /^-CROSSSLOT/],
+    ['WATCH {t}c {u}c', 'PING', /^-EXECABORT/],
+  ])('nothing runs across slots: %s, MULTI, %s', async (before, queued, refusal) => {
+    const transaction = ['MULTI', 'SET {t}c 1', queued, 'EXEC'];
+    const replies = await send(plain[n], 'DEL {t}c', before, ...transaction, 'EXISTS {t}c {u}c');
+    expect(replies.slice(-2)).toEqual([expect.stringMatching(refusal), ':0']);
+  });
+});
+
+it('a pipeline gets replies from all nodes far beyond the limit on unread output', async () => {
+  const client = await RespClient.connect(cluster.at(0).respPort);
+  onTestFinished(() => client.close());
+  const [keys, value] = [KEYS.slice(0, 20), 'x'.repeat(128 * 1024)];
+  for (const key of keys) await client.call('SET', key, value);
+  const commands = Array.from({ length: 30 }, () => keys.map((key) => ['GET', key])).flat();
+  client.socket.write(Buffer.concat(commands.map(encodeCommand)));
+  for (const _ of commands) expect((await client.read()).text?.length).toBe(value.length);
+});
+
+it('WATCH loses no update among the clients of all nodes', async () => {
+  const add = async (client: RespClient): Promise<void> => {
+    for (let done = 0; done < 20; ) {
+      await client.call('WATCH', 'sum');
+      const sum = Number(await client.call('GET', 'sum'));
+      const frames = await client.pipeline([['MULTI'], ['SET', 'sum', sum + 1], ['EXEC']]);
+      if (frames[2]?.items) done++;
+    }
+  };
+  await Promise.all(plain.map(add));
+  expect(await plain[0].call('GET', 'sum')).toBe('60');
+});
+
+describe('in order', () => {
+  it('flushes all nodes', async () => {
+    await plain[0].pipeline(KEYS.map((key) => ['SET', key, 1]));
+    expect(await plain[1].call('FLUSHALL')).toBe('OK');
+    expect(await plain[2].call('DBSIZE')).toBe(0);
+    expect(await plain[0].call('EXISTS', ...KEYS)).toBe(0);
+  });
+
+  it('lists each key once, whichever node continues the scan', async () => {
+    await plain[0].pipeline(KEYS.map((key) => ['SET', key, 1]));
+    expect(await plain[0].call('WAIT', 1, 0)).toBe(1);
+    expect(await plain[0].call('WAIT', 2, 100)).toBeLessThan(2);
+    await expect.poll(() => scanAll(plain, 'COUNT', 20), POLL).toEqual(KEYS);
+    expect(await plain[2].call('DBSIZE')).toBe(KEYS.length);
+    const shares = await Promise.all(redirecting.map((client) => scanAll([client])));
+    expect(shares.flat().sort()).toEqual(KEYS);
+    expect(shares).not.toContainEqual([]);
+  });
+
+  it('names the same masters in all three forms', async () => {
+    const ids = await Promise.all(plain.map((client) => client.call('CLUSTER', 'MYID')));
+    const ranges = (await plain[0].call('CLUSTER', 'SLOTS')) as Range[];
+    const lines = String(await plain[0].call('CLUSTER', 'NODES')).split('\n');
+    const shards = (await plain[0].call('CLUSTER', 'SHARDS')) as [0, number[], 0, string[][]][];
+    for (const id of ids) {
+      const own = ranges.filter(([, , master]) => master[2] === id).map(([a, b]) => [a, b]);
+      const texts = own.map(([first, last]) => (first === last ? `${first}` : `${first}-${last}`));
+      expect(
+        lines
+          .find((line) => line.startsWith(`${id}`))
+          ?.split(' ')
+          .slice(8),
+      ).toEqual(texts);
+      expect(shards.find((shard) => shard[3][0]?.[1] === id)?.[1]).toEqual(own.flat());
+    }
+    expect(await plain[0].call('CLUSTER', 'INFO')).toMatch(/slots_ok:16384[\s\S]*size:3\r\n/);
+  });
+
+  it('redirects on the cluster port only, and not after READONLY', async () => {
+    const port = await masterPortOf(plain[0], 'key:0');
+    const other = cluster.servers.findIndex((server) => respClusterPortOf(server) !== port);
+    const [forwarding, client] = [plain[other], redirecting[other]] as [RespClient, RespClient];
+    const moved = `-MOVED ${slotOf(Buffer.from('key:0'))} 127.0.0.1:${port}\r\n`;
+    await expect.poll(() => client.raw('GET', 'key:0'), POLL).toBe(moved);
+    expect(await client.raw('APPEND', 'key:0', 'x')).toBe(moved);
+    expect(await client.raw('WATCH', 'key:0')).toBe(moved);
+    expect((await client.pipeline([['MULTI'], ['EXEC']]))[1]?.raw).toBe('*0\r\n');
+    expect(await forwarding.call('GET', 'key:0')).toBe('1');
+    await client.call('READONLY');
+    expect(await client.call('GET', 'key:0')).toBe('1');
+    await client.call('READWRITE');
+    expect(await client.raw('GET', 'key:0')).toBe(moved);
+  });
+
+  it('refuses a transaction or a multi-key write on two slots, and writes nothing', async () => {
+    const transaction = async (...keys: string[]) => {
+      await plain[0].pipeline([['MULTI'], ...keys.map((key) => ['SET', key, 1])]);
+      return plain[0].raw('EXEC');
+    };
+    expect(await plain[0].raw('MSET', 'a', 1, 'b', 1)).toMatch(/^-CROSSSLOT/);
+    expect(await transaction('a', 'b')).toMatch(/^-CROSSSLOT/);
+    expect(await plain[1].call('MGET', 'a', 'b')).toEqual([null, null]);
+    expect(await transaction('{t}a', '{t}b')).toBe('*2\r\n+OK\r\n+OK\r\n');
+    expect(await plain[1].call('DEL', '{t}a', '{t}b', 'a')).toBe(2);
+    expect(await plain[0].call('WAIT', 1, 0)).toBe(1);
+  });
+
+  it('finishes a scan during which a node fails, and stops naming that node', async () => {
+    const [cursor, firstPage] = (await plain[0].call('SCAN', 0)) as [string, string[]];
+    await cluster.at(2).stop('SIGKILL');
+    await expect.poll(() => plain[0].call('CLUSTER', 'INFO'), POLL).toContain('cluster_size:2');
+    const found = new Set(firstPage);
+    for (let next = cursor; next !== '0'; ) {
+      const page = (await plain[0].call('SCAN', next, 'COUNT', 100)) as [string, string[]];
+      next = page[0];
+      for (const key of page[1]) found.add(key);
+    }
+    expect([...found].sort()).toEqual(KEYS);
+    expect(await plain[0].call('WAIT', 1, 100)).toBe(0);
+  });
+});

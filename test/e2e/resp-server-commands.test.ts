@@ -1,0 +1,126 @@
+/** The Redis commands that describe a node or cover all keys, on one node with users. */
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { hashApiKey } from '../../src/security/credentialHashing.js';
+import { RespClient } from '../support/respClient.js';
+import { scanAll } from './support/respPorts.js';
+import { keyOf, SecretFolder } from './support/security.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const ROLES = { shop: [{ allow: ['read', 'write'], prefixes: ['shop:'] }] };
+const USERS = { root: 'admin', writer: 'writer', shop: 'shop' };
+
+const folder = new SecretFolder();
+let server: TestServer;
+let root: RespClient;
+
+async function connectAs(user: string): Promise<RespClient> {
+  const client = await RespClient.connect(server.respPort);
+  onTestFinished(() => client.close());
+  expect(await client.call('AUTH', user, keyOf(user))).toBe('OK');
+  return client;
+}
+
+beforeAll(async () => {
+  const users = Object.entries(USERS).map(([name, role]) => [
+    name,
+    { roles: [role], keys: [hashApiKey(keyOf(name))] },
+  ]);
+  const file = JSON.stringify({ users: Object.fromEntries(users), roles: ROLES });
+  const usersFile = folder.write('users.yaml', file);
+  server = await startServer({ flags: ['--resp-port', '0', '--users-file', usersFile] });
+});
+
+beforeEach(async () => {
+  root = await connectAs('root');
+  expect(await root.call('FLUSHDB', 'ASYNC')).toBe('OK');
+  await root.call('MSET', 'shop:1', 'a', 'shop:2', 'b', 'secret', 'c');
+  await root.call('HSET', 'shop:cart', 'field', 'value');
+});
+
+afterAll(async () => {
+  await server?.stop('SIGKILL');
+  folder.remove();
+});
+
+it('scans by pattern and by type', async () => {
+  expect(await scanAll([root], 'COUNT', 1)).toEqual(['secret', 'shop:1', 'shop:2', 'shop:cart']);
+  expect(await scanAll([root], 'MATCH', 's*:[2-9]')).toEqual(['shop:2']);
+  expect(await scanAll([root], 'TYPE', 'hash')).toEqual(['shop:cart']);
+  expect(await scanAll([root], 'TYPE', 'string', 'MATCH', 'se*')).toEqual(['secret']);
+  expect(await scanAll([root], 'TYPE', 'nosuch')).toEqual([]);
+  expect(await root.raw('SCAN', 'x')).toBe('-ERR invalid cursor\r\n');
+  expect(await root.raw('SCAN', 0, 'COUNT', 0)).toBe('-ERR syntax error\r\n');
+});
+
+it('lists and counts only the keys that the user may read', async () => {
+  const shop = await connectAs('shop');
+  expect(await scanAll([shop])).toEqual(['shop:1', 'shop:2', 'shop:cart']);
+  expect(await shop.call('KEYS', '*e*')).toEqual([]);
+  expect(await root.call('KEYS', '*e*')).toEqual(['secret']);
+  expect(await shop.call('DBSIZE')).toBe(3);
+  expect(await root.call('DBSIZE')).toBe(4);
+  expect(await shop.raw('MEMORY', 'USAGE', 'secret')).toMatch(/^-NOPERM/);
+  expect(await shop.call('MEMORY', 'USAGE', 'shop:1')).toBeGreaterThan(7);
+});
+
+it('lets only an administrator flush', async () => {
+  const writer = await connectAs('writer');
+  expect(await writer.raw('FLUSHALL')).toMatch(/^-NOPERM/);
+  expect(await root.raw('FLUSHALL', 'LATER')).toBe('-ERR syntax error\r\n');
+  expect(await root.call('DBSIZE')).toBe(4);
+  expect(await root.call('FLUSHALL')).toBe('OK');
+  expect(await root.call('DBSIZE')).toBe(0);
+});
+
+it('shows statistics only to a user who may monitor', async () => {
+  const shop = await connectAs('shop');
+  expect(await root.call('INFO', 'keyspace')).toMatch(/\ndb0:keys=\d+,expires=-1,avg_ttl=-1\r\n$/);
+  expect(await shop.call('INFO')).toMatch(/redis_version:7[\s\S]*loading:0\r\n[\s\S]*role:master/);
+  expect(await shop.call('INFO')).not.toMatch(/db0|used_memory/);
+  expect(await root.call('CONFIG', 'GET', 'DATA*')).toEqual(['databases', '1']);
+  expect(await root.call('SLOWLOG', 'GET', 0)).toEqual([]);
+  expect(await shop.raw('CONFIG', 'GET', '*')).toMatch(/^-NOPERM/);
+  expect(await shop.raw('SLOWLOG', 'GET')).toMatch(/^-NOPERM/);
+});
+
+it('selects the sections of INFO in any case, with the fields that clients check', async () => {
+  const sectionsOf = async (...names: string[]) =>
+    String(await root.call('INFO', ...names)).match(/(?<=^# )\w+(?=\r\n)/gm);
+  expect(await sectionsOf('ALL')).toEqual(await sectionsOf());
+  expect(await sectionsOf('cpu', 'SeRvEr')).toEqual(['Server', 'CPU']);
+  expect(await root.call('INFO', 'nosuch')).toBe('');
+  expect(await root.call('INFO', 'REPLICATION')).toBe('# Replication\r\nrole:master\r\n');
+  expect(await root.call('INFO', 'server')).toMatch(/redis_version:7\.2\.4\r\nserver_name:orlop/);
+  expect(await root.call('INFO')).not.toMatch(/[^\r]\n/);
+});
+
+it('does not pretend to have the features that the docs call unsupported', async () => {
+  const names = `BLPOP, BZPOPMIN, XADD, CLIENT TRACKING, SETBIT, PFADD, GEOADD, HEXPIRE, HGETEX,
+    HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG SET, ACL SETUSER, SAVE, REPLICAOF, MONITOR`;
+  for (const name of names.split(/,\s+/))
+    expect(await root.raw(...name.split(' '), 'a', 'b'), name).toMatch(/^-ERR unknown /);
+  const events = 'notify-keyspace-events';
+  expect(await root.call('CONFIG', 'GET', events)).toEqual([events, '']);
+});
+
+it('describes its commands', async () => {
+  const mset = ['mset', -3, ['write'], 1, -1, 2, [], [], [], []];
+  expect(await root.call('COMMAND', 'INFO', 'MSET', 'nosuch')).toEqual([mset, null]);
+  expect(await root.call('COMMAND')).toHaveLength(Number(await root.call('COMMAND', 'COUNT')));
+  expect(await root.call('COMMAND', 'GETKEYS', 'EVAL', '', 2, 'a', 'b', 'c')).toEqual(['a', 'b']);
+  expect(await root.call('COMMAND', 'LIST', 'FILTERBY', 'PATTERN', 'dbs*')).toEqual(['dbsize']);
+});
+
+it('is a cluster of one master without replicas', async () => {
+  const self = ['127.0.0.1', server.respPort, await root.call('CLUSTER', 'MYID'), []];
+  expect(await root.call('CLUSTER', 'SLOTS')).toEqual([[0, 16_383, self]]);
+  expect(await root.call('CLUSTER', 'KEYSLOT', 'x{foo}y')).toBe(12_182);
+  expect(await root.call('WAIT', 1, 10)).toBe(0);
+});
+
+it('reports the time in seconds and microseconds', async () => {
+  const beforeMs = Date.now();
+  const [seconds, micros] = (await root.call('TIME')) as string[];
+  expect(Number(seconds) * 1000 + Number(micros) / 1000).toBeGreaterThan(beforeMs - 1000);
+  expect(Number(seconds) * 1000).toBeLessThan(Date.now() + 1000);
+});

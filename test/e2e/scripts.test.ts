@@ -1,0 +1,103 @@
+/** EVAL and SCRIPT through the Redis port of node processes. */
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { RespClient } from '../support/respClient.js';
+import { freePorts, type NodesJson, startMember } from './support/cluster.js';
+import { keyOf, POLL, SecretFolder, usersFile } from './support/security.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const RESP = ['--resp-port', '0'];
+/** Loses updates unless it is atomic. */
+const INCREMENT =
+  "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n";
+
+let server: TestServer;
+
+beforeAll(async () => {
+  server = await startServer({ flags: [...RESP, '--threads', '2'] });
+});
+
+afterAll(() => server?.stop('SIGKILL'));
+
+async function clientOf({ respPort }: TestServer): Promise<RespClient> {
+  const client = await RespClient.connect(respPort);
+  onTestFinished(() => client.close());
+  return client;
+}
+
+it('shares scripts between threads, runs them atomically, and flushes them', async () => {
+  const first = await clientOf(server);
+  const clients = await Promise.all(Array.from({ length: 8 }, () => clientOf(server)));
+  const sha = (await first.call('SCRIPT', 'LOAD', INCREMENT)) as string;
+  const commands = Array.from({ length: 200 }, () => ['EVALSHA', sha.toUpperCase(), 1, 'n']);
+  await Promise.all(clients.map((client) => client.pipeline(commands)));
+  expect(await first.call('GET', 'n')).toBe('1600');
+  expect(await first.call('SCRIPT', 'EXISTS', sha, 'x')).toEqual([1, 0]);
+  expect(await first.call('SCRIPT', 'FLUSH')).toBe('OK');
+  for (const client of clients) expect(await client.raw('EVALSHA', sha, 0)).toMatch(/^-NOSCRIPT/);
+  expect(await first.call('EVAL', INCREMENT, 1, 'n')).toBe(1601);
+  for (const client of clients)
+    expect(await client.call('EVALSHA', sha, 1, 'n')).toBeTypeOf('number');
+  expect(await first.raw('SCRIPT', 'LOAD', 'return +')).toMatch(/^-ERR Error compiling/);
+  expect(await first.raw('EVAL', 'return 1', 2, 'a')).toMatch(/^-ERR Number of keys/);
+  expect(await first.raw('EVALSHA_RO', sha, 1, 'n')).toMatch(/^-ERR Write commands/);
+});
+
+it('keeps the writes before an error, but none of a transaction that times out', async () => {
+  const client = await clientOf(server);
+  const write = "redis.call('mset', 'a', ARGV[1], 'b', ARGV[1])";
+  expect(await client.raw('EVAL', `${write} error('x')`, 0, 1)).toMatch(/^-ERR user_script:1: x/);
+  const endless = ['EVAL', `${write} while true do end`, 0, 2];
+  const replies = await client.pipeline([['MULTI'], ['SET', 'c', 2], endless, ['EXEC']]);
+  expect(replies.at(-1)?.raw).toContain('time limit');
+  expect(await client.call('MGET', 'a', 'b', 'c')).toEqual(['1', '1', null]);
+  expect(await client.call('EVAL', INCREMENT, 1, 'a')).toBe(2);
+});
+
+it("forwards scripts in a cluster, also in transactions, with the user's permissions", async () => {
+  const folder = new SecretFolder();
+  onTestFinished(() => folder.remove());
+  const roles = { some: [{ allow: ['read', 'write'], prefixes: ['ann:'] }] };
+  const users = folder.write('users.yaml', usersFile({ ann: ['some'], root: ['admin'] }, roles));
+  const flags = [...RESP, '--cluster-key', 'ab'.repeat(32), '--users-file', users];
+  const ports = await freePorts(3);
+  const servers = await Promise.all(
+    ports.map((port, n) => startMember(`n${n}`, port, ports, flags)),
+  );
+  for (const node of servers) onTestFinished(async () => void (await node.stop('SIGKILL')));
+  const headers = { authorization: `Bearer ${keyOf('root')}` };
+  for (const { httpUrl } of servers) {
+    const state = async (): Promise<string> => {
+      const response = await fetch(`${httpUrl}/cache/cluster/nodes`, { headers });
+      const { topology } = (await response.json()) as NodesJson;
+      return `${topology?.members.length} ${topology?.migrating}`;
+    };
+    await expect.poll(state, POLL).toBe('3 false');
+  }
+  const client = await clientOf(servers[0] as TestServer);
+  expect(await client.call('AUTH', 'ann', keyOf('ann'))).toBe('OK');
+  const sha = (await client.call('SCRIPT', 'LOAD', INCREMENT)) as string;
+  for (let n = 0; n < 20; n++) {
+    const key = `ann:{${n}}`;
+    const increment = ['EVALSHA', sha, 1, key];
+    expect(await client.call(...increment)).toBe(1);
+    const replies = await client.pipeline([
+      ['MULTI'],
+      increment,
+      ['EVALSHA', 'x', 0],
+      increment,
+      ['EXEC'],
+    ]);
+    expect(replies.at(-1)?.raw).toMatch(/^\*3\r\n:2\r\n-NOSCRIPT.*\r\n:3\r\n$/);
+    const read = (other: string) =>
+      client.raw('EVAL', "return redis.call('get', ARGV[1])", 1, key, other);
+    expect(await read(`ann:{${n}}:2`)).toBe('$-1\r\n');
+    expect(await read(`bob:{${n}}`)).toMatch(/^-.*No permissions to access a key/);
+    expect(await read('ann:{other}')).toMatch(/^-ERR Script attempted to access a non local key/);
+  }
+  expect(await client.raw('SCRIPT', 'FLUSH')).toMatch(/^-NOPERM/);
+  const elsewhere = await clientOf(servers[1] as TestServer);
+  await elsewhere.call('AUTH', 'ann', keyOf('ann'));
+  expect(await elsewhere.raw('EVALSHA', sha, 1, 'ann:{0}')).toMatch(/^-NOSCRIPT/);
+  expect(await elsewhere.call('EVAL', INCREMENT, 1, 'ann:{0}')).toBe(4);
+  expect(await elsewhere.call('EVALSHA', sha, 1, 'ann:{0}')).toBe(5);
+});
