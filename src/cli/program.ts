@@ -34,6 +34,7 @@ const COMMANDS: readonly CommandEntry[] = [
   { name: 'set', summary: 'store a value', load: () => import('./commands/set.js') },
   { name: 'del', summary: 'delete keys', load: () => import('./commands/del.js') },
   { name: 'incr', summary: 'increment a counter', load: () => import('./commands/incr.js') },
+  { name: 'call', summary: 'run a Redis command', load: () => import('./commands/call.js') },
   {
     name: 'touch',
     summary: 'change the expiry of a key',
@@ -95,6 +96,11 @@ const COMMANDS: readonly CommandEntry[] = [
     name: 'restore',
     summary: 'restore items from a backup file',
     load: () => import('./commands/restore.js'),
+  },
+  {
+    name: 'import',
+    summary: 'copy the keys of a running Redis',
+    load: () => import('./commands/import.js'),
   },
   {
     name: 'log',

@@ -27,11 +27,11 @@ import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import { OrlopError } from '../../protocol/errors.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { type Context, warn } from '../context.js';
+import { type Item, ItemReader } from '../itemReader.js';
 import { httpUrl, tokenFromAddress } from '../nodeAddress.js';
 import { type Chunks, fetchFromNode, pickReachableNode } from '../nodeHttp.js';
 import { DistinctKeys } from './distinctKeys.js';
 import { requestBackup } from './nodeBackup.js';
-import { type Item, QuorumReader } from './quorumReader.js';
 import { hasQuorumEverywhere, listingProblem, ownersIn } from './sources.js';
 
 const SOURCE_PATH = '/cache/backup/source';
@@ -82,7 +82,7 @@ class ClusterBackup {
   readonly #seed: ClusterBackupFlags;
   readonly #dataKeys: DataKeys;
   readonly #context: Context;
-  readonly #reader: QuorumReader;
+  readonly #reader: ItemReader;
   readonly #keys = new DistinctKeys(KEY_MEMORY_BYTES, systemRandom);
   #topology: Topology | undefined;
   #sources: Source[] = [];
@@ -91,7 +91,7 @@ class ClusterBackup {
     this.#seed = seed;
     this.#dataKeys = dataKeys;
     this.#context = context;
-    this.#reader = new QuorumReader(resolveConnection(seed, context));
+    this.#reader = new ItemReader(resolveConnection(seed, context), 'quorum');
   }
 
   /** Collects the keys of all usable owners. Throws if those are too few. */

@@ -1,14 +1,19 @@
 /** `orlop get`: prints the value of a key. */
 import { writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
+import { systemClock } from '../../base/clock.js';
 import { formatDuration } from '../../base/durations.js';
 import type { Meta } from '../../protocol/apiTypes.js';
+import { collectionTypeOf } from '../../protocol/collections.js';
+import { WrongTypeError } from '../../protocol/errors.js';
 import { readText } from '../../protocol/text.js';
 import { formatOf, type TypedValue } from '../../protocol/typedValue.js';
-import type { ConnectionFlags } from '../connectionFlags.js';
+import { collectionPage } from '../../services/datatypes/collectionJson.js';
+import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { decodedValue, fileBytes, formatValue, jsonText, jsonValue } from '../formatValue.js';
+import { ItemReader } from '../itemReader.js';
 import { CACHE, type Keyspace } from '../keyspaces.js';
 import { withClient } from '../withClient.js';
 
@@ -33,29 +38,60 @@ function asJson(key: string, item: Meta<TypedValue> | undefined): string {
   return jsonText({ key, found: true, ...value, version, ttl_ms: ttlMs });
 }
 
-function describe(item: Meta<TypedValue>): string {
-  const expiry = item.ttlMs === undefined ? 'never expires' : `${formatDuration(item.ttlMs)} left`;
-  return `version ${item.version}, ${expiry}, ${formatOf(item.value)}`;
+function describe(version: bigint, ttlMs: number | undefined, format: string): string {
+  const expiry = ttlMs === undefined ? 'never expires' : `${formatDuration(ttlMs)} left`;
+  return `version ${version}, ${expiry}, ${format}`;
 }
 
-function show(item: Meta<TypedValue>, flags: GetFlags, shell: Shell): void {
-  // JSON is printed as it is stored, because parsing would round large numbers.
-  const isJson = item.value.encoding === 'json';
-  const value = isJson ? readText(item.value.data) : decodedValue(item.value);
+function show(value: unknown, flags: GetFlags, shell: Shell): void {
   if (flags.out === undefined) {
     shell.stdout.write(formatValue(value, shell.stdout.isTTY === true));
   } else {
     writeFileSync(flags.out, fileBytes(value));
   }
-  if (flags.meta) warn(shell, describe(item));
+}
+
+function showValue(
+  { value, version, ttlMs }: Meta<TypedValue>,
+  flags: GetFlags,
+  shell: Shell,
+): void {
+  // JSON is printed as it is stored, because parsing would round large numbers.
+  show(value.encoding === 'json' ? readText(value.data) : decodedValue(value), flags, shell);
+  if (flags.meta) warn(shell, describe(version, ttlMs, formatOf(value)));
+}
+
+/** Returns false if the key holds no collection. */
+async function showCollection(key: string, flags: GetFlags, shell: Shell): Promise<boolean> {
+  const reader = new ItemReader(resolveConnection(flags, shell), flags.level ?? 'one');
+  const [item] = await reader.read([Buffer.from(key)]).finally(() => reader.close());
+  const type = item && collectionTypeOf(item.fields.encoding);
+  if (item === undefined || type === undefined) return false;
+  const { version, expiryMs } = item.fields;
+  const ttlMs = expiryMs ? Math.max(1, expiryMs - systemClock.nowMs()) : undefined;
+  const value = collectionPage(type, item.value).elements;
+  if (flags.json) {
+    print(shell, jsonText({ key, found: true, type, value, version, ttl_ms: ttlMs ?? null }));
+    return true;
+  }
+  show(value, flags, shell);
+  if (flags.meta) warn(shell, describe(version, ttlMs, type));
+  return true;
 }
 
 async function get(key: string, flags: GetFlags, shell: Shell, keyspace: Keyspace): Promise<void> {
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    const item = await keyspace.keysOf(client.withSerializer('raw')).getWithMeta(key);
+    let item: Meta<TypedValue> | undefined;
+    try {
+      item = await keyspace.keysOf(client.withSerializer('raw')).getWithMeta(key);
+    } catch (error) {
+      if (error instanceof WrongTypeError && (await showCollection(key, flags, shell)))
+        return EXIT.ok;
+      throw error;
+    }
     if (flags.json) print(shell, asJson(key, item));
     else if (item === undefined) warn(shell, `orlop: key "${key}" not found`);
-    else show(item, flags, shell);
+    else showValue(item, flags, shell);
     return item === undefined ? EXIT.negative : EXIT.ok;
   });
 }

@@ -85,7 +85,10 @@ function announce(config: Config, node: RunningNode, context: Context): void {
   const time = systemClock.nowMs();
   const fields = { version: VERSION, url, port: node.port, threads, memory, policy };
   const line = { level: 'info', time, node: node.name, cluster: config.cluster.cluster, ...fields };
-  const ports = Object.entries(protocolPorts).map(([name, port]) => [`${name}Port`, port]);
+  const ports = Object.entries(protocolPorts).map(([name, port]) => [
+    `${name.replace('-cluster', 'Cluster')}Port`,
+    port,
+  ]);
   print(
     context,
     jsonText({ ...line, ...Object.fromEntries(ports), console: consoleUrl, msg: 'listening' }),

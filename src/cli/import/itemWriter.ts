@@ -1,0 +1,39 @@
+/** Writes an imported value and its TTL in one atomic request. */
+import { CommandError, errorOfStatus } from '../../protocol/errors.js';
+import { setRequest } from '../../protocol/requestBuilders.js';
+import { encodeCall } from '../../protocol/resp/call.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { readApplied, readOk } from '../../protocol/results.js';
+import { STATUS } from '../../protocol/status.js';
+import { readText } from '../../protocol/text.js';
+import { OP_CALL } from '../../protocol/wire.js';
+import { TOO_LARGE } from '../../services/datatypes/packed.js';
+import type { RawClient } from '../rawClient.js';
+import type { SourceItem } from './redisSource.js';
+
+/** All commands of the call reply with an integer or an error, so each reply is one line. */
+function readCallApplied(response: ResponseReader): boolean {
+  if (response.status === STATUS.VERSION_MISMATCH) return false;
+  readOk(response);
+  const replies = readText(response.bytes, response.bodyAt, response.bodyEnd);
+  const error = /^-(.*)\r$/m.exec(replies)?.[1];
+  if (error === undefined) return true;
+  throw error === TOO_LARGE ? errorOfStatus(STATUS.TOO_LARGE) : new CommandError(error);
+}
+
+/** `ttl` is in milliseconds, or Infinity. Resolves to false if `ifAbsent` prevented the write. */
+export function writeItem(
+  client: RawClient,
+  key: Buffer,
+  value: SourceItem['value'],
+  options: { readonly ttl: number; readonly ifAbsent: boolean },
+): Promise<boolean> {
+  if (Buffer.isBuffer(value))
+    return client.send(setRequest(key, value, options, false), readApplied);
+  const commands = [[Buffer.from('DEL'), key], [value[0] as Buffer, key].concat(value.slice(1))];
+  if (Number.isFinite(options.ttl))
+    commands.push([Buffer.from('PEXPIRE'), key, Buffer.from(String(options.ttl))]);
+  const watched = options.ifAbsent ? [{ key, version: 0n }] : [];
+  const call = encodeCall({ version: 2, commands, watched });
+  return client.send({ id: 0, opcode: OP_CALL, key, value: call }, readCallApplied);
+}

@@ -1,0 +1,56 @@
+/** Sends requests that `Client` has no method for, routed to the owners of their keys. */
+import { systemClock } from '../base/clock.js';
+import { systemRandom } from '../base/random.js';
+import { systemTimers } from '../base/timers.js';
+import { parseAddress } from '../client/address.js';
+import { nodeSockets } from '../client/nodeSocket.js';
+import { levelNumber, resolveOptions } from '../client/options.js';
+import { Router } from '../client/routing/router.js';
+import { type ReadResult, SingleCall } from '../client/singleCall.js';
+import type { Topology } from '../cluster/topology/topology.js';
+import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
+import type { Request } from '../protocol/request.js';
+import { pingRequest } from '../protocol/requestBuilders.js';
+import { readOk } from '../protocol/results.js';
+import type { ConnectionOptions } from './connectionFlags.js';
+import { withScheme } from './nodeAddress.js';
+
+export class RawClient {
+  readonly #router: Router;
+  readonly #timeoutMs: number;
+
+  constructor({ url, token, tls, timeoutMs }: ConnectionOptions) {
+    const address = parseAddress(withScheme(url));
+    const options = { token, timeoutMs, connectTimeoutMs: timeoutMs, name: 'orlop-cli' };
+    this.#timeoutMs = timeoutMs;
+    this.#router = new Router([address.url], resolveOptions(options, address.token), {
+      clock: systemClock,
+      timers: systemTimers,
+      random: systemRandom,
+      openSocket: nodeSockets(tls),
+    });
+  }
+
+  /** Resolves to undefined for a standalone node. */
+  async topology(): Promise<Topology | undefined> {
+    // The router holds calls until it has the topology.
+    await this.send(pingRequest(undefined), readOk);
+    return this.#router.topology;
+  }
+
+  /** The request must be idempotent, because it is sent again after a lost connection. */
+  send<T>(request: Request, read: ReadResult<T>, level: ConsistencyLevel = 'one'): Promise<T> {
+    const timeoutMs = this.#timeoutMs;
+    const policy = { level: levelNumber(level), idempotent: true };
+    const nowMs = systemClock.monotonicMs();
+    const deadlineMs = nowMs + timeoutMs;
+    return new Promise((resolve, reject) => {
+      const call = new SingleCall(request, read, deadlineMs, timeoutMs, policy, resolve, reject);
+      this.#router.submit(call, nowMs);
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#router.close(1);
+  }
+}
