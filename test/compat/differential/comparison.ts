@@ -1,0 +1,105 @@
+/**
+ * Compares the replies of Orlop and Redis. They must be equal byte for byte, except that:
+ *
+ * - the elements of sets and hashes may come in any order;
+ * - of random elements, only the number and the types are compared;
+ * - a score may have fewer digits, because Redis does not always find the shortest form;
+ * - MEMORY USAGE measures each server's own layout;
+ * - times may differ by as much as the two servers ran the command apart.
+ */
+import type { RespCommand, RespFrame } from '../../support/respClient.js';
+import { RELAY_SCRIPTS } from './workload.js';
+
+/** The number of consecutive elements that belong together. */
+const UNORDERED: Readonly<Record<string, number>> = {
+  smembers: 1,
+  sunion: 1,
+  sinter: 1,
+  sdiff: 1,
+  sscan: 1,
+  hkeys: 1,
+  hvals: 1,
+  hgetall: 2,
+};
+const RANDOM = ['spop', 'srandmember', 'zrandmember', 'hrandfield'];
+/** The unit of the reply in milliseconds. */
+const TIMES: Readonly<Record<string, number>> = {
+  ttl: 1000,
+  expiretime: 1000,
+  pttl: 1,
+  pexpiretime: 1,
+};
+
+const headerOf = ({ raw }: RespFrame): string => raw.slice(0, raw.indexOf('\n'));
+
+function sorted(frame: RespFrame, stride: number): string {
+  const { items } = frame;
+  if (items === undefined) return frame.raw;
+  const groups: string[] = [];
+  for (let at = 0; at < items.length; at += stride) {
+    const group = items.slice(at, at + stride);
+    groups.push(group.map((item) => sorted(item, stride)).join(''));
+  }
+  return headerOf(frame) + groups.sort().join('');
+}
+
+function shapeOf(frame: RespFrame): string {
+  if (frame.items !== undefined) return headerOf(frame) + frame.items.map(shapeOf).join('');
+  return frame.text !== null && '$,'.includes(frame.type) ? frame.type : frame.raw;
+}
+
+/** Whether the frames differ only in how they write the same doubles. */
+function hasSameScores(actual: RespFrame, expected: RespFrame): boolean {
+  if (actual.raw === expected.raw) return true;
+  if (expected.items === undefined) {
+    const isLong = /^-?[\d.]{16,}(e[+-]\d+)?$/.test(expected.text ?? '');
+    return (
+      isLong &&
+      actual.type === expected.type &&
+      actual.type !== ':' &&
+      Number(actual.text) === Number(expected.text)
+    );
+  }
+  return (
+    headerOf(actual) === headerOf(expected) &&
+    expected.items.every((item, at) => hasSameScores(actual.items?.[at] as RespFrame, item))
+  );
+}
+
+/** The name of the command that produces the reply, which a script may only relay. */
+export function nameOf(command: RespCommand): string {
+  const isRelayed = RELAY_SCRIPTS.includes(String(command[1]));
+  return String(command[isRelayed ? 3 + Number(command[2]) : 0]).toLowerCase();
+}
+
+/** Takes the replies of one connection in order. */
+export class Comparison {
+  /** The longest time between the two servers' runs of any one command so far. */
+  skewMs = 0;
+  #queued: RespCommand[] = [];
+
+  isEqual(command: RespCommand, actual: RespFrame, expected: RespFrame): boolean {
+    const name = nameOf(command);
+    if (name === 'multi') this.#queued = [];
+    if (expected.raw === '+QUEUED\r\n') this.#queued.push(command);
+    if (actual.raw === expected.raw) return true;
+    if (name === 'exec') return this.#isTransactionEqual(actual, expected);
+    if (RANDOM.includes(name)) return shapeOf(actual) === shapeOf(expected);
+    if (name === 'memory') return actual.type === ':' && expected.type === ':';
+    if (name.startsWith('z')) return hasSameScores(actual, expected);
+    const [stride, unitMs] = [UNORDERED[name], TIMES[name]];
+    if (stride !== undefined) return sorted(actual, stride) === sorted(expected, stride);
+    if (unitMs === undefined || ![actual, expected].every(({ raw }) => /^:\d/.test(raw)))
+      return false;
+    // Both the command that set the expiry and the one that reads it ran apart.
+    const toleranceMs = 2 * this.skewMs + unitMs;
+    return Math.abs(Number(actual.text) - Number(expected.text)) * unitMs <= toleranceMs;
+  }
+
+  #isTransactionEqual(actual: RespFrame, expected: RespFrame): boolean {
+    if (expected.items === undefined || headerOf(actual) !== headerOf(expected)) return false;
+    return expected.items.every((item, at) =>
+      this.isEqual(this.#queued[at] ?? [], actual.items?.[at] as RespFrame, item),
+    );
+  }
+}

@@ -1,0 +1,81 @@
+/** Random commands on hashes and lists. */
+import type { Draw, Generator, Generators, Nested } from './draw.js';
+import { float, value } from './stringGenerators.js';
+
+const fields = (draw: Draw): Nested[] => draw.some(() => draw.element());
+const hash: Generator = (draw) => [draw.key('hash')];
+const field: Generator = (draw) => [draw.key('hash'), draw.element()];
+const hset: Generator = (draw) => [
+  hash(draw),
+  draw.some(() => [draw.element(), value(draw)], 1, 6),
+];
+
+function hgetdel(draw: Draw): Nested[] {
+  const names = fields(draw);
+  const count = draw.chance(0.1) ? draw.integer(-1, 5) : names.length;
+  return [hash(draw), 'FIELDS', count, names];
+}
+
+export const HASH_GENERATORS: Generators = {
+  hset,
+  hmset: hset,
+  hsetnx: (draw) => [field(draw), value(draw)],
+  hincrby: (draw) => [field(draw), draw.integer()],
+  hincrbyfloat: (draw) => [field(draw), float(draw)],
+  hdel: (draw) => [hash(draw), fields(draw)],
+  hgetdel,
+  hget: field,
+  hmget: (draw) => [hash(draw), fields(draw)],
+  hexists: field,
+  hstrlen: field,
+  hlen: hash,
+  hgetall: hash,
+  hkeys: hash,
+  hvals: hash,
+  hrandfield: (draw) => [
+    hash(draw),
+    draw.options([[draw.sampleSize(), draw.options(['WITHVALUES'], 0.5)]], 0.8),
+  ],
+  hscan: (draw) => [hash(draw), draw.scan()],
+};
+
+/** Often the same one, so that LREM and LPOS find several. */
+const item = (draw: Draw): Nested => (draw.chance(0.4) ? 'a' : draw.element());
+const end = (draw: Draw): string => draw.pick(['LEFT', 'right']);
+const list: Generator = (draw) => [draw.key('list')];
+const push: Generator = (draw) => [list(draw), draw.some(() => item(draw), 1, 6)];
+const pop: Generator = (draw) => [list(draw), draw.options([draw.integer(-1, 4)], 0.5)];
+const range: Generator = (draw) => [list(draw), draw.integer(), draw.integer()];
+
+export const LIST_GENERATORS: Generators = {
+  lpush: push,
+  rpush: push,
+  lpushx: push,
+  rpushx: push,
+  lpop: pop,
+  rpop: pop,
+  lmpop: (draw) => [
+    draw.counted(draw.some(() => draw.key('list'), 1, 3)),
+    end(draw),
+    draw.some(() => ['COUNT', draw.integer(0, 3)], 0, draw.chance(0.1) ? 2 : 1),
+  ],
+  lmove: (draw) => [list(draw), list(draw), end(draw), end(draw)],
+  rpoplpush: (draw) => [list(draw), list(draw)],
+  llen: list,
+  lindex: (draw) => [list(draw), draw.integer()],
+  // Redis cuts the index of LSET to 32 bits.
+  lset: (draw) => [list(draw), draw.smallInteger(-8, 8), item(draw)],
+  linsert: (draw) => [list(draw), draw.pick(['BEFORE', 'after']), item(draw), item(draw)],
+  lrange: (draw) => (draw.chance(0.4) ? [list(draw), 0, -1] : range(draw)),
+  ltrim: range,
+  lrem: (draw) => [list(draw), draw.integer(-3, 3), item(draw)],
+  lpos: (draw) => [
+    list(draw),
+    item(draw),
+    draw.options([
+      ['RANK', draw.integer(-3, 3)],
+      ['count', draw.integer(-1, 3)],
+      ['MAXLEN', draw.integer(-1, 8)],
+    ]),
+  ],
+};

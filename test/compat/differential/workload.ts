@@ -1,0 +1,80 @@
+/** Random sequences of commands, valid and invalid, whose replies do not depend on timing. */
+import { keyspaceCommandOf } from '../../../src/services/datatypes/commandTable.js';
+import { hasValidArity, keysOf } from '../../../src/services/datatypes/redisCommand.js';
+import type { RespCommand } from '../../support/respClient.js';
+import { type Draw, flatten, type Generator, type Generators } from './draw.js';
+import { HASH_GENERATORS, LIST_GENERATORS } from './hashAndListGenerators.js';
+import { SET_GENERATORS } from './setGenerators.js';
+import { afterRelativeExpiry, STRING_GENERATORS } from './stringGenerators.js';
+
+const GENERATORS: Generators = {
+  ...STRING_GENERATORS,
+  ...HASH_GENERATORS,
+  ...LIST_GENERATORS,
+  ...SET_GENERATORS,
+};
+
+/** These are drawn more often, so that collections are seldom empty. */
+const FILLERS = ['set', 'set', 'hset', 'rpush', 'sadd', 'zadd', 'zadd'];
+const NAMES = Object.keys(GENERATORS);
+const JUNK = 'junk';
+
+/** Scripts that run the command in `ARGV`. */
+export const RELAY_SCRIPTS = [
+  'return redis.pcall(unpack(ARGV))',
+  'redis.setresp(3) return redis.pcall(unpack(ARGV))',
+];
+
+/** Drops, adds or replaces arguments, without making a number smaller or larger. */
+function corrupt(draw: Draw, command: RespCommand): RespCommand {
+  const at = draw.between(1, command.length);
+  if (draw.chance(0.5)) return command.slice(0, at);
+  return at === 1 ? [...command, JUNK] : command.toSpliced(at, 1, JUNK);
+}
+
+/** A command, followed by any that make the two servers' states equal again. */
+function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
+  // Keys that have got another type would otherwise keep it for long.
+  if (draw.chance(0.02)) return [['del', draw.key()]];
+  const name = draw.pick(draw.chance(0.2) ? FILLERS : NAMES);
+  const generate = GENERATORS[name] as Generator;
+  const spelled = draw.chance(0.5) ? name.toUpperCase() : name;
+  const valid = flatten([spelled.split('|'), generate(draw)]);
+  // Redis sends two replies to SET with GET and a digest of the wrong length.
+  const mayCorrupt = name !== 'set' || !valid.some((it) => /^get$/i.test(String(it)));
+  const command = mayCorrupt && draw.chance(0.06) ? corrupt(draw, valid) : valid;
+  const [, key = JUNK] = command;
+  if (name === 'spop') return [command, ['scard', key], ['del', key]];
+  if (name === 'expire' || name === 'pexpire') return [command, ...afterRelativeExpiry(key)];
+  return command.includes(JUNK) ? [command, ['del', JUNK]] : [command];
+}
+
+function drawTransaction(draw: Draw): RespCommand[] {
+  const body = draw.some(() => drawCommand(draw), 0, 5).flat();
+  const watch = draw.chance(0.3) ? [['watch', draw.key()]] : [];
+  // Whether a write that changes nothing counts for WATCH is not specified, so this one changes.
+  const write = watch.flatMap(([, key = '']) =>
+    draw.chance(0.5) ? [['set', key, 'changed']] : [],
+  );
+  return [...watch, ...write, ['multi'], ...body, [draw.chance(0.9) ? 'exec' : 'discard']];
+}
+
+function drawScript(draw: Draw): RespCommand[] {
+  const [command, ...rest] = drawCommand(draw);
+  const args = command.map((it) => Buffer.from(it instanceof Uint8Array ? it : String(it)));
+  const row = keyspaceCommandOf(args);
+  const keys = row !== undefined && hasValidArity(row, args) ? keysOf(row.keys, args) : [];
+  return [['eval', draw.pick(RELAY_SCRIPTS), keys.length, ...keys, ...command], ...rest];
+}
+
+/** At least `count` commands. No transaction is open after the last one. */
+export function drawCommands(draw: Draw, count: number): RespCommand[] {
+  const commands: RespCommand[] = [];
+  while (commands.length < count) {
+    const kind = draw.random.fraction();
+    if (kind < 0.03 && !process.env.PLAIN) commands.push(...drawTransaction(draw));
+    else if (kind < 0.07 && !process.env.PLAIN) commands.push(...drawScript(draw));
+    else commands.push(...drawCommand(draw));
+  }
+  return commands;
+}

@@ -1,0 +1,216 @@
+/** `orlop import` from real Redis servers. */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { makeAuthority, makeCertificate } from '../e2e/support/certificates.js';
+import { type CliOptions, orlop } from '../e2e/support/cli.js';
+import { freePort } from '../e2e/support/ports.js';
+import { SecretFolder } from '../e2e/support/security.js';
+import { startServer, type TestServer } from '../e2e/support/server.js';
+import { type RedisServer, startRedis } from '../support/redisServer.js';
+import { RespClient, type RespCommand } from '../support/respClient.js';
+
+const BINARY = Buffer.from([0xff, 0x00, 0x0d, 0x0a, 0xc3]);
+const POLL = { timeout: 60_000 };
+
+let redis: RedisServer;
+let node: TestServer;
+let source: RespClient;
+let target: RespClient;
+
+const importFrom = (url: string, flags: string[] = [], options?: CliOptions) =>
+  orlop(['import', url, '--url', node.url, '--json', '--timeout', '30s', ...flags], options);
+
+beforeAll(async () => {
+  const flags = ['--resp-port', '0', '--max-value', '256kb'];
+  [redis, node] = await Promise.all([startRedis(), startServer({ flags })]);
+  source = await RespClient.connect(redis.port);
+  target = await RespClient.connect(node.respPort);
+});
+
+beforeEach(() => Promise.all([source.call('FLUSHALL'), target.call('FLUSHALL')]));
+
+afterAll(async () => {
+  await Promise.all([source.close(), target.close()]);
+  await Promise.all([redis.stop(), node.stop()]);
+});
+
+describe('orlop import', () => {
+  it('copies every type with its TTL, byte for byte', async () => {
+    const many = Array.from({ length: 3000 }, (_, at): RespCommand => ['SET', `key:${at}`, at]);
+    const members = Array.from({ length: 600 }, (_, at) => [at % 7, `member:${at}`]).flat();
+    await source.pipeline([
+      ...many,
+      ['SET', BINARY, BINARY, 'EX', 1000],
+      ['SET', 'empty', ''],
+      ['HSET', 'hash', 'a', 1, BINARY, BINARY, '', ''],
+      ['RPUSH', 'list', 'b', 'a', 'b', BINARY],
+      ['SADD', 'set', 1, 2, 3],
+      ['ZADD', 'ranks', '-inf', 'low', 'inf', 'high', 0.1, BINARY, 1e-300, 'tiny', ...members],
+      ['EXPIRE', 'ranks', 1000],
+    ]);
+    const result = await importFrom(redis.url);
+    expect(JSON.parse(result.stdout)).toEqual({ imported: 3006, skipped: {} });
+    expect(result.code).toBe(0);
+    const reads: RespCommand[] = [
+      ['DBSIZE'],
+      ['GET', BINARY],
+      ['GET', 'empty'],
+      ['INCR', 'key:2999'],
+      ['HGETALL', 'hash'],
+      ['LRANGE', 'list', 0, -1],
+      ['SMEMBERS', 'set'],
+      ['ZADD', 'ranks', 3, 'member:300x'],
+      ['ZRANGE', 'ranks', 0, -1, 'WITHSCORES'],
+      ['TTL', 'hash'],
+    ];
+    for (const read of reads) expect(await target.raw(...read)).toBe(await source.raw(...read));
+    for (const key of [BINARY, 'ranks']) {
+      expect(await target.call('TTL', key)).toBeGreaterThan(500);
+      expect(await target.call('TTL', key)).toBeLessThanOrEqual(1000);
+    }
+  });
+
+  it('counts and names what it skips, and exits with 1', async () => {
+    await source.pipeline([
+      ['SET', 'fine', 1],
+      ['XADD', 'events', '*', 'a', 1],
+      ['HSET', 'hash', 'a', 1, 'b', 2],
+      ['HEXPIRE', 'hash', 1000, 'FIELDS', 1, 'b'],
+      ['SET', '', 1],
+      ['SET', 'over-max-value', 'x'.repeat(300_000)],
+      ['RPUSH', 'long-list', 'x'.repeat(150_000), 'y'.repeat(150_000)],
+      ['SET', 'over-max-size', 'x'.repeat(2_000_000)],
+      ['COPY', 'fine', 'fine', 'DB', 3],
+      ['CONFIG', 'RESETSTAT'],
+    ]);
+    const result = await importFrom(redis.url, ['--max-size', '1mb', '--list-skipped']);
+    expect(JSON.parse(result.stdout)).toEqual({
+      imported: 1,
+      skipped: {
+        'of the unsupported type stream': 1,
+        'with hash fields that expire': 1,
+        'with an empty or too long name': 1,
+        'too large': 3,
+      },
+    });
+    expect(result.code).toBe(1);
+    expect(result.stderr).toContain('skipped events: of the unsupported type stream');
+    expect(result.stderr).toContain('other databases have keys, which are not imported: 3');
+    expect(await source.call('INFO', 'commandstats')).toContain('cmdstat_get:calls=2,');
+  });
+
+  it('keeps existing keys unless told otherwise, and selects by database and glob', async () => {
+    await source.pipeline([
+      ['SELECT', 2],
+      ['MSET', 'user:1', 'old', 'user:2', 'old', 'other', 'old'],
+      ['RPUSH', 'user:list', 'old'],
+      ['SELECT', 0],
+    ]);
+    await target.call('SET', 'user:1', 'new');
+    await target.call('RPUSH', 'user:list', 'new');
+    const kept = await importFrom(`${redis.url}/2`, ['--match', 'user:*']);
+    expect(JSON.parse(kept.stdout)).toEqual({ imported: 1, skipped: { 'already in Orlop': 2 } });
+    expect(kept.code).toBe(0);
+    expect(await target.call('MGET', 'user:1', 'user:2', 'other')).toEqual(['new', 'old', null]);
+    await importFrom(`${redis.url}/2`, ['--replace']);
+    expect(await target.call('MGET', 'user:1', 'other')).toEqual(['old', 'old']);
+    expect(await target.call('LRANGE', 'user:list', 0, -1)).toEqual(['old']);
+  });
+
+  it('works with the documented permissions, and never prints the password', async () => {
+    const rules = ['+@read', '+select', '+info', '+cluster|slots'];
+    await source.pipeline([
+      ['ACL', 'SETUSER', 'reader', 'on', '>pass/word', '~app:*', ...rules],
+      ['HSET', 'app:1', 'a', 1],
+      ['SET', 'private', 1],
+    ]);
+    const host = `127.0.0.1:${redis.port}`;
+    const variables = { REDISCLI_AUTH: 'pass/word' };
+    const result = await importFrom(`redis://reader@${host}`, [], { variables });
+    const skipped = { 'not readable by the Redis user': 1 };
+    expect(JSON.parse(result.stdout)).toEqual({ imported: 1, skipped });
+    const inUrl = await importFrom(`redis://reader:pass%2Fword@${host}`, ['--match', 'app:*']);
+    expect(inUrl.code).toBe(0);
+    for (const [url, code] of [
+      [`redis://reader:wrong-secret@${host}`, 4],
+      [`http://reader:wrong-secret@${host}`, 2],
+      [`redis://reader:wrong-secret@127.0.0.1:${await freePort()}`, 3],
+    ] as const) {
+      const failed = await importFrom(url);
+      expect(failed.code, url).toBe(code);
+      expect(failed.stdout + failed.stderr).not.toContain('wrong-secret');
+    }
+  });
+
+  it('reads a source over TLS, and verifies its certificate', async () => {
+    const folder = new SecretFolder();
+    onTestFinished(() => folder.remove());
+    const issuer = await makeAuthority();
+    const { cert, key } = await makeCertificate({ issuer, hosts: ['localhost'] });
+    const port = await freePort();
+    const secure = await startRedis([
+      ...['--tls-port', `${port}`, '--tls-auth-clients', 'no'],
+      ...['--tls-cert-file', folder.write('cert.pem', cert)],
+      ...['--tls-key-file', folder.write('key.pem', key)],
+    ]);
+    onTestFinished(() => secure.stop());
+    const client = await RespClient.connect(secure.port);
+    await client.call('SET', 'secure', 'yes');
+    await client.close();
+    const ca = ['--source-tls-ca', folder.write('ca.pem', issuer.cert)];
+    for (const [url, flags, code, message] of [
+      [`rediss://localhost:${port}`, [], 3, 'unable to verify'],
+      [`rediss://127.0.0.1:${port}`, ca, 3, 'does not match'],
+      [secure.url, ca, 2, 'needs a rediss:// source'],
+      [`rediss://localhost:${port}`, ca, 0, '"imported"'],
+    ] as const) {
+      const result = await importFrom(url, [...flags]);
+      expect(result.stdout + result.stderr).toContain(message);
+      expect(result.code, url).toBe(code);
+      expect(await target.call('GET', 'secure')).toBe(code === 0 ? 'yes' : null);
+    }
+  });
+
+  it('gives up on a source that does not reply', async () => {
+    const silent = createServer((socket) => socket.resume().on('error', () => undefined));
+    await once(silent.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void silent.close());
+    const { port } = silent.address() as AddressInfo;
+    const result = await importFrom(`redis://127.0.0.1:${port}`, ['--timeout', '2s']);
+    expect(result.stdout + result.stderr).toContain('no reply within 2000 ms');
+    expect(result.code).toBe(3);
+  });
+
+  it('reads all masters of a Redis Cluster', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'orlop-import-'));
+    const masters: { server: RedisServer; client: RespClient; busPort: number }[] = [];
+    onTestFinished(async () => {
+      await Promise.all(masters.map(({ server }) => server.stop()));
+      rmSync(directory, { recursive: true });
+    });
+    for (const at of [0, 1]) {
+      const busPort = await freePort();
+      const server = await startRedis([
+        ...['--cluster-enabled', 'yes', '--cluster-port', `${busPort}`],
+        ...['--cluster-config-file', join(directory, `${at}.conf`)],
+      ]);
+      const client = await RespClient.connect(server.port);
+      await client.call('CLUSTER', 'ADDSLOTSRANGE', at * 8192, at * 8192 + 8191);
+      for (const other of masters)
+        await client.call('CLUSTER', 'MEET', '127.0.0.1', other.server.port, other.busPort);
+      masters.push({ server, client, busPort });
+    }
+    for (const { client } of masters) {
+      await expect.poll(() => client.call('CLUSTER', 'INFO'), POLL).toContain('cluster_state:ok');
+      // Each master stores its own half, and answers MOVED for the rest.
+      await client.pipeline(Array.from({ length: 100 }, (_, at) => ['SADD', `key:${at}`, at]));
+    }
+    const result = await importFrom(masters[0]?.server.url ?? '');
+    expect(JSON.parse(result.stdout)).toEqual({ imported: 100, skipped: {} });
+    expect(await target.call('DBSIZE')).toBe(100);
+  });
+});

@@ -1,0 +1,80 @@
+/** Runs every suite against one node and three, and against Redis, which checks the suites. */
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { RESP_PORT_FLAGS, respPortOf } from '../../e2e/support/respPorts.js';
+import { startServer, type TestServer } from '../../e2e/support/server.js';
+import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
+import { startRedis } from '../../support/redisServer.js';
+import { describeClusterClients, describeIoredis, describeNodeRedis } from './clients.js';
+import { type Deployment, ioredis, portAt } from './deployment.js';
+import {
+  describeCaches,
+  describeLimitersAndLocks,
+  describeSocketIo,
+  describeSocketIoOnCluster,
+} from './libraries.js';
+import { describeTools, run } from './tools.js';
+
+function describePlainClients(deployment: Deployment): void {
+  beforeEach(async () => {
+    await ioredis(portAt(deployment)).flushall();
+  });
+  describeIoredis(deployment);
+  describeNodeRedis(deployment);
+  describeCaches(deployment);
+  describeLimitersAndLocks(deployment);
+  describeSocketIo(deployment);
+  describeTools(deployment);
+}
+
+describe('Redis 8.8', () => {
+  const deployment: Deployment = { ports: [] };
+  beforeAll(async () => {
+    const redis = await startRedis();
+    deployment.ports = [redis.port];
+    return redis.stop;
+  });
+  describePlainClients(deployment);
+});
+
+describe('one node', () => {
+  const deployment: Deployment = { ports: [] };
+  let server: TestServer;
+  beforeAll(async () => {
+    server = await startServer({ flags: ['--resp-port', '0'] });
+    deployment.ports = [respPortOf(server)];
+  });
+  afterAll(() => server.stop('SIGKILL'));
+  describePlainClients(deployment);
+  describeClusterClients(() => portAt(deployment), 1);
+
+  it('redis-benchmark fails at XADD', async () => {
+    const running = run('redis-benchmark', portAt(deployment), ['-t', 'xadd', '-n', '1']);
+    await expect(running).rejects.toThrow("unknown command 'XADD'");
+  });
+});
+
+describe('three nodes', () => {
+  const deployment: Deployment = { ports: [] };
+  beforeAll(async () => {
+    const cluster = await TestCluster.start([...RESP_PORT_FLAGS, '--replicas', '2']);
+    deployment.ports = cluster.servers.map(respPortOf);
+    await cluster.waitUntilRecovered();
+  });
+  afterAll(stopClusters);
+  describePlainClients(deployment);
+  describeClusterClients(() => portAt(deployment), 3);
+  describeSocketIoOnCluster(deployment);
+
+  it('redis-cli --cluster check finds all slots covered', async () => {
+    const port = portAt(deployment);
+    const output = await run('redis-cli', port, ['--cluster', 'check', `127.0.0.1:${port}`]);
+    expect(output).toContain('All nodes agree about slots configuration');
+    expect(output).toContain('All 16384 slots covered');
+  });
+
+  it('redis-benchmark --cluster uses all masters', async () => {
+    const args = ['--cluster', '-t', 'set,get', '-n', '300', '-c', '3', '-q'];
+    const output = await run('redis-benchmark', portAt(deployment), args);
+    expect(output).toMatch(/3 master nodes[\s\S]*GET: [\d.]+ requests per second/);
+  });
+});

@@ -1,0 +1,57 @@
+/** Cluster clients with their default options, through a join and a failover. */
+import { afterAll, expect, it } from 'vitest';
+import { fetchNodes, freePorts, startMember } from '../../e2e/support/cluster.js';
+import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/support/respPorts.js';
+import type { TestServer } from '../../e2e/support/server.js';
+import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
+import { ioredis, ioredisCluster, keysNamed, nodeRedisCluster } from './deployment.js';
+
+const FLAGS = [...RESP_PORT_FLAGS, '--replicas', '2'];
+const KEYS = keysNamed('key');
+
+let joiner: TestServer | undefined;
+afterAll(() => Promise.all([stopClusters(), joiner?.stop('SIGKILL')]));
+
+const ascending = (ports: readonly number[]): number[] => ports.toSorted((a, b) => a - b);
+
+it('cluster clients follow a join and a failover, and a plain client sees no MOVED', async () => {
+  const cluster = await TestCluster.start(FLAGS);
+  const plain = ioredis(respPortOf(cluster.at(0)));
+  const first = ioredisCluster(respPortOf(cluster.at(0)));
+  const second = await nodeRedisCluster(respPortOf(cluster.at(0)));
+  const plainErrors: string[] = [];
+  await Promise.all(KEYS.map((key) => first.set(key, key)));
+  await expect.poll(() => plain.wait(1, 1000)).toBe(1);
+
+  /** Reads all keys with each client, which is all that makes the clients learn of a change. */
+  const observe = async () => {
+    const values = await Promise.all([
+      Promise.all(KEYS.map((key) => first.get(key))),
+      Promise.all(KEYS.map((key) => second.get(key))),
+      plain.mget(KEYS).catch((error) => plainErrors.push(error.message)),
+    ]);
+    const masters = [
+      ascending(first.nodes('master').map(({ options }) => options.port ?? 0)),
+      ascending(second.masters.map(({ port }) => port)),
+    ];
+    return { values, masters };
+  };
+  const expectMasters = async (servers: readonly TestServer[]): Promise<void> => {
+    const ports = ascending(servers.map(respClusterPortOf));
+    await expect.poll(observe).toEqual({ values: [KEYS, KEYS, KEYS], masters: [ports, ports] });
+  };
+  await expectMasters(cluster.servers);
+
+  const [gossipPort = 0] = await freePorts(1);
+  const seeds = (await fetchNodes(cluster.at(0))).nodes.map((node) => node.gossip_port);
+  joiner = await startMember('d', gossipPort, seeds, FLAGS);
+  await expectMasters([...cluster.servers, joiner]);
+
+  await cluster.at(1).stop('SIGKILL');
+  await expectMasters([cluster.at(0), cluster.at(2), joiner]);
+  for (const key of KEYS) {
+    await first.set(key, 1);
+    expect(await second.incr(key)).toBe(2);
+  }
+  expect(plainErrors.filter((message) => message.startsWith('MOVED'))).toEqual([]);
+});
