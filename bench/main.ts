@@ -20,7 +20,7 @@ import { type Row, rowsJson, writeReport } from './lib/report.js';
 import type { Settings } from './lib/settings.js';
 import { benchLoad, type Target, withTargets } from './server/loadTest.js';
 import { benchFloor, benchPeers } from './server/peers.js';
-import { benchPortable, benchValues } from './server/redisGoals.js';
+import { benchPortable, benchResp, benchValues } from './server/redisGoals.js';
 import { benchEncryption } from './studies/encryption.js';
 import { benchLimit } from './studies/limit/main.js';
 import { benchPairs } from './studies/limit/pairs.js';
@@ -41,11 +41,13 @@ const BENCHES = [
   'floor',
   'portable',
   'values',
+  'resp',
   'tls',
   'roles',
   'console',
   'rpc',
   'startup',
+  'collections',
 ] as const;
 type Bench = (typeof BENCHES)[number];
 const DEFAULT_BENCHES: readonly Bench[] = ['micro', 'scale', 'load', 'http'];
@@ -109,6 +111,7 @@ Examples:
   npm run bench -- peers --baseline DIR also compare with the Orlop build in DIR
   npm run bench -- portable --node BIN  the portable listener on that Node, against Redis
   npm run bench -- values               4 KiB and 64 KiB values, against Redis
+  npm run bench -- resp                 the Redis port, against Redis
   npm run bench -- tls --rounds 5       the CPU cost of TLS, against its cost in Redis
   npm run bench -- load --json >rows.json`,
     );
@@ -140,10 +143,13 @@ async function runOne(bench: Bench, settings: Settings, target?: Target): Promis
   if (bench === 'floor') return benchFloor(settings);
   if (bench === 'portable') return benchPortable(settings);
   if (bench === 'values') return benchValues(settings);
+  if (bench === 'resp') return benchResp(settings);
   if (bench === 'roles') return (await import('./server/roles.js')).benchRoles(settings);
   if (bench === 'console') return (await import('./server/console.js')).benchConsole(settings);
   if (bench === 'rpc') return (await import('./server/rpc.js')).benchRpc(settings);
   if (bench === 'startup') return (await import('./server/startup.js')).benchStartup(settings);
+  if (bench === 'collections')
+    return (await import('./server/collections.js')).benchCollections(settings);
   if (bench === 'tls') return (await import('./server/tls.js')).benchTls(settings);
   if (target === undefined) throw new Error(`${bench} needs a running node`);
   if (bench === 'load') return benchLoad(target, settings);

@@ -125,20 +125,21 @@ export class LocalCluster {
 /** Starts the nodes of a cluster and waits until it has formed. `optionsOf` gets a node's index. */
 export async function startServers(
   count: number,
-  optionsOf: (n: number) => Pick<ServerOptions, 'path' | 'data'> = () => ({}),
+  optionsOf: (n: number) => Pick<ServerOptions, 'path' | 'data' | 'flags'> = () => ({}),
 ): Promise<Server[]> {
   const ports = await gossipPorts(count);
   const list = ports.map((port) => `127.0.0.1:${port}`).join(',');
   const servers = await Promise.all(
-    ports.map((port, n) =>
-      Server.start('orlop', {
-        ...optionsOf(n),
+    ports.map((port, n) => {
+      const { flags = [], ...options } = optionsOf(n);
+      return Server.start('orlop', {
+        ...options,
         threads: 1,
         memoryMb: MEMORY_MB,
         startTimeoutMs: FORMATION_TIMEOUT_MS,
-        flags: ['--name', `node-${n}`, '--gossip-port', String(port), '--join', list],
-      }),
-    ),
+        flags: ['--name', `node-${n}`, '--gossip-port', String(port), '--join', list, ...flags],
+      });
+    }),
   );
   await Promise.all(servers.map(({ port }) => waitForTopology(port, count)));
   const formedMs = performance.now();

@@ -16,6 +16,7 @@ import { benchIdle } from './idle.js';
 import { benchJoin } from './join.js';
 import { benchQuorum } from './quorum.js';
 import { benchReplication } from './replication.js';
+import { benchSlots } from './slots.js';
 import { benchBesideEtcd, benchFailover, benchStrong } from './strong.js';
 
 /** The benchmarks that run by default. */
@@ -28,9 +29,10 @@ const BENCHMARKS = {
   consistency: benchConsistency,
 } satisfies Record<string, Benchmark>;
 
-/** Also has parts of the default benchmarks, which run only when named. */
+/** Also has the benchmarks, and parts of the default ones, that run only when named. */
 const ALL = {
   ...BENCHMARKS,
+  slots: benchSlots,
   'quorum-get': benchQuorum('GET'),
   'quorum-set': benchQuorum('SET'),
   'strong-load': benchBesideEtcd,

@@ -23,6 +23,8 @@ export interface Binary<P extends Program = System> {
   readonly tls?: TlsFiles;
   /** Orlop only. It must have a user with `API_KEY`. */
   readonly usersFile?: string;
+  /** Orlop only. The load goes to its Redis port. */
+  readonly usesResp?: boolean;
 }
 
 /** The Orlop build of this checkout. */

@@ -5,7 +5,7 @@ import type { Program, RunResult } from '../lib/driver/messages.js';
 import { DriverProcess } from '../lib/driverProcess.js';
 import { distribution, mergeHistograms, percentilesOf, percentileUs } from '../lib/latencies.js';
 import { median, type Row, rateText, table, usText, writeResult } from '../lib/report.js';
-import { Server } from '../lib/servers.js';
+import { freePort, Server } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
 import { SCENARIOS, type Scenario, scenariosOf } from './scenarios.js';
 
@@ -40,12 +40,14 @@ async function openTarget(binary: Binary<Program>, settings: Settings): Promise<
   const { system, name, path, tls, usersFile } = binary;
   const { threads, node, listener, connections, valueBytes } = settings;
   const flags = ['--listener', listener, ...(usersFile ? ['--users-file', usersFile] : [])];
+  const respPort = binary.usesResp ? await freePort() : undefined;
+  if (respPort !== undefined) flags.push('--resp-port', String(respPort));
   const server = await Server.start(system, { path, threads, node, flags, tls });
   try {
     const { port, pid } = server;
     const driver = await DriverProcess.open({
-      system,
-      port,
+      system: respPort === undefined ? system : 'redis',
+      port: respPort ?? port,
       pid,
       connections,
       valueBytes,

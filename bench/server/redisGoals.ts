@@ -1,6 +1,6 @@
 /**
  * The goals against Redis 8.8 that `peers` does not cover: pipelined requests on the portable
- * listener, and large values. Rounds alternate between the servers, as in `peers`.
+ * listener, large values and the Redis port. Rounds alternate between the servers, as in `peers`.
  */
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import type { RunResult } from '../lib/driver/messages.js';
@@ -32,6 +32,12 @@ const PORTABLE_GOALS: readonly Goal[] = [
   { ...DEPTH_64, name: 'portable, depth 64', maxCpu: 0.5 },
 ];
 
+const RESP_GOALS: readonly Goal[] = [
+  { ...DEPTH_1, name: 'RESP, depth 1', setShare: 0.1, maxCpu: 1.5 },
+  { ...DEPTH_16, name: 'RESP, depth 16', setShare: 0.1, maxCpu: 1 },
+  { ...DEPTH_64, name: 'RESP, depth 64', setShare: 0.1, maxCpu: 0.7 },
+];
+
 const KIB = 1024;
 const LARGE_VALUE_BYTES = [4 * KIB, 64 * KIB];
 /** The total size of the large values: beyond the CPU's caches, and well within `--memory`. */
@@ -41,6 +47,11 @@ const DATA_BYTES = 128 * KIB * KIB;
 export async function benchPortable(settings: Settings): Promise<Row[]> {
   const results = await measureGoals(PORTABLE_GOALS, { ...settings, listener: 'portable' });
   return results.map(rowOf);
+}
+
+/** 90 % GET and 10 % SET on the Redis port, from the same driver as for Redis. */
+export async function benchResp(settings: Settings): Promise<Row[]> {
+  return (await measureGoals(RESP_GOALS, settings, true)).map(rowOf);
 }
 
 /** GET and SET of large values, one at a time on each connection. */
@@ -57,16 +68,22 @@ export async function benchValues(settings: Settings): Promise<Row[]> {
   return rows;
 }
 
-async function measureGoals(goals: readonly Goal[], settings: Settings): Promise<LoadResult[]> {
+async function measureGoals(
+  goals: readonly Goal[],
+  settings: Settings,
+  usesResp = false,
+): Promise<LoadResult[]> {
   const { print } = settings;
-  const others = [...settings.baseline.map(baselineAt), ...findPeers(settings, print, ['redis'])];
-  const results = await withTargets([ORLOP, ...others], settings, async (targets) => {
+  const baselines = settings.baseline.map((directory) => ({ ...baselineAt(directory), usesResp }));
+  const others = [...baselines, ...findPeers(settings, print, ['redis'])];
+  const orlop = { ...ORLOP, usesResp };
+  const results = await withTargets([orlop, ...others], settings, async (targets) => {
     if (goals.some(({ setShare }) => setShare)) await warmMemory(targets, settings);
     const order = goals.flatMap((goal) => targets.map((target) => [target, goal] as const));
     return measure(targets, settings, order);
   });
   print(loadTable(results));
-  for (const other of others) print(`\n${ratioTable(goals, results, other)}`);
+  for (const other of others) print(`\n${ratioTable(goals, results, orlop, other)}`);
   return results;
 }
 
@@ -86,16 +103,21 @@ async function warmMemory(targets: readonly Target[], settings: Settings): Promi
 
 const p99Of = (round: RunResult): number => percentileUs(mergeHistograms([round.latencies]), 99);
 
-function ratioTable(goals: readonly Goal[], results: readonly LoadResult[], other: Binary): string {
+function ratioTable(
+  goals: readonly Goal[],
+  results: readonly LoadResult[],
+  orlop: Binary,
+  other: Binary,
+): string {
   const lines = goals.map((goal) => {
     const roundsOf = (binary: Binary): readonly RunResult[] =>
       results.find((result) => result.binary === binary && result.scenario === goal)?.rounds ?? [];
     const cells = (metric: (round: RunResult) => number, max: number | undefined): string[] => {
-      const ratio = medianRatio(roundsOf(ORLOP).map(metric), roundsOf(other).map(metric));
+      const ratio = medianRatio(roundsOf(orlop).map(metric), roundsOf(other).map(metric));
       const hasGoal = other.id === 'redis' && max !== undefined;
       return [ratio.toFixed(2), hasGoal ? verdict(ratio <= max, `≤ ${max.toFixed(2)}`) : '–'];
     };
     return [goal.name, ...cells(cpuUsOf, goal.maxCpu), ...cells(p99Of, goal.maxP99)];
   });
-  return table([`${ORLOP.name} / ${other.name}`, 'CPU per op', 'goal', 'p99', 'goal'], lines);
+  return table([`${orlop.name} / ${other.name}`, 'CPU per op', 'goal', 'p99', 'goal'], lines);
 }

@@ -1,0 +1,183 @@
+/** Server CPU time for reading and writing one element of a collection, by its size. */
+import { Redis } from 'ioredis';
+import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
+import { threadUsageOf } from '../lib/processCpu.js';
+import { cpuRow, median, type Row, table, usText } from '../lib/report.js';
+import { freePort, Server } from '../lib/servers.js';
+import type { Settings } from '../lib/settings.js';
+
+const SIZES = [10, 100, 1000, 10_000, 100_000];
+const ELEMENT_BYTES = 32;
+/** Commands in flight, so that the cost of the network does not hide that of small collections. */
+const DEPTH = 16;
+const FILL_BATCH = 10_000;
+/** A prime, so that consecutive commands spread over all positions. */
+const STRIDE = 7919;
+const KEY = 'collection';
+
+type Words = readonly (string | number)[];
+
+interface Operation {
+  readonly name: string;
+  /** The command without its key, for the element at `at`. `turn` counts the commands. */
+  readonly command: (at: number, turn: number) => Words;
+  readonly isExpected: (reply: unknown) => boolean;
+}
+
+interface CollectionType {
+  readonly add: string;
+  readonly element: (at: number) => Words;
+  /** A read and a write. The write changes the collection, but keeps its size. */
+  readonly operations: readonly Operation[];
+}
+
+const text = (n: number): string => String(n).padStart(ELEMENT_BYTES, '0');
+const isText = (reply: unknown): boolean => typeof reply === 'string';
+const isOne = (reply: unknown): boolean => reply === 1;
+
+function operation(
+  name: string,
+  args: Operation['command'],
+  isExpected: Operation['isExpected'] = isText,
+): Operation {
+  return { name, command: (at, turn) => [name, ...args(at, turn)], isExpected };
+}
+
+const TYPES: readonly CollectionType[] = [
+  {
+    add: 'HSET',
+    element: (at) => [`f${at}`, text(at)],
+    operations: [
+      operation('HGET', (at) => [`f${at}`]),
+      operation(
+        'HSET',
+        (at, turn) => [`f${at}`, text(turn)],
+        (reply) => reply === 0,
+      ),
+    ],
+  },
+  {
+    add: 'RPUSH',
+    element: (at) => [text(at)],
+    operations: [
+      operation('LINDEX', (at) => [at]),
+      operation('LSET', (at, turn) => [at, text(turn)]),
+    ],
+  },
+  {
+    add: 'SADD',
+    element: (at) => [text(at)],
+    operations: [
+      operation('SISMEMBER', (at) => [text(at)], isOne),
+      {
+        name: 'SADD, SREM',
+        command: (_, turn) => [turn % 2 === 0 ? 'SADD' : 'SREM', 'x'.repeat(ELEMENT_BYTES)],
+        isExpected: isOne,
+      },
+    ],
+  },
+  {
+    add: 'ZADD',
+    element: (at) => [at, text(at)],
+    operations: [
+      operation('ZSCORE', (at) => [text(at)]),
+      operation('ZINCRBY', (at, turn) => [1 + (turn % 7), text(at)]),
+    ],
+  },
+];
+
+interface Target {
+  readonly binary: Binary;
+  readonly server: Server;
+  readonly client: Redis;
+}
+
+async function start(binary: Binary, { threads, node }: Settings): Promise<Target> {
+  const respPort = await freePort();
+  const flags = ['--resp-port', String(respPort), '--max-value', '8mb'];
+  const server = await Server.start(binary.system, { path: binary.path, threads, node, flags });
+  const port = binary.system === 'orlop' ? respPort : server.port;
+  return { binary, server, client: new Redis(port, '127.0.0.1', { protocol: 2 }) };
+}
+
+async function fill({ client }: Target, type: CollectionType, size: number): Promise<void> {
+  await client.del(KEY);
+  for (let from = 0; from < size; from += FILL_BATCH) {
+    const length = Math.min(FILL_BATCH, size - from);
+    const elements = Array.from({ length }, (_, n) => type.element(from + n));
+    await client.call(type.add, [KEY, ...elements.flat()]);
+  }
+}
+
+function cpuSeconds({ server }: Target): number {
+  return [...threadUsageOf(server.pid).values()].reduce((sum, it) => sum + it.cpuSeconds, 0);
+}
+
+/** Returns the microseconds of CPU time per command. */
+async function measure(target: Target, op: Operation, size: number, ms: number): Promise<number> {
+  const startSeconds = cpuSeconds(target);
+  const endMs = performance.now() + ms;
+  let turn = 0;
+  do {
+    const batch = target.client.pipeline();
+    for (const end = turn + DEPTH; turn < end; turn++) {
+      const [name, ...args] = op.command((turn * STRIDE) % size, turn);
+      batch.call(String(name), KEY, ...args);
+    }
+    for (const [error, reply] of (await batch.exec()) ?? []) {
+      if (error !== null || !op.isExpected(reply)) {
+        throw new Error(`${target.binary.name} replied to ${op.name} with ${error ?? reply}`);
+      }
+    }
+  } while (performance.now() < endMs);
+  return ((cpuSeconds(target) - startSeconds) * 1e6) / turn;
+}
+
+/** The median for each target. The targets alternate, after one round of warm-up. */
+async function compare(
+  targets: readonly Target[],
+  op: Operation,
+  size: number,
+  { rounds, measuredMs }: Settings,
+): Promise<number[]> {
+  const results = targets.map((target) => ({ target, samples: [] as number[] }));
+  for (let round = 0; round <= rounds; round++) {
+    for (const { target, samples } of results) {
+      // There are 40 scenarios, so each gets a tenth of the time.
+      samples.push(await measure(target, op, size, measuredMs / 10));
+    }
+  }
+  return results.map(({ samples }) => median(samples.slice(1)));
+}
+
+export async function benchCollections(settings: Settings): Promise<Row[]> {
+  const targets: Target[] = [];
+  const rows: Row[] = [];
+  const cells = new Map<string, string[]>();
+  try {
+    for (const binary of [ORLOP, ...findPeers(settings, settings.print, ['redis'])]) {
+      targets.push(await start(binary, settings));
+    }
+    for (const type of TYPES) {
+      for (const size of SIZES) {
+        for (const target of targets) await fill(target, type, size);
+        for (const op of type.operations) {
+          const micros = await compare(targets, op, size, settings);
+          cells.set(op.name, [...(cells.get(op.name) ?? []), micros.map(usText).join(' / ')]);
+          for (const [n, { binary }] of targets.entries()) {
+            const row = cpuRow(binary.id, `${op.name} of ${size}`, (micros[n] as number) * 1000);
+            rows.push({ ...row, server: binary.name });
+          }
+        }
+      }
+    }
+  } finally {
+    for (const { client } of targets) client.disconnect();
+    await Promise.all(targets.map(({ server }) => server.stop()));
+  }
+  const names = targets.map(({ binary }) => binary.name).join(' / ');
+  settings.print(`CPU µs per command (${names}), by the number of elements`);
+  const lines = [...cells].map(([name, line]) => [name, ...line]);
+  settings.print(table(['command', ...SIZES.map(String)], lines));
+  return rows;
+}
