@@ -131,7 +131,7 @@ variable "client_security_group_ids" {
 }
 
 variable "extra_client_ports" {
-  description = "TCP ports that clients may use besides 7700, such as grpc-port and thrift-port."
+  description = "TCP ports that clients may use besides 7700, such as resp-port, grpc-port and thrift-port."
   type        = set(number)
   default     = []
   nullable    = false

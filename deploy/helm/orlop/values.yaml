@@ -71,6 +71,10 @@ grpc:
 thrift:
   enabled: false
   port: 7703
+# The Redis protocol.
+resp:
+  enabled: false
+  port: 6379
 
 service:
   type: ClusterIP

@@ -27,6 +27,17 @@ it('advertises to clients the port that each node publishes', () => {
   }
 });
 
+it('adds a Redis port to each node with compose.redis.yaml', async () => {
+  const extended = await composeServices('compose.redis.yaml');
+  for (const [n, name] of ['orlop-1', 'orlop-2', 'orlop-3'].entries()) {
+    const [target, published] = [6379 + n, `${6379 + n}`];
+    expect(extended[name]).toMatchObject({
+      environment: { ...services[name]?.environment, ORLOP_RESP_PORT: published },
+      ports: [...(services[name]?.ports ?? []), { host_ip: '127.0.0.1', published, target }],
+    });
+  }
+});
+
 // Docker would mount an empty directory in place of a missing file.
 it('mounts only files that exist', () => {
   const volumes = Object.values(services).flatMap((service) => service.volumes);

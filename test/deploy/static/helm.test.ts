@@ -58,6 +58,14 @@ describe('the chart', () => {
     expect((await specOf('StatefulSet', { replicaCount: 5 })).template).toEqual(template);
   });
 
+  it('opens the Redis port only if it is enabled', async () => {
+    expect(await render()).not.toContain('6379');
+    const values = { resp: { enabled: true } };
+    expect(JSON.stringify(await specOf('StatefulSet', values))).toContain('--resp-port=6379');
+    for (const kind of ['Service', 'NetworkPolicy'])
+      expect(JSON.stringify(await specOf(kind, values))).toContain('"port":6379');
+  });
+
   it('admits only the nodes if networkPolicy.clients is empty', async () => {
     const { ingress } = await specOf('NetworkPolicy', { networkPolicy: { clients: [] } });
     const matchLabels = { 'app.kubernetes.io/component': 'node' };
@@ -86,7 +94,7 @@ describe('the chart', () => {
       'needs tls.clientSecretName',
       'config.auth-token would put a secret into a ConfigMap',
       'config.gossip-port is set by the chart',
-      'grpc.port and thrift.port must differ',
+      'grpc.port, thrift.port and resp.port must differ',
       'must exceed preStopSleepSeconds',
       'backup.existingClaim must',
       'serviceMonitor.tokenSecret.name must',

@@ -25,9 +25,12 @@ export interface Service {
 }
 
 /** The output of `docker compose config`, which fails if the file is not valid. */
-export async function composeServices(): Promise<Record<string, Service>> {
+export async function composeServices(...overrides: string[]): Promise<Record<string, Service>> {
   const bin = await condaTools('compose', ['docker-compose=5.5.1']);
-  const args = ['--file', packageFile('deploy', 'compose.yaml'), 'config', '--format', 'json'];
+  const files = ['compose.yaml', ...overrides].map(
+    (name) => `--file=${packageFile('deploy', name)}`,
+  );
+  const args = [...files, 'config', '--format', 'json'];
   return JSON.parse(await execute(join(bin, 'docker-compose'), ...args)).services;
 }
 

@@ -29,6 +29,7 @@ export const EVERYTHING = {
   persistence: { storageClass: 'fast', annotations: { team: 'shop' } },
   grpc: { enabled: true },
   thrift: { enabled: true },
+  resp: { enabled: true },
   service: { type: 'NodePort', annotations: { team: 'shop' } },
   serviceAccount: { name: 'cache', annotations: { team: 'shop' } },
   affinity: {

@@ -63,7 +63,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{/* The ports for clients, by name. */}}
 {{- define "orlop.clientPorts" -}}
 client: 7700
-{{- range $name := list "grpc" "thrift" }}
+{{- range $name := list "grpc" "thrift" "resp" }}
 {{- $protocol := get $.Values $name }}
 {{- if $protocol.enabled }}
 {{ $name }}: {{ int $protocol.port }}

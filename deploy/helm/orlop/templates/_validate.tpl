@@ -39,7 +39,7 @@
 {{- end }}
 {{- $ports := include "orlop.clientPorts" $ | fromYaml | values }}
 {{- if ne (len $ports) (len (uniq $ports)) }}
-{{- $problems = append $problems "grpc.port and thrift.port must differ from each other and from 7700" }}
+{{- $problems = append $problems "grpc.port, thrift.port and resp.port must differ from each other and from 7700" }}
 {{- end }}
 {{- if not (or .serviceAccount.create .serviceAccount.name) }}
 {{- $problems = append $problems "serviceAccount.create=false needs serviceAccount.name" }}
