@@ -1,5 +1,5 @@
 /**
- * What the length of CLUSTER SLOTS costs clients. Placement scatters slots, so it has many ranges.
+ * The cost of CLUSTER SLOTS for clients. Placement scatters slots, so the reply has many ranges.
  */
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';

@@ -1,4 +1,4 @@
-/** What the commands of several collection types share: lookups, random samples and scans. */
+/** Lookups, random samples and scans for several collection types. */
 import { type Reply, ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import { argument, keyword, parseInteger } from './arguments.js';
 import { checkPattern, matchesGlob } from './glob.js';

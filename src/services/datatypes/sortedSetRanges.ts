@@ -91,7 +91,7 @@ interface Query {
   limit: number;
 }
 
-/** What the name of a command implies. */
+/** The options that the name of a command implies. */
 type Form = Pick<Query, 'kind' | 'isReversed'>;
 
 function parseQuery(args: Arguments, firstAt: number, form: Form, isStore: boolean): Query {
