@@ -16,12 +16,22 @@ export interface WasmModule {
   readonly [Symbol.toStringTag]: string;
 }
 
+/** By the name of the module, and then of the import. */
+export type WasmImports = Record<string, Record<string, unknown>>;
+
 interface WasmApi {
   readonly Memory: new (limits: { initial: number; maximum: number; shared: true }) => WasmMemory;
-  readonly Module: new (bytes: Uint8Array) => WasmModule;
+  readonly Module: {
+    new (bytes: Uint8Array): WasmModule;
+    imports(module: WasmModule): readonly { readonly name: string }[];
+  };
+  readonly Instance: new (
+    module: WasmModule,
+    imports: WasmImports,
+  ) => { readonly exports: Readonly<Record<string, unknown>> };
 }
 
-const wasm = (globalThis as unknown as { readonly WebAssembly: WasmApi }).WebAssembly;
+export const webAssembly = (globalThis as unknown as { readonly WebAssembly: WasmApi }).WebAssembly;
 
 /** Size of a WebAssembly page. */
 export const PAGE_BYTES = 65_536;
@@ -45,12 +55,12 @@ export function loadCore(build: CoreBuild): WasmModule {
 
 /** Compiles a module from the build directory. Throws if it has not been built. */
 export function loadModule(name: string): WasmModule {
-  return new wasm.Module(readFileSync(packageFile('build', name)));
+  return new webAssembly.Module(readFileSync(packageFile('build', name)));
 }
 
 /** A zeroed, fixed-size memory. The OS commits its pages on first touch. */
 export function createMemory(pages: number): WasmMemory {
-  return new wasm.Memory({ initial: pages, maximum: pages, shared: true });
+  return new webAssembly.Memory({ initial: pages, maximum: pages, shared: true });
 }
 
 /** Instantiates `module` over `memory` and returns its exports. */

@@ -120,6 +120,7 @@ return {unpack({1,2,3}, '2', 2.5)}
 return unpack({}, 1, 8001)
 return unpack({}, 'x')
 return unpack(1)
+return {redis.pcall('memory'), redis.pcall('memory', 'usage'), redis.pcall('memory', 'x')}
 return (function(a, b, ...) return {a, select('#', ...), ...} end)(1, 2, 3, 4)
 return cmsgpack.unpack('\146')
 return cmsgpack.unpack('\193')

@@ -1,6 +1,7 @@
 /** The Lua 5.1 interpreter of the package wasmoon-lua5.1, without the package's JavaScript. */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
+import { type WasmModule, webAssembly } from '../../store/wasm.js';
 import { meterLoops } from './metering.js';
 
 /** A `lua_CFunction`: takes a `lua_State`, and returns the number of its results. */
@@ -20,8 +21,12 @@ type Name =
 
 /** The C API (Lua 5.1 Reference Manual, sections 3.7 and 4.1) and Emscripten's runtime. */
 export type LuaExports = Readonly<Record<Name, (...args: number[]) => number>> & {
-  readonly memory: WebAssembly.Memory;
-  readonly __indirect_function_table: WebAssembly.Table;
+  readonly memory: { readonly buffer: ArrayBuffer; grow(pages: number): number };
+  readonly __indirect_function_table: {
+    get(index: number): (...args: number[]) => number;
+    set(index: number, f: CFunction): void;
+    grow(entries: number): number;
+  };
 };
 
 /** Metered loops call this import, which only the unused `os` library would otherwise call. */
@@ -43,23 +48,23 @@ function reserveParameters(body: Uint8Array): Uint8Array {
   return Buffer.concat([body.subarray(0, end), PLUS_PARAMETERS, body.subarray(end)]);
 }
 
-export async function compileLua(): Promise<WebAssembly.Module> {
+export async function compileLua(): Promise<WasmModule> {
   const path = createRequire(import.meta.url).resolve('wasmoon-lua5.1/dist/liblua5.1.wasm');
   const wasm = await readFile(path);
   const patchAt = wasm.indexOf(FRAME_SIZE);
   if (patchAt < 0 || patchAt !== wasm.lastIndexOf(FRAME_SIZE))
     throw new Error(`${path} is not the expected build of Lua`);
-  const imports = WebAssembly.Module.imports(new WebAssembly.Module(wasm));
+  const imports = webAssembly.Module.imports(new webAssembly.Module(wasm));
   const callback = imports.findIndex(({ name }) => name === METERING_IMPORT);
-  return new WebAssembly.Module(meterLoops(wasm, callback, reserveParameters));
+  return new webAssembly.Module(meterLoops(wasm, callback, reserveParameters));
 }
 
 /** `(module (func (export "f") (import "e" "f") (param i32) (result i32)))` */
-const REEXPORT = new WebAssembly.Module(
+const REEXPORT = new webAssembly.Module(
   Buffer.from('0061736d0100000001060160017f017f02070101650166000007050101660000', 'hex'),
 );
 
 /** A table of functions accepts only those that a module has exported. */
 export function toWasmFunction(f: CFunction): CFunction {
-  return new WebAssembly.Instance(REEXPORT, { e: { f } }).exports.f as CFunction;
+  return new webAssembly.Instance(REEXPORT, { e: { f } }).exports.f as CFunction;
 }

@@ -3,6 +3,7 @@
  * socket or environment. A JavaScript exception passes through every `pcall` and leaves the
  * instance in an undefined state, so its owner must then discard it.
  */
+import { type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
 import { CallAborted } from '../datatypes/keyspace.js';
 import { type CFunction, type LuaExports, METERING_IMPORT, toWasmFunction } from './luaModule.js';
 
@@ -51,9 +52,9 @@ export class LuaVm {
   #heap: Buffer;
   readonly #scratch: number;
 
-  constructor(module: WebAssembly.Module, checkTime: () => void) {
+  constructor(module: WasmModule, checkTime: () => void) {
     this.checkTime = checkTime;
-    const c = new WebAssembly.Instance(module, this.#imports(module)).exports as LuaExports;
+    const c = new webAssembly.Instance(module, this.#imports(module)).exports as LuaExports;
     this.c = c;
     this.#heap = Buffer.from(c.memory.buffer);
     c.emscripten_stack_init();
@@ -63,7 +64,7 @@ export class LuaVm {
     this.state = c.luaL_newstate();
   }
 
-  #imports(module: WebAssembly.Module): WebAssembly.Imports {
+  #imports(module: WasmModule): WasmImports {
     const provided: Record<string, (a: number, b: number, c: number) => unknown> = {
       [METERING_IMPORT]: this.checkTime,
       emscripten_resize_heap: (bytes) => this.#grow(bytes >>> 0),
@@ -91,8 +92,8 @@ export class LuaVm {
       },
       environ_get: () => 0,
     };
-    const env: WebAssembly.ModuleImports = {};
-    for (const { name } of WebAssembly.Module.imports(module)) {
+    const env: Record<string, unknown> = {};
+    for (const { name } of webAssembly.Module.imports(module)) {
       const refuse = (): never => {
         throw new Error(`the Lua interpreter called ${name}`);
       };

@@ -39,6 +39,8 @@ function runKeyless({ nowMs }: Keyspace, args: Arguments): Reply {
       if (args.length !== 2) return WRONG_ARITY;
       return first?.toString() === '0' ? OK : error('ERR DB index is out of range');
     default:
+      // MEMORY is a known command even without its subcommand.
+      if (name === 'memory' && first === undefined) return WRONG_ARITY;
       if (NOT_ALLOWED.has(name)) return error('ERR This Redis command is not allowed from script');
       return error('ERR Unknown Redis command called from script');
   }

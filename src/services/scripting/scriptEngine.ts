@@ -1,7 +1,9 @@
 /** Compiles and runs scripts on one thread, within the limits on time and memory. */
+
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
+import type { WasmModule } from '../../store/wasm.js';
 import { CallAborted, type Keyspace } from '../datatypes/keyspace.js';
 import type { Arguments } from '../datatypes/redisCommand.js';
 import { openBitLibrary } from './bitLibrary.js';
@@ -138,14 +140,14 @@ class Interpreter {
 }
 
 export class ScriptEngine {
-  readonly #module: WebAssembly.Module;
+  readonly #module: WasmModule;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #usedMs = new WeakMap<Keyspace, number>();
   #interpreter: Interpreter | undefined;
   #deadlineMs = Number.POSITIVE_INFINITY;
 
-  private constructor(module: WebAssembly.Module, clock: Clock, random: Random) {
+  private constructor(module: WasmModule, clock: Clock, random: Random) {
     this.#module = module;
     this.#clock = clock;
     this.#random = random;
