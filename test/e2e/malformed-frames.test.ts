@@ -45,12 +45,12 @@ const REJECTED: readonly (readonly [string, number, number, number])[] = [
   ['a lease', 8, 0x20, STATUS.UNSUPPORTED],
   ['a topology request with a key', 8, 0x30, STATUS.BAD_REQUEST],
   ['a reserved topology request', 8, 0x3f, STATUS.UNSUPPORTED],
-  ['a subscription', 8, 0x40, STATUS.UNSUPPORTED],
+  ['a reserved pub/sub request', 8, 0x4f, STATUS.UNSUPPORTED],
   ['a transaction in the cache', 8, 0x50, STATUS.UNSUPPORTED],
   ['an unknown consistency level', 9, 3, STATUS.UNSUPPORTED],
   ['an unknown namespace', 10, 2, STATUS.BAD_NAMESPACE],
   ['a flag that is invalid for GET', 13, 0x20, STATUS.BAD_REQUEST],
-  ['a reserved type', 18, 0x20, STATUS.BAD_REQUEST],
+  ['a reserved type', 18, 0xe0, STATUS.BAD_REQUEST],
   ['a non-zero reserved byte', 19, 1, STATUS.BAD_REQUEST],
 ];
 

@@ -134,7 +134,7 @@ export const Stats = z.object({
     ...fields(int, 'threads memory_bytes max_value_bytes'),
   }),
   items: z.object({
-    ...fields(int, 'count bytes added removed expired relocated'),
+    ...fields(int, 'count tombstones bytes added removed expired relocated'),
     evicted: counts('policy chain forced'),
   }),
   reads: z.object({ hits: int, misses: int, hit_ratio: number }),
