@@ -72,8 +72,8 @@ export function drawCommands(draw: Draw, count: number): RespCommand[] {
   const commands: RespCommand[] = [];
   while (commands.length < count) {
     const kind = draw.random.fraction();
-    if (kind < 0.03 && !process.env.PLAIN) commands.push(...drawTransaction(draw));
-    else if (kind < 0.07 && !process.env.PLAIN) commands.push(...drawScript(draw));
+    if (kind < 0.03) commands.push(...drawTransaction(draw));
+    else if (kind < 0.07) commands.push(...drawScript(draw));
     else commands.push(...drawCommand(draw));
   }
   return commands;
