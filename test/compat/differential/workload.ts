@@ -32,6 +32,12 @@ function corrupt(draw: Draw, command: RespCommand): RespCommand {
   return at === 1 ? [...command, JUNK] : command.toSpliced(at, 1, JUNK);
 }
 
+function keysIn(command: RespCommand): readonly Uint8Array[] {
+  const args = command.map((it) => Buffer.from(it instanceof Uint8Array ? it : String(it)));
+  const row = keyspaceCommandOf(args);
+  return row !== undefined && hasValidArity(row, args) ? keysOf(row.keys, args) : [];
+}
+
 /** A command, followed by any that make the two servers' states equal again. */
 function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   // Keys that have got another type would otherwise keep it for long.
@@ -46,7 +52,9 @@ function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   const [, key = JUNK] = command;
   if (name === 'spop') return [command, ['scard', key], ['del', key]];
   if (name === 'expire' || name === 'pexpire') return [command, ...afterRelativeExpiry(key)];
-  return command.includes(JUNK) ? [command, ['del', JUNK]] : [command];
+  // Redis stores keys whose time has passed, and MEMORY USAGE finds them until they are read.
+  const reads = name === 'msetex' ? keysIn(command).map((it) => ['exists', it]) : [];
+  return [command, ...reads, ...(command.includes(JUNK) ? [['del', JUNK]] : [])];
 }
 
 function drawTransaction(draw: Draw): RespCommand[] {
@@ -61,9 +69,7 @@ function drawTransaction(draw: Draw): RespCommand[] {
 
 function drawScript(draw: Draw): RespCommand[] {
   const [command, ...rest] = drawCommand(draw);
-  const args = command.map((it) => Buffer.from(it instanceof Uint8Array ? it : String(it)));
-  const row = keyspaceCommandOf(args);
-  const keys = row !== undefined && hasValidArity(row, args) ? keysOf(row.keys, args) : [];
+  const keys = keysIn(command);
   return [['eval', draw.pick(RELAY_SCRIPTS), keys.length, ...keys, ...command], ...rest];
 }
 
