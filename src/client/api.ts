@@ -23,6 +23,7 @@ export type {
   TlsOptions,
 } from './options.js';
 export type { MessageListener, PublishOptions, SubscribeOptions, Subscription } from './pubSub.js';
+export type { RateLimitOptions, RateLimitResult } from './rateLimit.js';
 export type { GetOrSetOptions } from './readThrough.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';
 export type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';

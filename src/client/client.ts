@@ -79,6 +79,7 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from './pubSub.js';
+import * as limiter from './rateLimit.js';
 import { type GetOrSetOptions, ReadThrough } from './readThrough.js';
 import { type ReadYourWritesSession, SessionTracker } from './readYourWrites.js';
 import {
@@ -330,6 +331,12 @@ export class Client<V = unknown> {
     const read: ReadResult<number | bigint | undefined> =
       typeof delta === 'bigint' ? readBigCounter : readCounter;
     return this.#write(() => incrRequest(key, delta, options), read, options);
+  }
+
+  /** Counts a call in a fixed window, and resolves to `{ allowed, count, remaining, resetMs }`. */
+  rateLimit(key: Key, options: limiter.RateLimitOptions): Promise<limiter.RateLimitResult> {
+    const read = limiter.rateLimitReader(options?.limit);
+    return this.#write(() => limiter.rateLimitRequest(key, options), read, options);
   }
 
   /**
