@@ -84,8 +84,8 @@ function project(name: string, timeoutMs: number, include: string[], exclude: st
   return { test: { name, include, exclude, pool, isolate, ...timeouts } };
 }
 
-/** Needs the packages of its own folder, which `npm run test:compat` installs. */
-const compat = project('compat', 180_000, ['test/compat/redis/*.test.ts']).test;
+/** Needs the packages of its own folders, which `npm run test:compat` installs. */
+const compat = project('compat', 180_000, ['test/compat/{redis,adapters}/*.test.ts']).test;
 
 /** Starts the slowest projects first, so that no worker runs alone for minutes at the end. */
 class LongestFirst extends BaseSequencer {

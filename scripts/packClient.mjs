@@ -29,6 +29,24 @@ const msgpackr = join(root, 'node_modules/msgpackr');
 const { version, license, engines, dependencies, peerDependencies, peerDependenciesMeta } =
   JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
+/** The subpath of each adapter, and its module in `dist/src/adapters`. */
+const ADAPTERS = {
+  keyv: 'keyv',
+  'express-session': 'expressSession',
+  'express-rate-limit': 'expressRateLimit',
+  unstorage: 'unstorage',
+  next: 'next',
+};
+
+const subpathExport = (name) => [
+  `./${name}`,
+  {
+    types: { import: `./${name}.d.mts`, default: `./${name}.d.ts` },
+    import: `./${name}.mjs`,
+    default: `./${name}.js`,
+  },
+];
+
 const MANIFEST = {
   name: '@orlop/client',
   version,
@@ -45,11 +63,7 @@ const MANIFEST = {
       import: './index.mjs',
       default: './index.js',
     },
-    './protobuf': {
-      types: { import: './protobuf.d.mts', default: './protobuf.d.ts' },
-      import: './protobuf.mjs',
-      default: './protobuf.js',
-    },
+    ...Object.fromEntries(['protobuf', ...Object.keys(ADAPTERS)].map(subpathExport)),
     './package.json': './package.json',
   },
   dependencies: { ws: dependencies.ws },
@@ -87,10 +101,11 @@ function parseFlags() {
   }
 }
 
-async function bundle(entry, platform, format, file) {
+async function bundle(entry, platform, format, file, plugins = []) {
   const { output } = await build({
     input: join(built, entry),
     platform,
+    plugins,
     external: Object.keys({ ...MANIFEST.dependencies, ...peerDependencies }),
     // The entry point without the native addon.
     resolve: { alias: { msgpackr: join(msgpackr, 'index.js') } },
@@ -112,6 +127,22 @@ function copyTypes(module, folder) {
   }
 }
 
+/** An adapter takes the error classes from the client's bundle, so that `instanceof` holds. */
+async function addAdapter(name, module, folder) {
+  const errors = join(built, 'protocol/errors.js');
+  const resolveId = (id, importer) =>
+    importer !== undefined && resolve(dirname(importer), id) === errors
+      ? { id: './index.js', external: true }
+      : null;
+  const plugins = [{ name: 'shared-errors', resolveId }];
+  await bundle(`adapters/${module}.js`, 'node', 'cjs', join(folder, `${name}.js`), plugins);
+  copyTypes(`adapters/${module}.js`, join(folder, 'types'));
+  writeFileSync(join(folder, `${name}.d.ts`), `export * from './types/adapters/${module}.js';\n`);
+  for (const extension of ['mjs', 'd.mts']) {
+    writeFileSync(join(folder, `${name}.${extension}`), `export * from './${name}.js';\n`);
+  }
+}
+
 async function assemble(folder) {
   await bundle('client/index.js', 'node', 'cjs', join(folder, 'index.js'));
   await bundle('client/browser.js', 'browser', 'esm', join(folder, 'browser.mjs'));
@@ -123,6 +154,7 @@ async function assemble(folder) {
     './serializer.js',
     './types/protocol/serializer.js',
   );
+  for (const [name, module] of Object.entries(ADAPTERS)) await addAdapter(name, module, folder);
   cpSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
   cpSync(join(msgpackr, 'LICENSE'), join(folder, 'LICENSE.msgpackr'));
   const files = {

@@ -91,6 +91,21 @@ describe('the installed client', () => {
     expect(JSON.parse(output)).toEqual([Object.keys(source).sort(), { name: 'Ada' }]);
   });
 
+  it('has adapters that load without their frameworks and share its errors', async () => {
+    const program = `
+      const { InvalidArgumentError } = require('@orlop/client');
+      for (const path of ['keyv', 'express-session', 'express-rate-limit', 'unstorage', 'next']) {
+        const [[name, create]] = Object.entries(require('@orlop/client/' + path));
+        assert.throws(() => new create(), InvalidArgumentError);
+        import('@orlop/client/' + path).then((imported) => assert.equal(imported[name], create));
+        console.log(name);
+      }`;
+    const file = write('adapters.cjs', `const assert = require('node:assert');${program}`);
+    expect(await run([NODE, file])).toBe(
+      'KeyvOrlop\ncreateSessionStore\nRateLimitStore\norlopDriver\ncreateCacheHandler\n',
+    );
+  });
+
   it('has a browser entry that needs only standard globals', async () => {
     const program = `
       // By path, because the browser condition selects a stub of ws.
@@ -146,6 +161,11 @@ describe('the installed client', () => {
   ])('has types that resolve under %s', async (moduleResolution, module, files) => {
     const program = `
       import { type Client, connect, OrlopError } from '@orlop/client';
+      export { RateLimitStore } from '@orlop/client/express-rate-limit';
+      export { createSessionStore } from '@orlop/client/express-session';
+      export { KeyvOrlop } from '@orlop/client/keyv';
+      export { createCacheHandler } from '@orlop/client/next';
+      export { orlopDriver } from '@orlop/client/unstorage';
       export async function use(error: unknown): Promise<[boolean, number | undefined, string]> {
         const cache: Client = connect('ws://127.0.0.1:7700', { timeoutMs: 200 });
         // @ts-expect-error: there is no such option

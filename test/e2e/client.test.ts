@@ -57,6 +57,36 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
 
   testValueProperties(() => cache);
 
+  test('rateLimit allows exactly the limit, in a window that calls do not extend', async () => {
+    const calls = Array.from({ length: 3 }, () => cache.rateLimit('k', { limit: 2, window: '1h' }));
+    expect(await Promise.all(calls)).toMatchObject([
+      { allowed: true, count: 1, remaining: 1 },
+      { allowed: true, count: 2, remaining: 0 },
+      { allowed: false, count: 3, remaining: 0 },
+    ]);
+    const { resetMs } = await cache.rateLimit('k', { limit: 2, window: '9h' });
+    expect(Math.round(resetMs / 3_600_000)).toBe(1);
+    await cache.touch('k', 1);
+    await expect.poll(() => cache.has('k'), { timeout: 20_000 }).toBe(false);
+    expect(await cache.rateLimit('k', { limit: 0, window: '1h' })).toMatchObject({
+      allowed: false,
+      count: 1,
+    });
+  });
+
+  test.each([
+    undefined,
+    { limit: 1 },
+    { limit: -1, window: 1000 },
+    { limit: 1.5, window: 1000 },
+    { limit: 1, window: 'never' },
+    { limit: 1, window: 1000, ttl: 5 },
+  ])('rateLimit refuses the options %j and counts nothing', async (options) => {
+    const call = cache.rateLimit('k', options as never);
+    await expect(call).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    expect(await cache.has('k')).toBe(false);
+  });
+
   test('getOrSet loads a missing value once for concurrent callers', async () => {
     let made = 0;
     const load = async (): Promise<{ made: number }> => {

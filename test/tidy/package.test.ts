@@ -50,7 +50,8 @@ describe('the package', () => {
     expect(looseVersions(manifest)).toEqual([]);
   });
 
-  it.each(['.', 'test/compat/redis'])('has a lockfile without registry URLs in %s', (folder) => {
+  const packages = ['.', 'test/compat/redis', 'test/compat/adapters'];
+  it.each(packages)('has a lockfile without registry URLs in %s', (folder) => {
     const lockfile = readFileSync(packageFile(folder, 'package-lock.json'), 'utf8');
     expect(registryHosts(lockfile)).toEqual([]);
   });

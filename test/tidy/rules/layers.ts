@@ -27,7 +27,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/store'],
   ['src/embedded', 'src/persistence/disk', 'src/cluster/topology'],
   ['src/client', 'src/persistence/format'],
-  ['src/persistence/tier'],
+  ['src/adapters', 'src/persistence/tier'],
   ['src/persistence/wal'],
   ['src/persistence/recovery'],
   ['src/persistence/compaction', 'src/persistence/backup'],
@@ -63,6 +63,7 @@ const LAYERS: readonly (readonly string[])[] = [
 
 /** Applications load these without the server, so they may use only the listed folders. */
 const LIBRARY_IMPORTS: Readonly<Record<string, RegExp>> = {
+  'src/adapters': /^src\/(base|protocol|client)$/,
   'src/client': /^src\/(base|config|protocol|cluster\/topology)$/,
   'src/console': /^src\/(base|protocol)$/,
   'src/embedded': /^src\/(base|config|protocol|store)$/,

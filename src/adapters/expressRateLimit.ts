@@ -1,0 +1,65 @@
+/** A store for express-rate-limit, on the fixed windows of `client.rateLimit`. */
+import { systemClock } from '../base/clock.js';
+import type { Client } from '../client/client.js';
+import { type AdapterOptions, type Keyspace, openKeyspace } from './keyspace.js';
+
+export type { AdapterOptions };
+
+/** The state of one caller's window. */
+export interface Hits {
+  totalHits: number;
+  resetTime: Date | undefined;
+}
+
+function hitsOf(totalHits: number, resetMs = Number.POSITIVE_INFINITY): Hits {
+  const expires = Number.isFinite(resetMs);
+  return { totalHits, resetTime: expires ? new Date(systemClock.nowMs() + resetMs) : undefined };
+}
+
+/** Pass it to `rateLimit` as `store`. Each limiter needs its own, with its own prefix. */
+export class RateLimitStore {
+  /** express-rate-limit reads it to detect requests that are counted twice. */
+  readonly prefix: string;
+  readonly #keys: Keyspace;
+  #windowMs = 0;
+
+  /** The default prefix is `limit:`. Throws `InvalidArgumentError`. */
+  constructor(client: Client, options?: AdapterOptions) {
+    this.#keys = openKeyspace(client, options, 'limit:');
+    this.prefix = this.#keys.prefix;
+  }
+
+  /** Called by express-rate-limit before any other method. */
+  init({ windowMs }: { readonly windowMs: number }): void {
+    this.#windowMs = windowMs;
+  }
+
+  async increment(key: string): Promise<Hits> {
+    // The middleware compares the count itself, because its limit can differ for each request.
+    const options = { limit: 0, window: this.#windowMs };
+    const { count, resetMs } = await this.#keys.client.rateLimit(this.#keys.key(key), options);
+    return hitsOf(count, resetMs);
+  }
+
+  async decrement(key: string): Promise<void> {
+    const { client } = this.#keys;
+    const count = await client.decr(this.#keys.key(key), 1, { ifPresent: true });
+    // The request was counted in an earlier window, and must not add to this one's allowance.
+    if (count !== undefined && count < 0) {
+      await client.incr(this.#keys.key(key), 1, { ifPresent: true });
+    }
+  }
+
+  async get(key: string): Promise<Hits | undefined> {
+    const counter = await this.#keys.client.getWithMeta(this.#keys.key(key));
+    return counter && hitsOf(Number(counter.value), counter.ttlMs);
+  }
+
+  async resetKey(key: string): Promise<void> {
+    await this.#keys.client.del(this.#keys.key(key));
+  }
+
+  resetAll(): Promise<void> {
+    return this.#keys.clear();
+  }
+}

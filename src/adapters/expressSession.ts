@@ -1,0 +1,77 @@
+/** A store for express-session. Sessions are stored as JSON text, as its other stores do. */
+import { systemClock } from '../base/clock.js';
+import type { Client } from '../client/client.js';
+import type { Ttl } from '../protocol/apiTypes.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import { parseTtl } from '../protocol/requestBuilders.js';
+import { type AdapterOptions, openKeyspace } from './keyspace.js';
+
+/** Options of `createSessionStore`. The default prefix is `session:`. */
+export interface SessionStoreOptions extends AdapterOptions {
+  /** How long an idle session lives if its cookie has no expiry. Default: `'1d'`. */
+  readonly ttl?: Ttl | undefined;
+}
+
+interface Session {
+  readonly cookie?: { readonly expires?: Date | string | null };
+}
+
+type Callback<T = void> = (error: unknown, result?: T) => void;
+
+function settle<T>(action: () => Promise<T>, callback: Callback<T> = () => {}): void {
+  action().then((result) => callback(null, result), callback);
+}
+
+/**
+ * Creates the `store` option of express-session. `session` is that module: the store must extend
+ * the `Store` class of the application's own copy. Throws `InvalidArgumentError`.
+ */
+export function createSessionStore<S extends object>(
+  session: { readonly Store: abstract new () => S },
+  client: Client,
+  options?: SessionStoreOptions,
+): S {
+  if (typeof session?.Store !== 'function') {
+    throw new InvalidArgumentError('the first argument must be the express-session module');
+  }
+  const keys = openKeyspace(client, options, 'session:', ['ttl']);
+  const idleMs = parseTtl(options?.ttl ?? '1d') ?? Number.POSITIVE_INFINITY;
+  const ttlMsOf = ({ cookie }: Session): number =>
+    cookie?.expires ? new Date(cookie.expires).getTime() - systemClock.nowMs() : idleMs;
+
+  class OrlopSessionStore extends (session.Store as abstract new () => object) {
+    get(id: string, callback: Callback<Session | null>): void {
+      settle(async () => JSON.parse((await keys.client.get(keys.key(id))) ?? 'null'), callback);
+    }
+
+    set(id: string, data: Session, callback?: Callback): void {
+      settle(async () => keys.set(id, JSON.stringify(data), ttlMsOf(data)), callback);
+    }
+
+    /** Does not write the data, so it neither undoes a concurrent change nor a logout. */
+    touch(id: string, data: Session, callback?: Callback): void {
+      settle(async () => keys.touch(id, ttlMsOf(data)), callback);
+    }
+
+    destroy(id: string, callback?: Callback): void {
+      settle(async () => void (await keys.client.del(keys.key(id))), callback);
+    }
+
+    all(callback: Callback<Record<string, Session>>): void {
+      settle(async () => {
+        const sessions: [string, Session][] = [];
+        for await (const [id, text] of keys.entries()) sessions.push([id, JSON.parse(`${text}`)]);
+        return Object.fromEntries(sessions);
+      }, callback);
+    }
+
+    length(callback: Callback<number>): void {
+      settle(async () => (await keys.names()).length, callback);
+    }
+
+    clear(callback?: Callback): void {
+      settle(() => keys.clear(), callback);
+    }
+  }
+  return new OrlopSessionStore() as S;
+}

@@ -1,0 +1,81 @@
+/**
+ * A storage adapter for Keyv 5 and 6, and through them for cache-manager and NestJS.
+ *
+ * It implements the contract of Keyv 5, whose expiry is a duration. Keyv 6 passes an absolute time
+ * only to an adapter that declares `capabilities.expires`, and converts it for all others. This one
+ * must not declare it: a duration also stays right if the clocks of client and node differ.
+ */
+import type { Client } from '../client/client.js';
+import { type AdapterOptions, type Keyspace, openKeyspace } from './keyspace.js';
+
+export type { AdapterOptions };
+
+/** Pass it to Keyv as `store`. Each Keyv instance needs its own, because Keyv sets `namespace`. */
+export class KeyvOrlop {
+  /** Set by Keyv. */
+  namespace: string | undefined = undefined;
+  /** Keyv 5 offers `iterator()` only for the dialects on its own list. */
+  readonly opts = { dialect: 'redis' };
+  readonly #all: Keyspace;
+
+  /** The default prefix is `keyv:`. Throws `InvalidArgumentError`. */
+  constructor(client: Client, options?: AdapterOptions) {
+    this.#all = openKeyspace(client, options, 'keyv:');
+  }
+
+  /** The namespace is escaped, so that clearing `a` leaves `a:b` alone. */
+  get #keys(): Keyspace {
+    return this.#all.within(`${encodeURIComponent(this.namespace ?? '')}:`);
+  }
+
+  get<T>(key: string): Promise<T | undefined> {
+    return this.#all.client.get<T>(this.#keys.key(key));
+  }
+
+  getMany<T>(keys: string[]): Promise<(T | undefined)[]> {
+    return this.#all.client.getMany<T>(keys.map((key) => this.#keys.key(key)));
+  }
+
+  has(key: string): Promise<boolean> {
+    return this.#all.client.has(this.#keys.key(key));
+  }
+
+  hasMany(keys: string[]): Promise<boolean[]> {
+    return Promise.all(keys.map((key) => this.has(key)));
+  }
+
+  /** `ttl` is in milliseconds. */
+  async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
+    await this.#keys.set(key, value, ttl ?? undefined);
+    return true;
+  }
+
+  /** Resolves to one boolean for each entry, which Keyv 5 returns although it declares `void`. */
+  setMany(entries: { key: string; value: unknown; ttl?: number }[]): Promise<never> {
+    const writes = entries.map(({ key, value, ttl }) => this.set(key, value, ttl));
+    return Promise.all(writes) as Promise<never>;
+  }
+
+  delete(key: string): Promise<boolean> {
+    return this.#all.client.del(this.#keys.key(key));
+  }
+
+  /** Resolves to whether all keys existed. */
+  async deleteMany(keys: string[]): Promise<boolean> {
+    const unique = new Set(keys.map((key) => this.#keys.key(key)));
+    return (await this.#all.client.delMany(unique)) === unique.size;
+  }
+
+  clear(): Promise<void> {
+    return this.#keys.clear();
+  }
+
+  iterator<T>(): AsyncGenerator<[string, Awaited<T>], void> {
+    return this.#keys.entries() as AsyncGenerator<[string, Awaited<T>], void>;
+  }
+
+  /** Keyv's types require it. There are no events: a failed call rejects. */
+  on(): this {
+    return this;
+  }
+}

@@ -1,0 +1,99 @@
+/** The cluster that the suites share, and the applications that they run against it. */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, rmSync } from 'node:fs';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { expect, onTestFinished, vi } from 'vitest';
+import { packageFile } from '../../../src/base/packageRoot.js';
+import type { Client } from '../../../src/client/index.js';
+import { plainEnvironment } from '../../e2e/support/server.js';
+
+/** Filled in before the first test. */
+export interface Deployment {
+  urls: string[];
+  /** Clients at `quorum` that stand for two instances of an application. */
+  first: Client;
+  second: Client;
+  /** A client at `all`, whose writes a scan finds at once. */
+  everywhere: Client;
+}
+
+export async function keysOf(client: Client): Promise<string[]> {
+  const keys = new Set<string>();
+  for await (const key of client.scan()) keys.add(key);
+  return [...keys].sort();
+}
+
+/** Serves until the test ends, and resolves to the URL. */
+export async function listen(application: RequestListener): Promise<string> {
+  const server = createServer(application);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => {
+    server.closeAllConnections();
+    server.close();
+  });
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** Returns a `fetch` that keeps the session cookie, as a browser does. */
+export function browser(): (url: string, method?: string) => Promise<Response> {
+  let cookie = '';
+  return async (url, method = 'GET') => {
+    const response = await fetch(url, { method, headers: { cookie } });
+    cookie = response.headers.get('set-cookie')?.split(';')[0] ?? cookie;
+    // express-session holds back the last byte until the session is stored.
+    await response.clone().arrayBuffer();
+    return response;
+  };
+}
+
+/** Copies an application to a folder from which the frameworks resolve, and returns that folder. */
+export function copyApplication(source: string, name: string): string {
+  const folder = join(import.meta.dirname, 'build', name);
+  rmSync(folder, { recursive: true, force: true });
+  cpSync(source, folder, { recursive: true });
+  mkdirSync(join(folder, 'node_modules'), { recursive: true });
+  return folder;
+}
+
+/** Unpacks `@orlop/client` into an application, as a user gets it. */
+export function installClient(folder: string): void {
+  const pack = [packageFile('scripts', 'packClient.mjs'), '--out', folder];
+  const tarball = execFileSync(process.execPath, pack, { encoding: 'utf8' }).trim();
+  const target = join(folder, 'node_modules', '@orlop', 'client');
+  mkdirSync(target, { recursive: true });
+  execFileSync('tar', ['-xzf', tarball, '-C', target, '--strip-components=1']);
+}
+
+export interface Instance {
+  readonly url: string;
+  readonly output: () => string;
+  readonly stop: () => Promise<unknown>;
+}
+
+/** Starts a Node.js program, and waits until it prints its URL. */
+export async function startInstance(
+  cwd: string,
+  args: string[],
+  variables: Record<string, string>,
+): Promise<Instance> {
+  const env = { ...plainEnvironment(), ...variables } as NodeJS.ProcessEnv;
+  const child = spawn(process.execPath, args, { cwd, env });
+  const exited = once(child, 'exit');
+  const stop = (): Promise<unknown> => {
+    child.kill('SIGKILL');
+    return exited;
+  };
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (output += data));
+  const printed = /http:\/\/127\.0\.0\.1:\d+/;
+  try {
+    await vi.waitFor(() => expect(output).toMatch(printed), 60_000);
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return { url: printed.exec(output)?.[0] ?? '', output: () => output, stop };
+}

@@ -1,0 +1,126 @@
+import 'reflect-metadata';
+import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
+import { CacheInterceptor, CacheModule } from '@nestjs/cache-manager';
+import { Controller, Get, Module, UseInterceptors } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { createCache } from 'cache-manager';
+import { Keyv } from 'keyv';
+import { Keyv as Keyv6 } from 'keyv6';
+import * as vitest from 'vitest';
+import { KeyvOrlop } from '../../../src/adapters/keyv.js';
+import { type Client, InvalidArgumentError } from '../../../src/client/index.js';
+import { type Deployment, keysOf } from './deployment.js';
+
+const { describe, expect, it, onTestFinished } = vitest;
+const HOUR_MS = 3_600_000;
+
+export function describeKeyvSuite(deployment: Deployment): void {
+  // At `all`, because the suite lists keys right after it writes them.
+  const store = (): KeyvOrlop => new KeyvOrlop(deployment.everywhere);
+  const runner = vitest as unknown as Parameters<typeof keyvTestSuite>[0];
+  keyvTestSuite(runner, Keyv, store);
+  keyvIteratorTests(runner, Keyv, store);
+}
+
+export function describeKeyv(deployment: Deployment): void {
+  describe.each([
+    ['5', (store: KeyvOrlop, options = {}) => new Keyv(store, options)],
+    ['6', (store: KeyvOrlop, options = {}) => new Keyv6({ store, ...options }) as unknown as Keyv],
+  ])('version %s', (_, create) => {
+    const open = (options = {}, client = deployment.everywhere): Keyv =>
+      create(new KeyvOrlop(client), options);
+
+    it('gives the node the TTL that the caller asked for', async () => {
+      await open().set('one', 1, HOUR_MS + 0.5);
+      await open().setMany([{ key: 'many', value: 2, ttl: HOUR_MS }]);
+      await open().set('permanent', 3);
+      await open().set('remote', 4, 100 * 365 * 24 * HOUR_MS);
+      const keys = await keysOf(deployment.first);
+      const ttls = await Promise.all(keys.map((key) => deployment.first.ttl(key)));
+      expect(ttls.map((ms = 0) => Math.round(ms / HOUR_MS))).toEqual([1, 1, Infinity, Infinity]);
+    });
+
+    it('shares values between clients', async () => {
+      const [writer, reader] = [open(), open({}, deployment.second)];
+      const entries = ['a', 'b'].map((key) => ({ key, value: { key } }));
+      expect(await writer.setMany(entries)).toEqual([true, true]);
+      expect(await reader.get(['a', 'c'])).toEqual([{ key: 'a' }, undefined]);
+      expect(await reader.hasMany(['b', 'c'])).toEqual([true, false]);
+      await writer.deleteMany(['a', 'b']);
+      expect(await reader.get(['a', 'b'])).toEqual([undefined, undefined]);
+    });
+
+    it('lists and clears only its own namespace', async () => {
+      await deployment.everywhere.set('other', 1);
+      const all = [{}, { namespace: 'a' }, { namespace: 'a:b' }].map((options) => open(options));
+      for (const [n, keyv] of all.entries()) await keyv.set('key', n);
+      const entries = [];
+      for await (const entry of all[1]?.iterator?.(undefined) ?? []) entries.push(entry);
+      expect(entries).toEqual([['key', 1]]);
+      await all[0]?.clear();
+      await all[1]?.clear();
+      expect(await Promise.all(all.map((keyv) => keyv.get('key')))).toEqual([undefined, undefined, 2]);
+      expect(await deployment.first.get('other')).toBe(1);
+    });
+  });
+
+  it('clears more keys than fit in a page', async () => {
+    const keyv = new Keyv(new KeyvOrlop(deployment.everywhere));
+    await keyv.setMany(Array.from({ length: 2500 }, (_, n) => ({ key: `${n}`, value: n })));
+    let count = 0;
+    for await (const _ of keyv.iterator?.(undefined) ?? []) count++;
+    expect(count).toBe(2500);
+    await keyv.clear();
+    expect(await keysOf(deployment.first)).toEqual([]);
+  });
+
+  it('refuses a URL in place of a client, an empty prefix and an unknown option', () => {
+    const { first } = deployment;
+    expect(() => new KeyvOrlop('ws://cache' as never)).toThrow(/needs a client/);
+    expect(() => new KeyvOrlop(first, { prefix: '' })).toThrow(InvalidArgumentError);
+    expect(() => new KeyvOrlop(first, { ttl: 5 } as never)).toThrow(/unknown option "ttl"/);
+  });
+}
+
+/** Applies the decorators by hand, because this project's compiler options exclude them. */
+async function startNest(client: Client, load: () => number): Promise<string> {
+  class Prices {
+    read(): object {
+      return { price: load() };
+    }
+  }
+  const read = Object.getOwnPropertyDescriptor(Prices.prototype, 'read') as PropertyDescriptor;
+  Get('price')(Prices.prototype, 'read', read);
+  UseInterceptors(CacheInterceptor)(Prices);
+  Controller()(Prices);
+  class Application {}
+  const stores = [new Keyv(new KeyvOrlop(client))];
+  const imports = [CacheModule.register({ stores, ttl: HOUR_MS })];
+  Module({ imports, controllers: [Prices] })(Application);
+  const application = await NestFactory.create(Application, { logger: false, abortOnError: false });
+  onTestFinished(() => application.close());
+  await application.listen(0, '127.0.0.1');
+  return application.getUrl();
+}
+
+export function describeCacheManager(deployment: Deployment): void {
+  it('wraps a function for two processes', async () => {
+    const [one, two] = [deployment.first, deployment.second].map((client) =>
+      createCache({ stores: [new Keyv(new KeyvOrlop(client))], ttl: HOUR_MS }),
+    );
+    expect(await one?.wrap('key', () => 'first')).toBe('first');
+    expect(await two?.wrap('key', () => 'second')).toBe('first');
+    await two?.del('key');
+    expect(await one?.wrap('key', () => 'third')).toBe('third');
+  });
+
+  it('caches the responses of two NestJS applications', async () => {
+    let loads = 0;
+    const one = await startNest(deployment.everywhere, () => ++loads);
+    const two = await startNest(deployment.second, () => ++loads);
+    expect(await (await fetch(`${one}/price`)).json()).toEqual({ price: 1 });
+    await expect.poll(() => deployment.first.has('keyv:keyv:keyv:/price')).toBe(true);
+    const response = await fetch(`${two}/price`);
+    expect([await response.json(), response.headers.get('x-cache')]).toEqual([{ price: 1 }, 'HIT']);
+  });
+}

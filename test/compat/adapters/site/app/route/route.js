@@ -1,0 +1,3 @@
+export const revalidate = 3600;
+
+export const GET = () => new Response(`data=0 render=${crypto.randomUUID()}`);
