@@ -95,6 +95,7 @@ import { scanCluster } from './routing/scan.js';
 import type { Runtime } from './runtime.js';
 import { type ReadResult, SingleCall } from './singleCall.js';
 import { StrongClient, type SubmitCall } from './strong.js';
+import { ChangeStreams } from './watch/changeStreams.js';
 
 /** Options of `close`. */
 export interface CloseOptions {
@@ -106,6 +107,7 @@ const DEFAULT_DRAIN_MS = 5000;
 /** Maximum time that `getOrSet` waits for a loaded value to be stored, in milliseconds. */
 const STORE_TIMEOUT_MS = 250;
 
+const ignore = (): void => undefined;
 const AT_MOST_ONCE: CallPolicy = { level: LEVEL_ONE, idempotent: false };
 const IDEMPOTENT: CallPolicy = { level: LEVEL_ONE, idempotent: true };
 
@@ -130,6 +132,7 @@ export class Client<V = unknown> {
   readonly #runtime: Runtime;
   readonly #readThrough: ReadThrough;
   readonly #lockDeps: LockDeps;
+  readonly #changes: ChangeStreams;
   /** Shared with the views of this client. It connects on first use. */
   readonly #pubSub: { connection?: PubSubConnection };
   /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
@@ -152,6 +155,7 @@ export class Client<V = unknown> {
       this.#settings = source.#settings;
       this.session = source.session;
       this.#router = source.#router;
+      this.#changes = source.#changes;
       this.#readThrough = source.#readThrough;
       this.#lockDeps = source.#lockDeps;
       return;
@@ -164,6 +168,7 @@ export class Client<V = unknown> {
     const session = sessionOf(this.#settings);
     this.session = session;
     this.#router = new Router(seeds, this.#settings, runtime, session);
+    this.#changes = new ChangeStreams(this.#router, this.#settings, runtime);
     this.#readThrough = this.#createReadThrough();
     const { timeoutMs } = this.#settings;
     // The owner of a lock is text, whatever the serializer.
@@ -526,7 +531,7 @@ export class Client<V = unknown> {
   close(options?: CloseOptions): Promise<void> {
     for (const lock of this.#lockDeps.held) void lock.release();
     const drainMs = Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS);
-    const closing = this.#router.close(drainMs);
+    const closing = Promise.all([this.#router.close(drainMs), this.#changes.close()]).then(ignore);
     return this.#pubSub.connection?.close(drainMs).then(() => closing) ?? closing;
   }
 

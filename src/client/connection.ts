@@ -111,7 +111,8 @@ export class Connection {
     this.#emit = safeListener(settings.onEvent);
   }
 
-  get #url(): string {
+  /** The URL of the current connection or attempt. */
+  get url(): string {
     return this.#urls[this.#urlIndex % this.#urls.length] ?? '';
   }
 
@@ -171,7 +172,7 @@ export class Connection {
   #limitAttempt(timeoutMs: number): void {
     this.#timer?.cancel();
     this.#timer = this.#runtime.timers.after(timeoutMs, () =>
-      this.drop(new DisconnectedError(`${this.#url} did not respond within ${timeoutMs} ms`)),
+      this.drop(new DisconnectedError(`${this.url} did not respond within ${timeoutMs} ms`)),
     );
   }
 
@@ -189,10 +190,10 @@ export class Connection {
 
   #openSocket(events: SocketEvents): void {
     try {
-      this.#socket = this.#runtime.openSocket(this.#url, events);
+      this.#socket = this.#runtime.openSocket(this.url, events);
     } catch (cause) {
       this.#end(
-        new DisconnectedError(`cannot connect to ${this.#url}: ${messageOf(cause)}`, { cause }),
+        new DisconnectedError(`cannot connect to ${this.url}: ${messageOf(cause)}`, { cause }),
       );
     }
   }
@@ -254,7 +255,7 @@ export class Connection {
 
   /** Throws `DisconnectedError` unless the owner accepts a node with this identity. */
   checkIdentity(identity: NodeIdentity): void {
-    checkIdentity(this.#url, identity, this.#owner.expectedIdentity());
+    checkIdentity(this.url, identity, this.#owner.expectedIdentity());
   }
 
   #becomeUp(hello: HelloResponse): void {
@@ -263,7 +264,7 @@ export class Connection {
     this.#state = 'up';
     this.#upSinceMs = this.#runtime.clock.monotonicMs();
     this.#owner.onUp(hello);
-    this.#emit({ type: 'connected', url: this.#url, server: hello.server });
+    this.#emit({ type: 'connected', url: this.url, server: hello.server });
   }
 
   #onProtocolError(description: string): void {
@@ -278,7 +279,7 @@ export class Connection {
   #disconnectError(closeCode: number, reason: string, cause: unknown): DisconnectedError {
     const prefix = this.#state === 'up' ? 'lost the connection to' : 'cannot connect to';
     const detail = cause === undefined ? reason : messageOf(cause);
-    const message = `${prefix} ${this.#url}: ${detail === '' ? 'closed' : detail} (${closeCode})`;
+    const message = `${prefix} ${this.url}: ${detail === '' ? 'closed' : detail} (${closeCode})`;
     return new DisconnectedError(message, { closeCode, cause });
   }
 
@@ -299,7 +300,7 @@ export class Connection {
       return;
     }
     if (this.#wasStable()) this.#attempt = 0;
-    const url = this.#url;
+    const url = this.url;
     if (this.#state !== 'up') this.#urlIndex++;
     this.#abandon();
     this.#state = 'idle';

@@ -133,6 +133,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     return this.#connection.up;
   }
 
+  /** The URL of the current connection or attempt. */
+  get url(): string {
+    return this.#connection.url;
+  }
+
   /** Whether a connection attempt is in progress, with no recent failure. */
   get isFirstAttempt(): boolean {
     return this.#connection.connecting && this.#connection.failures === 0;

@@ -3,7 +3,7 @@
  * tick or when it reaches the target frame size. The buffer is reused, because a socket has copied
  * the data by the time `send` returns.
  */
-import { isPubSub } from '../protocol/commands.js';
+import { isPubSub, isWatch } from '../protocol/commands.js';
 import { TooLargeError } from '../protocol/errors.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import type { HelloResponse } from '../protocol/hello.js';
@@ -70,6 +70,7 @@ export class FrameBuilder {
   append(request: Request): number {
     const { opcode } = request;
     if (isPubSub(opcode) && !isPubSub(this.#lastOpcode)) this.flush();
+    if (isWatch(opcode) && !isWatch(this.#lastOpcode)) this.flush();
     this.#lastOpcode = opcode;
     const start = this.#writer.at;
     const size = encodeRequest(this.#writer, request);

@@ -6,6 +6,7 @@
 import {
   FLAG_CURSOR,
   FLAG_DELTA,
+  FLAG_EXACT,
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
@@ -23,6 +24,7 @@ import {
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
   OP_CALL,
+  OP_CHANGES,
   OP_CHANNELS,
   OP_CLEAR,
   OP_DELETE,
@@ -39,10 +41,13 @@ import {
   OP_SESSION,
   OP_SET,
   OP_SUBSCRIBE,
+  OP_SYNC_CHANGES,
   OP_TOPOLOGY,
   OP_TOUCH,
   OP_TXN,
   OP_UNSUBSCRIBE,
+  OP_UNWATCH,
+  OP_WATCH,
   OP_WATCH_TOPOLOGY,
 } from './wire.js';
 
@@ -213,6 +218,19 @@ export const COMMANDS: readonly Command[] = [
     flags: FLAG_PATTERN | FLAG_SHARDED,
     key: 'optional',
   }),
+  command(OP_WATCH, 'watch', {
+    handler: 'service',
+    category: 'read',
+    flags: FLAG_EXACT,
+    key: 'optional',
+  }),
+  command(OP_UNWATCH, 'unwatch', { handler: 'service', flags: FLAG_EXACT, key: 'optional' }),
+  command(OP_CHANGES, 'changes', {
+    handler: 'service',
+    category: 'read',
+    flags: FLAG_VERSION | FLAG_CURSOR,
+  }),
+  command(OP_SYNC_CHANGES, 'sync_changes', { handler: 'service' }),
   command(OP_TXN, 'txn', {
     handler: 'strong',
     access: 'read-modify-write',
@@ -247,6 +265,11 @@ export function isKeyed(opcode: number): boolean {
 /** Whether it is a pub/sub request, which no request of another kind may precede in its frame. */
 export function isPubSub(opcode: number): boolean {
   return opcode >= OP_PUBLISH && opcode <= OP_CHANNELS;
+}
+
+/** Whether it is a request of the change stream. The rule of `isPubSub` applies to these too. */
+export function isWatch(opcode: number): boolean {
+  return opcode >= OP_WATCH && opcode <= OP_SYNC_CHANGES;
 }
 
 export function isRouted(opcode: number): boolean {

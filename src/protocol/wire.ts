@@ -119,6 +119,14 @@ export const OP_SUBSCRIBE = 0x41;
 export const OP_UNSUBSCRIBE = 0x42;
 /** Node to node: counts or lists the receiver's subscriptions. */
 export const OP_CHANNELS = 0x43;
+/** Adds a prefix or a key to those whose changes the connection gets: see `changes.ts`. */
+export const OP_WATCH = 0x44;
+/** Undoes a WATCH. */
+export const OP_UNWATCH = 0x45;
+/** Starts the connection's change stream, now or at an earlier position. */
+export const OP_CHANGES = 0x46;
+/** Responds once the change stream has sent every change that was applied before it arrived. */
+export const OP_SYNC_CHANGES = 0x47;
 
 /** In the strong namespace: compares keys of one slot, then runs one of two lists of operations. */
 export const OP_TXN = 0x50;
@@ -161,6 +169,8 @@ export const FLAG_IF_PRESENT = 1 << 9;
 export const FLAG_PATTERN = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_PRESENT` in pub/sub: the key is one of Redis' sharded channels. */
 export const FLAG_SHARDED = FLAG_IF_PRESENT;
+/** The bit of `FLAG_IF_ABSENT` in WATCH and UNWATCH: the key is a whole key, not a prefix. */
+export const FLAG_EXACT = FLAG_IF_ABSENT;
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
 /** The same bit in a GET: return the absolute expiry along with the remaining TTL. */

@@ -48,6 +48,8 @@ const RETIRE_DRAIN_MS = 5000;
 /** Owns a client's connections and routing table. */
 export class Router implements CallRouter, PeerOwner {
   closed = false;
+  /** Called when `nodeUrls` or the topology may have changed. */
+  onNodesChange: (() => void) | undefined;
   readonly #settings: Settings;
   readonly #runtime: Runtime;
   readonly #clock: Clock;
@@ -112,6 +114,13 @@ export class Router implements CallRouter, PeerOwner {
   get urls(): string[] {
     const members = this.#single === undefined ? this.#routingTable.members : [];
     return [...new Set([...this.#seeds, ...members.map((member) => this.#urlOf(member))])];
+  }
+
+  /** The URL of each node by its name, which is '' for `single`. Empty until `discovered`. */
+  get nodeUrls(): Map<string, string> {
+    if (!this.#discovered) return new Map();
+    if (this.#single !== undefined) return new Map([['', this.#single.dispatcher.url]]);
+    return new Map(this.#routingTable.members.map((member) => [member.id, this.#urlOf(member)]));
   }
 
   /** The only peer, as long as no multi-node cluster is known. */
@@ -248,6 +257,7 @@ export class Router implements CallRouter, PeerOwner {
   onPeerConnected(peer: Peer, { node, cluster }: HelloResponse): void {
     const known = this.#routingTable.topology;
     this.#discovered ||= cluster === undefined;
+    this.onNodesChange?.();
     if (cluster === undefined && node === undefined) return;
     const sameCluster = known !== undefined && known.cluster === cluster?.id;
     peer.dispatcher.sendControl(watchTopologyRequest(sameCluster ? known.version : 0));
@@ -261,6 +271,7 @@ export class Router implements CallRouter, PeerOwner {
     if (response.id !== WATCH_TOPOLOGY_ID) return;
     if (response.status === STATUS.OK) this.#applyTopology(peer, readTopology(response.body()));
     this.#discovered = true;
+    this.onNodesChange?.();
     peer.dispatcher.resume();
   }
 

@@ -1,0 +1,83 @@
+/**
+ * The messages of the change stream. Each is a response to CHANGES whose VERSION field is the id of
+ * the stream, whose CURSOR field is the position after it, and whose body is a list of changes:
+ *
+ *   kind u8 | key length u16 | version u64 | key
+ */
+import { ProtocolError } from './errors.js';
+import { readText } from './text.js';
+
+/** A write of a value, or of its expiry. */
+export const CHANGE_SET = 1;
+/** A delete, also of an absent key, or a lease. */
+export const CHANGE_DELETE = 2;
+/** All keys were deleted. It has no key. */
+export const CHANGE_CLEAR = 3;
+/** Changes may have been missed. It has neither key nor version. */
+export const CHANGE_RESET = 4;
+
+export const CHANGE_KEY_LENGTH_AT = 1;
+export const CHANGE_VERSION_AT = 3;
+export const CHANGE_HEADER_BYTES = 11;
+
+/** Limits on the watches of one connection. Every change is compared with every prefix. */
+export const MAX_WATCHED = { prefixes: 256, keys: 100_000 };
+
+/** A reusable cursor over a list of changes. */
+export class ChangeReader {
+  /** A `CHANGE_…` constant. */
+  kind = 0;
+  /** Offsets into `bytes`. */
+  at = 0;
+  keyAt = 0;
+  end = 0;
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** Advances to the next change; false at the end. Throws `ProtocolError` if it is truncated. */
+  next(): boolean {
+    const { view, end: at } = this;
+    const { length } = this.bytes;
+    if (at === length) return false;
+    this.at = at;
+    this.keyAt = at + CHANGE_HEADER_BYTES;
+    const keyBytes = this.keyAt > length ? 0 : view.getUint16(at + CHANGE_KEY_LENGTH_AT, true);
+    this.end = this.keyAt + keyBytes;
+    if (this.end > length) throw new ProtocolError('the node sent a truncated change');
+    this.kind = view.getUint8(at);
+    return true;
+  }
+
+  version(): bigint {
+    return this.view.getBigUint64(this.at + CHANGE_VERSION_AT, true);
+  }
+
+  /** A view of the key. */
+  key(): Uint8Array {
+    return this.bytes.subarray(this.keyAt, this.end);
+  }
+
+  /** The key as text. Invalid UTF-8 becomes U+FFFD. */
+  text(): string {
+    return readText(this.key());
+  }
+
+  keyStartsWith(prefix: Uint8Array): boolean {
+    const { bytes, keyAt } = this;
+    if (prefix.length > this.end - keyAt) return false;
+    for (let n = 0; n < prefix.length; n++) if (bytes[keyAt + n] !== prefix[n]) return false;
+    return true;
+  }
+}
+
+/** One character per byte, so that binary keys can be keys of a `Map`. */
+export function binaryName(key: Uint8Array): string {
+  const chunkBytes = 4096;
+  if (key.length <= chunkBytes) return Reflect.apply(String.fromCharCode, undefined, key);
+  return binaryName(key.subarray(0, chunkBytes)) + binaryName(key.subarray(chunkBytes));
+}
