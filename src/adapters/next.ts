@@ -151,7 +151,9 @@ class OrlopCacheHandler implements CacheHandler {
 export function createCacheHandler(
   client: Client,
   options?: AdapterOptions,
-): new (context: HandlerContext) => CacheHandler {
+): new (
+  context: HandlerContext,
+) => CacheHandler {
   const keys = openKeyspace(client, options, 'next:');
   let buildId: string | undefined;
   return class extends OrlopCacheHandler {

@@ -9,7 +9,14 @@ import { RateLimitStore } from '../../../src/adapters/expressRateLimit.js';
 import { createSessionStore } from '../../../src/adapters/expressSession.js';
 import { packageFile, packageRoot } from '../../../src/base/packageRoot.js';
 import { type Client, connect } from '../../../src/client/index.js';
-import { browser, copyApplication, type Deployment, keysOf, listen, startInstance } from './deployment.js';
+import {
+  browser,
+  copyApplication,
+  type Deployment,
+  keysOf,
+  listen,
+  startInstance,
+} from './deployment.js';
 
 declare module 'express-session' {
   interface SessionData {
@@ -98,7 +105,9 @@ export function describeRateLimit(deployment: Deployment): void {
     const store = new RateLimitStore(deployment.everywhere);
     const one = await listen(withLimit(store));
     const two = await listen(withLimit(new RateLimitStore(deployment.second)));
-    const responses = await Promise.all(Array.from({ length: 40 }, (_, n) => fetch(n % 2 ? one : two)));
+    const responses = await Promise.all(
+      Array.from({ length: 40 }, (_, n) => fetch(n % 2 ? one : two)),
+    );
     const refused = responses.filter(({ status }) => status === 429);
     expect([responses.filter(({ ok }) => ok).length, refused.length]).toEqual([10, 30]);
     expect(hoursOf(1000 * Number(refused[0]?.headers.get('retry-after')))).toBe(1);

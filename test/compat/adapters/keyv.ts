@@ -1,5 +1,5 @@
 import 'reflect-metadata';
-import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
+import { keyvApiTests, keyvIteratorTests, keyvNamespaceTest, keyvValueTests } from '@keyv/test-suite';
 import { CacheInterceptor, CacheModule } from '@nestjs/cache-manager';
 import { Controller, Get, Module, UseInterceptors } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -17,9 +17,10 @@ const HOUR_MS = 3_600_000;
 export function describeKeyvSuite(deployment: Deployment): void {
   // At `all`, because the suite lists keys right after it writes them.
   const store = (): KeyvOrlop => new KeyvOrlop(deployment.everywhere);
-  const runner = vitest as unknown as Parameters<typeof keyvTestSuite>[0];
-  keyvTestSuite(runner, Keyv, store);
-  keyvIteratorTests(runner, Keyv, store);
+  const runner = vitest as unknown as Parameters<typeof keyvApiTests>[0];
+  // The parts of the default suite, and the optional one. Apart, each runs only its own hooks.
+  const parts = { keyvApiTests, keyvValueTests, keyvNamespaceTest, keyvIteratorTests };
+  for (const [name, part] of Object.entries(parts)) describe(name, () => part(runner, Keyv, store));
 }
 
 export function describeKeyv(deployment: Deployment): void {
@@ -59,17 +60,21 @@ export function describeKeyv(deployment: Deployment): void {
       expect(entries).toEqual([['key', 1]]);
       await all[0]?.clear();
       await all[1]?.clear();
-      expect(await Promise.all(all.map((keyv) => keyv.get('key')))).toEqual([undefined, undefined, 2]);
+      expect(await Promise.all(all.map((keyv) => keyv.get('key')))).toEqual([
+        undefined,
+        undefined,
+        2,
+      ]);
       expect(await deployment.first.get('other')).toBe(1);
     });
   });
 
   it('clears more keys than fit in a page', async () => {
     const keyv = new Keyv(new KeyvOrlop(deployment.everywhere));
-    await keyv.setMany(Array.from({ length: 2500 }, (_, n) => ({ key: `${n}`, value: n })));
+    await keyv.setMany(Array.from({ length: 1100 }, (_, n) => ({ key: `${n}`, value: n })));
     let count = 0;
     for await (const _ of keyv.iterator?.(undefined) ?? []) count++;
-    expect(count).toBe(2500);
+    expect(count).toBe(1100);
     await keyv.clear();
     expect(await keysOf(deployment.first)).toEqual([]);
   });

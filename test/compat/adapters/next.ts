@@ -8,7 +8,14 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { createCacheHandler } from '../../../src/adapters/next.js';
 import { plainEnvironment } from '../../e2e/support/server.js';
-import { copyApplication, type Deployment, type Instance, installClient, keysOf, startInstance } from './deployment.js';
+import {
+  copyApplication,
+  type Deployment,
+  type Instance,
+  installClient,
+  keysOf,
+  startInstance,
+} from './deployment.js';
 
 const NEXT = join(import.meta.dirname, 'node_modules', 'next', 'dist', 'bin', 'next');
 const QUIET = { NEXT_TELEMETRY_DISABLED: '1', NO_COLOR: '1' };
@@ -130,7 +137,9 @@ function describeHandler(deployment: Deployment): void {
     await handler.get('key', read);
     await handler.set('key', value, write);
     await create().revalidateTag('b');
-    expect(await create().get('key', { ...read, softTags: ['_N_T_/two'] })).toMatchObject({ value });
+    expect(await create().get('key', { ...read, softTags: ['_N_T_/two'] })).toMatchObject({
+      value,
+    });
     expect(await create().get('key', { ...read, tags: ['b'] })).toBeNull();
     await create().revalidateTag('_N_T_/two');
     expect(await create().get('key', read)).toMatchObject({ value });

@@ -7,7 +7,7 @@ export function describeUnstorage(deployment: Deployment): void {
   it('shares values and bytes between clients', async () => {
     const writer = createStorage({ driver: orlopDriver(deployment.first) });
     const reader = createStorage({ driver: orlopDriver(deployment.second) });
-    await writer.setItems([
+    await writer.setItems<string | object>([
       { key: 'users/7', value: { name: 'Ada' } },
       { key: 'empty', value: '' },
     ]);
@@ -28,7 +28,8 @@ export function describeUnstorage(deployment: Deployment): void {
     await storage.setItem('default', 1);
     await storage.setItem('own', 1, { ttl: 7200 });
     await storage.setItem('permanent', 1, { ttl: 0 });
-    const hours = async (key: string) => Math.round(Number((await storage.getMeta(key)).ttl) / 3600);
+    const hours = async (key: string) =>
+      Math.round(Number((await storage.getMeta(key)).ttl) / 3600);
     expect([await hours('default'), await hours('own')]).toEqual([1, 2]);
     expect(await deployment.first.ttl('unstorage:permanent')).toBe(Infinity);
     await expect(storage.setItem('own', 2, { ttl: -1 })).rejects.toThrow(/number of seconds/);
