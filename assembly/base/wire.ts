@@ -64,6 +64,8 @@ export const TYPE_HASH: u32 = 0x20;
 export const TYPE_LIST: u32 = 0x30;
 export const TYPE_SET: u32 = 0x40;
 export const TYPE_SORTED_SET: u32 = 0x50;
+/** A value with tags, which clients check. A read of this type also accepts a plain value. */
+export const TYPE_TAGGED: u32 = 0x60;
 /** Internal to a node: a GET of an item of any type. */
 export const TYPE_ANY: u32 = 0xf0;
 

@@ -15,7 +15,7 @@ import {
   FLAG_TOMBSTONE, FLAG_TTL, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_CLEAR, OP_DELETE,
   OP_GET, OP_HELLO, OP_INCR, OP_MERGE, OP_PING, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX,
   STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT,
-  STATUS_UNSUPPORTED, TYPE_ANY, TYPE_MASK, TYPE_SORTED_SET,
+  STATUS_UNSUPPORTED, TYPE_ANY, TYPE_MASK, TYPE_SORTED_SET, TYPE_TAGGED,
 } from "../base/wire";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { setOrigin } from "../table/feed";
@@ -140,6 +140,7 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
 @inline
 function isKindValid(op: u32, permissions: u32): bool {
   if (kind() <= KIND_MAX) return true;
+  if (kind() == TYPE_TAGGED) return op == OP_GET || op == OP_MERGE || commandFor(op) == COMMAND_SET;
   const isOwn = (permissions & (PERMISSION_PEER | (1 << COMMAND_MERGE))) == 1 << COMMAND_MERGE;
   if (kind() == TYPE_ANY) return op == OP_GET && isOwn;
   if ((kind() & ~TYPE_MASK) != 0 || kind() > TYPE_SORTED_SET) return false;

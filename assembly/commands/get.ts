@@ -3,7 +3,7 @@ import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../b
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
-  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, TYPE_ANY, TYPE_MASK,
+  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE, TYPE_ANY, TYPE_MASK, TYPE_TAGGED,
 } from "../base/wire";
 import { itemType } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
@@ -26,10 +26,8 @@ export function get(hash: u64): u32 {
   if (!findAtHint(keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
   const item = entryItem(foundEntry);
   if (!isAlive(item)) return miss(hash, item);
-  const isOtherType = itemType(item) != (kind() & TYPE_MASK) && kind() != TYPE_ANY;
-  if (isOtherType && !has(FLAG_PEEK | FLAG_NO_VALUE)) {
-    return rejectWrongType(COUNTER_GET_ERROR);
-  }
+  const type = itemType(item);
+  if (type != (kind() & TYPE_MASK) && !acceptsOther(type)) return refuse(type);
   const isPeek = has(FLAG_PEEK);
   // A value read from disk is new to the policy once it is promoted.
   if ((!isPeek || isForClient()) && !isStub(item)) onHit(hash, item);
@@ -37,6 +35,19 @@ export function get(hash: u64): u32 {
   if (has(FLAG_NO_VALUE)) respondMeta(STATUS_OK, item);
   else if (isStub(item)) queueRead(item);
   else respondValue(STATUS_OK, item, has(FLAG_WITH_META));
+  return DONE;
+}
+
+/** Whether the request accepts an item of `type`, which is not the one that it names. */
+function acceptsOther(type: u32): bool {
+  return has(FLAG_PEEK | FLAG_NO_VALUE) || kind() == TYPE_ANY
+    || (kind() == TYPE_TAGGED && type == 0);
+}
+
+/** Refusing a tagged entry is not counted as an error: it tells a client to read the tags too. */
+function refuse(type: u32): u32 {
+  if (type != TYPE_TAGGED) return rejectWrongType(COUNTER_GET_ERROR);
+  respondStatus(STATUS_WRONG_TYPE);
   return DONE;
 }
 

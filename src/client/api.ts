@@ -4,6 +4,7 @@ export type * from '../protocol/apiTypes.js';
 export type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 export * from '../protocol/errors.js';
 export type * from '../protocol/serializer.js';
+export type { TagSnapshot } from '../protocol/taggedEntry.js';
 export type {
   Comparison,
   OperationResult,
@@ -28,3 +29,4 @@ export type { GetOrSetOptions } from './readThrough.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';
 export type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';
 export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';
+export type { GetOptions, TagOptions } from './tags.js';

@@ -103,6 +103,11 @@ const INCR_OPTIONS = optionNames<IncrOptions>(
 );
 const SCAN_OPTIONS = optionNames<ScanOptions>({ prefix: true, pageSize: true }, CALL_OPTIONS);
 
+/** Throws unless `options` has only those that every call accepts. */
+export function checkCallOptions(options: object | undefined): void {
+  checkOptions(options, NO_OPTIONS);
+}
+
 function isKey(key: unknown): key is Key {
   return typeof key === 'string' || key instanceof Uint8Array;
 }

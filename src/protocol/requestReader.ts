@@ -35,6 +35,7 @@ import {
   OP_IDENTIFY,
   OP_MERGE,
   OP_SCAN,
+  OP_SET,
   REQUEST_DEADLINE_AT,
   REQUEST_ENCODING_AT,
   REQUEST_FLAGS_AT,
@@ -46,7 +47,10 @@ import {
   REQUEST_RESERVED_AT,
   TYPE_MASK,
   TYPE_SORTED_SET,
+  TYPE_TAGGED,
 } from './wire.js';
+
+const TAGGED_OPCODES = [OP_GET, OP_SET, OP_MERGE];
 
 /** The flags, key and value that a command accepts. */
 type RequestSyntax = Pick<Command, 'flags' | 'key' | 'value'>;
@@ -215,7 +219,9 @@ export class RequestReader {
   #isHeaderValid(syntax: RequestSyntax): boolean {
     const { opcode, encoding } = this;
     const isType = (encoding & ~TYPE_MASK) === 0 && encoding <= TYPE_SORTED_SET;
-    const isTyped = isType && (opcode === OP_GET || opcode === OP_MERGE);
+    const isTyped =
+      (isType && (opcode === OP_GET || opcode === OP_MERGE)) ||
+      (encoding === TYPE_TAGGED && TAGGED_OPCODES.includes(opcode));
     if (this.reserved !== 0 || (encoding > ENCODING_CUSTOM && !isTyped)) return false;
     return (this.flags & ~syntax.flags) === 0;
   }

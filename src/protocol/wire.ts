@@ -205,6 +205,8 @@ export const TYPE_LIST = 0x30;
 export const TYPE_SET = 0x40;
 /** The whole encoding byte of a sorted set. */
 export const TYPE_SORTED_SET = 0x50;
+/** The whole encoding byte of a tagged entry, and of a read that accepts one or a plain value. */
+export const TYPE_TAGGED = 0x60;
 /** The encoding byte of a GET for an item of any type. Rejected from the network. */
 export const TYPE_ANY = 0xf0;
 /** The value is opaque bytes. */

@@ -26,7 +26,7 @@ import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consis
 import { metaFlagsFor, responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_NO_VALUE, OP_GET, RESPONSE_HAS_VALUE, TYPE_MASK } from '../../protocol/wire.js';
+import { FLAG_NO_VALUE, OP_GET, RESPONSE_HAS_VALUE, TYPE_MASK, TYPE_TAGGED } from '../../protocol/wire.js';
 import { type OwnerGroups, QuorumTracker } from '../replication/consistencyLevel.js';
 import { resolveVersions } from '../replication/readRepair.js';
 import {
@@ -262,7 +262,9 @@ function responseOf(
   if (replica === undefined || replica.tombstone) return statusResponse(STATUS.NOT_FOUND);
   const { version = 0n, ttlMs, expiryMs, encoding, value } = replica;
   const omitsValue = (flags & FLAG_NO_VALUE) !== 0;
-  if ((encoding & TYPE_MASK) !== type && !omitsValue) return statusResponse(STATUS.WRONG_TYPE);
+  const stored = encoding & TYPE_MASK;
+  const isAccepted = stored === type || (stored === 0 && type === TYPE_TAGGED);
+  if (!isAccepted && !omitsValue) return statusResponse(STATUS.WRONG_TYPE);
   const meta = metaFlagsFor(flags, expiryMs);
   return responseMessage({
     id: 0,

@@ -1,0 +1,224 @@
+/**
+ * Tag-based invalidation (ADR 60). A tag is a key that holds a random token. An entry stores the
+ * tokens of its tags, and is a miss unless all of them are still there. Invalidation deletes the
+ * key of the tag, so a tag that is evicted or lost also causes only misses.
+ */
+import type { Clock } from '../base/clock.js';
+import type { Random } from '../base/random.js';
+import type { Key, Meta, SetOptions } from '../protocol/apiTypes.js';
+import { toBase64Url } from '../protocol/base64Url.js';
+import { copyBytes } from '../protocol/bytes.js';
+import type { Codec } from '../protocol/codec.js';
+import { InvalidArgumentError, ValueError } from '../protocol/errors.js';
+import type { Request } from '../protocol/request.js';
+import { checkCallOptions, delRequest, getRequest, setRequest } from '../protocol/requestBuilders.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import { readApplied, readExists } from '../protocol/results.js';
+import { STATUS } from '../protocol/status.js';
+import {
+  checkTags,
+  decodeTaggedEntry,
+  encodeTaggedEntry,
+  isToken,
+  TAG_KEY_PREFIX,
+  type TaggedEntry,
+  type TagSnapshot,
+  TOKEN_LENGTH,
+} from '../protocol/taggedEntry.js';
+import { readText } from '../protocol/text.js';
+import { TYPE_TAGGED } from '../protocol/wire.js';
+import type { CallOptions } from './options.js';
+import type { ReadResult } from './singleCall.js';
+
+/** Options of `get` and `getWithMeta`. */
+export interface GetOptions extends CallOptions {
+  /**
+   * Tags that the entry must have; without one of them it is a miss. They are read together with
+   * the entry, which saves round trips.
+   */
+  readonly tags?: readonly string[] | undefined;
+}
+
+/** The `tags` option of `set`. */
+export interface TagOptions {
+  /**
+   * At most 255 tags; `invalidateTags` of any of them turns the entry into a miss. Given a result
+   * of `snapshotTags`, an invalidation since then counts too. Excludes `ifAbsent` and `ifPresent`.
+   */
+  readonly tags?: readonly string[] | TagSnapshot | undefined;
+}
+
+/** Sends one request. It is repeated after a lost connection if it reads, or with `retryWrites`. */
+export type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
+
+/** Sends the requests of one call, within one timeout. */
+type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) => Promise<T>;
+
+export interface TagDeps {
+  readonly send: Send;
+  readonly timeoutMs: (options: CallOptions | undefined) => number;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+const NO_TAGS: TagSnapshot = new Map();
+
+const keyOf = (tag: string): string => TAG_KEY_PREFIX + tag;
+
+function bodyText(response: ResponseReader): string {
+  return readText(response.bytes, response.bodyAt, response.bodyEnd);
+}
+
+function readToken(response: ResponseReader): string | undefined {
+  return readExists(response) ? bodyText(response) : undefined;
+}
+
+/** Copies the item of a response. A plain value becomes an entry without tags. */
+export function entryOf(response: ResponseReader): Meta<TaggedEntry> {
+  const { encoding } = response;
+  const bytes = copyBytes(response.bytes, response.bodyAt, response.bodyEnd);
+  const value =
+    encoding === TYPE_TAGGED ? decodeTaggedEntry(bytes) : { tags: NO_TAGS, encoding, value: bytes };
+  if (value === undefined) throw new ValueError('the stored tagged entry is malformed');
+  return { value, version: response.version() ?? 0n, ttlMs: response.ttlMs() };
+}
+
+function readEntry(response: ResponseReader): Meta<TaggedEntry> | undefined {
+  return readExists(response) ? entryOf(response) : undefined;
+}
+
+/** Turns the value of a write into a tagged entry. */
+export function withTags(request: Request, tags: TagSnapshot): Request {
+  if (tags.size === 0) return request;
+  const value = encodeTaggedEntry(tags, request.value ?? '', request.encoding ?? 0);
+  return { ...request, encoding: TYPE_TAGGED, value };
+}
+
+function checkSnapshot(snapshot: TagSnapshot): TagSnapshot {
+  checkTags([...snapshot.keys()]);
+  if ([...snapshot.values()].every(isToken)) return snapshot;
+  throw new InvalidArgumentError('tags must be an array of strings or a result of snapshotTags');
+}
+
+/** Whether a plain GET was refused, as it is for a tagged entry. */
+export const mayBeTagged = (response: ResponseReader): boolean =>
+  response.status === STATUS.WRONG_TYPE;
+
+/** The calls of a client that involve tags. They reject, and never throw. */
+export class Tags {
+  readonly #deps: TagDeps;
+
+  constructor(deps: TagDeps) {
+    this.#deps = deps;
+  }
+
+  #begin(options: CallOptions | undefined): Step {
+    const { send, clock, timeoutMs } = this.#deps;
+    const deadlineMs = clock.monotonicMs() + timeoutMs(options);
+    return (request, read, retryWrites = options?.retryWrites) => {
+      const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
+      return send(request, read, { level: options?.level, retryWrites, timeoutMs });
+    };
+  }
+
+  /** Reads a plain value or a valid tagged entry. */
+  async get(key: Key, codec: Codec, options?: GetOptions): Promise<unknown> {
+    return (await this.getWithMeta(key, codec, options))?.value;
+  }
+
+  async getWithMeta(
+    key: Key,
+    codec: Codec,
+    options?: GetOptions,
+  ): Promise<Meta<unknown> | undefined> {
+    const item = await this.find(key, options);
+    if (item === undefined) return undefined;
+    const { value, encoding } = item.value;
+    return { ...item, value: codec.decode(value, 0, value.length, encoding) };
+  }
+
+  /** Like `getWithMeta`, without decoding. */
+  async find(key: Key, options: GetOptions = {}): Promise<Meta<TaggedEntry> | undefined> {
+    const { tags = [], ...call } = options;
+    const names = checkTags(tags);
+    const request = { ...getRequest(key, true, call), encoding: TYPE_TAGGED };
+    const step = this.#begin(call);
+    const [item, named] = await Promise.all([step(request, readEntry), this.#read(names, step)]);
+    return item && (await this.#isValid(item.value, named, step)) ? item : undefined;
+  }
+
+  /** Whether the entry has all the tokens of `named`, and its other tags are unchanged. */
+  async isValid(entry: TaggedEntry, named: TagSnapshot, options: CallOptions): Promise<boolean> {
+    return this.#isValid(entry, named, this.#begin(options));
+  }
+
+  async #isValid(
+    { tags }: TaggedEntry,
+    named: ReadonlyMap<string, string | undefined>,
+    step: Step,
+  ): Promise<boolean> {
+    const matches = ([tag, token]: [string, string | undefined]): boolean =>
+      token !== undefined && tags.get(tag) === token;
+    if (![...named].every(matches)) return false;
+    const others = [...tags.keys()].filter((tag) => !named.has(tag));
+    return [...(await this.#read(others, step))].every(matches);
+  }
+
+  async #read(tags: readonly string[], step: Step): Promise<Map<string, string | undefined>> {
+    const reads = tags.map((tag) => step(getRequest(keyOf(tag), false), readToken));
+    return new Map((await Promise.all(reads)).map((token, at) => [tags[at] as string, token]));
+  }
+
+  /** Reads the tokens of `tags`, and creates those that are missing. */
+  async snapshot(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
+    checkCallOptions(options);
+    return this.#snapshot(checkTags(tags), this.#begin(options));
+  }
+
+  async #snapshot(tags: readonly string[], step: Step): Promise<TagSnapshot> {
+    const entries = [...(await this.#read(tags, step))].map(async ([tag, found]) => {
+      const token = found ?? (await this.#create(tag, step));
+      if (isToken(token)) return [tag, token] as const;
+      throw new ValueError('the key of a tag holds no token; invalidate the tag to repair it');
+    });
+    return new Map(await Promise.all(entries));
+  }
+
+  #create(tag: string, step: Step): Promise<string> {
+    const token = toBase64Url(this.#deps.random.bytes((TOKEN_LENGTH * 3) / 4));
+    const request = setRequest(keyOf(tag), token, { ifAbsent: true, returnOld: true }, false);
+    // Sent again, it could bring back a token that was used and invalidated in between.
+    return step(request, (response) => (readApplied(response) ? token : bodyText(response)), false);
+  }
+
+  async set(
+    key: Key,
+    value: unknown,
+    codec: Codec,
+    { tags = [], ...options }: SetOptions & TagOptions & CallOptions,
+  ): Promise<boolean> {
+    const request = setRequest(key, codec.encode(value), options, false);
+    // For a node, an invalidated entry still exists.
+    if (options.ifAbsent || options.ifPresent)
+      throw new InvalidArgumentError('tags cannot be combined with ifAbsent or ifPresent');
+    const step = this.#begin(options);
+    if (tags instanceof Map) return step(withTags(request, checkSnapshot(tags)), readApplied);
+    const names = checkTags(tags as readonly string[]);
+    if (names.length === 0) return step(request, readApplied);
+    // The caller may reuse its buffers while the tokens are read.
+    if (key instanceof Uint8Array) request.key = copyBytes(key);
+    if (value instanceof Uint8Array && request.value === value) request.value = copyBytes(value);
+    return step(withTags(request, await this.#snapshot(names, step)), readApplied);
+  }
+
+  async invalidate(tags: readonly string[], options?: CallOptions): Promise<void> {
+    checkCallOptions(options);
+    const names = checkTags(tags, Number.POSITIVE_INFINITY);
+    const step = this.#begin(options);
+    // A repeated delete causes at most a few more misses.
+    const retry = options?.retryWrites ?? true;
+    await Promise.all(
+      names.map((tag) => step(delRequest(keyOf(tag), undefined, false), readApplied, retry)),
+    );
+  }
+}

@@ -1,0 +1,82 @@
+/**
+ * The value of an item of `TYPE_TAGGED`. It is valid only while the key of each of its tags holds
+ * the token that is stored here. Nodes do not check that; clients do.
+ *
+ *   count u8 | count × (name length u16 | name | token, 16 bytes) | encoding u8 | value
+ */
+import { InvalidArgumentError } from './errors.js';
+import { FrameWriter } from './frameWriter.js';
+import { readText, requireWellFormed, textBytes } from './text.js';
+import type { StoredValue } from './typedValue.js';
+import { ENCODING_CUSTOM } from './wire.js';
+
+/** The key of a tag is this prefix and its name. */
+export const TAG_KEY_PREFIX = 'orlop:tag:';
+/** The most tags of one entry. */
+export const MAX_TAGS = 255;
+/** The longest name of a tag, in bytes of UTF-8. */
+export const MAX_TAG_BYTES = 4096;
+/** The length of a token, which is base64url text. */
+export const TOKEN_LENGTH = 16;
+
+const TOKEN = new RegExp(`^[\\w-]{${TOKEN_LENGTH}}$`);
+
+/** The tokens that some tags had at one time, by tag. */
+export type TagSnapshot = ReadonlyMap<string, string>;
+
+export interface TaggedEntry extends StoredValue {
+  readonly tags: TagSnapshot;
+}
+
+export function isToken(token: unknown): token is string {
+  return typeof token === 'string' && TOKEN.test(token);
+}
+
+/** Returns a copy without duplicates. Throws `InvalidArgumentError`. */
+export function checkTags(tags: readonly string[], limit = MAX_TAGS): string[] {
+  if (!Array.isArray(tags)) throw new InvalidArgumentError('tags must be an array of strings');
+  const names = [...new Set<string>(tags)];
+  if (names.length > limit) throw new InvalidArgumentError(`an entry has at most ${limit} tags`);
+  for (const name of names) {
+    if (typeof name !== 'string' || name === '' || textBytes(name).length > MAX_TAG_BYTES)
+      throw new InvalidArgumentError(`a tag must be a string of 1 to ${MAX_TAG_BYTES} bytes`);
+    requireWellFormed(name);
+  }
+  return names;
+}
+
+/** The tags must have passed `checkTags`, and their tokens `isToken`. */
+export function encodeTaggedEntry(
+  tags: TagSnapshot,
+  value: string | Uint8Array,
+  encoding: number,
+): Uint8Array {
+  const writer = new FrameWriter(value.length + 64 * (tags.size + 1));
+  writer.data(Uint8Array.of(tags.size));
+  for (const [name, token] of tags) {
+    const nameBytes = textBytes(name);
+    writer.u16(nameBytes.length);
+    writer.data(nameBytes);
+    writer.data(token);
+  }
+  writer.data(Uint8Array.of(encoding));
+  writer.data(value);
+  return writer.frame();
+}
+
+/** The value is a view of `bytes`. Undefined if they are malformed, as any client may store. */
+export function decodeTaggedEntry(bytes: Uint8Array): TaggedEntry | undefined {
+  const tags = new Map<string, string>();
+  let at = 1;
+  for (let count = bytes[0] ?? 0; count > 0; count--) {
+    const nameBytes = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8);
+    const tokenAt = at + 2 + nameBytes;
+    const end = tokenAt + TOKEN_LENGTH;
+    if (nameBytes === 0 || nameBytes > MAX_TAG_BYTES || end > bytes.length) return undefined;
+    tags.set(readText(bytes, at + 2, tokenAt), readText(bytes, tokenAt, end));
+    at = end;
+  }
+  const encoding = bytes[at];
+  if (encoding === undefined || encoding > ENCODING_CUSTOM) return undefined;
+  return { tags, encoding, value: bytes.subarray(at + 1) };
+}
