@@ -10,6 +10,10 @@ import type { ResponseReader } from '../protocol/responseReader.js';
 import { readApplied } from '../protocol/results.js';
 import { checkValue } from '../protocol/value.js';
 import type { Batch } from './batchCall.js';
+import { mayBeTagged, type Tags } from './tags.js';
+
+/** Tagged entries that are read at once. With 255 tags each, they fit the default call queue. */
+const TAGGED_SLICE = 1000;
 
 type Entry = readonly [Key, unknown];
 
@@ -25,15 +29,19 @@ function validateAll<T>(items: Iterable<T>, check: (item: T) => T): T[] {
 }
 
 /** Reads many keys; the result is in key order. */
-export class GetBatch implements Batch<unknown[]> {
+export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
   readonly count: number;
   readonly readOnly = true;
   readonly #keys: readonly Key[];
   readonly #options: object | undefined;
   readonly #codec: Codec;
   readonly #values: unknown[];
+  readonly #tags: Tags;
+  /** The indexes of the keys that may be tagged entries, which are read again. */
+  readonly #refused: number[] = [];
 
-  constructor(keys: Iterable<Key>, options: object | undefined, codec: Codec) {
+  constructor(keys: Iterable<Key>, options: object | undefined, codec: Codec, tags: Tags) {
+    this.#tags = tags;
     this.#codec = codec;
     this.#keys = validateAll(keys, checkKey);
     this.#options = options;
@@ -50,10 +58,20 @@ export class GetBatch implements Batch<unknown[]> {
   }
 
   accept(index: number, response: ResponseReader): void {
-    this.#values[index] = this.#codec.readGet(response);
+    if (mayBeTagged(response)) this.#refused.push(index);
+    else this.#values[index] = this.#codec.readGet(response);
   }
 
-  result(): unknown[] {
+  result(): unknown[] | Promise<unknown[]> {
+    return this.#refused.length === 0 ? this.#values : this.#readTagged();
+  }
+
+  async #readTagged(): Promise<unknown[]> {
+    const read = async (index: number): Promise<void> => {
+      this.#values[index] = await this.#tags.get(this.keyAt(index), this.#codec, this.#options);
+    };
+    for (let at = 0; at < this.#refused.length; at += TAGGED_SLICE)
+      await Promise.all(this.#refused.slice(at, at + TAGGED_SLICE).map(read));
     return this.#values;
   }
 }

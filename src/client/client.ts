@@ -46,14 +46,13 @@ import {
   readApplied,
   readBigCounter,
   readCounter,
-  readExists,
   readOk,
   readRawScanPage,
   readScanPage,
-  readTtl,
   type ScanPage,
 } from '../protocol/results.js';
 import type { SerializerOption } from '../protocol/serializer.js';
+import type { TagSnapshot } from '../protocol/taggedEntry.js';
 import { readText } from '../protocol/text.js';
 import type { TypedValue } from '../protocol/typedValue.js';
 import { FLAG_PATTERN, LEVEL_ONE } from '../protocol/wire.js';
@@ -95,6 +94,7 @@ import { scanCluster } from './routing/scan.js';
 import type { Runtime } from './runtime.js';
 import { type ReadResult, SingleCall } from './singleCall.js';
 import { StrongClient, type SubmitCall } from './strong.js';
+import { type GetOptions, hasTags, type TagOptions, Tags } from './tags.js';
 
 /** Options of `close`. */
 export interface CloseOptions {
@@ -130,6 +130,7 @@ export class Client<V = unknown> {
   readonly #runtime: Runtime;
   readonly #readThrough: ReadThrough;
   readonly #lockDeps: LockDeps;
+  readonly #tags: Tags;
   /** Shared with the views of this client. It connects on first use. */
   readonly #pubSub: { connection?: PubSubConnection };
   /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
@@ -147,6 +148,11 @@ export class Client<V = unknown> {
     this.#runtime = runtime;
     this.#clock = runtime.clock;
     this.strong = this.#createStrong(this.#codec);
+    this.#tags = new Tags(runtime, this.#timeoutMs.bind(this), (request, read, call) =>
+      isRead(request.opcode)
+        ? this.#call(() => request, read, call, true)
+        : this.#write(() => request, read, call),
+    );
     this.#pubSub = source instanceof Client ? source.#pubSub : {};
     if (source instanceof Client) {
       this.#settings = source.#settings;
@@ -213,20 +219,22 @@ export class Client<V = unknown> {
   }
 
   /** Resolves to the value of `key`, or undefined on a miss. */
-  get<T extends V = V>(key: Key, options?: CallOptions): Promise<T | undefined> {
-    const read = this.#codec.readGet as ReadResult<T | undefined>;
+  get<T extends V = V>(key: Key, options?: GetOptions): Promise<T | undefined> {
+    if (hasTags(options)) return this.#tags.get(key, this.#codec, options);
+    const read = this.#tags.getReader<T>(key, this.#codec, options);
     return this.#call(() => getRequest(key, false, options), read, options, true);
   }
 
   /** Resolves to `{ value, version, ttlMs }`, or undefined on a miss. */
-  getWithMeta<T extends V = V>(key: Key, options?: CallOptions): Promise<Meta<T> | undefined> {
-    const read = this.#codec.readGetWithMeta as ReadResult<Meta<T> | undefined>;
+  getWithMeta<T extends V = V>(key: Key, options?: GetOptions): Promise<Meta<T> | undefined> {
+    if (hasTags(options)) return this.#tags.getWithMeta(key, this.#codec, options);
+    const read = this.#tags.metaReader<T>(key, this.#codec, options);
     return this.#call(() => getRequest(key, true, options), read, options, true);
   }
 
   /** Resolves to whether `key` exists, without transferring its value. Counts as an access. */
   has(key: Key, options?: CallOptions): Promise<boolean> {
-    return this.#call(() => metaRequest(key, options), readExists, options, true);
+    return this.ttl(key, options).then((ttlMs) => ttlMs !== undefined);
   }
 
   /**
@@ -234,7 +242,8 @@ export class Client<V = unknown> {
    * expire, and undefined on a miss. Does not transfer the value. Counts as an access.
    */
   ttl(key: Key, options?: CallOptions): Promise<number | undefined> {
-    return this.#call(() => metaRequest(key, options), readTtl, options, true);
+    const read = this.#tags.ttlReader(key, options);
+    return this.#call(() => metaRequest(key, options), read, options, true);
   }
 
   /**
@@ -256,7 +265,8 @@ export class Client<V = unknown> {
    * Stores a value, by default without expiry. Resolves to false if `ifAbsent`, `ifPresent` or
    * `ifVersion` was not met. Rejects with `TooLargeError` or `NoSpaceError` if it does not fit.
    */
-  set(key: Key, value: V, options?: SetOptions & CallOptions): Promise<boolean> {
+  set(key: Key, value: V, options?: SetOptions & TagOptions & CallOptions): Promise<boolean> {
+    if (hasTags(options)) return this.#tags.set(key, value, this.#codec, options);
     return this.#write(
       () => setRequest(key, this.#codec.encode(value), options, false),
       readApplied,
@@ -276,6 +286,16 @@ export class Client<V = unknown> {
       read,
       options,
     );
+  }
+
+  /** Turns all entries with any of `tags` into misses, with one delete per tag. */
+  invalidateTags(tags: readonly string[], options?: CallOptions): Promise<void> {
+    return this.#tags.invalidate(tags, options);
+  }
+
+  /** Call it before computing a value, and pass the result to `set` as `tags`. */
+  snapshotTags(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
+    return this.#tags.snapshot(tags, options);
   }
 
   /** Deletes a key. Resolves to false if it was absent or `ifVersion` did not match. */
@@ -368,7 +388,7 @@ export class Client<V = unknown> {
 
   /** Resolves to the values of `keys` in the same order, with undefined for each miss. */
   getMany<T extends V = V>(keys: Iterable<Key>, options?: CallOptions): Promise<(T | undefined)[]> {
-    const build = (): GetBatch => new GetBatch(keys, options, this.#codec);
+    const build = (): GetBatch => new GetBatch(keys, options, this.#codec, this.#tags);
     return this.#batch(build, options) as Promise<(T | undefined)[]>;
   }
 

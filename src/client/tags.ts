@@ -3,17 +3,20 @@
  * tokens of its tags, and is a miss unless all of them are still there. Invalidation deletes the
  * key of the tag, so a tag that is evicted or lost also causes only misses.
  */
-import type { Clock } from '../base/clock.js';
-import type { Random } from '../base/random.js';
 import type { Key, Meta, SetOptions } from '../protocol/apiTypes.js';
 import { toBase64Url } from '../protocol/base64Url.js';
 import { copyBytes } from '../protocol/bytes.js';
 import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError, ValueError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
-import { checkCallOptions, delRequest, getRequest, setRequest } from '../protocol/requestBuilders.js';
+import {
+  checkCallOptions,
+  delRequest,
+  getRequest,
+  setRequest,
+} from '../protocol/requestBuilders.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
-import { readApplied, readExists } from '../protocol/results.js';
+import { readApplied, readExists, readTtl } from '../protocol/results.js';
 import { STATUS } from '../protocol/status.js';
 import {
   checkTags,
@@ -28,6 +31,7 @@ import {
 import { readText } from '../protocol/text.js';
 import { TYPE_TAGGED } from '../protocol/wire.js';
 import type { CallOptions } from './options.js';
+import type { Runtime } from './runtime.js';
 import type { ReadResult } from './singleCall.js';
 
 /** Options of `get` and `getWithMeta`. */
@@ -49,17 +53,10 @@ export interface TagOptions {
 }
 
 /** Sends one request. It is repeated after a lost connection if it reads, or with `retryWrites`. */
-export type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
+type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
 
 /** Sends the requests of one call, within one timeout. */
 type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) => Promise<T>;
-
-export interface TagDeps {
-  readonly send: Send;
-  readonly timeoutMs: (options: CallOptions | undefined) => number;
-  readonly clock: Clock;
-  readonly random: Random;
-}
 
 const NO_TAGS: TagSnapshot = new Map();
 
@@ -104,37 +101,75 @@ function checkSnapshot(snapshot: TagSnapshot): TagSnapshot {
 export const mayBeTagged = (response: ResponseReader): boolean =>
   response.status === STATUS.WRONG_TYPE;
 
+/** True also for `tags: undefined`, which the request builders would refuse as unknown. */
+export function hasTags<T extends object>(options: T | undefined): options is T {
+  return typeof options === 'object' && options !== null && 'tags' in options;
+}
+
+/** A reader may return a promise, which the promise of its call adopts. */
+const adopted = <T>(result: Promise<T>): T => result as T;
+
+/** The caller may reuse a buffer once the call is made. */
+const retained = (key: Key): Key => (key instanceof Uint8Array ? copyBytes(key) : key);
+
 /** The calls of a client that involve tags. They reject, and never throw. */
 export class Tags {
-  readonly #deps: TagDeps;
+  readonly #runtime: Runtime;
+  readonly #timeoutMs: (options: CallOptions | undefined) => number;
+  readonly #send: Send;
 
-  constructor(deps: TagDeps) {
-    this.#deps = deps;
+  constructor(runtime: Runtime, timeoutMs: (options?: CallOptions) => number, send: Send) {
+    this.#runtime = runtime;
+    this.#timeoutMs = timeoutMs;
+    this.#send = send;
   }
 
   #begin(options: CallOptions | undefined): Step {
-    const { send, clock, timeoutMs } = this.#deps;
-    const deadlineMs = clock.monotonicMs() + timeoutMs(options);
+    const { clock } = this.#runtime;
+    const deadlineMs = clock.monotonicMs() + this.#timeoutMs(options);
     return (request, read, retryWrites = options?.retryWrites) => {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
-      return send(request, read, { level: options?.level, retryWrites, timeoutMs });
+      return this.#send(request, read, { level: options?.level, retryWrites, timeoutMs });
     };
   }
 
-  /** Reads a plain value or a valid tagged entry. */
-  async get(key: Key, codec: Codec, options?: GetOptions): Promise<unknown> {
-    return (await this.getWithMeta(key, codec, options))?.value;
+  /** Reads the response to a plain GET, and reads the key again if it may be a tagged entry. */
+  getReader<T>(key: Key, codec: Codec, options?: CallOptions): ReadResult<T | undefined> {
+    const kept = retained(key);
+    return (response) =>
+      mayBeTagged(response)
+        ? adopted(this.get<T>(kept, codec, options))
+        : (codec.readGet(response) as T);
   }
 
-  async getWithMeta(
-    key: Key,
-    codec: Codec,
-    options?: GetOptions,
-  ): Promise<Meta<unknown> | undefined> {
+  /** Like `getReader`, for `getWithMeta`. */
+  metaReader<T>(key: Key, codec: Codec, options?: CallOptions): ReadResult<Meta<T> | undefined> {
+    const kept = retained(key);
+    return (response) =>
+      mayBeTagged(response)
+        ? adopted(this.getWithMeta<T>(kept, codec, options))
+        : (codec.readGetWithMeta(response) as Meta<T>);
+  }
+
+  /** Like `getReader`, for `ttl`. The tags of an entry are in its value, so that is read too. */
+  ttlReader(key: Key, options?: CallOptions): ReadResult<number | undefined> {
+    const kept = retained(key);
+    return (response) =>
+      response.encoding === TYPE_TAGGED
+        ? adopted(this.find(kept, options).then((item) => item && (item.ttlMs ?? Infinity)))
+        : readTtl(response);
+  }
+
+  /** Reads a plain value or a valid tagged entry. */
+  async get<T>(key: Key, codec: Codec, options?: GetOptions): Promise<T | undefined> {
+    return (await this.getWithMeta<T>(key, codec, options))?.value;
+  }
+
+  async getWithMeta<T>(key: Key, codec: Codec, options?: GetOptions): Promise<Meta<T> | undefined> {
     const item = await this.find(key, options);
     if (item === undefined) return undefined;
     const { value, encoding } = item.value;
-    return { ...item, value: codec.decode(value, 0, value.length, encoding) };
+    return { ...item, value: codec.decode(value, 0, value.length, encoding) as T };
   }
 
   /** Like `getWithMeta`, without decoding. */
@@ -185,7 +220,7 @@ export class Tags {
   }
 
   #create(tag: string, step: Step): Promise<string> {
-    const token = toBase64Url(this.#deps.random.bytes((TOKEN_LENGTH * 3) / 4));
+    const token = toBase64Url(this.#runtime.random.bytes((TOKEN_LENGTH * 3) / 4));
     const request = setRequest(keyOf(tag), token, { ifAbsent: true, returnOld: true }, false);
     // Sent again, it could bring back a token that was used and invalidated in between.
     return step(request, (response) => (readApplied(response) ? token : bodyText(response)), false);
@@ -206,7 +241,7 @@ export class Tags {
     const names = checkTags(tags as readonly string[]);
     if (names.length === 0) return step(request, readApplied);
     // The caller may reuse its buffers while the tokens are read.
-    if (key instanceof Uint8Array) request.key = copyBytes(key);
+    request.key = retained(key);
     if (value instanceof Uint8Array && request.value === value) request.value = copyBytes(value);
     return step(withTags(request, await this.#snapshot(names, step)), readApplied);
   }

@@ -26,7 +26,13 @@ import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consis
 import { metaFlagsFor, responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_NO_VALUE, OP_GET, RESPONSE_HAS_VALUE, TYPE_MASK, TYPE_TAGGED } from '../../protocol/wire.js';
+import {
+  FLAG_NO_VALUE,
+  OP_GET,
+  RESPONSE_HAS_VALUE,
+  TYPE_MASK,
+  TYPE_TAGGED,
+} from '../../protocol/wire.js';
 import { type OwnerGroups, QuorumTracker } from '../replication/consistencyLevel.js';
 import { resolveVersions } from '../replication/readRepair.js';
 import {
