@@ -95,6 +95,7 @@ import type { Runtime } from './runtime.js';
 import { type ReadResult, SingleCall } from './singleCall.js';
 import { StrongClient, type SubmitCall } from './strong.js';
 import { type GetOptions, hasTags, type TagOptions, Tags } from './tags.js';
+import { ChangeStreams } from './watch/changeStreams.js';
 
 /** Options of `close`. */
 export interface CloseOptions {
@@ -106,6 +107,7 @@ const DEFAULT_DRAIN_MS = 5000;
 /** Maximum time that `getOrSet` waits for a loaded value to be stored, in milliseconds. */
 const STORE_TIMEOUT_MS = 250;
 
+const ignore = (): void => undefined;
 const AT_MOST_ONCE: CallPolicy = { level: LEVEL_ONE, idempotent: false };
 const IDEMPOTENT: CallPolicy = { level: LEVEL_ONE, idempotent: true };
 
@@ -131,6 +133,7 @@ export class Client<V = unknown> {
   readonly #readThrough: ReadThrough;
   readonly #lockDeps: LockDeps;
   readonly #tags: Tags;
+  readonly #changes: ChangeStreams;
   /** Shared with the views of this client. It connects on first use. */
   readonly #pubSub: { connection?: PubSubConnection };
   /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
@@ -158,6 +161,7 @@ export class Client<V = unknown> {
       this.#settings = source.#settings;
       this.session = source.session;
       this.#router = source.#router;
+      this.#changes = source.#changes;
       this.#readThrough = source.#readThrough;
       this.#lockDeps = source.#lockDeps;
       return;
@@ -170,6 +174,7 @@ export class Client<V = unknown> {
     const session = sessionOf(this.#settings);
     this.session = session;
     this.#router = new Router(seeds, this.#settings, runtime, session);
+    this.#changes = new ChangeStreams(this.#router, this.#settings, runtime);
     this.#readThrough = this.#createReadThrough();
     const { timeoutMs } = this.#settings;
     // The owner of a lock is text, whatever the serializer.
@@ -546,7 +551,7 @@ export class Client<V = unknown> {
   close(options?: CloseOptions): Promise<void> {
     for (const lock of this.#lockDeps.held) void lock.release();
     const drainMs = Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS);
-    const closing = this.#router.close(drainMs);
+    const closing = Promise.all([this.#router.close(drainMs), this.#changes.close()]).then(ignore);
     return this.#pubSub.connection?.close(drainMs).then(() => closing) ?? closing;
   }
 
