@@ -22,6 +22,8 @@ export const OP_INCR: u32 = 0x14;
 export const OP_MERGE: u32 = 0x15;
 export const OP_SCAN: u32 = 0x16;
 export const OP_CLEAR: u32 = 0x17;
+export const OP_LEASE: u32 = 0x1b;
+export const OP_FILL: u32 = 0x1c;
 
 export const FLAG_TTL: u32 = 1 << 0;
 export const FLAG_VERSION: u32 = 1 << 1;
@@ -102,6 +104,8 @@ export const CLOSE_MALFORMED: u32 = 4400;
 /** The default and maximum number of keys per SCAN. */
 export const SCAN_LIMIT_DEFAULT: u32 = 100;
 export const SCAN_LIMIT_MAX: u32 = 10000;
+/** A longer lease is shortened to this. */
+export const LEASE_MS_MAX: u64 = 3600 * 1000;
 /** The maximum size of a response message, unless a single response is larger. */
 export const MESSAGE_BYTES_MAX: u32 = 1 << 20;
 /** A request that finds no memory for this long gets BUSY. */

@@ -6,7 +6,7 @@ import {
   FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import { ITEM_TOMBSTONE, itemFlags, markUnlinked } from "../memory/item";
-import { TOMBSTONE_GRACE_MS } from "../memory/itemStatus";
+import { TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { nowMs, raiseFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { removeEntry } from "../table/entry";
@@ -36,7 +36,9 @@ export function remove(hash: u64): u32 {
     lookUp(hash, keyAt, keyLength);
     const old = current;
     if (old == 0) {
-      const outcome = isFeedEnabled() ? publishAbsentDelete(hash) : DONE;
+      let outcome = DONE;
+      if (present != 0 && isLease(present)) outcome = removePresent(hash);
+      else if (isFeedEnabled()) outcome = publishAbsentDelete(hash);
       if (outcome == DEFERRED) return DEFERRED;
       if (outcome == CHANGED) continue;
       count(COUNTER_DELETE_MISS);

@@ -13,6 +13,7 @@ import {
   FLAG_CURSOR, FLAG_DELTA, FLAG_EXPIRY, FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_INITIAL,
   FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_PEEK, FLAG_RETURN_OLD,
   FLAG_TOMBSTONE, FLAG_TTL, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_CLEAR, OP_DELETE,
+  OP_FILL, OP_LEASE,
   OP_GET, OP_HELLO, OP_INCR, OP_MERGE, OP_PING, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX,
   STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT,
   STATUS_UNSUPPORTED, TYPE_ANY, TYPE_MASK, TYPE_SORTED_SET,
@@ -23,6 +24,7 @@ import { clear } from "./clear";
 import { remove } from "./delete";
 import { get } from "./get";
 import { incr } from "./incr";
+import { fill, lease } from "./lease";
 import { merge } from "./merge";
 import { DONE } from "./outcome";
 import { ping } from "./ping";
@@ -45,6 +47,8 @@ const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLA
   | FLAG_WITH_META;
 const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
   | FLAG_IF_PRESENT | FLAG_NO_VALUE | FLAG_CURSOR;
+const LEASE_FLAGS: u32 = FLAG_TTL | FLAG_VERSION;
+const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
 const LEVEL_MAX: u32 = 2;
@@ -62,6 +66,8 @@ function flagsFor(op: u32): u32 {
     case OP_MERGE: return MERGE_FLAGS;
     case OP_SCAN: return SCAN_FLAGS;
     case OP_CLEAR: return FLAG_VERSION;
+    case OP_LEASE: return LEASE_FLAGS;
+    case OP_FILL: return FILL_FLAGS;
     default: return 0;
   }
 }
@@ -70,7 +76,9 @@ function flagsFor(op: u32): u32 {
 function commandFor(op: u32): u32 {
   switch (op) {
     case OP_GET: return COMMAND_GET;
-    case OP_SET: return COMMAND_SET;
+    case OP_SET:
+    case OP_LEASE:
+    case OP_FILL: return COMMAND_SET;
     case OP_DELETE: return COMMAND_DELETE;
     case OP_TOUCH: return COMMAND_TOUCH;
     case OP_INCR: return COMMAND_INCR;
@@ -84,7 +92,12 @@ function commandFor(op: u32): u32 {
 
 @inline
 export function hasKey(op: u32): bool {
-  return op - OP_GET <= OP_MERGE - OP_GET;
+  return op - OP_GET <= OP_MERGE - OP_GET || isLeaseOrFill(op);
+}
+
+@inline
+function isLeaseOrFill(op: u32): bool {
+  return op - OP_LEASE <= OP_FILL - OP_LEASE;
 }
 
 /** Runs the request parsed by `readRequest` with the given permissions. */
@@ -100,6 +113,8 @@ export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): 
     case OP_MERGE: return runRecord(op, hash, permissions);
     case OP_SCAN: return scan();
     case OP_CLEAR: return isReplayedClear(op) ? runRecord(op, hash, permissions) : clear();
+    case OP_LEASE: return lease(hash);
+    case OP_FILL: return fill(hash);
     default: return ping();
   }
 }
@@ -162,7 +177,8 @@ export function waitedMs(arrivalMs: u32): i32 {
 @inline
 function isWrite(op: u32): bool {
   // A merge with a location refers to a record that is already in the data log.
-  return (op >= OP_SET && op <= OP_MERGE && !has(FLAG_LOCATION)) || op == OP_CLEAR;
+  return (op >= OP_SET && op <= OP_MERGE && !has(FLAG_LOCATION)) || op == OP_CLEAR
+    || isLeaseOrFill(op);
 }
 
 /** Whether the request replays a clear made elsewhere. */
@@ -195,8 +211,10 @@ function isKeyedValid(op: u32): bool {
   if (keyLength == 0) return false;
   // The version in a PEEK is used only for routing.
   if (op == OP_GET) return valueLength == 0 && (has(FLAG_PEEK) || !has(FLAG_VERSION));
-  if (op != OP_SET && op != OP_MERGE && valueLength != 0) return false;
   if (!isExpiryValid()) return false;
+  if (op == OP_FILL) return has(FLAG_VERSION) && !(has(FLAG_NO_VALUE) && valueLength != 0);
+  if (op != OP_SET && op != OP_MERGE && valueLength != 0) return false;
+  if (op == OP_LEASE) return has(FLAG_TTL);
   if (op == OP_DELETE && has(FLAG_PEEK)) return flags == (FLAG_PEEK | FLAG_VERSION);
   if (has(FLAG_KEEP_TTL) && has(FLAG_TTL | FLAG_EXPIRY)) return false;
   return !(has(FLAG_IF_ABSENT) && has(FLAG_IF_PRESENT | FLAG_VERSION))

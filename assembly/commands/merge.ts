@@ -17,7 +17,7 @@ import {
   itemVersion, lifetimeFor,
 } from "../memory/item";
 import {
-  compareValue, isExpiredForPeers, isPrematureTombstone, valueLength as lengthOf,
+  compareValue, isExpiredForPeers, isLease, isPrematureTombstone, valueLength as lengthOf,
 } from "../memory/itemStatus";
 import { isStub, setLocation, stubLength } from "../memory/stub";
 import { recordMerged } from "../memory/version";
@@ -102,6 +102,8 @@ function respondSuperseded(): u32 {
 function isNewer(version: u64, tombstone: u32, item: u32): bool {
   const storedVersion = itemVersion(item);
   if (version != storedVersion) return version > storedVersion;
+  // Peers hold a lease as an ordinary tombstone, and repair may send that copy back.
+  if (isLease(item)) return false;
   // A peer whose clock is behind may still send a value that has expired here.
   if (isExpiredForPeers(item)) {
     return tombstone != 0 || expiryMs() == 0 || isPrematureTombstone(item);

@@ -29,6 +29,8 @@ export const TOMBSTONE_GRACE_MS: u64 = 24 * 3600 * 1000;
 
 /** The kind of an expiry tombstone; never used by a value. */
 export const KIND_EXPIRED: u32 = 0xff;
+/** The kind of a tombstone that is a lease (`commands/lease.ts`); never used by a value. */
+export const KIND_LEASE: u32 = 0xfe;
 
 @inline
 export function isPaged(item: u32): bool {
@@ -97,6 +99,12 @@ export function isTombstone(item: u32): bool {
 @inline
 export function isExpiryTombstone(item: u32): bool {
   return (itemFlags(item) & ITEM_TOMBSTONE) != 0 && itemKind(item) == KIND_EXPIRED;
+}
+
+/** Whether the item is a lease that no clear has voided. It may have ended. */
+@inline
+export function isLease(item: u32): bool {
+  return isTombstone(item) && itemKind(item) == KIND_LEASE && !isCleared(item);
 }
 
 /**

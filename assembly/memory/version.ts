@@ -109,6 +109,15 @@ export function versionAfter(item: u32): u64 {
   return recordIssued(max<u64>(clockVersion, max<u64>(old, clearVersion) + 1));
 }
 
+/**
+ * The version for replacing `lease`. It ignores the clock, so that it loses to a write which
+ * another node made during the lease, even if that write arrives later.
+ */
+@inline
+export function versionOfFill(lease: u32): u64 {
+  return recordIssued(itemVersion(lease) + 1);
+}
+
 /** The version for inserting a key that has no entry. */
 @inline
 export function versionOfInsert(hash: u64): u64 {

@@ -18,6 +18,7 @@ import {
   FLAG_INITIAL,
   FLAG_KEEP_TTL,
   FLAG_LIMIT,
+  FLAG_NO_VALUE,
   FLAG_PEEK,
   FLAG_TOMBSTONE,
   FLAG_TTL,
@@ -31,8 +32,10 @@ import {
   MAX_TTL_MS,
   OP_CLEAR,
   OP_DELETE,
+  OP_FILL,
   OP_GET,
   OP_IDENTIFY,
+  OP_LEASE,
   OP_MERGE,
   OP_SCAN,
   REQUEST_DEADLINE_AT,
@@ -242,6 +245,12 @@ export class RequestReader {
     return version <= (this.opcode === OP_CLEAR ? MAX_CLEAR_VERSION : MAX_MERGE_VERSION);
   }
 
+  /** FILL names its lease, and a release has no value. */
+  #isFillValid(): boolean {
+    if ((this.flags & FLAG_VERSION) === 0) return false;
+    return (this.flags & FLAG_NO_VALUE) === 0 || this.end === this.valueAt;
+  }
+
   #areFlagsCompatible(): boolean {
     const { opcode, flags } = this;
     const isPeek = (flags & FLAG_PEEK) !== 0;
@@ -251,6 +260,8 @@ export class RequestReader {
     if (hasMultipleBits(flags, FLAG_TTL | FLAG_EXPIRY | FLAG_KEEP_TTL)) return false;
     if (flags & FLAG_IF_ABSENT && flags & (FLAG_IF_PRESENT | FLAG_VERSION)) return false;
     if (flags & FLAG_TOMBSTONE && this.end !== this.valueAt) return false;
+    if (opcode === OP_LEASE) return (flags & FLAG_TTL) !== 0;
+    if (opcode === OP_FILL) return this.#isFillValid();
     const isRecord = this.opcode === OP_MERGE || this.opcode === OP_CLEAR;
     return !isRecord || this.#isRecordValid();
   }

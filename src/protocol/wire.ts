@@ -93,6 +93,12 @@ export const OP_CALL = 0x18;
 export const OP_PUT_SIBLING = 0x19;
 /** Joins a whole register of siblings, such as one from a backup, with the stored one. */
 export const OP_JOIN_SIBLINGS = 0x1a;
+/** Returns a key's value, or else grants one client at a time the right to compute it. */
+export const OP_LEASE = 0x1b;
+/** Stores a value in place of a lease, or releases the lease. */
+export const OP_FILL = 0x1c;
+/** The longest lease, in milliseconds. */
+export const MAX_LEASE_MS = 3_600_000;
 
 /** Returns the latest cluster topology. */
 export const OP_TOPOLOGY = 0x30;

@@ -18,6 +18,7 @@ import {
   OP_COMPARE,
   OP_GET,
   OP_INCR,
+  OP_LEASE,
   OP_PUBLISH,
   OP_SCAN,
   OP_SUBSCRIBE,
@@ -41,6 +42,11 @@ export interface Operation {
 
 /** Requests with these flags need more than their command does. */
 const SPECIAL_FLAGS = FLAG_PEEK | FLAG_RETURN_OLD;
+/** Commands that are also denied with any of the commands whose work they can do. */
+const DENIED_WITH: Readonly<Record<string, readonly string[]>> = {
+  lease: ['get', 'set'],
+  fill: ['set'],
+};
 /** Above every size on the wire, and still a small integer for V8. */
 const NO_LIMIT = 2 ** 30;
 
@@ -117,7 +123,7 @@ export class Privileges {
 
   /** A write that returns the stored value is a read too. */
   #scopeFor({ opcode, category = 'admin' }: Command, flags: number): KeyScope {
-    const returnsValue = opcode === OP_INCR || (flags & FLAG_RETURN_OLD) !== 0;
+    const returnsValue = opcode === OP_INCR || opcode === OP_LEASE || (flags & FLAG_RETURN_OLD) !== 0;
     return category === 'write' && returnsValue
       ? this.#readableAndWritable
       : this.#scopes[category];
@@ -127,7 +133,10 @@ export class Privileges {
   checkOperation({ name, category }: Operation): Rule | undefined {
     if (category === undefined) return undefined;
     if (this.#scopes[category].isEmpty) return 'role';
-    return this.#deniedCommands.includes(name) ? 'denied_command' : undefined;
+    const denied = this.#deniedCommands;
+    const isDenied =
+      denied.includes(name) || DENIED_WITH[name]?.some((other) => denied.includes(other));
+    return isDenied ? 'denied_command' : undefined;
   }
 
   /** The rule that refuses the reader's current request, if any. */

@@ -1,0 +1,115 @@
+/**
+ * LEASE and FILL: the right to compute a missing value, as in memcached (Nishtala et al., "Scaling
+ * Memcache at Facebook", section 3.2.1).
+ *
+ * A lease is a tombstone of KIND_LEASE, and its version identifies it. Any write replaces it, and
+ * so voids it. It may replace the tombstone of a delete, so it expires one grace period after the
+ * lease ends. To the data log and to peers it is a delete. Both commands are counted as SET.
+ */
+import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
+import {
+  FIELD_BYTES, FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, LEASE_MS_MAX, RESPONSE_TTL, RESPONSE_VERSION,
+  STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK,
+} from "../base/wire";
+import { ITEM_LOCATED, ITEM_TOMBSTONE, itemExpiryMs, itemType, itemVersion } from "../memory/item";
+import { KIND_LEASE, TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
+import { isStub } from "../memory/stub";
+import { nowMs, versionOfFill } from "../memory/version";
+import { isReplicating } from "../table/feed";
+import { rejectWrongType } from "./condition";
+import { DEFERRED, DONE } from "./outcome";
+import { awaitValue } from "./pendingReads";
+import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
+import { respond, respondStatus, respondValue } from "./response";
+import {
+  NO_MEMORY, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, present, write,
+} from "./write";
+
+/**
+ * Responds with the key's value, or grants a lease of TTL milliseconds, or reports the lease of
+ * another client. A value that has the request's VERSION counts as missing.
+ */
+export function lease(hash: u64): u32 {
+  const fit = checkFits(keyLength, 0);
+  if (fit != STATUS_OK) return reject(COUNTER_SET_ERROR, fit);
+  const leaseMs = min<u64>(field(FLAG_TTL), LEASE_MS_MAX);
+  beginWrite();
+  while (true) {
+    lookUp(hash, keyAt, keyLength);
+    if (current != 0 && !isRequestedVersion(current)) return respondCurrent();
+    const heldMs = present == 0 ? 0 : remainingMs(present);
+    if (heldMs != 0) {
+      count(COUNTER_SET_MISS);
+      return respondLease(STATUS_EXISTS, itemVersion(present), heldMs);
+    }
+    const version = nextVersion(hash);
+    const expiry = nowMs + leaseMs + TOMBSTONE_GRACE_MS;
+    const result = write(hash, keyAt, keyLength, 0, 0, KIND_LEASE, ITEM_TOMBSTONE, version, expiry);
+    if (result == NO_MEMORY) return DEFERRED;
+    if (result != WRITTEN) continue;
+    count(COUNTER_SET_OK);
+    return respondLease(STATUS_OK, version, leaseMs);
+  }
+}
+
+/**
+ * Replaces the lease that has the request's VERSION with a value, or with NO_VALUE releases it. A
+ * lease that has ended can be filled until another replaces it.
+ */
+export function fill(hash: u64): u32 {
+  const fit = checkFits(keyLength, valueLength);
+  if (fit != STATUS_OK) return reject(COUNTER_SET_ERROR, fit);
+  const isRelease = has(FLAG_NO_VALUE);
+  const flags = isRelease ? ITEM_TOMBSTONE : ITEM_LOCATED;
+  // Without replication no tombstone is needed, so it expires at once.
+  const expiry = isRelease ? nowMs + (isReplicating() ? TOMBSTONE_GRACE_MS : 0) : expiryMs();
+  beginWrite();
+  while (true) {
+    lookUp(hash, keyAt, keyLength);
+    if (present == 0 || !isLease(present) || !isRequestedVersion(present)) {
+      return reject(COUNTER_SET_MISS, STATUS_NOT_FOUND);
+    }
+    const result = write(
+      hash, keyAt, keyLength, valueAt, valueLength, isRelease ? 0 : kind(), flags,
+      versionOfFill(present), expiry,
+    );
+    if (result == NO_MEMORY) return DEFERRED;
+    if (result != WRITTEN) continue;
+    count(COUNTER_SET_OK);
+    respondStatus(STATUS_OK);
+    return DONE;
+  }
+}
+
+function isRequestedVersion(item: u32): bool {
+  return has(FLAG_VERSION) && itemVersion(item) == field(FLAG_VERSION);
+}
+
+/** The milliseconds until the lease `item` ends; 0 if it has ended or is no lease. */
+function remainingMs(item: u32): u64 {
+  if (!isLease(item)) return 0;
+  const remaining = i64(itemExpiryMs(item) - TOMBSTONE_GRACE_MS - nowMs);
+  // More than the maximum remains only if the clock was set back.
+  return remaining > 0 && u64(remaining) <= LEASE_MS_MAX ? u64(remaining) : 0;
+}
+
+function respondCurrent(): u32 {
+  if (itemType(current) != 0) return rejectWrongType(COUNTER_SET_ERROR);
+  if (isStub(current)) return awaitValue(current);
+  count(COUNTER_SET_MISS);
+  respondValue(STATUS_OK, current, true);
+  return DONE;
+}
+
+function respondLease(status: u32, version: u64, leaseMs: u64): u32 {
+  const at = respond(status, RESPONSE_VERSION | RESPONSE_TTL, 0, 0);
+  store<u64>(at, version);
+  store<u64>(at, leaseMs, FIELD_BYTES);
+  return DONE;
+}
+
+function reject(counter: u32, status: u32): u32 {
+  count(counter);
+  respondStatus(status);
+  return DONE;
+}
