@@ -1,0 +1,176 @@
+/**
+ * One attempt of `getOrSet`: reads the key, and runs the loader if no other client does. A cache
+ * failure never fails it.
+ *
+ * A missing key is loaded under its lease. A stale value must stay readable while it is refreshed,
+ * so that lease is on a companion key, and the new value is written if the version is unchanged.
+ */
+import type { Random } from '../base/random.js';
+import type { Key, Meta } from '../protocol/apiTypes.js';
+import type { Codec } from '../protocol/codec.js';
+import { InvalidArgumentError, SerializerMismatchError } from '../protocol/errors.js';
+import type { Request } from '../protocol/request.js';
+import { delRequest, setRequest } from '../protocol/requestBuilders.js';
+import { textBytes } from '../protocol/text.js';
+import { checkValue } from '../protocol/value.js';
+import type { LoadPolicy } from './getOrSetOptions.js';
+import {
+  awaitLease,
+  fillRequest,
+  type LeaseDeps,
+  type LeaseRequest,
+  releaseLease,
+  tryLease,
+} from './leases.js';
+import type { CallOptions } from './options.js';
+
+export interface CacheAsideDeps extends LeaseDeps {
+  readonly random: Random;
+  /** Fails fast, like `submit`. */
+  get(key: Key, options: CallOptions, codec: Codec): Promise<Meta<unknown> | undefined>;
+}
+
+export interface Load {
+  readonly key: Key;
+  readonly codec: Codec;
+  readonly policy: LoadPolicy;
+  readonly load: () => unknown;
+}
+
+/** A suffix keeps the companion key under the prefixes that the client's roles allow. */
+const REFRESH_SUFFIX = ':orlop-refresh';
+const ignore = (): undefined => undefined;
+
+export class CacheAside {
+  readonly #deps: CacheAsideDeps;
+  readonly #key: Key;
+  readonly #codec: Codec;
+  readonly #policy: LoadPolicy;
+  readonly #load: () => unknown;
+  readonly #onLoad: () => void;
+
+  /** `onLoad` is called when the result starts to depend on this attempt's loader. */
+  constructor(deps: CacheAsideDeps, { key, codec, policy, load }: Load, onLoad: () => void) {
+    this.#deps = deps;
+    // The caller may reuse its buffer while the loader runs.
+    this.#key = typeof key === 'string' ? key : Uint8Array.from(key);
+    this.#codec = codec;
+    this.#policy = policy;
+    this.#load = load;
+    this.#onLoad = onLoad;
+  }
+
+  async run(): Promise<unknown> {
+    const found = await this.#get();
+    if (found === undefined) return this.#loadWithoutStoring();
+    const entry = found.response;
+    if (entry === undefined) return this.#loadMissing();
+    const { staleMs, revalidateMs } = this.#policy;
+    const staleForMs = staleMs - (entry.ttlMs ?? Number.POSITIVE_INFINITY);
+    if (staleForMs > revalidateMs) return this.#refreshOrKeep(entry.version);
+    if (staleForMs > 0) this.#refreshInBackground(entry.version).catch(ignore);
+    return entry.value;
+  }
+
+  #get(): Promise<{ response: Meta<unknown> | undefined } | undefined> {
+    return ignoreCacheFailure(this.#deps.get(this.#key, this.#policy.call, this.#codec));
+  }
+
+  async #loadWithoutStoring(): Promise<unknown> {
+    this.#onLoad();
+    const value = await this.#load();
+    // Whether a value is refused must not depend on the cache's health.
+    if (value !== undefined) checkValue(this.#codec.encode(value));
+    return value;
+  }
+
+  async #loadMissing(): Promise<unknown> {
+    const { leaseMs, call } = this.#policy;
+    const lease = { key: this.#key, leaseMs, call, read: this.#codec.readGetWithMeta };
+    const result = (await ignoreCacheFailure(awaitLease(this.#deps, lease)))?.response;
+    if (result?.kind === 'value') return result.entry?.value;
+    if (result?.kind !== 'granted') return this.#loadWithoutStoring();
+    let isSettled = false;
+    try {
+      this.#onLoad();
+      const value = await this.#load();
+      if (value !== undefined)
+        isSettled = await this.#store(fillRequest(this.#setRequest(value), result.version));
+      return value;
+    } finally {
+      if (!isSettled) await releaseLease(this.#deps, lease, result.version);
+    }
+  }
+
+  #setRequest(value: unknown, ifVersion?: bigint): Request {
+    const options = { ...this.#policy.expiry(this.#deps.random), ifVersion };
+    return setRequest(this.#key, this.#codec.encode(value), options, false);
+  }
+
+  /** Resolves to whether the node executed the write, even if its condition failed. */
+  async #store(request: Request): Promise<boolean> {
+    return (await ignoreCacheFailure(this.#deps.store(request, this.#policy.call))) !== undefined;
+  }
+
+  #refreshLease(): LeaseRequest {
+    const { leaseMs, call } = this.#policy;
+    const key =
+      typeof this.#key === 'string'
+        ? this.#key + REFRESH_SUFFIX
+        : Uint8Array.from([...this.#key, ...textBytes(REFRESH_SUFFIX)]);
+    return { key, leaseMs, call, read: ignore };
+  }
+
+  /** If the loader fails the lease is kept, so that the source is asked once per lease time. */
+  async #refreshInBackground(version: bigint): Promise<void> {
+    const lease = this.#refreshLease();
+    const result = await tryLease(this.#deps, lease);
+    if (result.kind !== 'granted') return;
+    await this.#refresh(version);
+    await releaseLease(this.#deps, lease, result.version);
+  }
+
+  /** Waits for a refresh. If it fails, resolves to the old value, provided that still exists. */
+  async #refreshOrKeep(version: bigint): Promise<unknown> {
+    const lease = this.#refreshLease();
+    const result = await awaitLease(this.#deps, lease).catch(ignore);
+    let failure: { error: unknown } | undefined;
+    try {
+      const refreshed =
+        result?.kind === 'held' ? undefined : await this.#refresh(version, this.#onLoad);
+      if (refreshed !== undefined) return refreshed.value;
+    } catch (error) {
+      failure = { error };
+    } finally {
+      if (result?.kind === 'granted') await releaseLease(this.#deps, lease, result.version);
+    }
+    const entry = (await this.#get())?.response;
+    if (entry !== undefined) return entry.value;
+    if (failure !== undefined) throw failure.error;
+    return this.#loadMissing();
+  }
+
+  /** Replaces the value of `version`. Resolves to undefined if another client was first. */
+  async #refresh(version: bigint, onLoad?: () => void): Promise<{ value: unknown } | undefined> {
+    if ((await this.#get())?.response?.version !== version) return undefined;
+    onLoad?.();
+    const value = await this.#load();
+    await this.#store(
+      value === undefined
+        ? delRequest(this.#key, { ifVersion: version }, false)
+        : this.#setRequest(value, version),
+    );
+    return { value };
+  }
+}
+
+/** Resolves to undefined if the call fails, unless the mistake is that of the caller. */
+async function ignoreCacheFailure<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
+  try {
+    return { response: await call };
+  } catch (error) {
+    if (error instanceof InvalidArgumentError || error instanceof SerializerMismatchError)
+      throw error;
+    return undefined;
+  }
+}

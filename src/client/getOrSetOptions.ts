@@ -1,0 +1,73 @@
+/** The options of `getOrSet`, and their validation. */
+import type { Random } from '../base/random.js';
+import type { Expiry, Key } from '../protocol/apiTypes.js';
+import { checkOptions } from '../protocol/arguments.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import { EXPIRY_OPTIONS, parseTtl, setRequest } from '../protocol/requestBuilders.js';
+import { MAX_LEASE_MS, MAX_TTL_MS } from '../protocol/wire.js';
+import type { CallOptions } from './options.js';
+
+/** Options of `getOrSet`. Durations are milliseconds or strings such as `'10s'`. */
+export interface GetOrSetOptions extends Expiry, CallOptions {
+  /** How long other callers wait for the loader before one takes over. Default: 10 s; at most 1 h. */
+  readonly leaseTime?: number | string | undefined;
+  /** For this long after `ttl`, return the old value and refresh it in the background. */
+  readonly staleWhileRevalidate?: number | string | undefined;
+  /** For this long after `ttl`, return the old value if the loader fails. */
+  readonly staleIfError?: number | string | undefined;
+  /** Shortens `ttl` by a random share of up to this fraction, from 0 to 1. Default: 0. */
+  readonly jitter?: number | undefined;
+}
+
+/** Validated `GetOrSetOptions`. */
+export interface LoadPolicy {
+  readonly call: CallOptions;
+  readonly leaseMs: number;
+  readonly revalidateMs: number;
+  /** How long a value is kept after its `ttl`. */
+  readonly staleMs: number;
+  /** The expiry to store a value with. */
+  readonly expiry: (random: Random) => Expiry;
+}
+
+const DEFAULT_LEASE_MS = 10_000;
+const NAMES = new Set([
+  ...EXPIRY_OPTIONS,
+  ...['leaseTime', 'staleWhileRevalidate', 'staleIfError', 'jitter'],
+]);
+
+function durationMs(name: string, duration: number | string, minMs: number, maxMs: number): number {
+  let cause: unknown;
+  try {
+    const isValidType = typeof duration === 'number' || typeof duration === 'string';
+    const parsedMs = duration === 0 ? 0 : parseTtl(duration);
+    if (isValidType && parsedMs !== undefined && parsedMs >= minMs && parsedMs <= maxMs)
+      return parsedMs;
+  } catch (error) {
+    cause = error;
+  }
+  const message = `${name} must be a duration from ${minMs} to ${maxMs} ms, such as '10s'`;
+  throw new InvalidArgumentError(message, { cause });
+}
+
+/** Throws `InvalidArgumentError` for an invalid key or option. */
+export function loadPolicyOf(key: Key, options: GetOrSetOptions): LoadPolicy {
+  checkOptions(options, NAMES);
+  const { ttl, expiresAt, timeoutMs, level, retryWrites, jitter = 0 } = options;
+  const { leaseTime = DEFAULT_LEASE_MS, staleWhileRevalidate = 0, staleIfError = 0 } = options;
+  setRequest(key, '', { ttl, expiresAt }, false);
+  const leaseMs = durationMs('leaseTime', leaseTime, 1, MAX_LEASE_MS);
+  const ttlMs = ttl === undefined ? undefined : parseTtl(ttl);
+  const maxStaleMs = MAX_TTL_MS - (ttlMs ?? 0);
+  const revalidateMs = durationMs('staleWhileRevalidate', staleWhileRevalidate, 0, maxStaleMs);
+  const staleMs = Math.max(revalidateMs, durationMs('staleIfError', staleIfError, 0, maxStaleMs));
+  if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1))
+    throw new InvalidArgumentError('jitter must be a number from 0 to 1');
+  if (ttlMs === undefined && (staleMs > 0 || jitter > 0))
+    throw new InvalidArgumentError('staleWhileRevalidate, staleIfError and jitter need a ttl');
+  const expiry = (random: Random): Expiry =>
+    ttlMs === undefined
+      ? { expiresAt }
+      : { ttl: Math.ceil(ttlMs * (1 - jitter * random.fraction())) + staleMs };
+  return { call: { timeoutMs, level, retryWrites }, leaseMs, revalidateMs, staleMs, expiry };
+}
