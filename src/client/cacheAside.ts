@@ -52,8 +52,7 @@ export class CacheAside {
   /** `onLoad` is called when the result starts to depend on this attempt's loader. */
   constructor(deps: CacheAsideDeps, { key, codec, policy, load }: Load, onLoad: () => void) {
     this.#deps = deps;
-    // The caller may reuse its buffer while the loader runs.
-    this.#key = typeof key === 'string' ? key : Uint8Array.from(key);
+    this.#key = key;
     this.#codec = codec;
     this.#policy = policy;
     this.#load = load;

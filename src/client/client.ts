@@ -181,18 +181,17 @@ export class Client<V = unknown> {
   }
 
   #createReadThrough(): ReadThrough {
-    return new ReadThrough(
-      {
-        get: (key, options, codec) =>
-          this.#failFast(() => getRequest(key, false, options), codec.readGet, options),
-        set: (key, value, options) => {
-          const timeoutMs = Math.min(this.#timeoutMs(options), STORE_TIMEOUT_MS);
-          const build = (): Request => setRequest(key, value, options, false);
-          return this.#failFast(build, readApplied, { ...options, timeoutMs });
-        },
+    return new ReadThrough({
+      ...this.#runtime,
+      get: (key, options, codec) =>
+        this.#failFast(() => getRequest(key, true, options), codec.readGetWithMeta, options),
+      submit: (request, read, options) => this.#failFast(() => request, read, options),
+      store: (request, options) => {
+        const timeoutMs = Math.min(this.#timeoutMs(options), STORE_TIMEOUT_MS);
+        return this.#failFast(() => request, readApplied, { ...options, timeoutMs });
       },
-      () => this.#clock.monotonicMs(),
-    );
+      watchKey: () => () => {},
+    });
   }
 
   /**
@@ -239,10 +238,10 @@ export class Client<V = unknown> {
 
   /**
    * Read-through get: on a miss, calls `load` and stores its result unless that is undefined.
-   * Concurrent calls for a key on this client share one load. If the cache fails, the value is
-   * still loaded, and later calls load it at once until the node responds again. Rejects only if
-   * `load` fails, its result is a value that `set` refuses, the stored value is that of another
-   * serializer, or an argument is invalid.
+   * One caller among all clients runs its loader, and the others get that value. A write or delete
+   * of the key meanwhile keeps it from being stored. If the cache fails, the value is still loaded.
+   * Rejects only if `load` fails, its result is a value that `set` refuses, the stored value is
+   * that of another serializer, or an argument is invalid.
    */
   getOrSet<T extends V | undefined>(
     key: Key,

@@ -1,28 +1,24 @@
 /**
- * Read-through caching for `getOrSet`, with request coalescing (as in Go's singleflight):
- * concurrent misses for a key share one load. A cache failure never fails the call, and the
- * dispatcher's circuit breaker keeps later calls from waiting for it.
+ * Request coalescing for `getOrSet` (as in Go's singleflight): the concurrent calls of one client
+ * for a key share one attempt (`cacheAside.ts`), which coordinates with other clients.
  *
- * If this client writes the key during a load, the result may be stale, so it is not stored and
- * later callers start a new load. Each caller gets its own copy of the value, as it would from the
- * cache. Only callers whose serializers have the same format share a load.
+ * If this client writes the key during a load, later callers start a new one. Each caller gets its
+ * own copy of the value, as it would from the cache. Only callers whose serializers have the same
+ * format share a load.
  */
 
-import type { Expiry, Key, SetOptions } from '../protocol/apiTypes.js';
-import { checkOptions } from '../protocol/arguments.js';
+import type { Timer } from '../base/timers.js';
+import type { Key } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
-import { InvalidArgumentError, SerializerMismatchError } from '../protocol/errors.js';
-import { checkKey, EXPIRY_OPTIONS, setRequest } from '../protocol/requestBuilders.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import { checkKey } from '../protocol/requestBuilders.js';
 import { readText } from '../protocol/text.js';
-import { checkValue, encodeValue, encodingOf } from '../protocol/value.js';
+import { encodeValue, encodingOf } from '../protocol/value.js';
 import type { Batch } from './batchCall.js';
-import type { CallOptions } from './options.js';
+import { CacheAside, type CacheAsideDeps, type Load } from './cacheAside.js';
+import { type GetOrSetOptions, loadPolicyOf } from './getOrSetOptions.js';
 
-/** Options of `getOrSet`: the expiry of a loaded value, and the call options. */
-export type GetOrSetOptions = Expiry & CallOptions;
-
-/** A load that takes this long may be hung, so the next caller starts another attempt. */
-const LOAD_RETRY_MS = 30_000;
+export type { GetOrSetOptions };
 
 /** The map key for a cache key. A string and its UTF-8 bytes map to the same entry. */
 function mapKeyOf(key: Key): string {
@@ -34,40 +30,63 @@ function mapKeyOf(key: Key): string {
 
 const nameOf = (format: string, key: Key): string => `${format}\n${mapKeyOf(key)}`;
 
-/** The client commands that a read-through uses. */
-interface BackingCache {
-  get(key: Key, options: CallOptions, codec: Codec): Promise<unknown>;
-  /** `value` is a result of `Codec.encode`. */
-  set(key: Key, value: unknown, options: SetOptions & CallOptions): Promise<boolean>;
-}
-
 /** A load in progress, shared by all callers for its key. */
-interface PendingLoad {
+class PendingLoad {
   readonly codec: Codec;
   readonly value: Promise<unknown>;
-  /** Adds an attempt; the first to finish settles `value`. */
-  readonly race: (attempt: Promise<unknown>) => void;
-  /** The monotonic time after which a caller starts another attempt. */
-  retryAtMs: number;
-  /** The key was written after the load started, or the load has finished. */
-  stale: boolean;
   /** Copies the value for callers that joined the load. */
-  copy?: (codec: Codec) => unknown;
+  copy: ((codec: Codec) => unknown) | undefined;
+  readonly #deps: CacheAsideDeps;
+  /** Adds an attempt; the first to finish settles `value`. */
+  #race: (attempt: Promise<unknown>) => void = () => {};
+  /** Whether an attempt is running whose loader has not exceeded the lease time. */
+  #isOnTime = false;
+  #isSettled = false;
+  /** The latest caller that joined. It takes over from a loader that hangs. */
+  #successor: Load | undefined;
+  #timer: Timer | undefined;
+
+  constructor(deps: CacheAsideDeps, codec: Codec, onSettled: () => void) {
+    this.#deps = deps;
+    this.codec = codec;
+    this.value = new Promise((resolve, reject) => {
+      this.#race = (attempt) => void attempt.then(resolve, reject);
+    }).finally(() => {
+      this.#isSettled = true;
+      this.#timer?.cancel();
+      onSettled();
+    });
+  }
+
+  join(load: Load): void {
+    this.#successor = this.#isOnTime ? load : undefined;
+    if (this.#isOnTime) return;
+    this.#isOnTime = true;
+    const onLoad = (): void => this.#limitLoader(load.policy.leaseMs);
+    this.#race(new CacheAside(this.#deps, load, onLoad).run());
+  }
+
+  #limitLoader(leaseMs: number): void {
+    if (this.#isSettled) return;
+    this.#timer?.cancel();
+    this.#timer = this.#deps.timers.after(leaseMs, () => {
+      this.#isOnTime = false;
+      if (this.#successor !== undefined) this.join(this.#successor);
+    });
+  }
 }
 
 /** The pending `getOrSet` loads of one client. */
 export class ReadThrough {
-  readonly #cache: BackingCache;
-  readonly #monotonicMs: () => number;
+  readonly #deps: CacheAsideDeps;
   /** By `nameOf`. */
   readonly #loads = new Map<string, PendingLoad>();
   /** The formats of all codecs that have been used. */
   readonly #formats = new Set<string>();
 
-  /** `cache.set` must not call `invalidate`. */
-  constructor(cache: BackingCache, monotonicMs: () => number) {
-    this.#monotonicMs = monotonicMs;
-    this.#cache = cache;
+  /** The writes of `deps` must not call `invalidate`. */
+  constructor(deps: CacheAsideDeps) {
+    this.#deps = deps;
   }
 
   /** Resolves to the cached value, or else to the result of `load`. Rejects if `load` fails. */
@@ -77,21 +96,17 @@ export class ReadThrough {
     codec: Codec,
     options: GetOrSetOptions = {},
   ): Promise<unknown> {
-    checkOptions(options, EXPIRY_OPTIONS);
+    const policy = loadPolicyOf(key, options);
     if (typeof load !== 'function') {
       throw new InvalidArgumentError('the loader must be a function');
     }
-    // Validates the key and expiry before the loader runs.
-    setRequest(key, '', options, false);
     this.#formats.add(codec.format);
     const name = nameOf(codec.format, key);
     const existing = this.#loads.get(name);
     const pending = existing ?? this.#startLoad(name, codec);
-    const nowMs = this.#monotonicMs();
-    if (nowMs >= pending.retryAtMs) {
-      pending.retryAtMs = nowMs + LOAD_RETRY_MS;
-      pending.race(this.#read(pending, key, load, options));
-    }
+    // The caller may reuse its buffer while the load is pending.
+    const ownKey = typeof key === 'string' ? key : Uint8Array.from(key);
+    pending.join({ key: ownKey, codec, policy, load });
     if (existing === undefined) return pending.value;
     const value = await pending.value;
     pending.copy ??= copierOf(value, pending.codec);
@@ -99,56 +114,18 @@ export class ReadThrough {
   }
 
   #startLoad(name: string, codec: Codec): PendingLoad {
-    let race: PendingLoad['race'] = () => {};
-    const value = new Promise((resolve, reject) => {
-      race = (attempt) => void attempt.then(resolve, reject);
-    }).finally(() => {
-      if (this.#loads.get(name) === pending) this.#forget(name);
+    const pending = new PendingLoad(this.#deps, codec, () => {
+      if (this.#loads.get(name) === pending) this.#loads.delete(name);
     });
-    const pending: PendingLoad = { codec, value, race, retryAtMs: 0, stale: false };
     this.#loads.set(name, pending);
     return pending;
   }
 
-  async #read(
-    pending: PendingLoad,
-    key: Key,
-    load: () => unknown,
-    options: GetOrSetOptions,
-  ): Promise<unknown> {
-    const { ttl, expiresAt, ...call } = options;
-    const found = await ignoreCacheFailure(this.#cache.get(key, call, pending.codec));
-    if (found?.response !== undefined) return found.response;
-    const value = await load();
-    if (value === undefined) return value;
-    const encoded = pending.codec.encode(value);
-    if (found === undefined || pending.stale) {
-      // The value is not stored, but whether it is refused must not depend on the cache's health.
-      checkValue(encoded);
-      return value;
-    }
-    // `ifAbsent` preserves a concurrently stored value.
-    await ignoreCacheFailure(
-      this.#cache.set(key, encoded, { ...call, ttl, expiresAt, ifAbsent: true }),
-    );
-    return value;
-  }
-
-  /** Invalidates the pending load of `key`, or all loads if it is undefined. */
+  /** Keeps later callers from joining the pending load of `key`, or any if it is undefined. */
   invalidate(key: Key | undefined): void {
     if (this.#loads.size === 0) return;
-    const names =
-      key === undefined
-        ? [...this.#loads.keys()]
-        : Array.from(this.#formats, (format) => nameOf(format, key));
-    for (const name of names) this.#forget(name);
-  }
-
-  #forget(name: string): void {
-    const pending = this.#loads.get(name);
-    if (pending === undefined) return;
-    pending.stale = true;
-    this.#loads.delete(name);
+    if (key === undefined) this.#loads.clear();
+    else for (const format of this.#formats) this.#loads.delete(nameOf(format, key));
   }
 
   /** Invalidates the loads of a batch's keys. Throws `InvalidArgumentError` for an invalid key. */
@@ -165,15 +142,4 @@ function copierOf(value: unknown, writer: Codec): (reader: Codec) => unknown {
   const encoding = encodingOf(encoded);
   const bytes = encodeValue(encoded, encoding) as Uint8Array;
   return (reader) => reader.decode(bytes, 0, bytes.length, encoding);
-}
-
-/** Resolves to undefined if the call fails, unless the mistake is that of the caller. */
-async function ignoreCacheFailure<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
-  try {
-    return { response: await call };
-  } catch (error) {
-    if (error instanceof InvalidArgumentError || error instanceof SerializerMismatchError)
-      throw error;
-    return undefined;
-  }
 }

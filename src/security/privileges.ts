@@ -123,7 +123,8 @@ export class Privileges {
 
   /** A write that returns the stored value is a read too. */
   #scopeFor({ opcode, category = 'admin' }: Command, flags: number): KeyScope {
-    const returnsValue = opcode === OP_INCR || opcode === OP_LEASE || (flags & FLAG_RETURN_OLD) !== 0;
+    const returnsValue =
+      opcode === OP_INCR || opcode === OP_LEASE || (flags & FLAG_RETURN_OLD) !== 0;
     return category === 'write' && returnsValue
       ? this.#readableAndWritable
       : this.#scopes[category];
