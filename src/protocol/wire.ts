@@ -93,6 +93,12 @@ export const OP_CALL = 0x18;
 export const OP_PUT_SIBLING = 0x19;
 /** Joins a whole register of siblings, such as one from a backup, with the stored one. */
 export const OP_JOIN_SIBLINGS = 0x1a;
+/** Returns a key's value, or else grants one client at a time the right to compute it. */
+export const OP_LEASE = 0x1b;
+/** Stores a value in place of a lease, or releases the lease. */
+export const OP_FILL = 0x1c;
+/** The longest lease, in milliseconds. */
+export const MAX_LEASE_MS = 3_600_000;
 
 /** Returns the latest cluster topology. */
 export const OP_TOPOLOGY = 0x30;
@@ -215,6 +221,8 @@ export const TYPE_LIST = 0x30;
 export const TYPE_SET = 0x40;
 /** The whole encoding byte of a sorted set. */
 export const TYPE_SORTED_SET = 0x50;
+/** The whole encoding byte of a tagged entry, and of a read that accepts one or a plain value. */
+export const TYPE_TAGGED = 0x60;
 /** The encoding byte of a GET for an item of any type. Rejected from the network. */
 export const TYPE_ANY = 0xf0;
 /** The value is opaque bytes. */
