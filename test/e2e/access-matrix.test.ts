@@ -92,6 +92,8 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   ],
   put_sibling: [{ needs: 'write', request: { value: NO_CONTEXT } }],
   join_siblings: [{ needs: 'admin', request: { value: NO_CONTEXT } }],
+  lease: [{ needs: 'read write', request: { flags: wire.FLAG_TTL, ttlMs: 1 } }],
+  fill: [{ needs: 'write', request: { flags: wire.FLAG_VERSION, version: 1n, value: '1' } }],
   topology: [{ needs: '' }],
   watch_topology: [{ needs: '' }],
   session: [{ needs: '' }],
@@ -253,7 +255,7 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
       for (const [label, request, isAllowed] of commandCases(role)) {
         const status = statusNameOf(request, await socket.request(request));
         const cacheRuns = commandOf(request.opcode)?.routed
-          ? /^(OK|NOT_FOUND|TOO_MANY_SIBLINGS)$/
+          ? /^(OK|NOT_FOUND|EXISTS|TOO_MANY_SIBLINGS)$/
           : /^(?!FORB|UNAUTH)/;
         // On a busy machine, an election can interrupt a strong request that was permitted.
         const runs = request.namespace ? /^(OK|NOT_FOUND|UNAVAILABLE|OUTCOME_UNKNOWN)$/ : cacheRuns;

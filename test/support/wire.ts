@@ -14,6 +14,8 @@ export const OP = {
   MERGE: 0x15,
   SCAN: 0x16,
   CLEAR: 0x17,
+  LEASE: 0x1b,
+  FILL: 0x1c,
 } as const;
 
 export const STATUS = {

@@ -29,6 +29,8 @@ const REQUESTS: Request[] = [
   { op: OP.SCAN, flags: FLAG.PEEK },
   { op: OP.CLEAR },
   { op: OP.CLEAR, version },
+  { op: OP.LEASE, key: 'key', ttlMs: 1000 },
+  { op: OP.FILL, key: 'key', value: 'v', version },
 ];
 const coreCommands = COMMANDS.filter(({ handler }) => handler === 'core');
 
@@ -43,7 +45,9 @@ test('the core implements exactly the commands that the table assigns to it', ()
   );
   expect(coreCommands.map(({ opcode }) => opcode)).toEqual(implemented);
   expect([...new Set(REQUESTS.map(({ op }) => op))]).toEqual(implemented);
-  expect(coreCommands.map(({ name }) => name).sort()).toEqual([...COUNTED_COMMANDS].sort());
+  // The core counts these two as `set`.
+  const counted = coreCommands.filter(({ name }) => name !== 'lease' && name !== 'fill');
+  expect(counted.map(({ name }) => name).sort()).toEqual([...COUNTED_COMMANDS].sort());
 });
 
 test('the core requires the permissions that the table lists', () => {
@@ -79,11 +83,15 @@ test('a command is keyed if the core rejects it without a key', () => {
 test('a command is a write if it can change an item', () => {
   for (const { opcode, name } of coreCommands) {
     const rig = new Rig();
-    rig.set('key', '1');
-    const read = (): unknown => rig.call({ op: OP.GET, key: 'key', flags: FLAG.WITH_META }).version;
-    const before = read();
-    rig.call(REQUESTS.find(({ op }) => op === opcode) as Request);
-    expect([name, isWrite(opcode)]).toEqual([name, read() !== before]);
+    if (opcode === OP.FILL) rig.call({ op: OP.LEASE, key: 'key', ttlMs: 1000 });
+    else if (opcode !== OP.LEASE) rig.set('key', '1');
+    const flags = FLAG.PEEK | FLAG.WITH_META;
+    const read = () => rig.call({ op: OP.GET, key: 'key', flags });
+    const state = (): string => `${read().status} ${read().version}`;
+    const before = state();
+    const request = REQUESTS.find(({ op }) => op === opcode) as Request;
+    rig.call(opcode === OP.FILL ? { ...request, version: read().version ?? 0n } : request);
+    expect([name, isWrite(opcode)]).toEqual([name, state() !== before]);
   }
 });
 
