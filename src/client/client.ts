@@ -195,7 +195,7 @@ export class Client<V = unknown> {
         const timeoutMs = Math.min(this.#timeoutMs(options), STORE_TIMEOUT_MS);
         return this.#failFast(() => request, readApplied, { ...options, timeoutMs });
       },
-      watchKey: () => () => {},
+      watchKey: (key, wake) => this.#changes.watchKey(key, wake),
     });
   }
 

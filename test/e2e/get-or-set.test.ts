@@ -1,7 +1,12 @@
 /** `getOrSet` in several application processes, on a cluster of three nodes. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { systemClock } from '../../src/base/clock.js';
+import { systemRandom } from '../../src/base/random.js';
+import { systemTimers } from '../../src/base/timers.js';
+import { createClient } from '../../src/client/client.js';
 import { type Client, connect, type GetOrSetOptions } from '../../src/client/index.js';
+import { nodeSockets } from '../../src/client/nodeSocket.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_TTL, LEVEL_ONE, LEVEL_QUORUM, OP_LEASE } from '../../src/protocol/wire.js';
 import { RawSocket } from './support/rawSocket.js';
@@ -89,6 +94,12 @@ it('a delete through any node voids the result', async () => {
   }
 });
 
+it('a Redis DEL voids the result', async () => {
+  const load = (): Promise<string> => clients[1].call('DEL', 'redis').then(() => 'late');
+  await clients[0].getOrSet('redis', load);
+  expect(await clients[0].get('redis', { level: 'all' })).toBeUndefined();
+});
+
 it('a filled value reaches all replicas', async () => {
   await clients[0].getOrSet('replicated', () => 'value', { ttl: '10m' });
   for (const n of cluster.servers.keys())
@@ -97,11 +108,14 @@ it('a filled value reaches all replicas', async () => {
 
 it('a change wakes a waiter, without any timer', async () => {
   const timers = { ...systemTimers, after: () => systemTimers.after(600_000, () => {}).unref() };
-  const waiter = createClient({ ...nodeRuntime(), timers }, cluster.at(1).url);
+  const openSocket = nodeSockets(undefined);
+  const runtime = { clock: systemClock, random: systemRandom, timers, openSocket };
+  const waiter = createClient(runtime, cluster.at(1).url, { timeoutMs: 60_000 });
   let waiting: Promise<string> | undefined;
   const load = async (): Promise<string> => {
     waiting = waiter.getOrSet('woken', () => 'second');
-    for (let n = 0; n < 20; n++) await waiter.has('woken');
+    // By then the waiter's watch has usually begun, so that only the change can wake it.
+    for (let n = 0; n < 200; n++) await waiter.has('woken');
     return 'first';
   };
   await clients[0].getOrSet('woken', load, { leaseTime: '10m' });

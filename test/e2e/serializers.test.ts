@@ -88,7 +88,11 @@ describe('a client with a serializer', () => {
     });
     const first = users.getOrSet('load', () => loaded);
     const joined = client.withSerializer(protobuf(UserSchema)).getOrSet('load', () => bob);
-    expect(await client.getOrSet('load', () => 'other')).toBe('other');
+    // The first load has its lease after two round trips, and the delete voids that.
+    await client.has('load').then(() => client.has('load'));
+    const other = client.getOrSet('load', () => 'other');
+    await client.del('load');
+    expect(await other).toBe('other');
     await client.del('load');
     finish(ada);
     expect([await first, await joined, await users.has('load')]).toEqual([ada, ada, false]);

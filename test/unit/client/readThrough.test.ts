@@ -12,7 +12,7 @@ const FAILURE = new Error('the database is down');
 /** Clients of one node. */
 class Fleet {
   readonly env = new FakeEnvironment();
-  readonly rig = new Rig({ memoryBytes: 4 * MIB, maxValueBytes: 1024 });
+  readonly rig = new Rig({ memoryBytes: 8 * MIB, maxValueBytes: 1024 });
   readonly #sockets: FakeSocket[] = [];
 
   constructor() {

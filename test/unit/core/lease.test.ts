@@ -46,7 +46,11 @@ describeBuilds('leases', (open) => {
       const rig = setUp();
       const version = take(rig);
       rig.nowMs += 400;
-      expect(lease(rig, { ttlMs: 1 })).toMatchObject({ status: STATUS.EXISTS, version, ttlMs: 600 });
+      expect(lease(rig, { ttlMs: 1 })).toMatchObject({
+        status: STATUS.EXISTS,
+        version,
+        ttlMs: 600,
+      });
       expect([rig.get('k'), rig.scan()]).toEqual([undefined, []]);
       expect(fill(rig, version, { value: 'filled', encoding: 1, ttlMs: 5000 })).toBe(STATUS.OK);
       const found = lease(rig);

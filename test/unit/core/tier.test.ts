@@ -122,6 +122,16 @@ describeBuilds('a tier', (open) => {
     for (let n = 0; n < 300; n++) expect(rig.get(`key ${n}`)).toBe(large(n));
   });
 
+  test('answers a lease with a value that is only on disk', () => {
+    const rig = openTiered(open);
+    for (let n = 0; n < COUNT; n++) rig.set(`key ${n}`, valueFor(n));
+    expect(rig.store.stats().tier.items).toBeGreaterThan(0);
+    for (let n = 0; n < COUNT; n += 50) {
+      const { value } = rig.call({ op: OP.LEASE, key: `key ${n}`, ttlMs: 1000 });
+      expect(textOf(value)).toBe(valueFor(n));
+    }
+  });
+
   test('serves commands that need no value from the stub alone', () => {
     const rig = openTiered(open);
     addStubs(rig, 10);

@@ -140,6 +140,17 @@ it('the fast path permits no frame that the check of each request refuses', () =
   expect(permitted, replay).toBeGreaterThan(100);
 });
 
+it.each([
+  ['set', ['set', 'lease', 'fill']],
+  ['get', ['get', 'lease']],
+  ['lease', ['lease']],
+])('denying %s denies %j', (name, expected) => {
+  const roles = new Map([['r', [{ allow: ['read' as const, 'write' as const], prefixes: [''] }]]]);
+  const privileges = new Privileges(['r'], roles, firewall(`denied-commands: [${name}]`));
+  const denied = COMMANDS.filter((one) => privileges.checkOperation(one) === 'denied_command');
+  expect(denied.map((one) => one.name)).toEqual(expected);
+});
+
 it('a scan is refused if no readable key can have its prefix', () => {
   const roles = new Map([['r', [{ allow: ['read' as const], prefixes: ['shop:'] }]]]);
   const privileges = new Privileges(['r'], roles, firewall('{}'));
