@@ -105,6 +105,7 @@ describe('on one client, a value', () => {
     const joined = track(client.getOrSet(KEY, async () => 'new'));
     await end('old');
     expect([joined.value, fleet.rig.get(KEY)]).toEqual(['old', 'old']);
+    await Promise.all([client.close(), fleet.settle()]);
     expect(fleet.env.keepsProcessAlive).toBe(false);
   });
 

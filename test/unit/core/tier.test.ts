@@ -6,7 +6,7 @@ import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
 import { firstIfQuick } from '../../support/tier.js';
-import { FLAG, OP, STATUS } from '../../support/wire.js';
+import { FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 const VERSION = 1_700_000_000_000n << 22n;
 const LENGTH = 1000;
@@ -124,9 +124,9 @@ describeBuilds('a tier', (open) => {
 
   test('answers a lease with a value that is only on disk', () => {
     const rig = openTiered(open);
-    for (let n = 0; n < COUNT; n++) rig.set(`key ${n}`, valueFor(n));
-    expect(rig.store.stats().tier.items).toBeGreaterThan(0);
-    for (let n = 0; n < COUNT; n += 50) {
+    for (let n = 0; n < 8000; n++) rig.set(`key ${n}`, valueFor(n));
+    expect(rig.store.stats().tier.items).toBeGreaterThan(2000);
+    for (let n = 0; n < 8000; n += 200) {
       const { value } = rig.call({ op: OP.LEASE, key: `key ${n}`, ttlMs: 1000 });
       expect(textOf(value)).toBe(valueFor(n));
     }
