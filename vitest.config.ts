@@ -11,6 +11,7 @@ import { tier } from './test/support/tier.js';
 //   npm run test:versions  smoke, on each version of Node
 //   npm run test:nightly   unit, isolated, model, smoke, e2e, durable, sim, long
 //   npm run test:compat    compat
+//   npm run test:adapters  adapters
 //   npm run test:deploy    deploy, deploy-static (the second also runs in .ci/run)
 //
 // How much a test tries in each tier is set in the test, with `byTier` of test/support/tier.ts.
@@ -84,8 +85,11 @@ function project(name: string, timeoutMs: number, include: string[], exclude: st
   return { test: { name, include, exclude, pool, isolate, ...timeouts } };
 }
 
-/** Needs the packages of its own folders, which `npm run test:compat` installs. */
-const compat = project('compat', 180_000, ['test/compat/{redis,adapters}/*.test.ts']).test;
+/** Needs the packages of its own folder, which `npm run test:NAME` installs. */
+function compatProject(name: string, folder: string) {
+  const { test } = project(name, 180_000, [`test/compat/${folder}/*.test.ts`]);
+  return { test: { ...test, expect: { poll: { timeout: 30_000, interval: 50 } } } };
+}
 
 /** Starts the slowest projects first, so that no worker runs alone for minutes at the end. */
 class LongestFirst extends BaseSequencer {
@@ -107,7 +111,8 @@ export default defineConfig({
       project('durable', 300_000, tier === 'ci' ? DURABLE_IN_CI : [DURABLE], [LONG, ...SMOKE]),
       project('sim', 600_000, ['test/sim/**/*.test.ts']),
       project('long', 1_800_000, [LONG], []),
-      { test: { ...compat, expect: { poll: { timeout: 30_000, interval: 50 } } } },
+      compatProject('compat', 'redis'),
+      compatProject('adapters', 'adapters'),
       project('ansible', 900_000, ['test/ansible/playbooks.test.ts']),
       // A project of its own, because it needs new hosts, which one run of run.sh provides once.
       project('ansible-aws', 900_000, ['test/ansible/aws.test.ts']),
