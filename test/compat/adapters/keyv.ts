@@ -1,5 +1,10 @@
 import 'reflect-metadata';
-import { keyvApiTests, keyvIteratorTests, keyvNamespaceTest, keyvValueTests } from '@keyv/test-suite';
+import {
+  keyvApiTests,
+  keyvIteratorTests,
+  keyvNamespaceTest,
+  keyvValueTests,
+} from '@keyv/test-suite';
 import { CacheInterceptor, CacheModule } from '@nestjs/cache-manager';
 import { Controller, Get, Module, UseInterceptors } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
