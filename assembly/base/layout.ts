@@ -38,6 +38,8 @@ export const RECORD_HEADER_BYTES: u32 = 32;
 /** Feed consumers, as bits for `setFeedConsumers`. */
 export const FEED_LOG: u32 = 1;
 export const FEED_PEERS: u32 = 2;
+/** Shares the tail of FEED_PEERS, but does not make deletes and expiry leave tombstones. */
+export const FEED_WATCH: u32 = 4;
 
 /** Segment size limits. The smallest automatic size holds the longest key. */
 export const SEGMENT_BYTES_MIN: u32 = 4096;

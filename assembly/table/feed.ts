@@ -1,6 +1,7 @@
 /**
  * The change feed: a ring per lane in which it publishes its writes. It has up to two consumers,
  * the data log and replication, each with its own tail; the slower one determines the free space.
+ * The change stream reads behind the tail of replication, also on a node without peers.
  * Without consumers it costs one load per write.
  *
  *   record   0 size u32, padded to 8 | 4 kind u8 | 5 encoding u8 | 6 key length u16
@@ -23,9 +24,9 @@
 import { copyBytes } from "../base/bytes";
 import { COUNTER_FEED_DEFERRED, COUNTER_FEED_RECORDS, count } from "../base/counters";
 import {
-  FEED_LOG, FEED_PEERS, H_CLEAR_VERSION, H_FEED_CONSUMERS, L_FEED_HEAD, L_FEED_PEERS_TAIL,
-  L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_, feedBytes_, feedRing, laneAt,
-  laneBlock,
+  FEED_LOG, FEED_PEERS, FEED_WATCH, H_CLEAR_VERSION, H_FEED_CONSUMERS, L_FEED_HEAD,
+  L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_, feedBytes_,
+  feedRing, laneAt, laneBlock,
 } from "../base/layout";
 import { holdsGate } from "../memory/gate";
 import { hashKey } from "../memory/hash";
@@ -59,12 +60,14 @@ const RECORD_VALUE_LENGTH: u32 = 24;
 let feedEnabled: bool = false;
 /** Whether replication is a consumer; read together with `feedEnabled`. */
 let replicating: bool = false;
+let batchConsumers: u32 = 0;
 /** The origin of the next record. */
 let origin: u32 = 0;
 
 @inline
 export function readFeedConsumers(): void {
   const consumers = atomic.load<u32>(H_FEED_CONSUMERS);
+  batchConsumers = consumers;
   feedEnabled = consumers != 0;
   replicating = (consumers & FEED_PEERS) != 0;
 }
@@ -96,13 +99,14 @@ export function setFeedConsumers(consumers: u32): void {
 /**
  * The tail of the slower consumer. A new consumer sets its bit and then moves its tail to the head,
  * so the mask is re-read for every record: anything written without regard to that consumer lies
- * before its tail.
+ * before its tail. If the last consumer has left during this batch, its tail still applies.
  */
 @inline
 function slowerTail(head: u32): u32 {
-  const consumers = atomic.load<u32>(H_FEED_CONSUMERS);
+  const current = atomic.load<u32>(H_FEED_CONSUMERS);
+  const consumers = current == 0 ? batchConsumers : current;
   const log = atomic.load<u32>(laneAt, L_FEED_TAIL);
-  if ((consumers & FEED_PEERS) == 0) return log;
+  if ((consumers & (FEED_PEERS | FEED_WATCH)) == 0) return log;
   const peers = atomic.load<u32>(laneAt, L_FEED_PEERS_TAIL);
   if ((consumers & FEED_LOG) == 0) return peers;
   return head - log > head - peers ? log : peers;

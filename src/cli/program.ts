@@ -56,6 +56,7 @@ const COMMANDS: readonly CommandEntry[] = [
     load: () => import('./commands/lock.js'),
   },
   { name: 'scan', summary: 'list keys', load: () => import('./commands/scan.js') },
+  { name: 'watch', summary: 'print changes of keys', load: () => import('./commands/watch.js') },
   { name: 'clear', summary: 'remove every key', load: () => import('./commands/clear.js') },
   {
     name: 'ping',

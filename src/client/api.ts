@@ -28,3 +28,4 @@ export type { GetOrSetOptions } from './readThrough.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';
 export type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';
 export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';
+export type { WatchEvent, Watcher, WatchOptions } from './watch/watcher.js';

@@ -96,6 +96,7 @@ import type { Runtime } from './runtime.js';
 import { type ReadResult, SingleCall } from './singleCall.js';
 import { StrongClient, type SubmitCall } from './strong.js';
 import { ChangeStreams } from './watch/changeStreams.js';
+import { Watcher, type WatchOptions } from './watch/watcher.js';
 
 /** Options of `close`. */
 export interface CloseOptions {
@@ -510,6 +511,12 @@ export class Client<V = unknown> {
     if (this.#router.closed) throw new ClosedError();
     this.#pubSub.connection ??= new PubSubConnection(this.#router, this.#settings, this.#runtime);
     return this.#pubSub.connection;
+  }
+
+  /** Reports the writes and deletes of the keys that start with `prefix`, on all nodes. */
+  watch(prefix: Key = '', options?: WatchOptions): Watcher {
+    const deps = { ...this.#runtime, changes: this.#changes, settings: this.#settings };
+    return new Watcher({ ...deps, ping: () => this.ping() }, prefix, options);
   }
 
   /** Deletes all keys of the cache. */

@@ -40,6 +40,8 @@ export interface ReplicatorDeps
   /** Sends a request to the local store. */
   readonly sendLocal: (request: Uint8Array, callback: ResponseCallback) => void;
   readonly callLocalFrame: CallLocalFrame;
+  /** Called before the records of a feed are freed, for the change stream. */
+  readonly beforeRelease?: (feedIndex: number) => void;
   /** The hints' share of the process budget. */
   readonly hintMemoryBytes?: number;
   /** State that survives a restart. All are absent without a data directory. */
@@ -63,6 +65,13 @@ const WAITING_MS = 10;
  * bounds the delay of a write whose thread died before it could wake the replicator.
  */
 const ASLEEP_MS = 500;
+
+function openFeeds({ store, beforeRelease }: ReplicatorDeps): FeedReader[] {
+  const lanes = Array.from({ length: store.lanes }, (_, lane) => lane);
+  const feeds = lanes.flatMap((lane) => store.openFeeds(lane, 'peers'));
+  for (const [index, feed] of feeds.entries()) feed.beforeRelease = () => beforeRelease?.(index);
+  return feeds;
+}
 
 export class Replicator {
   readonly #deps: ReplicatorDeps;
@@ -89,9 +98,7 @@ export class Replicator {
   constructor(deps: ReplicatorDeps) {
     this.#deps = deps;
     const { store, view, progress, clock, timers, random, log, forwarder, sendLocal } = deps;
-    this.#feeds = Array.from({ length: store.lanes }, (_, lane) =>
-      store.openFeeds(lane, 'peers'),
-    ).flat();
+    this.#feeds = openFeeds(deps);
     this.#fanOut = new FanOut({
       feeds: this.#feeds,
       view,

@@ -295,9 +295,9 @@ export function feedBytes(maxValueBytes: number): number {
 }
 
 /** Size of one thread's inbox, outbox and feed, rounded up. */
-export function laneBytes(maxValueBytes: number, hasFeed: boolean): number {
+export function laneBytes(maxValueBytes: number): number {
   const [batchBytes, pageBytes] = [1024 * 1024, 65_536];
   const inboxBytes = batchBytes + maxFrameBytes(maxValueBytes) + pageBytes;
   const outboxBytes = batchBytes + maxValueBytes + 4 * pageBytes;
-  return inboxBytes + outboxBytes + (hasFeed ? feedBytes(maxValueBytes) : 0);
+  return inboxBytes + outboxBytes + feedBytes(maxValueBytes);
 }

@@ -68,7 +68,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
     memoryBytes = Math.min(GIB, floorToMib(limitBytes / 4)),
     maxValueBytes = defaultMaxValueBytes(limitBytes),
   } = settings;
-  const lane = laneBytes(maxValueBytes, true);
+  const lane = laneBytes(maxValueBytes);
   // The lane of the log's jobs publishes no writes.
   const dataLogBytes = settings.hasDataLog ? DATA_LOG_BYTES + lane - feedBytes(maxValueBytes) : 0;
   const minQueueBytes = Math.min(limitBytes / 8, GIB / 2);

@@ -19,7 +19,7 @@ const ARENA_BYTES = 65_535 * PAGE_BYTES;
 function arenaCapacity(threads: number, maxValueBytes: number, hasDataLog: boolean): number {
   // One lane each for the main thread, the I/O threads and the data log's background jobs.
   const lanes = 1 + threads + (hasDataLog ? 1 : 0);
-  const bytes = ARENA_BYTES - PAGE_BYTES - lanes * laneBytes(maxValueBytes, hasDataLog);
+  const bytes = ARENA_BYTES - PAGE_BYTES - lanes * laneBytes(maxValueBytes);
   return Math.max(0, Math.floor(bytes / MIB) * MIB);
 }
 

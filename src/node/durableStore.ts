@@ -63,9 +63,8 @@ export async function openStore(
 ): Promise<DurableStore> {
   const folder = config.dataDir;
   if (folder === undefined) {
-    const feeds = config.cluster.gossipEnabled ? feedBytes(config.maxValueBytes) : 0;
     const lanes = laneCount(threads, false);
-    const store = Store.create({ ...config, lanes, feedBytes: feeds });
+    const store = Store.create({ ...config, lanes, feedBytes: feedBytes(config.maxValueBytes) });
     return { store, log: undefined, loadingServer: undefined };
   }
   const keys = new DataKeys(config.dataKeys ?? []);

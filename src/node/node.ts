@@ -45,6 +45,8 @@ import type { Listener } from '../server/listeners/listener.js';
 import type { PortListeners } from '../server/protocolPorts/portListeners.js';
 import { ServerThread } from '../server/serverThread.js';
 import { Broker } from '../services/pubsub/broker.js';
+import { ChangeRecorder } from '../services/watch/changeRecorder.js';
+import { ChangeRing } from '../services/watch/changeRing.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { AdminService } from './adminService.js';
@@ -182,6 +184,8 @@ class RunningNode implements Node {
   readonly #lane: StoreLane;
   readonly #view = new ClusterView();
   readonly #broker = new Broker();
+  readonly #changeRing = ChangeRing.create();
+  readonly #changeRecorder: ChangeRecorder;
   readonly #thread: ServerThread;
   readonly #clusterState: SharedClusterState | undefined;
   #replicator: Replicator | undefined;
@@ -240,6 +244,7 @@ class RunningNode implements Node {
         this.#sharedState.isRaftCatchingUp = isCatchingUp;
       },
     });
+    this.#changeRecorder = new ChangeRecorder({ ...systemRuntime, store, ring: this.#changeRing });
     this.#thread = this.#createThread();
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const onFailure = (error: unknown): void => this.#thread.fail(error);
@@ -297,6 +302,7 @@ class RunningNode implements Node {
       handleAdmin: (request) => this.#adminService.handle(request),
       connectStrong: this.#strong.connect,
       connectBroker: this.#broker.connect,
+      changeRing: this.#changeRing.buffer,
       cluster: this.#view,
       log: this.#dataLog,
       onFailure: (error) => this.#onFailure(error),
@@ -473,6 +479,7 @@ class RunningNode implements Node {
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       limits: sharedOutboxLimits(this.#config.budget.replicationBytes, this.#view),
+      beforeRelease: this.#changeRecorder.record,
       hintMemoryBytes: this.#config.budget.hintBytes,
       hints: hintLocationOf(this.#config),
       clearBaseline: clearBaselineStoreOf(this.#config),
@@ -527,6 +534,7 @@ class RunningNode implements Node {
       handleAdmin: (request) => this.#adminService.handle(request),
       connectStrong: this.#strong.connect,
       broker: this.#broker,
+      changeRing: this.#changeRing.buffer,
       timers: this.#timers,
       log: this.#log,
       cluster: this.#view,
@@ -579,6 +587,7 @@ class RunningNode implements Node {
     process.off('SIGUSR2', this.#injectFailure);
     this.#tls?.stop();
     this.#sweeper.stop();
+    this.#changeRecorder.stop();
     this.#diagnostics.stop();
     this.#security.stop();
     this.#replicator?.stop();

@@ -48,6 +48,7 @@ export interface SupervisorDeps {
   readonly handleAdmin: AdminHandler;
   readonly connectStrong: ConnectStrong;
   readonly broker: Broker;
+  readonly changeRing: SharedArrayBuffer;
   readonly timers: Timers;
   readonly log: Logger;
   /** Changes to this view are broadcast to the threads. */
@@ -143,6 +144,7 @@ export class Supervisor {
       tls: this.#deps.tls?.current,
       sharedState: sharedState.buffer,
       subscriptions: broker.subscriptions,
+      changeRing: this.#deps.changeRing,
       limits,
       security: security.state,
       log,

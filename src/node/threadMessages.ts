@@ -30,6 +30,7 @@ export interface IoThreadData {
   readonly sharedState: SharedArrayBuffer;
   /** See `BrokerLink`. */
   readonly subscriptions: Int32Array;
+  readonly changeRing: SharedArrayBuffer;
   readonly limits: Limits;
   readonly security: SecurityState | undefined;
   /** Absent on a standalone node. */

@@ -4,7 +4,7 @@
  * with the permissions of the forwarding node. The core checks the permission mask again for the
  * requests that it executes.
  */
-import { commandOf, isPubSub, requiredPermissions } from '../protocol/commands.js';
+import { commandOf, isPubSub, isWatch, requiredPermissions } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { encodeLimits } from '../protocol/resp/call.js';
 import { responseMessage } from '../protocol/response.js';
@@ -123,7 +123,7 @@ function filter(
     from = end;
     // Like the core, report an invalid request before a missing permission.
     const isStrong = reader.namespace === NAMESPACE_STRONG;
-    const syntax = isPubSub(opcode) ? commandOf(opcode) : undefined;
+    const syntax = isPubSub(opcode) || isWatch(opcode) ? commandOf(opcode) : undefined;
     const invalid = isStrong ? validateStrongRequest(frame, reader) : reader.validate(syntax);
     responses.push(responseMessage({ id, opcode, status: invalid || refusal }));
     if (responses.length === RESPONSES_PER_MESSAGE)

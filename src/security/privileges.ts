@@ -10,6 +10,7 @@ import {
 import { RequestReader } from '../protocol/requestReader.js';
 import {
   FIELD_BYTES,
+  FLAG_EXACT,
   FLAG_PATTERN,
   FLAG_PEEK,
   FLAG_RETURN_OLD,
@@ -22,6 +23,7 @@ import {
   OP_SCAN,
   OP_SUBSCRIBE,
   OP_TXN,
+  OP_WATCH,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
@@ -146,6 +148,13 @@ export class Privileges {
     // Filtering the keys is not enough: the cursor reveals whether any key matched the prefix.
     if (opcode === OP_SCAN && !this.readable.hasKeysUnder(frame.subarray(keyAt, valueAt)))
       return 'role';
+    if (opcode === OP_WATCH) {
+      const mayRead =
+        flags & FLAG_EXACT
+          ? this.readable.includes(viewOf(frame), keyAt, valueAt)
+          : this.readable.hasKeysUnder(frame.subarray(keyAt, valueAt));
+      return mayRead ? undefined : 'role';
+    }
     if (opcode === OP_TXN) return this.#checkSteps(frame.subarray(valueAt, end));
     // A channel is checked like a key. For a pattern, the channel of each message is.
     const namesChannel =

@@ -82,6 +82,8 @@ export interface ServerThreadDeps {
   readonly connectStrong?: ConnectStrong | undefined;
   /** The way to the subscribers on other threads. Without it, the thread has its own broker. */
   readonly connectBroker?: ConnectBroker | undefined;
+  /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
+  readonly changeRing?: SharedArrayBuffer | undefined;
   /** Replaces the WebSocket links to peers. */
   readonly makeLink?: LinkFactory;
   /** Called once, after an error that leaves this thread unable to serve. */
@@ -291,6 +293,7 @@ export class ServerThread implements ExchangeHost {
       slowLog: this.#slowLog,
       connectStrong,
       pubSub: new PubSubService(this.pubSub, limits, timers),
+      changeRing: this.#deps.changeRing,
       onFailure,
     });
   }

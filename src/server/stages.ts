@@ -11,6 +11,8 @@ import { Durability } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { type Service, Services } from '../pipeline/services.js';
+import { ChangeRing } from '../services/watch/changeRing.js';
+import { WatchService } from '../services/watch/watchService.js';
 
 export interface StagesDeps extends PipelineDeps {
   readonly view: ClusterView;
@@ -18,8 +20,18 @@ export interface StagesDeps extends PipelineDeps {
   readonly connectStrong?: ConnectStrong | undefined;
   /** Without it, pub/sub requests get UNSUPPORTED. */
   readonly pubSub?: Service | undefined;
+  /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
+  readonly changeRing?: SharedArrayBuffer | undefined;
   /** Absent on a node that can never have peers. */
   readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
+}
+
+function addWatching(pipeline: Pipeline, deps: StagesDeps): Service | undefined {
+  const { changeRing, lane, timers, onFailure } = deps;
+  if (changeRing === undefined) return undefined;
+  const ring = new ChangeRing(changeRing);
+  pipeline.use(() => new FeedWaker(lane, () => ring.wakeIfAsleep()));
+  return new WatchService({ ring, timers, onFailure });
 }
 
 export function buildPipeline(deps: StagesDeps): Pipeline {
@@ -28,7 +40,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
   if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
   const topology = new TopologyService(view);
-  const services = [topology, cluster && tokenService, deps.pubSub];
+  const services = [topology, cluster && tokenService, deps.pubSub, addWatching(pipeline, deps)];
   pipeline.use(() => new Services(services.filter((service) => service !== undefined)));
   const { connectStrong: connect } = deps;
   if (connect) pipeline.use(() => new StrongStage({ ...deps, connect }));

@@ -80,6 +80,8 @@ export interface ArenaHandle {
   readonly geometry: ArenaGeometry;
 }
 
+const FEED_BITS = { log: 'FEED_LOG', peers: 'FEED_PEERS', watch: 'FEED_WATCH' };
+
 export class Arena {
   readonly handle: ArenaHandle;
   /** A core instance without a lane, used to read counters and constants. */
@@ -200,10 +202,24 @@ export class Arena {
    */
   publish(on: boolean, consumer: FeedConsumer = 'log'): void {
     if (on) this.#checkFeeds();
-    const bit = this.constant(consumer === 'log' ? 'FEED_LOG' : 'FEED_PEERS');
-    const words = new Uint32Array(this.handle.memory.buffer);
-    const consumers = Atomics.load(words, this.constant('H_FEED_CONSUMERS') / 4);
+    const bit = this.constant(FEED_BITS[consumer]);
+    const consumers = this.#feedConsumers;
     this.#core.functions.setFeedConsumers(on ? consumers | bit : consumers & ~bit);
+  }
+
+  isPublishing(consumer: FeedConsumer): boolean {
+    return (this.#feedConsumers & this.constant(FEED_BITS[consumer])) !== 0;
+  }
+
+  get #feedConsumers(): number {
+    const words = new Uint32Array(this.handle.memory.buffer);
+    return Atomics.load(words, this.constant('H_FEED_CONSUMERS') / 4);
+  }
+
+  /** Whether the lane's thread is in the core. If not, its next batch sees an earlier `publish`. */
+  isInBatch(lane: number): boolean {
+    const blockAt = (this.#core.functions.feedHeadAt(lane) >>> 0) - this.constant('L_FEED_HEAD');
+    return Atomics.load(this.#counters, (blockAt + this.constant('L_EPOCH')) / 8) !== 0n;
   }
 
   /**

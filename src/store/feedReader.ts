@@ -14,8 +14,8 @@
 import type { Core } from './core.js';
 import type { WasmMemory } from './wasm.js';
 
-/** The data log or the replicator. */
-export type FeedConsumer = 'log' | 'peers';
+/** The data log, the replicator, or the change stream, which shares the replicator's tail. */
+export type FeedConsumer = 'log' | 'peers' | 'watch';
 
 /**
  * `put` and `remove` write one key, `purge` drops a key this node no longer owns, and `clear`
@@ -60,6 +60,8 @@ export class FeedReader {
   /** Offset in `memory` and length of the records found by `nextSpan`. */
   spanAt = 0;
   spanBytes = 0;
+  /** Lets another reader of this tail, on this thread, read the records before they are freed. */
+  beforeRelease: (() => void) | undefined;
 
   readonly #words: Uint32Array<SharedArrayBuffer>;
   readonly #versions: BigUint64Array<SharedArrayBuffer>;
@@ -220,6 +222,7 @@ export class FeedReader {
 
   /** Returns the space of all records read so far to the lane, invalidating views of them. */
   release(): void {
+    this.beforeRelease?.();
     Atomics.store(this.#words, this.#tailWord, this.#position);
   }
 }

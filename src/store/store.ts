@@ -125,6 +125,15 @@ export class Store {
     for (const arena of this.arenas) arena.publish(on, consumer);
   }
 
+  isPublishing(consumer: FeedConsumer): boolean {
+    return this.#first.isPublishing(consumer);
+  }
+
+  /** See `Arena.isInBatch`. */
+  isInBatch(lane: number): boolean {
+    return this.arenas.some((arena) => arena.isInBatch(lane));
+  }
+
   /** See `Arena.rejectWrites`. */
   rejectWrites(status: number): void {
     for (const arena of this.arenas) arena.rejectWrites(status);

@@ -72,9 +72,7 @@ const NEVER = Number.NEGATIVE_INFINITY;
 const POLICY = { level: LEVEL_ONE, idempotent: false };
 const ignore = (): void => undefined;
 
-export class NodeStream implements ConnectionObserver {
-  /** A rejected login is retried. */
-  readonly isOnlyNode = false;
+export class NodeStream {
   /**
    * The listeners have had every change that the node applied before this monotonic time. It is
    * when a request was sent, so it also holds if messages are delayed. While the node responds, it
@@ -83,7 +81,7 @@ export class NodeStream implements ConnectionObserver {
   syncedAtMs = NEVER;
   /** The node's run id, to compare with `Peer.runId`. */
   runId: string | undefined;
-  readonly expectedIdentity: () => ExpectedIdentity | undefined;
+  readonly #expectedIdentity: () => ExpectedIdentity | undefined;
   readonly #settings: Settings;
   readonly #runtime: Runtime;
   readonly #prefixes = new Map<string, Filter>();
@@ -108,7 +106,7 @@ export class NodeStream implements ConnectionObserver {
     this.#url = url;
     this.#settings = settings;
     this.#runtime = runtime;
-    this.expectedIdentity = expectedIdentity;
+    this.#expectedIdentity = expectedIdentity;
   }
 
   /**
@@ -158,13 +156,24 @@ export class NodeStream implements ConnectionObserver {
   }
 
   #connect(): void {
+    // A dispatcher that is being closed may still receive messages.
+    const isCurrent = (): boolean => this.#dispatcher === dispatcher;
+    const observer: ConnectionObserver = {
+      // So that a rejected login is retried.
+      isOnlyNode: false,
+      expectedIdentity: this.#expectedIdentity,
+      onConnected: (hello) => isCurrent() && this.#onConnected(hello),
+      onControlResponse: (response) => isCurrent() && this.#onResponse(response),
+      onDisconnected: () => isCurrent() && this.#onDisconnected(),
+    };
     const onEvent = (event: ClientEvent): void => {
-      if (event.type !== 'disconnected') return;
+      if (event.type !== 'disconnected' || !isCurrent()) return;
       for (const { listeners } of this.#filters())
         for (const listener of listeners.keys()) listener.onDisconnected?.(event.error);
     };
     const settings = { ...this.#settings, onEvent };
-    this.#dispatcher = new Dispatcher([this.#url], settings, this.#runtime, this);
+    const dispatcher = new Dispatcher([this.#url], settings, this.#runtime, observer);
+    this.#dispatcher = dispatcher;
     this.#lastUsedMs = this.#runtime.clock.monotonicMs();
     this.#timer = this.#runtime.timers.every(SYNC_MS, () => this.#tick()).unref();
   }
@@ -173,7 +182,7 @@ export class NodeStream implements ConnectionObserver {
     const dispatcher = this.#dispatcher;
     this.#dispatcher = undefined;
     this.#timer?.cancel();
-    this.onDisconnected();
+    this.#onDisconnected();
     await dispatcher?.close(0);
   }
 
@@ -232,7 +241,7 @@ export class NodeStream implements ConnectionObserver {
     for (const listener of failed) listener.onError(error);
   }
 
-  onConnected({ run }: HelloResponse): void {
+  #onConnected({ run }: HelloResponse): void {
     this.runId = run;
     void this.#resume();
   }
@@ -246,7 +255,7 @@ export class NodeStream implements ConnectionObserver {
     this.#dispatcher.sendControl({ id: CHANGES_ID, opcode: OP_CHANGES, flags, ...this.#position });
   }
 
-  onDisconnected(): void {
+  #onDisconnected(): void {
     this.#generation++;
     this.#isStreaming = false;
     this.#syncSentMs = undefined;
@@ -254,7 +263,7 @@ export class NodeStream implements ConnectionObserver {
     for (const filter of this.#filters()) filter.isAccepted = false;
   }
 
-  onControlResponse(response: ResponseReader): void {
+  #onResponse(response: ResponseReader): void {
     if (response.status !== STATUS.OK) {
       const filters = this.#filters();
       void this.#disconnect();

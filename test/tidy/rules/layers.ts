@@ -44,7 +44,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/cluster/repair'],
   ['src/cluster/rebalance'],
   ['src/cluster/coordinator'],
-  ['src/services/pubsub'],
+  ['src/services/pubsub', 'src/services/watch'],
   ['src/cluster'],
   ['src/metrics'],
   ['src/admin'],

@@ -1,0 +1,57 @@
+/** `orlop watch`: prints the changes of keys as they happen. */
+import type { Command } from 'commander';
+import type { WatchEvent } from '../../client/index.js';
+import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { print, type Shell, waitForDrain, warn } from '../context.js';
+import { EXIT, type ExitCode } from '../exitCodes.js';
+import { escapeControls, jsonText } from '../formatValue.js';
+import { parseCount } from '../numbers.js';
+import { withClient } from '../withClient.js';
+
+interface WatchFlags extends ConnectionFlags {
+  readonly prefix?: string;
+  readonly count?: string;
+}
+
+const EXAMPLES = `
+Examples:
+  orlop watch                                 every change, until interrupted
+  orlop watch --prefix session: --count 1     wait for one change
+  orlop watch --json | jq -r .key
+
+Each line is "set KEY", "delete KEY", "clear", or "reset" if changes may have been missed.
+Expiry and eviction are not reported. The command reconnects by itself.`;
+
+function lineOf(event: WatchEvent, isJson: boolean): string {
+  if (!('key' in event)) return isJson ? jsonText(event) : event.type;
+  if (isJson) return jsonText({ ...event, version: String(event.version) });
+  return `${event.type} ${escapeControls(event.key)}`;
+}
+
+async function watch(flags: WatchFlags, shell: Shell): Promise<void> {
+  let remaining =
+    flags.count === undefined
+      ? Number.POSITIVE_INFINITY
+      : parseCount(flags.count, '--count', Number.MAX_SAFE_INTEGER);
+  await withClient(flags, shell, async (client, keepReconnecting): Promise<ExitCode> => {
+    const watcher = client.watch(flags.prefix);
+    await watcher.ready;
+    keepReconnecting();
+    warn(shell, 'watching');
+    for await (const event of watcher) {
+      print(shell, lineOf(event, flags.json === true));
+      await waitForDrain(shell);
+      if (--remaining === 0) break;
+    }
+    return EXIT.ok;
+  });
+}
+
+export function define(command: Command, shell: Shell): void {
+  addConnectionFlags(command)
+    .description('Prints writes and deletes on all nodes as they happen.')
+    .option('--prefix <text>', 'only keys with this prefix')
+    .option('--count <number>', 'stop after this many events')
+    .addHelpText('after', EXAMPLES)
+    .action((flags: WatchFlags) => watch(flags, shell));
+}

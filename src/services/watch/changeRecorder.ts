@@ -1,0 +1,136 @@
+/**
+ * Copies the key and version of every write from the feeds to the change ring, on the main thread.
+ * It records only while there are watchers, and for a while after the last, so that one can resume.
+ *
+ * It has no tail of its own in the feeds, but shares that of replication. While the node
+ * replicates, the replicator moves the tail and calls `record` first. Otherwise the recorder does.
+ */
+import type { Clock } from '../../base/clock.js';
+import type { Random } from '../../base/random.js';
+import type { Timer, Timers } from '../../base/timers.js';
+import { CHANGE_CLEAR, CHANGE_DELETE, CHANGE_SET } from '../../protocol/changes.js';
+import type { FeedReader } from '../../store/feedReader.js';
+import type { Store } from '../../store/store.js';
+import type { ChangeRing } from './changeRing.js';
+
+export interface ChangeRecorderDeps {
+  readonly store: Store;
+  readonly ring: ChangeRing;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+}
+
+/** A purge is no change: the key has moved to another node. A lease is a `remove`. */
+const KINDS = { put: CHANGE_SET, remove: CHANGE_DELETE, clear: CHANGE_CLEAR, purge: undefined };
+/** The delay after a tick that found work. It lets changes accumulate into one message. */
+const BUSY_MS = 5;
+/** Bounds the delay of a write whose thread died before it could wake the recorder. */
+const ASLEEP_MS = 500;
+const STARTING_MS = 1;
+/** How long recording continues after the last ticket. */
+export const LINGER_MS = 60_000;
+
+export class ChangeRecorder {
+  readonly #deps: ChangeRecorderDeps;
+  /** Ordered by lane, then by arena. Empty while not recording. */
+  #feeds: readonly FeedReader[] = [];
+  /** The lanes that may still be in a batch that began before the feeds were turned on. */
+  #staleLanes: number[] = [];
+  #timer: Timer | undefined;
+  #isBusy = false;
+  #isStopped = false;
+  #ticket = 0;
+  #ticketMs = 0;
+  #notifiedHead = 0;
+
+  constructor(deps: ChangeRecorderDeps) {
+    this.#deps = deps;
+    this.#listen();
+  }
+
+  #listen(): void {
+    const { writerWakeups } = this.#deps.ring;
+    writerWakeups.waitAsync(writerWakeups.value, () => {
+      if (this.#isStopped) return;
+      this.#listen();
+      if (!this.#isBusy) this.#tick();
+    });
+  }
+
+  /** Reads one feed to its head. */
+  readonly record = (feedIndex: number): void => {
+    const feed = this.#feeds[feedIndex];
+    if (feed === undefined) return;
+    const { ring } = this.#deps;
+    const { head } = feed;
+    if (feed.position === head) return;
+    while (((head - feed.position) | 0) > 0 && feed.next()) {
+      const kind = KINDS[feed.kind];
+      if (kind !== undefined) ring.append(kind, feed.version(), feed.key());
+    }
+    ring.publish();
+    ring.wakeIfAsleep();
+  };
+
+  #tick(): void {
+    const { ring, store, clock } = this.#deps;
+    const ticket = ring.lastTicket;
+    const hasTickets = ticket !== this.#ticket;
+    if (hasTickets) this.#ticketMs = clock.monotonicMs();
+    if (this.#feeds.length === 0) {
+      if (!hasTickets) return;
+      this.#startRecording();
+    }
+    ring.sleepFlag.clear();
+    this.#staleLanes = this.#staleLanes.filter((lane) => store.isInBatch(lane));
+    const isReplicating = store.isPublishing('peers');
+    for (const [feedIndex, feed] of this.#feeds.entries()) {
+      this.record(feedIndex);
+      if (!isReplicating) feed.release();
+    }
+    if (this.#staleLanes.length > 0) this.#schedule(STARTING_MS);
+    else if (hasTickets || ring.head !== this.#notifiedHead) {
+      this.#ticket = ticket;
+      this.#notifiedHead = ring.head;
+      ring.complete(ticket);
+      ring.readerWakeups.notify();
+      this.#schedule(BUSY_MS);
+    } else if (clock.monotonicMs() - this.#ticketMs >= LINGER_MS) this.#stopRecording();
+    else this.#schedule(ring.sleepFlag.trySleep(this.#hasUnread) ? ASLEEP_MS : BUSY_MS);
+  }
+
+  readonly #hasUnread = (): boolean => this.#feeds.some(({ position, head }) => position !== head);
+
+  #schedule(delayMs: number): void {
+    this.#isBusy = delayMs !== ASLEEP_MS;
+    this.#timer?.cancel();
+    this.#timer = this.#deps.timers.after(delayMs, () => this.#tick()).unref();
+  }
+
+  #startRecording(): void {
+    const { store, ring, random } = this.#deps;
+    const lanes = Array.from({ length: store.lanes }, (_, lane) => lane);
+    this.#feeds = lanes.flatMap((lane) => store.openFeeds(lane, 'watch'));
+    // An unused tail is stale. Moving it only afterwards would defer the writes in between.
+    const unused = store.isPublishing('peers') ? [] : this.#feeds;
+    for (const feed of unused) feed.skip();
+    store.publish(true, 'watch');
+    for (const feed of unused) feed.skip();
+    this.#staleLanes = lanes;
+    ring.id = Buffer.from(random.bytes(BigUint64Array.BYTES_PER_ELEMENT)).readBigUInt64LE();
+  }
+
+  #stopRecording(): void {
+    this.#timer?.cancel();
+    this.#isBusy = false;
+    this.#feeds = [];
+    this.#deps.store.publish(false, 'watch');
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#stopRecording();
+    this.#deps.ring.wakeWriter();
+  }
+}

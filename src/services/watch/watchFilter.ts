@@ -1,0 +1,68 @@
+/** The prefixes and keys that one connection watches. */
+import { binaryName, CHANGE_CLEAR, ChangeReader, MAX_WATCHED } from '../../protocol/changes.js';
+import type { KeyScope } from '../../security/roles.js';
+
+/** The approximate memory of an entry besides its name. */
+const OVERHEAD_BYTES = 64;
+const MAX_CONNECTION_BYTES = 16 * 1024 * 1024;
+
+export class WatchFilter {
+  bytes = 0;
+  readonly #prefixes = new Map<string, Uint8Array>();
+  readonly #keys = new Set<string>();
+  /** Rules out most changes without building their names. */
+  readonly #keysByLength = new Map<number, number>();
+
+  /** Idempotent. Returns false if it would exceed a limit, or take more than `freeBytes`. */
+  add(key: Uint8Array, isExact: boolean, freeBytes: number): boolean {
+    const name = binaryName(key);
+    const entries = isExact ? this.#keys : this.#prefixes;
+    if (entries.has(name)) return true;
+    const bytes = key.length + OVERHEAD_BYTES;
+    if (entries.size >= (isExact ? MAX_WATCHED.keys : MAX_WATCHED.prefixes)) return false;
+    if (bytes > Math.min(freeBytes, MAX_CONNECTION_BYTES - this.bytes)) return false;
+    this.bytes += bytes;
+    if (isExact) {
+      this.#keys.add(name);
+      this.#countLength(key.length, 1);
+    } else this.#prefixes.set(name, Uint8Array.from(key));
+    return true;
+  }
+
+  remove(key: Uint8Array, isExact: boolean): void {
+    if (!(isExact ? this.#keys : this.#prefixes).delete(binaryName(key))) return;
+    this.bytes -= key.length + OVERHEAD_BYTES;
+    if (isExact) this.#countLength(key.length, -1);
+  }
+
+  #countLength(length: number, change: 1 | -1): void {
+    const count = (this.#keysByLength.get(length) ?? 0) + change;
+    if (count === 0) this.#keysByLength.delete(length);
+    else this.#keysByLength.set(length, count);
+  }
+
+  /** Returns the changes that match and are in `scope`, in as few parts as possible. */
+  select(changes: Uint8Array, scope: KeyScope): Uint8Array[] {
+    if (this.bytes === 0 || scope.isEmpty || changes.length === 0) return [];
+    if (scope.hasAllKeys && this.#prefixes.has('')) return [changes];
+    const parts: Uint8Array[] = [];
+    const change = new ChangeReader(changes);
+    let from = 0;
+    while (change.next()) {
+      const { kind, view, at, keyAt, end } = change;
+      if (kind === CHANGE_CLEAR || (scope.includes(view, keyAt, end) && this.#matches(change)))
+        continue;
+      if (at > from) parts.push(changes.subarray(from, at));
+      from = end;
+    }
+    if (from < changes.length) parts.push(changes.subarray(from));
+    return parts;
+  }
+
+  #matches(change: ChangeReader): boolean {
+    for (const prefix of this.#prefixes.values()) if (change.keyStartsWith(prefix)) return true;
+    return (
+      this.#keysByLength.has(change.end - change.keyAt) && this.#keys.has(binaryName(change.key()))
+    );
+  }
+}

@@ -1,0 +1,224 @@
+/**
+ * The pipeline service that sends a thread's connections their changes. A watcher is only a
+ * position in the change ring: one that does not read is not sent more, and gets a reset if its
+ * position has been overwritten by the time that it does.
+ */
+import { createHash } from 'node:crypto';
+import type { Timer, Timers } from '../../base/timers.js';
+import type { Service } from '../../pipeline/services.js';
+import type { Session } from '../../pipeline/session.js';
+import { CHANGE_HEADER_BYTES, CHANGE_RESET } from '../../protocol/changes.js';
+import { commandOf } from '../../protocol/commands.js';
+import type { RequestReader } from '../../protocol/requestReader.js';
+import { responseMessage } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  FLAG_CURSOR,
+  FLAG_EXACT,
+  FLAG_VERSION,
+  OP_CHANGES,
+  OP_SYNC_CHANGES,
+  OP_UNWATCH,
+  OP_WATCH,
+  RESPONSE_CURSOR,
+  RESPONSE_VERSION,
+} from '../../protocol/wire.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { KeyScope } from '../../security/roles.js';
+import type { ChangeRing, Span } from './changeRing.js';
+import { WatchFilter } from './watchFilter.js';
+
+export interface WatchServiceDeps {
+  readonly ring: ChangeRing;
+  readonly timers: Timers;
+  /** Fails the thread. */
+  readonly onFailure: (error: unknown) => void;
+}
+
+interface Stream {
+  readonly session: Session;
+  readonly requestId: number;
+  /** It starts when this ticket is complete, since the node is then recording. */
+  readonly ticket: number;
+  isStarted: boolean;
+  /** Undefined if it has not started and does not resume. */
+  id: bigint | undefined;
+  position: number;
+  /** A SYNC_CHANGES. Once its ticket is complete, it waits for the stream to reach `head`. */
+  sync: { readonly requestId: number; readonly ticket: number; head?: number } | undefined;
+}
+
+const MAX_THREAD_BYTES = 64 * 1024 * 1024;
+/** A connection with more unread output gets no further changes. */
+export const MAX_UNREAD_BYTES = 256 * 1024;
+/** When to look again at a connection that was not reading. */
+const BLOCKED_MS = 10;
+/** The interval of the tickets that keep the node recording. It also applies reloaded roles. */
+const TICKET_MS = 1000;
+const POSITION_FLAGS = FLAG_VERSION | FLAG_CURSOR;
+const RESET = new Uint8Array(CHANGE_HEADER_BYTES).fill(CHANGE_RESET, 0, 1);
+const ALL_KEYS = new KeyScope(['']);
+
+export class WatchService implements Service {
+  readonly opcodes = [OP_WATCH, OP_UNWATCH, OP_CHANGES, OP_SYNC_CHANGES];
+  readonly #deps: WatchServiceDeps;
+  readonly #filters = new Map<Session, WatchFilter>();
+  readonly #streams = new Map<Session, Stream>();
+  #filterBytes = 0;
+  #ticketTimer: Timer | undefined;
+  #retryTimer: Timer | undefined;
+  #isListening = false;
+
+  constructor(deps: WatchServiceDeps) {
+    this.#deps = deps;
+  }
+
+  handle(session: Session, request: RequestReader): void {
+    // Sending an earlier response may have closed it, and it must not be registered afterwards.
+    if (session.slot < 0) return;
+    const { id, opcode } = request;
+    let status: number | undefined = request.validate(commandOf(opcode));
+    if (status === STATUS.OK) {
+      if (opcode === OP_CHANGES) status = this.#open(session, request);
+      else if (opcode === OP_SYNC_CHANGES) status = this.#sync(session, id);
+      else status = this.#changeFilter(session, request);
+    }
+    if (status !== undefined) session.send(responseMessage({ id, opcode, status }));
+  }
+
+  close(session: Session): void {
+    this.#filterBytes -= this.#filters.get(session)?.bytes ?? 0;
+    this.#filters.delete(session);
+    if (!this.#streams.delete(session) || this.#streams.size > 0) return;
+    this.#ticketTimer?.cancel();
+    // Ends the wait, which would keep this service in memory.
+    this.#deps.ring.readerWakeups.notify();
+  }
+
+  #changeFilter(session: Session, request: RequestReader): number {
+    const filter = this.#filters.get(session) ?? new WatchFilter();
+    this.#filters.set(session, filter);
+    const isExact = (request.flags & FLAG_EXACT) !== 0;
+    const { bytes } = filter;
+    if (request.opcode === OP_UNWATCH) filter.remove(request.key(), isExact);
+    else if (!filter.add(request.key(), isExact, MAX_THREAD_BYTES - this.#filterBytes))
+      return STATUS.NO_SPACE;
+    this.#filterBytes += filter.bytes - bytes;
+    return STATUS.OK;
+  }
+
+  #open(session: Session, request: RequestReader): number | undefined {
+    const { ring, timers } = this.#deps;
+    const resumes = request.flags === POSITION_FLAGS;
+    if (this.#streams.has(session) || (request.flags !== 0 && !resumes)) return STATUS.BAD_REQUEST;
+    if (this.#streams.size === 0)
+      this.#ticketTimer = timers.every(TICKET_MS, () => ring.takeTicket()).unref();
+    this.#listen();
+    this.#streams.set(session, {
+      session,
+      requestId: request.id,
+      ticket: ring.takeTicket(),
+      isStarted: false,
+      id: resumes ? request.field(FLAG_VERSION) : undefined,
+      position: resumes ? Number(request.field(FLAG_CURSOR)) : 0,
+      sync: undefined,
+    });
+    return undefined;
+  }
+
+  #sync(session: Session, requestId: number): number | undefined {
+    const stream = this.#streams.get(session);
+    if (stream === undefined) return STATUS.BAD_REQUEST;
+    if (stream.sync !== undefined) return STATUS.BUSY;
+    stream.sync = { requestId, ticket: this.#deps.ring.takeTicket() };
+    return undefined;
+  }
+
+  #listen(): void {
+    if (this.#isListening) return;
+    this.#isListening = true;
+    const { readerWakeups } = this.#deps.ring;
+    readerWakeups.waitAsync(readerWakeups.value, () => {
+      this.#isListening = false;
+      if (this.#streams.size === 0) return;
+      this.#listen();
+      this.#sendOrFail();
+    });
+  }
+
+  readonly #sendOrFail = (): void => {
+    try {
+      this.#sendAll();
+    } catch (error) {
+      this.#deps.onFailure(error);
+    }
+  };
+
+  /** Sends each stream one block at most, so that a backlog does not delay requests. */
+  #sendAll(): void {
+    const { ring, timers } = this.#deps;
+    // Most streams are at the same position.
+    let last: { position: number; span: Span | undefined } | undefined;
+    const read = (position: number): Span | undefined => {
+      if (last?.position !== position) last = { position, span: ring.read(position) };
+      return last.span;
+    };
+    let retryMs = Number.POSITIVE_INFINITY;
+    for (const stream of this.#streams.values()) {
+      const { session } = stream;
+      if (session.isRevoked || !(stream.isStarted || ring.isComplete(stream.ticket))) continue;
+      if (session.memoryBytes > MAX_UNREAD_BYTES) retryMs = Math.min(retryMs, BLOCKED_MS);
+      else if (this.#advance(stream, read)) retryMs = 0;
+    }
+    this.#retryTimer?.cancel();
+    if (Number.isFinite(retryMs))
+      this.#retryTimer = timers.after(retryMs, this.#sendOrFail).unref();
+  }
+
+  /** Returns true if the stream is still behind. */
+  #advance(stream: Stream, read: (position: number) => Span | undefined): boolean {
+    const { ring } = this.#deps;
+    const { session, sync, isStarted } = stream;
+    if (sync !== undefined && ring.isComplete(sync.ticket)) sync.head ??= ring.head;
+    const scope = scopeOf(session);
+    // With other roles the client has missed changes, or must forget keys, so the id differs too.
+    const id = ring.id ^ fingerprintOf(scope);
+    const continues = stream.id === id && (isStarted || ring.isValid(stream.position));
+    const span = continues ? read(stream.position) : undefined;
+    let parts: Uint8Array[] = stream.id === undefined ? [] : [RESET];
+    if (span !== undefined) parts = this.#filters.get(session)?.select(span.changes, scope) ?? [];
+    stream.id = id;
+    stream.position = span?.end ?? ring.head;
+    stream.isStarted = true;
+    if (parts.length > 0 || !isStarted) send(stream, OP_CHANGES, stream.requestId, parts);
+    if (sync?.head !== undefined && stream.position >= sync.head) {
+      stream.sync = undefined;
+      send(stream, OP_SYNC_CHANGES, sync.requestId, []);
+    }
+    return stream.position < ring.head;
+  }
+}
+
+function send(stream: Stream, opcode: number, id: number, parts: Uint8Array[]): void {
+  if (stream.session.slot < 0) return;
+  const flags = RESPONSE_VERSION | RESPONSE_CURSOR;
+  const position = { version: stream.id ?? 0n, cursor: BigInt(stream.position) };
+  const body = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
+  stream.session.send(responseMessage({ id, opcode, status: STATUS.OK, flags, ...position, body }));
+}
+
+function scopeOf({ principal }: Session): KeyScope {
+  return principal instanceof ClientPrincipal ? principal.privileges.readable : ALL_KEYS;
+}
+
+const fingerprints = new WeakMap<KeyScope, bigint>();
+
+function fingerprintOf(scope: KeyScope): bigint {
+  let fingerprint = fingerprints.get(scope);
+  if (fingerprint === undefined) {
+    const text = JSON.stringify([...scope.prefixes].sort());
+    fingerprint = createHash('sha256').update(text).digest().readBigUInt64LE();
+    fingerprints.set(scope, fingerprint);
+  }
+  return fingerprint;
+}
