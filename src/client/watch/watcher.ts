@@ -7,7 +7,12 @@ import type { Timer, Timers } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../../protocol/arguments.js';
 import { binaryName, CHANGE_CLEAR, CHANGE_SET, type ChangeReader } from '../../protocol/changes.js';
-import { ClosedError, InvalidArgumentError, OrlopError, TimeoutError } from '../../protocol/errors.js';
+import {
+  ClosedError,
+  InvalidArgumentError,
+  OrlopError,
+  TimeoutError,
+} from '../../protocol/errors.js';
 import { checkKey } from '../../protocol/requestBuilders.js';
 import { textBytes } from '../../protocol/text.js';
 import { Fifo } from '../fifo.js';
@@ -125,7 +130,9 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
 
   /** A function may supply other credentials next time. */
   #isRejected(error: unknown): boolean {
-    return error instanceof OrlopError && isFatal(error) && typeof this.#deps.settings.token === 'string';
+    return (
+      error instanceof OrlopError && isFatal(error) && typeof this.#deps.settings.token === 'string'
+    );
   }
 
   #update(prefix: Uint8Array): void {
