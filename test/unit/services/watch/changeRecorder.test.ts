@@ -1,0 +1,91 @@
+import { setImmediate } from 'node:timers/promises';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { seededRandom } from '../../../../src/base/random.js';
+import { CHANGE_DELETE, CHANGE_SET, ChangeReader } from '../../../../src/protocol/changes.js';
+import { ChangeRecorder, LINGER_MS } from '../../../../src/services/watch/changeRecorder.js';
+import { ChangeRing } from '../../../../src/services/watch/changeRing.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
+import { Rig } from '../../../support/rig.js';
+import { upTo } from '../../../support/stores.js';
+
+function setUp() {
+  const rig = new Rig({ feedBytes: 4096 });
+  const { store } = rig;
+  const [ring, timers] = [ChangeRing.create(2), new ManualTimers()];
+  const deps = { store, ring, timers, clock: timers, random: seededRandom(1) };
+  const recorder = new ChangeRecorder(deps);
+  onTestFinished(() => recorder.stop());
+  const start = async (): Promise<number> => {
+    const ticket = ring.takeTicket();
+    while (!store.isPublishing('watch')) await setImmediate();
+    return ticket;
+  };
+  const changes = (): [number, string][] => {
+    const found: [number, string][] = [];
+    const change = new ChangeReader(ring.read(0)?.changes as Uint8Array);
+    while (change.next()) found.push([change.kind, change.text()]);
+    return found;
+  };
+  return { rig, store, ring, timers, recorder, start, changes };
+}
+
+test('records only from the first ticket until some time after the last', async () => {
+  const { rig, store, ring, timers, start, changes } = setUp();
+  rig.set('before', '');
+  timers.advance(LINGER_MS);
+  expect([timers.fired, store.isPublishing('watch')]).toEqual([0, false]);
+  expect(ring.isComplete(await start())).toBe(true);
+  const { id } = ring;
+  rig.set('during', '');
+  timers.advance(LINGER_MS - 1000);
+  expect(store.isPublishing('watch')).toBe(true);
+  timers.advance(2000);
+  expect(store.isPublishing('watch')).toBe(false);
+  rig.set('after', '');
+  await start();
+  expect(ring.id).not.toBe(id);
+  expect(changes()).toEqual([[CHANGE_SET, 'during']]);
+});
+
+test('frees the feed, and leaves no tombstones on a node without peers', async () => {
+  const { rig, store, timers, start, changes } = setUp();
+  await start();
+  for (const n of upTo(200)) {
+    rig.set(`${n}`, '');
+    rig.delete(`${n}`);
+    timers.advance(5);
+  }
+  const expected = upTo(200).flatMap((n) => [CHANGE_SET, CHANGE_DELETE].map((k) => [k, `${n}`]));
+  expect(changes()).toEqual(expected);
+  expect(store.stats().items).toBe(0);
+});
+
+test('completes the first ticket only when every lane has left its batch', async () => {
+  const { store, ring, timers, start } = setUp();
+  const isInBatch = vi.spyOn(store, 'isInBatch').mockReturnValue(true);
+  const ticket = await start();
+  timers.advance(100);
+  expect(ring.isComplete(ticket)).toBe(false);
+  isInBatch.mockRestore();
+  timers.advance(1);
+  expect(ring.isComplete(ticket)).toBe(true);
+});
+
+test('shares the tail with replication, and neither misses a record', async () => {
+  const { rig, store, timers, recorder, start, changes } = setUp();
+  const feed = rig.arena.openFeed(0, 'peers');
+  feed.beforeRelease = () => recorder.record(0);
+  await start();
+  rig.set('first', '');
+  store.publish(true, 'peers');
+  feed.skip();
+  for (const n of upTo(400)) {
+    rig.set(`${n}`, '');
+    // In the second half the replicator frees several rings of records between two ticks.
+    if (n < 200) timers.advance(5);
+    if (n < 200) expect(feed.pendingBytes).toBeGreaterThan(0);
+    expect(feed.next()).toBe(true);
+    feed.release();
+  }
+  expect(changes().map(([, key]) => key)).toEqual(['first', ...upTo(400).map(String)]);
+});
