@@ -29,6 +29,5 @@ export type { GetOrSetOptions } from './readThrough.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';
 export type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';
 export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';
-export type { WatchEvent, Watcher, WatchOptions } from './watch/watcher.js';
 export type { GetOptions, TagOptions } from './tags.js';
-
+export type { WatchEvent, Watcher, WatchOptions } from './watch/watcher.js';

@@ -98,6 +98,11 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   publish: [{ needs: 'write', request: { value: '1' } }],
   subscribe: [{ needs: 'read', request: { flags: wire.FLAG_SHARDED } }],
   unsubscribe: [{ needs: '' }],
+  watch: [{ needs: 'read' }, { needs: 'read', request: { flags: wire.FLAG_EXACT } }],
+  unwatch: [{ needs: '' }],
+  // It has no key, so the test of the roles leaves it out; `watch.test.ts` covers its filtering.
+  changes: [],
+  sync_changes: [{ needs: '' }],
   txn: [
     { needs: 'write', transaction: (key) => ({ onSuccess: [{ op: 'set', key, value: '1' }] }) },
     { needs: 'read write', transaction: (key) => ({ onFailure: [{ op: 'incr', key }] }) },

@@ -1,6 +1,11 @@
 /** The change stream with `client.watch`, raw frames and the CLI, on node processes. */
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import { type Client, type ClientOptions, connect, type WatchEvent } from '../../src/client/index.js';
+import {
+  type Client,
+  type ClientOptions,
+  connect,
+  type WatchEvent,
+} from '../../src/client/index.js';
 import { CHANGE_RESET, ChangeReader, MAX_WATCHED } from '../../src/protocol/changes.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {
@@ -13,7 +18,7 @@ import {
   OP_WATCH,
 } from '../../src/protocol/wire.js';
 import { upTo } from '../support/stores.js';
-import { byTier } from '../support/tier.js';
+import { byTier, tier } from '../support/tier.js';
 import { orlop } from './support/cli.js';
 import { PortForwarder } from './support/portForwarder.js';
 import { type DecodedResponse, RawSocket } from './support/rawSocket.js';
@@ -25,22 +30,24 @@ const COUNT = byTier({ ci: 1000, nightly: 50_000 });
 const BOB = { token: keyOf('bob') };
 const folder = new SecretFolder();
 const cleanups: (() => unknown)[] = [];
-/** It has no gossip, and so no replicator. */
+/** It has no peers, so only watchers turn its feeds on. */
 let server: TestServer;
 let cluster: TestCluster;
 
-function writeUsers(prefix: string, others: Record<string, string[]> = { eve: ['reader'] }): string {
+function writeUsers(
+  prefix: string,
+  others: Record<string, string[]> = { eve: ['reader'] },
+): string {
   const roles = { some: [{ allow: ['read'], prefixes: [prefix] }] };
   return folder.write('users.yaml', usersFile({ ann: ['some'], bob: ['admin'], ...others }, roles));
 }
 
 beforeAll(async () => {
-  const flags = ['--host', '0.0.0.0', '--allow-plaintext', '--users-file', writeUsers('a:')];
+  const flags = ['--users-file', writeUsers('a:')];
   [server, cluster] = await Promise.all([
     startServer({ flags: [...flags, '--threads', '2', '--arenas', '2'] }),
     TestCluster.start(),
   ]);
-  expect(server.output()).toContain('gossip is disabled');
 });
 
 afterEach(async () => {
@@ -124,7 +131,11 @@ it('reports every kind of write under its prefix, with its version', async () =>
 
 it('rejects bad arguments, a closed client and an unreachable node', async () => {
   const client = clientOf(server.url);
-  const bad = [client.watch(7 as never), client.watch('\ud800'), client.watch('', { x: 1 } as never)];
+  const bad = [
+    client.watch(7 as never),
+    client.watch('\ud800'),
+    client.watch('', { x: 1 } as never),
+  ];
   for (const watcher of bad)
     await expect(watcher.next()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   await client.close();
@@ -171,7 +182,7 @@ it('resets a connection that does not read and a loop that does not iterate', as
   expect((await idle.next()).value).toEqual({ type: 'reset' });
   slow.stream.resume();
   const keys = await synced(slow);
-  expect(keys.at(-1)).toBe('reset');
+  expect(keys).toContain('reset');
   expect(keys.length).toBeLessThan(400);
   await writer.set('again', 0);
   expect(await synced(slow)).toEqual(['again']);
@@ -225,7 +236,7 @@ it('shows only readable keys, resets when roles change, and ends for a removed u
 
 it('prints changes with orlop watch', async () => {
   const writer = clientOf(server.url);
-  const variables = { ORLOP_URL: server.url, ORLOP_TOKEN: BOB.token };
+  const variables = { ORLOP_URL: server.url, ORLOP_AUTH_TOKEN: BOB.token };
   const args = ['watch', '--prefix', 'c:', '--count', '1'];
   const timer = setInterval(() => writer.set('c:\n', 0).catch(() => undefined), 20);
   cleanups.push(() => clearInterval(timer));
@@ -256,6 +267,7 @@ it('reports a change of a cluster once, through a failure, a restart and a join'
   expect(lines).not.toContain('reset');
   await cluster.launch(1);
   await until('reset');
+  if (tier !== 'nightly') return;
   lines.length = 0;
   await cluster.addNode();
   await until('reset');

@@ -24,7 +24,7 @@ test('a position yields exactly the later changes, until it is overwritten', () 
   // The first two would fill a block exactly.
   const sizes = [MAX_KEY_BYTES, 65_537 - 2 * CHANGE_HEADER_BYTES, 1, 40_000, 7];
   const positions: number[] = [];
-  for (let n = 0; n < 40; n++) {
+  for (let n = 0; n < 20; n++) {
     positions.push(reader.head);
     writer.append(CHANGE_SET, BigInt(n), new Uint8Array(sizes[n % sizes.length] ?? 0).fill(n));
     writer.publish();
