@@ -30,7 +30,7 @@ const COUNT = byTier({ ci: 1000, nightly: 50_000 });
 const BOB = { token: keyOf('bob') };
 const folder = new SecretFolder();
 const cleanups: (() => unknown)[] = [];
-/** It has no peers, so only watchers turn its feeds on. */
+/** With users but no cluster key it has no gossip, and so no replicator. */
 let server: TestServer;
 let cluster: TestCluster;
 
@@ -48,6 +48,7 @@ beforeAll(async () => {
     startServer({ flags: [...flags, '--threads', '2', '--arenas', '2'] }),
     TestCluster.start(),
   ]);
+  expect(server.output()).toContain('gossip is disabled');
 });
 
 afterEach(async () => {
