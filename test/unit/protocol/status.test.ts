@@ -64,7 +64,9 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
 
   test('opcodes and their allowed flags', () => {
     // Pub/sub and watch are services, and give two bits another meaning.
-    const flags = named('FLAG_').filter(([name]) => !['PATTERN', 'SHARDED', 'EXACT'].includes(name));
+    const flags = named('FLAG_').filter(
+      ([name]) => !['PATTERN', 'SHARDED', 'EXACT'].includes(name),
+    );
     for (const command of COMMANDS.filter(({ handler }) => handler !== 'service')) {
       const code = `0x${command.opcode.toString(16).padStart(2, '0')}`;
       const row = new RegExp(`^\\| \`${code}\` \\| \\[${command.name}\\].*\\|(.*)\\|$`, 'm').exec(
