@@ -94,7 +94,8 @@ function remainingMs(item: u32): u64 {
 }
 
 function respondCurrent(): u32 {
-  if (itemType(current) != 0) return rejectWrongType(COUNTER_SET_ERROR);
+  const type = itemType(current);
+  if (type != 0 && type != kind()) return rejectWrongType(COUNTER_SET_ERROR);
   if (isStub(current)) return awaitValue(current);
   count(COUNTER_SET_MISS);
   respondValue(STATUS_OK, current, true);

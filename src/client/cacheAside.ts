@@ -11,6 +11,7 @@ import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError, SerializerMismatchError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import { delRequest, setRequest } from '../protocol/requestBuilders.js';
+import type { TaggedEntry, TagSnapshot } from '../protocol/taggedEntry.js';
 import { textBytes } from '../protocol/text.js';
 import { checkValue } from '../protocol/value.js';
 import type { LoadPolicy } from './getOrSetOptions.js';
@@ -19,13 +20,17 @@ import {
   fillRequest,
   type LeaseDeps,
   type LeaseRequest,
+  type LeaseResult,
   releaseLease,
   tryLease,
 } from './leases.js';
 import type { CallOptions } from './options.js';
+import { decodeEntry, entryOf, type Tags, withTags } from './tags.js';
 
 export interface CacheAsideDeps extends LeaseDeps {
   readonly random: Random;
+  /** Fails fast, like `submit`. */
+  readonly tags: Tags;
   /** Fails fast, like `submit`. */
   get(key: Key, options: CallOptions, codec: Codec): Promise<Meta<unknown> | undefined>;
 }
@@ -39,6 +44,8 @@ export interface Load {
 
 /** A suffix keeps the companion key under the prefixes that the client's roles allow. */
 const REFRESH_SUFFIX = ':orlop-refresh';
+/** How many invalidated entries an attempt tries to replace, before it loads without storing. */
+const MAX_REPLACED = 4;
 const ignore = (): undefined => undefined;
 
 export class CacheAside {
@@ -72,7 +79,12 @@ export class CacheAside {
   }
 
   #get(): Promise<{ response: Meta<unknown> | undefined } | undefined> {
-    return ignoreCacheFailure(this.#deps.get(this.#key, this.#policy.call, this.#codec));
+    const { call, tags } = this.#policy;
+    return ignoreCacheFailure(
+      tags.length === 0
+        ? this.#deps.get(this.#key, call, this.#codec)
+        : this.#deps.tags.getWithMeta(this.#key, this.#codec, { ...call, tags }),
+    );
   }
 
   async #loadWithoutStoring(): Promise<unknown> {
@@ -83,27 +95,50 @@ export class CacheAside {
     return value;
   }
 
+  /** Like `awaitLease`, but an invalidated entry counts as missing. Undefined if it gave up. */
+  async #awaitValidOrLease(lease: LeaseRequest): Promise<LeaseResult | undefined> {
+    const { tags, call } = this.#policy;
+    let replaces: bigint | undefined;
+    for (let replaced = 0; replaced <= MAX_REPLACED; replaced++) {
+      const result = await awaitLease(this.#deps, { ...lease, replaces });
+      if (result.kind !== 'value') return result;
+      const entry = result.entry as Meta<TaggedEntry>;
+      if (await this.#deps.tags.isValid(entry.value, tags, call))
+        return { kind: 'value', entry: { ...entry, value: decodeEntry(entry.value, this.#codec) } };
+      replaces = entry.version;
+    }
+    return undefined;
+  }
+
+  /** It must precede the loader, so that an invalidation during the load voids the value. */
+  async #snapshot(): Promise<TagSnapshot | undefined> {
+    const { tags, call } = this.#policy;
+    return (await ignoreCacheFailure(this.#deps.tags.snapshot(tags, call)))?.response;
+  }
+
   async #loadMissing(): Promise<unknown> {
     const { leaseMs, call } = this.#policy;
-    const lease = { key: this.#key, leaseMs, call, read: this.#codec.readGetWithMeta };
-    const result = (await ignoreCacheFailure(awaitLease(this.#deps, lease)))?.response;
+    const lease = { key: this.#key, leaseMs, call, read: entryOf };
+    const result = (await ignoreCacheFailure(this.#awaitValidOrLease(lease)))?.response;
     if (result?.kind === 'value') return result.entry?.value;
     if (result?.kind !== 'granted') return this.#loadWithoutStoring();
     let isSettled = false;
     try {
+      const tags = await this.#snapshot();
+      if (tags === undefined) return await this.#loadWithoutStoring();
       this.#onLoad();
       const value = await this.#load();
       if (value !== undefined)
-        isSettled = await this.#store(fillRequest(this.#setRequest(value), result.version));
+        isSettled = await this.#store(fillRequest(this.#setRequest(value, tags), result.version));
       return value;
     } finally {
       if (!isSettled) await releaseLease(this.#deps, lease, result.version);
     }
   }
 
-  #setRequest(value: unknown, ifVersion?: bigint): Request {
+  #setRequest(value: unknown, tags: TagSnapshot, ifVersion?: bigint): Request {
     const options = { ...this.#policy.expiry(this.#deps.random), ifVersion };
-    return setRequest(this.#key, this.#codec.encode(value), options, false);
+    return withTags(setRequest(this.#key, this.#codec.encode(value), options, false), tags);
   }
 
   /** Resolves to whether the node executed the write, even if its condition failed. */
@@ -152,12 +187,14 @@ export class CacheAside {
   /** Replaces the value of `version`. Resolves to undefined if another client was first. */
   async #refresh(version: bigint, onLoad?: () => void): Promise<{ value: unknown } | undefined> {
     if ((await this.#get())?.response?.version !== version) return undefined;
+    const tags = await this.#snapshot();
+    if (tags === undefined) return undefined;
     onLoad?.();
     const value = await this.#load();
     await this.#store(
       value === undefined
         ? delRequest(this.#key, { ifVersion: version }, false)
-        : this.#setRequest(value, version),
+        : this.#setRequest(value, tags, version),
     );
     return { value };
   }

@@ -94,7 +94,7 @@ import { scanCluster } from './routing/scan.js';
 import type { Runtime } from './runtime.js';
 import { type ReadResult, SingleCall } from './singleCall.js';
 import { StrongClient, type SubmitCall } from './strong.js';
-import { type GetOptions, hasTags, type TagOptions, Tags } from './tags.js';
+import { type GetOptions, hasTags, type Send, type TagOptions, Tags } from './tags.js';
 import { ChangeStreams } from './watch/changeStreams.js';
 
 /** Options of `close`. */
@@ -192,11 +192,14 @@ export class Client<V = unknown> {
   }
 
   #createReadThrough(): ReadThrough {
+    const submit: Send = (request, read, options) => this.#failFast(() => request, read, options);
+    const tags = new Tags(this.#runtime, this.#timeoutMs.bind(this), submit);
     return new ReadThrough({
       ...this.#runtime,
+      tags,
       get: (key, options, codec) =>
-        this.#failFast(() => getRequest(key, true, options), codec.readGetWithMeta, options),
-      submit: (request, read, options) => this.#failFast(() => request, read, options),
+        submit(getRequest(key, true, options), tags.metaReader(key, codec, options), options),
+      submit,
       store: (request, options) => {
         const timeoutMs = Math.min(this.#timeoutMs(options), STORE_TIMEOUT_MS);
         return this.#failFast(() => request, readApplied, { ...options, timeoutMs });
@@ -294,6 +297,8 @@ export class Client<V = unknown> {
 
   /** Turns all entries with any of `tags` into misses, with one delete per tag. */
   invalidateTags(tags: readonly string[], options?: CallOptions): Promise<void> {
+    // A pending load may have read one of the tags, so later callers must not join it.
+    this.#readThrough.invalidate(undefined);
     return this.#tags.invalidate(tags, options);
   }
 

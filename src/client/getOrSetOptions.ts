@@ -4,6 +4,7 @@ import type { Expiry, Key } from '../protocol/apiTypes.js';
 import { checkOptions } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { EXPIRY_OPTIONS, parseTtl, setRequest } from '../protocol/requestBuilders.js';
+import { checkTags } from '../protocol/taggedEntry.js';
 import { MAX_LEASE_MS, MAX_TTL_MS } from '../protocol/wire.js';
 import type { CallOptions } from './options.js';
 
@@ -17,11 +18,14 @@ export interface GetOrSetOptions extends Expiry, CallOptions {
   readonly staleIfError?: number | string | undefined;
   /** Shortens `ttl` by a random share of up to this fraction, from 0 to 1. Default: 0. */
   readonly jitter?: number | undefined;
+  /** The tags of the value; see `invalidateTags`. A stored value that lacks one is loaded again. */
+  readonly tags?: readonly string[] | undefined;
 }
 
 /** Validated `GetOrSetOptions`. */
 export interface LoadPolicy {
   readonly call: CallOptions;
+  readonly tags: readonly string[];
   readonly leaseMs: number;
   readonly revalidateMs: number;
   /** How long a value is kept after its `ttl`. */
@@ -33,7 +37,7 @@ export interface LoadPolicy {
 const DEFAULT_LEASE_MS = 10_000;
 const NAMES = new Set([
   ...EXPIRY_OPTIONS,
-  ...['leaseTime', 'staleWhileRevalidate', 'staleIfError', 'jitter'],
+  ...['leaseTime', 'staleWhileRevalidate', 'staleIfError', 'jitter', 'tags'],
 ]);
 
 function durationMs(name: string, duration: number | string, minMs: number, maxMs: number): number {
@@ -69,5 +73,6 @@ export function loadPolicyOf(key: Key, options: GetOrSetOptions): LoadPolicy {
     ttlMs === undefined
       ? { expiresAt }
       : { ttl: Math.ceil(ttlMs * (1 - jitter * random.fraction())) + staleMs };
-  return { call: { timeoutMs, level, retryWrites }, leaseMs, revalidateMs, staleMs, expiry };
+  const tags = options.tags === undefined ? [] : checkTags(options.tags);
+  return { call: { timeoutMs, level, retryWrites }, tags, leaseMs, revalidateMs, staleMs, expiry };
 }

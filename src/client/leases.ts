@@ -4,7 +4,14 @@ import type { Key, Meta } from '../protocol/apiTypes.js';
 import { errorOfStatus } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import { STATUS } from '../protocol/status.js';
-import { FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, OP_FILL, OP_LEASE } from '../protocol/wire.js';
+import {
+  FLAG_NO_VALUE,
+  FLAG_TTL,
+  FLAG_VERSION,
+  OP_FILL,
+  OP_LEASE,
+  TYPE_TAGGED,
+} from '../protocol/wire.js';
 import type { CallOptions } from './options.js';
 import type { ReadResult } from './singleCall.js';
 
@@ -52,7 +59,7 @@ export function tryLease(deps: LeaseDeps, lease: LeaseRequest): Promise<LeaseRes
     const kind = status === STATUS.OK ? 'granted' : 'held';
     return { kind, version: response.version() ?? 0n, remainingMs: response.ttlMs() ?? 0 };
   };
-  return deps.submit(request, read, lease.call);
+  return deps.submit({ ...request, encoding: TYPE_TAGGED }, read, lease.call);
 }
 
 /** Asks until there is a value or the lease is granted. `held` means that it gave up. */

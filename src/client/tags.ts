@@ -53,7 +53,7 @@ export interface TagOptions {
 }
 
 /** Sends one request. It is repeated after a lost connection if it reads, or with `retryWrites`. */
-type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
+export type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
 
 /** Sends the requests of one call, within one timeout. */
 type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) => Promise<T>;
@@ -82,6 +82,10 @@ export function entryOf(response: ResponseReader): Meta<TaggedEntry> {
 
 function readEntry(response: ResponseReader): Meta<TaggedEntry> | undefined {
   return readExists(response) ? entryOf(response) : undefined;
+}
+
+export function decodeEntry({ value, encoding }: TaggedEntry, codec: Codec): unknown {
+  return codec.decode(value, 0, value.length, encoding);
 }
 
 /** Turns the value of a write into a tagged entry. */
@@ -167,9 +171,7 @@ export class Tags {
 
   async getWithMeta<T>(key: Key, codec: Codec, options?: GetOptions): Promise<Meta<T> | undefined> {
     const item = await this.find(key, options);
-    if (item === undefined) return undefined;
-    const { value, encoding } = item.value;
-    return { ...item, value: codec.decode(value, 0, value.length, encoding) as T };
+    return item && { ...item, value: decodeEntry(item.value, codec) as T };
   }
 
   /** Like `getWithMeta`, without decoding. */
@@ -182,11 +184,17 @@ export class Tags {
     return item && (await this.#isValid(item.value, named, step)) ? item : undefined;
   }
 
-  /** Whether the entry has all the tokens of `named`, and its other tags are unchanged. */
-  async isValid(entry: TaggedEntry, named: TagSnapshot, options: CallOptions): Promise<boolean> {
-    return this.#isValid(entry, named, this.#begin(options));
+  /** Whether the entry has all of `required`, and none of its tags has been invalidated. */
+  async isValid(
+    entry: TaggedEntry,
+    required: readonly string[],
+    options: CallOptions,
+  ): Promise<boolean> {
+    if (!required.every((tag) => entry.tags.has(tag))) return false;
+    return this.#isValid(entry, NO_TAGS, this.#begin(options));
   }
 
+  /** `named` has the current tokens of the tags that the entry must have. */
   async #isValid(
     { tags }: TaggedEntry,
     named: ReadonlyMap<string, string | undefined>,

@@ -36,7 +36,9 @@ export interface KeyPage {
 
 /** `GET /v1/meta/{key}`. `PATCH /v1/keys/{key}?ttl=10s` or `?ttl=never` changes the TTL. */
 export interface KeyMeta {
-  readonly type: ValueEncoding | CollectionType | 'siblings';
+  readonly type: ValueEncoding | CollectionType | 'siblings' | 'tagged';
+  /** Only for a tagged entry, which may have been invalidated. */
+  readonly tags?: readonly string[];
   /** Only for `protobuf` and `custom`. */
   readonly type_name?: string;
   readonly bytes: number;

@@ -191,7 +191,7 @@ export class CounterOverflowError extends StatusError {
   override readonly name = 'CounterOverflowError';
 }
 
-/** `WRONG_TYPE`: the key holds siblings and the call needs a plain value, or the reverse. */
+/** `WRONG_TYPE`: the key holds another type of item than the call needs, such as siblings. */
 export class WrongTypeError extends StatusError {
   override readonly name = 'WrongTypeError';
 }

@@ -53,7 +53,7 @@ import {
   TYPE_TAGGED,
 } from './wire.js';
 
-const TAGGED_OPCODES = [OP_GET, OP_SET, OP_MERGE];
+const TAGGED_OPCODES = [OP_GET, OP_SET, OP_MERGE, OP_LEASE, OP_FILL];
 
 /** The flags, key and value that a command accepts. */
 type RequestSyntax = Pick<Command, 'flags' | 'key' | 'value'>;

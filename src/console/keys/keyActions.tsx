@@ -83,6 +83,7 @@ export function CreateKey({ onCreated }: { onCreated: (key: string, session: str
 function editProblem({ isTruncated, type, format, collection }: Item): string | undefined {
   if (collection !== undefined) return 'Collections are edited with a Redis client.';
   if (isTruncated) return `Values above ${formatBytes(MAX_VALUE_BYTES)} cannot be edited here.`;
+  if (type === 'tagged') return 'Tagged entries are written with the client library.';
   if (type === 'siblings') return 'Siblings are resolved with a client library or the HTTP API.';
   return type === 'msgpack' && format !== 'JSON' ? 'This value has no JSON form.' : undefined;
 }

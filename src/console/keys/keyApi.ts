@@ -59,11 +59,12 @@ export interface Item extends KeyMeta {
 const versionOf = ({ headers }: Response, meta: KeyMeta): string =>
   /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? meta.version;
 
+const NO_VALUE = { value: new Uint8Array(0), isTruncated: false, format: 'JSON' } as const;
+
 async function readCollection(key: string, meta: KeyMeta, options: RequestOptions): Promise<Item> {
   const response = await request(`${keyUrl('collections', key)}?limit=${MAX_ELEMENTS}`, options);
   const collection = (await response.json()) as CollectionPage;
-  const noValue = { value: new Uint8Array(0), isTruncated: false, format: 'JSON' } as const;
-  return { ...meta, ...noValue, key, collection, version: versionOf(response, meta) };
+  return { ...meta, ...NO_VALUE, key, collection, version: versionOf(response, meta) };
 }
 
 async function readPrefix({ body }: Response): Promise<Pick<Item, 'value' | 'isTruncated'>> {
@@ -91,6 +92,7 @@ export async function readItem(
     const meta = await requestJson<KeyMeta>(keyUrl('meta', key), options);
     if (COLLECTION_TYPES.some((type) => type === meta.type))
       return await readCollection(key, meta, options);
+    if (meta.type === 'tagged') return { ...meta, ...NO_VALUE, key };
     const isSiblings = meta.type === 'siblings';
     const response = await request(keyUrl(isSiblings ? 'siblings' : 'keys', key), options);
     const type = response.headers.get('content-type') ?? '';

@@ -40,10 +40,21 @@ function Value({ item }: { item: Item }) {
   );
 }
 
+function Content({ item }: { readonly item: Item }) {
+  if (item.collection) return <Elements page={item.collection} />;
+  if (item.type !== 'tagged') return <Value item={item} />;
+  return (
+    <Placeholder title="This entry has tags">
+      It may have been invalidated. Read it with the client library or orlop get, which check them.
+    </Placeholder>
+  );
+}
+
 function factsOf(item: Item): Record<string, string> {
   return {
     Type: item.type_name === undefined ? item.type : `${item.type} ${item.type_name}`,
     ...(item.collection && { Elements: formatCount(item.collection.length) }),
+    ...(item.tags && { Tags: printable(item.tags.join(', '), 500) }),
     Size: formatBytes(item.bytes),
     Expires: item.ttl_ms === null ? 'never' : `in ${formatDuration(item.ttl_ms)}`,
     Slot: `${item.slot}`,
@@ -90,7 +101,7 @@ export function KeyDetail({ name, session, onDeleted }: KeyDetailProps) {
           ) : (
             <>
               <Facts facts={factsOf(item)} />
-              {item.collection ? <Elements page={item.collection} /> : <Value item={item} />}
+              <Content item={item} />
             </>
           )
         }

@@ -92,7 +92,7 @@ const MAX_TYPED_READS = 4;
 
 const NOT_A_VALUE =
   'the key holds another type of item: /v1/meta/{key} names it, ' +
-  'and /v1/collections/{key} or /v1/siblings/{key} reads it';
+  'and /v1/collections/{key} or /v1/siblings/{key} reads it, unless it is a tagged entry';
 const NOT_CONVERTIBLE =
   'the value is too large to convert to JSON, or is malformed; accept application/vnd.msgpack';
 

@@ -76,7 +76,8 @@ export const KeyPage = z.object({
 });
 
 export const KeyMeta = z.object({
-  type: z.enum([...VALUE_ENCODINGS, ...COLLECTION_TYPES, 'siblings']),
+  type: z.enum([...VALUE_ENCODINGS, ...COLLECTION_TYPES, 'siblings', 'tagged']),
+  tags: z.array(z.string()).optional(),
   type_name: typeName,
   bytes: int,
   version,
