@@ -103,6 +103,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: () => import('./commands/import.js'),
   },
   {
+    name: 'warm',
+    summary: 'fill a cluster from another one or from a backup',
+    load: () => import('./commands/warm.js'),
+  },
+  {
     name: 'log',
     summary: 'inspect and repair a data log',
     load: () => import('./commands/log.js'),

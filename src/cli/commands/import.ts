@@ -1,5 +1,4 @@
 /** `orlop import`: copies the keys of a running Redis, with their TTLs. */
-import progress from 'cli-progress';
 import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
 import { parseSize } from '../../base/sizes.js';
@@ -9,6 +8,7 @@ import { print, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { escapeControls, jsonText } from '../formatValue.js';
 import { isLoss, KeyCopier } from '../import/keyCopier.js';
+import { createProgressBar } from '../import/progressBar.js';
 import { parseSourceUrl, RedisSource, type SourceOptions } from '../import/redisSource.js';
 import { RawClient } from '../rawClient.js';
 
@@ -45,7 +45,6 @@ async function openSources(options: SourceOptions, opened: RedisSource[]): Promi
   return sources;
 }
 
-/** Draws on standard error, and only if that is a terminal. */
 async function copyWithProgress(
   sources: readonly RedisSource[],
   copier: KeyCopier,
@@ -54,9 +53,7 @@ async function copyWithProgress(
 ): Promise<void> {
   let total = 0;
   for (const source of sources) total += await source.size();
-  const format = '{bar} {percentage}% | {value} of {total} keys | {duration_formatted}';
-  const options = { stream: shell.stderr, format, clearOnComplete: true };
-  const bar = new progress.SingleBar(options, progress.Presets.shades_classic);
+  const bar = createProgressBar(shell);
   if (!flags.listSkipped) bar.start(total, 0);
   try {
     for (const source of sources) {

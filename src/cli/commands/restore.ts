@@ -1,19 +1,11 @@
 /** `orlop restore`: verifies a backup and sends its items to a node in batches. */
-import { once } from 'node:events';
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
-import { pipeline, type Readable } from 'node:stream';
-import { createGunzip } from 'node:zlib';
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
-import { InputError, messageOf } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
-import { BackupReader, GZIP_FIRST_BYTE } from '../../persistence/backup/backupReader.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
-import type { DataKeys } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
-import { OrlopError } from '../../protocol/errors.js';
+import { isFile, readBackup } from '../backup/readBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';
@@ -44,21 +36,6 @@ the backup has a TTL, so that a restore never takes a lock from its holder.`;
 
 /** Size of one restore request. The node serves other clients between requests. */
 const BATCH_BYTES = 512 * 1024;
-
-/** Opens a backup file, or standard input for `-`, decompressing it if it is gzipped. */
-async function openBackup(file: string, shell: Shell): Promise<Readable> {
-  const source = file === '-' ? shell.stdin : createReadStream(file);
-  await once(source, 'readable');
-  const first: Buffer | null = source.read();
-  if (first === null) return source;
-  source.unshift(first);
-  return first[0] === GZIP_FIRST_BYTE ? pipeline(source, createGunzip(), () => undefined) : source;
-}
-
-/** Only a regular file can be read twice. */
-async function isFile(file: string): Promise<boolean> {
-  return file !== '-' && (await stat(file)).isFile();
-}
 
 /** Sends items in batches, each encoded as a complete backup. */
 class Batcher {
@@ -94,30 +71,6 @@ class Batcher {
     this.#bytes = 0;
     await this.#send(batch);
   }
-}
-
-/**
- * Reads a backup, calling `onRecord` for each item and awaiting `afterChunk` after each chunk.
- * Returns the item count. Throws `InputError` if the backup is damaged or unreadable.
- */
-async function readBackup(
-  source: { readonly file: string; readonly keys: DataKeys; readonly shell: Shell },
-  onRecord: (record: RecordCursor) => void = () => undefined,
-  afterChunk: () => Promise<void> = async () => undefined,
-): Promise<number> {
-  const { file, keys, shell } = source;
-  const reader = new BackupReader(Number.POSITIVE_INFINITY, onRecord, keys);
-  try {
-    for await (const chunk of await openBackup(file, shell)) {
-      reader.push(chunk as Buffer);
-      await afterChunk();
-    }
-    reader.finish();
-  } catch (error) {
-    if (error instanceof OrlopError) throw error;
-    throw new InputError(`${file}: ${messageOf(error)}`);
-  }
-  return reader.items;
 }
 
 const OUTCOMES = ['items', 'restored', 'older', 'expired', 'refused'] as const;

@@ -1,4 +1,5 @@
 /** Writes an imported value and its TTL in one atomic request. */
+import { collectionTypeOf, RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { CommandError, errorOfStatus } from '../../protocol/errors.js';
 import { setRequest } from '../../protocol/requestBuilders.js';
 import { encodeCall } from '../../protocol/resp/call.js';
@@ -6,12 +7,14 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readApplied, readOk } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
+import { PackedValue } from '../../protocol/value.js';
 import { OP_CALL } from '../../protocol/wire.js';
 import { TOO_LARGE } from '../../services/datatypes/packed.js';
+import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
 import type { SourceItem } from './redisSource.js';
 
-/** All commands of the call reply with an integer or an error, so each reply is one line. */
+/** All commands of the call reply with an integer, OK or an error, so each reply is one line. */
 function readCallApplied(response: ResponseReader): boolean {
   if (response.status === STATUS.VERSION_MISMATCH) return false;
   readOk(response);
@@ -35,5 +38,24 @@ export function writeItem(
     commands.push([Buffer.from('PEXPIRE'), key, Buffer.from(String(options.ttl))]);
   const watched = options.ifAbsent ? [{ key, version: 0n }] : [];
   const call = encodeCall({ version: 2, commands, watched });
+  return client.send({ id: 0, opcode: OP_CALL, key, value: call }, readCallApplied);
+}
+
+/** Writes a value or a collection as another node stored it. Resolves to false if the key exists. */
+export function writeStoredItemIfAbsent(
+  client: Pick<RawClient, 'send'>,
+  { key, value, fields }: Item,
+): Promise<boolean> {
+  const { encoding, expiryMs } = fields;
+  if (collectionTypeOf(encoding) === undefined) {
+    const options = { ifAbsent: true, expiresAt: expiryMs || undefined };
+    return client.send(
+      setRequest(key, new PackedValue(value, encoding), options, false),
+      readApplied,
+    );
+  }
+  const text = (word: string | number): Buffer => Buffer.from(String(word));
+  const command = [text(RESTORE_COLLECTION), key, text(encoding), text(expiryMs), value];
+  const call = encodeCall({ version: 2, commands: [command], watched: [{ key, version: 0n }] });
   return client.send({ id: 0, opcode: OP_CALL, key, value: call }, readCallApplied);
 }

@@ -34,11 +34,16 @@ export interface CopyOptions {
 /** Whether a key skipped for `reason` is in Redis but missing from Orlop. */
 export const isLoss = (reason: string): boolean => reason !== EXISTS && reason !== EXPIRED;
 
-function* inBatches(infos: readonly KeyInfo[]): Generator<KeyInfo[]> {
-  let batch: KeyInfo[] = [];
+/** `maxKeys` can only lower the default limit. */
+export function* inBatches<T extends { readonly bytes: number }>(
+  infos: readonly T[],
+  maxKeys = BATCH_KEYS,
+): Generator<T[]> {
+  const limit = Math.min(maxKeys, BATCH_KEYS);
+  let batch: T[] = [];
   let bytes = 0;
   for (const info of infos) {
-    if (batch.length === BATCH_KEYS || (batch.length > 0 && bytes + info.bytes > BATCH_BYTES)) {
+    if (batch.length === limit || (batch.length > 0 && bytes + info.bytes > BATCH_BYTES)) {
       yield batch;
       [batch, bytes] = [[], 0];
     }

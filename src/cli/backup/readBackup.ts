@@ -1,0 +1,58 @@
+/** Reads the records of a backup from a file or from standard input. */
+import { once } from 'node:events';
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { pipeline, type Readable } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+import { InputError, messageOf } from '../../base/errors.js';
+import { BackupReader, GZIP_FIRST_BYTE } from '../../persistence/backup/backupReader.js';
+import type { DataKeys } from '../../persistence/disk/encryption.js';
+import type { RecordCursor } from '../../persistence/format/record.js';
+import { OrlopError } from '../../protocol/errors.js';
+import type { Shell } from '../context.js';
+
+export interface BackupFile {
+  /** A path, or `-` for standard input. */
+  readonly file: string;
+  readonly keys: DataKeys;
+  readonly shell: Shell;
+}
+
+/** Opens a backup file, or standard input for `-`, decompressing it if it is gzipped. */
+async function openBackup(file: string, shell: Shell): Promise<Readable> {
+  const source = file === '-' ? shell.stdin : createReadStream(file);
+  await once(source, 'readable');
+  const first: Buffer | null = source.read();
+  if (first === null) return source;
+  source.unshift(first);
+  return first[0] === GZIP_FIRST_BYTE ? pipeline(source, createGunzip(), () => undefined) : source;
+}
+
+/** Only a regular file can be read twice. */
+export async function isFile(file: string): Promise<boolean> {
+  return file !== '-' && (await stat(file)).isFile();
+}
+
+/**
+ * Reads a backup, calling `onRecord` for each item and awaiting `afterChunk` after each chunk.
+ * Returns the item count. Throws `InputError` if the backup is damaged or unreadable.
+ */
+export async function readBackup(
+  source: BackupFile,
+  onRecord: (record: RecordCursor) => void = () => undefined,
+  afterChunk: () => Promise<void> = async () => undefined,
+): Promise<number> {
+  const { file, keys, shell } = source;
+  const reader = new BackupReader(Number.POSITIVE_INFINITY, onRecord, keys);
+  try {
+    for await (const chunk of await openBackup(file, shell)) {
+      reader.push(chunk as Buffer);
+      await afterChunk();
+    }
+    reader.finish();
+  } catch (error) {
+    if (error instanceof OrlopError) throw error;
+    throw new InputError(`${file}: ${messageOf(error)}`);
+  }
+  return reader.items;
+}

@@ -1,0 +1,99 @@
+/** `orlop warm`: fills a cluster from another one or from a backup, without overwriting. */
+import type { Command } from 'commander';
+import { systemClock } from '../../base/clock.js';
+import { InputError } from '../../base/errors.js';
+import { systemTimers } from '../../base/timers.js';
+import { isFile } from '../backup/readBackup.js';
+import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
+import { print, type Shell } from '../context.js';
+import { EXIT } from '../exitCodes.js';
+import { jsonText } from '../formatValue.js';
+import { createProgressBar } from '../import/progressBar.js';
+import { parseCount } from '../numbers.js';
+import { RawClient } from '../rawClient.js';
+import { backupSource, clusterSource, type Source } from '../warm/sources.js';
+import { Warmer } from '../warm/warmer.js';
+import { loadDataKeys } from './backup.js';
+
+interface WarmFlags extends ConnectionFlags {
+  readonly from: string;
+  readonly prefix?: string;
+  readonly rate?: string;
+  readonly fromTokenFile?: string;
+  readonly fromTlsCa?: string;
+  readonly fromTlsCert?: string;
+  readonly fromTlsKey?: string;
+  readonly dataKeyFile?: string;
+}
+
+const EXAMPLES = `
+Examples:
+  orlop warm --from orlop://old-cache:7700 --url new-cache:7700
+  orlop warm --from cache.orlop.gz --prefix product: --rate 5000
+
+Keys that the target has are kept, so an interrupted run can be repeated. A key or tag that was
+deleted only on the target comes back, so run this before the target gets traffic. Strong keys are
+left out. The exit code is 1 if a key could not be copied.`;
+
+const MAX_RATE = 100_000_000;
+
+async function openSource(flags: WarmFlags, shell: Shell): Promise<Source> {
+  const { from, prefix = '', fromTokenFile, timeout } = flags;
+  if (from.includes('://')) {
+    const sourceFlags: ConnectionFlags = {
+      url: from,
+      timeout,
+      tlsCa: flags.fromTlsCa,
+      tlsCert: flags.fromTlsCert,
+      tlsKey: flags.fromTlsKey,
+      ...(fromTokenFile !== undefined && { authTokenFile: fromTokenFile }),
+    };
+    // The environment has the credentials of the target, which the source must not get.
+    return clusterSource(resolveConnection(sourceFlags, { ...shell, environment: {} }), prefix);
+  }
+  if (!(await isFile(from).catch(() => false)))
+    throw new InputError('--from must be a backup file, or a URL such as orlop://HOST:7700');
+  return backupSource({ file: from, keys: loadDataKeys(flags), shell }, prefix);
+}
+
+function formatCounts({ copied, skipped }: Warmer): string {
+  const lines = [...skipped].map(([reason, count]) => `skipped ${count} ${reason}`);
+  return [`copied ${copied} ${copied === 1 ? 'key' : 'keys'}`, ...lines.sort()].join('\n');
+}
+
+async function warm(flags: WarmFlags, shell: Shell): Promise<void> {
+  const rate = flags.rate === undefined ? Infinity : parseCount(flags.rate, '--rate', MAX_RATE);
+  const target = new RawClient(resolveConnection(flags, shell));
+  const bar = createProgressBar(shell);
+  const onProgress = (items: number): void => bar.increment(items);
+  const warmer = new Warmer({ target, clock: systemClock, timers: systemTimers, onProgress }, rate);
+  let source: Source | undefined;
+  try {
+    source = await openSource(flags, shell);
+    await target.topology();
+    // Counting scans a cluster once more, which is not worth it if there is no bar to draw.
+    if ((shell.stderr as { isTTY?: boolean }).isTTY) bar.start(await source.count(), 0);
+    await source.read((items) => warmer.copy(items));
+  } finally {
+    bar.stop();
+    await Promise.all([source?.close(), target.close()]);
+  }
+  const counts = { copied: warmer.copied, skipped: Object.fromEntries(warmer.skipped) };
+  print(shell, flags.json ? jsonText(counts) : formatCounts(warmer));
+  shell.exitCode = warmer.hasLosses ? EXIT.negative : EXIT.ok;
+}
+
+export function define(command: Command, shell: Shell): void {
+  addConnectionFlags(command)
+    .description('Copies the keys that a cluster lacks from another cluster or from a backup.')
+    .requiredOption('--from <source>', 'a backup file, or the URL of a node, with its scheme')
+    .option('--prefix <prefix>', 'copy only the keys with this prefix, and their tags')
+    .option('--rate <keys>', 'the most keys per second; by default there is no limit')
+    .option('--from-token-file <file>', 'file containing the auth token of the source')
+    .option('--from-tls-ca <file>', "PEM file with the source's authorities")
+    .option('--from-tls-cert <file>', 'PEM file with a client certificate for the source')
+    .option('--from-tls-key <file>', 'PEM file with its private key')
+    .option('--data-key-file <file>', 'key file of an encrypted backup')
+    .addHelpText('after', EXAMPLES)
+    .action((flags: WarmFlags) => warm(flags, shell));
+}

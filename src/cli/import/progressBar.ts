@@ -1,0 +1,9 @@
+import progress from 'cli-progress';
+import type { Shell } from '../context.js';
+
+/** A bar that counts keys. It draws on standard error, and only if that is a terminal. */
+export function createProgressBar(shell: Shell): progress.SingleBar {
+  const format = '{bar} {percentage}% | {value} of {total} keys | {duration_formatted}';
+  const options = { stream: shell.stderr, format, clearOnComplete: true };
+  return new progress.SingleBar(options, progress.Presets.shades_classic);
+}

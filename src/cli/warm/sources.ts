@@ -1,0 +1,107 @@
+/** The sources of `orlop warm`: a running cluster, or a backup. */
+import { connect } from '../../client/index.js';
+import type { RecordCursor } from '../../persistence/format/record.js';
+import { copyBytes } from '../../protocol/bytes.js';
+import { OrlopError } from '../../protocol/errors.js';
+import { decodeTaggedEntry, TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
+import { readText, textBytes } from '../../protocol/text.js';
+import { TYPE_TAGGED } from '../../protocol/wire.js';
+import { type BackupFile, readBackup } from '../backup/readBackup.js';
+import type { ConnectionOptions } from '../connectionFlags.js';
+import { type Item, ItemReader } from '../itemReader.js';
+
+/** The number of concurrent reads, and so of values in memory. */
+const PAGE_KEYS = 128;
+
+/** Its items are those with a prefix, and the keys of their tags, without which they are misses. */
+export interface Source {
+  /** The number of items, or an estimate. */
+  count(): Promise<number>;
+  /** Awaits `onItems` before it reads on. */
+  read(onItems: (items: readonly Item[]) => Promise<void>): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** The keys of an item's tags that `prefix` does not cover. */
+function otherTagKeys(encoding: number, value: Uint8Array, prefix: string): string[] {
+  const entry = encoding === TYPE_TAGGED ? decodeTaggedEntry(value) : undefined;
+  const keys = [...(entry?.tags.keys() ?? [])].map((tag) => TAG_KEY_PREFIX + tag);
+  return keys.filter((key) => !key.startsWith(prefix));
+}
+
+/** Tells the errors of the source from those of the target. */
+function fromSource(error: unknown): never {
+  if (!(error instanceof OrlopError)) throw error;
+  throw new OrlopError(error.code, `cannot read the source: ${error.message}`);
+}
+
+export function clusterSource(options: ConnectionOptions, prefix: string): Source {
+  const { urls, token, tls, timeoutMs } = options;
+  const client = connect(urls, { token, tls, timeoutMs, name: 'orlop-cli' });
+  const reader = new ItemReader(options, 'one');
+  const copiedTags = new Set<string>();
+
+  async function* pages(): AsyncGenerator<Uint8Array[]> {
+    const page: Uint8Array[] = [];
+    try {
+      for await (const key of client.scanBytes({ prefix, pageSize: 1000 }))
+        if (page.push(key) === PAGE_KEYS) yield page.splice(0);
+    } catch (error) {
+      fromSource(error);
+    }
+    yield page;
+  }
+
+  async function readWithTags(keys: readonly Uint8Array[]): Promise<Item[]> {
+    const items = await reader.read(keys);
+    const tagKeys = items
+      .flatMap(({ fields, value }) => otherTagKeys(fields.encoding, value, prefix))
+      .filter((key) => !copiedTags.has(key) && copiedTags.add(key));
+    return [...(await reader.read(tagKeys.map(textBytes))), ...items];
+  }
+
+  return {
+    async count() {
+      let count = 0;
+      for await (const page of pages()) count += page.length;
+      return count;
+    },
+    async read(onItems) {
+      for await (const page of pages()) await onItems(await readWithTags(page).catch(fromSource));
+    },
+    close: async () => void (await Promise.all([client.close({ drainMs: 1 }), reader.close()])),
+  };
+}
+
+function itemOf(record: RecordCursor): Item {
+  const { encoding, expiryMs } = record;
+  const fields = { kind: 'put', encoding, expiryMs, version: record.version() } as const;
+  return { key: copyBytes(record.key()), value: copyBytes(record.value()), fields };
+}
+
+/** Verifies the whole backup first, and throws `InputError` if it is damaged. */
+export async function backupSource(backup: BackupFile, prefix: string): Promise<Source> {
+  const prefixBytes = Buffer.from(prefix);
+  const hasPrefix = (record: RecordCursor): boolean =>
+    prefixBytes.equals(record.key().subarray(0, prefixBytes.length));
+  const tagKeys = new Set<string>();
+  let count = 0;
+  await readBackup(backup, (record) => {
+    if (record.kind !== 'put' || !hasPrefix(record)) return;
+    count++;
+    for (const key of otherTagKeys(record.encoding, record.value(), prefix)) tagKeys.add(key);
+  });
+  const isWanted = (record: RecordCursor): boolean =>
+    hasPrefix(record) || (tagKeys.size > 0 && tagKeys.has(readText(record.key())));
+  return {
+    count: async () => count + tagKeys.size,
+    async read(onItems) {
+      const items: Item[] = [];
+      const add = (record: RecordCursor): void => {
+        if (record.kind === 'put' && isWanted(record)) items.push(itemOf(record));
+      };
+      await readBackup(backup, add, () => onItems(items.splice(0)));
+    },
+    close: async () => undefined,
+  };
+}

@@ -1,0 +1,78 @@
+/** Writes items to the keys that a cluster lacks, at a limited rate, and counts what it skips. */
+import type { Clock } from '../../base/clock.js';
+import { sleep, type Timers } from '../../base/timers.js';
+import { CommandError, ForbiddenError, TooLargeError } from '../../protocol/errors.js';
+import { TYPE_SIBLINGS } from '../../protocol/wire.js';
+import { writeStoredItemIfAbsent } from '../import/itemWriter.js';
+import { inBatches } from '../import/keyCopier.js';
+import type { Item } from '../itemReader.js';
+import type { RawClient } from '../rawClient.js';
+
+/** Skips that lose nothing. */
+const EXISTS = 'already present';
+const EXPIRED = 'expired';
+/** A limited rate is kept over each such interval, so that the target sees no bursts. */
+const INTERVAL_MS = 50;
+
+export interface WarmerDeps {
+  readonly target: Pick<RawClient, 'send'>;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  /** Called with the number of items that were just copied or skipped. */
+  readonly onProgress: (items: number) => void;
+}
+
+function reasonOf(error: unknown): string {
+  if (error instanceof TooLargeError) return 'too large';
+  if (error instanceof ForbiddenError) return 'not writable by this user';
+  if (error instanceof CommandError) return 'refused as malformed';
+  throw error;
+}
+
+export class Warmer {
+  copied = 0;
+  /** The number of skipped keys, by reason. */
+  readonly skipped = new Map<string, number>();
+  readonly #deps: WarmerDeps;
+  readonly #keysPerMs: number;
+  /** The monotonic time at which the next batch may start. */
+  #dueMs = 0;
+
+  /** `keysPerSecond` may be Infinity. */
+  constructor(deps: WarmerDeps, keysPerSecond: number) {
+    this.#deps = deps;
+    this.#keysPerMs = keysPerSecond / 1000;
+  }
+
+  /** Whether a key of the source is missing from the target. */
+  get hasLosses(): boolean {
+    return [...this.skipped.keys()].some((reason) => reason !== EXISTS && reason !== EXPIRED);
+  }
+
+  /** Throws if the target fails for a reason other than one key. */
+  async copy(items: readonly Item[]): Promise<void> {
+    const { clock, timers, onProgress } = this.#deps;
+    const sized = items.map((item) => ({ item, bytes: item.key.length + item.value.length }));
+    for (const batch of inBatches(sized, Math.ceil(this.#keysPerMs * INTERVAL_MS))) {
+      if (batch.length === 0) return;
+      const waitMs = this.#dueMs - clock.monotonicMs();
+      if (waitMs > 0) await sleep(timers, waitMs);
+      // Time lost to a slow source or target is not made up for.
+      this.#dueMs = clock.monotonicMs() + batch.length / this.#keysPerMs;
+      const reasons = await Promise.all(batch.map(({ item }) => this.#one(item).catch(reasonOf)));
+      for (const reason of reasons) {
+        if (reason === undefined) this.copied++;
+        else this.skipped.set(reason, (this.skipped.get(reason) ?? 0) + 1);
+      }
+      onProgress(batch.length);
+    }
+  }
+
+  /** Resolves to the reason why the item was skipped, if it was. */
+  async #one(item: Item): Promise<string | undefined> {
+    const { encoding, expiryMs } = item.fields;
+    if (expiryMs !== 0 && expiryMs <= this.#deps.clock.nowMs()) return EXPIRED;
+    if (encoding === TYPE_SIBLINGS) return 'with siblings, which only orlop restore copies';
+    return (await writeStoredItemIfAbsent(this.#deps.target, item)) ? undefined : EXISTS;
+  }
+}
