@@ -44,7 +44,7 @@ export class RateLimitStore {
   async decrement(key: string): Promise<void> {
     const { client } = this.#keys;
     const count = await client.decr(this.#keys.key(key), 1, { ifPresent: true });
-    // The request was counted in an earlier window, and must not add to this one's allowance.
+    // The request was counted in an earlier window, and must not raise this one's limit.
     if (count !== undefined && count < 0) {
       await client.incr(this.#keys.key(key), 1, { ifPresent: true });
     }
