@@ -1,6 +1,6 @@
 // One application process. For each message `{ key, calls, options }` it makes that many concurrent
 // `getOrSet` calls. Its loader reports 'loading' and waits for the message 'finish'.
-import { connect } from '../../../dist/client/index.js';
+import { connect } from '../../../dist/src/client/index.js';
 
 const client = connect(process.argv[2], { timeoutMs: 60_000 });
 let finish = () => {};
