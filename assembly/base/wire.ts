@@ -22,6 +22,8 @@ export const OP_INCR: u32 = 0x14;
 export const OP_MERGE: u32 = 0x15;
 export const OP_SCAN: u32 = 0x16;
 export const OP_CLEAR: u32 = 0x17;
+export const OP_LEASE: u32 = 0x1b;
+export const OP_FILL: u32 = 0x1c;
 
 export const FLAG_TTL: u32 = 1 << 0;
 export const FLAG_VERSION: u32 = 1 << 1;
@@ -64,6 +66,8 @@ export const TYPE_HASH: u32 = 0x20;
 export const TYPE_LIST: u32 = 0x30;
 export const TYPE_SET: u32 = 0x40;
 export const TYPE_SORTED_SET: u32 = 0x50;
+/** A value with tags, which clients check. A read of this type also accepts a plain value. */
+export const TYPE_TAGGED: u32 = 0x60;
 /** Internal to a node: a GET of an item of any type. */
 export const TYPE_ANY: u32 = 0xf0;
 
@@ -102,6 +106,8 @@ export const CLOSE_MALFORMED: u32 = 4400;
 /** The default and maximum number of keys per SCAN. */
 export const SCAN_LIMIT_DEFAULT: u32 = 100;
 export const SCAN_LIMIT_MAX: u32 = 10000;
+/** A longer lease is shortened to this. */
+export const LEASE_MS_MAX: u64 = 3600 * 1000;
 /** The maximum size of a response message, unless a single response is larger. */
 export const MESSAGE_BYTES_MAX: u32 = 1 << 20;
 /** A request that finds no memory for this long gets BUSY. */
