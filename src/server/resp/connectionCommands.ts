@@ -1,4 +1,5 @@
 /** The commands of the handshake and of the connection's state. */
+
 import { passwordToken } from '../../protocol/hello.js';
 import {
   map,
@@ -10,6 +11,7 @@ import {
 } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
 import { argument, keyword, parseInteger } from '../../services/datatypes/arguments.js';
+import { checkDatabase } from '../../services/datatypes/keys.js';
 import { type Arguments, arityError } from '../../services/datatypes/redisCommand.js';
 import { statusError } from '../rpc/rpcServer.js';
 import { parseClientName } from './clientCommands.js';
@@ -21,7 +23,6 @@ const PONG = status('PONG');
 const DEFAULT_USER = 'default';
 /** The header of a JWT is a JSON object in Base64. */
 const JWT = /^eyJ[\w-]*\.[\w-]*\.[\w-]*$/;
-const INT32_LIMIT = 2 ** 31;
 
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
 const NO_PASSWORD_CONFIGURED =
@@ -84,12 +85,7 @@ function ping(client: ConnectionState, args: Arguments): Reply {
 }
 
 function select(_: ConnectionState, args: Arguments): Reply {
-  const index = parseInteger(argument(args, 1));
-  if (index < -INT32_LIMIT || index >= INT32_LIMIT) {
-    const range = `${-INT32_LIMIT} and ${INT32_LIMIT - 1}`;
-    throw new ReplyError(`ERR value is out of range, value must between ${range}`);
-  }
-  if (index !== 0) throw new ReplyError('ERR DB index is out of range');
+  checkDatabase(argument(args, 1));
   return OK;
 }
 

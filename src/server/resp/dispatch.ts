@@ -3,7 +3,12 @@ import { error, ReplyError } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
 import { STATUS_BY_RULE } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
-import { KEYSPACE_COMMANDS, unknownCommandError } from '../../services/datatypes/commandTable.js';
+import {
+  commandNameOf,
+  KEYSPACE_COMMANDS,
+  QUOTED_BYTES,
+  unknownCommandError,
+} from '../../services/datatypes/commandTable.js';
 import {
   type Arguments,
   arityError,
@@ -26,19 +31,14 @@ const COMMANDS = new Map<string, Command>(
 const PARENTS = new Set(
   [...COMMANDS.keys()].filter((name) => name.includes('|')).map((name) => name.split('|')[0]),
 );
-/** Redis quotes at most this much of a name in an error. */
-const MAX_NAME_BYTES = 128;
-
-const nameOf = (bytes: Buffer | undefined): string =>
-  bytes?.toString('latin1', 0, MAX_NAME_BYTES).toLowerCase() ?? '';
 
 function findCommand(name: string, args: Arguments): Command {
   const isSubcommand = PARENTS.has(name) && args.length > 1;
-  const command = COMMANDS.get(isSubcommand ? `${name}|${nameOf(args[1])}` : name);
+  const command = COMMANDS.get(isSubcommand ? `${name}|${commandNameOf(args[1])}` : name);
   if (command !== undefined && !name.includes('|')) return command;
   if (!PARENTS.has(name)) throw new ReplyError(unknownCommandError(args));
   if (!isSubcommand) throw new ReplyError(arityError({ name }));
-  const subcommand = args[1]?.toString('utf8', 0, MAX_NAME_BYTES);
+  const subcommand = args[1]?.toString('utf8', 0, QUOTED_BYTES);
   throw new ReplyError(`ERR unknown subcommand '${subcommand}'. Try ${name.toUpperCase()} HELP.`);
 }
 
@@ -149,7 +149,7 @@ function start(client: ConnectionState, command: Command, args: Arguments): void
 }
 
 export function dispatch(client: ConnectionState, args: Arguments): void {
-  const name = nameOf(args[0]);
+  const name = commandNameOf(args[0]);
   // A web page can make a browser send an HTTP request whose body lines would be commands.
   if (name === 'post' || name === 'host:') {
     client.host.thread.count('closedMalformed');

@@ -12,7 +12,6 @@ const ID_STEP = 1000;
 
 class RespServer implements RpcServer, ConnectionHost {
   readonly thread: ServerThread;
-  readonly rpc: RpcHost;
   readonly clients = new Set<RespConnection>();
   readonly nativeRequest: NativeRequest;
   readonly #isClusterPort: boolean;
@@ -20,9 +19,8 @@ class RespServer implements RpcServer, ConnectionHost {
   /** Runs only while there are connections. */
   #timer: Timer | undefined;
 
-  constructor(rpc: RpcHost, thread: ServerThread, isClusterPort: boolean) {
+  constructor(thread: ServerThread, isClusterPort: boolean) {
     this.#isClusterPort = isClusterPort;
-    this.rpc = rpc;
     this.thread = thread;
     this.nativeRequest = new NativeRequest(thread.limits, () => thread.clock.nowMs());
     this.#lastId = thread.lane.index + (isClusterPort ? ID_STEP / 2 : 0);
@@ -65,11 +63,11 @@ class RespServer implements RpcServer, ConnectionHost {
   }
 }
 
-export function createRpcServer(host: RpcHost, thread: ServerThread): RpcServer {
-  return new RespServer(host, thread, false);
+export function createRpcServer(_host: RpcHost, thread: ServerThread): RpcServer {
+  return new RespServer(thread, false);
 }
 
 /** Replies with MOVED where the other server forwards. */
-export function createClusterServer(host: RpcHost, thread: ServerThread): RpcServer {
-  return new RespServer(host, thread, true);
+export function createClusterServer(_host: RpcHost, thread: ServerThread): RpcServer {
+  return new RespServer(thread, true);
 }

@@ -5,7 +5,6 @@ import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Principal } from '../../security/principal.js';
 import type { Arguments, CommandInfo, KeySpec } from '../../services/datatypes/redisCommand.js';
-import type { RpcHost } from '../rpc/rpcServer.js';
 import type { ServerThread } from '../serverThread.js';
 
 /**
@@ -20,7 +19,6 @@ export type Redirect = (bytes: Uint8Array, at: number, end: number) => string | 
 export interface RespHost {
   /** Has the pipeline, the limits, the clock, the cluster view and the admin handler. */
   readonly thread: ServerThread;
-  readonly rpc: RpcHost;
   /** The thread's open connections. */
   readonly clients: ReadonlySet<RespClient>;
   /** Whether the node has peers, so that a command's keys must share a slot. */

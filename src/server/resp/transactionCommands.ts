@@ -131,7 +131,7 @@ async function exec(client: ConnectionState): Promise<Outcome> {
     if ('keys' in entry.command) {
       at = replyEnd(replies, start);
       writer.data(replies.subarray(start, at));
-    } else if (writer.at > maxBytes) writer.write(errorReplyOf(new ReplyError(COMMAND_TOO_LARGE)));
+    } else if (writer.at > maxBytes) writer.write(error(COMMAND_TOO_LARGE));
     else writeOutcome(writer, await runQueued(client, entry));
   }
   return new EncodedReplies(writer.frame());

@@ -31,7 +31,12 @@ const BY_NAME = new Map(
   [...KEYSPACE_COMMANDS, RESTORE_COLLECTION_COMMAND].map((command) => [command.name, command]),
 );
 /** Redis quotes at most this much of a name, and of the arguments, in an error. */
-const QUOTED_BYTES = 128;
+export const QUOTED_BYTES = 128;
+
+/** An argument as the name of a command or subcommand, in lower case. */
+export function commandNameOf(bytes: Buffer | undefined): string {
+  return bytes?.toString('latin1', 0, QUOTED_BYTES).toLowerCase() ?? '';
+}
 
 /** `name` is in any case; a subcommand is `parent|name`. */
 export function findKeyspaceCommand(name: string): KeyspaceCommand | undefined {

@@ -1,6 +1,13 @@
 /** Lookups, random samples and scans for several collection types. */
 import { type Reply, ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
-import { argument, keyword, parseInteger } from './arguments.js';
+import {
+  argument,
+  INT64_MAX,
+  keyword,
+  parseInt64,
+  parseInteger,
+  parseNegatable,
+} from './arguments.js';
 import { checkPattern, matchesGlob } from './glob.js';
 import type { Keyspace } from './keyspace.js';
 import { applyEdits, type Cursor } from './packed.js';
@@ -42,6 +49,17 @@ export function withoutMembers(cursor: Cursor, members: readonly Buffer[]): Buff
   const edits = [...new Set(found)].filter((edit) => edit !== undefined);
   edits.sort((a, b) => a.from - b.from);
   return edits.length === 0 ? cursor.packed : applyEdits(cursor.packed, edits);
+}
+
+/** The count of HRANDFIELD or ZRANDMEMBER, and whether `option` follows it. */
+export function parseSampleCount(args: Arguments, option: string): [number, boolean] {
+  const count = parseNegatable(argument(args, 2));
+  const hasOption = args.length === 4 && keyword(args[3]) === option;
+  if (args.length > 3 && !hasOption) throw new ReplyError(SYNTAX_ERROR);
+  if (hasOption && parseInt64(argument(args, 2)) * BigInt(Math.sign(count)) > INT64_MAX / 2n) {
+    throw new ReplyError('ERR value is out of range');
+  }
+  return [count, hasOption];
 }
 
 /**

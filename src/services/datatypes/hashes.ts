@@ -1,16 +1,16 @@
 /** The commands on hashes. Fields and values alternate, in the order of the fields' creation. */
-import { map, OK, pairs, type Reply, ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
+import { map, OK, pairs, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { TYPE_HASH } from '../../protocol/wire.js';
-import {
-  argument,
-  INT64_MAX,
-  keyword,
-  parseAtLeast,
-  parseInt64,
-  parseNegatable,
-} from './arguments.js';
+import { argument, keyword, parseAtLeast, parseInt64 } from './arguments.js';
 import { addFloats, addIntegers } from './counters.js';
-import { checkScanCursor, lookUp, parseScanFilter, sample, scanReply } from './elements.js';
+import {
+  checkScanCursor,
+  lookUp,
+  parseSampleCount,
+  parseScanFilter,
+  sample,
+  scanReply,
+} from './elements.js';
 import type { Keyspace } from './keyspace.js';
 import { isInfinite, parseLongDouble, ZERO } from './longDouble.js';
 import {
@@ -240,12 +240,7 @@ function hrandField(keyspace: Keyspace, args: Arguments): Reply {
     if (cursor.count === 0) return null;
     return cursor.seek(2 * keyspace.random.below(cursor.count / 2)).bytes();
   }
-  const count = parseNegatable(argument(args, 2));
-  const withValues = args.length === 4 && keyword(args[3]) === 'WITHVALUES';
-  if (args.length > 3 && !withValues) throw new ReplyError(SYNTAX_ERROR);
-  if (withValues && parseInt64(argument(args, 2)) * BigInt(Math.sign(count)) > INT64_MAX / 2n) {
-    throw new ReplyError('ERR value is out of range');
-  }
+  const [count, withValues] = parseSampleCount(args, 'WITHVALUES');
   const picked = sample(
     keyspace,
     fieldsAndValues(readHash(keyspace, args)),

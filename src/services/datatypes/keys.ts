@@ -1,19 +1,13 @@
 /** The commands on keys of any type. */
+import { collectionTypeOf } from '../../protocol/collections.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR, status } from '../../protocol/resp/reply.js';
-import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET } from '../../protocol/wire.js';
+import { TYPE_MASK } from '../../protocol/wire.js';
 import { argument, keyword, parseInteger } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
 import { ALL_KEYS, type Arguments, commandsOfGroup, TWO_KEYS } from './redisCommand.js';
 
 export const NO_SUCH_KEY = 'ERR no such key';
 
-const TYPE_NAMES = new Map([
-  [0, 'string'],
-  [TYPE_HASH, 'hash'],
-  [TYPE_LIST, 'list'],
-  [TYPE_SET, 'set'],
-  [TYPE_SORTED_SET, 'zset'],
-]);
 /** The short header of an item in the store: see `assembly/memory/item.ts`. */
 const ITEM_HEADER_BYTES = 18;
 const INT32_LIMIT = 2 ** 31;
@@ -22,7 +16,8 @@ const INT32_LIMIT = 2 ** 31;
  * The reply of TYPE for an encoding byte. A type that Redis lacks, such as siblings, is `orlop`.
  */
 export function typeName(kind: number): string {
-  return TYPE_NAMES.get(kind & TYPE_MASK) ?? 'orlop';
+  const type = kind & TYPE_MASK;
+  return type === 0 ? 'string' : (collectionTypeOf(type) ?? 'orlop');
 }
 
 function del(keyspace: Keyspace, args: Arguments): Reply {
@@ -60,7 +55,7 @@ function renameNx(keyspace: Keyspace, args: Arguments): Reply {
 }
 
 /** There is only database 0. */
-function checkDatabase(bytes: Buffer): void {
+export function checkDatabase(bytes: Buffer): void {
   const index = parseInteger(bytes);
   if (index < -INT32_LIMIT || index >= INT32_LIMIT) {
     throw new ReplyError(

@@ -89,12 +89,9 @@ export class Cursor {
     return this;
   }
 
-  /** Moves to the next element that equals `bytes`, comparing the first of every `stride`. */
-  find(bytes: Uint8Array, stride = 1): boolean {
-    while (this.next()) {
-      if (this.equals(bytes)) return true;
-      for (let skipped = 1; skipped < stride; skipped++) this.advance();
-    }
+  /** Moves to the next element that equals `bytes`. */
+  find(bytes: Uint8Array): boolean {
+    while (this.next()) if (this.equals(bytes)) return true;
     return false;
   }
 

@@ -8,18 +8,11 @@ import {
 } from '../../protocol/resp/reply.js';
 import { formatDouble } from '../../protocol/resp/replyWriter.js';
 import { TYPE_SORTED_SET } from '../../protocol/wire.js';
-import {
-  argument,
-  INT64_MAX,
-  keyword,
-  parseAtLeast,
-  parseDouble,
-  parseInt64,
-  parseNegatable,
-} from './arguments.js';
+import { argument, keyword, parseAtLeast, parseDouble } from './arguments.js';
 import {
   checkScanCursor,
   lookUp,
+  parseSampleCount,
   parseScanFilter,
   sample,
   scanReply,
@@ -169,12 +162,7 @@ function zrandmember(keyspace: Keyspace, args: Arguments): Reply {
     const cursor = new EntryCursor(readSortedSet(keyspace, args).value);
     return cursor.count === 0 ? null : cursor.seek(keyspace.random.below(cursor.count)).bytes();
   }
-  const count = parseNegatable(argument(args, 2));
-  const withScores = args.length === 4 && keyword(args[3]) === 'WITHSCORES';
-  if (args.length > 3 && !withScores) throw new ReplyError(SYNTAX_ERROR);
-  if (withScores && parseInt64(argument(args, 2)) * BigInt(Math.sign(count)) > INT64_MAX / 2n) {
-    throw new ReplyError('ERR value is out of range');
-  }
+  const [count, withScores] = parseSampleCount(args, 'WITHSCORES');
   const entries = unpackEntries(readSortedSet(keyspace, args).value);
   const picked = sample(keyspace, entries, count, ({ member }) => member.length);
   return entriesReply(picked, withScores);

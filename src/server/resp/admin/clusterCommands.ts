@@ -60,7 +60,7 @@ function infoReply({ masters, ranges, failedSlots, epoch }: SlotMap): Reply {
   return verbatim(lines.join(''));
 }
 
-/** Encodes a reply once for each slot map and protocol version: it has thousands of ranges. */
+/** Encodes a reply once for each slot map and protocol version: it has many ranges. */
 function cached(build: (slotMap: SlotMap) => Reply): ServerCommand['run'] {
   const caches = { 2: new WeakMap<SlotMap, Uint8Array>(), 3: new WeakMap<SlotMap, Uint8Array>() };
   return (client) => {

@@ -8,7 +8,7 @@ import {
   status,
 } from '../../../protocol/resp/reply.js';
 import { argument, keyword } from '../../../services/datatypes/arguments.js';
-import { KEYSPACE_COMMANDS } from '../../../services/datatypes/commandTable.js';
+import { commandNameOf, KEYSPACE_COMMANDS } from '../../../services/datatypes/commandTable.js';
 import { matchesGlob } from '../../../services/datatypes/glob.js';
 import {
   type Arguments,
@@ -77,10 +77,6 @@ function docsOf(table: Table, commands: readonly DescribedCommand[]): Reply {
   );
 }
 
-function nameOf(bytes: Buffer | undefined): string {
-  return bytes?.toString('latin1', 0, 128).toLowerCase() ?? '';
-}
-
 function topLevel(table: Table): DescribedCommand[] {
   return [...table.values()].filter(({ name }) => !name.includes('|'));
 }
@@ -88,7 +84,9 @@ function topLevel(table: Table): DescribedCommand[] {
 /** The commands that the arguments name, or all if there are none. */
 function selected(table: Table, args: Arguments): (DescribedCommand | undefined)[] {
   if (args.length > 2 + MAX_NAMES) throw new ReplyError(`ERR more than ${MAX_NAMES} command names`);
-  return args.length > 2 ? args.slice(2).map((name) => table.get(nameOf(name))) : topLevel(table);
+  return args.length > 2
+    ? args.slice(2).map((name) => table.get(commandNameOf(name)))
+    : topLevel(table);
 }
 
 function listInfo(table: Table, args: Arguments): Reply {
@@ -108,14 +106,14 @@ function listNames(table: Table, args: Arguments): Reply {
   if (filter === 'MODULE') return [];
   if (filter === 'ACLCAT') throw new ReplyError('ERR Orlop has roles in place of ACL categories');
   if (filter !== 'PATTERN') throw new ReplyError(SYNTAX_ERROR);
-  const pattern = Buffer.from(nameOf(argument(args, 4)), 'latin1');
+  const pattern = Buffer.from(commandNameOf(argument(args, 4)), 'latin1');
   return names.filter((name) => matchesGlob(pattern, Buffer.from(name)));
 }
 
 function getKeys(table: Table, args: Arguments): Reply {
   const words = args.slice(2);
-  const name = nameOf(words[0]);
-  const command = table.get(`${name}|${nameOf(words[1])}`) ?? table.get(name);
+  const name = commandNameOf(words[0]);
+  const command = table.get(`${name}|${commandNameOf(words[1])}`) ?? table.get(name);
   if (command === undefined || name.includes('|'))
     throw new ReplyError('ERR Invalid command specified');
   if (command.keys === undefined) throw new ReplyError('ERR The command has no key arguments');

@@ -5,13 +5,11 @@ import { type Reply, verbatim } from '../../../protocol/resp/reply.js';
 import { ClientPrincipal } from '../../../security/clientPrincipal.js';
 import { keyword } from '../../../services/datatypes/arguments.js';
 import type { Arguments } from '../../../services/datatypes/redisCommand.js';
-import type { RespClient } from '../serverCommand.js';
+import { REDIS_VERSION, type RespClient } from '../serverCommand.js';
 import { askMainThread } from './mainThread.js';
 
 type Sections = Record<string, Record<string, string | number>>;
 
-/** Libraries choose features by this version. Valkey reports the same one. */
-const REDIS_VERSION = '7.2.4';
 /** Orlop's policies all evict any key, and weigh how often it is read. */
 export const MAXMEMORY_POLICY = 'allkeys-lfu';
 const SECTIONS = [
