@@ -57,7 +57,7 @@ export {
   CURSOR_COMPACT_STUB, CURSORS, CURSOR_BYTES, CURSOR_NEXT, CURSOR_END, CURSOR_SEGMENT,
   CURSOR_COMMITTED,
 } from "./memory/allocator";
-export { closeGate, haveLanesLeft, openGate } from "./memory/gate";
+export { closeGate, haveLanesLeft, openGate } from "./memory/exclusiveSection";
 export {
   ITEM_HEADER_BYTES, ITEM_LONG_HEADER_BYTES, ITEM_ALIGN, STATE_MASK, STATE_PENDING, STATE_LIVE,
   STATE_DEAD, ITEM_TOMBSTONE, ITEM_PAGED, ITEM_INTENT, ITEM_LOCATED, ITEM_MERGED, ITEM_UNLINKED,

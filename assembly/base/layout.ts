@@ -105,7 +105,7 @@ export const H_SWEEP_CURSOR: u32 = 704;
 export const H_FEED_CONSUMERS: u32 = 768;
 /** The status that writes are rejected with, 0 = none. Read once per batch. */
 export const H_READ_ONLY_STATUS: u32 = 772;
-/** The gate of the exclusive section: see `gate.ts`. Read once per batch. */
+/** The gate of the exclusive section: see `exclusiveSection.ts`. Read once per batch. */
 export const H_GATE: u32 = 776;
 export const H_PAGE_BYTES_SMALL: u32 = 832;
 export const H_PAGE_BYTES_MAIN: u32 = 840;

@@ -24,7 +24,7 @@ import {
 import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
 import { pin, safeEpoch, unpin } from "../memory/epoch";
-import { isGateClosed } from "../memory/gate";
+import { isGateClosed } from "../memory/exclusiveSection";
 import { blockedEpoch, clearBlockedEpoch } from "../memory/pendingItem";
 import { growFreeReserve } from "../memory/segment";
 import { nowMs, readClearVersion, setClock } from "../memory/version";

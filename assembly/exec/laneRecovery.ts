@@ -8,7 +8,7 @@ import {
 } from "../base/layout";
 import { sealLane } from "../memory/allocator";
 import { advanceEpoch, pin, unpin, unpinLane } from "../memory/epoch";
-import { openGate } from "../memory/gate";
+import { openGate } from "../memory/exclusiveSection";
 import { hashOfItem } from "../memory/hash";
 import {
   ITEM_PAGED, STATE_DEAD, STATE_PENDING, decideItem, itemFlags, itemInlineAt, itemKeyAt,

@@ -27,7 +27,7 @@ import {
   L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_, feedBytes_, feedRing, laneAt,
   laneBlock,
 } from "../base/layout";
-import { holdsGate } from "../memory/gate";
+import { holdsGate } from "../memory/exclusiveSection";
 import { hashKey } from "../memory/hash";
 import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,

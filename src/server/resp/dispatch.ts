@@ -20,7 +20,7 @@ import { type ConnectionCommand, type ConnectionState, Transaction } from './con
 import { errorReplyOf, NO_AUTH, noPermissionError, statusErrorText } from './errorReplies.js';
 import { startKeyedCommand } from './keyedCommands.js';
 import type { Outcome, RewrittenCommand } from './serverCommand.js';
-import { SERVER_COMMANDS } from './serverCommands.js';
+import { SERVER_COMMANDS } from './serverCommandTable.js';
 import { queueCommand } from './transactionCommands.js';
 
 type Command = KeyspaceCommand | RewrittenCommand | ConnectionCommand;

@@ -12,7 +12,7 @@ import { typeName } from '../../../services/datatypes/keys.js';
 import type { Arguments } from '../../../services/datatypes/redisCommand.js';
 import { statusError } from '../../rpc/rpcServer.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
-import { askCluster, readableKeys } from './mainThread.js';
+import { askCluster, readableKeys } from './mainThreadRequests.js';
 import { SlotRouting } from './slotRouting.js';
 
 const DEFAULT_COUNT = 10;

@@ -6,7 +6,7 @@ import { ClientPrincipal } from '../../../security/clientPrincipal.js';
 import { keyword } from '../../../services/datatypes/arguments.js';
 import type { Arguments } from '../../../services/datatypes/redisCommand.js';
 import { REDIS_VERSION, type RespClient } from '../serverCommand.js';
-import { askMainThread } from './mainThread.js';
+import { askMainThread } from './mainThreadRequests.js';
 
 type Sections = Record<string, Record<string, string | number>>;
 

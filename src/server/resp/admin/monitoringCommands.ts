@@ -7,7 +7,7 @@ import { matchesGlob } from '../../../services/datatypes/glob.js';
 import type { Arguments } from '../../../services/datatypes/redisCommand.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { info, MAXMEMORY_POLICY } from './info.js';
-import { askMainThread, fetchDiagnostic } from './mainThread.js';
+import { askMainThread, fetchDiagnostic } from './mainThreadRequests.js';
 
 const DEFAULT_SLOWLOG_COUNT = 10;
 

@@ -125,7 +125,7 @@ function getKeys(table: Table, args: Arguments): Reply {
 }
 
 /** `serverCommands` is called at the first use, because the table includes these commands. */
-export function commandCommands(
+export function introspectionCommands(
   serverCommands: () => readonly DescribedCommand[],
 ): ServerCommand[] {
   let table: Table | undefined;

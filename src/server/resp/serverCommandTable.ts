@@ -1,7 +1,7 @@
 /** The table of the commands that are not `KeyspaceCommand`s. It takes precedence over theirs. */
 import { CLUSTER_COMMANDS } from './admin/clusterCommands.js';
-import { commandCommands } from './admin/commandCommands.js';
 import { DATABASE_COMMANDS } from './admin/databaseCommands.js';
+import { introspectionCommands } from './admin/introspectionCommands.js';
 import { MONITORING_COMMANDS } from './admin/monitoringCommands.js';
 import { CLIENT_COMMANDS } from './clientCommands.js';
 import { CONNECTION_COMMANDS } from './connectionCommands.js';
@@ -19,5 +19,5 @@ export const SERVER_COMMANDS: readonly (ServerCommand | RewrittenCommand)[] = [
   ...CLUSTER_COMMANDS,
   ...DATABASE_COMMANDS,
   ...MONITORING_COMMANDS,
-  ...commandCommands(() => SERVER_COMMANDS),
+  ...introspectionCommands(() => SERVER_COMMANDS),
 ];
