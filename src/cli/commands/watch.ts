@@ -25,7 +25,8 @@ Expiry and eviction are not reported. The command reconnects by itself.`;
 function lineOf(event: WatchEvent, isJson: boolean): string {
   if (!('key' in event)) return isJson ? jsonText(event) : event.type;
   if (isJson) return jsonText({ ...event, version: String(event.version) });
-  return `${event.type} ${escapeControls(event.key)}`;
+  // A line feed in a key could pass for another event.
+  return `${event.type} ${escapeControls(event.key).replaceAll('\n', '\\x0a')}`;
 }
 
 async function watch(flags: WatchFlags, shell: Shell): Promise<void> {

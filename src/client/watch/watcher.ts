@@ -31,7 +31,7 @@ export type WatchEvent =
       /** Events can arrive out of order; the later write of a key has the higher version. */
       readonly version: bigint;
     }
-  /** `clear`: all keys were deleted. `reset`: events may have been missed, so read the keys again. */
+  /** `clear`: all keys were deleted. `reset`: events may have been missed. */
   | { readonly type: 'clear' | 'reset' };
 
 /** Options of `watch`. */

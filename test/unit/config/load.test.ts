@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { feedBytes } from '../../../src/config/config.js';
 import type { Flags } from '../../../src/config/layers.js';
 import {
   configFromFlags,
@@ -186,7 +187,7 @@ describe('validation errors', () => {
     ['0', '1kb'],
     ['1', '16mb'],
     ['8', '16mb'],
-    ['2', '512mb'],
+    ['2', '200mb'],
   ])('name the arena capacity for %s threads and values of %s', (...args) => {
     const [threads, maxValue] = args;
     const flags = { threads, 'max-value': maxValue, arenas: '1' };
@@ -194,7 +195,8 @@ describe('validation errors', () => {
     const max = /each holds at most (\S+)\. Set arenas to \d or more/.exec(message)?.[1] ?? '';
     const { config } = loadConfig({ machine, flags: { ...flags, memory: max } });
     expect(config.memoryBytes).toBeGreaterThan(512 * MIB);
-    expect(computeGeometry({ ...config, lanes: config.threads + 1 }).pages).toBeLessThan(65_536);
+    const lanes = { lanes: config.threads + 1, feedBytes: feedBytes(config.maxValueBytes) };
+    expect(computeGeometry({ ...config, ...lanes }).pages).toBeLessThan(65_536);
   });
 
   it('allow large memory to be divided into arenas, within limits', () => {
@@ -202,7 +204,7 @@ describe('validation errors', () => {
     expect([config.memoryBytes, config.arenas]).toEqual([12 * 1024 * MIB, 0]);
     const flags = { memory: '12gb', arenas: '5' };
     expect(loadConfig({ machine, flags }).config.arenas).toBe(5);
-    expect(loadError({ flags: { memory: '512gb', threads: '63', 'max-value': '26mb' } })).toMatch(
+    expect(loadError({ flags: { memory: '512gb', threads: '63', 'max-value': '10mb' } })).toMatch(
       /exceeds the maximum of \d+mb for 63 threads/,
     );
     expect(loadError({ flags: { threads: '63', 'max-value': '100mb' } })).toMatch(
