@@ -1,0 +1,250 @@
+/** Tags on three node processes with two copies of each key. */
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { type Client, connect } from '../../src/client/index.js';
+import { PackedValue } from '../../src/protocol/value.js';
+import { TYPE_TAGGED } from '../../src/protocol/wire.js';
+import { RespClient } from '../support/respClient.js';
+import { byTier } from '../support/tier.js';
+import { orlop } from './support/cli.js';
+import { keyOf, POLL, SecretFolder, usersFile } from './support/security.js';
+import { startServer } from './support/server.js';
+import { stopClusters, TestCluster } from './support/testCluster.js';
+
+const OPTIONS = { level: 'all', timeoutMs: 60_000 } as const;
+const INVALID = { code: 'INVALID_ARGUMENT' };
+const folder = new SecretFolder();
+let cluster: TestCluster;
+let client: Client;
+let other: Client;
+
+beforeAll(async () => {
+  const memory = byTier({ ci: '64mb', nightly: '384mb' });
+  cluster = await TestCluster.start(['--replicas', '2', '--memory', memory, '--resp-port', '0']);
+  client = connect(cluster.at(0).url, OPTIONS);
+  other = connect(cluster.at(1).url, { ...OPTIONS, level: 'one' });
+});
+
+afterAll(async () => {
+  await Promise.all([client?.close(), other?.close()]);
+  await stopClusters();
+  folder.remove();
+});
+
+describe('set', () => {
+  it.each(['one', 'quorum'] as const)(
+    'is seen by all reads at %s until invalidated',
+    async (level) => {
+      const [key, tags] = [`page:${level}`, [`user:${level}`, 'é']];
+      await client.set(key, { n: 1 }, { tags, ttl: '1h' });
+      await client.set('plain', 'p');
+      const reads = async (): Promise<unknown[]> => [
+        await other.get(key, { level }),
+        await other.get(key, { level, tags: ['é'] }),
+        (await other.getWithMeta(key, { level }))?.value,
+        (await other.getMany(['plain', key], { level }))[1],
+        await other.has(key, { level }),
+        ((await other.ttl(key, { level })) ?? 0) > 3_000_000,
+      ];
+      await client.invalidateTags(['unrelated']);
+      expect(await reads()).toEqual([{ n: 1 }, { n: 1 }, { n: 1 }, { n: 1 }, true, true]);
+      await client.invalidateTags([`user:${level}`]);
+      // A new token for the tag must not revive the entry.
+      await client.set('later', 1, { tags });
+      expect(await reads()).toEqual([undefined, undefined, undefined, undefined, false, false]);
+      expect(await other.getMany(['later', 'plain'], { level })).toEqual([1, 'p']);
+      expect(await other.get('plain', { level, tags: [] })).toBe('p');
+    },
+  );
+
+  it('is a miss for a read that names a tag which it lacks', async () => {
+    await client.set('lacks', 1, { tags: ['a'] });
+    await client.set('untagged', 1, { tags: [] });
+    expect(await other.get('lacks', { tags: ['a', 'never used'] })).toBeUndefined();
+    expect(await other.get('untagged', { tags: ['a'] })).toBeUndefined();
+    expect(await cluster.get(0, 'untagged')).toBe('1');
+  });
+
+  it('agrees on one token when clients create a tag at once', async () => {
+    const keys = Array.from({ length: 50 }, (_, n) => `race:${n}`);
+    const options = { tags: ['new'], level: 'all' } as const;
+    await Promise.all(keys.map((key, n) => (n % 2 ? client : other).set(key, key, options)));
+    expect(await other.getMany(keys)).toEqual(keys);
+  });
+
+  it('counts an invalidation since the snapshot', async () => {
+    const tags = await client.snapshotTags(['row']);
+    await client.set('early', 1, { tags });
+    expect(await other.get('early')).toBe(1);
+    await client.invalidateTags(['row']);
+    await client.set('late', 1, { tags });
+    expect(await other.get('late')).toBeUndefined();
+  });
+
+  it('keeps the serializer, and lets the caller reuse its buffers', async () => {
+    const [key, value] = [Buffer.from('bytes'), Buffer.from('abc')];
+    const stored = client.set(key, value, { tags: ['b'] });
+    key.fill(0);
+    value.fill(0);
+    await stored;
+    key.write('bytes');
+    const read = other.get(key);
+    key.fill(0);
+    expect(await read).toEqual(Buffer.from('abc'));
+    const json = client.withSerializer('json');
+    await json.set('json', [1], { tags: ['b'] });
+    expect(await json.get('json')).toEqual([1]);
+    await expect(json.get('bytes')).rejects.toMatchObject({ code: 'SERIALIZER_MISMATCH' });
+  });
+
+  it('refuses bad tags and writes nothing', async () => {
+    const many = Array.from({ length: 256 }, (_, n) => `t${n}`);
+    const bad = [
+      'tag',
+      null,
+      [''],
+      [7],
+      ['\ud800'],
+      ['x'.repeat(4097)],
+      many,
+      new Map([['a', 'b']]),
+    ];
+    for (const tags of bad as string[][]) {
+      await expect(client.set('bad', 1, { tags })).rejects.toMatchObject(INVALID);
+      await expect(client.getOrSet('bad', () => 1, { tags })).rejects.toMatchObject(INVALID);
+    }
+    await expect(client.set('bad', 1, { tags: ['a'], ifAbsent: true })).rejects.toMatchObject(
+      INVALID,
+    );
+    await expect(client.invalidateTags('tag' as never)).rejects.toMatchObject(INVALID);
+    expect(await client.has('bad')).toBe(false);
+    await client.set('most', 1, { tags: many.slice(1) });
+    expect(await client.get('most')).toBe(1);
+  });
+
+  it('reports a malformed entry or token', async () => {
+    await client
+      .withSerializer('raw')
+      .set('junk', new PackedValue(Uint8Array.of(9), TYPE_TAGGED) as never);
+    await expect(client.get('junk')).rejects.toThrow('tagged entry is malformed');
+    await client.set('orlop:tag:junk', 'x');
+    await expect(client.set('k', 1, { tags: ['junk'] })).rejects.toThrow('holds no token');
+  });
+});
+
+describe('getOrSet', () => {
+  it('loads once among clients after each invalidation, and serves nothing stale', async () => {
+    let loads = 0;
+    const options = { ...OPTIONS, tags: ['list'], ttl: '1h', staleWhileRevalidate: '1h' };
+    const both = (): Promise<number[]> =>
+      Promise.all([client, other].map((c) => c.getOrSet('list', () => ++loads, options)));
+    expect(await both()).toEqual([1, 1]);
+    expect(await both()).toEqual([1, 1]);
+    await client.invalidateTags(['list']);
+    expect(await both()).toEqual([2, 2]);
+    expect(await other.getOrSet('list', () => -1)).toBe(2);
+    await client.invalidateTags(['list']);
+    expect(await other.getOrSet('list', () => -1)).toBe(-1);
+  });
+
+  it('keeps the tags when it refreshes a stale value', async () => {
+    const options = { tags: ['swr'], ttl: 1, staleWhileRevalidate: '1h' };
+    await client.getOrSet('swr', () => 'first', options);
+    const read = (): Promise<string> => client.getOrSet('swr', () => 'second', options);
+    await vi.waitFor(async () => expect(await read()).toBe('second'), POLL);
+    await client.invalidateTags(['swr']);
+    expect(await client.get('swr')).toBeUndefined();
+  });
+
+  it('voids a value whose tag is invalidated during the load', async () => {
+    const options = { tags: ['during'], leaseTime: '1m' };
+    let second: Promise<string> | undefined;
+    const load = async (): Promise<string> => {
+      await client.invalidateTags(['during']);
+      second = client.getOrSet('during', () => 'new', options);
+      return 'old';
+    };
+    const first = client.getOrSet('during', load, options);
+    expect([await first, await second, await client.get('during')]).toEqual(['old', 'new', 'new']);
+  });
+
+  it('replaces a value that lacks its tags', async () => {
+    await client.set('upgraded', 'plain');
+    expect(await client.getOrSet('upgraded', () => 'tagged', { tags: ['u'] })).toBe('tagged');
+    expect(await client.get('upgraded', { tags: ['u'] })).toBe('tagged');
+  });
+});
+
+it('is refused by protocols that do not check tags', async () => {
+  await client.set('checked', 'secret', { tags: ['c'] });
+  const { httpUrl, respPort, url } = cluster.at(2);
+  expect([
+    await cluster.status(2, 'checked'),
+    await cluster.status(2, 'checked', 'quorum'),
+  ]).toEqual([409, 409]);
+  const meta = await (await fetch(`${httpUrl}/v1/meta/checked`)).json();
+  expect(meta).toMatchObject({ type: 'tagged', tags: ['c'] });
+  const redis = await RespClient.connect(respPort);
+  expect(await redis.raw('GET', 'checked')).toMatch(/^-WRONGTYPE/);
+  expect(await redis.raw('GETRANGE', 'checked', 0, -1)).toMatch(/^-WRONGTYPE/);
+  expect(await redis.call('MGET', 'checked')).toEqual([null]);
+  expect((await orlop(['get', 'checked', '--url', url])).stdout).toContain('secret');
+  expect(await redis.call('DEL', 'orlop:tag:c')).toBe(1);
+  await redis.close();
+  await vi.waitFor(async () => expect(await client.get('checked')).toBeUndefined(), POLL);
+});
+
+it('keeps valid entries valid and others invalid through backup and restore', async () => {
+  await client.clear();
+  await client.set('kept', 1, { tags: ['kept'] });
+  await client.set('dropped', 1, { tags: ['dropped'] });
+  await client.invalidateTags(['dropped']);
+  const args = [join(folder.path, 'tags.orlop'), '--url', cluster.at(0).url];
+  expect(await orlop(['backup', '--cluster', ...args])).toMatchObject({ code: 0 });
+  await client.clear();
+  expect((await orlop(['restore', ...args])).stdout).toContain('3 of 3 items restored');
+  expect(await client.getMany(['kept', 'dropped'])).toEqual([1, undefined]);
+});
+
+it('needs access to the keys of its tags', async () => {
+  const roles = { shop: [{ allow: ['read', 'write'], prefixes: ['shop:', 'orlop:tag:shop:'] }] };
+  const users = folder.write('users.yaml', usersFile({ shop: ['shop'] }, roles));
+  const server = await startServer({ flags: ['--users-file', users] });
+  try {
+    await using shop = connect(server.url, { token: keyOf('shop') });
+    await shop.set('shop:1', 1, { tags: ['shop:all'] });
+    expect(await shop.get('shop:1')).toBe(1);
+    await expect(shop.invalidateTags(['bank:all'])).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    expect(await shop.getOrSet('shop:2', () => 2, { tags: ['bank:all'] })).toBe(2);
+    expect(await shop.has('shop:2')).toBe(false);
+  } finally {
+    await server.stop('SIGKILL');
+  }
+});
+
+const KEYS = byTier({ ci: 5000, nightly: 1_000_000 });
+
+it(`invalidates ${KEYS} keys with one delete`, { timeout: 1_200_000 }, async () => {
+  const batches = Array.from({ length: KEYS / 5000 }, (_, batch) => batch);
+  const keysOf = (batch: number): string[] =>
+    Array.from({ length: 5000 }, (_, n) => `m:${batch}:${n}`);
+  const countHits = async (): Promise<number> => {
+    let hits = 0;
+    for (const batch of batches)
+      hits += (await other.getMany(keysOf(batch))).filter((value) => value === 'v').length;
+    return hits;
+  };
+  const countItems = async (): Promise<number> => {
+    let items = 0;
+    for await (const _ of other.scan({ prefix: 'm:', pageSize: 10_000 })) items++;
+    return items;
+  };
+  const tags = await client.snapshotTags(['all']);
+  for (const batch of batches)
+    await Promise.all(keysOf(batch).map((key) => client.set(key, 'v', { tags })));
+  expect(await countHits()).toBe(KEYS);
+  await client.invalidateTags(['all']);
+  expect(await countHits()).toBe(0);
+  // The call has touched none of the entries.
+  expect(await countItems()).toBe(KEYS);
+});
