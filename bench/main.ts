@@ -48,6 +48,7 @@ const BENCHES = [
   'rpc',
   'startup',
   'collections',
+  'near-cache',
 ] as const;
 type Bench = (typeof BENCHES)[number];
 const DEFAULT_BENCHES: readonly Bench[] = ['micro', 'scale', 'load', 'http'];
@@ -150,6 +151,8 @@ async function runOne(bench: Bench, settings: Settings, target?: Target): Promis
   if (bench === 'startup') return (await import('./server/startup.js')).benchStartup(settings);
   if (bench === 'collections')
     return (await import('./server/collections.js')).benchCollections(settings);
+  if (bench === 'near-cache')
+    return (await import('./server/nearCache.js')).benchNearCache(settings);
   if (bench === 'tls') return (await import('./server/tls.js')).benchTls(settings);
   if (target === undefined) throw new Error(`${bench} needs a running node`);
   if (bench === 'load') return benchLoad(target, settings);

@@ -16,6 +16,8 @@ export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
 export { Client, type CloseOptions } from './client.js';
 export type { ClientEvent, EventListener } from './events.js';
 export type { Lock, LockOptions } from './lock.js';
+export type { NearCacheStats } from './nearCache/nearCache.js';
+export type { NearCacheOptions } from './nearCache/options.js';
 export type {
   CallOptions,
   ClientOptions,

@@ -56,4 +56,8 @@ export interface CallPolicy {
   readonly idempotent: boolean;
   /** Whether the caller has a fallback, and so prefers an error to waiting for a failed node. */
   readonly failFast?: boolean;
+  /** In a cluster, routes a single request to the owners with this role, whatever its opcode. */
+  readonly intent?: 'read' | 'write';
+  /** In a cluster, called with the name of each node that a single request is given to. */
+  readonly onAttempt?: (node: string | undefined) => void;
 }

@@ -62,6 +62,12 @@ import { delBatch, GetBatch, setBatch } from './batches.js';
 import type { CallPolicy } from './call.js';
 import { acquireLock, type Lock, type LockDeps, type LockOptions } from './lock.js';
 import {
+  keysOfBatch,
+  MAX_BATCH_KEYS,
+  NearCache,
+  type NearCacheStats,
+} from './nearCache/nearCache.js';
+import {
   type CallOptions,
   type ClientOptions,
   checkPositive,
@@ -134,6 +140,7 @@ export class Client<V = unknown> {
   readonly #lockDeps: LockDeps;
   readonly #tags: Tags;
   readonly #changes: ChangeStreams;
+  readonly #near: NearCache | undefined;
   /** Shared with the views of this client. It connects on first use. */
   readonly #pubSub: { connection?: PubSubConnection };
   /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
@@ -162,6 +169,7 @@ export class Client<V = unknown> {
       this.session = source.session;
       this.#router = source.#router;
       this.#changes = source.#changes;
+      this.#near = source.#near;
       this.#readThrough = source.#readThrough;
       this.#lockDeps = source.#lockDeps;
       return;
@@ -175,6 +183,9 @@ export class Client<V = unknown> {
     this.session = session;
     this.#router = new Router(seeds, this.#settings, runtime, session);
     this.#changes = new ChangeStreams(this.#router, this.#settings, runtime);
+    const { nearCache, level } = this.#settings;
+    const deps = { ...runtime, router: this.#router, changes: this.#changes, level, session };
+    this.#near = nearCache && new NearCache(nearCache, deps);
     this.#readThrough = this.#createReadThrough();
     const { timeoutMs } = this.#settings;
     // The owner of a lock is text, whatever the serializer.
@@ -222,8 +233,15 @@ export class Client<V = unknown> {
     return this.#router.connected;
   }
 
+  /** The counters of the near cache; undefined without the `nearCache` option. */
+  get nearCache(): NearCacheStats | undefined {
+    return this.#near?.stats;
+  }
+
   /** Resolves to the value of `key`, or undefined on a miss. */
   get<T extends V = V>(key: Key, options?: GetOptions): Promise<T | undefined> {
+    const hit = options === undefined ? this.#near?.hit<T>(key, this.#codec) : undefined;
+    if (hit !== undefined) return hit;
     if (hasTags(options)) return this.#tags.get(key, this.#codec, options);
     const read = this.#tags.getReader<T>(key, this.#codec, options);
     return this.#call(() => getRequest(key, false, options), read, options, true);
@@ -624,22 +642,26 @@ export class Client<V = unknown> {
     const nowMs = this.#clock.monotonicMs();
     const deadlineMs = nowMs + timeoutMs;
     const call = new SingleCall(request, read, deadlineMs, timeoutMs, policy, resolve, reject);
-    if (peer === undefined) this.#router.submit(call, nowMs);
-    else this.#router.submitTo(peer, call, nowMs);
+    if (peer !== undefined) this.#router.submitTo(peer, call, nowMs);
+    else if (this.#near === undefined) this.#router.submit(call, nowMs);
+    else this.#near.submit(call as SingleCall<unknown>, nowMs, options?.nearCache !== false);
   }
 
-  #batch<T>(build: () => Batch<T>, options: CallOptions | undefined): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const batch = build();
-      if (batch.count === 0) return resolve(batch.result());
-      if (!batch.readOnly) this.#readThrough.invalidateMany(batch);
+  async #batch<T>(build: () => Batch<T>, options: CallOptions | undefined): Promise<T> {
+    const batch = build();
+    if (batch.count === 0) return batch.result();
+    const near = this.#near;
+    if (near !== undefined && batch.readOnly && batch.count <= MAX_BATCH_KEYS)
+      return Promise.all(keysOfBatch(batch).map((key) => this.get(key, options))) as Promise<T>;
+    if (!batch.readOnly) this.#readThrough.invalidateMany(batch);
+    const result = new Promise<T>((resolve, reject) => {
       const timeoutMs = this.#timeoutMs(options);
       const policy = this.#policy(options, batch.readOnly);
       const nowMs = this.#clock.monotonicMs();
-      const deadlineMs = nowMs + timeoutMs;
-      const call = new BatchCall(batch, deadlineMs, timeoutMs, policy, resolve, reject);
+      const call = new BatchCall(batch, nowMs + timeoutMs, timeoutMs, policy, resolve, reject);
       this.#router.submit(call, nowMs);
     });
+    return near === undefined || batch.readOnly ? result : near.writeBatch(batch, result);
   }
 }
 

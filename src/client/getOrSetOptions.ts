@@ -53,7 +53,7 @@ function durationMs(name: string, duration: number | string, minMs: number, maxM
 /** Throws `InvalidArgumentError` for an invalid key or option. */
 export function loadPolicyOf(key: Key, options: GetOrSetOptions): LoadPolicy {
   checkOptions(options, NAMES);
-  const { ttl, expiresAt, timeoutMs, level, retryWrites, jitter = 0 } = options;
+  const { ttl, expiresAt, timeoutMs, level, retryWrites, nearCache, jitter = 0 } = options;
   const { leaseTime = DEFAULT_LEASE_MS, staleWhileRevalidate = 0, staleIfError = 0 } = options;
   setRequest(key, '', { ttl, expiresAt }, false);
   const leaseMs = durationMs('leaseTime', leaseTime, 1, MAX_LEASE_MS);
@@ -69,5 +69,11 @@ export function loadPolicyOf(key: Key, options: GetOrSetOptions): LoadPolicy {
     ttlMs === undefined
       ? { expiresAt }
       : { ttl: Math.ceil(ttlMs * (1 - jitter * random.fraction())) + staleMs };
-  return { call: { timeoutMs, level, retryWrites }, leaseMs, revalidateMs, staleMs, expiry };
+  return {
+    call: { timeoutMs, level, retryWrites, nearCache },
+    leaseMs,
+    revalidateMs,
+    staleMs,
+    expiry,
+  };
 }

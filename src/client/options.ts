@@ -7,6 +7,11 @@ import type { SerializerOption } from '../protocol/serializer.js';
 import { requireWellFormed, textBytes } from '../protocol/text.js';
 import { MAX_CLIENT_NAME_BYTES } from '../protocol/wire.js';
 import type { EventListener } from './events.js';
+import {
+  type NearCacheOptions,
+  type NearCacheSettings,
+  resolveNearCacheOptions,
+} from './nearCache/options.js';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -113,9 +118,14 @@ export interface ClientOptions<V = unknown> {
   readonly retryWrites?: boolean | undefined;
   /**
    * Enables read-your-writes consistency across the nodes of a cluster. Pass `true`, or a
-   * `client.session.token` to continue an earlier session. Default: false.
+   * `client.session.token` to continue an earlier session. Default: true only with `nearCache`.
    */
   readonly session?: boolean | string | undefined;
+  /**
+   * Keeps recently read keys in this process, where the nodes invalidate them. Reads at level `one`
+   * may then miss other clients' writes of the last milliseconds, and of 2 s at most. Default: off.
+   */
+  readonly nearCache?: NearCacheOptions | undefined;
   /** The client's zone; reads prefer owners in the same zone. Default: none. */
   readonly zone?: string | undefined;
   /** How values are encoded; `withSerializer` adds others to a client. Default: `'msgpack'`. */
@@ -132,14 +142,20 @@ export interface CallOptions {
   readonly level?: ConsistencyLevel | undefined;
   /** Whether a write may be resent, to any node, even if it may already have been applied. */
   readonly retryWrites?: boolean | undefined;
+  /** With false, a read goes to a node even if the near cache has the key. */
+  readonly nearCache?: boolean | undefined;
 }
 
-type Defaulted = Omit<ClientOptions, 'tls' | 'token' | 'credentials' | 'onEvent' | 'serializer'>;
+type Defaulted = Omit<
+  ClientOptions,
+  'tls' | 'token' | 'credentials' | 'onEvent' | 'serializer' | 'nearCache'
+>;
 
 /** Client options with defaults applied. */
 export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defaulted[Name]> } & {
   readonly token: string | CredentialsProvider;
   readonly onEvent: EventListener | undefined;
+  readonly nearCache?: NearCacheSettings | undefined;
 };
 
 const DEFAULTS = {
@@ -175,6 +191,7 @@ const OPTION_NAMES: ReadonlySet<string> = new Set([
   'tls',
   'onEvent',
   'serializer',
+  'nearCache',
 ]);
 
 /** Checks that a number is positive and fits a timer. Throws `InvalidArgumentError`. */
@@ -214,9 +231,14 @@ function resolveToken({ token, credentials }: ClientOptions, urlToken = ''): Set
 export function resolveOptions(options: ClientOptions, urlToken: string | undefined): Settings {
   checkOptions(options, OPTION_NAMES);
   const token = resolveToken(options, urlToken);
+  const nearCache =
+    options.nearCache === undefined ? undefined : resolveNearCacheOptions(options.nearCache);
   const settings = {
     ...DEFAULTS,
+    // After a failover, the near cache could otherwise fill from a node that lacks an own write.
+    session: nearCache !== undefined,
     ...withoutUndefined(options),
+    nearCache,
     token,
     onEvent: options.onEvent,
   } as Settings;

@@ -13,7 +13,7 @@ import type { CallOptions } from './options.js';
 import type { ReadResult } from './singleCall.js';
 
 /** Options of `rateLimit`. */
-export interface RateLimitOptions extends CallOptions {
+export interface RateLimitOptions extends Omit<CallOptions, 'nearCache'> {
   /** The number of calls allowed in one window: an integer, 0 or more. */
   readonly limit: number;
   /** The length of a window, counted from its first call: milliseconds, or a string like `'1m'`. */

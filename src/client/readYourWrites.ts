@@ -28,6 +28,8 @@ export interface ReadYourWritesSession {
 
 /** Tracks a client's watermarks, and which revision of them each connection has sent. */
 export class SessionTracker implements ReadYourWritesSession {
+  /** Called when `merge` has added writes. */
+  onMerge: (() => void) | undefined;
   readonly #token = new SessionToken();
   /** Incremented whenever a watermark advances. */
   #revision = 0;
@@ -42,11 +44,13 @@ export class SessionTracker implements ReadYourWritesSession {
   }
 
   merge(token: string): void {
+    const revision = this.#revision;
     try {
       this.#mergeBytes(fromBase64Url(token));
     } catch (cause) {
       throw new InvalidArgumentError('the session token is malformed', { cause });
     }
+    if (this.#revision !== revision) this.onMerge?.();
   }
 
   #mergeBytes(bytes: Uint8Array): void {

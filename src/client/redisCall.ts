@@ -30,7 +30,7 @@ export type CommandReply =
   | { [field: string]: CommandReply };
 
 /** Options of `call`. */
-export interface CommandOptions extends Omit<CallOptions, 'retryWrites'> {
+export interface CommandOptions extends Omit<CallOptions, 'retryWrites' | 'nearCache'> {
   /** Return bulk strings as bytes instead of decoding them as UTF-8. Field names stay strings. */
   readonly bytes?: boolean | undefined;
 }

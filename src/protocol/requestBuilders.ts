@@ -83,7 +83,7 @@ const MAX_U64 = 2n ** 64n - 1n;
 const MAX_I64 = 2n ** 63n - 1n;
 
 /** Options accepted by every client call. The embedded cache ignores them. */
-const CALL_OPTIONS = ['timeoutMs', 'level', 'retryWrites'];
+const CALL_OPTIONS = ['timeoutMs', 'level', 'retryWrites', 'nearCache'];
 const NO_OPTIONS = optionNames<object>({}, CALL_OPTIONS);
 /** The options of an unconditional write. */
 export const EXPIRY_OPTIONS = optionNames<Expiry>({ ttl: true, expiresAt: true }, CALL_OPTIONS);

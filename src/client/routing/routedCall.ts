@@ -134,13 +134,14 @@ export class RoutedCall implements ParkedCall {
   #nextPeer(): Peer | undefined {
     const { key, opcode, namespace } = this.request;
     const intent = namespace === NAMESPACE_STRONG ? 'strong' : isRead(opcode) ? 'read' : 'write';
-    const peer = this.#router.pick(key, intent, this.#tried);
+    const peer = this.#router.pick(key, this.call.policy.intent ?? intent, this.#tried);
     if (!this.call.failFast || peer === undefined) return peer;
     return peer.rank < RANK.reconnecting ? peer : undefined;
   }
 
   #attempt(peer: Peer, nowMs: number): void {
     this.#tried.push(peer);
+    this.call.policy.onAttempt?.(peer.id);
     const attempt = new Attempt(this, peer, nowMs);
     this.#attempts.add(attempt);
     peer.submit(attempt, nowMs);

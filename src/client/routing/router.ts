@@ -186,6 +186,11 @@ export class Router implements CallRouter, PeerOwner {
     return this.#anyPeer(RANK.connecting, tried) ?? best;
   }
 
+  /** The node that `pick` prefers for `key`, whatever its health. Throws for a lone surrogate. */
+  firstOwner(key: Key, intent: Intent): Peer | undefined {
+    return this.#single ?? this.#peers.get(this.#routingTable.routeOf(key, intent)[0]?.id ?? '');
+  }
+
   #anyPeer(rank: number, tried: readonly Peer[]): Peer | undefined {
     return this.#allPeers().find((peer) => peer.rank === rank && !tried.includes(peer));
   }
