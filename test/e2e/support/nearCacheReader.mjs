@@ -1,6 +1,13 @@
 // A process that reads counters through a near cache, and writes one of its own. It judges nothing:
-// on a message from its parent, it reports what it saw and when.
+// it reports to its parent what it saw and when.
+import { subscribe } from 'node:diagnostics_channel';
 import { setTimeout as sleep } from 'node:timers/promises';
+
+const sockets = new Set();
+subscribe('net.client.socket', ({ socket }) => {
+  sockets.add(socket);
+  socket.on('close', () => sockets.delete(socket));
+});
 
 const { clientUrl, urls, keys, ownKeys } = JSON.parse(process.argv[2]);
 const { connect } = await import(clientUrl);
@@ -43,10 +50,14 @@ async function writeAndRead() {
 
 setInterval(() => {
   for (const key of keys) if (!pending.has(key)) read(key);
-}, 10);
+}, 25);
 void writeAndRead();
-process.on('message', () => {
-  process.send({ hits, ownReads });
+process.on('message', (command) => {
+  if (command === 'disconnect') {
+    for (const socket of sockets) socket.destroy();
+    return;
+  }
+  process.send({ hits, ownReads, sockets: sockets.size });
   hits = {};
   ownReads = [];
 });

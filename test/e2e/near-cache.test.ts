@@ -1,0 +1,158 @@
+/** The near cache against a real node. `near-cache-oracle.test.ts` has the cluster and faults. */
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import {
+  type Client,
+  type ClientOptions,
+  ClosedError,
+  connect,
+  SerializerMismatchError,
+} from '../../src/client/index.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const LIMIT = { timeout: 30_000, interval: 5 };
+let server: TestServer;
+let other: Client;
+const clients: Client[] = [];
+
+beforeAll(async () => {
+  server = await startServer();
+  other = connect(server.url);
+});
+afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())));
+afterAll(async () => {
+  await other.close();
+  await server.stop();
+});
+
+function open(options: ClientOptions = {}): Client {
+  const client = connect(server.url, { nearCache: {}, ...options });
+  clients.push(client);
+  return client;
+}
+
+/** Repeats `read` until the near cache has answered all of it, and returns that result. */
+function cached<T>(client: Client, read: () => Promise<T>): Promise<T> {
+  return vi.waitFor(async () => {
+    const before = { ...client.nearCache };
+    const result = await read();
+    expect(client.nearCache?.misses).toBe(before.misses);
+    expect(client.nearCache?.hits).not.toBe(before.hits);
+    return result;
+  }, LIMIT);
+}
+
+describe('a near cache', () => {
+  it.each<[string, (client: Client, key: string) => Promise<unknown>, unknown]>([
+    ['set', (client, key) => client.set(key, '2'), '2'],
+    ['set with bytes as the key', (client, key) => client.set(Buffer.from(key), '2'), '2'],
+    ['setMany', (client, key) => client.setMany([[key, '2']]), '2'],
+    ['del', (client, key) => client.del(key), undefined],
+    ['delMany', (client, key) => client.delMany([key]), undefined],
+    ['touch', (client, key) => client.touch(key, new Date(1)), undefined],
+    ['call', (client, key) => client.call('DEL', 'another key', key), undefined],
+    ['clear', (client) => client.clear(), undefined],
+  ])('sees its own %s at once, and that of another client', async (name, write, expected) => {
+    const client = open();
+    const key = `\ufeffwrite é ${name}`;
+    for (const writer of [client, other]) {
+      await client.set(key, '1');
+      expect(await cached(client, () => client.get(key))).toBe('1');
+      await write(writer, key);
+      if (writer === client) expect(await client.get(key)).toBe(expected);
+      else await expect.poll(() => client.get(key), LIMIT).toBe(expected);
+    }
+  });
+
+  it('answers getMany, getWithMeta and getOrSet', async () => {
+    const client = open();
+    const { version } = await other.setWithMeta('a', 1, { ttl: '1h' });
+    await other.set('b', 2);
+    expect(await cached(client, () => client.getMany(['b', 'a']))).toEqual([2, 1]);
+    const meta = await cached(client, () => client.getWithMeta('a'));
+    expect(meta).toEqual({ value: 1, version, ttlMs: expect.closeTo(3_600_000, -6) });
+    expect((await cached(client, () => client.getWithMeta('b')))?.ttlMs).toBeUndefined();
+    const load = vi.fn(() => 3);
+    expect(await cached(client, () => client.getOrSet('c', load))).toBe(3);
+    expect(load).toHaveBeenCalledOnce();
+  });
+
+  it('answers for a tagged entry until one of its tags is invalidated', async () => {
+    const client = open();
+    for (const writer of [client, other]) {
+      await client.set('tagged', 1, { tags: ['t'] });
+      expect(await cached(client, () => client.get('tagged'))).toBe(1);
+      await writer.invalidateTags(['t']);
+      if (writer === client) expect(await client.get('tagged')).toBeUndefined();
+      else await expect.poll(() => client.get('tagged'), LIMIT).toBeUndefined();
+    }
+  });
+
+  it('gives each caller a value of its own', async () => {
+    const client = open();
+    const values = {
+      plain: () => ({ list: [{ n: 1 }], at: new Date(5), none: null }),
+      proto: () => JSON.parse('{"__proto__":{"n":1}}'),
+      bytes: () => Buffer.from('abc'),
+      mixed: () => ({ bytes: Buffer.from('abc'), map: new Map([[1, { n: 1 }]]) }),
+    };
+    const damage = (value: unknown): void => {
+      if (value instanceof Uint8Array) value.fill(0);
+      else if (value instanceof Date) value.setTime(0);
+      else if (value instanceof Map) value.clear();
+      else if (typeof value === 'object' && value !== null) {
+        Object.values(value).forEach(damage);
+        Object.assign(value, { n: 2 });
+      }
+    };
+    for (const [key, make] of Object.entries(values)) {
+      await other.set(key, make());
+      for (let round = 0; round < 3; round++) {
+        const value = await cached(client, () => client.get(key));
+        expect(value).toEqual(make());
+        damage(value);
+      }
+    }
+  });
+
+  it('is shared with the views of other serializers', async () => {
+    const client = open();
+    await other.set('text', 'abc');
+    await cached(client, () => client.get('text'));
+    const raw = await cached(client, () => client.withSerializer('raw').get('text'));
+    expect(raw).toEqual({ encoding: 'text', data: new TextEncoder().encode('abc') });
+    const json = client.withSerializer('json');
+    await expect(json.get('text')).rejects.toThrow(SerializerMismatchError);
+    expect(await client.get('text')).toBe('abc');
+    await json.set('text', [1]);
+    expect(await client.get('text')).toEqual([1]);
+  });
+
+  it('leaves other prefixes, higher levels and strong keys to the node', async () => {
+    const client = open({ nearCache: { prefix: 'in:' } });
+    await other.setMany(Object.entries({ 'in:1': 1, 'out:1': 2 }));
+    await cached(client, () => client.get('in:1'));
+    const before = { ...client.nearCache };
+    expect(await client.get('out:1')).toBe(2);
+    expect(await client.get('in:1', { level: 'quorum' })).toBe(1);
+    expect(await client.get('in:1', { nearCache: false })).toBe(1);
+    expect(await client.strong.get('in:1')).toBeUndefined();
+    expect(client.nearCache).toMatchObject({ hits: before.hits, misses: before.misses });
+  });
+
+  it('is not used by default if the level of the client is higher', async () => {
+    const client = open({ level: 'quorum' });
+    await other.set('level', 1);
+    await cached(client, () => client.get('level', { level: 'one' }));
+    const hits = client.nearCache?.hits;
+    await client.get('level');
+    expect(client.nearCache?.hits).toBe(hits);
+  });
+
+  it('serves nothing after close', async () => {
+    const client = open();
+    await other.set('closed', 1);
+    await cached(client, () => client.get('closed'));
+    void client.close();
+    await expect(client.get('closed')).rejects.toThrow(ClosedError);
+  });
+});
