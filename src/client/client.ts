@@ -145,7 +145,7 @@ export class Client<V = unknown> {
   readonly #pubSub: { connection?: PubSubConnection };
   /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
   readonly strong: StrongClient<V>;
-  /** The read-your-writes session; undefined unless the `session` option is set. */
+  /** The read-your-writes session; undefined unless `session` or `nearCache` is set. */
   readonly session: ReadYourWritesSession | undefined;
 
   /**

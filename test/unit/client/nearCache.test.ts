@@ -195,7 +195,7 @@ describe('serving', () => {
     client.session?.merge(client.session.token);
     expect(isHit(client, 'k')).toBe(true);
     const token = new SessionToken();
-    token.record(WATERMARK);
+    token.record({ id: 'a', run: '0'.repeat(16), round: 1, timeMs: 1 });
     client.session?.merge(toBase64Url(token.encode()));
     expect(isHit(client, 'k')).toBe(false);
   });
