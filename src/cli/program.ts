@@ -56,6 +56,7 @@ const COMMANDS: readonly CommandEntry[] = [
     load: () => import('./commands/lock.js'),
   },
   { name: 'scan', summary: 'list keys', load: () => import('./commands/scan.js') },
+  { name: 'watch', summary: 'print changes of keys', load: () => import('./commands/watch.js') },
   { name: 'clear', summary: 'remove every key', load: () => import('./commands/clear.js') },
   {
     name: 'ping',
@@ -101,6 +102,11 @@ const COMMANDS: readonly CommandEntry[] = [
     name: 'import',
     summary: 'copy the keys of a running Redis',
     load: () => import('./commands/import.js'),
+  },
+  {
+    name: 'warm',
+    summary: 'fill a cluster from another one or from a backup',
+    load: () => import('./commands/warm.js'),
   },
   {
     name: 'log',

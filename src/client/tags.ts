@@ -53,7 +53,7 @@ export interface TagOptions {
 }
 
 /** Sends one request. It is repeated after a lost connection if it reads, or with `retryWrites`. */
-type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
+export type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
 
 /** Sends the requests of one call, within one timeout. */
 type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) => Promise<T>;
@@ -61,6 +61,9 @@ type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) =>
 const NO_TAGS: TagSnapshot = new Map();
 
 const keyOf = (tag: string): string => TAG_KEY_PREFIX + tag;
+
+/** An old token from a near cache would void a new entry. */
+const fromNode = (options?: CallOptions): CallOptions => ({ ...options, nearCache: false });
 
 function bodyText(response: ResponseReader): string {
   return readText(response.bytes, response.bodyAt, response.bodyEnd);
@@ -82,6 +85,10 @@ export function entryOf(response: ResponseReader): Meta<TaggedEntry> {
 
 function readEntry(response: ResponseReader): Meta<TaggedEntry> | undefined {
   return readExists(response) ? entryOf(response) : undefined;
+}
+
+export function decodeEntry({ value, encoding }: TaggedEntry, codec: Codec): unknown {
+  return codec.decode(value, 0, value.length, encoding);
 }
 
 /** Turns the value of a write into a tagged entry. */
@@ -129,7 +136,8 @@ export class Tags {
     const deadlineMs = clock.monotonicMs() + this.#timeoutMs(options);
     return (request, read, retryWrites = options?.retryWrites) => {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
-      return this.#send(request, read, { level: options?.level, retryWrites, timeoutMs });
+      const { level, nearCache } = options ?? {};
+      return this.#send(request, read, { level, retryWrites, timeoutMs, nearCache });
     };
   }
 
@@ -167,9 +175,7 @@ export class Tags {
 
   async getWithMeta<T>(key: Key, codec: Codec, options?: GetOptions): Promise<Meta<T> | undefined> {
     const item = await this.find(key, options);
-    if (item === undefined) return undefined;
-    const { value, encoding } = item.value;
-    return { ...item, value: codec.decode(value, 0, value.length, encoding) as T };
+    return item && { ...item, value: decodeEntry(item.value, codec) as T };
   }
 
   /** Like `getWithMeta`, without decoding. */
@@ -182,11 +188,17 @@ export class Tags {
     return item && (await this.#isValid(item.value, named, step)) ? item : undefined;
   }
 
-  /** Whether the entry has all the tokens of `named`, and its other tags are unchanged. */
-  async isValid(entry: TaggedEntry, named: TagSnapshot, options: CallOptions): Promise<boolean> {
-    return this.#isValid(entry, named, this.#begin(options));
+  /** Whether the entry has all of `required`, and none of its tags has been invalidated. */
+  async isValid(
+    entry: TaggedEntry,
+    required: readonly string[],
+    options: CallOptions,
+  ): Promise<boolean> {
+    if (!required.every((tag) => entry.tags.has(tag))) return false;
+    return this.#isValid(entry, NO_TAGS, this.#begin(fromNode(options)));
   }
 
+  /** `named` has the current tokens of the tags that the entry must have. */
   async #isValid(
     { tags }: TaggedEntry,
     named: ReadonlyMap<string, string | undefined>,
@@ -207,7 +219,7 @@ export class Tags {
   /** Reads the tokens of `tags`, and creates those that are missing. */
   async snapshot(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
     checkCallOptions(options);
-    return this.#snapshot(checkTags(tags), this.#begin(options));
+    return this.#snapshot(checkTags(tags), this.#begin(fromNode(options)));
   }
 
   async #snapshot(tags: readonly string[], step: Step): Promise<TagSnapshot> {
@@ -236,7 +248,7 @@ export class Tags {
     // For a node, an invalidated entry still exists.
     if (options.ifAbsent || options.ifPresent)
       throw new InvalidArgumentError('tags cannot be combined with ifAbsent or ifPresent');
-    const step = this.#begin(options);
+    const step = this.#begin(fromNode(options));
     if (tags instanceof Map) return step(withTags(request, checkSnapshot(tags)), readApplied);
     const names = checkTags(tags as readonly string[]);
     if (names.length === 0) return step(request, readApplied);

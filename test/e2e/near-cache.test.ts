@@ -9,7 +9,7 @@ import {
 } from '../../src/client/index.js';
 import { startServer, type TestServer } from './support/server.js';
 
-const LIMIT = { timeout: 30_000, interval: 5 };
+const LIMIT = { timeout: 10_000, interval: 5 };
 let server: TestServer;
 let other: Client;
 const clients: Client[] = [];
