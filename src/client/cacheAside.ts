@@ -79,7 +79,9 @@ export class CacheAside {
   }
 
   /** By default from a node: a near cache may not know of another client's refresh yet. */
-  #get(call: CallOptions = { ...this.#policy.call, nearCache: false }): Promise<{ response: Meta<unknown> | undefined } | undefined> {
+  #get(
+    call: CallOptions = { ...this.#policy.call, nearCache: false },
+  ): Promise<{ response: Meta<unknown> | undefined } | undefined> {
     const { tags } = this.#policy;
     return ignoreCacheFailure(
       tags.length === 0
