@@ -67,7 +67,7 @@ export class CacheAside {
   }
 
   async run(): Promise<unknown> {
-    const found = await this.#get();
+    const found = await this.#get(this.#policy.call);
     if (found === undefined) return this.#loadWithoutStoring();
     const entry = found.response;
     if (entry === undefined) return this.#loadMissing();
@@ -78,8 +78,11 @@ export class CacheAside {
     return entry.value;
   }
 
-  #get(): Promise<{ response: Meta<unknown> | undefined } | undefined> {
-    const { call, tags } = this.#policy;
+  /** By default from a node: a near cache may not know of another client's refresh yet. */
+  #get(
+    call: CallOptions = { ...this.#policy.call, nearCache: false },
+  ): Promise<{ response: Meta<unknown> | undefined } | undefined> {
+    const { tags } = this.#policy;
     return ignoreCacheFailure(
       tags.length === 0
         ? this.#deps.get(this.#key, call, this.#codec)

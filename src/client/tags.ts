@@ -62,6 +62,9 @@ const NO_TAGS: TagSnapshot = new Map();
 
 const keyOf = (tag: string): string => TAG_KEY_PREFIX + tag;
 
+/** An old token from a near cache would void a new entry. */
+const fromNode = (options?: CallOptions): CallOptions => ({ ...options, nearCache: false });
+
 function bodyText(response: ResponseReader): string {
   return readText(response.bytes, response.bodyAt, response.bodyEnd);
 }
@@ -133,7 +136,8 @@ export class Tags {
     const deadlineMs = clock.monotonicMs() + this.#timeoutMs(options);
     return (request, read, retryWrites = options?.retryWrites) => {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
-      return this.#send(request, read, { level: options?.level, retryWrites, timeoutMs });
+      const { level, nearCache } = options ?? {};
+      return this.#send(request, read, { level, retryWrites, timeoutMs, nearCache });
     };
   }
 
@@ -191,7 +195,7 @@ export class Tags {
     options: CallOptions,
   ): Promise<boolean> {
     if (!required.every((tag) => entry.tags.has(tag))) return false;
-    return this.#isValid(entry, NO_TAGS, this.#begin(options));
+    return this.#isValid(entry, NO_TAGS, this.#begin(fromNode(options)));
   }
 
   /** `named` has the current tokens of the tags that the entry must have. */
@@ -215,7 +219,7 @@ export class Tags {
   /** Reads the tokens of `tags`, and creates those that are missing. */
   async snapshot(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
     checkCallOptions(options);
-    return this.#snapshot(checkTags(tags), this.#begin(options));
+    return this.#snapshot(checkTags(tags), this.#begin(fromNode(options)));
   }
 
   async #snapshot(tags: readonly string[], step: Step): Promise<TagSnapshot> {
@@ -244,7 +248,7 @@ export class Tags {
     // For a node, an invalidated entry still exists.
     if (options.ifAbsent || options.ifPresent)
       throw new InvalidArgumentError('tags cannot be combined with ifAbsent or ifPresent');
-    const step = this.#begin(options);
+    const step = this.#begin(fromNode(options));
     if (tags instanceof Map) return step(withTags(request, checkSnapshot(tags)), readApplied);
     const names = checkTags(tags as readonly string[]);
     if (names.length === 0) return step(request, readApplied);
