@@ -70,6 +70,7 @@ const DURABLE_IN_CI = filesIn(
   'durable/collections',
   'durable/data-directory',
   'durable/read-your-writes',
+  'durable/remote-clusters',
   'durable/strong-keys',
   'durable/tier',
 );

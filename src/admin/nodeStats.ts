@@ -2,6 +2,9 @@
 
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { ShardStatus } from '../cluster/linearizable/raftGroups.js';
+import type { Contact } from '../cluster/remote/lastContact.js';
+import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
+import { isRemoteReport } from './remoteStatus.js';
 import { membersOf } from '../cluster/topology/topology.js';
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import { aggregate, parseFamilies } from '../metrics/aggregation.js';
@@ -31,6 +34,7 @@ export interface NodeStats {
   readonly recovering?: boolean;
   readonly instanceId?: string | undefined;
   readonly shards?: readonly ShardReport[] | undefined;
+  readonly remotes?: readonly RemoteReport[] | undefined;
 }
 
 function isCount(value: unknown): value is number {
@@ -54,7 +58,7 @@ function parseNodeStats(response: unknown): NodeStats | undefined {
   const stats = (response ?? {}) as Partial<NodeStats>;
   const { keys, memoryBytes, uptimeMs, cluster, topologyVersion, recovering, clockIssue } = stats;
   if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
-  const { instanceId = '', shards = [] } = stats;
+  const { instanceId = '', shards = [], remotes } = stats;
   if (typeof instanceId !== 'string' || !Array.isArray(shards) || !shards.every(isShardReport))
     return undefined;
   return {
@@ -67,6 +71,7 @@ function parseNodeStats(response: unknown): NodeStats | undefined {
     ...(typeof cluster === 'string' && { cluster }),
     ...(isCount(topologyVersion) && { topologyVersion }),
     ...(typeof clockIssue === 'string' && { clockIssue }),
+    ...(Array.isArray(remotes) && { remotes: remotes.filter(isRemoteReport) }),
   };
 }
 
@@ -78,6 +83,21 @@ export async function fetchNodeStats(
   const responses = await Promise.all(ids.map((id) => rpc.call(id, 'figures', null)));
   const entries = ids.map((id, at) => [id, parseNodeStats(responses[at])] as const);
   return new Map(entries.filter((entry): entry is [string, NodeStats] => entry[1] !== undefined));
+}
+
+/** The live peers' last contacts with a remote cluster; undefined unless all of them responded. */
+export async function fetchRemoteContacts(
+  node: Pick<ClusterNode, 'rpc' | 'view'> | undefined,
+  remote: string,
+): Promise<Contact[] | undefined> {
+  if (node === undefined) return undefined;
+  const { rpc, view } = node;
+  const members = membersOf(view.topology).map(({ id }) => id);
+  const ids = members.filter((id) => id !== view.self && view.isAlive(id));
+  const stats = await fetchNodeStats(rpc, ids);
+  if (stats.size < ids.length) return undefined;
+  const reports = [...stats.values()].flatMap(({ remotes = [] }) => remotes);
+  return reports.flatMap(({ name, contact }) => (name === remote && contact ? [contact] : []));
 }
 
 /** Aggregates this node's metrics with those of all other members. */

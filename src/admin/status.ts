@@ -17,8 +17,9 @@ import {
   membersOf,
   type Topology,
 } from '../cluster/topology/topology.js';
-import type { StatusNode } from '../protocol/clusterStatus.js';
+import type { StatusNode, StatusRemote } from '../protocol/clusterStatus.js';
 import type { NodeStats } from './nodeStats.js';
+import { statusRemotesOf } from './remoteStatus.js';
 import { type ShardView, type StatusShard, shardIssues, statusShardOf } from './shardStatus.js';
 
 /** A node as gossip sees it. */
@@ -80,6 +81,8 @@ export interface StatusDocument {
   };
   /** The shards of the strong keyspace. */
   readonly shards: readonly StatusShard[];
+  /** Absent without remote clusters. Their state does not affect `health`. */
+  readonly remotes?: readonly StatusRemote[];
   readonly health: { readonly overall: string; readonly issues: readonly string[] };
 }
 
@@ -259,6 +262,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
   const availability = placement && availabilityOf(placement, sources);
   const issues = issuesOf(sources, availability);
   const isMigrating = sources.migrated !== undefined;
+  const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';
   return {
     cluster_name: cluster,
@@ -276,6 +280,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
       sync_status: syncStatus(availability, isMigrating, sources.lagMs),
     },
     shards: sources.shards?.map(statusShardOf) ?? [],
+    ...(reports.length > 0 && { remotes: statusRemotesOf(reports) }),
     health: { overall: overallHealth(availability, isMigrating, issues.length), issues },
   };
 }

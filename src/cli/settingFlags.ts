@@ -25,8 +25,10 @@ function settingHelp(name: SettingName, defaults: ReadonlyMap<string, string>): 
 
 export function addSettingFlags(command: Command): Command {
   for (const name of SETTING_NAMES) {
-    const { placeholder, isSwitch } = getSetting(name);
+    const { placeholder, isSwitch, isRepeatable } = getSetting(name);
     const option = new Option(`--${name} ${isSwitch ? `[${placeholder}]` : `<${placeholder}>`}`);
+    if (isRepeatable)
+      option.argParser((value, before?: string) => (before ? `${before},${value}` : value));
     command.addOption(isSwitch ? option.preset('true') : option);
   }
   // Computed lazily, because only the help needs them.

@@ -15,6 +15,7 @@ import type { ResponseCallback } from '../pipeline/localClient.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
 import { Cleanup } from './rebalance/cleanup.js';
+import type { Remotes, ReplicationParts } from './remote/remotes.js';
 import { RepairScheduler } from './repair/antiEntropy.js';
 import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/batches.js';
 import { type ClearBaselineStore, ClusterClear } from './repair/clusterClear.js';
@@ -47,6 +48,8 @@ export interface ReplicatorDeps
   readonly clearBaseline?: ClearBaselineStore | undefined;
   readonly lastContact?: LastContactStore | undefined;
   readonly shutdownMarker?: ShutdownMarker | undefined;
+  /** Absent without remote clusters. */
+  readonly createRemotes?: ((parts: ReplicationParts) => Remotes) | undefined;
 }
 
 /** Size and age limits for hints, over all peers. */
@@ -84,6 +87,7 @@ export class Replicator {
   readonly repairs: RepairScheduler;
   /** Drops keys that this node no longer owns. */
   readonly cleanup: Cleanup;
+  readonly remotes: Remotes | undefined;
   #stopped = false;
 
   constructor(deps: ReplicatorDeps) {
@@ -92,7 +96,11 @@ export class Replicator {
     this.#feeds = Array.from({ length: store.lanes }, (_, lane) =>
       store.openFeeds(lane, 'peers'),
     ).flat();
+    const sendLocalBatch = localBatchSender(deps.callLocalFrame);
+    this.#clockMonitor = this.#createClockMonitor();
+    this.remotes = deps.createRemotes?.({ ...deps, sendLocalBatch, clocks: this.#clockMonitor });
     this.#fanOut = new FanOut({
+      remotes: this.remotes,
       feeds: this.#feeds,
       view,
       progress,
@@ -109,7 +117,6 @@ export class Replicator {
     });
     this.#hints = this.#hintStore.hints;
     this.#clusterClear = new ClusterClear(deps);
-    const sendLocalBatch = localBatchSender(deps.callLocalFrame);
     this.repairs = new RepairScheduler({
       view,
       progress,
@@ -128,12 +135,6 @@ export class Replicator {
       lastContact: deps.lastContact,
       shutdownMarker: deps.shutdownMarker,
     });
-    this.#clockMonitor = new ClockMonitor({
-      ...deps,
-      requestReplicaState: (id, callback) => this.repairs.client.requestReplicaState(id, callback),
-      onSkewResolved: () => this.repairs.scheduleAll(),
-      onLimitRaised: () => this.repairs.scheduleAll(),
-    });
     this.failover = new ReplicationFailover({
       view,
       progress,
@@ -147,6 +148,15 @@ export class Replicator {
     this.#syncWithTopology();
     view.onLiveness(() => this.#endSleep());
     this.#listenForWakeups();
+  }
+
+  #createClockMonitor(): ClockMonitor {
+    return new ClockMonitor({
+      ...this.#deps,
+      requestReplicaState: (id, callback) => this.repairs.client.requestReplicaState(id, callback),
+      onSkewResolved: () => this.repairs.scheduleAll(),
+      onLimitRaised: () => this.repairs.scheduleAll(),
+    });
   }
 
   #createCleanup(sendLocalBatch: SendBatch): Cleanup {
@@ -209,7 +219,8 @@ export class Replicator {
       else this.#close(id, current === undefined);
     }
     // A node that once had peers keeps writing tombstones: a peer may return with old data.
-    this.#setPublishing(members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION);
+    const hadPeers = members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION;
+    this.#setPublishing(hadPeers || this.remotes !== undefined);
     if (view.topology) this.#clusterClear.onTopology(view.topology.cluster, this.#publishing);
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
     this.#fanOut.invalidateRoutes();
@@ -217,7 +228,7 @@ export class Replicator {
     this.#endSleep();
   }
 
-  /** Feeds stay off until the node first has a peer. */
+  /** Feeds stay off until the node first has a peer or a remote cluster. */
   #setPublishing(on: boolean): void {
     if (on === this.#publishing) return;
     this.#publishing = on;
@@ -277,6 +288,7 @@ export class Replicator {
     this.#hintStore.flush();
     this.repairs.tick(nowMs);
     this.cleanup.tick(nowMs);
+    this.remotes?.tick(nowMs);
     this.#scheduleNextTick();
   }
 
@@ -297,7 +309,7 @@ export class Replicator {
 
   /** Whether retries, hints or a rejoin are in progress, all of which advance with the ticks. */
   #isWaiting(): boolean {
-    if (this.#deps.progress.replicaState.isCatchingUp) return true;
+    if (this.#deps.progress.replicaState.isCatchingUp || this.remotes?.isSending) return true;
     for (const [id, { sender }] of this.#peers) {
       if (sender.connected && (!sender.idle || this.#hints.countFor(id) > 0)) return true;
     }
@@ -351,6 +363,7 @@ export class Replicator {
     const { clock, timers } = this.#deps;
     const endMs = clock.monotonicMs() + drainMs;
     const busy = (): boolean =>
+      this.remotes?.isSending === true ||
       [...this.#peers.values()].some(({ sender }) => sender.connected && !sender.idle);
     while (clock.monotonicMs() < endMs) {
       this.#tick();
@@ -365,6 +378,7 @@ export class Replicator {
     this.#timer?.cancel();
     this.repairs.stop();
     this.cleanup.stop();
+    this.remotes?.stop();
     for (const peer of this.#peers.values()) {
       peer.stop();
       if (this.#hintStore.isPersistent) peer.sender.dropAll();

@@ -95,6 +95,16 @@ export type DiscoveryConfig =
   | ConsulConfig
   | MulticastConfig;
 
+/** A cluster that this one replicates with. */
+export interface RemoteConfig {
+  /** Its cluster name. */
+  readonly name: string;
+  /** Client addresses of some of its nodes. */
+  readonly seeds: readonly (Required<HostPort> & { readonly hasTls: boolean })[];
+  /** One of its cluster keys; undefined if it has the same keys as this cluster. */
+  readonly key: Uint8Array | undefined;
+}
+
 export interface ClusterConfig {
   /** False if the node is reachable from other machines but has no cluster key. */
   readonly gossipEnabled: boolean;
@@ -147,6 +157,9 @@ export interface ClusterConfig {
   readonly keys?: readonly Uint8Array[];
   /** The file the keys came from, reloaded when it changes. */
   readonly keyFile?: string;
+  readonly remotes?: readonly RemoteConfig[];
+  /** The file the keys of the remote clusters came from, reloaded when it changes. */
+  readonly remoteKeyFile?: string;
 }
 
 /** The memory of the whole process, and the node's limits for each kind of queue. */

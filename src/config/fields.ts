@@ -24,6 +24,8 @@ export interface Setting<Value> {
   readonly secret?: true;
   /** The flag may be given without a value, which means `true`. */
   readonly isSwitch?: true;
+  /** The flag may be given several times. Its values are joined with commas. */
+  readonly isRepeatable?: true;
 }
 
 type Format = (value: number) => string;

@@ -23,6 +23,7 @@ import { toLogOutputs } from './logSettings.js';
 import { detectMachine, type Machine } from './machine.js';
 import { type MemoryPlan, planMemory } from './processBudget.js';
 import { readSecretFile, readTokenFile } from './readFile.js';
+import { toRemoteConfigs } from './remoteSettings.js';
 import { toJwtConfig } from './securitySettings.js';
 import { getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
 import { checkPlaintext, toTlsConfig } from './tlsSettings.js';
@@ -124,7 +125,7 @@ function resolveSettings(
  */
 function resolveSecret(
   resolved: Map<SettingName, EffectiveSetting>,
-  name: 'auth-token' | 'cluster-key' | 'consul-token' | 'log-loki-token',
+  name: 'auth-token' | 'cluster-key' | 'remote-key' | 'consul-token' | 'log-loki-token',
   read: (path: string) => string,
 ): void {
   const file = resolved.get(`${name}-file`);
@@ -186,6 +187,8 @@ function toClusterConfig(values: Values): ClusterConfig {
     ...optional('bootstrapExpect', values['bootstrap-expect']),
     ...optional('keys', keys),
     ...optional('keyFile', values['cluster-key-file']),
+    ...optional('remotes', toRemoteConfigs(values)),
+    ...optional('remoteKeyFile', values['remote-key-file']),
   };
 }
 
@@ -242,6 +245,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   const resolved = resolveSettings(layers, plan);
   resolveSecret(resolved, 'auth-token', readTokenFile);
   resolveSecret(resolved, 'cluster-key', readSecretFile);
+  resolveSecret(resolved, 'remote-key', readSecretFile);
   resolveSecret(resolved, 'consul-token', readTokenFile);
   resolveSecret(resolved, 'log-loki-token', readTokenFile);
   const settings = [...resolved.values()];

@@ -5,6 +5,7 @@
  */
 import { formatDurationExactly } from '../base/durations.js';
 import { formatSizeExactly } from '../base/sizes.js';
+import { remoteSettings } from './remoteSettings.js';
 import { clusterSettings } from './clusterSettings.js';
 import {
   ARENAS_MAX,
@@ -272,6 +273,7 @@ const SETTINGS = {
   ...access,
   ...securitySettings,
   ...clusterSettings,
+  ...remoteSettings,
   ...discoverySettings,
   ...limits,
   ...log,

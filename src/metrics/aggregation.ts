@@ -20,6 +20,7 @@ const AGGREGATED_BY_MAX: ReadonlySet<string> = new Set([
   'orlop_event_loop_delay_seconds',
   'orlop_gossip_health_score',
   'orlop_log_sync_seconds_max',
+  'orlop_remote_lag_seconds',
   'orlop_replication_lag_seconds',
   'orlop_uptime_seconds',
   'process_start_time_seconds',
@@ -60,6 +61,7 @@ function seriesKey({ metricName = '', labels }: Sample): string {
 
 function combine(name: string, a: number, b: number): number {
   if (name === 'orlop_tls_certificate_expiry_timestamp_seconds') return Math.min(a, b);
+  if (name === 'orlop_remote_up') return Math.min(a, b);
   // Offsets of opposite signs would cancel out.
   if (name === 'orlop_clock_skew_seconds') return Math.abs(a) >= Math.abs(b) ? a : b;
   // All replicas of a shard describe the same keys.

@@ -19,6 +19,7 @@ import { RULES } from '../security/audit.js';
 import { COMMANDS } from '../store/stats.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { type Family, histogram, labelled, type Sample, scalar } from './family.js';
+import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
 import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
 import { strongFamilies } from './strongFamilies.js';
@@ -376,6 +377,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...logOutputFamilies(sources),
     ...(sources.cluster === undefined ? [] : clusterFamilies(sources.cluster)),
     ...(sources.peers === undefined ? [] : replicationFamilies(sources.peers)),
+    ...remoteFamilies(sources.peers?.remotes?.reports() ?? []),
     ...(sources.clocks === undefined ? [] : clockFamilies(sources.clocks)),
     ...(sources.strong === undefined ? [] : strongFamilies(sources.strong.status())),
     ...tierFamilies(snapshot, sources.shared),

@@ -4,6 +4,7 @@ import type { RaftGroups } from '../cluster/linearizable/raftGroups.js';
 import type { Gossip } from '../cluster/membership/gossip.js';
 import type { CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { Rebalancer } from '../cluster/rebalance/rebalancer.js';
+import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
 import type { RepairStats } from '../cluster/repair/antiEntropy.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
@@ -59,6 +60,7 @@ export interface MetricSources {
 
 export interface PeersSource {
   lags(): readonly PeerLag[];
+  readonly remotes?: { reports(): readonly RemoteReport[] } | undefined;
   readonly repairs: { readonly stats: RepairStats };
   readonly cleanup: { readonly stats: CleanupStats };
 }

@@ -90,6 +90,8 @@ export class AdminService {
       instanceId: cluster?.view.instanceId,
       shards: strong?.status().map(shardReportOf),
     };
-    return { keys, memoryBytes: store.memory.usedBytes, uptimeMs, recovering, clockIssue, ...raft };
+    const remotes = this.#replicator?.remotes?.reports();
+    const memoryBytes = store.memory.usedBytes;
+    return { keys, memoryBytes, uptimeMs, recovering, clockIssue, remotes, ...raft };
   };
 }

@@ -8,6 +8,7 @@
 
 import type { Logger } from 'pino';
 import { ClusterAdmin } from '../admin/admin.js';
+import { fetchRemoteContacts } from '../admin/nodeStats.js';
 import { recoveryReason } from '../admin/readiness.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
@@ -23,7 +24,7 @@ import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js'
 import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
 import { hintLocationOf } from '../cluster/replication/hints/hintedHandoff.js';
 import { sharedOutboxLimits } from '../cluster/replication/peerState.js';
-import { Replicator } from '../cluster/replicator.js';
+import { Replicator, type ReplicatorDeps } from '../cluster/replicator.js';
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
 import { ClusterView } from '../cluster/topology/view.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
@@ -401,7 +402,7 @@ class RunningNode implements Node {
       clearBaselineStoreOf(this.#config)?.save(undefined);
       return;
     }
-    const replicator = this.#createReplicator(clusterState);
+    const replicator = this.#createReplicator(clusterState, await this.#loadRemotes());
     this.#replicator = replicator;
     this.#adminService.attachReplicator(replicator);
     const cluster = await this.#startCluster(clusterState, replicator);
@@ -458,8 +459,21 @@ class RunningNode implements Node {
     this.#resolveDecommissioned();
   }
 
-  #createReplicator({ progress, credentials }: SharedClusterState): Replicator {
+  /** Imported lazily, so that a node without remote clusters pays nothing for them. */
+  async #loadRemotes(): Promise<ReplicatorDeps['createRemotes']> {
+    const config = this.#config;
+    if (config.cluster.remotes === undefined) return undefined;
+    const { Remotes } = await import('../cluster/remote/remotes.js');
+    const fetchPeerContacts = (name: string) => fetchRemoteContacts(this.#cluster, name);
+    return (parts) => new Remotes({ ...parts, config, fetchPeerContacts });
+  }
+
+  #createReplicator(
+    { progress, credentials }: SharedClusterState,
+    createRemotes: ReplicatorDeps['createRemotes'],
+  ): Replicator {
     return new Replicator({
+      createRemotes,
       store: this.#store,
       view: this.#view,
       progress,

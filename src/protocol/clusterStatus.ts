@@ -1,4 +1,4 @@
-/** Parts of the body of `GET /cache/cluster/status`. Only types, for the server and the console. */
+/** Parts of the body of `GET /cache/cluster/status`. Shared by the server and the console. */
 
 /** One entry of `nodes`. */
 export interface StatusNode {
@@ -33,4 +33,31 @@ export interface StatusShard {
   readonly keys: number | null;
   readonly bytes: number | null;
   readonly quota_bytes: number | null;
+}
+
+/** The states of replication with a remote cluster, from best to worst; see the regions guide. */
+export const REMOTE_STATES = [
+  'replicating',
+  'resyncing',
+  'degraded',
+  'disconnected',
+  'separated',
+  'key_rejected',
+  'incompatible',
+] as const;
+export type RemoteState = (typeof REMOTE_STATES)[number];
+
+/** One entry of `remotes` in the status. */
+export interface StatusRemote {
+  readonly name: string;
+  /** The worst state on any local node. */
+  readonly state: RemoteState;
+  /** The members of the remote cluster; 0 until its topology is known. */
+  readonly nodes: number;
+  /** The fewest of them that a local node is connected to. */
+  readonly connected_nodes: number;
+  /** Writes that are queued for the remote cluster, summed over the local nodes. */
+  readonly lag_records: number;
+  /** The age of the oldest write that has not been delivered. */
+  readonly lag_seconds: number;
 }

@@ -110,6 +110,8 @@ export const OP_FENCE = 0x35;
 export const OP_RAFT = 0x36;
 /** For backups, in the strong namespace: returns all keys of one shard. */
 export const OP_DUMP_SHARD = 0x37;
+/** Between clusters: asks the receiver to resync from the sender, which has dropped writes. */
+export const OP_RESYNC = 0x48;
 
 /** Sends a message to the subscribers of a channel on all nodes. */
 export const OP_PUBLISH = 0x40;

@@ -6,6 +6,7 @@ import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
 import type { ConnectStrong } from '../cluster/linearizable/keyspace.js';
 import { StrongStage } from '../cluster/linearizable/stage.js';
+import { resyncService } from '../cluster/remote/resyncRequest.js';
 import type { ClusterView } from '../cluster/topology/view.js';
 import { Durability } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
@@ -28,7 +29,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
   if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
   const topology = new TopologyService(view);
-  const services = [topology, cluster && tokenService, deps.pubSub];
+  const services = [topology, cluster && tokenService, cluster && resyncService(cluster.progress), deps.pubSub];
   pipeline.use(() => new Services(services.filter((service) => service !== undefined)));
   const { connectStrong: connect } = deps;
   if (connect) pipeline.use(() => new StrongStage({ ...deps, connect }));

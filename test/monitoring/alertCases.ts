@@ -35,6 +35,8 @@ const degraded = (node: string, state: string, values: string): Series =>
   of(node, 'orlop_cluster_degraded_partitions', values, `state="${state}"`);
 const lagOfB = (values: string): Series =>
   of('a', 'orlop_replication_lag_seconds', values, 'peer="b"');
+const remote = (node: string, name: string, values: string): Series =>
+  of(node, `orlop_remote_${name}`, values, 'remote="eu"');
 const TWO_SHARDS = of('a', 'orlop_strong_shards', '2x10');
 const leader = (node: string, shard: number, values: string): Series =>
   of(node, 'orlop_strong_has_leader', values, `shard="${shard}"`);
@@ -145,6 +147,11 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
       up('b', '0x10 1x10'),
     ),
     silent('a small lag', 10, lagOfB('2x10'), up('b', '1x10')),
+  ],
+  OrlopRemoteLag: [
+    firing('a slow link', 8, `${CLUSTER},remote="eu"`, remote('a', 'lag_seconds', '0+60x8'), remote('a', 'up', '1x8')),
+    firing('one node cannot connect', 6, `${CLUSTER},remote="eu"`, remote('a', 'up', '1x6'), remote('b', 'up', '0x6')),
+    silent('a short outage', 10, remote('a', 'lag_seconds', '0+60x2 0x8'), remote('a', 'up', '0x2 1x8')),
   ],
   OrlopShardWithoutLeader: [
     firing(

@@ -1,6 +1,7 @@
 /** The read-only `orlop cluster` subcommands. */
 
 import progress from 'cli-progress';
+import type { StatusRemote } from '../../protocol/clusterStatus.js';
 import type { StatusShard } from '../../admin/shardStatus.js';
 import { formatDuration } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
@@ -76,6 +77,7 @@ interface Status {
     readonly sync_status: string;
   };
   readonly shards: readonly StatusShard[];
+  readonly remotes?: readonly StatusRemote[];
   readonly health: { readonly overall: string; readonly issues: readonly string[] };
 }
 
@@ -132,6 +134,18 @@ function shardsText({ shards }: Status): string[] {
   return rows.length === 0 ? [] : ['', formatTable([head, ...rows])];
 }
 
+function remotesText({ remotes = [] }: Status): string[] {
+  const rows = remotes.map((remote) => [
+    remote.name,
+    remote.state,
+    `${remote.connected_nodes} of ${remote.nodes}`,
+    String(remote.lag_records),
+    `${remote.lag_seconds.toFixed(1)}s`,
+  ]);
+  const head = ['remote', 'state', 'connected', 'queued', 'lag'];
+  return rows.length === 0 ? [] : ['', formatTable([head, ...rows])];
+}
+
 function statusText(status: Status): string {
   const { nodes, partitioning, health } = status;
   const rows = nodes.map((node) => [
@@ -152,6 +166,7 @@ function statusText(status: Status): string {
     '',
     formatTable([head, ...rows]),
     ...shardsText(status),
+    ...remotesText(status),
     ...health.issues.map((issue) => `! ${issue}`),
   ].join('\n');
 }

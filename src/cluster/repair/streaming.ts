@@ -34,6 +34,8 @@ export interface StreamDeps extends RecordFetcherDeps {
 export interface StreamOptions extends Omit<StreamRequest, 'source' | 'onPage'> {
   /** Set for newly owned partitions, where the local eviction watermark does not apply. */
   readonly ignoreWatermark?: boolean;
+  /** Keys with this version or a lower one are skipped. */
+  readonly aboveVersion?: bigint;
   readonly onPage: (page: StreamPage & Applied & { readonly keys: number }) => number;
 }
 
@@ -55,6 +57,7 @@ export function streamFrom(deps: StreamDeps, options: StreamOptions): void {
 
 function streamKeys(deps: StreamDeps, options: StreamOptions): void {
   const { shouldContinue, isWanted, onPage, done, ignoreWatermark = false } = options;
+  const { aboveVersion = 0n } = options;
   let cursor = options.cursor;
   const fetcher = new RecordFetcher(deps, {
     shouldContinue,
@@ -70,8 +73,10 @@ function streamKeys(deps: StreamDeps, options: StreamOptions): void {
     shouldContinue,
     onPage: (page, next) => {
       let keys = 0;
+      const view = new DataView(page.body.buffer, page.body.byteOffset, page.body.byteLength);
       const wanted = selectEntries(page, (bytes, start, end) => {
         keys++;
+        if (aboveVersion > 0n && view.getBigUint64(end, true) <= aboveVersion) return false;
         return isWanted(bytes.subarray(start, end));
       });
       compareVersions(deps.sendLocalBatch, page, wanted, ignoreWatermark, ({ missing, known }) => {

@@ -28,6 +28,8 @@ export interface FanOutDeps {
   readonly senderOf: (id: string) => Sender | undefined;
   /** The senders of all peers, by node id. */
   readonly senders: () => Iterable<readonly [string, Sender]>;
+  /** Also receives each local write, but no clear. Absent without remote clusters. */
+  readonly remotes?: { put(feed: FeedReader, nowMs: number): void } | undefined;
 }
 
 /** Maximum bytes read from one feed per pump, so that no feed starves the others. */
@@ -139,6 +141,7 @@ export class FanOut {
       return;
     }
     for (const sender of this.#routeOf(feed)) sender.put(feed, nowMs);
+    this.#deps.remotes?.put(feed, nowMs);
   }
 
   /** A pending write may be waiting for a record that was withheld, so invalidate all positions. */

@@ -6,7 +6,8 @@
  *           16 run id u64 | 24 round u64 | 32 skew i32, ms | 36 max skew i32, ms
  *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
- *           64 highest local version u64 | 72 time of the peers' highest version u64, ms | 128 rows
+ *           64 highest local version u64 | 72 time of the peers' highest version u64, ms
+ *           80 resync requests i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 128 position u32 per feed
@@ -44,6 +45,7 @@ const REPLICA_STATE_END = 13;
 const ROW_SEQUENCE = 13;
 const CLUSTER_TIME_OFFSET = 14;
 const LATE_WRITES = 15;
+const RESYNC_REQUESTS = 20;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
 const HIGHEST_VERSION_AT = 64;
@@ -189,6 +191,17 @@ export class ReplicationProgress {
   /** Returns and clears the flag set by `markLateWrites`. */
   takeLateWrites(): boolean {
     return Atomics.exchange(this.#words, LATE_WRITES, 0) !== 0;
+  }
+
+  /** Records the RESYNC request of a remote cluster's node, which `bit` stands for. */
+  requestResync(bit: number): void {
+    Atomics.or(this.#words, RESYNC_REQUESTS, bit);
+    this.wakeIfAsleep();
+  }
+
+  /** Returns and clears the bits set by `requestResync`. */
+  takeResyncRequests(): number {
+    return Atomics.exchange(this.#words, RESYNC_REQUESTS, 0);
   }
 
   /** Whether the clock skew exceeds the limit, in which case this node rejects writes. */

@@ -57,8 +57,11 @@ export interface PeerLinkDeps {
   readonly port: number;
   /** The client name sent in HELLO. */
   readonly name: string;
-  /** The peer's identity in the latest topology; undefined if it was removed. */
-  readonly expected: () => { readonly id: string; readonly instanceId: string } | undefined;
+  /**
+   * The peer's identity in the latest topology; undefined if it was removed. Without this function,
+   * any node that has the key is accepted.
+   */
+  readonly expected?: () => { readonly id: string; readonly instanceId: string } | undefined;
   /** Called when a different node responds. The connection is then closed. */
   readonly onWrongPeer?: (hello: HelloResponse) => void;
   /** Called when the peer rejects this node's key, once until the next successful handshake. */
@@ -232,9 +235,12 @@ export class PeerLink implements Link {
 
   #onHello(socket: WebSocket, { bytes, bodyAt, bodyEnd }: ResponseReader): void {
     const hello = parseHello(readText(bytes, bodyAt, bodyEnd));
-    const expected = this.#deps.expected();
-    const isExpected = hello?.node === expected?.id && hello?.boot === expected?.instanceId;
-    if (hello === undefined || expected === undefined || !isExpected) {
+    const expected = this.#deps.expected?.();
+    const isExpected =
+      expected === undefined
+        ? this.#deps.expected === undefined
+        : hello?.node === expected.id && hello.boot === expected.instanceId;
+    if (hello === undefined || !isExpected) {
       if (hello !== undefined) this.#deps.onWrongPeer?.(hello);
       socket.terminate();
       return;

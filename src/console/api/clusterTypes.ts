@@ -1,7 +1,7 @@
 /** The fields that the console reads from the admin API; see docs/api/rest.md. */
-import type { StatusShard as Shard, StatusNode } from '../../protocol/clusterStatus.js';
+import type { StatusRemote as Remote, StatusShard as Shard, StatusNode } from '../../protocol/clusterStatus.js';
 
-export type { Shard, StatusNode };
+export type { Remote, Shard, StatusNode };
 
 export const STATUS_PATH = '/cache/cluster/status';
 export const NODES_PATH = '/cache/cluster/nodes';
@@ -13,6 +13,7 @@ export interface Status {
     readonly strategy: string;
   };
   readonly shards: readonly Shard[];
+  readonly remotes?: readonly Remote[];
   readonly health: { readonly overall: string; readonly issues: readonly string[] };
 }
 

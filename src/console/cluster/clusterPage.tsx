@@ -7,6 +7,7 @@ import { Loaded, Permitted, Placeholder } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { AddNode, Backup, NodeActions, Rebalance, Restore } from './actions.tsx';
 import { MigrationCard, RangesCard, usePartitioning } from './ownership.tsx';
+import { RemotesCard } from './remotes.tsx';
 import { Ring } from './ring.tsx';
 
 const POLL_MS = 2000;
@@ -73,6 +74,7 @@ function ClusterView({ status }: { status: Status }) {
       >
         <Table label="nodes" columns={NODE_COLUMNS} rows={nodes} idOf={({ id }) => id} />
       </Card>
+      {status.remotes && <RemotesCard remotes={status.remotes} />}
       <div className="split">
         <Card
           title={data?.ranges ? 'Key ranges' : 'Hash ring'}

@@ -14,20 +14,28 @@ const udpSocketFor = (host: string): UdpSocket =>
 export class PortForwarder {
   /** TCP connections accepted so far. */
   connections = 0;
+  /** While set, TCP connections are refused. */
+  #isCut = false;
+  readonly #connections = new Set<() => void>();
   readonly #closers: (() => void)[] = [];
 
   /** Returns the port that it listens on; `from.port` may be 0. */
   async forwardTcp(from: Endpoint, to: Endpoint): Promise<number> {
     const server = createServer((client) => {
+      if (this.#isCut) {
+        client.destroy();
+        return;
+      }
       this.connections++;
       const target = connect(to);
       const close = (): void => {
         client.destroy();
         target.destroy();
+        this.#connections.delete(close);
       };
       for (const socket of [client, target]) socket.on('error', close).on('close', close);
       client.pipe(target).pipe(client);
-      this.#closers.push(close);
+      this.#connections.add(close);
     });
     this.#closers.push(() => server.close());
     await once(server.listen(from), 'listening');
@@ -53,7 +61,18 @@ export class PortForwarder {
     return front.address().port;
   }
 
+  /** Closes all TCP connections, and refuses new ones until `heal`. */
+  cut(): void {
+    this.#isCut = true;
+    for (const close of this.#connections) close();
+  }
+
+  heal(): void {
+    this.#isCut = false;
+  }
+
   close(): void {
+    for (const close of this.#connections) close();
     for (const close of this.#closers.splice(0)) close();
   }
 }

@@ -43,7 +43,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/cluster/linearizable', 'src/cluster/replication'],
   ['src/cluster/repair'],
   ['src/cluster/rebalance'],
-  ['src/cluster/coordinator'],
+  ['src/cluster/coordinator', 'src/cluster/remote'],
   ['src/services/pubsub'],
   ['src/cluster'],
   ['src/metrics'],

@@ -94,6 +94,16 @@ groups:
             {{ $value | humanizeDuration }} behind.
           runbook_url: docs/guides/runbook.md#orlopreplicationlag
 
+      - alert: OrlopRemoteLag
+        expr: |
+          max by (cluster, remote) (orlop_remote_lag_seconds) > 60
+          or min by (cluster, remote) (orlop_remote_up) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replication of {{ $labels.cluster }} with {{ $labels.remote }} is behind or down."
+          runbook_url: docs/guides/runbook.md#orlopremotelag
+
       # Counts the shards that do have a leader: one whose voters are all down has no series.
       - alert: OrlopShardWithoutLeader
         expr: |

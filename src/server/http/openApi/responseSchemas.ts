@@ -3,6 +3,7 @@
  * schemas; a test validates real responses against them.
  */
 import { z } from 'zod';
+import { REMOTE_STATES } from '../../../protocol/clusterStatus.js';
 import { COLLECTION_TYPES } from '../../../protocol/collections.js';
 import { VALUE_ENCODINGS } from '../../../protocol/typedValue.js';
 
@@ -276,6 +277,14 @@ export const ClusterStatus = z.object({
     ...fields(strings, 'voters learners'),
     ...fields(int.nullable(), 'term commit_index keys bytes quota_bytes'),
   }),
+  remotes: listOf({
+    name: string,
+    state: z.enum(REMOTE_STATES),
+    ...fields(int, 'nodes connected_nodes lag_records'),
+    lag_seconds: number,
+  })
+    .optional()
+    .describe('The clusters that this one replicates with; absent if there are none.'),
   health: z.object({
     overall: string.describe('`healthy`, `rebalancing`, `degraded` or `unavailable`.'),
     issues: strings,

@@ -1,0 +1,275 @@
+/**
+ * Replication with one remote cluster: a second topology, whose members get this node's writes but
+ * have no vote and count towards no consistency level (ADR 61).
+ *
+ *   fan-out ─▶ one `RemoteMember` per owner of the key ─▶ MERGE, which the owner does not pass on
+ *   `Resync` ◀─ the keys that this node holds, from each remote member
+ */
+import { parseHostPort } from '../../base/hosts.js';
+import { SLOTS, slotOf } from '../../base/slot.js';
+import type { RemoteState } from '../../protocol/clusterStatus.js';
+import type { FeedReader } from '../../store/feedReader.js';
+import { HintStore } from '../replication/hints/hintedHandoff.js';
+import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import { type Member, membersOf, type Topology } from '../topology/topology.js';
+import { ClusterView } from '../topology/view.js';
+import { Forwarder } from '../transport/forwarder.js';
+import { type Contact, LastContact, type LastContactDeps } from './lastContact.js';
+import { RemoteMember, type RemoteMemberDeps } from './remoteMember.js';
+import { Resync, type ResyncDeps } from './resync.js';
+import { resyncBitOf, resyncRequest } from './resyncRequest.js';
+import { TopologyWatch, type TopologyWatchDeps } from './topologyWatch.js';
+
+export interface RemoteClusterDeps
+  extends Omit<TopologyWatchDeps, 'onTopology'>,
+    Omit<ResyncDeps, 'forwarder' | 'lastContact' | 'connected'>,
+    LastContactDeps,
+    Pick<RemoteMemberDeps, 'clocks'> {
+  /** The name of the local cluster. */
+  readonly localName: string;
+  readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs' | 'wakeIfAsleep'>;
+  /** The memory for queued writes and for hints, each over all members. */
+  readonly queueBytes: number;
+  readonly hintBytes: number;
+}
+
+/** One node's view of a remote cluster. Sent between nodes as JSON. */
+export interface RemoteReport {
+  readonly name: string;
+  readonly state: RemoteState;
+  /** The members in the remote topology, and those that this node is connected to. */
+  readonly members: number;
+  readonly connected: number;
+  /** Of the member that is furthest behind. */
+  readonly lagRecords: number;
+  readonly lagMs: number;
+  /** Totals since the node started. */
+  readonly sentWrites: number;
+  readonly rejectedWrites: number;
+  readonly resyncs: number;
+  readonly resyncedItems: number;
+  readonly contact?: Contact | undefined;
+}
+
+const MIB = 1024 * 1024;
+const HINT_LIMITS = { bytes: 64 * MIB, ageMs: 3 * 3600 * 1000 };
+const MIN_QUEUE_BYTES = MIB / 2;
+const MAX_QUEUE_BYTES = 32 * MIB;
+const MAX_WINDOW_BYTES = 4 * MIB;
+const REJECTION_LOG_INTERVAL_MS = 60_000;
+
+/** Another cluster is outside a member's network, as clients are. */
+function withClientAddress(member: Member): Member {
+  return { ...member, ...parseHostPort(member.clientAddress ?? '') };
+}
+
+export class RemoteCluster {
+  readonly #deps: RemoteClusterDeps;
+  readonly #remoteView = new ClusterView();
+  readonly #members = new Map<string, RemoteMember>();
+  /** The owners of each slot, computed lazily. */
+  readonly #routes = new Array<readonly RemoteMember[] | undefined>(SLOTS);
+  readonly #hintStore: HintStore;
+  readonly #lastContact: LastContact;
+  readonly #resync: Resync;
+  readonly #topologyWatch: TopologyWatch;
+  readonly #unsubscribe: () => void;
+  #sentWrites = 0;
+  #rejectedWrites = 0;
+  #rejectionLoggedMs = Number.NEGATIVE_INFINITY;
+  #wasSeparated = false;
+
+  constructor(deps: RemoteClusterDeps) {
+    this.#deps = deps;
+    const limits = { ...HINT_LIMITS, memoryBytes: deps.hintBytes };
+    // Hints need no file: after a restart of this node, the remote members resync from it.
+    this.#hintStore = new HintStore({ ...deps, limits, location: undefined });
+    this.#lastContact = new LastContact(deps);
+    this.#resync = new Resync({
+      ...deps,
+      forwarder: new Forwarder({ ...deps, self: () => `of ${deps.localName}` }),
+      lastContact: this.#lastContact,
+      connected: (id) => {
+        const remoteMember = this.#members.get(id);
+        return remoteMember?.isConnected ? remoteMember.member : undefined;
+      },
+    });
+    const onTopology = (topology: Topology): void => this.#onRemoteTopology(topology);
+    this.#topologyWatch = new TopologyWatch({ ...deps, onTopology });
+    this.#unsubscribe = deps.view.onTopology(() => {
+      // Remote nodes may have sent writes to the previous owners.
+      this.#resync.scheduleAll();
+      this.#syncMembers();
+    });
+  }
+
+  /** With primaries, a cluster accepts replicated writes only from its own in-sync members. */
+  get #isIncompatible(): boolean {
+    return this.#remoteView.hasPrimaries || this.#deps.view.hasPrimaries;
+  }
+
+  #onRemoteTopology(topology: Topology): void {
+    const { name: remote, log } = this.#deps;
+    this.#remoteView.setTopology(topology);
+    if (this.#isIncompatible)
+      log.error({ remote }, 'not replicating to a remote cluster: both must be multi-master');
+    this.#syncMembers();
+    this.#resync.scheduleAll();
+  }
+
+  /** Opens and closes links to match the remote topology. */
+  #syncMembers(): void {
+    const listed = this.#isIncompatible ? [] : membersOf(this.#remoteView.topology);
+    const members = new Map(listed.map((member) => [member.id, withClientAddress(member)]));
+    for (const [id, known] of [...this.#members]) {
+      const member = members.get(id);
+      if (member?.host === known.member.host && member.port === known.member.port) {
+        known.member = member;
+        continue;
+      }
+      known.stop();
+      this.#topologyWatch.remove(known);
+      this.#members.delete(id);
+    }
+    this.#resync.setMembers([...members.keys()]);
+    const capacity = Math.min(
+      MAX_QUEUE_BYTES,
+      Math.max(MIN_QUEUE_BYTES, this.#deps.queueBytes / Math.max(1, members.size)),
+    );
+    Object.assign(this.#limits, { capacity, window: Math.min(MAX_WINDOW_BYTES, capacity / 2) });
+    for (const [id, member] of members)
+      if (!this.#members.has(id)) this.#members.set(id, this.#open(member));
+    this.#routes.fill(undefined);
+  }
+
+  /** Shared by all senders, and adjusted to their number. */
+  readonly #limits = { capacity: MIN_QUEUE_BYTES, window: MIN_QUEUE_BYTES / 2 };
+
+  #open(member: Member): RemoteMember {
+    const { localName, view, progress } = this.#deps;
+    const deps: RemoteMemberDeps = {
+      ...this.#deps,
+      limits: this.#limits,
+      hintStore: this.#hintStore,
+      topologyWatch: this.#topologyWatch,
+      resyncRequest: () => resyncRequest(localName, view.self),
+      onConnectionChange: (id, isUp) => {
+        if (isUp) this.#resync.schedule(id);
+        // A node that failed may have delivered its last writes only to its own cluster.
+        else this.#resync.scheduleAll();
+        progress.wakeIfAsleep();
+      },
+      onRejected: (status) => this.#onRejected(member.id, status),
+    };
+    return new RemoteMember(deps, member);
+  }
+
+  #onRejected(peer: string, status: number): void {
+    const { name: remote, clock, log } = this.#deps;
+    this.#rejectedWrites++;
+    if (clock.monotonicMs() - this.#rejectionLoggedMs < REJECTION_LOG_INTERVAL_MS) return;
+    this.#rejectionLoggedMs = clock.monotonicMs();
+    log.warn({ remote, peer, status }, 'a remote cluster permanently rejected a replicated write');
+  }
+
+  /** Queues the feed's current record, a local write, for its remote owners. `nowMs` is Unix time. */
+  put(feed: FeedReader, nowMs: number): void {
+    if (this.#members.size === 0) return;
+    this.#sentWrites++;
+    for (const owner of this.#ownersOf(feed)) owner.put(feed, nowMs);
+  }
+
+  #ownersOf(feed: FeedReader): readonly RemoteMember[] {
+    const view = this.#remoteView;
+    if (view.topology?.partitioner !== 'hash') return this.#membersIn(view.groupsOf(feed.key()));
+    const slot = slotOf(feed.memory, feed.keyAt, feed.valueAt);
+    this.#routes[slot] ??= this.#membersIn(view.groupsOfSlot(slot));
+    return this.#routes[slot];
+  }
+
+  #membersIn(groups: readonly (readonly Member[])[]): RemoteMember[] {
+    const ids = new Set(groups.flatMap((group) => group.map(({ id }) => id)));
+    return [...ids].flatMap((id) => this.#members.get(id) ?? []);
+  }
+
+  /** Whether writes are on their way to a connected member. */
+  get isSending(): boolean {
+    for (const { isSending } of this.#members.values()) if (isSending) return true;
+    return false;
+  }
+
+  get #connectedCount(): number {
+    let count = 0;
+    for (const { isConnected } of this.#members.values()) if (isConnected) count++;
+    return count;
+  }
+
+  /** `nowMs` is monotonic. `resyncRequests` has the bits of `resyncRequest.ts`. */
+  tick(nowMs: number, resyncRequests: number): void {
+    const { name, view } = this.#deps;
+    for (const [id, member] of this.#members) {
+      member.tick(nowMs);
+      if (resyncRequests !== 0 && resyncRequests & resyncBitOf(name, id)) this.#resync.schedule(id);
+    }
+    if (view.selfIndex < 0) return;
+    this.#lastContact.tick(nowMs);
+    const { topology } = this.#remoteView;
+    if (topology === undefined || !this.#lastContact.isKnown) return;
+    this.#updateContact(topology.cluster);
+    this.#resync.tick(nowMs, topology);
+  }
+
+  #updateContact(clusterId: string): void {
+    const { name: remote, clock, log } = this.#deps;
+    const connected = this.#connectedCount;
+    if (connected === 0) return;
+    this.#lastContact.onConnected(clusterId);
+    const isSeparated = this.#lastContact.isSeparated(clusterId);
+    if (isSeparated && !this.#wasSeparated) {
+      log.error(
+        { remote },
+        'a remote cluster was out of contact for longer than the tombstone grace period (24h); ' +
+          'a resync could bring deleted keys back, so it waits until one cluster is cleared',
+      );
+    }
+    this.#wasSeparated = isSeparated;
+    if (isSeparated) this.#resync.scheduleAll();
+    else if (2 * connected >= this.#members.size && !this.#resync.isPending)
+      this.#lastContact.advance({ clusterId, timeMs: clock.nowMs() });
+  }
+
+  get #state(): RemoteState {
+    const connected = this.#connectedCount;
+    if (this.#isIncompatible) return 'incompatible';
+    if (connected === 0 && this.#topologyWatch.isKeyRejected) return 'key_rejected';
+    if (this.#lastContact.isSeparated(this.#remoteView.topology?.cluster)) return 'separated';
+    if (connected === 0) return 'disconnected';
+    if (connected < this.#members.size) return 'degraded';
+    return this.#resync.isPending ? 'resyncing' : 'replicating';
+  }
+
+  report(): RemoteReport {
+    const nowMs = this.#deps.clock.monotonicMs();
+    const members = [...this.#members.values()];
+    return {
+      name: this.#deps.name,
+      state: this.#state,
+      members: membersOf(this.#remoteView.topology).length,
+      connected: this.#connectedCount,
+      lagRecords: Math.max(0, ...members.map(({ lagRecords }) => lagRecords)),
+      lagMs: Math.max(0, ...members.map((member) => member.lagMs(nowMs))),
+      sentWrites: this.#sentWrites,
+      rejectedWrites: this.#rejectedWrites,
+      resyncs: this.#resync.stats.runs,
+      resyncedItems: this.#resync.stats.items,
+      contact: this.#lastContact.contact,
+    };
+  }
+
+  stop(): void {
+    this.#unsubscribe();
+    this.#topologyWatch.stop();
+    this.#resync.stop();
+    for (const member of this.#members.values()) member.stop();
+  }
+}

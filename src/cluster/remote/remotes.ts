@@ -1,0 +1,115 @@
+/** Sets up cross-cluster replication from the configuration. Loaded only if there are remotes. */
+import type { Timer } from '../../base/timers.js';
+import type { Config } from '../../config/config.js';
+import { readSecretFile } from '../../config/readFile.js';
+import { parseRemoteKeys } from '../../config/remoteSettings.js';
+import { systemDevice } from '../../persistence/disk/device.js';
+import { watchFiles } from '../../security/fileWatch.js';
+import type { FeedReader } from '../../store/feedReader.js';
+import { RateLimiter } from '../rebalance/rateLimiter.js';
+import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import { LinkKeyring } from '../transport/linkKeyring.js';
+import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
+import { RemoteCluster, type RemoteClusterDeps, type RemoteReport } from './remoteCluster.js';
+
+/** What the replicator provides. */
+export interface ReplicationParts
+  extends Pick<
+    RemoteClusterDeps,
+    'clock' | 'timers' | 'random' | 'log' | 'view' | 'store' | 'clocks' | 'credentials'
+  > {
+  readonly progress: ReplicationProgress;
+  readonly sendLocal: RemoteClusterDeps['sendLocal'];
+  readonly sendLocalBatch: RemoteClusterDeps['sendLocalBatch'];
+  readonly makeLink?: LinkFactory;
+}
+
+export interface RemotesDeps
+  extends ReplicationParts,
+    Pick<RemoteClusterDeps, 'fetchPeerContacts'> {
+  readonly config: Pick<Config, 'cluster' | 'budget' | 'dataDir'>;
+}
+
+/** All remote clusters of a node. */
+export class Remotes {
+  readonly #deps: RemotesDeps;
+  readonly #clusters: readonly RemoteCluster[];
+  readonly #keyrings: LinkKeyring[] = [];
+  /** The keys that were given for remote clusters. The others use this cluster's keys. */
+  #keys = new Map<string, Uint8Array>();
+  readonly #keyWatch: Timer | undefined;
+  readonly #unsubscribe: (() => void) | undefined;
+
+  constructor(deps: RemotesDeps) {
+    this.#deps = deps;
+    const { cluster, budget, dataDir } = deps.config;
+    const { remotes = [], remoteKeyFile } = cluster;
+    const shared = {
+      ...deps,
+      makeLink: deps.makeLink ?? createWebSocketLink,
+      localName: cluster.cluster,
+      linkName: `peer of ${cluster.cluster}`,
+      location: dataDir === undefined ? undefined : { device: systemDevice, folder: dataDir },
+      rateLimiter: new RateLimiter(cluster.migrationBytesPerSecond, deps.clock),
+      // A budget of their own, so that a remote cluster cannot displace the hints for peers.
+      queueBytes: budget.replicationBytes / 2 / remotes.length,
+      hintBytes: budget.hintBytes / 2 / remotes.length,
+    };
+    this.#clusters = remotes.map(({ name, seeds, key }) => {
+      if (key !== undefined) this.#keys.set(name, key);
+      const keys = new LinkKeyring(this.#keysFor(name), name);
+      this.#keyrings.push(keys);
+      const credentials = { token: '', keys, hasTls: seeds.some(({ hasTls }) => hasTls) };
+      return new RemoteCluster({ ...shared, name, seeds, credentials });
+    });
+    this.#unsubscribe = deps.credentials.keys?.onChange(() => this.#rekey());
+    this.#keyWatch = remoteKeyFile === undefined ? undefined : this.#watchKeys(remoteKeyFile);
+  }
+
+  #keysFor(name: string): readonly Uint8Array[] {
+    const key = this.#keys.get(name);
+    return key === undefined ? (this.#deps.credentials.keys?.all ?? []) : [key];
+  }
+
+  #rekey(): void {
+    for (const keyring of this.#keyrings) keyring.replace(this.#keysFor(keyring.cluster));
+  }
+
+  #watchKeys(file: string): Timer {
+    const { log, timers } = this.#deps;
+    const reload = (): void => {
+      const keys = parseRemoteKeys(readSecretFile(file));
+      if (keys === undefined) throw new Error('invalid key file');
+      this.#keys = keys;
+      this.#rekey();
+    };
+    const description = 'remote cluster keys';
+    return watchFiles([file], { description, log, timers, reload, read: readSecretFile });
+  }
+
+  /** Queues the feed's current record, a local write. `nowMs` is Unix time. */
+  put(feed: FeedReader, nowMs: number): void {
+    for (const cluster of this.#clusters) cluster.put(feed, nowMs);
+  }
+
+  /** Sends the queued writes and starts resyncs. `nowMs` is monotonic. */
+  tick(nowMs: number): void {
+    const resyncRequests = this.#deps.progress.takeResyncRequests();
+    for (const cluster of this.#clusters) cluster.tick(nowMs, resyncRequests);
+  }
+
+  /** Whether writes are on their way to a connected node. */
+  get isSending(): boolean {
+    return this.#clusters.some(({ isSending }) => isSending);
+  }
+
+  reports(): RemoteReport[] {
+    return this.#clusters.map((cluster) => cluster.report());
+  }
+
+  stop(): void {
+    this.#keyWatch?.cancel();
+    this.#unsubscribe?.();
+    for (const cluster of this.#clusters) cluster.stop();
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Follows the topology of a remote cluster, with WATCH_TOPOLOGY on a link to each configured seed
+ * and on the links to its members. The watch therefore outlives the seeds.
+ */
+import { tryDecode } from '../../base/fields.js';
+import type { Logger } from '../../base/logger.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { RemoteConfig } from '../../config/config.js';
+import { requestFrame } from '../../protocol/request.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import { FLAG_VERSION, OP_WATCH_TOPOLOGY } from '../../protocol/wire.js';
+import type { Topology } from '../topology/topology.js';
+import { decodeTopology } from '../topology/topologyCodec.js';
+import type { PeerCredentials } from '../transport/peerCredentials.js';
+import type { Link, LinkFactory } from '../transport/peerLink.js';
+
+export interface TopologyWatchDeps extends Runtime, Pick<RemoteConfig, 'name' | 'seeds'> {
+  readonly log: Logger;
+  readonly credentials: PeerCredentials;
+  readonly makeLink: LinkFactory;
+  readonly linkName: string;
+  readonly onTopology: (topology: Topology) => void;
+}
+
+/** Identifies a link. */
+type Source = object;
+
+export class TopologyWatch {
+  readonly #deps: TopologyWatchDeps;
+  readonly #links: Link[];
+  /** The latest topology on each link that is up. */
+  readonly #reported = new Map<Source, Topology>();
+  readonly #rejecting = new Set<Source>();
+  #topology: Topology | undefined;
+  #isStopped = false;
+
+  constructor(deps: TopologyWatchDeps) {
+    this.#deps = deps;
+    const { credentials, timers, random, linkName, makeLink } = deps;
+    this.#links = deps.seeds.map((seed) =>
+      makeLink({
+        host: seed.host,
+        port: seed.port,
+        name: linkName,
+        credentials: { ...credentials, hasTls: seed.hasTls },
+        timers,
+        random,
+        onKeyRejected: () => this.onKeyRejected(seed),
+        onUp: (send) => this.onUp(seed, send),
+        onDown: () => this.onDown(seed),
+        onResponses: (responses) => {
+          while (responses.next()) this.onResponse(seed, responses);
+        },
+      }),
+    );
+    for (const link of this.#links) link.start();
+  }
+
+  /** Whether a node has rejected the key, and has not accepted it since. */
+  get isKeyRejected(): boolean {
+    return this.#rejecting.size > 0;
+  }
+
+  onKeyRejected(source: Source): void {
+    const { name: remote, log } = this.#deps;
+    if (!this.isKeyRejected)
+      log.warn({ remote }, 'a remote cluster rejected the key; check its key and its name');
+    this.#rejecting.add(source);
+  }
+
+  onUp(source: Source, send: (frame: Uint8Array) => void): void {
+    this.#rejecting.delete(source);
+    send(requestFrame({ id: 0, opcode: OP_WATCH_TOPOLOGY, flags: FLAG_VERSION, version: 0n }));
+  }
+
+  onDown(source: Source): void {
+    if (this.#reported.delete(source)) this.#choose();
+  }
+
+  /** Forgets the link to a former member. */
+  remove(source: Source): void {
+    this.#reported.delete(source);
+    this.#rejecting.delete(source);
+  }
+
+  onResponse(source: Source, response: ResponseReader): void {
+    if (response.status !== STATUS.OK) return;
+    const topology = tryDecode(() => decodeTopology(response.body().slice()));
+    if (topology === undefined) return;
+    this.#reported.set(source, topology);
+    this.#choose();
+  }
+
+  /** Stays with the known cluster while any node reports it: a seed may have lost its state. */
+  #choose(): void {
+    const current = this.#topology;
+    const all = [...this.#reported.values()].sort((a, b) => b.version - a.version);
+    const next = all.find(({ cluster }) => cluster === current?.cluster) ?? all[0];
+    if (next === undefined || this.#isStopped) return;
+    if (next.cluster === current?.cluster && next.version <= current.version) return;
+    this.#topology = next;
+    this.#deps.onTopology(next);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const link of this.#links) link.stop();
+  }
+}

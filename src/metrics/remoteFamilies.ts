@@ -1,0 +1,28 @@
+/** Metrics for cross-cluster replication, with one series for each remote cluster. */
+import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
+import { type Family, labelled } from './family.js';
+
+const MS_PER_S = 1000;
+
+export function remoteFamilies(reports: readonly RemoteReport[]): Family[] {
+  if (reports.length === 0) return [];
+  const family = (name: string, help: string, read: (report: RemoteReport) => number): Family =>
+    labelled(
+      name.endsWith('_total') ? 'counter' : 'gauge',
+      `orlop_remote_${name}`,
+      help,
+      'remote',
+      reports.map((report) => [report.name, read(report)]),
+    );
+  return [
+    family('up', '1 if this node is connected to the remote cluster and may resync', (it) =>
+      Number(it.connected > 0 && it.state !== 'separated'),
+    ),
+    family('lag_seconds', 'Age of the oldest undelivered write', (it) => it.lagMs / MS_PER_S),
+    family('lag_records', 'Writes queued for the slowest remote node', (it) => it.lagRecords),
+    family('writes_total', 'Local writes passed to the remote cluster', (it) => it.sentWrites),
+    family('rejected_total', 'Writes that a remote node rejected', (it) => it.rejectedWrites),
+    family('resyncs_total', 'Completed resyncs from a remote node', (it) => it.resyncs),
+    family('resync_items_total', 'Items and tombstones copied by resync', (it) => it.resyncedItems),
+  ];
+}

@@ -1,0 +1,258 @@
+/**
+ * Cross-cluster replication between real processes. Each node advertises a forwarder as its client
+ * address, so all traffic between the clusters, and no other, passes a link that can be cut.
+ */
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { StatusRemote } from '../../../src/protocol/clusterStatus.js';
+import { byTier } from '../../support/tier.js';
+import { PortForwarder } from '../support/portForwarder.js';
+import type { TestServer } from '../support/server.js';
+import { stopClusters, TestCluster } from '../support/testCluster.js';
+
+const LIMIT = { timeout: 90_000, interval: 50 };
+const HOST = '127.0.0.1';
+const KEYS_PER_CASE = byTier({ default: 10, ci: 10, nightly: 500 });
+const keyOf = (name: string): string => Buffer.alloc(32, name).toString('base64');
+const keysOf = (prefix: string): string[] =>
+  Array.from({ length: KEYS_PER_CASE }, (_, n) => `${prefix}:${n}`);
+
+/** A cluster behind the link. */
+class Region {
+  readonly name: string;
+  cluster!: TestCluster;
+  readonly #ports: number[] = [];
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  async listen(link: PortForwarder, nodes: number): Promise<this> {
+    const portOf = (n: number): number => this.cluster?.servers[n]?.port ?? 1;
+    for (let n = 0; n < nodes; n++) {
+      const target = Object.defineProperty({ host: HOST, port: 0 }, 'port', {
+        get: () => portOf(n),
+      });
+      this.#ports.push(await link.forwardTcp({ host: HOST, port: 0 }, target));
+    }
+    return this;
+  }
+
+  /** Names only the first remote node, so the others must be learned from the topology. */
+  async start(remote: Region, flags: readonly string[]): Promise<void> {
+    const flagsOf = (node: string): string[] => [
+      ...['--cluster', this.name, '--cluster-key', keyOf(this.name), '--threads', '1'],
+      ...['--advertise-client', `${HOST}:${this.#ports['abc'.indexOf(node)]}`],
+      ...['--remote', `${remote.name}=ws://${HOST}:${remote.#ports[0]}`, ...flags],
+    ];
+    this.cluster = await TestCluster.start(flagsOf, this.#ports.length);
+  }
+
+  get running(): TestServer[] {
+    return this.cluster.servers.filter(({ process }) => (process.exitCode ?? process.signalCode) === null);
+  }
+
+  async remote(): Promise<StatusRemote | undefined> {
+    const response = await fetch(`${this.running[0]?.httpUrl}/cache/cluster/status`);
+    return ((await response.json()) as { remotes?: StatusRemote[] }).remotes?.[0];
+  }
+
+  async waitFor(status: Partial<StatusRemote>): Promise<void> {
+    await expect.poll(() => this.remote(), LIMIT).toMatchObject(status);
+  }
+
+  /** The sum of a metric over the running nodes. */
+  async metric(name: string): Promise<number> {
+    const values = this.running.map(async ({ httpUrl }) => {
+      const page = await (await fetch(`${httpUrl}/metrics`)).text();
+      return Number(new RegExp(`^orlop_remote_${name}\\{.*\\} (.+)$`, 'm').exec(page)?.[1]);
+    });
+    return (await Promise.all(values)).reduce((a, b) => a + b);
+  }
+
+  /** Writes at `all`, through each node in turn unless `node` is given. Undefined deletes. */
+  async write(keys: readonly string[], value: string | undefined, node?: number): Promise<void> {
+    for (const [n, key] of keys.entries()) {
+      const at = node ?? n % this.#ports.length;
+      const { cluster } = this;
+      const status = await (value === undefined
+        ? cluster.del(at, key, 'all')
+        : cluster.put(at, key, value, 'all'));
+      expect(value === undefined ? [204, 404] : [204]).toContain(status);
+    }
+  }
+
+  /** The distinct values of `keys` on all nodes, read at `one` so that nothing is repaired. */
+  async values(keys: readonly string[]): Promise<(string | undefined)[]> {
+    const values = new Set<string | undefined>();
+    for (const key of keys)
+      for (const n of this.#ports.keys()) values.add(await this.cluster.get(n, key));
+    return [...values];
+  }
+
+  async waitForValue(keys: readonly string[], value: string | undefined): Promise<void> {
+    await expect.poll(() => this.values(keys), LIMIT).toEqual([value]);
+  }
+
+  async clear(): Promise<void> {
+    const url = `${this.cluster.at(0).httpUrl}/v1/keys`;
+    expect((await fetch(url, { method: 'DELETE' })).status).toBe(204);
+  }
+}
+
+const SETTLED = { state: 'replicating', lag_records: 0, lag_seconds: 0 } as const;
+
+describe('two clusters of three nodes', () => {
+  const link = new PortForwarder();
+  const [east, west] = [new Region('east'), new Region('west')];
+  const settle = () => Promise.all([east.waitFor(SETTLED), west.waitFor(SETTLED)]);
+  const writeCounts = () => Promise.all([east, west].map((it) => it.metric('writes_total')));
+
+  beforeAll(async () => {
+    await Promise.all([east.listen(link, 3), west.listen(link, 3)]);
+    await Promise.all([
+      east.start(west, ['--remote-key', `west=${keyOf('west')}`]),
+      west.start(east, ['--remote-key', `east=${keyOf('east')}`, '--replicas', '2']),
+    ]);
+    await settle();
+  });
+
+  afterAll(async () => {
+    await stopClusters();
+    link.close();
+  });
+
+  it('replicates in both directions without a resync, and no write echoes back', async () => {
+    const [eastBefore = 0, westBefore = 0] = await writeCounts();
+    const copied = await west.metric('resync_items_total');
+    await east.write(keysOf('from east'), 'east');
+    await west.waitForValue(keysOf('from east'), 'east');
+    await west.write(keysOf('from east'), undefined);
+    await east.waitForValue(keysOf('from east'), undefined);
+    await settle();
+    expect(await writeCounts()).toEqual([eastBefore + KEYS_PER_CASE, westBefore + KEYS_PER_CASE]);
+    expect(await west.metric('resync_items_total')).toBe(copied);
+    expect(await east.remote()).toMatchObject({ name: 'west', nodes: 3, connected_nodes: 3 });
+  });
+
+  it('converges after writes on both sides of a cut link, and no deleted key returns', async () => {
+    const [deletedInEast, deletedInWest] = [keysOf('gone east'), keysOf('gone west')];
+    const [conflicts, rewritten, unseen] = [keysOf('both'), keysOf('again'), keysOf('unseen')];
+    const shared = [...deletedInEast, ...deletedInWest, ...rewritten];
+    await east.write(shared, 'old');
+    await west.waitForValue(shared, 'old');
+    link.cut();
+    const [eastBefore = 0, westBefore = 0] = await writeCounts();
+    await west.write([...deletedInEast, ...conflicts, ...keysOf('only west')], 'west');
+    await west.write([...rewritten, ...deletedInWest], undefined);
+    await east.write([...conflicts, ...unseen, ...rewritten], 'east');
+    await east.write(deletedInEast, undefined);
+    await west.write(unseen, undefined);
+    await east.waitFor({ state: 'disconnected', connected_nodes: 0 });
+    expect((await east.remote())?.lag_records).toBeGreaterThan(0);
+    expect(await east.metric('lag_seconds')).toBeGreaterThan(0);
+    expect(await east.metric('up')).toBe(0);
+    expect(await west.values(conflicts)).toEqual(['west']);
+
+    link.heal();
+    await settle();
+    for (const region of [east, west]) {
+      expect(await region.values([...conflicts, ...rewritten])).toEqual(['east']);
+      expect(await region.values(keysOf('only west'))).toEqual(['west']);
+      expect(await region.values([...shared.slice(0, -KEYS_PER_CASE), ...unseen])).toEqual([
+        undefined,
+      ]);
+    }
+    expect(await writeCounts()).toEqual([
+      eastBefore + 4 * KEYS_PER_CASE,
+      westBefore + 6 * KEYS_PER_CASE,
+    ]);
+  });
+
+  it('resyncs the writes of a node that died before it could send them', async () => {
+    const [written, deleted] = [keysOf('unsent'), keysOf('unsent delete')];
+    await west.write(deleted, 'old');
+    await east.waitForValue(deleted, 'old');
+    link.cut();
+    await east.write(written, 'east', 0);
+    await east.write(deleted, undefined, 0);
+    // This is also the only node of east that west was configured with.
+    await east.cluster.at(0).stop('SIGKILL');
+    link.heal();
+    await west.waitForValue(written, 'east');
+    await west.waitForValue(deleted, undefined);
+    await west.waitFor({ state: 'degraded', connected_nodes: 2 });
+  });
+});
+
+describe('two single nodes', () => {
+  const link = new PortForwarder();
+  const [east, west] = [new Region('east'), new Region('west')];
+  let folder = '';
+  const writeKeyFile = (key: string): Promise<void> =>
+    writeFile(join(folder, 'keys'), `west=${key}\n`, { mode: 0o600 });
+
+  beforeAll(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'orlop-remote-'));
+    await Promise.all([east.listen(link, 1), west.listen(link, 1), writeKeyFile(keyOf('wrong'))]);
+    await Promise.all([
+      east.start(west, ['--remote-key-file', join(folder, 'keys')]),
+      west.start(east, ['--remote-key', `east=${keyOf('east')}`, '--data-dir', join(folder, 'w')]),
+    ]);
+  });
+
+  afterAll(async () => {
+    await stopClusters();
+    link.close();
+    await rm(folder, { recursive: true, force: true });
+  });
+
+  it('keeps writing with a wrong key, and catches up once the key file is corrected', async () => {
+    await east.waitFor({ state: 'key_rejected', nodes: 0 });
+    // East's key is right, so west completes its own resync before these writes.
+    await west.waitFor(SETTLED);
+    await west.write(keysOf('deleted'), 'west');
+    await east.waitForValue(keysOf('deleted'), 'west');
+    await east.write(keysOf('early'), 'east');
+    await east.write(keysOf('deleted'), undefined);
+    expect(await west.values(keysOf('early'))).toEqual([undefined]);
+
+    await writeKeyFile(keyOf('west'));
+    await west.waitForValue(keysOf('early'), 'east');
+    await west.waitForValue(keysOf('deleted'), undefined);
+    await east.waitFor(SETTLED);
+    expect(await east.values(keysOf('deleted'))).toEqual([undefined]);
+    expect(east.cluster.at(0).output()).not.toContain(keyOf('west'));
+  });
+
+  it('refuses to resync after more than a day, until one side is cleared', async () => {
+    await west.cluster.at(0).stop();
+    link.cut();
+    const file = join(folder, 'w', 'cluster.remote.east');
+    const [clusterId] = (await readFile(file, 'utf8')).split(' ');
+    await writeFile(file, `${clusterId} ${Date.now() - 25 * 3_600_000}\n`);
+    await west.cluster.launch(0);
+    link.heal();
+    await west.waitFor({ state: 'separated', connected_nodes: 1 });
+    await east.write(keysOf('new'), 'east');
+    await west.waitForValue(keysOf('new'), 'east');
+    await east.waitFor(SETTLED);
+    expect([await west.metric('resyncs_total'), await west.metric('up')]).toEqual([0, 0]);
+
+    await east.clear();
+    await west.waitFor(SETTLED);
+    expect(await west.metric('resyncs_total')).toBeGreaterThan(0);
+  });
+
+  it('neither replicates a clear, nor undoes it with a resync', async () => {
+    const resyncs = await east.metric('resyncs_total');
+    link.cut();
+    await east.waitFor({ state: 'disconnected' });
+    link.heal();
+    await expect.poll(() => east.metric('resyncs_total'), LIMIT).toBeGreaterThan(resyncs);
+    expect(await east.values(keysOf('new'))).toEqual([undefined]);
+    expect(await west.values(keysOf('new'))).toEqual(['east']);
+  });
+});
