@@ -4,11 +4,11 @@ import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { ShardStatus } from '../cluster/linearizable/raftGroups.js';
 import type { Contact } from '../cluster/remote/lastContact.js';
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
-import { isRemoteReport } from './remoteStatus.js';
 import { membersOf } from '../cluster/topology/topology.js';
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import { aggregate, parseFamilies } from '../metrics/aggregation.js';
 import type { Family } from '../metrics/family.js';
+import { isRemoteReport } from './remoteStatus.js';
 
 /** A node's knowledge of one shard of the strong keyspace. */
 export interface ShardReport extends Omit<ShardStatus, 'role' | 'isMember' | 'voters'> {

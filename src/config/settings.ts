@@ -5,7 +5,6 @@
  */
 import { formatDurationExactly } from '../base/durations.js';
 import { formatSizeExactly } from '../base/sizes.js';
-import { remoteSettings } from './remoteSettings.js';
 import { clusterSettings } from './clusterSettings.js';
 import {
   ARENAS_MAX,
@@ -26,6 +25,7 @@ import {
   tierField,
 } from './fields.js';
 import { logOutputSettings } from './logSettings.js';
+import { remoteSettings } from './remoteSettings.js';
 import { securitySettings } from './securitySettings.js';
 import { tlsSettings } from './tlsSettings.js';
 

@@ -29,7 +29,12 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
   if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
   const topology = new TopologyService(view);
-  const services = [topology, cluster && tokenService, cluster && resyncService(cluster.progress), deps.pubSub];
+  const services = [
+    topology,
+    cluster && tokenService,
+    cluster && resyncService(cluster.progress),
+    deps.pubSub,
+  ];
   pipeline.use(() => new Services(services.filter((service) => service !== undefined)));
   const { connectStrong: connect } = deps;
   if (connect) pipeline.use(() => new StrongStage({ ...deps, connect }));

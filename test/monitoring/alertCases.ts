@@ -149,9 +149,26 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
     silent('a small lag', 10, lagOfB('2x10'), up('b', '1x10')),
   ],
   OrlopRemoteLag: [
-    firing('a slow link', 8, `${CLUSTER},remote="eu"`, remote('a', 'lag_seconds', '0+60x8'), remote('a', 'up', '1x8')),
-    firing('one node cannot connect', 6, `${CLUSTER},remote="eu"`, remote('a', 'up', '1x6'), remote('b', 'up', '0x6')),
-    silent('a short outage', 10, remote('a', 'lag_seconds', '0+60x2 0x8'), remote('a', 'up', '0x2 1x8')),
+    firing(
+      'a slow link',
+      8,
+      `${CLUSTER},remote="eu"`,
+      remote('a', 'lag_seconds', '0+60x8'),
+      remote('a', 'up', '1x8'),
+    ),
+    firing(
+      'one node cannot connect',
+      6,
+      `${CLUSTER},remote="eu"`,
+      remote('a', 'up', '1x6'),
+      remote('b', 'up', '0x6'),
+    ),
+    silent(
+      'a short outage',
+      10,
+      remote('a', 'lag_seconds', '0+60x2 0x8'),
+      remote('a', 'up', '0x2 1x8'),
+    ),
   ],
   OrlopShardWithoutLeader: [
     firing(

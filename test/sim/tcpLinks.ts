@@ -134,7 +134,7 @@ class TcpLink implements Link {
   start(): void {
     const network = this.#network;
     const listener = network.listenerAt(this.#deps.host);
-    const { id, instanceId } = this.#deps.expected() ?? {};
+    const { id, instanceId } = this.#deps.expected?.() ?? {};
     const isExpected = listener?.host.id === id && listener?.instanceId === instanceId;
     if (listener === undefined || !isExpected || network.isCut(this.host, listener.host)) {
       this.host.timers.soon(() => this.#onClosed());

@@ -1,7 +1,6 @@
 /** The read-only `orlop cluster` subcommands. */
 
 import progress from 'cli-progress';
-import type { StatusRemote } from '../../protocol/clusterStatus.js';
 import type { StatusShard } from '../../admin/shardStatus.js';
 import { formatDuration } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
@@ -9,6 +8,7 @@ import { endpointOf } from '../../base/hosts.js';
 import { formatSize } from '../../base/sizes.js';
 import { SLOTS } from '../../base/slot.js';
 import { sleep, systemTimers } from '../../base/timers.js';
+import type { StatusRemote } from '../../protocol/clusterStatus.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';

@@ -1,5 +1,9 @@
 /** The fields that the console reads from the admin API; see docs/api/rest.md. */
-import type { StatusRemote as Remote, StatusShard as Shard, StatusNode } from '../../protocol/clusterStatus.js';
+import type {
+  StatusRemote as Remote,
+  StatusShard as Shard,
+  StatusNode,
+} from '../../protocol/clusterStatus.js';
 
 export type { Remote, Shard, StatusNode };
 

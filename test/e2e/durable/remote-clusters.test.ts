@@ -14,7 +14,7 @@ import { stopClusters, TestCluster } from '../support/testCluster.js';
 
 const LIMIT = { timeout: 90_000, interval: 50 };
 const HOST = '127.0.0.1';
-const KEYS_PER_CASE = byTier({ default: 10, ci: 10, nightly: 500 });
+const KEYS_PER_CASE = byTier({ ci: 10, nightly: 500 });
 const keyOf = (name: string): string => Buffer.alloc(32, name).toString('base64');
 const keysOf = (prefix: string): string[] =>
   Array.from({ length: KEYS_PER_CASE }, (_, n) => `${prefix}:${n}`);
@@ -51,7 +51,9 @@ class Region {
   }
 
   get running(): TestServer[] {
-    return this.cluster.servers.filter(({ process }) => (process.exitCode ?? process.signalCode) === null);
+    return this.cluster.servers.filter(
+      ({ process }) => (process.exitCode ?? process.signalCode) === null,
+    );
   }
 
   async remote(): Promise<StatusRemote | undefined> {

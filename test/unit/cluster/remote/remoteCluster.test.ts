@@ -1,0 +1,226 @@
+import { describe, expect, it } from 'vitest';
+import { systemRandom } from '../../../../src/base/random.js';
+import { firstVersionAt } from '../../../../src/base/versionTime.js';
+import { RateLimiter } from '../../../../src/cluster/rebalance/rateLimiter.js';
+import type { Contact } from '../../../../src/cluster/remote/lastContact.js';
+import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
+import type { Topology } from '../../../../src/cluster/topology/topology.js';
+import { encodeTopology } from '../../../../src/cluster/topology/topologyCodec.js';
+import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
+import type { PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
+import { RequestReader } from '../../../../src/protocol/requestReader.js';
+import { type Response, responseMessage } from '../../../../src/protocol/response.js';
+import { ResponseReader } from '../../../../src/protocol/responseReader.js';
+import { STATUS } from '../../../../src/protocol/status.js';
+import {
+  OP_MERGE,
+  OP_RESYNC,
+  OP_WATCH_TOPOLOGY,
+  RESPONSE_HAS_VALUE,
+} from '../../../../src/protocol/wire.js';
+import type { FeedReader } from '../../../../src/store/feedReader.js';
+import { ManualTimers } from '../../../support/manualTimers.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+const HOUR_MS = 3_600_000;
+const SEED_PORT = 1;
+const ignore = (): void => {};
+const REMOTE = firstTopology([member('x', { port: 2 })]);
+
+/** A link whose other end is the test. */
+class FakeLink {
+  readonly deps: PeerLinkDeps;
+  readonly up = true;
+  readonly failed = false;
+  readonly start = ignore;
+  readonly drop = ignore;
+  isStopped = false;
+  #requests: { id: number; opcode: number; key: string }[] = [];
+
+  constructor(deps: PeerLinkDeps) {
+    this.deps = deps;
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  connect(): void {
+    this.#requests = [];
+    this.deps.onUp((frame) => {
+      for (const reader = new RequestReader(frame); reader.next(); ) {
+        const { id, opcode } = reader;
+        this.#requests.push({ id, opcode, key: Buffer.from(reader.key()).toString() });
+      }
+    }, undefined);
+  }
+
+  #respond(response: Response): void {
+    const reader = new ResponseReader();
+    reader.reset(responseMessage(response));
+    this.deps.onResponses(reader);
+  }
+
+  push(topology: Topology): void {
+    const [flags, body] = [RESPONSE_HAS_VALUE, encodeTopology(topology)];
+    this.#respond({ id: 0, opcode: OP_WATCH_TOPOLOGY, status: STATUS.OK, flags, body });
+  }
+
+  /** Acknowledges the requests with an opcode, and returns their keys. */
+  acknowledge(opcode: number): string[] {
+    const requests = this.#requests.filter((request) => request.opcode === opcode);
+    this.#requests = this.#requests.filter((request) => request.opcode !== opcode);
+    for (const { id } of requests) this.#respond({ id, opcode, status: STATUS.OK });
+    return requests.map(({ key }) => key);
+  }
+}
+
+function setUp(topology = REMOTE, peerContacts: (nowMs: number) => Contact[] = () => []) {
+  const timers = new ManualTimers();
+  const links: FakeLink[] = [];
+  const view = new ClusterView();
+  view.identify('a');
+  view.setTopology(firstTopology([member('a')]));
+  const cluster = new RemoteCluster({
+    name: 'west',
+    localName: 'east',
+    linkName: 'test',
+    seeds: [{ host: 'seed', port: SEED_PORT, hasTls: false }],
+    clock: timers,
+    timers,
+    random: systemRandom,
+    log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    view,
+    credentials: NO_CREDENTIALS,
+    makeLink: (deps) => links[links.push(new FakeLink(deps)) - 1] as FakeLink,
+    progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore },
+    store: { clearVersion: 0n, isRejectingWrites: false },
+    clocks: { minFutureVersion: 2n ** 64n },
+    sendLocal: ignore,
+    sendLocalBatch: ignore,
+    rateLimiter: new RateLimiter(1e9, timers),
+    fetchPeerContacts: async () => peerContacts(timers.nowMs()),
+    queueBytes: 0,
+    hintBytes: 1024 * 1024,
+  });
+  const linkTo = (port: number) => links.find(({ deps }) => deps.port === port) as FakeLink;
+  const tick = (afterMs = 0): void => {
+    timers.advance(afterMs);
+    cluster.tick(timers.monotonicMs(), 0);
+  };
+  const write = (key: string, valueLength = 1): void => {
+    const memory = Buffer.from(key + 'v'.repeat(valueLength));
+    const [keyLength, version] = [key.length, () => firstVersionAt(timers.nowMs())];
+    const fields = { kind: 'set', encoding: 0, expiryMs: 0, keyAt: 0, valueAt: keyLength };
+    const record = { ...fields, keyLength, valueLength, memory, version };
+    cluster.put(record as unknown as FeedReader, timers.nowMs());
+  };
+  /** Acknowledges writes until none are left, and returns their keys. */
+  const deliver = (link: FakeLink): string[] => {
+    const keys: string[] = [];
+    for (let round = 0; round < 50; round++) {
+      tick();
+      keys.push(...link.acknowledge(OP_MERGE));
+    }
+    return keys;
+  };
+  linkTo(SEED_PORT).connect();
+  linkTo(SEED_PORT).push(topology);
+  return { cluster, links, linkTo, tick, write, deliver };
+}
+
+/** Connects to the only remote member, and then loses the connection. */
+function setUpOutage() {
+  const rig = setUp();
+  const link = rig.linkTo(2);
+  link.connect();
+  rig.tick();
+  expect(link.acknowledge(OP_RESYNC)).toEqual(['east/a']);
+  link.deps.onDown();
+  return { ...rig, link };
+}
+
+const keys = (count: number): string[] => Array.from({ length: count }, (_, n) => `k${n}`);
+
+describe('during an outage', () => {
+  it('writes beyond the queue become hints, and all are delivered', () => {
+    const { cluster, link, tick, write, deliver } = setUpOutage();
+    for (const key of keys(100)) write(key, 10_000);
+    tick();
+    tick(5_000);
+    expect(cluster.report()).toMatchObject({ lagRecords: 100, lagMs: 5_000 });
+    link.connect();
+    expect(deliver(link).sort()).toEqual(keys(100).sort());
+    expect(link.acknowledge(OP_RESYNC)).toEqual([]);
+    expect(cluster.report()).toMatchObject({ lagRecords: 0, lagMs: 0 });
+  });
+
+  it('nothing more is stored once a hint is lost, and the member is asked to resync', () => {
+    const { cluster, link, tick, write, deliver } = setUpOutage();
+    for (const key of keys(1000)) write(key, 10_000);
+    tick(5_000);
+    expect(cluster.report().lagRecords).toBeLessThan(200);
+    link.connect();
+    expect(deliver(link)).not.toContain('k999');
+    expect(cluster.report()).toMatchObject({ lagRecords: 0, lagMs: 5_000 });
+    expect(link.acknowledge(OP_RESYNC)).toEqual(['east/a']);
+    expect(cluster.report().lagMs).toBe(0);
+  });
+
+  it('a queued write expires, so that it cannot outlive the tombstone of a later delete', () => {
+    const { link, tick, write, deliver } = setUpOutage();
+    write('old');
+    for (let hour = 0; hour < 5; hour++) tick(HOUR_MS);
+    link.connect();
+    expect(deliver(link)).toEqual([]);
+    expect(link.acknowledge(OP_RESYNC)).toEqual(['east/a']);
+  });
+});
+
+describe('the remote topology', () => {
+  it('decides which members get a write, and changes arrive without the seed', () => {
+    const { linkTo, write, deliver } = setUp();
+    const [x, y] = [member('x', { port: 2 }), member('y', { port: 9, clientAddress: 'proxy:3' })];
+    const next = { ...firstTopology([x, y], 1), version: 2 };
+    linkTo(2).connect();
+    linkTo(SEED_PORT).deps.onDown();
+    linkTo(2).push(next);
+    linkTo(3).connect();
+    for (const key of keys(50)) write(key);
+    const view = new ClusterView();
+    view.setTopology(next);
+    const ownedBy = (id: string) => keys(50).filter((k) => view.route(Buffer.from(k))[0]?.id === id);
+    expect([deliver(linkTo(2)), deliver(linkTo(3))]).toEqual([ownedBy('x'), ownedBy('y')]);
+  });
+
+  it('is replaced by that of another cluster only when no node reports the known one', () => {
+    const { linkTo } = setUp();
+    linkTo(2).connect();
+    linkTo(2).push(REMOTE);
+    const other = { ...firstTopology([member('z', { port: 4 })]), cluster: 'f'.repeat(16) };
+    linkTo(SEED_PORT).push(other);
+    expect(linkTo(4)).toBeUndefined();
+    linkTo(2).deps.onDown();
+    expect([linkTo(2).isStopped, linkTo(4).isStopped]).toEqual([true, false]);
+  });
+
+  it('must be multi-master', () => {
+    const { cluster, links } = setUp({ ...REMOTE, strategy: 'chain' });
+    expect([cluster.report().state, links.length]).toEqual(['incompatible', 1]);
+  });
+});
+
+it.each([
+  ['separated', REMOTE.cluster, 25],
+  ['resyncing', REMOTE.cluster, 23],
+  ['resyncing', 'f'.repeat(16), 25],
+])('a new node is %s if a peer last saw cluster %s %i hours ago', async (state, clusterId, hours) => {
+  const contacts = (nowMs: number) => [{ clusterId, timeMs: nowMs - hours * HOUR_MS }];
+  const { cluster, linkTo, tick } = setUp(REMOTE, contacts);
+  linkTo(2).connect();
+  tick();
+  await expect.poll(() => cluster.report().contact).toBeDefined();
+  tick();
+  expect(cluster.report().state).toBe(state);
+});
