@@ -55,6 +55,7 @@ beforeAll(async () => {
   flags = [
     ...['--users-file', folder.write('users.yaml', JSON.stringify(file))],
     ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
+    ...['--remote', 'west=ws://127.0.0.1:1', '--remote', 'south=ws://127.0.0.1:1'],
     ...['--memory', '128mb', '--max-value', '16mb'],
   ];
   ports = await freePorts(4);
@@ -242,6 +243,8 @@ it('shows the cluster, and restores the backup that it downloaded', async () => 
   await tab.goTo('cluster');
   await tab.see('rack-3');
   await tab.page.getByRole('img', { name: 'The owners of each slot' }).waitFor();
+  for (const text of ['west', 'south', 'disconnected'])
+    await tab.see(text, tab.page.getByRole('table', { name: 'remote clusters' }));
   await tab.inspect('cluster');
   const [download] = await Promise.all([tab.page.waitForEvent('download'), tab.act('Back up')]);
   await tab.button('Restore').click();

@@ -108,7 +108,8 @@ describe.runIf(tier === 'nightly')('monitoring.yml', () => {
 
   afterAll(async () => {
     await Promise.all(Object.values(cluster?.nodes ?? {}).map((node) => node.stop('SIGKILL')));
-    folder.remove();
+    await cluster?.remote.stop('SIGKILL');
+  folder.remove();
   });
 
   it('refuses a user without the role monitor', async () => {

@@ -16,18 +16,29 @@ import { startServer, type TestServer } from '../e2e/support/server.js';
 export interface MonitoredCluster {
   readonly authority: TestCertificate;
   readonly nodes: Readonly<Record<'a' | 'b' | 'c', TestServer>>;
+  /** A remote cluster of one node, with the same key. */
+  readonly remote: TestServer;
 }
 
 /** The certificate of each node is `NAME.pem` in `folder`, and expires tomorrow. */
 export async function startMonitoredCluster(folder: SecretFolder): Promise<MonitoredCluster> {
   const authority = await makeAuthority();
   const ports = await freePorts(3);
+  const keyFile = folder.write('cluster-key', randomBytes(32).toString('base64'));
+  const remote = await startServer({
+    flags: [
+      ...['--cluster', 'west', '--cluster-key-file', keyFile, '--memory', '16mb'],
+      ...writeCertificate(folder.path, 'west', await makeCertificate({ issuer: authority })),
+    ],
+    tls: { ca: authority.cert },
+  });
   const shared = {
+    remote: `west=wss://127.0.0.1:${remote.port}`,
     join: ports.map((port) => `127.0.0.1:${port}`).join(','),
     memory: '16mb',
     'max-value': '64kb',
     tier: 'ssd:256mb',
-    'cluster-key-file': folder.write('cluster-key', randomBytes(32).toString('base64')),
+    'cluster-key-file': keyFile,
     'users-file': folder.write(
       'users.yaml',
       usersFile({ app: ['writer'], prometheus: ['monitor'] }),
@@ -49,7 +60,7 @@ export async function startMonitoredCluster(folder: SecretFolder): Promise<Monit
     return startServer({ flags, tls: { ca: authority.cert } });
   };
   const [a, b, c] = await Promise.all([start('a', 0), start('b', 1), start('c', 2)]);
-  return { authority, nodes: { a, b, c } };
+  return { authority, nodes: { a, b, c }, remote };
 }
 
 /** Writes more than fits in memory and reads old keys, which come from the tier, until aborted. */

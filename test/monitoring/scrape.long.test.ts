@@ -49,6 +49,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await prometheus?.stop();
   await Promise.all(Object.values(cluster?.nodes ?? {}).map((node) => node.stop('SIGKILL')));
+  await cluster?.remote.stop('SIGKILL');
   folder.remove();
 });
 
@@ -143,7 +144,7 @@ describe('a cluster that Prometheus scrapes', () => {
 
   it.each(['', '?scope=cluster'])('passes promtool check metrics at /metrics%s', async (query) => {
     const body = await scrape(query);
-    for (const feature of ['log', 'tier', 'gossip', 'replication', 'strong', 'tls']) {
+    for (const feature of ['log', 'tier', 'gossip', 'replication', 'remote', 'strong', 'tls']) {
       expect(body).toContain(`\norlop_${feature}_`);
     }
     expect(promtool(['check', 'metrics'], body)).toBe('');

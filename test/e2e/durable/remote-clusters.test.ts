@@ -5,7 +5,7 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { StatusRemote } from '../../../src/protocol/clusterStatus.js';
 import { byTier } from '../../support/tier.js';
 import { PortForwarder } from '../support/portForwarder.js';
@@ -62,7 +62,7 @@ class Region {
   }
 
   async waitFor(status: Partial<StatusRemote>): Promise<void> {
-    await expect.poll(() => this.remote(), LIMIT).toMatchObject(status);
+    await vi.waitFor(async () => expect(await this.remote()).toMatchObject(status), LIMIT);
   }
 
   /** The sum of a metric over the running nodes. */
@@ -99,8 +99,8 @@ class Region {
   }
 
   async clear(): Promise<void> {
-    const url = `${this.cluster.at(0).httpUrl}/v1/keys`;
-    expect((await fetch(url, { method: 'DELETE' })).status).toBe(204);
+    const url = `${this.cluster.at(0).httpUrl}/v1/clear`;
+    expect((await fetch(url, { method: 'POST' })).status).toBe(204);
   }
 }
 

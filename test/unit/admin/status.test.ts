@@ -32,6 +32,31 @@ function sourcesOf(
 const all = ['a', 'b', 'c'].map((id) => memberView(id));
 
 describe('cluster status', () => {
+  test('shows a remote cluster as the worst placed node sees it, and stays healthy', () => {
+    const totals = { sentWrites: 0, rejectedWrites: 0, resyncs: 0, resyncedItems: 0 };
+    const statsOf = (state: 'replicating' | 'degraded', connected: number, lagMs: number) => ({
+      ...{ keys: 0, memoryBytes: 0, uptimeMs: 0 },
+      remotes: [{ name: 'eu', state, members: 3, connected, lagRecords: 4, lagMs, ...totals }],
+    });
+    const stats = new Map([
+      ['a', statsOf('degraded', 2, 1500)],
+      ['b', statsOf('replicating', 3, 20)],
+    ]);
+    expect(statusDocument(sourcesOf(three, all, { stats }))).toMatchObject({
+      remotes: [
+        {
+          name: 'eu',
+          state: 'degraded',
+          nodes: 3,
+          connected_nodes: 2,
+          lag_records: 8,
+          lag_seconds: 1.5,
+        },
+      ],
+      health: { overall: 'healthy' },
+    });
+  });
+
   test('has exactly the documented fields', () => {
     const figures = new Map([['b', { keys: 7, memoryBytes: 4096, uptimeMs: 61_700 }]]);
     const status = statusDocument(sourcesOf(three, all, { stats: figures }));

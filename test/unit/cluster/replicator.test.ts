@@ -88,7 +88,7 @@ function open(behindMs?: number, wakeups: 'simulated' | 'real' = 'simulated') {
     ...shared,
     self: () => 'a',
     makeLink: ({ expected }) => {
-      instanceIds.push(() => expected()?.instanceId);
+      instanceIds.push(() => expected?.()?.instanceId);
       return { up: false, failed: false, start() {}, drop() {}, stop() {} };
     },
   });

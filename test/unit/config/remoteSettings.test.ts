@@ -18,7 +18,11 @@ describe('the settings for remote clusters', () => {
           { host: 'fd00::1', port: 2, hasTls: true },
         ],
       },
-      { name: 'us', seeds: [{ host: 'b', port: 3, hasTls: true }], key: new Uint8Array(32).fill(7) },
+      {
+        name: 'us',
+        seeds: [{ host: 'b', port: 3, hasTls: true }],
+        key: new Uint8Array(32).fill(7),
+      },
     ]);
     expect(JSON.stringify(settings)).not.toContain(KEY);
   });

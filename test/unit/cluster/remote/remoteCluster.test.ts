@@ -190,7 +190,8 @@ describe('the remote topology', () => {
     for (const key of keys(50)) write(key);
     const view = new ClusterView();
     view.setTopology(next);
-    const ownedBy = (id: string) => keys(50).filter((k) => view.route(Buffer.from(k))[0]?.id === id);
+    const ownedBy = (id: string) =>
+      keys(50).filter((k) => view.route(Buffer.from(k))[0]?.id === id);
     expect([deliver(linkTo(2)), deliver(linkTo(3))]).toEqual([ownedBy('x'), ownedBy('y')]);
   });
 
@@ -215,12 +216,15 @@ it.each([
   ['separated', REMOTE.cluster, 25],
   ['resyncing', REMOTE.cluster, 23],
   ['resyncing', 'f'.repeat(16), 25],
-])('a new node is %s if a peer last saw cluster %s %i hours ago', async (state, clusterId, hours) => {
-  const contacts = (nowMs: number) => [{ clusterId, timeMs: nowMs - hours * HOUR_MS }];
-  const { cluster, linkTo, tick } = setUp(REMOTE, contacts);
-  linkTo(2).connect();
-  tick();
-  await expect.poll(() => cluster.report().contact).toBeDefined();
-  tick();
-  expect(cluster.report().state).toBe(state);
-});
+])(
+  'a new node is %s if a peer last saw cluster %s %i hours ago',
+  async (state, clusterId, hours) => {
+    const contacts = (nowMs: number) => [{ clusterId, timeMs: nowMs - hours * HOUR_MS }];
+    const { cluster, linkTo, tick } = setUp(REMOTE, contacts);
+    linkTo(2).connect();
+    tick();
+    await expect.poll(() => cluster.report().contact).toBeDefined();
+    tick();
+    expect(cluster.report().state).toBe(state);
+  },
+);
