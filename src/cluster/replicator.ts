@@ -220,7 +220,9 @@ export class Replicator {
     }
     // A node that once had peers keeps writing tombstones: a peer may return with old data.
     const hadPeers = members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION;
-    this.#setPublishing(hadPeers || this.remotes !== undefined);
+    // A tick without a topology would find no peer to catch up with.
+    const hasRemotes = this.remotes !== undefined && view.topology !== undefined;
+    this.#setPublishing(hadPeers || hasRemotes);
     if (view.topology) this.#clusterClear.onTopology(view.topology.cluster, this.#publishing);
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
     this.#fanOut.invalidateRoutes();

@@ -244,7 +244,7 @@ it('shows the cluster, and restores the backup that it downloaded', async () => 
   await tab.see('rack-3');
   await tab.page.getByRole('img', { name: 'The owners of each slot' }).waitFor();
   for (const text of ['west', 'south', 'disconnected'])
-    await tab.see(text, tab.page.getByRole('table', { name: 'remote clusters' }));
+    await tab.see(text, tab.region('Remote clusters'));
   await tab.inspect('cluster');
   const [download] = await Promise.all([tab.page.waitForEvent('download'), tab.act('Back up')]);
   await tab.button('Restore').click();

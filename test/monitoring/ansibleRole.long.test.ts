@@ -109,7 +109,7 @@ describe.runIf(tier === 'nightly')('monitoring.yml', () => {
   afterAll(async () => {
     await Promise.all(Object.values(cluster?.nodes ?? {}).map((node) => node.stop('SIGKILL')));
     await cluster?.remote.stop('SIGKILL');
-  folder.remove();
+    folder.remove();
   });
 
   it('refuses a user without the role monitor', async () => {

@@ -6,6 +6,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { connect } from '../../../src/client/index.js';
 import type { StatusRemote } from '../../../src/protocol/clusterStatus.js';
 import { byTier } from '../../support/tier.js';
 import { PortForwarder } from '../support/portForwarder.js';
@@ -100,7 +101,8 @@ class Region {
 
   async clear(): Promise<void> {
     const url = `${this.cluster.at(0).httpUrl}/v1/clear`;
-    expect((await fetch(url, { method: 'POST' })).status).toBe(204);
+    const headers = { 'content-type': 'application/json' };
+    expect((await fetch(url, { method: 'POST', headers, body: '{}' })).status).toBe(204);
   }
 }
 
@@ -118,6 +120,8 @@ describe('two clusters of three nodes', () => {
       east.start(west, ['--remote-key', `west=${keyOf('west')}`]),
       west.start(east, ['--remote-key', `east=${keyOf('east')}`, '--replicas', '2']),
     ]);
+    await settle();
+    // The side that connected last has asked the other for one more resync.
     await settle();
   });
 
@@ -200,7 +204,7 @@ describe('two single nodes', () => {
     folder = await mkdtemp(join(tmpdir(), 'orlop-remote-'));
     await Promise.all([east.listen(link, 1), west.listen(link, 1), writeKeyFile(keyOf('wrong'))]);
     await Promise.all([
-      east.start(west, ['--remote-key-file', join(folder, 'keys')]),
+      east.start(west, ['--remote-key-file', join(folder, 'keys'), '--partitioner', 'range']),
       west.start(east, ['--remote-key', `east=${keyOf('east')}`, '--data-dir', join(folder, 'w')]),
     ]);
   });
@@ -227,6 +231,20 @@ describe('two single nodes', () => {
     await east.waitFor(SETTLED);
     expect(await east.values(keysOf('deleted'))).toEqual([undefined]);
     expect(east.cluster.at(0).output()).not.toContain(keyOf('west'));
+  });
+
+  it('keeps the siblings that both sides wrote while the link was cut', async () => {
+    const clients = [east, west].map(({ cluster }) =>
+      connect(cluster.at(0).url, { timeoutMs: 30_000 }),
+    );
+    link.cut();
+    await Promise.all(clients.map((client, n) => client.putSibling('cart', `item ${n}`, '')));
+    link.heal();
+    for (const client of clients) {
+      const values = async () => [...(await client.getSiblings('cart')).values].sort();
+      await expect.poll(values, LIMIT).toEqual(['item 0', 'item 1']);
+      await client.close();
+    }
   });
 
   it('refuses to resync after more than a day, until one side is cleared', async () => {

@@ -10,6 +10,7 @@ import {
   encodeRepairResponse,
   encodeU64,
 } from '../../../src/cluster/repair/repairMessage.js';
+import type { Remotes } from '../../../src/cluster/remote/remotes.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../../src/cluster/replicator.js';
 import type { Topology } from '../../../src/cluster/topology/topology.js';
@@ -51,7 +52,7 @@ function responsesOf(frame: Uint8Array, timers: ManualTimers, behindMs: number):
 }
 
 /** Node a with a live link to peer b, which responds only if `behindMs` is given. */
-function open(behindMs?: number, wakeups: 'simulated' | 'real' = 'simulated') {
+function open(behindMs?: number, wakeups: 'simulated' | 'real' = 'simulated', remotes?: Remotes) {
   const timers = new ManualTimers();
   const rig = new Rig({ feedBytes: MIB, lanes: 2 });
   const progress = ReplicationProgress.create(2, undefined, MAX_SKEW_MS);
@@ -102,6 +103,7 @@ function open(behindMs?: number, wakeups: 'simulated' | 'real' = 'simulated') {
     forwarder: () => forwarder,
     sendLocal: () => {},
     callLocalFrame: () => () => {},
+    createRemotes: remotes && (() => remotes),
     makeLink,
   });
   const expected = (): (string | undefined)[] => instanceIds.map((get) => get());
@@ -128,6 +130,14 @@ test('expects the new instance id of a peer that was readmitted', () => {
   });
   timers.advance(3_000);
   expect(expected()).toEqual([now]);
+  replicator.stop();
+});
+
+test('with a remote cluster, a node that awaits its topology is still rejoining', () => {
+  const remotes = { tick() {}, stop() {} } as unknown as Remotes;
+  const { timers, replicator, progress } = open(undefined, 'simulated', remotes);
+  timers.advance(5_000);
+  expect(progress.replicaState.isRejoining).toBe(true);
   replicator.stop();
 });
 
