@@ -46,6 +46,8 @@ import type { Listener } from '../server/listeners/listener.js';
 import type { PortListeners } from '../server/protocolPorts/portListeners.js';
 import { ServerThread } from '../server/serverThread.js';
 import { Broker } from '../services/pubsub/broker.js';
+import { ChangeRecorder } from '../services/watch/changeRecorder.js';
+import { ChangeRing } from '../services/watch/changeRing.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { AdminService } from './adminService.js';
@@ -183,6 +185,8 @@ class RunningNode implements Node {
   readonly #lane: StoreLane;
   readonly #view = new ClusterView();
   readonly #broker = new Broker();
+  readonly #changeRing = ChangeRing.create();
+  readonly #changeRecorder: ChangeRecorder;
   readonly #thread: ServerThread;
   readonly #clusterState: SharedClusterState | undefined;
   #replicator: Replicator | undefined;
@@ -241,6 +245,7 @@ class RunningNode implements Node {
         this.#sharedState.isRaftCatchingUp = isCatchingUp;
       },
     });
+    this.#changeRecorder = new ChangeRecorder({ ...systemRuntime, store, ring: this.#changeRing });
     this.#thread = this.#createThread();
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const onFailure = (error: unknown): void => this.#thread.fail(error);
@@ -298,6 +303,7 @@ class RunningNode implements Node {
       handleAdmin: (request) => this.#adminService.handle(request),
       connectStrong: this.#strong.connect,
       connectBroker: this.#broker.connect,
+      changeRing: this.#changeRing.buffer,
       cluster: this.#view,
       log: this.#dataLog,
       onFailure: (error) => this.#onFailure(error),
@@ -487,6 +493,7 @@ class RunningNode implements Node {
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       limits: sharedOutboxLimits(this.#config.budget.replicationBytes, this.#view),
+      beforeRelease: this.#changeRecorder.record,
       hintMemoryBytes: this.#config.budget.hintBytes,
       hints: hintLocationOf(this.#config),
       clearBaseline: clearBaselineStoreOf(this.#config),
@@ -541,6 +548,7 @@ class RunningNode implements Node {
       handleAdmin: (request) => this.#adminService.handle(request),
       connectStrong: this.#strong.connect,
       broker: this.#broker,
+      changeRing: this.#changeRing.buffer,
       timers: this.#timers,
       log: this.#log,
       cluster: this.#view,
@@ -593,6 +601,7 @@ class RunningNode implements Node {
     process.off('SIGUSR2', this.#injectFailure);
     this.#tls?.stop();
     this.#sweeper.stop();
+    this.#changeRecorder.stop();
     this.#diagnostics.stop();
     this.#security.stop();
     this.#replicator?.stop();
