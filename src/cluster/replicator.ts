@@ -15,6 +15,7 @@ import type { ResponseCallback } from '../pipeline/localClient.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
 import { Cleanup } from './rebalance/cleanup.js';
+import type { Remotes, ReplicationParts } from './remote/remotes.js';
 import { RepairScheduler } from './repair/antiEntropy.js';
 import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/batches.js';
 import { type ClearBaselineStore, ClusterClear } from './repair/clusterClear.js';
@@ -49,6 +50,8 @@ export interface ReplicatorDeps
   readonly clearBaseline?: ClearBaselineStore | undefined;
   readonly lastContact?: LastContactStore | undefined;
   readonly shutdownMarker?: ShutdownMarker | undefined;
+  /** Absent without remote clusters. */
+  readonly createRemotes?: ((parts: ReplicationParts) => Remotes) | undefined;
 }
 
 /** Size and age limits for hints, over all peers. */
@@ -93,13 +96,18 @@ export class Replicator {
   readonly repairs: RepairScheduler;
   /** Drops keys that this node no longer owns. */
   readonly cleanup: Cleanup;
+  readonly remotes: Remotes | undefined;
   #stopped = false;
 
   constructor(deps: ReplicatorDeps) {
     this.#deps = deps;
     const { store, view, progress, clock, timers, random, log, forwarder, sendLocal } = deps;
     this.#feeds = openFeeds(deps);
+    const sendLocalBatch = localBatchSender(deps.callLocalFrame);
+    this.#clockMonitor = this.#createClockMonitor();
+    this.remotes = deps.createRemotes?.({ ...deps, sendLocalBatch, clocks: this.#clockMonitor });
     this.#fanOut = new FanOut({
+      remotes: this.remotes,
       feeds: this.#feeds,
       view,
       progress,
@@ -116,7 +124,6 @@ export class Replicator {
     });
     this.#hints = this.#hintStore.hints;
     this.#clusterClear = new ClusterClear(deps);
-    const sendLocalBatch = localBatchSender(deps.callLocalFrame);
     this.repairs = new RepairScheduler({
       view,
       progress,
@@ -135,12 +142,6 @@ export class Replicator {
       lastContact: deps.lastContact,
       shutdownMarker: deps.shutdownMarker,
     });
-    this.#clockMonitor = new ClockMonitor({
-      ...deps,
-      requestReplicaState: (id, callback) => this.repairs.client.requestReplicaState(id, callback),
-      onSkewResolved: () => this.repairs.scheduleAll(),
-      onLimitRaised: () => this.repairs.scheduleAll(),
-    });
     this.failover = new ReplicationFailover({
       view,
       progress,
@@ -154,6 +155,15 @@ export class Replicator {
     this.#syncWithTopology();
     view.onLiveness(() => this.#endSleep());
     this.#listenForWakeups();
+  }
+
+  #createClockMonitor(): ClockMonitor {
+    return new ClockMonitor({
+      ...this.#deps,
+      requestReplicaState: (id, callback) => this.repairs.client.requestReplicaState(id, callback),
+      onSkewResolved: () => this.repairs.scheduleAll(),
+      onLimitRaised: () => this.repairs.scheduleAll(),
+    });
   }
 
   #createCleanup(sendLocalBatch: SendBatch): Cleanup {
@@ -216,7 +226,10 @@ export class Replicator {
       else this.#close(id, current === undefined);
     }
     // A node that once had peers keeps writing tombstones: a peer may return with old data.
-    this.#setPublishing(members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION);
+    const hadPeers = members.size > 0 || (view.topology?.version ?? 0) > INITIAL_VERSION;
+    // A tick without a topology would find no peer to catch up with.
+    const hasRemotes = this.remotes !== undefined && view.topology !== undefined;
+    this.#setPublishing(hadPeers || hasRemotes);
     if (view.topology) this.#clusterClear.onTopology(view.topology.cluster, this.#publishing);
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
     this.#fanOut.invalidateRoutes();
@@ -224,7 +237,7 @@ export class Replicator {
     this.#endSleep();
   }
 
-  /** Feeds stay off until the node first has a peer. */
+  /** Feeds stay off until the node first has a peer or a remote cluster. */
   #setPublishing(on: boolean): void {
     if (on === this.#publishing) return;
     this.#publishing = on;
@@ -284,6 +297,7 @@ export class Replicator {
     this.#hintStore.flush();
     this.repairs.tick(nowMs);
     this.cleanup.tick(nowMs);
+    this.remotes?.tick(nowMs);
     this.#scheduleNextTick();
   }
 
@@ -304,7 +318,7 @@ export class Replicator {
 
   /** Whether retries, hints or a rejoin are in progress, all of which advance with the ticks. */
   #isWaiting(): boolean {
-    if (this.#deps.progress.replicaState.isCatchingUp) return true;
+    if (this.#deps.progress.replicaState.isCatchingUp || this.remotes?.isSending) return true;
     for (const [id, { sender }] of this.#peers) {
       if (sender.connected && (!sender.idle || this.#hints.countFor(id) > 0)) return true;
     }
@@ -358,6 +372,7 @@ export class Replicator {
     const { clock, timers } = this.#deps;
     const endMs = clock.monotonicMs() + drainMs;
     const busy = (): boolean =>
+      this.remotes?.isSending === true ||
       [...this.#peers.values()].some(({ sender }) => sender.connected && !sender.idle);
     while (clock.monotonicMs() < endMs) {
       this.#tick();
@@ -372,6 +387,7 @@ export class Replicator {
     this.#timer?.cancel();
     this.repairs.stop();
     this.cleanup.stop();
+    this.remotes?.stop();
     for (const peer of this.#peers.values()) {
       peer.stop();
       if (this.#hintStore.isPersistent) peer.sender.dropAll();

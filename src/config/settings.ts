@@ -25,6 +25,7 @@ import {
   tierField,
 } from './fields.js';
 import { logOutputSettings } from './logSettings.js';
+import { remoteSettings } from './remoteSettings.js';
 import { securitySettings } from './securitySettings.js';
 import { tlsSettings } from './tlsSettings.js';
 
@@ -272,6 +273,7 @@ const SETTINGS = {
   ...access,
   ...securitySettings,
   ...clusterSettings,
+  ...remoteSettings,
   ...discoverySettings,
   ...limits,
   ...log,

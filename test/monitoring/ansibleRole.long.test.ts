@@ -108,6 +108,7 @@ describe.runIf(tier === 'nightly')('monitoring.yml', () => {
 
   afterAll(async () => {
     await Promise.all(Object.values(cluster?.nodes ?? {}).map((node) => node.stop('SIGKILL')));
+    await cluster?.remote.stop('SIGKILL');
     folder.remove();
   });
 
