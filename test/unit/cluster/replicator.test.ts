@@ -5,12 +5,12 @@ import { Worker } from 'node:worker_threads';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { applyClockChecks } from '../../../src/cluster/coordinator/clockChecks.js';
+import type { Remotes } from '../../../src/cluster/remote/remotes.js';
 import {
   decodeRepairRequest,
   encodeRepairResponse,
   encodeU64,
 } from '../../../src/cluster/repair/repairMessage.js';
-import type { Remotes } from '../../../src/cluster/remote/remotes.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../../src/cluster/replicator.js';
 import type { Topology } from '../../../src/cluster/topology/topology.js';
