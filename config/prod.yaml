@@ -162,6 +162,11 @@ fsync: everysec
 #   openssl rand -base64 32 > /run/secrets/orlop-cluster
 # cluster-key-file: /run/secrets/orlop-cluster
 
+# Clusters in other regions to replicate with, as NAME=URL,... (docs/guides/regions.md). The file
+# holds one NAME=KEY per line, for each remote cluster whose cluster key differs from this one's.
+# remote: us=wss://us-1.example.com:7700,wss://us-2.example.com:7700
+# remote-key-file: /run/secrets/orlop-remotes
+
 # ---- Limits -------------------------------------------------------------------------------------
 # Further connections are rejected. Each needs a file descriptor: see `ulimit -n`.
 max-connections: 16384

@@ -3,7 +3,8 @@ import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../b
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
-  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE, TYPE_ANY, TYPE_MASK, TYPE_TAGGED,
+  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE, TYPE_ANY, TYPE_MASK,
+  TYPE_TAGGED,
 } from "../base/wire";
 import { itemType } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";

@@ -10,7 +10,9 @@ import type { CallOptions } from './options.js';
 
 /** Options of `getOrSet`. Durations are milliseconds or strings such as `'10s'`. */
 export interface GetOrSetOptions extends Expiry, CallOptions {
-  /** How long other callers wait for the loader before one takes over. Default: 10 s; at most 1 h. */
+  /**
+   * How long other callers wait for the loader before one takes over. Default: 10 s; at most 1 h.
+   */
   readonly leaseTime?: number | string | undefined;
   /** For this long after `ttl`, return the old value and refresh it in the background. */
   readonly staleWhileRevalidate?: number | string | undefined;

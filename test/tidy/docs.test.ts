@@ -151,7 +151,13 @@ describe('the page on the Redis port', () => {
 
 describe('the example production config', () => {
   it('lists every setting except the secrets', () => {
-    const secrets: SettingName[] = ['auth-token', 'cluster-key', 'consul-token', 'log-loki-token'];
+    const secrets: SettingName[] = [
+      'auth-token',
+      'cluster-key',
+      'remote-key',
+      'consul-token',
+      'log-loki-token',
+    ];
     const { text } = sourceAt('config/prod.yaml');
     const shown = [...text.matchAll(/^(?:# )?([a-z-]+): \S+$/gm)].map((match) => match[1]);
     expect(

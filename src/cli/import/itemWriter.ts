@@ -41,7 +41,9 @@ export function writeItem(
   return client.send({ id: 0, opcode: OP_CALL, key, value: call }, readCallApplied);
 }
 
-/** Writes a value or a collection as another node stored it. Resolves to false if the key exists. */
+/**
+ * Writes a value or a collection as another node stored it. Resolves to false if the key exists.
+ */
 export function writeStoredItemIfAbsent(
   client: Pick<RawClient, 'send'>,
   { key, value, fields }: Item,

@@ -172,7 +172,9 @@ export class RemoteCluster {
     log.warn({ remote, peer, status }, 'a remote cluster permanently rejected a replicated write');
   }
 
-  /** Queues the feed's current record, a local write, for its remote owners. `nowMs` is Unix time. */
+  /**
+   * Queues the feed's current record, a local write, for its remote owners. `nowMs` is Unix time.
+   */
   put(feed: FeedReader, nowMs: number): void {
     if (this.#members.size === 0) return;
     this.#sentWrites++;

@@ -21,6 +21,7 @@ const FS_ALLOWED = new RegExp(
     'services/scripting/luaModule',
     'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
     '(store|metrics|cli|cli/commands)/\\w+',
+    'cli/backup/readBackup',
   ].join('|')})\\.ts$`,
 );
 

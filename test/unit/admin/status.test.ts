@@ -35,7 +35,9 @@ describe('cluster status', () => {
   test('shows a remote cluster as the worst placed node sees it, and stays healthy', () => {
     const totals = { sentWrites: 0, rejectedWrites: 0, resyncs: 0, resyncedItems: 0 };
     const statsOf = (state: 'replicating' | 'degraded', connected: number, lagMs: number) => ({
-      ...{ keys: 0, memoryBytes: 0, uptimeMs: 0 },
+      keys: 0,
+      memoryBytes: 0,
+      uptimeMs: 0,
       remotes: [{ name: 'eu', state, members: 3, connected, lagRecords: 4, lagMs, ...totals }],
     });
     const stats = new Map([

@@ -148,7 +148,7 @@ describe('on one client, a value', () => {
     expect(result.value).toBe('old');
   });
 
-  test('is loaded by a caller that joined, once a hung loader has used its lease time', async () => {
+  test('is loaded by a later caller once a hung loader has used its lease time', async () => {
     const fleet = new Fleet();
     const hung = await fleet.start({ leaseTime: '3s' });
     const joined = track(hung.client.getOrSet(KEY, () => 'new'));

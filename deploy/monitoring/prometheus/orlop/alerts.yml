@@ -101,7 +101,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Replication of {{ $labels.cluster }} with {{ $labels.remote }} is behind or down."
+          summary: "Replication from {{ $labels.cluster }} to {{ $labels.remote }} lags or is down."
           runbook_url: docs/guides/runbook.md#orlopremotelag
 
       # Counts the shards that do have a leader: one whose voters are all down has no series.
