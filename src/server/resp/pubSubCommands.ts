@@ -13,6 +13,7 @@ import {
   nameOf,
   type Subscriber,
 } from '../../services/pubsub/subscriptions.js';
+import { noPermissionError } from './errorReplies.js';
 import {
   EncodedReplies,
   type RespClient,
@@ -90,8 +91,7 @@ function checkNotDenied({ principal }: RespClient, command: string): void {
   const rule = principal.privileges.checkOperation({ name: 'subscribe', category: 'read' });
   if (rule === undefined) return;
   principal.recordRefusal(rule, command);
-  const { user } = principal.identity;
-  throw new ReplyError(`NOPERM User ${user} has no permissions to run the '${command}' command`);
+  throw new ReplyError(noPermissionError(principal, command));
 }
 
 function subscribeCommand(kind: Kind, summary: string): ServerCommand {

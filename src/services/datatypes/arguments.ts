@@ -1,5 +1,5 @@
 /** Parses the arguments of commands by Redis' rules. The `parse…` functions throw `ReplyError`. */
-import { ReplyError } from '../../protocol/resp/reply.js';
+import { ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import type { Arguments } from './redisCommand.js';
 
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';
@@ -69,6 +69,17 @@ export function parseAtLeast(bytes: Buffer, min: number, message = NOT_POSITIVE)
   const value = parseInteger(bytes, message);
   if (value < min) throw new ReplyError(message);
   return value;
+}
+
+/** `numkeys key… SIDE [COUNT count]`, the arguments of LMPOP and ZMPOP. */
+export function parseMultiPop<Side extends string>(args: Arguments, sides: readonly Side[]) {
+  const sideAt = 2 + parseAtLeast(argument(args, 1), 1, 'ERR numkeys should be greater than 0');
+  const side = sides.find((name) => name === keyword(args[sideAt]));
+  if (side === undefined) throw new ReplyError(SYNTAX_ERROR);
+  const countText = keyword(args[sideAt + 1]) === 'COUNT' ? args[sideAt + 2] : undefined;
+  const count = countText ? parseAtLeast(countText, 1, 'ERR count should be greater than 0') : 1;
+  if (args.length > sideAt + (countText ? 3 : 1)) throw new ReplyError(SYNTAX_ERROR);
+  return { keys: args.slice(2, sideAt), side, count };
 }
 
 /** An integer that can be negated, such as the count of SRANDMEMBER. */

@@ -7,6 +7,7 @@ import {
   keyword,
   parseAtLeast,
   parseInteger,
+  parseMultiPop,
   parseNegatable,
 } from './arguments.js';
 import { NO_SUCH_KEY } from './keys.js';
@@ -90,17 +91,9 @@ function pop(name: string, end: End) {
 }
 
 function lmpop(keyspace: Keyspace, args: Arguments): Reply {
-  const endAt = 2 + parseAtLeast(argument(args, 1), 1, 'ERR numkeys should be greater than 0');
-  const end = parseEnd(args[endAt]);
-  let count: number | undefined;
-  for (let at = endAt + 1; at < args.length; at += 2) {
-    if (count !== undefined || keyword(args[at]) !== 'COUNT' || at + 1 === args.length) {
-      throw new ReplyError(SYNTAX_ERROR);
-    }
-    count = parseAtLeast(argument(args, at + 1), 1, 'ERR count should be greater than 0');
-  }
-  for (const key of args.slice(2, endAt)) {
-    const elements = popFrom(keyspace, key, end, count ?? 1);
+  const { keys, side, count } = parseMultiPop(args, ['LEFT', 'RIGHT']);
+  for (const key of keys) {
+    const elements = popFrom(keyspace, key, side, count);
     if (elements !== undefined) return [key, elements];
   }
   return NULL_ARRAY;

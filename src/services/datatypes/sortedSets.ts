@@ -8,7 +8,7 @@ import {
 } from '../../protocol/resp/reply.js';
 import { formatDouble } from '../../protocol/resp/replyWriter.js';
 import { TYPE_SORTED_SET } from '../../protocol/wire.js';
-import { argument, keyword, parseAtLeast, parseDouble } from './arguments.js';
+import { argument, keyword, parseAtLeast, parseDouble, parseMultiPop } from './arguments.js';
 import {
   checkScanCursor,
   lookUp,
@@ -143,14 +143,8 @@ function pop(keyspace: Keyspace, args: Arguments, isMax: boolean): Reply {
 }
 
 function zmpop(keyspace: Keyspace, args: Arguments): Reply {
-  const sideAt = 2 + parseAtLeast(argument(args, 1), 1, 'ERR numkeys should be greater than 0');
-  const side = keyword(args[sideAt]);
-  if (side !== 'MIN' && side !== 'MAX') throw new ReplyError(SYNTAX_ERROR);
-  const [option, countText] = [args[sideAt + 1], args[sideAt + 2]];
-  const hasCount = keyword(option) === 'COUNT' && countText !== undefined;
-  const count = hasCount ? parseAtLeast(countText, 1, 'ERR count should be greater than 0') : 1;
-  if (args.length > sideAt + (hasCount ? 3 : 1)) throw new ReplyError(SYNTAX_ERROR);
-  for (const key of args.slice(2, sideAt)) {
+  const { keys, side, count } = parseMultiPop(args, ['MIN', 'MAX']);
+  for (const key of keys) {
     const entries = popEntries(keyspace, key, count, side === 'MAX');
     if (entries.length > 0) return [key, entries.map(pairOf)];
   }
