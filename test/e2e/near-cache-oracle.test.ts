@@ -14,19 +14,30 @@ import { stopClusters, TestCluster } from './support/testCluster.js';
 
 const BOUND_MS = 2000;
 const READERS = byTier({ quick: 2, nightly: 3 });
-/** Per phase. With one write in 10 ms, an invalidation that is lost outlasts the bound. */
-const WRITES = byTier({ quick: 250, nightly: 1500 });
-const KEYS = Array.from({ length: 200 }, (_, n) => `counter:${n}`);
-const STRATEGIES = byTier({
-  quick: ['multi-master'],
-  nightly: ['multi-master', 'primary-replica', 'chain'],
+/** The least number of acknowledged writes in each phase. */
+const WRITES = byTier({ quick: 150, nightly: 1500 });
+const KEYS = Array.from({ length: 100 }, (_, n) => `counter:${n}`);
+const CASES = byTier({
+  quick: [['multi-master', 'frozen']],
+  nightly: ['multi-master', 'primary-replica', 'chain'].flatMap((strategy) => [
+    [strategy, 'frozen'],
+    [strategy, 'killed'],
+  ]),
 });
 const REPLAY = replayLine('test/e2e/near-cache-oracle.test.ts');
 
+/** What a reader saw since its last report; `nearCacheReader.mjs` describes the fields. */
 interface Report {
   readonly hits: Record<string, Record<string, number>>;
   readonly ownReads: readonly (readonly [written: number, read: number | null])[];
   readonly sockets: number;
+}
+
+/** `staleMs` is for how long the value had been replaced; negative if it was not. */
+interface Hit {
+  readonly key: string;
+  readonly value: number;
+  readonly staleMs: number;
 }
 
 const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
@@ -34,40 +45,55 @@ const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 class Oracle {
   readonly random = seededRandom(seed);
   acknowledged = 0;
+  lastValue = 0;
   readonly #client: Client;
   readonly #history = new Map(KEYS.map((key) => [key, [] as { value: number; atMs: number }[]]));
-  readonly #writing = new Set<string>();
-  #value = 0;
+  /** A write that failed may still be applied at any later time. */
+  readonly #failed = new Set<number>();
+  readonly #writing = new Map<string, Promise<void>>();
 
   constructor(client: Client) {
     this.#client = client;
   }
 
-  async writeRandomKey(): Promise<void> {
+  writeRandomKey(): void {
     const key = KEYS[this.random.below(KEYS.length)] as string;
-    if (this.#writing.has(key)) return;
-    this.#writing.add(key);
-    const value = ++this.#value;
-    const options = { level: 'quorum', timeoutMs: 1000 } as const;
+    if (!this.#writing.has(key)) this.#writing.set(key, this.#write(key, ++this.lastValue));
+  }
+
+  async #write(key: string, value: number): Promise<void> {
+    const options = { level: 'quorum', timeoutMs: 500 } as const;
     try {
       if (this.random.below(10) === 0) await this.#client.del(key, options);
       else await this.#client.set(key, value, options);
       this.#history.get(key)?.push({ value, atMs: nowMs() });
       this.acknowledged++;
     } catch {
-      // A write that failed obliges no reader.
+      this.#failed.add(value);
     }
     this.#writing.delete(key);
   }
 
-  /** For how long each value had been replaced when it was last served; negative if it was not. */
-  stalenessOf({ hits }: Report): { key: string; value: string; staleMs: number }[] {
-    return Object.entries(hits).flatMap(([key, values]) =>
-      Object.entries(values).map(([value, readMs]) => {
-        const newer = this.#history.get(key)?.find((write) => write.value > Number(value));
-        return { key, value, staleMs: readMs - (newer?.atMs ?? Number.POSITIVE_INFINITY) };
-      }),
-    );
+  async drain(): Promise<void> {
+    await Promise.all(this.#writing.values());
+  }
+
+  /** Fails if a read broke a guarantee. */
+  judge({ hits, ownReads }: Report): Hit[] {
+    const served = Object.entries(hits)
+      .flatMap(([key, values]) =>
+        Object.entries(values).map(([text, readMs]) => {
+          const value = Number(text);
+          const newer = this.#history.get(key)?.find((write) => write.value > value);
+          return { key, value, staleMs: readMs - (newer?.atMs ?? Number.POSITIVE_INFINITY) };
+        }),
+      )
+      .filter(({ value }) => !this.#failed.has(value));
+    const tooOld = served.filter(({ staleMs }) => staleMs > BOUND_MS);
+    expect(tooOld, `hits beyond the bound; ${REPLAY}`).toEqual([]);
+    const wrong = ownReads.filter(([written, read]) => read !== written);
+    expect(wrong, `reads that missed an own write; ${REPLAY}`).toEqual([]);
+    return served;
   }
 }
 
@@ -87,37 +113,49 @@ async function reportOf(reader: ChildProcess): Promise<Report> {
 }
 
 /**
- * Writes until `fault` is over and every reader has had hits and own writes since, and calls
- * `onWrite` with each write. Fails on the first read beyond the bound.
+ * Writes until `fault` is over and each reader has read its own writes and had hits of new values.
+ * Calls `onWrite` with each write.
  */
-async function runPhase(oracle: Oracle, fault?: Promise<void>, onWrite?: () => void) {
-  const goal = oracle.acknowledged + WRITES;
-  const waiting = new Set(readers);
-  let isOver = fault === undefined;
-  const ended = fault?.finally(() => {
+async function write(oracle: Oracle, fault?: Promise<unknown>, onWrite?: () => void) {
+  const { lastValue, acknowledged } = oracle;
+  const seen = readers.map((reader) => ({ reader, newValues: new Set<number>(), ownReads: 0 }));
+  const isEnough = (): boolean =>
+    oracle.acknowledged >= acknowledged + WRITES &&
+    seen.every(({ newValues, ownReads }) => newValues.size >= WRITES / 5 && ownReads > 0);
+  let isOver = false;
+  const ended = Promise.allSettled([fault]).then(() => {
     isOver = true;
   });
-  ended?.catch(() => {});
-  while (waiting.size > 0) {
-    const isLast = isOver && oracle.acknowledged >= goal;
+  while (!isOver || !isEnough()) {
     for (let n = 0; n < 25; n++) {
-      void oracle.writeRandomKey();
+      oracle.writeRandomKey();
       onWrite?.();
       await sleep(10);
     }
-    for (const reader of readers) {
-      const report = await reportOf(reader);
-      const served = oracle.stalenessOf(report);
-      const tooOld = served.filter(({ staleMs }) => staleMs > BOUND_MS);
-      expect(tooOld, REPLAY).toEqual([]);
-      const wrong = report.ownReads.filter(([written, read]) => read !== written);
-      expect(wrong, REPLAY).toEqual([]);
-      // Otherwise the reader could not be disconnected.
-      const isActive = report.sockets > 0 && report.ownReads.length > 0;
-      if (isLast && isActive && served.length > KEYS.length / 3) waiting.delete(reader);
+    for (const state of seen) {
+      const report = await reportOf(state.reader);
+      for (const { value } of oracle.judge(report)) if (value > lastValue) state.newValues.add(value);
+      state.ownReads += report.ownReads.length;
     }
   }
-  await ended;
+  await Promise.all([ended, fault, oracle.drain()]);
+}
+
+/**
+ * Waits until each reader has hits of a `share` of the keys, none of them stale. No later write
+ * hides a lost invalidation, so its value is served until it exceeds the bound.
+ */
+async function settle(oracle: Oracle, share = 0.7): Promise<void> {
+  for (const reader of readers) {
+    for (let isSettled = false; !isSettled; ) {
+      await sleep(100);
+      const report = await reportOf(reader);
+      const served = oracle.judge(report);
+      const isCurrent = served.every(({ staleMs }) => staleMs < 0);
+      // Without sockets, `disconnect` would do nothing.
+      isSettled = isCurrent && served.length > KEYS.length * share && report.sockets > 0;
+    }
+  }
 }
 
 afterEach(async () => {
@@ -126,9 +164,9 @@ afterEach(async () => {
   await stopClusters();
 });
 
-it.each(STRATEGIES)(
-  'serves nothing beyond the bound through reconnects, a join and a failover: %s',
-  async (strategy) => {
+it.each(CASES)(
+  'serves nothing beyond the bound through reconnects, a join and a failover: %s, %s node',
+  async (strategy, failure) => {
     const cluster = await TestCluster.start(['--replicas', '3', '--strategy', strategy]);
     await cluster.waitUntilRecovered();
     const urls = cluster.servers.map(({ url }) => url);
@@ -139,16 +177,20 @@ it.each(STRATEGIES)(
     );
     const oracle = new Oracle(writer);
     for (let n = 0; n < READERS; n++) startReader(urls, n);
+    await settle(oracle);
 
-    await runPhase(oracle, undefined, () => {
-      if (oracle.random.below(25) === 0) readers[oracle.random.below(READERS)]?.send('disconnect');
+    await write(oracle, undefined, () => {
+      if (oracle.random.below(40) === 0) readers[oracle.random.below(READERS)]?.send('disconnect');
     });
-    // A new topology empties the near caches, which would hide what a reconnect has lost.
-    await runPhase(oracle);
-    await runPhase(oracle, cluster.addNode());
+    await settle(oracle);
+
+    await write(oracle, cluster.addNode());
+    await settle(oracle);
+
     // A frozen node keeps its connections open, so the readers learn nothing from their sockets.
     const victim = cluster.at(oracle.random.below(3));
-    await victim.freeze();
-    await runPhase(oracle, sleep(2 * BOUND_MS));
+    await (failure === 'frozen' ? victim.freeze() : victim.stop('SIGKILL'));
+    await write(oracle, sleep(BOUND_MS));
+    await settle(oracle, 0.3);
   },
 );

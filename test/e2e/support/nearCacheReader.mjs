@@ -1,4 +1,4 @@
-// A process that reads counters through a near cache, and writes one of its own. It judges nothing:
+// A process that reads counters through a near cache, and writes some of its own. It judges nothing:
 // it reports to its parent what it saw and when.
 import { subscribe } from 'node:diagnostics_channel';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -35,12 +35,17 @@ function read(key) {
 }
 
 async function writeAndRead() {
+  // A write that failed may still be applied after a later one.
+  const failed = new Set();
   for (let value = 1; ; value++) {
     const key = ownKeys[value % ownKeys.length];
     try {
       await client.get(key);
-      await client.set(key, value, { level: 'quorum', timeoutMs: 1000 });
-      ownReads.push([value, await client.get(key)], [value, await client.get(key)]);
+      failed.add(value);
+      await client.set(key, value, { level: 'quorum', timeoutMs: 500 });
+      failed.delete(value);
+      const reads = [await client.get(key), await client.get(key)];
+      for (const read of reads) if (!failed.has(read)) ownReads.push([value, read]);
     } catch {
       // So may a write.
     }
