@@ -150,7 +150,7 @@ describe('getOrSet', () => {
   it('keeps the tags when it refreshes a stale value', async () => {
     const options = { tags: ['swr'], ttl: 1, staleWhileRevalidate: '1h' };
     await client.getOrSet('swr', () => 'first', options);
-    const read = (): Promise<string> => client.getOrSet('swr', () => 'second', options);
+    const read = (): Promise<string> => client.getOrSet('swr', () => 'second', { ...options, ttl: '1h' });
     await vi.waitFor(async () => expect(await read()).toBe('second'), POLL);
     await client.invalidateTags(['swr']);
     expect(await client.get('swr')).toBeUndefined();
