@@ -1,7 +1,16 @@
 /** Takes, awaits, fills and releases the leases of missing keys (`docs/internals/protocol.md`). */
+import type { Clock } from '../base/clock.js';
 import type { Timers } from '../base/timers.js';
 import type { Key, Meta } from '../protocol/apiTypes.js';
-import { errorOfStatus } from '../protocol/errors.js';
+import {
+  BusyError,
+  DisconnectedError,
+  errorOfStatus,
+  OutcomeUnknownError,
+  ShuttingDownError,
+  TimeoutError,
+  UnavailableError,
+} from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import { STATUS } from '../protocol/status.js';
 import {
@@ -16,6 +25,7 @@ import type { CallOptions } from './options.js';
 import type { ReadResult } from './singleCall.js';
 
 export interface LeaseDeps {
+  readonly clock: Clock;
   readonly timers: Timers;
   /** Sends a request. It fails instead of waiting for a node whose circuit breaker is open. */
   submit<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T>;
@@ -46,6 +56,19 @@ export type LeaseResult =
 const MAX_HOLDERS = 2;
 /** A waiter asks again after this long, because its watch may be refused or on a failed node. */
 const POLL_MS = 1000;
+/**
+ * How long a waiter keeps asking while its requests fail, at most until the lease ends. Otherwise
+ * the failure of the granting node would start the loaders of all waiters at once.
+ */
+const FAILOVER_MS = 10_000;
+const NODE_FAILURES = [
+  BusyError,
+  DisconnectedError,
+  OutcomeUnknownError,
+  ShuttingDownError,
+  TimeoutError,
+  UnavailableError,
+] as const;
 
 /** Asks for a lease once. */
 export function tryLease(deps: LeaseDeps, lease: LeaseRequest): Promise<LeaseResult> {
@@ -67,16 +90,23 @@ export async function awaitLease(deps: LeaseDeps, lease: LeaseRequest): Promise<
   const holders = new Set<bigint>();
   let unwatch: (() => void) | undefined;
   let wake = (): void => {};
+  let waitUntilMs = Number.NEGATIVE_INFINITY;
+  const remainingMs = (): number => waitUntilMs - deps.clock.monotonicMs();
   try {
     while (true) {
       // Created first, so that a change during the request is not missed.
       const woken = new Promise<void>((resolve) => {
         wake = resolve;
       });
-      const result = await tryLease(deps, lease);
-      if (result.kind !== 'held' || holders.add(result.version).size > MAX_HOLDERS) return result;
+      try {
+        const result = await tryLease(deps, lease);
+        if (result.kind !== 'held' || holders.add(result.version).size > MAX_HOLDERS) return result;
+        waitUntilMs = deps.clock.monotonicMs() + Math.min(result.remainingMs, FAILOVER_MS);
+      } catch (error) {
+        if (remainingMs() <= 0 || !NODE_FAILURES.some((kind) => error instanceof kind)) throw error;
+      }
       unwatch ??= deps.watchKey(lease.key, () => wake());
-      const timer = deps.timers.after(Math.min(result.remainingMs, POLL_MS), wake);
+      const timer = deps.timers.after(Math.min(Math.ceil(remainingMs()), POLL_MS), wake);
       await woken;
       timer.cancel();
     }

@@ -42,8 +42,8 @@ class PendingLoad {
   /** Whether an attempt is running whose loader has not exceeded the lease time. */
   #isOnTime = false;
   #isSettled = false;
-  /** The latest caller that joined. It takes over from a loader that hangs. */
-  #successor: Load | undefined;
+  /** The callers whose loaders have not run. The latest takes over from a loader that hangs. */
+  readonly #waiting: Load[] = [];
   #timer: Timer | undefined;
 
   constructor(deps: CacheAsideDeps, codec: Codec, onSettled: () => void) {
@@ -59,8 +59,11 @@ class PendingLoad {
   }
 
   join(load: Load): void {
-    this.#successor = this.#isOnTime ? load : undefined;
-    if (this.#isOnTime) return;
+    if (this.#isOnTime) this.#waiting.push(load);
+    else this.#attempt(load);
+  }
+
+  #attempt(load: Load): void {
     this.#isOnTime = true;
     const onLoad = (): void => this.#limitLoader(load.policy.leaseMs);
     this.#race(new CacheAside(this.#deps, load, onLoad).run());
@@ -71,7 +74,8 @@ class PendingLoad {
     this.#timer?.cancel();
     this.#timer = this.#deps.timers.after(leaseMs, () => {
       this.#isOnTime = false;
-      if (this.#successor !== undefined) this.join(this.#successor);
+      const next = this.#waiting.pop();
+      if (next !== undefined) this.#attempt(next);
     });
   }
 }

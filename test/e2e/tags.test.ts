@@ -6,9 +6,10 @@ import { PackedValue } from '../../src/protocol/value.js';
 import { TYPE_TAGGED } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
+import { ADAPTERS } from './conformance/adapters.js';
 import { orlop } from './support/cli.js';
 import { keyOf, POLL, SecretFolder, usersFile } from './support/security.js';
-import { startServer } from './support/server.js';
+import { RPC_PORT_FLAGS, startServer } from './support/server.js';
 import { stopClusters, TestCluster } from './support/testCluster.js';
 
 const OPTIONS = { level: 'all', timeoutMs: 60_000 } as const;
@@ -20,7 +21,8 @@ let other: Client;
 
 beforeAll(async () => {
   const memory = byTier({ ci: '64mb', nightly: '384mb' });
-  cluster = await TestCluster.start(['--replicas', '2', '--memory', memory, '--resp-port', '0']);
+  const ports = ['--resp-port', '0', ...RPC_PORT_FLAGS];
+  cluster = await TestCluster.start(['--replicas', '2', '--memory', memory, ...ports]);
   client = connect(cluster.at(0).url, OPTIONS);
   other = connect(cluster.at(1).url, { ...OPTIONS, level: 'one' });
 });
@@ -150,7 +152,8 @@ describe('getOrSet', () => {
   it('keeps the tags when it refreshes a stale value', async () => {
     const options = { tags: ['swr'], ttl: 1, staleWhileRevalidate: '1h' };
     await client.getOrSet('swr', () => 'first', options);
-    const read = (): Promise<string> => client.getOrSet('swr', () => 'second', { ...options, ttl: '1h' });
+    const read = (): Promise<string> =>
+      client.getOrSet('swr', () => 'second', { ...options, ttl: '1h' });
     await vi.waitFor(async () => expect(await read()).toBe('second'), POLL);
     await client.invalidateTags(['swr']);
     expect(await client.get('swr')).toBeUndefined();
@@ -192,6 +195,25 @@ it('is refused by protocols that do not check tags', async () => {
   expect(await redis.call('DEL', 'orlop:tag:c')).toBe(1);
   await redis.close();
   await vi.waitFor(async () => expect(await client.get('checked')).toBeUndefined(), POLL);
+});
+
+it.each(ADAPTERS.slice(1))('is refused, listed and invalidated over $name', async (adapter) => {
+  const key = `over:${adapter.name}`;
+  await client.set(key, 'secret', { tags: [key] });
+  const server = cluster.at(2);
+  const port = { main: server.port, grpc: server.grpcPort, thrift: server.thriftPort }[
+    adapter.port
+  ];
+  const protocol = await adapter.connect({ host: '127.0.0.1', port });
+  const get = { kind: 'get', key } as const;
+  const outcomes = [await protocol.call(get), ...(await protocol.batch([get]))];
+  expect(outcomes).toMatchObject([{ status: 'WRONG_TYPE' }, { status: 'WRONG_TYPE' }]);
+  expect((await protocol.scan(key, 1000)).keys).toEqual([key]);
+  await protocol.call({ kind: 'touch', key, ttlMs: 3_600_000 });
+  expect(await client.get(key)).toBe('secret');
+  await protocol.call({ kind: 'delete', key: `orlop:tag:${key}` });
+  expect(await client.get(key)).toBeUndefined();
+  await protocol.close();
 });
 
 it('keeps valid entries valid and others invalid through backup and restore', async () => {

@@ -125,6 +125,20 @@ const merge = template(
   modifiers(FLAG.TOMBSTONE),
 );
 
+/** The response to a fill has no TTL, so the oracle could not know how a long one was rounded. */
+const shortTtl = fc.record({ ttlMs: fc.integer({ min: 1, max: 60 }) });
+
+const fill = fc.oneof(
+  template(OP.FILL, anyValue, NONE, fc.constantFrom('right', 'wrong')),
+  template(
+    OP.FILL,
+    fc.tuple(anyValue, shortTtl).map(([body, when]) => ({ ...body, ...when })),
+    NONE,
+    fc.constant('right'),
+  ),
+  template(OP.FILL, fc.constant({}), fc.constant(FLAG.NO_VALUE), fc.constant('right')),
+);
+
 const anyTemplate = fc.oneof(
   {
     weight: 60,
@@ -138,6 +152,8 @@ const anyTemplate = fc.oneof(
   { weight: 20, arbitrary: template(OP.TOUCH, expiry, withMeta(NONE), compare) },
   { weight: 30, arbitrary: incr },
   { weight: 20, arbitrary: merge },
+  { weight: 30, arbitrary: template(OP.LEASE, shortTtl, NONE, compare) },
+  { weight: 30, arbitrary: fill },
   {
     weight: 1,
     arbitrary: fc.constant<RequestTemplate>({ request: { op: OP.CLEAR }, compare: 'no' }),
@@ -171,6 +187,8 @@ const same = (value: Uint8Array | undefined, filler: Request | undefined): boole
 class Run {
   readonly oracle = new Oracle();
   readonly rigs: [Rig, Rig];
+  /** The number of fills that found their lease. */
+  fills = 0;
   readonly #churns: boolean;
   #fill = 0;
 
@@ -196,6 +214,7 @@ class Run {
       const response = responses[index];
       if (response === undefined || rig.disk?.retried.has(index) === true) return;
       this.oracle.check(request, response, nowMs);
+      if (request.op === OP.FILL && response.status === STATUS.OK) this.fills++;
     });
     this.#followUp(step, rig);
     this.#recordEvictions();
@@ -280,8 +299,12 @@ describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
   test.each([1, 3])('loses nothing in %i arenas with enough memory', (arenas) => {
     const memoryBytes = 8 * MIB * arenas;
     const options = { build, arenas, memoryBytes, segmentBytes: 65_536, maxValueBytes: 65_536 };
-    const property = runs(options, false, (run) => expect(run.evictions()).toBe(0));
-    checkProperty(FILE, 40, property);
+    let fills = 0;
+    const property = runs(options, false, (run) => {
+      expect(run.evictions()).toBe(0);
+      fills += run.fills;
+    });
+    checkProperty(FILE, 40, property, () => fills > 10);
   });
 
   test('matches the model in three tiny arenas', () => {

@@ -65,7 +65,13 @@ async function warm(flags: WarmFlags, shell: Shell): Promise<void> {
   const rate = flags.rate === undefined ? Infinity : parseCount(flags.rate, '--rate', MAX_RATE);
   const target = new RawClient(resolveConnection(flags, shell));
   const bar = createProgressBar(shell);
-  const onProgress = (items: number): void => bar.increment(items);
+  let done = 0;
+  const onProgress = (items: number): void => {
+    done += items;
+    // The total lacks the keys of tags, and keys written since they were counted.
+    bar.setTotal(Math.max(bar.getTotal(), done));
+    bar.update(done);
+  };
   const warmer = new Warmer({ target, clock: systemClock, timers: systemTimers, onProgress }, rate);
   let source: Source | undefined;
   try {

@@ -24,6 +24,8 @@ interface Item {
   /** Unix milliseconds, 0 for never. */
   expiryMs: number;
   tombstone: boolean;
+  /** Set if the tombstone is a lease. */
+  leaseEndMs?: number;
 }
 
 /** The result of checking a response against one candidate item, and the key's next state. */
@@ -35,6 +37,7 @@ interface CheckResult {
 /** Longer TTLs are stored rounded up to whole seconds. */
 const EXACT_MS = 2 ** 30 - 1 - 10_000;
 const VERSION_COUNTER_BITS = 22n;
+const TOMBSTONE_GRACE_MS = 24 * 3600 * 1000;
 
 const hex = (bytes: Uint8Array | undefined): string =>
   bytes === undefined
@@ -170,8 +173,14 @@ export class Oracle {
         return checker.get(item, stored);
       case OP.SET:
         return checker.set(item, stored);
-      case OP.DELETE:
-        return checker.delete(item, this.isLogged && stored?.tombstone ? undefined : stored);
+      case OP.DELETE: {
+        const isFreed = (this.isLogged && stored?.tombstone) || stored?.leaseEndMs !== undefined;
+        return checker.delete(item, isFreed ? undefined : stored);
+      }
+      case OP.LEASE:
+        return checker.lease(item, stored);
+      case OP.FILL:
+        return checker.fill(expired ? undefined : stored, stored);
       case OP.TOUCH:
         return checker.touch(item, stored);
       case OP.INCR:
@@ -343,6 +352,34 @@ class ResponseChecker {
     const mismatch =
       this.#status(STATUS.OK) ?? this.#newVersion() ?? this.#ttl(expiryMs) ?? this.#value(created);
     return { mismatch, after: created };
+  }
+
+  lease(item: Item | undefined, stored: Item | undefined): CheckResult {
+    if (item !== undefined && item.version !== this.#request.version) {
+      const meta = this.#current(item) ?? this.#ttl(item.expiryMs);
+      return { mismatch: this.#status(STATUS.OK) ?? meta ?? this.#value(item), after: stored };
+    }
+    if (stored?.leaseEndMs !== undefined && stored.leaseEndMs > this.#nowMs) {
+      const meta = this.#current(stored) ?? this.#ttl(stored.leaseEndMs);
+      return { mismatch: this.#status(STATUS.EXISTS) ?? meta ?? this.#noValue(), after: stored };
+    }
+    const leaseEndMs = this.#requestedExpiry();
+    const mismatch =
+      this.#status(STATUS.OK) ?? this.#newVersion() ?? this.#ttl(leaseEndMs) ?? this.#noValue();
+    const created = this.#newItem(bytesOf(''), 0, leaseEndMs + TOMBSTONE_GRACE_MS);
+    return { mismatch, after: { ...created, tombstone: true, leaseEndMs } };
+  }
+
+  /** A release leaves a tombstone that has already expired. */
+  fill(existing: Item | undefined, stored: Item | undefined): CheckResult {
+    if (existing?.leaseEndMs === undefined || existing.version !== this.#request.version)
+      return { mismatch: this.#status(STATUS.NOT_FOUND), after: stored };
+    const { value, encoding = 0 } = this.#request;
+    const version = existing.version + 1n;
+    const tombstone = has(this.#request, FLAG.NO_VALUE);
+    const expiryMs = this.#storedExpiry(tombstone ? this.#nowMs : this.#requestedExpiry(), version);
+    const after = { value: bytesOf(value), encoding, version, expiryMs, tombstone };
+    return { mismatch: this.#status(STATUS.OK), after };
   }
 
   /**

@@ -13,6 +13,8 @@ const FAILURE = new Error('the database is down');
 class Fleet {
   readonly env = new FakeEnvironment();
   readonly rig = new Rig({ memoryBytes: 8 * MIB, maxValueBytes: 1024 });
+  /** While set, the node executes no requests. */
+  isDown = false;
   readonly #sockets: FakeSocket[] = [];
 
   constructor() {
@@ -30,6 +32,7 @@ class Fleet {
   async settle(): Promise<void> {
     for (let isBusy = true; isBusy; ) {
       await this.env.tick();
+      if (this.isDown) return;
       this.rig.nowMs = this.env.nowMs;
       isBusy = this.#sockets.some(({ frames }) => frames.length > 0);
       for (const socket of this.#sockets) {
@@ -158,6 +161,15 @@ describe('on one client, a value', () => {
     expect([hung.result.value, joined.value, fleet.rig.get(KEY)]).toEqual(['new', 'new', 'new']);
   });
 
+  test('is loaded by a third caller if the second loader hangs too', async () => {
+    const fleet = new Fleet();
+    const hung = await fleet.start({ leaseTime: '1s' });
+    const joined = track(hung.client.getOrSet(KEY, () => 'new'));
+    const second = await fleet.start({ leaseTime: '1s' }, hung.client);
+    await fleet.wait(2);
+    expect([second.loader.calls, joined.value, fleet.rig.get(KEY)]).toEqual([1, 'new', 'new']);
+  });
+
   test.each([
     [0, 10_000],
     [0.5, 9000],
@@ -212,6 +224,31 @@ describe('among several clients', () => {
     expect(loads).toEqual([1, 1, 2, 2, 4]);
     await calls[0]?.end('late');
     expect([calls[0]?.result.value, fleet.rig.get(KEY)]).toEqual(['late', undefined]);
+  });
+
+  test('a waiter outlasts a failover', async () => {
+    const fleet = new Fleet();
+    const [first, second] = [await fleet.start(), await fleet.start({ timeoutMs: 500 })];
+    fleet.isDown = true;
+    await fleet.wait(2);
+    fleet.isDown = false;
+    await first.end('first');
+    await fleet.wait(2);
+    expect([second.result.value, second.loader.calls]).toEqual(['first', 0]);
+  });
+
+  test.each([
+    ['4s', 4],
+    ['1h', 10],
+  ])('in an outage, a waiter for a lease of %s loads after %d s', async (leaseTime, seconds) => {
+    const fleet = new Fleet();
+    await fleet.start({ leaseTime });
+    const { loader } = await fleet.start({ timeoutMs: 500 });
+    fleet.isDown = true;
+    await fleet.wait(seconds - 1);
+    expect(loader.calls).toBe(0);
+    await fleet.wait(2);
+    expect(loader.calls).toBe(1);
   });
 
   test('a client that may not write loads for itself', async () => {
