@@ -46,6 +46,8 @@ export interface Load {
 const REFRESH_SUFFIX = ':orlop-refresh';
 /** How many invalidated entries an attempt tries to replace, before it loads without storing. */
 const MAX_REPLACED = 4;
+/** How long a caller waits for the write of its value, which then continues in the background. */
+const STORE_WAIT_MS = 250;
 const ignore = (): undefined => undefined;
 
 export class CacheAside {
@@ -125,18 +127,33 @@ export class CacheAside {
     const result = (await ignoreCacheFailure(this.#awaitValidOrLease(lease)))?.response;
     if (result?.kind === 'value') return result.entry?.value;
     if (result?.kind !== 'granted') return this.#loadWithoutStoring();
-    let isSettled = false;
+    let fill: Request | undefined;
     try {
       const tags = await this.#snapshot();
       if (tags === undefined) return await this.#loadWithoutStoring();
       this.#onLoad();
       const value = await this.#load();
-      if (value !== undefined)
-        isSettled = await this.#store(fillRequest(this.#setRequest(value, tags), result.version));
+      if (value !== undefined) fill = fillRequest(this.#setRequest(value, tags), result.version);
       return value;
     } finally {
-      if (!isSettled) await releaseLease(this.#deps, lease, result.version);
+      await this.#awaitBriefly(this.#fillOrRelease(lease, result.version, fill));
     }
+  }
+
+  async #fillOrRelease(lease: LeaseRequest, version: bigint, fill?: Request): Promise<void> {
+    let isSettled = false;
+    try {
+      isSettled = fill !== undefined && (await this.#store(fill));
+    } finally {
+      if (!isSettled) await releaseLease(this.#deps, lease, version);
+    }
+  }
+
+  #awaitBriefly(write: Promise<unknown>): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#deps.timers.after(STORE_WAIT_MS, () => resolve(undefined));
+      write.finally(() => timer.cancel()).then(resolve, reject);
+    });
   }
 
   #setRequest(value: unknown, tags: TagSnapshot, ifVersion?: bigint): Request {
@@ -179,7 +196,8 @@ export class CacheAside {
     } catch (error) {
       failure = { error };
     } finally {
-      if (result?.kind === 'granted') await releaseLease(this.#deps, lease, result.version);
+      if (result?.kind === 'granted')
+        await this.#awaitBriefly(releaseLease(this.#deps, lease, result.version));
     }
     const entry = (await this.#get())?.response;
     if (entry !== undefined) return entry.value;
@@ -194,11 +212,11 @@ export class CacheAside {
     if (tags === undefined) return undefined;
     onLoad?.();
     const value = await this.#load();
-    await this.#store(
+    const write =
       value === undefined
         ? delRequest(this.#key, { ifVersion: version }, false)
-        : this.#setRequest(value, tags, version),
-    );
+        : this.#setRequest(value, tags, version);
+    await this.#awaitBriefly(this.#store(write));
     return { value };
   }
 }

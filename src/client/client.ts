@@ -111,8 +111,6 @@ export interface CloseOptions {
 }
 
 const DEFAULT_DRAIN_MS = 5000;
-/** Maximum time that `getOrSet` waits for a loaded value to be stored, in milliseconds. */
-const STORE_TIMEOUT_MS = 250;
 
 const ignore = (): void => undefined;
 const AT_MOST_ONCE: CallPolicy = { level: LEVEL_ONE, idempotent: false };
@@ -212,10 +210,7 @@ export class Client<V = unknown> {
       get: (key, options, codec) =>
         submit(getRequest(key, true, options), tags.metaReader(key, codec, options), options),
       submit,
-      store: (request, options) => {
-        const timeoutMs = Math.min(this.#timeoutMs(options), STORE_TIMEOUT_MS);
-        return this.#failFast(() => request, readApplied, { ...options, timeoutMs });
-      },
+      store: (request, options) => this.#call(() => request, readApplied, options),
       watchKey: (key, wake) => this.#changes.watchKey(key, wake),
     });
   }

@@ -29,7 +29,7 @@ export interface LeaseDeps {
   readonly timers: Timers;
   /** Sends a request. It fails instead of waiting for a node whose circuit breaker is open. */
   submit<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T>;
-  /** Like `submit`, for a write whose result the caller does not need, with a short timeout. */
+  /** Sends a write. It ignores the circuit breaker, because other clients wait for this write. */
   store(request: Request, options: CallOptions): Promise<unknown>;
   /** See `ChangeStreams.watchKey`. */
   watchKey(key: Key, wake: () => void): () => void;

@@ -226,6 +226,21 @@ describe('among several clients', () => {
     expect([calls[0]?.result.value, fleet.rig.get(KEY)]).toEqual(['late', undefined]);
   });
 
+  test('a slow node still gets all fills, for which other clients wait', async () => {
+    const fleet = new Fleet();
+    const { client, end } = await fleet.start();
+    let finish = (_value: string): void => {};
+    void client.getOrSet('other', () => new Promise((resolve) => (finish = resolve)));
+    await fleet.settle();
+    fleet.isDown = true;
+    finish('first');
+    await fleet.wait(1);
+    await end('second');
+    fleet.isDown = false;
+    await fleet.settle();
+    expect([fleet.rig.get('other'), fleet.rig.get(KEY)]).toEqual(['first', 'second']);
+  });
+
   test('a waiter outlasts a failover', async () => {
     const fleet = new Fleet();
     const [first, second] = [await fleet.start(), await fleet.start({ timeoutMs: 500 })];
