@@ -30,6 +30,8 @@ secrets:
   users: {name: "", key: users.yaml}
   # Encrypts the volumes and the backups.
   dataKey: {name: "", key: data-key}
+  # NAME=KEY lines for the clusters in config.remote that have another cluster key.
+  remoteKeys: {name: "", key: remote-keys}
 
 tls:
   # With false, tokens and data cross the network in plaintext.

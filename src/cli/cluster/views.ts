@@ -138,7 +138,7 @@ function remotesText({ remotes = [] }: Status): string[] {
   const rows = remotes.map((remote) => [
     remote.name,
     remote.state,
-    `${remote.connected_nodes} of ${remote.nodes}`,
+    remote.nodes === 0 ? '-' : `${remote.connected_nodes} of ${remote.nodes}`,
     String(remote.lag_records),
     `${remote.lag_seconds.toFixed(1)}s`,
   ]);

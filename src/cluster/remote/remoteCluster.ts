@@ -74,6 +74,10 @@ export class RemoteCluster {
   readonly #resync: Resync;
   readonly #topologyWatch: TopologyWatch;
   readonly #unsubscribe: () => void;
+  /** Shared by all senders, and adjusted to their number. */
+  readonly #limits = { capacity: MIN_QUEUE_BYTES, window: MIN_QUEUE_BYTES / 2 };
+  /** The monotonic time of the first write that was made while no member was known. */
+  #behindSinceMs: number | undefined;
   #sentWrites = 0;
   #rejectedWrites = 0;
   #rejectionLoggedMs = Number.NEGATIVE_INFINITY;
@@ -139,11 +143,9 @@ export class RemoteCluster {
     Object.assign(this.#limits, { capacity, window: Math.min(MAX_WINDOW_BYTES, capacity / 2) });
     for (const [id, member] of members)
       if (!this.#members.has(id)) this.#members.set(id, this.#open(member));
+    if (members.size > 0) this.#behindSinceMs = undefined;
     this.#routes.fill(undefined);
   }
-
-  /** Shared by all senders, and adjusted to their number. */
-  readonly #limits = { capacity: MIN_QUEUE_BYTES, window: MIN_QUEUE_BYTES / 2 };
 
   #open(member: Member): RemoteMember {
     const { localName, view, progress } = this.#deps;
@@ -161,7 +163,7 @@ export class RemoteCluster {
       },
       onRejected: (status) => this.#onRejected(member.id, status),
     };
-    return new RemoteMember(deps, member);
+    return new RemoteMember(deps, member, this.#behindSinceMs);
   }
 
   #onRejected(peer: string, status: number): void {
@@ -174,7 +176,10 @@ export class RemoteCluster {
 
   /** Queues the feed's current record, a local write, for its remote owners. `nowMs` is Unix time. */
   put(feed: FeedReader, nowMs: number): void {
-    if (this.#members.size === 0) return;
+    if (this.#members.size === 0) {
+      this.#behindSinceMs ??= this.#deps.clock.monotonicMs();
+      return;
+    }
     this.#sentWrites++;
     for (const owner of this.#ownersOf(feed)) owner.put(feed, nowMs);
   }
@@ -251,13 +256,14 @@ export class RemoteCluster {
   report(): RemoteReport {
     const nowMs = this.#deps.clock.monotonicMs();
     const members = [...this.#members.values()];
+    const behindMs = nowMs - (this.#behindSinceMs ?? nowMs);
     return {
       name: this.#deps.name,
       state: this.#state,
       members: membersOf(this.#remoteView.topology).length,
       connected: this.#connectedCount,
       lagRecords: Math.max(0, ...members.map(({ lagRecords }) => lagRecords)),
-      lagMs: Math.max(0, ...members.map((member) => member.lagMs(nowMs))),
+      lagMs: Math.max(behindMs, ...members.map((member) => member.lagMs(nowMs))),
       sentWrites: this.#sentWrites,
       rejectedWrites: this.#rejectedWrites,
       resyncs: this.#resync.stats.runs,

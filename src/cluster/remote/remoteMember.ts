@@ -3,6 +3,7 @@
  * queued, then become hints. Once a hint is lost the member must resync anyway, so nothing more is
  * stored for it: a remote cluster that stays down costs local writes almost nothing.
  */
+import { endpointOf } from '../../base/hosts.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -57,12 +58,15 @@ export class RemoteMember {
   #behindSinceMs: number | undefined;
   #lastResponseMs: number;
   #lastHintedMs: number;
+  #isOutageLogged = false;
   #isStopped = false;
 
-  constructor(deps: RemoteMemberDeps, member: Member) {
+  /** `behindSinceMs` is the monotonic time of the oldest write that was queued for no member. */
+  constructor(deps: RemoteMemberDeps, member: Member, behindSinceMs: number | undefined) {
     const { clock, hintStore, limits } = deps;
     this.#deps = deps;
     this.member = member;
+    this.#behindSinceMs = behindSinceMs;
     this.#lastResponseMs = clock.monotonicMs();
     this.#lastHintedMs = this.#lastResponseMs;
     this.#sender = new Sender({
@@ -104,6 +108,7 @@ export class RemoteMember {
       onUp: (send, _run, maxFrameBytes) => {
         log.info({ remote, peer: id }, 'connected to a node of a remote cluster');
         this.#send = send;
+        this.#isOutageLogged = false;
         topologyWatch.onUp(this, send);
         // The member may have restarted, and lost the hints that it had applied.
         this.#dispatcher.abandonBatch();
@@ -111,8 +116,9 @@ export class RemoteMember {
         onConnectionChange(id, true);
       },
       onDown: () => {
-        if (this.#send === undefined || this.#isStopped) return;
-        log.warn({ remote, peer: id }, 'lost the connection to a node of a remote cluster');
+        if (this.#isStopped) return;
+        this.#logOutage();
+        if (this.#send === undefined) return;
         this.#send = undefined;
         this.#sender.disconnect();
         this.#settleResync(false);
@@ -121,6 +127,16 @@ export class RemoteMember {
       },
       onResponses: (responses) => this.#onResponses(responses),
     });
+  }
+
+  #logOutage(): void {
+    if (this.#isOutageLogged) return;
+    this.#isOutageLogged = true;
+    const { name: remote, log } = this.#deps;
+    const { id, host, port } = this.member;
+    const problem = this.isConnected ? 'lost the connection' : 'cannot connect';
+    const fields = { remote, peer: id, address: endpointOf(host, port) };
+    log.warn(fields, `${problem} to a node of a remote cluster; retrying`);
   }
 
   #onResponses(responses: ResponseReader): void {

@@ -12,7 +12,7 @@ import { LinkKeyring } from '../transport/linkKeyring.js';
 import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
 import { RemoteCluster, type RemoteClusterDeps, type RemoteReport } from './remoteCluster.js';
 
-/** What the replicator provides. */
+/** The dependencies that the replicator provides. */
 export interface ReplicationParts
   extends Pick<
     RemoteClusterDeps,

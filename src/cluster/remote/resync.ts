@@ -35,7 +35,7 @@ export interface ResyncDeps extends Runtime {
   /** Has links of its own, so that a scan does not delay replicated writes. */
   readonly forwarder: Forwarder;
   readonly rateLimiter: RateLimiter;
-  readonly lastContact: LastContact;
+  readonly lastContact: Pick<LastContact, 'advance' | 'isSeparated'>;
   /** Returns the remote member if its link is up. */
   readonly connected: (id: string) => Member | undefined;
 }
@@ -61,7 +61,8 @@ export class Resync {
   /** The monotonic time of each outstanding resync, by member. */
   readonly #dueMs = new Map<string, number>();
   #ids: readonly string[] = [];
-  #nextPeriodicMs: number;
+  /** Undefined until the periodic resync has finished. */
+  #nextPeriodicMs: number | undefined;
   #isRunning = false;
   #isStopped = false;
 
@@ -94,10 +95,7 @@ export class Resync {
   /** Starts the next resync that is due, unless one is running. `nowMs` is monotonic. */
   tick(nowMs: number, topology: Topology): void {
     const { connected, store, forwarder } = this.#deps;
-    if (nowMs >= this.#nextPeriodicMs) {
-      this.#nextPeriodicMs = nowMs + INTERVAL_MS;
-      this.scheduleAll();
-    }
+    this.#schedulePeriodic(nowMs);
     if (this.#isRunning || this.#dueMs.size === 0 || store.isRejectingWrites) return;
     for (const [id, dueMs] of this.#dueMs) {
       const member = nowMs < dueMs ? undefined : connected(id);
@@ -110,6 +108,19 @@ export class Resync {
         if (againInMs < INTERVAL_MS) this.schedule(id, againInMs);
       });
       return;
+    }
+  }
+
+  /**
+   * The interval starts when a periodic resync ends. Otherwise one that takes longer would always
+   * be pending, and connected clusters would count as separated after a day.
+   */
+  #schedulePeriodic(nowMs: number): void {
+    if (this.#nextPeriodicMs === undefined) {
+      if (!this.isPending) this.#nextPeriodicMs = nowMs + INTERVAL_MS;
+    } else if (nowMs >= this.#nextPeriodicMs) {
+      this.#nextPeriodicMs = undefined;
+      this.scheduleAll();
     }
   }
 

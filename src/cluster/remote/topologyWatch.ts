@@ -3,6 +3,7 @@
  * and on the links to its members. The watch therefore outlives the seeds.
  */
 import { tryDecode } from '../../base/fields.js';
+import { endpointOf } from '../../base/hosts.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { RemoteConfig } from '../../config/config.js';
@@ -25,6 +26,7 @@ export interface TopologyWatchDeps extends Runtime, Pick<RemoteConfig, 'name' | 
 
 /** Identifies a link. */
 type Source = object;
+type Seed = RemoteConfig['seeds'][number];
 
 export class TopologyWatch {
   readonly #deps: TopologyWatchDeps;
@@ -32,6 +34,7 @@ export class TopologyWatch {
   /** The latest topology on each link that is up. */
   readonly #reported = new Map<Source, Topology>();
   readonly #rejecting = new Set<Source>();
+  readonly #loggedSeeds = new Set<Seed>();
   #topology: Topology | undefined;
   #isStopped = false;
 
@@ -48,7 +51,7 @@ export class TopologyWatch {
         random,
         onKeyRejected: () => this.onKeyRejected(seed),
         onUp: (send) => this.onUp(seed, send),
-        onDown: () => this.onDown(seed),
+        onDown: () => this.#onSeedDown(seed),
         onResponses: (responses) => {
           while (responses.next()) this.onResponse(seed, responses);
         },
@@ -76,6 +79,17 @@ export class TopologyWatch {
 
   onDown(source: Source): void {
     if (this.#reported.delete(source)) this.#choose();
+  }
+
+  /** Once the topology is known, the links to the members log outages. */
+  #onSeedDown(seed: Seed): void {
+    const { name: remote, log } = this.#deps;
+    this.onDown(seed);
+    if (this.#topology !== undefined || this.#isStopped) return;
+    if (this.#rejecting.has(seed) || this.#loggedSeeds.has(seed)) return;
+    this.#loggedSeeds.add(seed);
+    const address = endpointOf(seed.host, seed.port);
+    log.warn({ remote, address }, 'cannot connect to a remote cluster; retrying');
   }
 
   /** Forgets the link to a former member. */

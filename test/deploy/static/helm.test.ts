@@ -66,6 +66,15 @@ describe('the chart', () => {
       expect(JSON.stringify(await specOf(kind, values))).toContain('"port":6379');
   });
 
+  it('passes remote clusters as a setting, and their keys as a file', async () => {
+    const remote = 'us=wss://us-1.example.com:7700,wss://us-2.example.com:7700';
+    const secrets = { remoteKeys: { name: 'remotes', key: 'keys' } };
+    const manifests = await render({ config: { cluster: 'eu', remote }, secrets });
+    expect(manifests).toContain(`remote: ${remote}`);
+    expect(manifests).toContain('--remote-key-file=/etc/orlop/secrets/remote-keys');
+    expect(manifests).toMatch(/name: "remotes"\s+items:\s+- {key: "keys", path: remote-keys}/);
+  });
+
   it('admits only the nodes if networkPolicy.clients is empty', async () => {
     const { ingress } = await specOf('NetworkPolicy', { networkPolicy: { clients: [] } });
     const matchLabels = { 'app.kubernetes.io/component': 'node' };
@@ -82,7 +91,7 @@ describe('the chart', () => {
     const failure = await render({
       replicaCount: 2,
       tls: { enabled: false, clientAuth: 'required' },
-      config: { 'auth-token': 'secret', 'gossip-port': 1 },
+      config: { 'auth-token': 'secret', 'remote-key': 'us=secret', 'gossip-port': 1 },
       grpc: { enabled: true, port: 7700 },
       terminationGracePeriodSeconds: 10,
       backup: { enabled: true },
@@ -93,6 +102,7 @@ describe('the chart', () => {
       'needs tls.enabled',
       'needs tls.clientSecretName',
       'config.auth-token would put a secret into a ConfigMap',
+      'config.remote-key would put a secret into a ConfigMap',
       'config.gossip-port is set by the chart',
       'grpc.port, thrift.port and resp.port must differ',
       'must exceed preStopSleepSeconds',

@@ -9,6 +9,8 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { StatusRemote } from '../../../src/protocol/clusterStatus.js';
 import { byTier } from '../../support/tier.js';
+import { orlop } from '../support/cli.js';
+import { GrpcClient } from '../support/grpcClient.js';
 import { PortForwarder } from '../support/portForwarder.js';
 import type { TestServer } from '../support/server.js';
 import { stopClusters, TestCluster } from '../support/testCluster.js';
@@ -121,8 +123,6 @@ describe('two clusters of three nodes', () => {
       west.start(east, ['--remote-key', `east=${keyOf('east')}`, '--replicas', '2']),
     ]);
     await settle();
-    // The side that connected last has asked the other for one more resync.
-    await settle();
   });
 
   afterAll(async () => {
@@ -139,8 +139,21 @@ describe('two clusters of three nodes', () => {
     await east.waitForValue(keysOf('from east'), undefined);
     await settle();
     expect(await writeCounts()).toEqual([eastBefore + KEYS_PER_CASE, westBefore + KEYS_PER_CASE]);
-    expect(await west.metric('resync_items_total')).toBe(copied);
+    // A resync that is still due from the start may overtake a single write.
+    expect((await west.metric('resync_items_total')) - copied).toBeLessThan(KEYS_PER_CASE);
     expect(await east.remote()).toMatchObject({ name: 'west', nodes: 3, connected_nodes: 3 });
+  });
+
+  it('encrypts keys and values, also without TLS', async () => {
+    const chunks: Buffer[] = [];
+    link.onData = (chunk) => chunks.push(chunk);
+    const value = 'secret value '.repeat(1000);
+    await east.write(['secret key'], value);
+    await west.waitForValue(['secret key'], value);
+    link.onData = undefined;
+    const traffic = Buffer.concat(chunks);
+    expect(traffic.length).toBeGreaterThan(value.length);
+    expect(traffic.includes('secret')).toBe(false);
   });
 
   it('converges after writes on both sides of a cut link, and no deleted key returns', async () => {
@@ -165,11 +178,9 @@ describe('two clusters of three nodes', () => {
     link.heal();
     await settle();
     for (const region of [east, west]) {
-      expect(await region.values([...conflicts, ...rewritten])).toEqual(['east']);
-      expect(await region.values(keysOf('only west'))).toEqual(['west']);
-      expect(await region.values([...shared.slice(0, -KEYS_PER_CASE), ...unseen])).toEqual([
-        undefined,
-      ]);
+      await region.waitForValue([...conflicts, ...rewritten], 'east');
+      await region.waitForValue(keysOf('only west'), 'west');
+      await region.waitForValue([...deletedInEast, ...deletedInWest, ...unseen], undefined);
     }
     expect(await writeCounts()).toEqual([
       eastBefore + 4 * KEYS_PER_CASE,
@@ -204,7 +215,10 @@ describe('two single nodes', () => {
     folder = await mkdtemp(join(tmpdir(), 'orlop-remote-'));
     await Promise.all([east.listen(link, 1), west.listen(link, 1), writeKeyFile(keyOf('wrong'))]);
     await Promise.all([
-      east.start(west, ['--remote-key-file', join(folder, 'keys'), '--partitioner', 'range']),
+      east.start(west, [
+        ...['--remote-key-file', join(folder, 'keys')],
+        ...['--partitioner', 'range', '--grpc-port', '0'],
+      ]),
       west.start(east, ['--remote-key', `east=${keyOf('east')}`, '--data-dir', join(folder, 'w')]),
     ]);
   });
@@ -224,13 +238,23 @@ describe('two single nodes', () => {
     await east.write(keysOf('early'), 'east');
     await east.write(keysOf('deleted'), undefined);
     expect(await west.values(keysOf('early'))).toEqual([undefined]);
+    const node = east.cluster.at(0);
+    expect(node.output()).toContain('a remote cluster rejected the key');
+    const { stdout } = await orlop(['cluster', 'status', '--url', node.url, '--timeout', '30s']);
+    expect(stdout).toMatch(/^remote +state +connected +queued +lag\nwest +key_rejected +- +0 /m);
+    const grpc = new GrpcClient(`${HOST}:${node.grpcPort}`);
+    const status = await grpc.call('Cluster/GetStatus').finally(() => grpc.close());
+    const lag_seconds = expect.toSatisfy((seconds: number) => seconds > 0);
+    expect(status).toMatchObject({
+      remotes: [{ name: 'west', state: 'key_rejected', lag_seconds }],
+    });
 
     await writeKeyFile(keyOf('west'));
     await west.waitForValue(keysOf('early'), 'east');
     await west.waitForValue(keysOf('deleted'), undefined);
     await east.waitFor(SETTLED);
     expect(await east.values(keysOf('deleted'))).toEqual([undefined]);
-    expect(east.cluster.at(0).output()).not.toContain(keyOf('west'));
+    expect(node.output()).not.toContain(keyOf('west'));
   });
 
   it('keeps the siblings that both sides wrote while the link was cut', async () => {

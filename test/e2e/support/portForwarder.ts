@@ -14,6 +14,8 @@ const udpSocketFor = (host: string): UdpSocket =>
 export class PortForwarder {
   /** TCP connections accepted so far. */
   connections = 0;
+  /** Receives the bytes of all TCP connections, in both directions. */
+  onData: ((chunk: Buffer) => void) | undefined;
   /** While set, TCP connections are refused. */
   #isCut = false;
   readonly #connections = new Set<() => void>();
@@ -35,6 +37,7 @@ export class PortForwarder {
       };
       for (const socket of [client, target]) socket.on('error', close).on('close', close);
       client.pipe(target).pipe(client);
+      for (const socket of [client, target]) socket.on('data', (chunk) => this.onData?.(chunk));
       this.#connections.add(close);
     });
     this.#closers.push(() => server.close());

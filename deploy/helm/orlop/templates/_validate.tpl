@@ -55,11 +55,11 @@
 {{- $problems = append $problems "backups need an administrator: set backup.tokenSecret.name or secrets.authToken.name" }}
 {{- end }}
 
-{{- $managed := "^(name|host|replicas|data-dir|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|users)-file)$" }}
+{{- $managed := "^(name|host|replicas|data-dir|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|remote-key|users)-file)$" }}
 {{- range $name, $_ := .config }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
 {{- $problems = append $problems (printf "config.%s is not a setting: names are in lower case with hyphens, such as max-value" $name) }}
-{{- else if regexMatch "^(auth-token|cluster-key|.+-token)$" $name }}
+{{- else if regexMatch "^(auth-token|cluster-key|remote-key|.+-token)$" $name }}
 {{- $problems = append $problems (printf "config.%s would put a secret into a ConfigMap: use secrets or extraEnv" $name) }}
 {{- else if regexMatch $managed $name }}
 {{- $problems = append $problems (printf "config.%s is set by the chart: use the chart's own values" $name) }}

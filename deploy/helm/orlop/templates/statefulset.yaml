@@ -64,6 +64,9 @@ spec:
             - --kubernetes-statefulset={{ include "orlop.fullname" . }}
             - --replicas={{ int .Values.replicationFactor }}
             - --cluster-key-file=/etc/orlop/secrets/cluster-key
+            {{- if .Values.secrets.remoteKeys.name }}
+            - --remote-key-file=/etc/orlop/secrets/remote-keys
+            {{- end }}
             {{- if .Values.secrets.users.name }}
             - --users-file=/etc/orlop/secrets/users.yaml
             {{- end }}
@@ -166,7 +169,7 @@ spec:
             defaultMode: 288
             sources:
               {{- range $secret, $path := dict "clusterKey" "cluster-key" "authToken" "auth-token"
-                  "users" "users.yaml" "dataKey" "data-key" }}
+                  "users" "users.yaml" "dataKey" "data-key" "remoteKeys" "remote-keys" }}
               {{- if (get $.Values.secrets $secret).name }}
               {{- include "orlop.secretSource" (list (get $.Values.secrets $secret) $path)
                   | nindent 14 }}

@@ -76,7 +76,14 @@ class FakeLink {
   }
 }
 
-function setUp(topology = REMOTE, peerContacts: (nowMs: number) => Contact[] = () => []) {
+/** With `null`, the seed does not respond. */
+function setUp(
+  topology: Topology | null = REMOTE,
+  peerContacts: (nowMs: number) => Contact[] = () => [],
+) {
+  const warnings: object[] = [];
+  const warn = (fields: object, message: string): void =>
+    void warnings.push({ ...fields, message });
   const timers = new ManualTimers();
   const links: FakeLink[] = [];
   const view = new ClusterView();
@@ -90,7 +97,7 @@ function setUp(topology = REMOTE, peerContacts: (nowMs: number) => Contact[] = (
     clock: timers,
     timers,
     random: systemRandom,
-    log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    log: { debug: ignore, info: ignore, warn, error: ignore },
     view,
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => links[links.push(new FakeLink(deps)) - 1] as FakeLink,
@@ -125,9 +132,11 @@ function setUp(topology = REMOTE, peerContacts: (nowMs: number) => Contact[] = (
     }
     return keys;
   };
-  linkTo(SEED_PORT).connect();
-  linkTo(SEED_PORT).push(topology);
-  return { cluster, links, linkTo, tick, write, deliver };
+  if (topology !== null) {
+    linkTo(SEED_PORT).connect();
+    linkTo(SEED_PORT).push(topology);
+  }
+  return { cluster, links, linkTo, tick, write, deliver, warnings };
 }
 
 /** Connects to the only remote member, and then loses the connection. */
@@ -175,6 +184,36 @@ describe('during an outage', () => {
     link.connect();
     expect(deliver(link)).toEqual([]);
     expect(link.acknowledge(OP_RESYNC)).toEqual(['east/a']);
+  });
+});
+
+describe('a remote cluster that has not been reached since the start', () => {
+  it('lags from the first write until it has been asked to resync', () => {
+    const { cluster, linkTo, tick, write } = setUp(null);
+    tick(1_000);
+    write('unsent');
+    tick(5_000);
+    expect(cluster.report()).toMatchObject({ state: 'disconnected', lagMs: 5_000 });
+    linkTo(SEED_PORT).connect();
+    linkTo(SEED_PORT).push(REMOTE);
+    linkTo(2).connect();
+    tick(1_000);
+    expect(cluster.report().lagMs).toBe(6_000);
+    linkTo(2).acknowledge(OP_RESYNC);
+    expect(cluster.report().lagMs).toBe(0);
+  });
+
+  it('is logged once for each address that does not respond', () => {
+    const { linkTo, warnings } = setUp(null);
+    for (let attempt = 0; attempt < 3; attempt++) linkTo(SEED_PORT).deps.onDown();
+    linkTo(SEED_PORT).connect();
+    linkTo(SEED_PORT).push(firstTopology([member('x', { clientAddress: 'private:2' })]));
+    for (let attempt = 0; attempt < 3; attempt++) linkTo(2).deps.onDown();
+    const message = expect.stringContaining('cannot connect');
+    expect(warnings).toEqual([
+      { remote: 'west', address: 'seed:1', message },
+      { remote: 'west', address: 'private:2', peer: 'x', message },
+    ]);
   });
 });
 
