@@ -61,12 +61,7 @@ import { type Batch, BatchCall } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
 import type { CallPolicy } from './call.js';
 import { acquireLock, type Lock, type LockDeps, type LockOptions } from './lock.js';
-import {
-  keysOfBatch,
-  MAX_BATCH_KEYS,
-  NearCache,
-  type NearCacheStats,
-} from './nearCache/nearCache.js';
+import { NearCache, type NearCacheStats } from './nearCache/nearCache.js';
 import {
   type CallOptions,
   type ClientOptions,
@@ -658,8 +653,8 @@ export class Client<V = unknown> {
     const batch = build();
     if (batch.count === 0) return batch.result();
     const near = this.#near;
-    if (near !== undefined && batch.readOnly && batch.count <= MAX_BATCH_KEYS)
-      return Promise.all(keysOfBatch(batch).map((key) => this.get(key, options))) as Promise<T>;
+    const keys = near?.keysToSplit(batch, options);
+    if (keys) return Promise.all(keys.map((key) => this.get(key, options))) as Promise<T>;
     if (!batch.readOnly) this.#readThrough.invalidateMany(batch);
     const result = new Promise<T>((resolve, reject) => {
       const timeoutMs = this.#timeoutMs(options);

@@ -134,7 +134,8 @@ async function write(oracle: Oracle, fault?: Promise<unknown>, onWrite?: () => v
     }
     for (const state of seen) {
       const report = await reportOf(state.reader);
-      for (const { value } of oracle.judge(report)) if (value > lastValue) state.newValues.add(value);
+      for (const { value } of oracle.judge(report))
+        if (value > lastValue) state.newValues.add(value);
       state.ownReads += report.ownReads.length;
     }
   }

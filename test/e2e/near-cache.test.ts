@@ -1,5 +1,5 @@
 /** The near cache against a real node. `near-cache-oracle.test.ts` has the cluster and faults. */
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   type Client,
   type ClientOptions,
@@ -7,6 +7,8 @@ import {
   connect,
   SerializerMismatchError,
 } from '../../src/client/index.js';
+import { PortForwarder } from './support/portForwarder.js';
+import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const LIMIT = { timeout: 10_000, interval: 5 };
@@ -14,18 +16,26 @@ let server: TestServer;
 let other: Client;
 const clients: Client[] = [];
 
+const folder = new SecretFolder();
+
+function writeUsers(prefixes: string[]): string {
+  const users = { admin: ['admin'], limited: ['limited'] };
+  return folder.write('users.yaml', usersFile(users, { limited: [{ allow: ['read'], prefixes }] }));
+}
+
 beforeAll(async () => {
-  server = await startServer();
-  other = connect(server.url);
+  server = await startServer({ flags: ['--users-file', writeUsers(['a:', 'b:'])] });
+  other = connect(server.url, { token: keyOf('admin') });
 });
 afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())));
 afterAll(async () => {
   await other.close();
   await server.stop();
+  folder.remove();
 });
 
-function open(options: ClientOptions = {}): Client {
-  const client = connect(server.url, { nearCache: {}, ...options });
+function open(options: ClientOptions = {}, url = server.url): Client {
+  const client = connect(url, { nearCache: {}, token: keyOf('admin'), ...options });
   clients.push(client);
   return client;
 }
@@ -44,10 +54,8 @@ function cached<T>(client: Client, read: () => Promise<T>): Promise<T> {
 describe('a near cache', () => {
   it.each<[string, (client: Client, key: string) => Promise<unknown>, unknown]>([
     ['set', (client, key) => client.set(key, '2'), '2'],
-    ['set with bytes as the key', (client, key) => client.set(Buffer.from(key), '2'), '2'],
     ['setMany', (client, key) => client.setMany([[key, '2']]), '2'],
     ['del', (client, key) => client.del(key), undefined],
-    ['delMany', (client, key) => client.delMany([key]), undefined],
     ['touch', (client, key) => client.touch(key, new Date(1)), undefined],
     ['call', (client, key) => client.call('DEL', 'another key', key), undefined],
     ['clear', (client) => client.clear(), undefined],
@@ -81,10 +89,58 @@ describe('a near cache', () => {
     for (const writer of [client, other]) {
       await client.set('tagged', 1, { tags: ['t'] });
       expect(await cached(client, () => client.get('tagged'))).toBe(1);
+      expect(await cached(client, () => client.get('tagged', { tags: ['t'] }))).toBe(1);
+      expect(await cached(client, () => client.getMany(['tagged']))).toEqual([1]);
+      expect(await client.get('tagged', { tags: ['u'] })).toBeUndefined();
       await writer.invalidateTags(['t']);
       if (writer === client) expect(await client.get('tagged')).toBeUndefined();
       else await expect.poll(() => client.get('tagged'), LIMIT).toBeUndefined();
     }
+  });
+
+  it('notices an invalidated tag outside its prefix at once', async () => {
+    const client = open({ nearCache: { prefix: 'page:' } });
+    await other.set('page:1', 1, { tags: ['pages'] });
+    expect(await cached(client, () => client.get('page:1'))).toBe(1);
+    await other.invalidateTags(['pages']);
+    expect(await client.get('page:1')).toBeUndefined();
+  });
+
+  it('sees the value that its own getOrSet has put in place of an invalidated one', async () => {
+    const client = open();
+    const read = (value: number) => client.getOrSet('loaded', () => value, { tags: ['loads'] });
+    expect(await cached(client, () => read(1))).toBe(1);
+    await client.invalidateTags(['loads']);
+    expect([await read(2), await read(3), await client.get('loaded')]).toEqual([2, 2, 2]);
+  });
+
+  it('keeps its contents over a reconnect, except for what was written meanwhile', async () => {
+    const forwarder = new PortForwarder();
+    onTestFinished(() => forwarder.close());
+    const host = '127.0.0.1';
+    const port = await forwarder.forwardTcp({ host, port: 0 }, { host, port: server.port });
+    const client = open({}, `ws://${host}:${port}`);
+    await other.setMany(Object.entries({ kept: 1, changed: 1 }));
+    await cached(client, () => client.getMany(['kept', 'changed']));
+    forwarder.cut();
+    await other.set('changed', 2);
+    forwarder.heal();
+    await expect.poll(() => client.get('changed'), LIMIT).toBe(2);
+    await cached(client, () => client.get('changed'));
+    const misses = client.nearCache?.misses;
+    expect(await client.get('kept')).toBe(1);
+    expect(client.nearCache?.misses).toBe(misses);
+  });
+
+  it('works for a role with prefixes, and forgets keys that the role loses', async () => {
+    const client = open({ token: keyOf('limited') });
+    await other.setMany(Object.entries({ 'a:1': 1, 'b:1': 1 }));
+    await cached(client, () => client.getMany(['a:1', 'b:1']));
+    await other.set('a:1', 2);
+    await expect.poll(() => client.get('a:1'), LIMIT).toBe(2);
+    writeUsers(['a:']);
+    const read = () => client.get('b:1').catch(({ code }) => code);
+    await expect.poll(read, LIMIT).toBe('FORBIDDEN');
   });
 
   it('gives each caller a value of its own', async () => {

@@ -29,6 +29,7 @@ import {
 } from '../../protocol/wire.js';
 import type { Batch } from '../batchCall.js';
 import type { CallPolicy } from '../call.js';
+import type { CallOptions } from '../options.js';
 import type { SessionTracker } from '../readYourWrites.js';
 import type { Router } from '../routing/router.js';
 import { SingleCall } from '../singleCall.js';
@@ -40,9 +41,9 @@ import type { NearCacheSettings } from './options.js';
 
 /** The current state of a near cache, available as `client.nearCache`. */
 export interface NearCacheStats {
-  /** Reads that it has answered. */
+  /** Reads of a key that it has answered. A tagged entry takes several. */
   readonly hits: number;
-  /** Reads that it may answer, but passed to a node. */
+  /** Reads of a key that it could have cached, but passed to a node. */
   readonly misses: number;
   /** The number of keys, including those that it cannot serve at the moment. */
   readonly items: number;
@@ -70,7 +71,7 @@ interface Watch {
 const MAX_LAG_MS = 2000;
 const WATCH_RETRY_MS = 10_000;
 /** A larger `getMany` bypasses the near cache: a call per key could fill the call queue. */
-export const MAX_BATCH_KEYS = 1000;
+const MAX_BATCH_KEYS = 1000;
 const ignore = (): void => undefined;
 
 const isLive = (stream: Entry['stream'], nowMs: number): boolean =>
@@ -151,7 +152,22 @@ export class NearCache {
     if (opcode !== OP_GET || namespace === NAMESPACE_STRONG) return false;
     if ((flags & ~FLAG_WITH_META) !== 0 || (encoding !== 0 && encoding !== TYPE_TAGGED))
       return false;
+    return this.#covers(key);
+  }
+
+  #covers(key: Key | undefined): boolean {
     return typeof key === 'string' && key.startsWith(this.#settings.prefix);
+  }
+
+  /** The keys of a `getMany` that may have hits, to be read one by one; otherwise undefined. */
+  keysToSplit(batch: Batch<unknown>, options: CallOptions | undefined): Key[] | undefined {
+    if (!batch.readOnly || batch.count > MAX_BATCH_KEYS) return undefined;
+    const isLevelOne = options?.level ? options.level === 'one' : this.#isDefaultLevelOne;
+    if (!isLevelOne || options?.nearCache === false) return undefined;
+    // Throws for an option that only `get` has.
+    batch.request(0);
+    const keys = keysOfBatch(batch);
+    return keys.some((key) => this.#covers(key)) ? keys : undefined;
   }
 
   #read(call: SingleCall<unknown>, request: Request, nowMs: number): void {
@@ -243,7 +259,7 @@ export class NearCache {
   }
 }
 
-export function keysOfBatch(batch: Batch<unknown>): Key[] {
+function keysOfBatch(batch: Batch<unknown>): Key[] {
   return Array.from({ length: batch.count }, (_, index) => batch.keyAt(index));
 }
 

@@ -12,6 +12,7 @@ import {
 import { InvalidArgumentError } from '../../../src/protocol/errors.js';
 import { SessionToken } from '../../../src/protocol/sessionToken.js';
 import { STATUS } from '../../../src/protocol/status.js';
+import { TAG_KEY_PREFIX, TOKEN_LENGTH } from '../../../src/protocol/taggedEntry.js';
 import {
   ENCODING_UTF8,
   OP_CHANGES,
@@ -146,6 +147,55 @@ describe('filling', () => {
   });
 });
 
+describe('own writes', () => {
+  const tags = new Map([['t', 'x'.repeat(TOKEN_LENGTH)]]);
+  const key = `${TAG_KEY_PREFIX}k`;
+
+  // The scripted node reports no changes, so only the client can have removed the entry.
+  it.each<[string, (client: Client) => Promise<unknown>]>([
+    ['set', (client) => client.set(key, 1)],
+    ['set with bytes as the key', (client) => client.set(Buffer.from(key), 1)],
+    ['set with tags', (client) => client.set(key, 1, { tags })],
+    ['set of another serializer', (client) => client.withSerializer('json').set(key, 1)],
+    ['setWithMeta', (client) => client.setWithMeta(key, 1)],
+    ['setMany', (client) => client.setMany([[key, 1]])],
+    ['del', (client) => client.del(key)],
+    ['delWithMeta', (client) => client.delWithMeta(key)],
+    ['delMany', (client) => client.delMany([key])],
+    ['touch', (client) => client.touch(key, 1)],
+    ['incr', (client) => client.incr(key)],
+    ['decr', (client) => client.decr(key)],
+    ['rateLimit', (client) => client.rateLimit(key, { limit: 1, window: 1000 })],
+    ['putSibling', (client) => client.putSibling(key, 1, '')],
+    ['HSET', (client) => client.call('HSET', key, 'field', 1)],
+    ['RENAME', (client) => client.call('RENAME', 'source', key)],
+    ['EVAL', (client) => client.call('EVAL', 'return 1', 2, 'source', key)],
+    ['invalidateTags', (client) => client.invalidateTags(['k'])],
+  ])('%s removes the entry of its key, and no other', async (_, write) => {
+    const { client, read } = await watching();
+    await read(key);
+    await read('other');
+    expect(isHit(client, key)).toBe(true);
+    track(write(client));
+    expect([isHit(client, key), isHit(client, 'other')]).toEqual([false, true]);
+  });
+
+  it('leaves the entry to writes of the strong key with the same name', async () => {
+    const { client, read } = await watching();
+    await read('k');
+    track(client.strong.set('k', 1));
+    track(client.strong.del('k'));
+    track(client.lock('k'));
+    expect(isHit(client, 'k')).toBe(true);
+  });
+
+  it('turns read-your-writes on, unless the session option says otherwise', () => {
+    const env = new FakeEnvironment();
+    expect(env.connect({ nearCache: {} }).session).toBeDefined();
+    expect(env.connect({ nearCache: {}, session: false }).session).toBeUndefined();
+  });
+});
+
 describe('serving', () => {
   it('stops 2 s after the last sign of the node, even if no timer has run', async () => {
     const { env, client, read } = await watching();
@@ -260,6 +310,11 @@ describe('limits', () => {
     ]);
     track(client.delMany([...'bc'].map((letter) => letter.repeat(100))));
     expect(client.nearCache).toMatchObject({ items: 0, bytes: 0 });
+  });
+
+  it('refuses the same options of getMany as without a near cache', async () => {
+    const { client } = await watching();
+    await expect(client.getMany(['k'], { tags: ['t'] } as object)).rejects.toThrow(/tags/);
   });
 
   it.each([
