@@ -40,6 +40,8 @@ export const FEED_LOG: u32 = 1;
 export const FEED_PEERS: u32 = 2;
 /** Shares the tail of FEED_PEERS, but does not make deletes and expiry leave tombstones. */
 export const FEED_WATCH: u32 = 4;
+/** Set with FEED_WATCH in an arena that never has another consumer: records omit the value. */
+export const FEED_KEYS_ONLY: u32 = 8;
 
 /** Segment size limits. The smallest automatic size holds the longest key. */
 export const SEGMENT_BYTES_MIN: u32 = 4096;

@@ -24,9 +24,9 @@
 import { copyBytes } from "../base/bytes";
 import { COUNTER_FEED_DEFERRED, COUNTER_FEED_RECORDS, count } from "../base/counters";
 import {
-  FEED_LOG, FEED_PEERS, FEED_WATCH, H_CLEAR_VERSION, H_FEED_CONSUMERS, L_FEED_HEAD,
-  L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_, feedBytes_,
-  feedRing, laneAt, laneBlock,
+  FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_CLEAR_VERSION, H_FEED_CONSUMERS,
+  L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_,
+  feedBytes_, feedRing, laneAt, laneBlock,
 } from "../base/layout";
 import { holdsGate } from "../memory/exclusiveSection";
 import { hashKey } from "../memory/hash";
@@ -117,10 +117,16 @@ function recordBytes(keyLength: u32, length: u32): u32 {
   return (RECORD_HEADER_BYTES + keyLength + length + 7) & ~7;
 }
 
+/** How many bytes of a value of `length` bytes its record holds. */
+@inline
+function recordedLength(length: u32): u32 {
+  return batchConsumers & FEED_KEYS_ONLY ? 0 : length;
+}
+
 /** Whether a record of this shape could ever be published. */
 @inline
 export function fitsFeed(keyLength: u32, length: u32): bool {
-  return !feedEnabled || recordBytes(keyLength, length) <= feedBytes_ / 2;
+  return !feedEnabled || recordBytes(keyLength, recordedLength(length)) <= feedBytes_ / 2;
 }
 
 /** The free bytes of this lane's ring, or -1 if writes are not published. */
@@ -173,7 +179,7 @@ export function prepareItem(item: u32): bool {
 
 function prepareRecordOf(item: u32): bool {
   const keyLength = itemKeyLength(item);
-  const length = valueLength(item);
+  const length = recordedLength(valueLength(item));
   const bytes = recordBytes(keyLength, length);
   const at = reserveRecord(bytes);
   if (at == 0) return false;
@@ -182,7 +188,7 @@ function prepareRecordOf(item: u32): bool {
   const expiry = itemExpiryMs(item);
   writeRecordHeader(at, kind, encoding, keyLength, itemVersion(item), expiry, length);
   copyBytes(at + RECORD_HEADER_BYTES, itemKeyAt(item), keyLength);
-  copyValue(at + RECORD_HEADER_BYTES + keyLength, item, length);
+  if (length != 0) copyValue(at + RECORD_HEADER_BYTES + keyLength, item, length);
   store<u32>(at, bytes);
   return true;
 }
@@ -263,7 +269,8 @@ function wasApplied(at: u32): bool {
   const item = entryItem(foundEntry);
   const version = load<u64>(at, RECORD_VERSION);
   if (itemVersion(item) != version) return itemVersion(item) > version;
-  return matchesItem(at, item);
+  // A watcher may get a change twice, but must not miss one.
+  return (atomic.load<u32>(H_FEED_CONSUMERS) & FEED_KEYS_ONLY) != 0 || matchesItem(at, item);
 }
 
 /** Whether the record at `at` has the content of `item`, given equal keys and versions. */

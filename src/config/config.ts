@@ -301,16 +301,17 @@ const FEED_MARGIN_BYTES = 66 * 1024;
 const MIN_FEED_BYTES = 8 * 1024 * 1024;
 
 /** Size of each lane's change feed ring. */
-export function feedBytes(maxValueBytes: number): number {
+export function feedBytes(maxValueBytes: number, keysOnly = false): number {
+  if (keysOnly) return MIN_FEED_BYTES;
   // The largest record must fit in half the ring, whose size is a power of two.
   const bytes = Math.max(MIN_FEED_BYTES, 2 * (maxValueBytes + FEED_MARGIN_BYTES));
   return 2 ** Math.ceil(Math.log2(bytes));
 }
 
 /** Size of one thread's inbox, outbox and feed, rounded up. */
-export function laneBytes(maxValueBytes: number): number {
+export function laneBytes(maxValueBytes: number, keysOnlyFeed = false): number {
   const [batchBytes, pageBytes] = [1024 * 1024, 65_536];
   const inboxBytes = batchBytes + maxFrameBytes(maxValueBytes) + pageBytes;
   const outboxBytes = batchBytes + maxValueBytes + 4 * pageBytes;
-  return inboxBytes + outboxBytes + feedBytes(maxValueBytes);
+  return inboxBytes + outboxBytes + feedBytes(maxValueBytes, keysOnlyFeed);
 }

@@ -14,12 +14,16 @@ const PAGE_BYTES = 65_536;
  * The largest WebAssembly memory minus its last page, which stays unused so pointers never wrap.
  */
 const ARENA_BYTES = 65_535 * PAGE_BYTES;
+/** The core's control area and the eviction watermarks. */
+const ARENA_OVERHEAD_BYTES = 3 * PAGE_BYTES;
 
 /** The most item memory in one arena, rounded down to whole MiB. */
-function arenaCapacity(threads: number, maxValueBytes: number, hasDataLog: boolean): number {
-  // One lane each for the main thread, the I/O threads and the data log's background jobs.
-  const lanes = 1 + threads + (hasDataLog ? 1 : 0);
-  const bytes = ARENA_BYTES - PAGE_BYTES - lanes * laneBytes(maxValueBytes);
+function arenaCapacity(values: Values): number {
+  const hasDataLog = values['data-dir'] !== undefined;
+  // One lane each for the main thread, the I/O threads, the data log's background jobs and the tier.
+  const lanes = 1 + values.threads + (hasDataLog ? 1 : 0) + (values.tier === undefined ? 0 : 1);
+  const lane = laneBytes(values['max-value'], !hasDataLog && !mayGossip(values));
+  const bytes = ARENA_BYTES - ARENA_OVERHEAD_BYTES - lanes * lane;
   return Math.max(0, Math.floor(bytes / MIB) * MIB);
 }
 
@@ -27,8 +31,7 @@ function arenaCapacity(threads: number, maxValueBytes: number, hasDataLog: boole
 function checkMemory(values: Values): void {
   const { threads, memory, arenas } = values;
   const constraints = `${threads} threads and values up to ${formatSize(values['max-value'])}`;
-  const hasDataLog = values['data-dir'] !== undefined;
-  const capacity = arenaCapacity(threads, values['max-value'], hasDataLog);
+  const capacity = arenaCapacity(values);
   if (capacity === 0) {
     throw new InputError(`${constraints} leave no memory for items. Lower threads or max-value.`);
   }

@@ -64,7 +64,10 @@ export async function openStore(
   const folder = config.dataDir;
   if (folder === undefined) {
     const lanes = laneCount(threads, false);
-    const store = Store.create({ ...config, lanes, feedBytes: feedBytes(config.maxValueBytes) });
+    // Without peers only watchers read the feeds, and they get no values.
+    const keysOnlyFeeds = !config.cluster.gossipEnabled;
+    const rings = feedBytes(config.maxValueBytes, keysOnlyFeeds);
+    const store = Store.create({ ...config, lanes, feedBytes: rings, keysOnlyFeeds });
     return { store, log: undefined, loadingServer: undefined };
   }
   const keys = new DataKeys(config.dataKeys ?? []);

@@ -65,6 +65,8 @@ export interface ArenaOptions {
    * feeds. While publishing is on, items larger than half the ring are rejected.
    */
   readonly feedBytes?: number | undefined;
+  /** Records omit values, so the rings can be small, but only `watch` can consume them. */
+  readonly keysOnlyFeeds?: boolean | undefined;
   /** Disabled by default. */
   readonly tier?: TierOptions | undefined;
   readonly build?: CoreBuild | undefined;
@@ -202,9 +204,13 @@ export class Arena {
    */
   publish(on: boolean, consumer: FeedConsumer = 'log'): void {
     if (on) this.#checkFeeds();
-    const bit = this.constant(FEED_BITS[consumer]);
+    const { keysOnlyFeeds } = this.geometry;
+    if (on && keysOnlyFeeds && consumer !== 'watch')
+      throw new InputError('the arena was created with feeds that omit values');
+    const bits =
+      this.constant(FEED_BITS[consumer]) | (keysOnlyFeeds ? this.constant('FEED_KEYS_ONLY') : 0);
     const consumers = this.#feedConsumers;
-    this.#core.functions.setFeedConsumers(on ? consumers | bit : consumers & ~bit);
+    this.#core.functions.setFeedConsumers(on ? consumers | bits : consumers & ~bits);
   }
 
   isPublishing(consumer: FeedConsumer): boolean {

@@ -50,6 +50,7 @@ export interface ArenaGeometry {
   readonly inboxBytes: number;
   readonly outboxBytes: number;
   readonly feedBytes: number;
+  readonly keysOnlyFeeds: boolean;
   /** 0 lets the core choose. */
   readonly segmentBytes: number;
   readonly maxValueBytes: number;
@@ -62,6 +63,7 @@ export interface GeometryOptions {
   readonly lanes: number;
   readonly maxValueBytes?: number | undefined;
   readonly feedBytes?: number | undefined;
+  readonly keysOnlyFeeds?: boolean | undefined;
   readonly segmentBytes?: number | undefined;
 }
 
@@ -90,7 +92,9 @@ function checkInteger(name: string, value: number, min: number, max: number): vo
   throw new InputError(`${name} must be an integer from ${min} to ${max}, got ${value}`);
 }
 
-function checkOptions(options: Required<{ [K in keyof GeometryOptions]: number }>): void {
+function checkOptions(
+  options: Record<Exclude<keyof GeometryOptions, 'keysOnlyFeeds'>, number>,
+): void {
   checkInteger('the number of lanes', options.lanes, 1, LANES_MAX);
   checkInteger('the maximum value size', options.maxValueBytes, 1, MAX_VALUE_BYTES_MAX);
   checkInteger('the feed size', options.feedBytes, 0, FEED_BYTES_MAX);
@@ -137,8 +141,8 @@ export function computeGeometry(options: GeometryOptions): ArenaGeometry {
   const storeBytes = Math.floor(options.memoryBytes / CACHE_LINE_BYTES) * CACHE_LINE_BYTES;
   const pages = Math.ceil((storeBytes + overheadBytes) / PAGE_BYTES);
   if (pages > PAGES_MAX) throwTooLarge(options);
-  const { lanes, segmentBytes = 0 } = options;
-  return { ...buffers, lanes, storeBytes, segmentBytes, pages };
+  const { lanes, keysOnlyFeeds = false, segmentBytes = 0 } = options;
+  return { ...buffers, lanes, storeBytes, keysOnlyFeeds, segmentBytes, pages };
 }
 
 function throwTooLarge(options: GeometryOptions): never {

@@ -102,7 +102,7 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   unsubscribe: [{ needs: '' }],
   watch: [{ needs: 'read' }, { needs: 'read', request: { flags: wire.FLAG_EXACT } }],
   unwatch: [{ needs: '' }],
-  // It has no key, so the test of the roles leaves it out; `watch.test.ts` covers its filtering.
+  // It has no key and several responses, and so a test of its own.
   changes: [],
   sync_changes: [{ needs: '' }],
   txn: [
@@ -268,6 +268,14 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
       }
       await socket.close();
     }
+  });
+
+  it('may open a change stream only if it may read some keys', async () => {
+    const socket = await RawSocket.connect((servers[0] as TestServer).url, keyOf(role));
+    const { status } = await socket.request({ id: 1, opcode: wire.OP_CHANGES });
+    const mayRead = KEYS.some((_, n) => isGranted(role, n, 'read'));
+    expect(statusName(status)).toBe(mayRead ? 'OK' : 'FORBIDDEN');
+    await socket.close();
   });
 
   it('may not send the commands of nodes', async () => {

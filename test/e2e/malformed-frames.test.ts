@@ -42,7 +42,7 @@ const MALFORMED: readonly (readonly [string, Uint8Array, number | undefined])[] 
 const REJECTED: readonly (readonly [string, number, number, number])[] = [
   ['an unknown opcode', 8, 0xff, STATUS.UNSUPPORTED],
   ['opcode zero', 8, 0, STATUS.UNSUPPORTED],
-  ['a lease', 8, 0x20, STATUS.UNSUPPORTED],
+  ['a reserved opcode', 8, 0x20, STATUS.UNSUPPORTED],
   ['a topology request with a key', 8, 0x30, STATUS.BAD_REQUEST],
   ['a reserved topology request', 8, 0x3f, STATUS.UNSUPPORTED],
   ['a reserved pub/sub request', 8, 0x4f, STATUS.UNSUPPORTED],

@@ -36,14 +36,17 @@ let cluster: TestCluster;
 
 function writeUsers(
   prefix: string,
-  others: Record<string, string[]> = { eve: ['reader'] },
+  others: Record<string, string[]> = { eve: ['reader'], joe: ['reader'] },
 ): string {
   const roles = { some: [{ allow: ['read'], prefixes: [prefix] }] };
   return folder.write('users.yaml', usersFile({ ann: ['some'], bob: ['admin'], ...others }, roles));
 }
 
+const denyCommands = (...names: string[]): string =>
+  folder.write('firewall.yaml', JSON.stringify({ 'denied-commands': names }));
+
 beforeAll(async () => {
-  const flags = ['--users-file', writeUsers('a:')];
+  const flags = ['--users-file', writeUsers('a:'), '--firewall-file', denyCommands()];
   [server, cluster] = await Promise.all([
     startServer({ flags: [...flags, '--threads', '2', '--arenas', '2'] }),
     TestCluster.start(),
@@ -189,6 +192,14 @@ it('resets a connection that does not read and a loop that does not iterate', as
   expect(await synced(slow)).toEqual(['again']);
 });
 
+it('reports a transaction of more values than the feed holds', async () => {
+  const client = clientOf(server.url);
+  const { until } = await collect(client, '{m}');
+  const value = 'x'.repeat(5 * 1024 * 1024);
+  await client.call('MSET', '{m}1', value, '{m}2', value);
+  await until('set {m}2');
+});
+
 it('watches single keys, and refuses bad requests and positions', async () => {
   const writer = clientOf(server.url);
   const raw = await rawWatcher('k', FLAG_EXACT);
@@ -225,14 +236,24 @@ it('shows only readable keys, resets when roles change, and ends for a removed u
   await expect(ann.watch('b:').next()).rejects.toMatchObject({ code: 'FORBIDDEN' });
   const { lines, until } = await collect(ann, '');
   const eve = await collect(clientOf(server.url, { token: keyOf('eve') }), 'e:');
+  const joe = await collect(clientOf(server.url, { token: keyOf('joe') }), '');
   for (const key of ['b:1', 'a:1']) await bob.set(key, 0);
   await until('set a:1');
-  await untilLogged(server, 'users file reloaded', () => writeUsers('b:', {}));
+  await untilLogged(server, 'users file reloaded', () => writeUsers('b:', { joe: ['monitor'] }));
   await until('reset');
   for (const key of ['a:2', 'b:2']) await bob.set(key, 0);
   await until('set b:2');
   expect(lines).toEqual(['set a:1', 'reset', 'set b:2']);
   expect(await eve.ended).toMatchObject({ code: 'UNAUTHENTICATED' });
+  expect(await joe.ended).toMatchObject({ code: 'FORBIDDEN' });
+  expect(joe.lines).not.toContain('set a:2');
+});
+
+it('ends a watch when the firewall begins to deny it', async () => {
+  const { ended } = await collect(clientOf(server.url), '');
+  cleanups.push(() => untilLogged(server, 'firewall file reloaded', () => denyCommands()));
+  denyCommands('watch');
+  expect(await ended).toMatchObject({ code: 'FORBIDDEN' });
 });
 
 it('prints changes with orlop watch', async () => {

@@ -110,8 +110,9 @@ export class NodeStream {
   }
 
   /**
-   * Returns the function that ends the watch. It does not keep the process alive. Throws
-   * `InvalidArgumentError` for a lone surrogate.
+   * Returns the function that ends the watch. The connection keeps the process alive, like the
+   * client's others, but the wait for a reconnect does not. Throws `InvalidArgumentError` for a
+   * lone surrogate.
    */
   watch(target: WatchTarget, listener: ChangeListener): () => void {
     const [flags, given] = 'key' in target ? [FLAG_EXACT, target.key] : [0, target.prefix];

@@ -128,13 +128,14 @@ export class StoreAccess {
    * `MUST_WAIT` if a feed's consumers are behind, and otherwise the error status.
    */
   checkRoom(writes: readonly Write[]): number {
+    const { feedBytes, keysOnlyFeeds } = this.#store.geometry;
     const records = new Map<Lane, { total: number; largest: number }>();
     for (const { key, item } of writes) {
       const lane = this.#laneOf(key);
       const valueBytes = item?.value.length ?? 0;
       const status = item === undefined ? STATUS.OK : lane.checkFits(key.length, valueBytes);
       if (status !== STATUS.OK) return status;
-      const bytes = RECORD_OVERHEAD_BYTES + key.length + valueBytes;
+      const bytes = RECORD_OVERHEAD_BYTES + key.length + (keysOnlyFeeds ? 0 : valueBytes);
       const { total = 0, largest = 0 } = records.get(lane) ?? {};
       records.set(lane, { total: total + bytes, largest: Math.max(largest, bytes) });
     }
@@ -142,7 +143,7 @@ export class StoreAccess {
     for (const [lane, { total, largest }] of records) {
       // Records do not wrap, so the end of the ring can waste almost one.
       if (total + largest <= lane.feedFreeBytes) continue;
-      if (total + largest > this.#store.geometry.feedBytes) return STATUS.NO_SPACE;
+      if (total + largest > feedBytes) return STATUS.NO_SPACE;
       status = MUST_WAIT;
     }
     return status;

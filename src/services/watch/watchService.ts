@@ -8,7 +8,7 @@ import type { Timer, Timers } from '../../base/timers.js';
 import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';
 import { CHANGE_HEADER_BYTES, CHANGE_RESET } from '../../protocol/changes.js';
-import { commandOf } from '../../protocol/commands.js';
+import { COMMANDS, commandOf } from '../../protocol/commands.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -57,6 +57,7 @@ const BLOCKED_MS = 10;
 const TICKET_MS = 1000;
 const POSITION_FLAGS = FLAG_VERSION | FLAG_CURSOR;
 const RESET = new Uint8Array(CHANGE_HEADER_BYTES).fill(CHANGE_RESET, 0, 1);
+const READ_COMMANDS = COMMANDS.filter(({ opcode }) => opcode === OP_WATCH || opcode === OP_CHANGES);
 const ALL_KEYS = new KeyScope(['']);
 
 export class WatchService implements Service {
@@ -89,6 +90,10 @@ export class WatchService implements Service {
   close(session: Session): void {
     this.#filterBytes -= this.#filters.get(session)?.bytes ?? 0;
     this.#filters.delete(session);
+    this.#endStream(session);
+  }
+
+  #endStream(session: Session): void {
     if (!this.#streams.delete(session) || this.#streams.size > 0) return;
     this.#ticketTimer?.cancel();
     // Ends the wait, which would keep this service in memory.
@@ -167,12 +172,22 @@ export class WatchService implements Service {
     for (const stream of this.#streams.values()) {
       const { session } = stream;
       if (session.isRevoked || !(stream.isStarted || ring.isComplete(stream.ticket))) continue;
-      if (session.memoryBytes > MAX_UNREAD_BYTES) retryMs = Math.min(retryMs, BLOCKED_MS);
+      if (!mayWatch(session)) this.#forbid(stream);
+      else if (session.memoryBytes > MAX_UNREAD_BYTES) retryMs = Math.min(retryMs, BLOCKED_MS);
       else if (this.#advance(stream, read)) retryMs = 0;
     }
     this.#retryTimer?.cancel();
     if (Number.isFinite(retryMs))
       this.#retryTimer = timers.after(retryMs, this.#sendOrFail).unref();
+  }
+
+  #forbid({ session, requestId, sync }: Stream): void {
+    const status = STATUS.FORBIDDEN;
+    this.#endStream(session);
+    const responses = [responseMessage({ id: requestId, opcode: OP_CHANGES, status })];
+    if (sync !== undefined)
+      responses.push(responseMessage({ id: sync.requestId, opcode: OP_SYNC_CHANGES, status }));
+    session.send(Buffer.concat(responses));
   }
 
   /** Returns true if the stream is still behind. */
@@ -205,6 +220,12 @@ function send(stream: Stream, opcode: number, id: number, parts: Uint8Array[]): 
   const position = { version: stream.id ?? 0n, cursor: BigInt(stream.position) };
   const body = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
   stream.session.send(responseMessage({ id, opcode, status: STATUS.OK, flags, ...position, body }));
+}
+
+/** The roles or the firewall may have been reloaded since the stream was opened. */
+function mayWatch({ principal }: Session): boolean {
+  if (!(principal instanceof ClientPrincipal)) return true;
+  return READ_COMMANDS.every((command) => !principal.privileges.checkOperation(command));
 }
 
 function scopeOf({ principal }: Session): KeyScope {

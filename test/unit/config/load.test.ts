@@ -184,18 +184,22 @@ describe('validation errors', () => {
   });
 
   it.each([
-    ['0', '1kb'],
-    ['1', '16mb'],
-    ['8', '16mb'],
-    ['2', '200mb'],
-  ])('name the arena capacity for %s threads and values of %s', (...args) => {
-    const [threads, maxValue] = args;
-    const flags = { threads, 'max-value': maxValue, arenas: '1' };
+    ['0', '1kb', '127.0.0.1'],
+    ['1', '16mb', '127.0.0.1'],
+    ['8', '16mb', '127.0.0.1'],
+    ['2', '200mb', '127.0.0.1'],
+    // Without a cluster key these nodes cannot have peers, so their feeds need no room for values.
+    ['2', '512mb', '0.0.0.0'],
+    ['63', '16mb', '0.0.0.0'],
+  ])('name the arena capacity for %s threads and values of %s on %s', (threads, maxValue, host) => {
+    const access = { host, 'auth-token': 'open-sesame', 'allow-plaintext': true };
+    const flags = { ...access, threads, 'max-value': maxValue, arenas: '1' };
     const message = loadError({ flags: { ...flags, memory: '8gb' } });
     const max = /each holds at most (\S+)\. Set arenas to \d or more/.exec(message)?.[1] ?? '';
     const { config } = loadConfig({ machine, flags: { ...flags, memory: max } });
     expect(config.memoryBytes).toBeGreaterThan(512 * MIB);
-    const lanes = { lanes: config.threads + 1, feedBytes: feedBytes(config.maxValueBytes) };
+    const rings = feedBytes(config.maxValueBytes, !config.cluster.gossipEnabled);
+    const lanes = { lanes: config.threads + 1, feedBytes: rings };
     expect(computeGeometry({ ...config, ...lanes }).pages).toBeLessThan(65_536);
   });
 

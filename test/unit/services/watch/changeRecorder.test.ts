@@ -8,8 +8,8 @@ import { ManualTimers } from '../../../support/manualTimers.js';
 import { Rig } from '../../../support/rig.js';
 import { upTo } from '../../../support/stores.js';
 
-function setUp() {
-  const rig = new Rig({ feedBytes: 4096 });
+function setUp(keysOnlyFeeds = false) {
+  const rig = new Rig({ feedBytes: 4096, keysOnlyFeeds });
   const { store } = rig;
   const [ring, timers] = [ChangeRing.create(2), new ManualTimers()];
   const deps = { store, ring, timers, clock: timers, random: seededRandom(1) };
@@ -58,6 +58,21 @@ test('frees the feed, and leaves no tombstones on a node without peers', async (
   const expected = upTo(200).flatMap((n) => [CHANGE_SET, CHANGE_DELETE].map((k) => [k, `${n}`]));
   expect(changes()).toEqual(expected);
   expect(store.stats().items).toBe(0);
+});
+
+test('records values larger than a feed that omits them, which only it may consume', async () => {
+  const { rig, store, timers, start, changes } = setUp(true);
+  await start();
+  const values = { small: 'x'.repeat(5000), paged: 'y'.repeat(500_000) };
+  for (const [key, value] of Object.entries(values)) rig.set(key, value);
+  const [feed] = store.openFeeds(0, 'watch');
+  for (const _ of Object.keys(values)) feed?.next();
+  expect([feed?.valueLength, feed?.memory[feed.valueAt]]).toEqual([0, 0]);
+  timers.advance(5);
+  expect(changes()).toEqual(Object.keys(values).map((key) => [CHANGE_SET, key]));
+  expect(() => store.publish(true, 'peers')).toThrow('omit values');
+  timers.advance(2 * LINGER_MS);
+  expect(rig.lane.arenaLanes[0]?.feedFreeBytes).toBe(Number.POSITIVE_INFINITY);
 });
 
 test('completes the first ticket only when every lane has left its batch', async () => {
