@@ -252,7 +252,7 @@ it('shows only readable keys, resets when roles change, and ends for a removed u
 it('ends a watch when the firewall begins to deny it', async () => {
   const { ended } = await collect(clientOf(server.url), '');
   cleanups.push(() => untilLogged(server, 'firewall file reloaded', () => denyCommands()));
-  denyCommands('watch');
+  await untilLogged(server, 'firewall file reloaded', () => denyCommands('watch'));
   expect(await ended).toMatchObject({ code: 'FORBIDDEN' });
 });
 

@@ -267,6 +267,7 @@ export class NodeStream {
   #onResponse(response: ResponseReader): void {
     if (response.status !== STATUS.OK) {
       const filters = this.#filters();
+      this.#position = undefined;
       void this.#disconnect();
       for (const filter of filters) this.#fail(filter, errorOfStatus(response.status));
       return;
