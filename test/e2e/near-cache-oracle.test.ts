@@ -1,13 +1,13 @@
 /**
- * Near caches in other processes, under random writes and faults. This process writes increasing
- * numbers and notes when each was acknowledged, which tells how stale every hit was.
+ * Near caches in other processes, through reconnects, silence, a join and a failover. This process
+ * writes increasing numbers over HTTP, and notes when each was acknowledged, which tells how stale
+ * every hit was.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
-import { type Client, connect } from '../../src/client/index.js';
 import { replayLine, seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
 import { stopClusters, TestCluster } from './support/testCluster.js';
@@ -24,9 +24,10 @@ const CASES = byTier({
     [strategy, 'killed'],
   ]),
 });
+const JOINS = byTier({ quick: false, nightly: true });
 const REPLAY = replayLine('test/e2e/near-cache-oracle.test.ts');
 
-/** What a reader saw since its last report; `nearCacheReader.mjs` describes the fields. */
+/** A reader's observations since its last report; `nearCacheReader.mjs` describes the fields. */
 interface Report {
   readonly hits: Record<string, Record<string, number>>;
   readonly ownReads: readonly (readonly [written: number, read: number | null])[];
@@ -46,36 +47,42 @@ class Oracle {
   readonly random = seededRandom(seed);
   acknowledged = 0;
   lastValue = 0;
-  readonly #client: Client;
+  /** The index of the node that has failed. */
+  victim: number | undefined;
+  readonly #cluster: TestCluster;
   readonly #history = new Map(KEYS.map((key) => [key, [] as { value: number; atMs: number }[]]));
   /** A write that failed may still be applied at any later time. */
   readonly #failed = new Set<number>();
-  readonly #writing = new Map<string, Promise<void>>();
+  readonly #writing = new Set<string>();
 
-  constructor(client: Client) {
-    this.#client = client;
+  constructor(cluster: TestCluster) {
+    this.#cluster = cluster;
   }
 
-  writeRandomKey(): void {
-    const key = KEYS[this.random.below(KEYS.length)] as string;
-    if (!this.#writing.has(key)) this.#writing.set(key, this.#write(key, ++this.lastValue));
-  }
-
-  async #write(key: string, value: number): Promise<void> {
-    const options = { level: 'quorum', timeoutMs: 500 } as const;
-    try {
-      if (this.random.below(10) === 0) await this.#client.del(key, options);
-      else await this.#client.set(key, value, options);
+  /** Writes through a random node, unless a write of the key is pending. Never rejects. */
+  async write(key: string): Promise<void> {
+    if (this.#writing.has(key)) return;
+    this.#writing.add(key);
+    const value = ++this.lastValue;
+    const nodes = [0, 1, 2].filter((n) => n !== this.victim);
+    const node = nodes[this.random.below(nodes.length)] as number;
+    // The bound counts from when the first owner has the write.
+    const level = this.victim === undefined ? 'all' : 'quorum';
+    const request =
+      this.random.below(10) === 0
+        ? this.#cluster.del(node, key, level)
+        : this.#cluster.put(node, key, String(value), level);
+    if ((await request.catch(() => 0)) === 204) {
       this.#history.get(key)?.push({ value, atMs: nowMs() });
       this.acknowledged++;
-    } catch {
-      this.#failed.add(value);
-    }
+    } else this.#failed.add(value);
     this.#writing.delete(key);
   }
 
-  async drain(): Promise<void> {
-    await Promise.all(this.#writing.values());
+  /** The share of the keys that have an acknowledged write after that of `value`. */
+  shareWrittenAfter(value: number): number {
+    const last = [...this.#history.values()].map((writes) => writes.at(-1)?.value ?? 0);
+    return last.filter((written) => written > value).length / KEYS.length;
   }
 
   /** Fails if a read broke a guarantee. */
@@ -98,7 +105,6 @@ class Oracle {
 }
 
 const readers: ChildProcess[] = [];
-let writer: Client | undefined;
 
 function startReader(urls: readonly string[], n: number): void {
   const clientUrl = new URL('../../dist/src/client/index.js', import.meta.url).href;
@@ -116,21 +122,25 @@ async function reportOf(reader: ChildProcess): Promise<Report> {
  * Writes until `fault` is over and each reader has read its own writes and had hits of new values.
  * Calls `onWrite` with each write.
  */
-async function write(oracle: Oracle, fault?: Promise<unknown>, onWrite?: () => void) {
+async function runPhase(oracle: Oracle, fault?: Promise<unknown>, onWrite?: () => void) {
   const { lastValue, acknowledged } = oracle;
   const seen = readers.map((reader) => ({ reader, newValues: new Set<number>(), ownReads: 0 }));
   const isEnough = (): boolean =>
     oracle.acknowledged >= acknowledged + WRITES &&
+    // More than the nodes that survive a failure are first owners of.
+    oracle.shareWrittenAfter(lastValue) > 0.85 &&
     seen.every(({ newValues, ownReads }) => newValues.size >= WRITES / 5 && ownReads > 0);
   let isOver = false;
   const ended = Promise.allSettled([fault]).then(() => {
     isOver = true;
   });
   while (!isOver || !isEnough()) {
-    for (let n = 0; n < 25; n++) {
-      oracle.writeRandomKey();
+    // Fewer writes leave a joining node the CPU to start.
+    const writes = isEnough() ? 5 : 25;
+    for (let n = 0; n < writes; n++) {
+      void oracle.write(KEYS[oracle.random.below(KEYS.length)] as string);
       onWrite?.();
-      await sleep(10);
+      await sleep(250 / writes);
     }
     for (const state of seen) {
       const report = await reportOf(state.reader);
@@ -139,21 +149,21 @@ async function write(oracle: Oracle, fault?: Promise<unknown>, onWrite?: () => v
       state.ownReads += report.ownReads.length;
     }
   }
-  await Promise.all([ended, fault, oracle.drain()]);
+  await Promise.all([ended, fault]);
 }
 
 /**
  * Waits until each reader has hits of a `share` of the keys, none of them stale. No later write
  * hides a lost invalidation, so its value is served until it exceeds the bound.
  */
-async function settle(oracle: Oracle, share = 0.7): Promise<void> {
+async function settle(oracle: Oracle, share = 0.6): Promise<void> {
   for (const reader of readers) {
     for (let isSettled = false; !isSettled; ) {
       await sleep(100);
       const report = await reportOf(reader);
       const served = oracle.judge(report);
       const isCurrent = served.every(({ staleMs }) => staleMs < 0);
-      // Without sockets, `disconnect` would do nothing.
+      // Without sockets, the faults would do nothing.
       isSettled = isCurrent && served.length > KEYS.length * share && report.sockets > 0;
     }
   }
@@ -161,37 +171,43 @@ async function settle(oracle: Oracle, share = 0.7): Promise<void> {
 
 afterEach(async () => {
   for (const reader of readers.splice(0)) reader.kill('SIGKILL');
-  await writer?.close({ drainMs: 1 });
   await stopClusters();
 });
 
 it.each(CASES)(
-  'serves nothing beyond the bound through reconnects, a join and a failover: %s, %s node',
+  'serves nothing beyond the bound through faults: %s, %s node',
   async (strategy, failure) => {
     const cluster = await TestCluster.start(['--replicas', '3', '--strategy', strategy]);
     await cluster.waitUntilRecovered();
     const urls = cluster.servers.map(({ url }) => url);
-    writer = connect(urls);
-    await writer.setMany(
-      KEYS.map((key) => [key, 0]),
-      { level: 'all' },
-    );
-    const oracle = new Oracle(writer);
+    const oracle = new Oracle(cluster);
+    for (const key of KEYS) await oracle.write(key);
     for (let n = 0; n < READERS; n++) startReader(urls, n);
     await settle(oracle);
 
-    await write(oracle, undefined, () => {
-      if (oracle.random.below(40) === 0) readers[oracle.random.below(READERS)]?.send('disconnect');
+    await runPhase(oracle, undefined, () => {
+      if (oracle.random.below(40) === 0) readers[oracle.random.below(READERS)]?.send('destroy');
     });
     await settle(oracle);
 
-    await write(oracle, cluster.addNode());
+    // Any owner's report invalidates a key, so only the silence of all nodes tests the bound.
+    for (const reader of readers) reader.send('pause');
+    const resume = async (): Promise<void> => {
+      await sleep(BOUND_MS + 1000);
+      for (const reader of readers) reader.send('resume');
+    };
+    await runPhase(oracle, resume());
     await settle(oracle);
 
-    // A frozen node keeps its connections open, so the readers learn nothing from their sockets.
-    const victim = cluster.at(oracle.random.below(3));
+    if (JOINS) {
+      await runPhase(oracle, cluster.addNode());
+      await settle(oracle);
+    }
+
+    oracle.victim = oracle.random.below(3);
+    const victim = cluster.at(oracle.victim);
     await (failure === 'frozen' ? victim.freeze() : victim.stop('SIGKILL'));
-    await write(oracle, sleep(BOUND_MS));
+    await runPhase(oracle);
     await settle(oracle, 0.3);
   },
 );

@@ -92,7 +92,7 @@ export class Entry {
     this.usableUntilMs = Math.min(this.#expiresMs, requestedMs + maxAgeMs);
   }
 
-  /** What the node would respond to a GET. */
+  /** The response that the node would send to a GET. */
   responseTo(request: Request, nowMs: number): ResponseReader {
     const response = new CachedResponse(this.bytes, this.#expiresMs - nowMs);
     if (this.encoding === TYPE_TAGGED && request.encoding !== TYPE_TAGGED)

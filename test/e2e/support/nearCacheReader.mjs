@@ -1,5 +1,5 @@
-// A process that reads counters through a near cache, and writes some of its own. It judges nothing:
-// it reports to its parent what it saw and when.
+// A process that reads counters through a near cache, and writes some of its own. It judges
+// nothing: it reports to its parent what it saw and when.
 import { subscribe } from 'node:diagnostics_channel';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -49,17 +49,18 @@ async function writeAndRead() {
     } catch {
       // So may a write.
     }
-    await sleep(10);
+    await sleep(25);
   }
 }
 
 setInterval(() => {
   for (const key of keys) if (!pending.has(key)) read(key);
-}, 25);
+}, 50);
 void writeAndRead();
 process.on('message', (command) => {
-  if (command === 'disconnect') {
-    for (const socket of sockets) socket.destroy();
+  // The other commands are methods of a socket: `destroy`, `pause` and `resume`.
+  if (command !== 'report') {
+    for (const socket of sockets) socket[command]();
     return;
   }
   process.send({ hits, ownReads, sockets: sockets.size });
