@@ -13,9 +13,9 @@ import { ENCODING_CUSTOM } from './wire.js';
 /** The key of a tag is this prefix and its name. */
 export const TAG_KEY_PREFIX = 'orlop:tag:';
 /** The most tags of one entry. */
-export const MAX_TAGS = 255;
+const MAX_TAGS = 255;
 /** The longest name of a tag, in bytes of UTF-8. */
-export const MAX_TAG_BYTES = 4096;
+const MAX_TAG_BYTES = 4096;
 /** The length of a token, which is base64url text. */
 export const TOKEN_LENGTH = 16;
 

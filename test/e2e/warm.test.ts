@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
+import { tier } from '../support/tier.js';
 import { type CliResult, orlop } from './support/cli.js';
 import { keyOf, SecretFolder } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -89,6 +90,11 @@ it('copies nothing from a damaged backup or a missing file', async () => {
   expect(await warm(damaged)).toMatchObject({ code: 2, stderr: expect.stringContaining(damaged) });
   expect((await warm('old-cache:7700')).stderr).toContain('--from must be a backup file, or a URL');
   expect(await target.has('a:1')).toBe(false);
+});
+
+it.runIf(tier === 'nightly')('exits with 3 if the source is unreachable', async () => {
+  const { code, stderr } = await warm('orlop://127.0.0.1:1', '--timeout', '2s');
+  expect([code, stderr]).toEqual([3, expect.stringContaining('cannot read the source')]);
 });
 
 it("does not give the target's token to the source", async () => {

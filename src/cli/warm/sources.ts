@@ -32,7 +32,8 @@ function otherTagKeys(encoding: number, value: Uint8Array, prefix: string): stri
 /** Tells the errors of the source from those of the target. */
 function fromSource(error: unknown): never {
   if (!(error instanceof OrlopError)) throw error;
-  throw new OrlopError(error.code, `cannot read the source: ${error.message}`);
+  // Its class decides the exit code, and several calls may share the error itself.
+  throw Object.create(error, { message: { value: `cannot read the source: ${error.message}` } });
 }
 
 export function clusterSource(options: ConnectionOptions, prefix: string): Source {

@@ -90,7 +90,7 @@ describe.each(['multi-master', 'primary-replica', 'chain'])('%s', (strategy) => 
     const finish = await hold(clients[0], [...keys, ...deleted]);
     const load = vi.fn((_key: string) => 'second');
     const waiters = Promise.all(
-      keys.flatMap((key) => clients.slice(1).map((c) => c.getOrSet(key, () => load(key), LONG))),
+      keys.flatMap((key) => clients.slice(1).map((c) => c.getOrSet(key, () => load(key)))),
     );
     // The first read follows that of `getOrSet`, and the second its request for the lease.
     for (const client of [...clients, ...clients]) await client.getMany(keys);
