@@ -112,7 +112,9 @@ describe.each(['multi-master', 'primary-replica', 'chain'])('%s', (strategy) => 
   it('a restart keeps filled values and invalidations, and frees the leases', async () => {
     const [filled, held, tagged] = [keysOf('filled'), keysOf('held'), keysOf('tagged')];
     await Promise.all(filled.map((key) => clients[1].getOrSet(key, () => 'value', ALL)));
-    await Promise.all(tagged.map((key) => clients[1].getOrSet(key, () => 1, { tags: [key] })));
+    // `getOrSet` does not wait for a slow write, and `set` does.
+    await Promise.all(tagged.map((key) => clients[1].set(key, 1, { ...ALL, tags: [key] })));
+    await expectEverywhere(filled, 'value');
     await clients[1].invalidateTags(tagged.slice(1), ALL);
     await hold(clients[0], held);
     await closeAll();
