@@ -88,7 +88,8 @@ function project(name: string, timeoutMs: number, include: string[], exclude: st
 
 /** Needs the packages of its own folder, which `npm run test:NAME` installs. */
 function compatProject(name: string, folder: string) {
-  const { test } = project(name, 180_000, [`test/compat/${folder}/*.test.ts`]);
+  const files = tier === 'nightly' ? '{,nightly/}*.test.ts' : '*.test.ts';
+  const { test } = project(name, 180_000, [`test/compat/${folder}/${files}`]);
   return { test: { ...test, expect: { poll: { timeout: 30_000, interval: 50 } } } };
 }
 

@@ -7,12 +7,11 @@
  * The tests, the client and the nodes all run on that version, and the nodes with two I/O threads,
  * which `test/e2e/support/server.ts` verifies. `TIER=nightly` adds the protocol suites in full.
  * `SKIP_RUNNING_VERSION=1` leaves out the version that runs this script.
- * Other versions than the running one come from conda-forge, and stay in node_modules/.cache.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { findNode } from './findNode.mjs';
 
 const SUPPORTED = ['20', '22', '24', '26'];
 const NIGHTLY_SUITES = ['node-protocol', 'node-lifecycle', 'http', 'malformed-frames'];
@@ -22,29 +21,6 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 function fail(message) {
   process.stderr.write(`test:versions: ${message}\n`);
   process.exit(2);
-}
-
-function isVersion(node, major) {
-  const { stdout } = spawnSync(node, ['--version'], { encoding: 'utf8' });
-  return stdout?.startsWith(`v${major}.`) === true;
-}
-
-/** Returns the path of a `node` of that major version, which it installs if necessary. */
-function findNode(major) {
-  if (isVersion(process.execPath, major)) return process.execPath;
-  const prefix = join(root, 'node_modules', '.cache', `nodejs-${major}`);
-  const node = join(prefix, 'bin', 'node');
-  if (existsSync(node) && isVersion(node, major)) return node;
-  const flags = ['--yes', '--quiet', '--override-channels', '--channel', 'conda-forge'];
-  const args = ['create', ...flags, '--prefix', prefix, `nodejs=${major}`];
-  if (spawnSync('micromamba', args, { stdio: 'inherit' }).error !== undefined) {
-    fail(
-      `installing Node ${major} needs micromamba on the PATH (https://mamba.readthedocs.io). ` +
-        `Alternatively, unpack a release of Node ${major} into ${prefix}`,
-    );
-  }
-  if (!isVersion(node, major)) fail(`micromamba did not install Node ${major} into ${prefix}`);
-  return node;
 }
 
 /** Returns whether the tests passed. */
@@ -72,7 +48,9 @@ const majors = process.env.NODE_VERSIONS?.match(/[^\s,]+/g) ?? SUPPORTED;
 const unknown = majors.find((major) => !SUPPORTED.includes(major));
 if (unknown !== undefined) fail(`NODE_VERSIONS takes ${SUPPORTED.join(', ')}, not ${unknown}`);
 const skipped = process.env.SKIP_RUNNING_VERSION === '1' && process.versions.node.split('.')[0];
-const nodes = majors.filter((major) => major !== skipped).map((major) => [major, findNode(major)]);
+const nodes = majors
+  .filter((major) => major !== skipped)
+  .map((major) => [major, findNode(major, fail)]);
 const failed = nodes.filter(([major, node]) => !testVersion(major, node)).map(([major]) => major);
 if (failed.length > 0) {
   process.stderr.write(`test:versions: tests failed on Node ${failed.join(', ')}\n`);

@@ -19,6 +19,7 @@ jobs:
           - npm run test:cluster
           - npm run test:crash -- --small
           - TIER=nightly npm run test:versions
+          - TIER=nightly npm run test:adapters
     runs-on: ubuntu-24.04
     # As in ci.yml.
     container:

@@ -24,9 +24,11 @@ const NODE = process.env.ORLOP_TEST_NODE ?? process.execPath;
 const SCENARIO = JSON.stringify(packageFile('test', 'e2e', 'support', 'fakeTimersScenario.cjs'));
 /** The steps of that scenario before which fake timers can be installed. */
 const STEPS = ['import', 'connect', 'call'];
+const FRAMEWORKS = ['keyv', 'express-session', 'express-rate-limit', 'unstorage', 'next'];
 const folder = mkdtempSync(join(tmpdir(), 'orlop-client-'));
 const application = join(folder, 'application');
 let server: TestServer;
+let tarball: string;
 
 /** Resolves to the standard output. Rejects with all output if the command fails. */
 async function run(command: string[], cwd = application, variables = {}): Promise<string> {
@@ -56,7 +58,8 @@ function tool(...path: string[]): string[] {
 
 beforeAll(async () => {
   const pack = [process.execPath, packageFile('scripts', 'packClient.mjs'), '--out', folder];
-  await install(application, (await run(pack, folder)).trim());
+  tarball = (await run(pack, folder)).trim();
+  await install(application, tarball);
   server = await startServer();
 });
 
@@ -94,7 +97,7 @@ describe('the installed client', () => {
   it('has adapters that load without their frameworks and share its errors', async () => {
     const program = `
       const { InvalidArgumentError } = require('@orlop/client');
-      for (const path of ['keyv', 'express-session', 'express-rate-limit', 'unstorage', 'next']) {
+      for (const path of ${JSON.stringify(FRAMEWORKS)}) {
         const [[name, create]] = Object.entries(require('@orlop/client/' + path));
         assert.throws(() => new create(), InvalidArgumentError);
         import('@orlop/client/' + path).then((imported) => assert.equal(imported[name], create));
@@ -104,6 +107,21 @@ describe('the installed client', () => {
     expect(await run([NODE, file])).toBe(
       'KeyvOrlop\ncreateSessionStore\nRateLimitStore\norlopDriver\ncreateCacheHandler\n',
     );
+  });
+
+  it('installs beside any version of a framework, and brings none', async () => {
+    const other = join(folder, 'other');
+    for (const name of FRAMEWORKS) {
+      expect(existsSync(join(application, 'node_modules', name))).toBe(false);
+      mkdirSync(join(other, name), { recursive: true });
+      writeFileSync(join(other, name, 'package.json'), JSON.stringify({ name, version: '1.0.0' }));
+    }
+    const dependencies = Object.fromEntries(FRAMEWORKS.map((name) => [name, `file:${name}`]));
+    writeFileSync(join(other, 'package.json'), JSON.stringify({ dependencies }));
+    const flags = ['--install-links', '--no-audit', '--no-fund', '--prefer-offline'];
+    await run(['npm', 'install', ...flags, tarball], other);
+    // Fails if a version is outside its peer range. From a registry, the install would fail.
+    expect(await run(['npm', 'ls', '--all'], other)).toContain('@orlop/client');
   });
 
   it('has a browser entry that needs only standard globals', async () => {

@@ -5,10 +5,11 @@ import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { expect, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
-import type { Client } from '../../../src/client/index.js';
+import { type Client, connect } from '../../../src/client/index.js';
 import { plainEnvironment } from '../../e2e/support/server.js';
+import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
 
 /** Filled in before the first test. */
 export interface Deployment {
@@ -18,6 +19,32 @@ export interface Deployment {
   second: Client;
   /** A client at `all`, whose writes a scan finds at once. */
   everywhere: Client;
+}
+
+/** Starts three nodes for the test file, and clears them before each test. */
+export function useDeployment(): Deployment {
+  const deployment = {} as Deployment;
+
+  beforeAll(async () => {
+    const cluster = await TestCluster.start();
+    await cluster.waitUntilRecovered();
+    deployment.urls = cluster.servers.map(({ url }) => url);
+    const options = { level: 'quorum', timeoutMs: 30_000 } as const;
+    deployment.first = connect(cluster.at(0).url, options);
+    deployment.everywhere = connect(cluster.at(2).url, { ...options, level: 'all' });
+    // The adapters must not depend on the application's serializer.
+    deployment.second = connect(cluster.at(1).url, { ...options, serializer: 'json' });
+  });
+
+  afterAll(async () => {
+    const { first, second, everywhere } = deployment;
+    await Promise.all([first, second, everywhere].map((client) => client?.close()));
+    await stopClusters();
+  });
+
+  beforeEach(() => deployment.first.clear({ level: 'all' }));
+
+  return deployment;
 }
 
 export async function keysOf(client: Client): Promise<string[]> {

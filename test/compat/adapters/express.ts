@@ -1,22 +1,12 @@
-import { symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { promisify } from 'node:util';
 import express, { type Express } from 'express';
 import { type Options, rateLimit } from 'express-rate-limit';
 import session from 'express-session';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { RateLimitStore } from '../../../src/adapters/expressRateLimit.js';
 import { createSessionStore } from '../../../src/adapters/expressSession.js';
-import { packageFile, packageRoot } from '../../../src/base/packageRoot.js';
 import { type Client, connect } from '../../../src/client/index.js';
-import {
-  browser,
-  copyApplication,
-  type Deployment,
-  keysOf,
-  listen,
-  startInstance,
-} from './deployment.js';
+import { browser, type Deployment, keysOf, listen } from './deployment.js';
 
 declare module 'express-session' {
   interface SessionData {
@@ -131,42 +121,5 @@ export function describeRateLimit(deployment: Deployment): void {
   it('fails a request if the cache fails', async () => {
     const store = new RateLimitStore(await closedClient(deployment));
     expect((await fetch(await listen(withLimit(store)))).status).toBe(500);
-  });
-}
-
-export function describeShop(deployment: Deployment): void {
-  it('runs as two processes that share the cache, the cart and the limits', async () => {
-    const folder = copyApplication(packageFile('examples', 'shop'), 'shop');
-    symlinkSync(packageRoot(), join(folder, 'node_modules', 'orlop'));
-    const setPrice = (price: number): void =>
-      writeFileSync(join(folder, 'products.json'), JSON.stringify({ tea: { price } }));
-    const start = async (): Promise<string> => {
-      const args = ['main.js', '0', 'products.json', ...deployment.urls];
-      const { url, stop } = await startInstance(folder, args, { SESSION_SECRET: 'test' });
-      onTestFinished(async () => void (await stop()));
-      return url;
-    };
-    const [one, two] = await Promise.all([start(), start()]);
-    const visit = browser();
-    const read = async (url: string): Promise<unknown> => (await visit(url)).json();
-
-    setPrice(4);
-    expect(await read(`${one}/products/tea`)).toEqual({ price: 4 });
-    expect(await read(`${one}/products`)).toEqual({ tea: { price: 4 } });
-    setPrice(5);
-    expect(await read(`${two}/products/tea`)).toEqual({ price: 4 });
-    const headers = { 'content-type': 'application/json' };
-    await fetch(`${two}/products/tea`, { method: 'PUT', headers, body: '{"price":6}' });
-    expect(await read(`${one}/products/tea`)).toEqual({ price: 6 });
-    expect(await read(`${one}/products`)).toEqual({ tea: { price: 6 } });
-    expect((await visit(`${one}/products/coffee`)).status).toBe(404);
-
-    const statuses = [];
-    for (let n = 0; n < 4; n++) {
-      await visit(`${one}/cart/tea`, 'POST');
-      statuses.push((await visit(`${two}/orders`, 'POST')).status);
-    }
-    expect(statuses).toEqual([201, 201, 201, 429]);
-    expect(await read(`${two}/cart`)).toEqual(['tea']);
   });
 }

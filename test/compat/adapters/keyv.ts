@@ -1,22 +1,18 @@
-import 'reflect-metadata';
 import {
   keyvApiTests,
   keyvIteratorTests,
   keyvNamespaceTest,
   keyvValueTests,
 } from '@keyv/test-suite';
-import { CacheInterceptor, CacheModule } from '@nestjs/cache-manager';
-import { Controller, Get, Module, UseInterceptors } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { createCache } from 'cache-manager';
 import { Keyv } from 'keyv';
 import { Keyv as Keyv6 } from 'keyv6';
 import * as vitest from 'vitest';
 import { KeyvOrlop } from '../../../src/adapters/keyv.js';
-import { type Client, InvalidArgumentError } from '../../../src/client/index.js';
+import { InvalidArgumentError } from '../../../src/client/index.js';
 import { type Deployment, keysOf } from './deployment.js';
 
-const { describe, expect, it, onTestFinished } = vitest;
+const { describe, expect, it } = vitest;
 const HOUR_MS = 3_600_000;
 
 export function describeKeyvSuite(deployment: Deployment): void {
@@ -92,27 +88,6 @@ export function describeKeyv(deployment: Deployment): void {
   });
 }
 
-/** Applies the decorators by hand, because this project's compiler options exclude them. */
-async function startNest(client: Client, load: () => number): Promise<string> {
-  class Prices {
-    read(): object {
-      return { price: load() };
-    }
-  }
-  const read = Object.getOwnPropertyDescriptor(Prices.prototype, 'read') as PropertyDescriptor;
-  Get('price')(Prices.prototype, 'read', read);
-  UseInterceptors(CacheInterceptor)(Prices);
-  Controller()(Prices);
-  class Application {}
-  const stores = [new Keyv(new KeyvOrlop(client))];
-  const imports = [CacheModule.register({ stores, ttl: HOUR_MS })];
-  Module({ imports, controllers: [Prices] })(Application);
-  const application = await NestFactory.create(Application, { logger: false, abortOnError: false });
-  onTestFinished(() => application.close());
-  await application.listen(0, '127.0.0.1');
-  return application.getUrl();
-}
-
 export function describeCacheManager(deployment: Deployment): void {
   it('wraps a function for two processes', async () => {
     const [one, two] = [deployment.first, deployment.second].map((client) =>
@@ -122,15 +97,5 @@ export function describeCacheManager(deployment: Deployment): void {
     expect(await two?.wrap('key', () => 'second')).toBe('first');
     await two?.del('key');
     expect(await one?.wrap('key', () => 'third')).toBe('third');
-  });
-
-  it('caches the responses of two NestJS applications', async () => {
-    let loads = 0;
-    const one = await startNest(deployment.everywhere, () => ++loads);
-    const two = await startNest(deployment.second, () => ++loads);
-    expect(await (await fetch(`${one}/price`)).json()).toEqual({ price: 1 });
-    await expect.poll(() => deployment.first.has('keyv:keyv:keyv:/price')).toBe(true);
-    const response = await fetch(`${two}/price`);
-    expect([await response.json(), response.headers.get('x-cache')]).toEqual([{ price: 1 }, 'HIT']);
   });
 }

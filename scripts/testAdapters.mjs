@@ -1,0 +1,37 @@
+/**
+ * Installs the frameworks of `test/compat/adapters`, and compiles and runs the adapters with them:
+ *
+ *   npm run test:adapters -- [VITEST FLAGS]
+ *
+ * `TIER=nightly` adds Next.js and NestJS, which take most of the time to install and to run.
+ */
+import { spawnSync } from 'node:child_process';
+import { delimiter, dirname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { findNode } from './findNode.mjs';
+
+const FOLDER = 'test/compat/adapters';
+const isNightly = process.env.TIER === 'nightly';
+
+function fail(message) {
+  process.stderr.write(`test:adapters: ${message}\n`);
+  process.exit(2);
+}
+
+// Keyv 6 needs Node 22.19.
+const [major, minor] = process.versions.node.split('.').map(Number);
+const node = major > 22 || (major === 22 && minor >= 19) ? process.execPath : findNode('22', fail);
+
+function run(command, ...args) {
+  const cwd = fileURLToPath(new URL('..', import.meta.url));
+  const env = { ...process.env, PATH: `${dirname(node)}${delimiter}${process.env.PATH}` };
+  const { status, error } = spawnSync(command, args, { cwd, env, stdio: 'inherit' });
+  if (error !== undefined) fail(error.message);
+  if (status !== 0) process.exit(status ?? 1);
+}
+
+const omitted = isNightly ? [] : ['--omit=dev', '--omit=optional'];
+run('npm', 'ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline', ...omitted);
+run(node, 'node_modules/typescript/bin/tsc', '-p', isNightly ? `${FOLDER}/nightly` : FOLDER);
+const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'adapters'];
+run(node, ...vitest, ...process.argv.slice(2));

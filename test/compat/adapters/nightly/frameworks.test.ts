@@ -1,0 +1,10 @@
+/** The frameworks that take too long to install and build for `.ci/run`. */
+import { describe } from 'vitest';
+import { useDeployment } from '../deployment.js';
+import { describeNest } from './nest.js';
+import { describeNext } from './next.js';
+
+const deployment = useDeployment();
+
+describe('NestJS', () => describeNest(deployment));
+describe('Next.js', () => describeNext(deployment));
