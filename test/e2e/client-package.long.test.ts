@@ -121,7 +121,7 @@ describe('the installed client', () => {
     const flags = ['--install-links', '--no-audit', '--no-fund', '--prefer-offline'];
     await run(['npm', 'install', ...flags, tarball], other);
     // Fails if a version is outside its peer range. From a registry, the install would fail.
-    expect(await run(['npm', 'ls', '--all'], other)).toContain('@orlop/client');
+    expect(await run(['npm', 'ls', '--all', ...flags], other)).toContain('@orlop/client');
   });
 
   it('has a browser entry that needs only standard globals', async () => {
