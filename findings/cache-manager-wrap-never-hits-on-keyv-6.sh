@@ -1,6 +1,6 @@
 #!/bin/sh
-# With a store of Keyv 6.2.0, `wrap` of cache-manager 7.2.9 calls its function every time, without an
-# error, although `get` finds the value. It reads with `get(key, { raw: true })`, an option that
+# With a store of Keyv 6.2.0, `wrap` of cache-manager 7.2.9 calls its function every time, without
+# an error, although `get` finds the value. It reads with `get(key, { raw: true })`, an option that
 # Keyv 6 no longer has. The same program hits with Keyv 5.6.0.
 #
 # Output seen:

@@ -1,6 +1,7 @@
 #!/bin/sh
-# In a package that lists `ms` as an optional peer, `npm install ms@2.1.3` of npm 11.19.1 installs it
-# the first time. The same command then removes it, and a third run leaves it missing. All succeed.
+# In a package that lists `ms` as an optional peer, `npm install ms@2.1.3` of npm 11.19.1 installs
+# it the first time. The same command then removes it, and a third run leaves it missing. All three
+# succeed.
 #
 # Output seen:
 #   run 1: installed

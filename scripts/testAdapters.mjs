@@ -1,9 +1,9 @@
 /**
- * Installs the frameworks of `test/compat/adapters`, and compiles and runs the adapters with them:
+ * Installs the frameworks of `test/compat/adapters`, and runs the adapters inside them:
  *
  *   npm run test:adapters -- [VITEST FLAGS]
  *
- * `TIER=nightly` adds Next.js and NestJS, which take most of the time to install and to run.
+ * `TIER=nightly` adds the slow parts: Next.js, NestJS, and a type check against the frameworks.
  */
 import { spawnSync } from 'node:child_process';
 import { delimiter, dirname } from 'node:path';
@@ -32,6 +32,6 @@ function run(command, ...args) {
 
 const omitted = isNightly ? [] : ['--omit=dev', '--omit=optional'];
 run('npm', 'ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline', ...omitted);
-run(node, 'node_modules/typescript/bin/tsc', '-p', isNightly ? `${FOLDER}/nightly` : FOLDER);
+if (isNightly) run(node, 'node_modules/typescript/bin/tsc', '-p', FOLDER);
 const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'adapters'];
 run(node, ...vitest, ...process.argv.slice(2));

@@ -5,6 +5,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -28,7 +29,6 @@ const FRAMEWORKS = ['keyv', 'express-session', 'express-rate-limit', 'unstorage'
 const folder = mkdtempSync(join(tmpdir(), 'orlop-client-'));
 const application = join(folder, 'application');
 let server: TestServer;
-let tarball: string;
 
 /** Resolves to the standard output. Rejects with all output if the command fails. */
 async function run(command: string[], cwd = application, variables = {}): Promise<string> {
@@ -58,8 +58,7 @@ function tool(...path: string[]): string[] {
 
 beforeAll(async () => {
   const pack = [process.execPath, packageFile('scripts', 'packClient.mjs'), '--out', folder];
-  tarball = (await run(pack, folder)).trim();
-  await install(application, tarball);
+  await install(application, (await run(pack, folder)).trim());
   server = await startServer();
 });
 
@@ -109,19 +108,12 @@ describe('the installed client', () => {
     );
   });
 
-  it('installs beside any version of a framework, and brings none', async () => {
-    const other = join(folder, 'other');
-    for (const name of FRAMEWORKS) {
-      expect(existsSync(join(application, 'node_modules', name))).toBe(false);
-      mkdirSync(join(other, name), { recursive: true });
-      writeFileSync(join(other, name, 'package.json'), JSON.stringify({ name, version: '1.0.0' }));
-    }
-    const dependencies = Object.fromEntries(FRAMEWORKS.map((name) => [name, `file:${name}`]));
-    writeFileSync(join(other, 'package.json'), JSON.stringify({ dependencies }));
-    const flags = ['--install-links', '--no-audit', '--no-fund', '--prefer-offline'];
-    await run(['npm', 'install', ...flags, tarball], other);
-    // Fails if a version is outside its peer range. From a registry, the install would fail.
-    expect(await run(['npm', 'ls', '--all', ...flags], other)).toContain('@orlop/client');
+  // With a narrower range, npm refuses to install the client beside another version.
+  it.each(FRAMEWORKS)('accepts any version of %s, and does not install it', (name) => {
+    const modules = join(application, 'node_modules');
+    const manifest = readFileSync(join(modules, '@orlop', 'client', 'package.json'), 'utf8');
+    expect(JSON.parse(manifest).peerDependencies[name]).toBe('*');
+    expect(existsSync(join(modules, name))).toBe(false);
   });
 
   it('has a browser entry that needs only standard globals', async () => {
