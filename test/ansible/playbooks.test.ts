@@ -327,6 +327,7 @@ describe('bad input stops the play, is named, and leaves the nodes running', () 
     ['a short token', site, { orlop_auth_token: 'short' }, /orlop_auth_token must be/],
     ['a missing package', upgrade, { orlop_package: '/none' }, /orlop_package must be/],
     ['an invalid setting', upgrade, { orlop_settings: { fsync: 'often' } }, /fsync.*always/],
+    ['a remote key', site, { orlop_settings: { 'remote-key': 'us=a' } }, /use remote-key-file/],
     ['an abrupt key change', upgrade, { orlop_cluster_keys: nextKey }, /Rotate in three/],
     ['a change to plain text', upgrade, PLAINTEXT, /Stop all nodes first/],
     ['lost secrets', upgrade, { orlop_secrets_dir: join(WORK, 'none') }, /Restore orlop_secrets/],
