@@ -20,7 +20,7 @@ const ARENA_OVERHEAD_BYTES = 3 * PAGE_BYTES;
 /** The most item memory in one arena, rounded down to whole MiB. */
 function arenaCapacity(values: Values): number {
   const hasDataLog = values['data-dir'] !== undefined;
-  // One lane each for the main thread, the I/O threads, the data log's background jobs and the tier.
+  // One lane each for the main thread, the I/O threads, the data log's jobs and the tier.
   const lanes = 1 + values.threads + (hasDataLog ? 1 : 0) + (values.tier === undefined ? 0 : 1);
   const lane = laneBytes(values['max-value'], !hasDataLog && !mayGossip(values));
   const bytes = ARENA_BYTES - ARENA_OVERHEAD_BYTES - lanes * lane;
