@@ -5,6 +5,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -24,6 +25,7 @@ const NODE = process.env.ORLOP_TEST_NODE ?? process.execPath;
 const SCENARIO = JSON.stringify(packageFile('test', 'e2e', 'support', 'fakeTimersScenario.cjs'));
 /** The steps of that scenario before which fake timers can be installed. */
 const STEPS = ['import', 'connect', 'call'];
+const FRAMEWORKS = ['keyv', 'express-session', 'express-rate-limit', 'unstorage', 'next'];
 const folder = mkdtempSync(join(tmpdir(), 'orlop-client-'));
 const application = join(folder, 'application');
 let server: TestServer;
@@ -94,7 +96,7 @@ describe('the installed client', () => {
   it('has adapters that load without their frameworks and share its errors', async () => {
     const program = `
       const { InvalidArgumentError } = require('@orlop/client');
-      for (const path of ['keyv', 'express-session', 'express-rate-limit', 'unstorage', 'next']) {
+      for (const path of ${JSON.stringify(FRAMEWORKS)}) {
         const [[name, create]] = Object.entries(require('@orlop/client/' + path));
         assert.throws(() => new create(), InvalidArgumentError);
         import('@orlop/client/' + path).then((imported) => assert.equal(imported[name], create));
@@ -104,6 +106,14 @@ describe('the installed client', () => {
     expect(await run([NODE, file])).toBe(
       'KeyvOrlop\ncreateSessionStore\nRateLimitStore\norlopDriver\ncreateCacheHandler\n',
     );
+  });
+
+  // With a narrower range, npm refuses to install the client beside another version.
+  it.each(FRAMEWORKS)('accepts any version of %s, and does not install it', (name) => {
+    const modules = join(application, 'node_modules');
+    const manifest = readFileSync(join(modules, '@orlop', 'client', 'package.json'), 'utf8');
+    expect(JSON.parse(manifest).peerDependencies[name]).toBe('*');
+    expect(existsSync(join(modules, name))).toBe(false);
   });
 
   it('has a browser entry that needs only standard globals', async () => {
