@@ -115,7 +115,7 @@ export class CacheAside {
     return undefined;
   }
 
-  /** It must precede the loader, so that an invalidation during the load voids the value. */
+  /** Reads the tag tokens. Call it before the loader, so that a later invalidation counts. */
   async #snapshot(): Promise<TagSnapshot | undefined> {
     const { tags, call } = this.#policy;
     return (await ignoreCacheFailure(this.#deps.tags.snapshot(tags, call)))?.response;
@@ -221,7 +221,7 @@ export class CacheAside {
   }
 }
 
-/** Resolves to undefined if the call fails, unless the mistake is that of the caller. */
+/** Resolves to undefined if the call fails, but rethrows errors in the caller's arguments. */
 async function ignoreCacheFailure<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
   try {
     return { response: await call };

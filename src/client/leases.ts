@@ -85,7 +85,7 @@ export function tryLease(deps: LeaseDeps, lease: LeaseRequest): Promise<LeaseRes
   return deps.submit({ ...request, encoding: TYPE_TAGGED }, read, lease.call);
 }
 
-/** Asks until there is a value or the lease is granted. `held` means that it gave up. */
+/** Asks until there is a value or the lease is granted. `held`: `MAX_HOLDERS` stored no value. */
 export async function awaitLease(deps: LeaseDeps, lease: LeaseRequest): Promise<LeaseResult> {
   const holders = new Set<bigint>();
   let unwatch: (() => void) | undefined;

@@ -39,17 +39,25 @@ const OPTIONS = optionNames<RateLimitOptions>({
   retryWrites: true,
 });
 
+function windowMsOf(window: Ttl | undefined): number {
+  try {
+    const windowMs = window === undefined ? undefined : parseTtl(window);
+    if (windowMs !== undefined) return windowMs;
+  } catch {
+    // The error for a TTL suggests 'never', which is no valid window.
+  }
+  throw new InvalidArgumentError(
+    "window must be a duration from 1 ms to 34 years, such as 60000 or '1m'",
+  );
+}
+
 /** Builds the INCR. Throws `InvalidArgumentError`. */
 export function rateLimitRequest(key: Key, options: RateLimitOptions): Request {
   checkOptions(options, OPTIONS);
   if (!Number.isSafeInteger(options?.limit) || options.limit < 0) {
     throw new InvalidArgumentError('limit must be an integer, 0 or more');
   }
-  const ttl = options.window === undefined ? undefined : parseTtl(options.window);
-  if (ttl === undefined) {
-    throw new InvalidArgumentError("window must be a finite duration, such as 60000 or '1m'");
-  }
-  const request = incrRequest(key, 1, { ttl });
+  const request = incrRequest(key, 1, { ttl: windowMsOf(options.window) });
   return { ...request, flags: (request.flags ?? 0) | FLAG_WITH_META };
 }
 

@@ -28,7 +28,7 @@ function mapKeyOf(key: Key): string {
   return text.includes('\ufffd') ? `\ud800${key.join()}` : text;
 }
 
-const nameOf = (format: string, key: Key): string => `${format}\n${mapKeyOf(key)}`;
+const loadIdOf = (format: string, key: Key): string => `${format}\n${mapKeyOf(key)}`;
 
 /** A load in progress, shared by all callers for its key. */
 class PendingLoad {
@@ -40,7 +40,7 @@ class PendingLoad {
   /** Adds an attempt; the first to finish settles `value`. */
   #race: (attempt: Promise<unknown>) => void = () => {};
   /** Whether an attempt is running whose loader has not exceeded the lease time. */
-  #isOnTime = false;
+  #hasActiveAttempt = false;
   #isSettled = false;
   /** The callers whose loaders have not run. The latest takes over from a loader that hangs. */
   readonly #waiting: Load[] = [];
@@ -59,12 +59,12 @@ class PendingLoad {
   }
 
   join(load: Load): void {
-    if (this.#isOnTime) this.#waiting.push(load);
+    if (this.#hasActiveAttempt) this.#waiting.push(load);
     else this.#attempt(load);
   }
 
   #attempt(load: Load): void {
-    this.#isOnTime = true;
+    this.#hasActiveAttempt = true;
     const onLoad = (): void => this.#limitLoader(load.policy.leaseMs);
     this.#race(new CacheAside(this.#deps, load, onLoad).run());
   }
@@ -73,7 +73,7 @@ class PendingLoad {
     if (this.#isSettled) return;
     this.#timer?.cancel();
     this.#timer = this.#deps.timers.after(leaseMs, () => {
-      this.#isOnTime = false;
+      this.#hasActiveAttempt = false;
       const next = this.#waiting.pop();
       if (next !== undefined) this.#attempt(next);
     });
@@ -83,7 +83,7 @@ class PendingLoad {
 /** The pending `getOrSet` loads of one client. */
 export class ReadThrough {
   readonly #deps: CacheAsideDeps;
-  /** By `nameOf`. */
+  /** By `loadIdOf`. */
   readonly #loads = new Map<string, PendingLoad>();
   /** The formats of all codecs that have been used. */
   readonly #formats = new Set<string>();
@@ -105,9 +105,9 @@ export class ReadThrough {
       throw new InvalidArgumentError('the loader must be a function');
     }
     this.#formats.add(codec.format);
-    const name = nameOf(codec.format, key);
-    const existing = this.#loads.get(name);
-    const pending = existing ?? this.#startLoad(name, codec);
+    const id = loadIdOf(codec.format, key);
+    const existing = this.#loads.get(id);
+    const pending = existing ?? this.#startLoad(id, codec);
     // The caller may reuse its buffer while the load is pending.
     const ownKey = typeof key === 'string' ? key : Uint8Array.from(key);
     pending.join({ key: ownKey, codec, policy, load });
@@ -117,11 +117,11 @@ export class ReadThrough {
     return pending.copy(codec);
   }
 
-  #startLoad(name: string, codec: Codec): PendingLoad {
+  #startLoad(id: string, codec: Codec): PendingLoad {
     const pending = new PendingLoad(this.#deps, codec, () => {
-      if (this.#loads.get(name) === pending) this.#loads.delete(name);
+      if (this.#loads.get(id) === pending) this.#loads.delete(id);
     });
-    this.#loads.set(name, pending);
+    this.#loads.set(id, pending);
     return pending;
   }
 
@@ -129,7 +129,7 @@ export class ReadThrough {
   invalidate(key: Key | undefined): void {
     if (this.#loads.size === 0) return;
     if (key === undefined) this.#loads.clear();
-    else for (const format of this.#formats) this.#loads.delete(nameOf(format, key));
+    else for (const format of this.#formats) this.#loads.delete(loadIdOf(format, key));
   }
 
   /** Invalidates the loads of a batch's keys. Throws `InvalidArgumentError` for an invalid key. */

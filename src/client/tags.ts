@@ -7,7 +7,12 @@ import type { Key, Meta, SetOptions } from '../protocol/apiTypes.js';
 import { toBase64Url } from '../protocol/base64Url.js';
 import { copyBytes } from '../protocol/bytes.js';
 import type { Codec } from '../protocol/codec.js';
-import { InvalidArgumentError, ValueError } from '../protocol/errors.js';
+import {
+  errorOfStatus,
+  ForbiddenError,
+  InvalidArgumentError,
+  ValueError,
+} from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import {
   checkCallOptions,
@@ -55,12 +60,21 @@ export interface TagOptions {
 /** Sends one request. It is repeated after a lost connection if it reads, or with `retryWrites`. */
 export type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
 
-/** Sends the requests of one call, within one timeout. */
+/** Sends one of the requests of a call, all of which share one deadline. */
 type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) => Promise<T>;
 
 const NO_TAGS: TagSnapshot = new Map();
 
 const keyOf = (tag: string): string => TAG_KEY_PREFIX + tag;
+
+/** Rethrows the failure of a request for a tag's key, which the caller never named as a key. */
+export function rethrowTagError(error: unknown): never {
+  if (!(error instanceof ForbiddenError)) throw error;
+  throw errorOfStatus(
+    STATUS.FORBIDDEN,
+    `permission denied for a tag: the user needs access to its key, ${TAG_KEY_PREFIX}NAME`,
+  );
+}
 
 /** An old token from a near cache would void a new entry. */
 const fromNode = (options?: CallOptions): CallOptions => ({ ...options, nearCache: false });
@@ -213,7 +227,8 @@ export class Tags {
 
   async #read(tags: readonly string[], step: Step): Promise<Map<string, string | undefined>> {
     const reads = tags.map((tag) => step(getRequest(keyOf(tag), false), readToken));
-    return new Map((await Promise.all(reads)).map((token, at) => [tags[at] as string, token]));
+    const tokens = await Promise.all(reads).catch(rethrowTagError);
+    return new Map(tokens.map((token, at) => [tags[at] as string, token]));
   }
 
   /** Reads the tokens of `tags`, and creates those that are missing. */
@@ -224,7 +239,7 @@ export class Tags {
 
   async #snapshot(tags: readonly string[], step: Step): Promise<TagSnapshot> {
     const entries = [...(await this.#read(tags, step))].map(async ([tag, found]) => {
-      const token = found ?? (await this.#create(tag, step));
+      const token = found ?? (await this.#create(tag, step).catch(rethrowTagError));
       if (isToken(token)) return [tag, token] as const;
       throw new ValueError('the key of a tag holds no token; invalidate the tag to repair it');
     });
@@ -266,6 +281,6 @@ export class Tags {
     const retry = options?.retryWrites ?? true;
     await Promise.all(
       names.map((tag) => step(delRequest(keyOf(tag), undefined, false), readApplied, retry)),
-    );
+    ).catch(rethrowTagError);
   }
 }

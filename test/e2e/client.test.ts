@@ -87,6 +87,10 @@ describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
     expect(await cache.has('k')).toBe(false);
   });
 
+  test.each([0, 'soon'])('rateLimit names the option when the window is %j', async (window) => {
+    await expect(cache.rateLimit('k', { limit: 1, window })).rejects.toThrow(/^window must be/);
+  });
+
   test('getOrSet loads a missing value once for concurrent callers', async () => {
     let made = 0;
     const load = async (): Promise<{ made: number }> => {

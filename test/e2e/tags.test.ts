@@ -230,7 +230,9 @@ it('keeps valid entries valid and others invalid through backup and restore', as
 
 it('needs access to the keys of its tags', async () => {
   const roles = { shop: [{ allow: ['read', 'write'], prefixes: ['shop:', 'orlop:tag:shop:'] }] };
-  const users = folder.write('users.yaml', usersFile({ shop: ['shop'] }, roles));
+  const untagged = [{ allow: ['read', 'write'], prefixes: ['shop:'] }];
+  const file = usersFile({ shop: ['shop'], untagged: ['untagged'] }, { ...roles, untagged });
+  const users = folder.write('users.yaml', file);
   const server = await startServer({ flags: ['--users-file', users] });
   try {
     await using shop = connect(server.url, { token: keyOf('shop') });
@@ -239,6 +241,19 @@ it('needs access to the keys of its tags', async () => {
     await expect(shop.invalidateTags(['bank:all'])).rejects.toMatchObject({ code: 'FORBIDDEN' });
     expect(await shop.getOrSet('shop:2', () => 2, { tags: ['bank:all'] })).toBe(2);
     expect(await shop.has('shop:2')).toBe(false);
+
+    await using other = connect(server.url, { token: keyOf('untagged') });
+    const refusal = { code: 'FORBIDDEN', message: expect.stringContaining('orlop:tag:') };
+    await expect(other.get('shop:1')).rejects.toMatchObject(refusal);
+    await expect(other.set('shop:3', 3, { tags: ['shop:all'] })).rejects.toMatchObject(refusal);
+    await expect(other.invalidateTags(['shop:all'])).rejects.toMatchObject(refusal);
+    await expect(other.get('bank:1', { tags: [] })).rejects.not.toMatchObject(refusal);
+    const source = ['--from', server.url, '--prefix', 'shop:', '--url', cluster.at(0).url];
+    const token = folder.write('untagged.key', keyOf('untagged'));
+    expect(await orlop(['warm', ...source, '--from-token-file', token])).toMatchObject({
+      code: 4,
+      stderr: refusal.message,
+    });
   } finally {
     await server.stop('SIGKILL');
   }

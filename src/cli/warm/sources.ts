@@ -1,5 +1,6 @@
 /** The sources of `orlop warm`: a running cluster, or a backup. */
 import { connect } from '../../client/index.js';
+import { rethrowTagError } from '../../client/tags.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { OrlopError } from '../../protocol/errors.js';
@@ -13,11 +14,11 @@ import { type Item, ItemReader } from '../itemReader.js';
 /** The number of concurrent reads, and so of values in memory. */
 const PAGE_KEYS = 128;
 
-/** Its items are those with a prefix, and the keys of their tags, without which they are misses. */
+/** Yields the items under a prefix, and their tag keys: an entry without its tags is a miss. */
 export interface Source {
   /** The number of items, or an estimate. */
   count(): Promise<number>;
-  /** Awaits `onItems` before it reads on. */
+  /** Awaits `onItems` before it reads the next batch. */
   read(onItems: (items: readonly Item[]) => Promise<void>): Promise<void>;
   close(): Promise<void>;
 }
@@ -29,8 +30,8 @@ function otherTagKeys(encoding: number, value: Uint8Array, prefix: string): stri
   return keys.filter((key) => !key.startsWith(prefix));
 }
 
-/** Tells the errors of the source from those of the target. */
-function fromSource(error: unknown): never {
+/** Rethrows an error with a message that names the source, to distinguish it from the target. */
+function rethrowSourceError(error: unknown): never {
   if (!(error instanceof OrlopError)) throw error;
   // Its class decides the exit code, and several calls may share the error itself.
   throw Object.create(error, { message: { value: `cannot read the source: ${error.message}` } });
@@ -48,7 +49,7 @@ export function clusterSource(options: ConnectionOptions, prefix: string): Sourc
       for await (const key of client.scanBytes({ prefix, pageSize: 1000 }))
         if (page.push(key) === PAGE_KEYS) yield page.splice(0);
     } catch (error) {
-      fromSource(error);
+      rethrowSourceError(error);
     }
     yield page;
   }
@@ -58,7 +59,7 @@ export function clusterSource(options: ConnectionOptions, prefix: string): Sourc
     const tagKeys = items
       .flatMap(({ fields, value }) => otherTagKeys(fields.encoding, value, prefix))
       .filter((key) => !copiedTags.has(key) && copiedTags.add(key));
-    return [...(await reader.read(tagKeys.map(textBytes))), ...items];
+    return [...(await reader.read(tagKeys.map(textBytes)).catch(rethrowTagError)), ...items];
   }
 
   return {
@@ -68,7 +69,8 @@ export function clusterSource(options: ConnectionOptions, prefix: string): Sourc
       return count;
     },
     async read(onItems) {
-      for await (const page of pages()) await onItems(await readWithTags(page).catch(fromSource));
+      for await (const page of pages())
+        await onItems(await readWithTags(page).catch(rethrowSourceError));
     },
     close: async () => void (await Promise.all([client.close({ drainMs: 1 }), reader.close()])),
   };

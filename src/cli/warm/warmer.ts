@@ -1,4 +1,4 @@
-/** Writes items to the keys that a cluster lacks, at a limited rate, and counts what it skips. */
+/** Writes the items that a cluster lacks, at a limited rate, and counts the skipped ones. */
 import type { Clock } from '../../base/clock.js';
 import { sleep, type Timers } from '../../base/timers.js';
 import { CommandError, ForbiddenError, TooLargeError } from '../../protocol/errors.js';
@@ -8,7 +8,7 @@ import { inBatches } from '../import/keyCopier.js';
 import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
 
-/** Skips that lose nothing. */
+/** The reasons for a skip that do not count as a failure. */
 const EXISTS = 'already present';
 const EXPIRED = 'expired';
 /** A limited rate is kept over each such interval, so that the target sees no bursts. */
@@ -22,7 +22,7 @@ export interface WarmerDeps {
   readonly onProgress: (items: number) => void;
 }
 
-function reasonOf(error: unknown): string {
+function skipReasonOf(error: unknown): string {
   if (error instanceof TooLargeError) return 'too large';
   if (error instanceof ForbiddenError) return 'not writable by this user';
   if (error instanceof CommandError) return 'refused as malformed';
@@ -59,7 +59,9 @@ export class Warmer {
       if (waitMs > 0) await sleep(timers, waitMs);
       // Time lost to a slow source or target is not made up for.
       this.#dueMs = clock.monotonicMs() + batch.length / this.#keysPerMs;
-      const reasons = await Promise.all(batch.map(({ item }) => this.#one(item).catch(reasonOf)));
+      const reasons = await Promise.all(
+        batch.map(({ item }) => this.#copyItem(item).catch(skipReasonOf)),
+      );
       for (const reason of reasons) {
         if (reason === undefined) this.copied++;
         else this.skipped.set(reason, (this.skipped.get(reason) ?? 0) + 1);
@@ -69,7 +71,7 @@ export class Warmer {
   }
 
   /** Resolves to the reason why the item was skipped, if it was. */
-  async #one(item: Item): Promise<string | undefined> {
+  async #copyItem(item: Item): Promise<string | undefined> {
     const { encoding, expiryMs } = item.fields;
     if (expiryMs !== 0 && expiryMs <= this.#deps.clock.nowMs()) return EXPIRED;
     if (encoding === TYPE_SIBLINGS) return 'with siblings, which only orlop restore copies';

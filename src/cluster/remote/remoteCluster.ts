@@ -58,7 +58,7 @@ const MAX_QUEUE_BYTES = 32 * MIB;
 const MAX_WINDOW_BYTES = 4 * MIB;
 const REJECTION_LOG_INTERVAL_MS = 60_000;
 
-/** Another cluster is outside a member's network, as clients are. */
+/** Uses the client address, because a remote member's peer address may be unreachable from here. */
 function withClientAddress(member: Member): Member {
   return { ...member, ...parseHostPort(member.clientAddress ?? '') };
 }

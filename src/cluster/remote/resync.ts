@@ -136,8 +136,8 @@ export class Resync {
   }
 
   /**
-   * Resolves to the member's clear version, or undefined if it is no source now. A recovering node,
-   * which may hold deleted keys, declines a peek at `quorum`.
+   * Resolves to the member's clear version, or undefined if it cannot serve a resync now. A
+   * recovering node, which may hold deleted keys, declines a peek at `quorum`.
    */
   #probe(member: Member, topologyVersion: number): Promise<bigint | undefined> {
     const request = quorumPeekRequest(PROBE_KEY, LEVEL_QUORUM, topologyVersion, false);
