@@ -15,11 +15,15 @@ export function returnsWrongType(current: u32): bool {
   return has(FLAG_RETURN_OLD) && current != 0 && itemType(current) != 0;
 }
 
-/** Responds with WRONG_TYPE and counts it in `errorCounter`. */
-export function rejectWrongType(errorCounter: u32): u32 {
-  count(errorCounter);
-  respondStatus(STATUS_WRONG_TYPE);
+/** Responds with `status` alone, and counts that in `counter`. */
+export function rejectWith(counter: u32, status: u32): u32 {
+  count(counter);
+  respondStatus(status);
   return DONE;
+}
+
+export function rejectWrongType(errorCounter: u32): u32 {
+  return rejectWith(errorCounter, STATUS_WRONG_TYPE);
 }
 
 /** Returns STATUS_OK if the conditions hold for `current`, the key's live item or 0. */

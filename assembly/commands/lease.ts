@@ -16,7 +16,7 @@ import { KIND_LEASE, TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { nowMs, versionOfFill } from "../memory/version";
 import { isReplicating } from "../table/feed";
-import { rejectWrongType } from "./condition";
+import { rejectWith, rejectWrongType } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
@@ -31,7 +31,7 @@ import {
  */
 export function lease(hash: u64): u32 {
   const fit = checkFits(keyLength, 0);
-  if (fit != STATUS_OK) return reject(COUNTER_SET_ERROR, fit);
+  if (fit != STATUS_OK) return rejectWith(COUNTER_SET_ERROR, fit);
   const leaseMs = min<u64>(field(FLAG_TTL), LEASE_MS_MAX);
   beginWrite();
   while (true) {
@@ -58,7 +58,7 @@ export function lease(hash: u64): u32 {
  */
 export function fill(hash: u64): u32 {
   const fit = checkFits(keyLength, valueLength);
-  if (fit != STATUS_OK) return reject(COUNTER_SET_ERROR, fit);
+  if (fit != STATUS_OK) return rejectWith(COUNTER_SET_ERROR, fit);
   const isRelease = has(FLAG_NO_VALUE);
   const flags = isRelease ? ITEM_TOMBSTONE : ITEM_LOCATED;
   // Without replication no tombstone is needed, so it expires at once.
@@ -67,7 +67,7 @@ export function fill(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (present == 0 || !isLease(present) || !isRequestedVersion(present)) {
-      return reject(COUNTER_SET_MISS, STATUS_NOT_FOUND);
+      return rejectWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
     }
     const result = write(
       hash, keyAt, keyLength, valueAt, valueLength, isRelease ? 0 : kind(), flags,
@@ -106,11 +106,5 @@ function respondLease(status: u32, version: u64, leaseMs: u64): u32 {
   const at = respond(status, RESPONSE_VERSION | RESPONSE_TTL, 0, 0);
   store<u64>(at, version);
   store<u64>(at, leaseMs, FIELD_BYTES);
-  return DONE;
-}
-
-function reject(counter: u32, status: u32): u32 {
-  count(counter);
-  respondStatus(status);
   return DONE;
 }

@@ -117,7 +117,7 @@ class OrlopCacheHandler implements CacheHandler {
   async revalidateTag(tags: string | readonly string[]): Promise<void> {
     if (isBuilding()) return;
     const names = [tags].flat().flatMap((tag) => [this.#nameOf(tag), this.#kindOf(tag)]);
-    await this.#keys.client.invalidateTags([...new Set(names)]);
+    await this.#keys.client.invalidateTags(names);
   }
 
   resetRequestCache(): void {
@@ -139,8 +139,7 @@ class OrlopCacheHandler implements CacheHandler {
 
   #snapshot(tags: readonly string[]): Promise<TagSnapshot> {
     const kinds = [this.#kindOf(PATH_TAG_PREFIX), this.#kindOf('')];
-    const names = new Set([...kinds, ...tags.map((tag) => this.#nameOf(tag))]);
-    return this.#keys.client.snapshotTags([...names]);
+    return this.#keys.client.snapshotTags([...kinds, ...tags.map((tag) => this.#nameOf(tag))]);
   }
 }
 

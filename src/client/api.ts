@@ -15,6 +15,7 @@ export type {
 export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
 export { Client, type CloseOptions } from './client.js';
 export type { ClientEvent, EventListener } from './events.js';
+export type { GetOrSetOptions } from './getOrSetOptions.js';
 export type { Lock, LockOptions } from './lock.js';
 export type { NearCacheStats } from './nearCache/nearCache.js';
 export type { NearCacheOptions } from './nearCache/options.js';
@@ -27,7 +28,6 @@ export type {
 } from './options.js';
 export type { MessageListener, PublishOptions, SubscribeOptions, Subscription } from './pubSub.js';
 export type { RateLimitOptions, RateLimitResult } from './rateLimit.js';
-export type { GetOrSetOptions } from './readThrough.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';
 export type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';
 export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';

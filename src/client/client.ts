@@ -60,6 +60,7 @@ import { parseAddress, requireTls } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
 import type { CallPolicy } from './call.js';
+import type { GetOrSetOptions } from './getOrSetOptions.js';
 import { acquireLock, type Lock, type LockDeps, type LockOptions } from './lock.js';
 import { NearCache, type NearCacheStats } from './nearCache/nearCache.js';
 import {
@@ -80,7 +81,7 @@ import {
   type Subscription,
 } from './pubSub.js';
 import * as limiter from './rateLimit.js';
-import { type GetOrSetOptions, ReadThrough } from './readThrough.js';
+import { ReadThrough } from './readThrough.js';
 import { type ReadYourWritesSession, SessionTracker } from './readYourWrites.js';
 import {
   type CommandArgument,

@@ -18,8 +18,6 @@ import type { Batch } from './batchCall.js';
 import { CacheAside, type CacheAsideDeps, type Load } from './cacheAside.js';
 import { type GetOrSetOptions, loadPolicyOf } from './getOrSetOptions.js';
 
-export type { GetOrSetOptions };
-
 /** The map key for a cache key. A string and its UTF-8 bytes map to the same entry. */
 function mapKeyOf(key: Key): string {
   if (typeof key === 'string') return key;

@@ -24,7 +24,7 @@ import type { LastContactStore } from './repair/rejoin/staleReplicaCheck.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
 import { FanOut } from './replication/fanOut.js';
 import type { HintBuffer } from './replication/hints/hintBuffer.js';
-import { type HintLocation, HintStore } from './replication/hints/hintedHandoff.js';
+import { HINT_LIMITS, type HintLocation, HintStore } from './replication/hints/hintedHandoff.js';
 import { lagsOf, type PeerLag } from './replication/peerLag.js';
 import { PeerState, type PeerStateDeps } from './replication/peerState.js';
 import { ReplicationFailover } from './replication/replicationFailover.js';
@@ -54,8 +54,6 @@ export interface ReplicatorDeps
   readonly createRemotes?: ((parts: ReplicationParts) => Remotes) | undefined;
 }
 
-/** Size and age limits for hints, over all peers. */
-const HINT_LIMITS = { bytes: 64 * 1024 * 1024, ageMs: 3 * 3600 * 1000 };
 /**
  * Delay after a tick that replicated writes. It lets frames fill, since a frame costs both sides as
  * much as dozens of writes. A request waiting for acknowledgements has its writes sent sooner.
@@ -70,8 +68,7 @@ const WAITING_MS = 10;
 const ASLEEP_MS = 500;
 
 function openFeeds({ store, beforeRelease }: ReplicatorDeps): FeedReader[] {
-  const lanes = Array.from({ length: store.lanes }, (_, lane) => lane);
-  const feeds = lanes.flatMap((lane) => store.openFeeds(lane, 'peers'));
+  const feeds = store.openAllFeeds('peers');
   for (const [index, feed] of feeds.entries()) feed.beforeRelease = () => beforeRelease?.(index);
   return feeds;
 }

@@ -8,6 +8,7 @@ import {
   durationField,
   integerField,
   type Setting,
+  showText,
   sizeField,
   textField,
 } from './fields.js';
@@ -22,7 +23,6 @@ const HOUR_MS = 3_600_000;
 export const MIGRATION_RATE_MIN = 64 * 1024;
 export const MIGRATION_RATE_MAX = 16 * 1024 ** 3;
 
-const showText = (value: Optional): string => value ?? '';
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const ZONE = /^[A-Za-z0-9._/-]{0,32}$/;
 const HOST_PORT_EXPECTED =

@@ -92,3 +92,6 @@ export function choiceField<const Words extends readonly [string, ...string[]]>(
 export function textField(pattern: RegExp, message: string) {
   return z.string({ error: message }).regex(pattern, message);
 }
+
+/** The `format` of a text setting without a default. */
+export const showText = (value: string | undefined): string => value ?? '';

@@ -2,7 +2,7 @@
 import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
 import type { RemoteConfig } from './config.js';
-import { type Setting, textField } from './fields.js';
+import { type Setting, showText, textField } from './fields.js';
 import { parseKey } from './keys.js';
 
 type Optional = string | undefined;
@@ -13,7 +13,6 @@ const MAX_SEEDS = 16;
 const NAMED = /^([A-Za-z0-9][A-Za-z0-9._-]{0,63})=(.+)$/;
 const SEED = /^(?:ws|http)(s?):\/\/([^/]+)\/?$/;
 
-const showText = (value: Optional): string => value ?? '';
 const wordsOf = (text: string): string[] => text.split(/[\s,]+/).filter((word) => word !== '');
 
 function parseSeed(url: string): Seed | undefined {

@@ -20,6 +20,7 @@ import {
   durationField,
   integerField,
   type Setting,
+  showText,
   sizeField,
   textField,
   tierField,
@@ -34,8 +35,6 @@ const GIB = 1024 * MIB;
 const HOUR_MS = 3_600_000;
 
 type Optional = string | undefined;
-
-const showText = (value: Optional): string => value ?? '';
 
 const ORIGINS_RULE =
   'must be a comma-separated list of origins such as https://app.example.com, without a path';

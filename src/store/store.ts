@@ -95,6 +95,11 @@ export class Store {
     return this.arenas.map((arena) => arena.openFeed(index, consumer));
   }
 
+  /** The `openFeeds` of every lane, ordered by lane and then by arena. */
+  openAllFeeds(consumer: FeedConsumer = 'log'): FeedReader[] {
+    return Array.from({ length: this.lanes }, (_, lane) => this.openFeeds(lane, consumer)).flat();
+  }
+
   /** See `Arena.restoreVersions`. */
   restoreVersions(highest: bigint, cleared: bigint, evictionWatermark = 0n): void {
     for (const arena of this.arenas) arena.restoreVersions(highest, cleared, evictionWatermark);

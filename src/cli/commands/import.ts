@@ -6,10 +6,11 @@ import { readFile } from '../../config/readFile.js';
 import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
-import { escapeControls, jsonText } from '../formatValue.js';
+import { escapeControls } from '../formatValue.js';
 import { isLoss, KeyCopier } from '../import/keyCopier.js';
 import { createProgressBar } from '../import/progressBar.js';
 import { parseSourceUrl, RedisSource, type SourceOptions } from '../import/redisSource.js';
+import { summaryText } from '../import/summary.js';
 import { RawClient } from '../rawClient.js';
 
 interface ImportFlags extends ConnectionFlags {
@@ -67,11 +68,6 @@ async function copyWithProgress(
   }
 }
 
-function formatCounts({ imported, skipped }: KeyCopier): string {
-  const lines = [...skipped].map(([reason, count]) => `skipped ${count} ${reason}`);
-  return [`imported ${imported} ${imported === 1 ? 'key' : 'keys'}`, ...lines.sort()].join('\n');
-}
-
 async function importKeys(address: string, flags: ImportFlags, shell: Shell): Promise<void> {
   const connection = resolveConnection(flags, shell);
   const url = parseSourceUrl(address);
@@ -97,8 +93,7 @@ async function importKeys(address: string, flags: ImportFlags, shell: Shell): Pr
       warn(shell, `other databases have keys, which are not imported: ${others.join(', ')}`);
     const copier = new KeyCopier(client, { replace: flags.replace === true, maxBytes, onSkip });
     await copyWithProgress(sources, copier, flags, shell);
-    const counts = { imported: copier.imported, skipped: Object.fromEntries(copier.skipped) };
-    print(shell, flags.json ? jsonText(counts) : formatCounts(copier));
+    print(shell, summaryText('imported', copier.imported, copier.skipped, flags.json));
     shell.exitCode = [...copier.skipped.keys()].some(isLoss) ? EXIT.negative : EXIT.ok;
   } finally {
     for (const source of opened) source.close();

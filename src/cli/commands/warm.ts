@@ -7,8 +7,8 @@ import { isFile } from '../backup/readBackup.js';
 import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
-import { jsonText } from '../formatValue.js';
 import { createProgressBar } from '../import/progressBar.js';
+import { summaryText } from '../import/summary.js';
 import { parseCount } from '../numbers.js';
 import { RawClient } from '../rawClient.js';
 import { backupSource, clusterSource, type Source } from '../warm/sources.js';
@@ -56,11 +56,6 @@ async function openSource(flags: WarmFlags, shell: Shell): Promise<Source> {
   return backupSource({ file: from, keys: loadDataKeys(flags), shell }, prefix);
 }
 
-function formatCounts({ copied, skipped }: Warmer): string {
-  const lines = [...skipped].map(([reason, count]) => `skipped ${count} ${reason}`);
-  return [`copied ${copied} ${copied === 1 ? 'key' : 'keys'}`, ...lines.sort()].join('\n');
-}
-
 async function warm(flags: WarmFlags, shell: Shell): Promise<void> {
   const rate = flags.rate === undefined ? Infinity : parseCount(flags.rate, '--rate', MAX_RATE);
   const target = new RawClient(resolveConnection(flags, shell));
@@ -84,8 +79,7 @@ async function warm(flags: WarmFlags, shell: Shell): Promise<void> {
     bar.stop();
     await Promise.all([source?.close(), target.close()]);
   }
-  const counts = { copied: warmer.copied, skipped: Object.fromEntries(warmer.skipped) };
-  print(shell, flags.json ? jsonText(counts) : formatCounts(warmer));
+  print(shell, summaryText('copied', warmer.copied, warmer.skipped, flags.json));
   shell.exitCode = warmer.hasLosses ? EXIT.negative : EXIT.ok;
 }
 

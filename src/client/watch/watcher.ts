@@ -17,7 +17,7 @@ import { checkKey } from '../../protocol/requestBuilders.js';
 import { textBytes } from '../../protocol/text.js';
 import { Fifo } from '../fifo.js';
 import { isFatal } from '../handshake.js';
-import { checkPositive, MAX_TIMER_MS, type Settings } from '../options.js';
+import { checkPositive, type Settings } from '../options.js';
 import type { ChangeStreams } from './changeStreams.js';
 import type { NodeStream } from './nodeStream.js';
 
@@ -113,7 +113,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
   #start(prefix: Uint8Array, timeoutMs: number): void {
     const { changes, timers } = this.#deps;
     if (changes.isClosed) throw new ClosedError();
-    this.#timer = timers.after(Math.min(timeoutMs, MAX_TIMER_MS), () => {
+    this.#timer = timers.after(timeoutMs, () => {
       const nodes = [...this.#nodes.values()];
       const cause = nodes.find(({ error }) => error !== undefined)?.error;
       if (nodes.some(({ isReady }) => isReady)) this.#run();

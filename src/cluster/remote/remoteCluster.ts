@@ -9,7 +9,9 @@ import { parseHostPort } from '../../base/hosts.js';
 import { SLOTS, slotOf } from '../../base/slot.js';
 import type { RemoteState } from '../../protocol/clusterStatus.js';
 import type { FeedReader } from '../../store/feedReader.js';
-import { HintStore } from '../replication/hints/hintedHandoff.js';
+import { HINT_LIMITS, HintStore } from '../replication/hints/hintedHandoff.js';
+import type { OutboxLimits } from '../replication/outbox.js';
+import { dividedOutboxLimits } from '../replication/peerState.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { type Member, membersOf, type Topology } from '../topology/topology.js';
 import { ClusterView } from '../topology/view.js';
@@ -51,11 +53,6 @@ export interface RemoteReport {
   readonly contact?: Contact | undefined;
 }
 
-const MIB = 1024 * 1024;
-const HINT_LIMITS = { bytes: 64 * MIB, ageMs: 3 * 3600 * 1000 };
-const MIN_QUEUE_BYTES = MIB / 2;
-const MAX_QUEUE_BYTES = 32 * MIB;
-const MAX_WINDOW_BYTES = 4 * MIB;
 const REJECTION_LOG_INTERVAL_MS = 60_000;
 
 /** Uses the client address, because a remote member's peer address may be unreachable from here. */
@@ -74,8 +71,9 @@ export class RemoteCluster {
   readonly #resync: Resync;
   readonly #topologyWatch: TopologyWatch;
   readonly #unsubscribe: () => void;
-  /** Shared by all senders, and adjusted to their number. */
-  readonly #limits = { capacity: MIN_QUEUE_BYTES, window: MIN_QUEUE_BYTES / 2 };
+  readonly #limits: OutboxLimits;
+  /** Set before the links are opened, so that each starts with its final share of the memory. */
+  #memberCount = 0;
   /** The monotonic time of the first write that was made while no member was known. */
   #behindSinceMs: number | undefined;
   #sentWrites = 0;
@@ -85,6 +83,7 @@ export class RemoteCluster {
 
   constructor(deps: RemoteClusterDeps) {
     this.#deps = deps;
+    this.#limits = dividedOutboxLimits(deps.queueBytes, () => this.#memberCount);
     const limits = { ...HINT_LIMITS, memoryBytes: deps.hintBytes };
     // Hints need no file: after a restart of this node, the remote members resync from it.
     this.#hintStore = new HintStore({ ...deps, limits, location: undefined });
@@ -136,11 +135,7 @@ export class RemoteCluster {
       this.#members.delete(id);
     }
     this.#resync.setMembers([...members.keys()]);
-    const capacity = Math.min(
-      MAX_QUEUE_BYTES,
-      Math.max(MIN_QUEUE_BYTES, this.#deps.queueBytes / Math.max(1, members.size)),
-    );
-    Object.assign(this.#limits, { capacity, window: Math.min(MAX_WINDOW_BYTES, capacity / 2) });
+    this.#memberCount = members.size;
     for (const [id, member] of members)
       if (!this.#members.has(id)) this.#members.set(id, this.#open(member));
     if (members.size > 0) this.#behindSinceMs = undefined;

@@ -54,10 +54,15 @@ const MIN_CAPACITY_BYTES = 512 * 1024;
 
 /** Limits that divide `totalBytes` among the peers of the current topology. */
 export function sharedOutboxLimits(totalBytes: number, view: ClusterView): OutboxLimits {
+  return dividedOutboxLimits(totalBytes, () => (view.topology?.target.members.length ?? 0) - 1);
+}
+
+/** Limits that divide `totalBytes` among a number of senders that may change. */
+export function dividedOutboxLimits(totalBytes: number, countSenders: () => number): OutboxLimits {
   return {
     get capacity() {
-      const peers = Math.max(1, (view.topology?.target.members.length ?? 0) - 1);
-      return Math.min(LIMITS.capacity, Math.max(MIN_CAPACITY_BYTES, totalBytes / peers));
+      const senders = Math.max(1, countSenders());
+      return Math.min(LIMITS.capacity, Math.max(MIN_CAPACITY_BYTES, totalBytes / senders));
     },
     get window() {
       return Math.min(LIMITS.window, this.capacity / 2);

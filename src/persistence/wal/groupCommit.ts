@@ -120,7 +120,7 @@ class GroupCommitLoop {
     const { folder, fsync, fileBytes, existingBytes, tierLane } = options;
     const { device, clock, random, notify } = deps;
     const store = Store.attach(options.store);
-    const feeds = Array.from({ length: store.lanes }, (_, lane) => store.openFeeds(lane)).flat();
+    const feeds = store.openAllFeeds();
     const walState = new WalState(options.walState);
     const manifest = decodeManifest(options.manifest);
     if (typeof manifest === 'string') throw new Error(manifest);

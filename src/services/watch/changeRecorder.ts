@@ -110,14 +110,13 @@ export class ChangeRecorder {
 
   #startRecording(): void {
     const { store, ring, random } = this.#deps;
-    const lanes = Array.from({ length: store.lanes }, (_, lane) => lane);
-    this.#feeds = lanes.flatMap((lane) => store.openFeeds(lane, 'watch'));
+    this.#feeds = store.openAllFeeds('watch');
     // An unused tail is stale. Moving it only afterwards would defer the writes in between.
     const unused = store.isPublishing('peers') ? [] : this.#feeds;
     for (const feed of unused) feed.skip();
     store.publish(true, 'watch');
     for (const feed of unused) feed.skip();
-    this.#staleLanes = lanes;
+    this.#staleLanes = Array.from({ length: store.lanes }, (_, lane) => lane);
     ring.id = Buffer.from(random.bytes(BigUint64Array.BYTES_PER_ELEMENT)).readBigUInt64LE();
   }
 

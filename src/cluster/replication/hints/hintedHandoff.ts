@@ -31,6 +31,9 @@ export function hintLocationOf({ dataDir, dataKeys = [] }: Config): HintLocation
     : { device: encryptedDevice(new DataKeys(dataKeys)), folder: dataDir };
 }
 
+/** Size and age limits for hints, over all peers. */
+export const HINT_LIMITS = { bytes: 64 * 1024 * 1024, ageMs: 3 * 3600 * 1000 };
+
 export interface HintStoreDeps {
   readonly limits: HintLimits;
   /** Undefined keeps hints in memory only. */

@@ -1,0 +1,14 @@
+/** The summary that `orlop import` and `orlop warm` print. */
+import { jsonText } from '../formatValue.js';
+
+/** `verb` names `count`, also as its JSON field. `skipped` has the number of keys by reason. */
+export function summaryText(
+  verb: 'imported' | 'copied',
+  count: number,
+  skipped: ReadonlyMap<string, number>,
+  asJson: boolean | undefined,
+): string {
+  if (asJson) return jsonText({ [verb]: count, skipped: Object.fromEntries(skipped) });
+  const lines = [...skipped].map(([reason, keys]) => `skipped ${keys} ${reason}`);
+  return [`${verb} ${count} ${count === 1 ? 'key' : 'keys'}`, ...lines.sort()].join('\n');
+}
