@@ -1,7 +1,7 @@
 /** A store for express-rate-limit, on the fixed windows of `client.rateLimit`. */
 import { systemClock } from '../base/clock.js';
 import type { Client } from '../client/client.js';
-import { type AdapterOptions, type Keyspace, openKeyspace } from './keyspace.js';
+import { type AdapterOptions, type KeyNamespace, openNamespace } from './keyNamespace.js';
 
 export type { AdapterOptions };
 
@@ -20,12 +20,12 @@ function hitsOf(totalHits: number, resetMs = Number.POSITIVE_INFINITY): Hits {
 export class RateLimitStore {
   /** express-rate-limit reads it to detect requests that are counted twice. */
   readonly prefix: string;
-  readonly #keys: Keyspace;
+  readonly #keys: KeyNamespace;
   #windowMs = 0;
 
   /** The default prefix is `limit:`. Throws `InvalidArgumentError`. */
   constructor(client: Client, options?: AdapterOptions) {
-    this.#keys = openKeyspace(client, options, 'limit:');
+    this.#keys = openNamespace(client, options, 'limit:');
     this.prefix = this.#keys.prefix;
   }
 

@@ -4,7 +4,7 @@ import type { Client } from '../client/client.js';
 import type { Ttl } from '../protocol/apiTypes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { parseTtl } from '../protocol/requestBuilders.js';
-import { type AdapterOptions, openKeyspace } from './keyspace.js';
+import { type AdapterOptions, openNamespace } from './keyNamespace.js';
 
 /** Options of `createSessionStore`. The default prefix is `session:`. */
 export interface SessionStoreOptions extends AdapterOptions {
@@ -34,7 +34,7 @@ export function createSessionStore<S extends object>(
   if (typeof session?.Store !== 'function') {
     throw new InvalidArgumentError('the first argument must be the express-session module');
   }
-  const keys = openKeyspace(client, options, 'session:', ['ttl']);
+  const keys = openNamespace(client, options, 'session:', ['ttl']);
   const idleMs = parseTtl(options?.ttl ?? '1d') ?? Number.POSITIVE_INFINITY;
   const ttlMsOf = ({ cookie }: Session): number =>
     cookie?.expires ? new Date(cookie.expires).getTime() - systemClock.nowMs() : idleMs;

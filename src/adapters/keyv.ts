@@ -6,7 +6,7 @@
  * must not declare it: a duration also stays right if the clocks of client and node differ.
  */
 import type { Client } from '../client/client.js';
-import { type AdapterOptions, type Keyspace, openKeyspace } from './keyspace.js';
+import { type AdapterOptions, type KeyNamespace, openNamespace } from './keyNamespace.js';
 
 export type { AdapterOptions };
 
@@ -16,15 +16,15 @@ export class KeyvOrlop {
   namespace: string | undefined = undefined;
   /** Keyv 5 offers `iterator()` only for the dialects on its own list. */
   readonly opts = { dialect: 'redis' };
-  readonly #all: Keyspace;
+  readonly #all: KeyNamespace;
 
   /** The default prefix is `keyv:`. Throws `InvalidArgumentError`. */
   constructor(client: Client, options?: AdapterOptions) {
-    this.#all = openKeyspace(client, options, 'keyv:');
+    this.#all = openNamespace(client, options, 'keyv:');
   }
 
   /** The namespace is escaped, so that clearing `a` leaves `a:b` alone. */
-  get #keys(): Keyspace {
+  get #keys(): KeyNamespace {
     return this.#all.within(`${encodeURIComponent(this.namespace ?? '')}:`);
   }
 

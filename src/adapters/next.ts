@@ -10,7 +10,7 @@ import { systemClock } from '../base/clock.js';
 import type { Client } from '../client/client.js';
 import type { TagSnapshot } from '../protocol/taggedEntry.js';
 import { MAX_TTL_MS } from '../protocol/wire.js';
-import { type AdapterOptions, type Keyspace, openKeyspace } from './keyspace.js';
+import { type AdapterOptions, type KeyNamespace, openNamespace } from './keyNamespace.js';
 
 export type { AdapterOptions };
 
@@ -59,12 +59,12 @@ const isBuilding = (): boolean => process.env.NEXT_PHASE === 'phase-production-b
 
 /** Next.js creates one for each request. */
 class OrlopCacheHandler implements CacheHandler {
-  readonly #keys: Keyspace;
+  readonly #keys: KeyNamespace;
   readonly #buildId: () => Promise<string>;
   /** The tokens from before data was fetched, so that a revalidation meanwhile is not lost. */
   readonly #snapshots = new Map<string, TagSnapshot>();
 
-  constructor(keys: Keyspace, buildId: () => Promise<string>) {
+  constructor(keys: KeyNamespace, buildId: () => Promise<string>) {
     this.#keys = keys;
     this.#buildId = buildId;
   }
@@ -153,7 +153,7 @@ export function createCacheHandler(
 ): new (
   context: HandlerContext,
 ) => CacheHandler {
-  const keys = openKeyspace(client, options, 'next:');
+  const keys = openNamespace(client, options, 'next:');
   let buildId: string | undefined;
   return class extends OrlopCacheHandler {
     constructor({ fs, serverDistDir }: HandlerContext) {

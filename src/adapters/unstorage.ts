@@ -1,7 +1,7 @@
 /** A driver for unstorage, the storage layer of Nitro and Nuxt. */
 import type { Client } from '../client/client.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { type AdapterOptions, openKeyspace } from './keyspace.js';
+import { type AdapterOptions, openNamespace } from './keyNamespace.js';
 
 /** Options of `orlopDriver`. The default prefix is `unstorage:`. */
 export interface DriverOptions extends AdapterOptions {
@@ -37,7 +37,7 @@ function millisecondsOf(ttl: number | undefined): number | undefined {
 
 /** Creates the `driver` option of `createStorage`, or a mount. Throws `InvalidArgumentError`. */
 export function orlopDriver(client: Client, options?: DriverOptions): OrlopDriver {
-  const keys = openKeyspace(client, options, 'unstorage:', ['ttl']);
+  const keys = openNamespace(client, options, 'unstorage:', ['ttl']);
   const defaultMs = millisecondsOf(options?.ttl);
   const get = async <T>(key: string): Promise<T | null> =>
     (await keys.client.get<T>(keys.key(key))) ?? null;

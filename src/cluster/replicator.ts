@@ -15,7 +15,7 @@ import type { ResponseCallback } from '../pipeline/localClient.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
 import { Cleanup } from './rebalance/cleanup.js';
-import type { Remotes, ReplicationParts } from './remote/remotes.js';
+import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
 import { RepairScheduler } from './repair/antiEntropy.js';
 import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/batches.js';
 import { type ClearBaselineStore, ClusterClear } from './repair/clusterClear.js';
@@ -51,7 +51,7 @@ export interface ReplicatorDeps
   readonly lastContact?: LastContactStore | undefined;
   readonly shutdownMarker?: ShutdownMarker | undefined;
   /** Absent without remote clusters. */
-  readonly createRemotes?: ((parts: ReplicationParts) => Remotes) | undefined;
+  readonly createRemotes?: ((parts: ReplicationParts) => RemoteClusters) | undefined;
 }
 
 /**
@@ -93,7 +93,7 @@ export class Replicator {
   readonly repairs: RepairScheduler;
   /** Drops keys that this node no longer owns. */
   readonly cleanup: Cleanup;
-  readonly remotes: Remotes | undefined;
+  readonly remotes: RemoteClusters | undefined;
   #stopped = false;
 
   constructor(deps: ReplicatorDeps) {

@@ -469,9 +469,9 @@ class RunningNode implements Node {
   async #loadRemotes(): Promise<ReplicatorDeps['createRemotes']> {
     const config = this.#config;
     if (config.cluster.remotes === undefined) return undefined;
-    const { Remotes } = await import('../cluster/remote/remotes.js');
+    const { RemoteClusters } = await import('../cluster/remote/remoteClusters.js');
     const fetchPeerContacts = (name: string) => fetchRemoteContacts(this.#cluster, name);
-    return (parts) => new Remotes({ ...parts, config, fetchPeerContacts });
+    return (parts) => new RemoteClusters({ ...parts, config, fetchPeerContacts });
   }
 
   #createReplicator(

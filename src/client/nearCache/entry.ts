@@ -9,7 +9,7 @@ import type { Request } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { TYPE_TAGGED } from '../../protocol/wire.js';
-import type { NodeStream } from '../watch/nodeStream.js';
+import type { NodeChangeStream } from '../watch/nodeChangeStream.js';
 
 type Copy = () => unknown;
 
@@ -65,7 +65,7 @@ export class Entry {
   readonly bytes: Uint8Array;
   readonly encoding: number;
   /** The changes of the node that it was read from. */
-  readonly stream: Pick<NodeStream, 'syncedAtMs'>;
+  readonly stream: Pick<NodeChangeStream, 'syncedAtMs'>;
   /** The monotonic time at which the item expires or the entry reaches its maximum age. */
   readonly usableUntilMs: number;
   /** Whether it was read since the last eviction pass. */

@@ -34,9 +34,9 @@ import type { SessionTracker } from '../readYourWrites.js';
 import type { Router } from '../routing/router.js';
 import { SingleCall } from '../singleCall.js';
 import type { ChangeStreams } from '../watch/changeStreams.js';
-import type { NodeStream } from '../watch/nodeStream.js';
-import { Entries } from './entries.js';
+import type { NodeChangeStream } from '../watch/nodeChangeStream.js';
 import { Entry } from './entry.js';
+import { EntryMap } from './entryMap.js';
 import type { NearCacheSettings } from './options.js';
 
 /** The current state of a near cache, available as `client.nearCache`. */
@@ -83,10 +83,10 @@ export class NearCache {
   readonly #clock: Clock;
   readonly #router: Router;
   readonly #changes: ChangeStreams;
-  readonly #entries: Entries;
+  readonly #entries: EntryMap;
   /** The read that may store each key. */
   readonly #placeholders = new Map<string, SingleCall<unknown>>();
-  readonly #watches = new WeakMap<NodeStream, Watch>();
+  readonly #watches = new WeakMap<NodeChangeStream, Watch>();
   readonly #isDefaultLevelOne: boolean;
   #hits = 0;
   #misses = 0;
@@ -100,7 +100,7 @@ export class NearCache {
     this.#clock = clock;
     this.#router = router;
     this.#changes = changes;
-    this.#entries = new Entries(settings.maxItems, settings.maxBytes);
+    this.#entries = new EntryMap(settings.maxItems, settings.maxBytes);
     changes.onUpdate(() => this.clear());
     // The entries may be older than the writes that another client's token covers.
     if (session !== undefined) session.onMerge = () => this.clear();
@@ -204,7 +204,7 @@ export class NearCache {
     });
   }
 
-  #watch(stream: NodeStream, nowMs: number): Watch {
+  #watch(stream: NodeChangeStream, nowMs: number): Watch {
     const known = this.#watches.get(stream);
     if (known !== undefined && nowMs < (known.refusal?.retryAtMs ?? Infinity)) return known;
     const watch: Watch = { isReady: false };

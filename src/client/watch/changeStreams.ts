@@ -5,13 +5,13 @@ import type { Settings } from '../options.js';
 import type { Peer } from '../routing/peer.js';
 import type { Router } from '../routing/router.js';
 import type { Runtime } from '../runtime.js';
-import { NodeStream } from './nodeStream.js';
+import { NodeChangeStream } from './nodeChangeStream.js';
 
 export class ChangeStreams {
   readonly #router: Router;
   readonly #settings: Settings;
   readonly #runtime: Runtime;
-  readonly #streams = new Map<string, NodeStream>();
+  readonly #streams = new Map<string, NodeChangeStream>();
   readonly #listeners = new Set<() => void>();
   #topology: Router['topology'];
   #isClosed = false;
@@ -24,7 +24,7 @@ export class ChangeStreams {
   }
 
   /** By node name, as in `Router.nodeUrls`. Empty before the first connection and after `close`. */
-  get streams(): ReadonlyMap<string, NodeStream> {
+  get streams(): ReadonlyMap<string, NodeChangeStream> {
     return this.#streams;
   }
 
@@ -33,7 +33,7 @@ export class ChangeStreams {
   }
 
   /** The stream of the node that `peer` connects to, once that is known. */
-  streamOf(peer: Peer | undefined): NodeStream | undefined {
+  streamOf(peer: Peer | undefined): NodeChangeStream | undefined {
     if (peer === undefined) return undefined;
     const name = peer === this.#router.single ? '' : peer.id;
     return name === undefined ? undefined : this.#streams.get(name);
@@ -77,7 +77,7 @@ export class ChangeStreams {
       this.#streams.get(name)?.moveTo(url);
       if (this.#streams.has(name)) continue;
       const identity = (): ExpectedIdentity | undefined => this.#identityOf(name);
-      this.#streams.set(name, new NodeStream(url, this.#settings, this.#runtime, identity));
+      this.#streams.set(name, new NodeChangeStream(url, this.#settings, this.#runtime, identity));
       hasChanged = true;
     }
     if (hasChanged) this.#notify();

@@ -19,7 +19,7 @@ import { Fifo } from '../fifo.js';
 import { isFatal } from '../handshake.js';
 import { checkPositive, type Settings } from '../options.js';
 import type { ChangeStreams } from './changeStreams.js';
-import type { NodeStream } from './nodeStream.js';
+import type { NodeChangeStream } from './nodeChangeStream.js';
 
 /** A change. Expiry and eviction are not reported, and neither is the strong keyspace. */
 export type WatchEvent =
@@ -82,7 +82,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
    */
   readonly ready: Promise<void>;
   readonly #deps: WatcherDeps;
-  readonly #nodes = new Map<NodeStream, NodeWatch>();
+  readonly #nodes = new Map<NodeChangeStream, NodeWatch>();
   readonly #events = new Fifo<WatchEvent>();
   readonly #readers = new Fifo<(result: Result | Promise<Result>) => void>();
   #queuedBytes = 0;
@@ -152,7 +152,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
     this.#runIfReady();
   }
 
-  #add(stream: NodeStream, prefix: Uint8Array): void {
+  #add(stream: NodeChangeStream, prefix: Uint8Array): void {
     const stop = stream.watch(
       { prefix },
       {

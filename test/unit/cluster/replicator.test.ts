@@ -5,7 +5,7 @@ import { Worker } from 'node:worker_threads';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { applyClockChecks } from '../../../src/cluster/coordinator/clockChecks.js';
-import type { Remotes } from '../../../src/cluster/remote/remotes.js';
+import type { RemoteClusters } from '../../../src/cluster/remote/remoteClusters.js';
 import {
   decodeRepairRequest,
   encodeRepairResponse,
@@ -52,7 +52,11 @@ function responsesOf(frame: Uint8Array, timers: ManualTimers, behindMs: number):
 }
 
 /** Node a with a live link to peer b, which responds only if `behindMs` is given. */
-function open(behindMs?: number, wakeups: 'simulated' | 'real' = 'simulated', remotes?: Remotes) {
+function open(
+  behindMs?: number,
+  wakeups: 'simulated' | 'real' = 'simulated',
+  remotes?: RemoteClusters,
+) {
   const timers = new ManualTimers();
   const rig = new Rig({ feedBytes: MIB, lanes: 2 });
   const progress = ReplicationProgress.create(2, undefined, MAX_SKEW_MS);
@@ -134,7 +138,7 @@ test('expects the new instance id of a peer that was readmitted', () => {
 });
 
 test('with a remote cluster, a node that awaits its topology is still rejoining', () => {
-  const remotes = { tick() {}, stop() {} } as unknown as Remotes;
+  const remotes = { tick() {}, stop() {} } as unknown as RemoteClusters;
   const { timers, replicator, progress } = open(undefined, 'simulated', remotes);
   timers.advance(5_000);
   expect(progress.replicaState.isRejoining).toBe(true);

@@ -24,15 +24,15 @@ export interface ReplicationParts
   readonly makeLink?: LinkFactory;
 }
 
-export interface RemotesDeps
+export interface RemoteClustersDeps
   extends ReplicationParts,
     Pick<RemoteClusterDeps, 'fetchPeerContacts'> {
   readonly config: Pick<Config, 'cluster' | 'budget' | 'dataDir'>;
 }
 
 /** All remote clusters of a node. */
-export class Remotes {
-  readonly #deps: RemotesDeps;
+export class RemoteClusters {
+  readonly #deps: RemoteClustersDeps;
   readonly #clusters: readonly RemoteCluster[];
   readonly #keyrings: LinkKeyring[] = [];
   /** The keys that were given for remote clusters. The others use this cluster's keys. */
@@ -40,7 +40,7 @@ export class Remotes {
   readonly #keyWatch: Timer | undefined;
   readonly #unsubscribe: (() => void) | undefined;
 
-  constructor(deps: RemotesDeps) {
+  constructor(deps: RemoteClustersDeps) {
     this.#deps = deps;
     const { cluster, budget, dataDir } = deps.config;
     const { remotes = [], remoteKeyFile } = cluster;

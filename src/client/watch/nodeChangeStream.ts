@@ -72,7 +72,7 @@ const NEVER = Number.NEGATIVE_INFINITY;
 const POLICY = { level: LEVEL_ONE, idempotent: false };
 const ignore = (): void => undefined;
 
-export class NodeStream {
+export class NodeChangeStream {
   /**
    * The listeners have had every change that the node applied before this monotonic time. It is
    * when a request was sent, so it also holds if messages are delayed. While the node responds, it

@@ -9,7 +9,7 @@ const EVICTED_SHARE = 1 / 32;
 
 const sizeOf = (key: string, { bytes }: Entry): number => key.length + bytes.length;
 
-export class Entries {
+export class EntryMap {
   /** The lengths of all keys and stored responses. */
   bytes = 0;
   readonly #map = new Map<string, Entry>();

@@ -12,7 +12,7 @@ export interface AdapterOptions {
 
 const PAGE_SIZE = 1000;
 
-export class Keyspace {
+export class KeyNamespace {
   /** Uses MessagePack, whatever the serializer of the application's client. */
   readonly client: Client;
   readonly prefix: string;
@@ -26,9 +26,9 @@ export class Keyspace {
     return this.prefix + name;
   }
 
-  /** The part of this keyspace whose names start with `prefix`. */
-  within(prefix: string): Keyspace {
-    return new Keyspace(this.client, this.key(prefix));
+  /** The part of this namespace whose names start with `prefix`. */
+  within(prefix: string): KeyNamespace {
+    return new KeyNamespace(this.client, this.key(prefix));
   }
 
   /** Frameworks pass TTLs that `set` refuses: an elapsed one deletes, a huge one never expires. */
@@ -88,12 +88,12 @@ function ttlOf(ttlMs: number | undefined): number | 'never' {
  * Checks the arguments of an adapter. `otherOptions` names its options besides `prefix`. Throws
  * `InvalidArgumentError`.
  */
-export function openKeyspace(
+export function openNamespace(
   client: Client,
   options: AdapterOptions | undefined,
   defaultPrefix: string,
   otherOptions: readonly string[] = [],
-): Keyspace {
+): KeyNamespace {
   if (typeof client?.withSerializer !== 'function') {
     throw new InvalidArgumentError('an adapter needs a client: pass the result of connect()');
   }
@@ -102,5 +102,5 @@ export function openKeyspace(
   if (typeof prefix !== 'string' || prefix === '') {
     throw new InvalidArgumentError('prefix must be a non-empty string');
   }
-  return new Keyspace(client.withSerializer('msgpack'), prefix);
+  return new KeyNamespace(client.withSerializer('msgpack'), prefix);
 }
