@@ -12,7 +12,7 @@ import {
   STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK,
 } from "../base/wire";
 import { ITEM_LOCATED, ITEM_TOMBSTONE, itemExpiryMs, itemType, itemVersion } from "../memory/item";
-import { KIND_LEASE, TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
+import { KIND_LEASE, TOMBSTONE_GRACE_MS, isExpired, isLease } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { nowMs, versionOfFill } from "../memory/version";
 import { isReplicating } from "../table/feed";
@@ -54,7 +54,7 @@ export function lease(hash: u64): u32 {
 
 /**
  * Replaces the lease that has the request's VERSION with a value, or with NO_VALUE releases it. A
- * lease that has ended can be filled until another replaces it.
+ * lease that has ended can be filled until another replaces it or its tombstone expires.
  */
 export function fill(hash: u64): u32 {
   const fit = checkFits(keyLength, valueLength);
@@ -66,7 +66,7 @@ export function fill(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
-    if (present == 0 || !isLease(present) || !isRequestedVersion(present)) {
+    if (present == 0 || !isLease(present) || isExpired(present) || !isRequestedVersion(present)) {
       return rejectWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
     }
     const result = write(

@@ -81,6 +81,16 @@ describeBuilds('leases', (open) => {
     });
   });
 
+  test.each([
+    [DAY_MS - 1, STATUS.OK],
+    [DAY_MS, STATUS.NOT_FOUND],
+  ])('a fill %i ms after the lease ended has status %i, even before a sweep', (lateMs, status) => {
+    const rig = open();
+    const version = take(rig);
+    rig.nowMs += 1000 + lateMs;
+    expect(fill(rig, version)).toBe(status);
+  });
+
   test('a lease that has ended can be filled until another replaces it', () => {
     const rig = open();
     const first = take(rig);
